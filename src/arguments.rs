@@ -375,6 +375,22 @@ mod tests {
         args
     }
 
+    /// Clap passes the value of such an argument to the global option, without a warning.
+    #[test]
+    fn no_argument_has_the_id_of_a_global_option() {
+        let mut commands = vec![Arguments::command()];
+        commands[0].build();
+        while let Some(command) = commands.pop() {
+            for subcommand in command.get_subcommands() {
+                for global in command.get_arguments().filter(|argument| argument.is_global_set()) {
+                    let own = subcommand.get_arguments().find(|argument| argument.get_id() == global.get_id());
+                    assert!(own.is_none_or(|own| own.get_long() == global.get_long()), "{command} {subcommand}: {global}");
+                }
+                commands.push(subcommand.clone());
+            }
+        }
+    }
+
     #[test]
     fn released_commands_and_flags_still_parse() {
         let mut checked = 0;

@@ -80,6 +80,8 @@ pub(crate) struct Shared {
     pub(crate) permits: Semaphore,
     /// Permits for requests of unauthenticated clients.
     pub(crate) unauthenticated_permits: Semaphore,
+    /// Permits for requests of devices.
+    pub(crate) device_permits: Semaphore,
     /// Permits for event streams.
     pub(crate) stream_permits: Arc<Semaphore>,
     pub(crate) transfers: Arc<Transfers>,
@@ -114,6 +116,7 @@ impl Service {
             metrics: Metrics::default(),
             permits: Semaphore::new(api.config.requests_max),
             unauthenticated_permits: Semaphore::new(api.config.unauthenticated_requests_max),
+            device_permits: Semaphore::new(api.config.device_requests_max),
             stream_permits: Arc::new(Semaphore::new(api.config.streams_max)),
             transfers: Transfers::new(api.config.transfers_max),
             route_permissions,

@@ -132,6 +132,17 @@ pub(crate) async fn admit_unauthenticated(
     Ok(response)
 }
 
+/// Middleware for the routes of devices.
+pub(crate) async fn admit_device(
+    AxumState(service): AxumState<Service>,
+    request: Request,
+    next: Next,
+) -> Result<Response, Failure> {
+    let permit = service.device_permits.try_acquire();
+    let _permit = permit.map_err(|_| Failure::overloaded("This node is processing too many device requests."))?;
+    Ok(next.run(request).await)
+}
+
 impl Service {
     /// Authenticates a request by its `Authorization` header.
     pub(crate) async fn authenticate(&self, headers: &HeaderMap) -> Result<Caller, Failure> {

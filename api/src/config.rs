@@ -22,6 +22,8 @@ pub struct Config {
     /// Concurrent requests without a valid token. Their limit is separate, so that a flood of them does not affect authenticated
     /// clients.
     pub unauthenticated_requests_max: usize,
+    /// Concurrent requests of devices. Their limit is separate, so that many devices cannot prevent users from signing in.
+    pub device_requests_max: usize,
     /// Maximum size of a request body.
     pub body_bytes_max: usize,
     /// Maximum size of the body of a request without a token.
@@ -55,6 +57,7 @@ impl Default for Config {
             deadline: Duration::from_secs(10),
             requests_max: 4_096,
             unauthenticated_requests_max: 64,
+            device_requests_max: 512,
             body_bytes_max: 1 << 20,
             unauthenticated_body_bytes_max: 8 << 10,
             body_timeout: Duration::from_secs(10),

@@ -50,9 +50,9 @@ struct Base;
 
 /// The OpenAPI 3.1 document of all routes. The output is deterministic.
 pub fn openapi() -> OpenApi {
-    let Routes { guarded, open, health } = router::documented();
+    let Routes { guarded, open, devices, health } = router::documented();
     let (_, mut guarded) = guarded.split_for_parts();
-    let (_, mut open) = open.split_for_parts();
+    let (_, mut open) = open.merge(devices).split_for_parts();
     let (_, mut health) = health.split_for_parts();
     for (_, operation) in guarded.paths.paths.values_mut().flat_map(operations) {
         require_token(operation);

@@ -13,7 +13,7 @@ use utoipa_axum::router::OpenApiRouter;
 
 use crate::{
     api::{Api, Service},
-    authentication::{admit_unauthenticated, guard},
+    authentication::{admit_device, admit_unauthenticated, guard},
     events,
     failure::Failure,
     health, nouns, openapi,
@@ -36,13 +36,14 @@ pub fn router(api: Api) -> Router {
 
 /// The HTTP services. All routes need a token and the permission that they declare, except those listed as open.
 pub fn routers(api: Api) -> Routers {
-    let Routes { guarded, open, health } = documented();
+    let Routes { guarded, open, devices, health } = documented();
     let (guarded, document) = guarded.split_for_parts();
     let service = Service::new(api, RoutePermissions::of(&document));
     let (open, _) = open.split_for_parts();
     let (health, _) = health.split_for_parts();
-    let (devices, _) = nouns::devices::client_routes().split_for_parts();
-    let admit = |open: Router<Service>| open.route_layer(from_fn_with_state(service.clone(), admit_unauthenticated));
+    let (devices, _) = devices.split_for_parts();
+    let devices = devices.route_layer(from_fn_with_state(service.clone(), admit_device));
+    let open = open.route_layer(from_fn_with_state(service.clone(), admit_unauthenticated));
     let complete = |routes: Router<Service>| {
         routes
             .fallback(no_such_path)
@@ -51,7 +52,7 @@ pub fn routers(api: Api) -> Routers {
             .with_state(service.clone())
     };
     let guarded = guarded.route_layer(from_fn_with_state(service.clone(), guard));
-    Routers { api: complete(guarded.merge(admit(open)).merge(health)), devices: complete(admit(devices)) }
+    Routers { api: complete(guarded.merge(open).merge(devices.clone()).merge(health)), devices: complete(devices) }
 }
 
 /// The routes with their descriptions.
@@ -60,6 +61,8 @@ pub(crate) struct Routes {
     pub(crate) guarded: OpenApiRouter<Service>,
     /// Routes that need no token. Requests without a known token have few permits.
     pub(crate) open: OpenApiRouter<Service>,
+    /// Routes for devices, which have their own credentials and permits.
+    pub(crate) devices: OpenApiRouter<Service>,
     /// Health routes. They need no permits, so the node can be monitored even if it is overloaded.
     pub(crate) health: OpenApiRouter<Service>,
 }
@@ -69,9 +72,8 @@ pub(crate) fn documented() -> Routes {
     let open = OpenApiRouter::new()
         .merge(nouns::tokens::open_routes())
         .merge(nouns::status::open_routes())
-        .merge(nouns::devices::client_routes())
         .merge(openapi::open_routes());
-    Routes { guarded, open, health: health::routes() }
+    Routes { guarded, open, devices: nouns::devices::client_routes(), health: health::routes() }
 }
 
 async fn no_such_path(uri: Uri) -> Failure {

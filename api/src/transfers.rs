@@ -47,6 +47,8 @@ impl Transfers {
         let share = self.max / SHARES;
         let max = match direction {
             Direction::Upload => self.max,
+            // Many devices must not keep administrators from downloading.
+            Direction::Download if matches!(caller, ObjectRef::Device(_)) => self.max - 2 * share,
             Direction::Download => self.max - share,
         };
         let mut by_caller = self.by_caller();
@@ -82,7 +84,7 @@ impl Drop for TransferPermit {
 mod tests {
     use std::iter::from_fn;
 
-    use bursar_domain::{TokenId, UserId};
+    use bursar_domain::{DeviceId, TokenId, UserId};
     use tokio::time::Instant;
 
     use super::*;
@@ -95,6 +97,14 @@ mod tests {
     /// Begins as many transfers as possible.
     fn fill(transfers: &Arc<Transfers>, caller: ObjectRef, direction: Direction) -> Vec<TransferPermit> {
         from_fn(|| transfers.permit(caller, direction).ok()).collect()
+    }
+
+    #[test]
+    fn devices_leave_downloads_for_administrators() {
+        let transfers = Transfers::new(32);
+        let devices = [1, 2, 3].map(|device| fill(&transfers, DeviceId(device).into(), Direction::Download));
+        assert_eq!(devices.each_ref().map(Vec::len), [8, 8, 0]);
+        assert_eq!(fill(&transfers, caller(1, None), Direction::Download).len(), 8);
     }
 
     #[test]

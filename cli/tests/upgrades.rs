@@ -514,7 +514,11 @@ async fn report_contains_what_can_be_read() {
         let alerts = "GET /api/v1/alerts?filter=condition%3Dfiring&limit=1000";
         let harness = harness.expect_problem(alerts, problem(403, "not_permitted"));
         let events = "GET /api/v1/events?follow=false&since=1-4&subject=upgrade%3A5";
-        harness.expect_text(events, 200, format!("{}\n", event(5)))
+        harness.expect_text(events, 200, format!("{}\n", event(5))).expect(
+            "GET /api/v1/device-groups?limit=1000",
+            200,
+            page(vec![]),
+        )
     };
     let harness = answers().await;
     let result = harness.run("upgrade report").await;
@@ -523,6 +527,7 @@ async fn report_contains_what_can_be_read() {
     assert_eq!((&report["upgrade"]["id"], &report["findings"][0]["code"]), (&json!(5), &json!("server_online")));
     assert_eq!((&report["manifest"]["version"], &report["members"]), (&json!("4.3.5"), &json!([])));
     assert_eq!(report["alerts"], json!({ "error": "The request failed. (not_permitted)" }));
+    assert_eq!(report["device_groups"], json!([]));
     assert_eq!(report["events"][0]["cursor"], "1-5");
     assert!(result.err.starts_with("The report contains the upgrade with its machines, "), "{}", result.err);
     assert_eq!(harness.requests()[2]["body"], json!({ "release": "3", "exclude": [4] }), "excluded servers are not checked");

@@ -20,6 +20,11 @@ pub fn after_check_in(requested: Duration, entropy: &dyn Entropy) -> Duration {
     Duration::from_millis(within(requested_ms - spread_ms..requested_ms + spread_ms + 1, entropy))
 }
 
+/// The delay after an overloaded node has refused a part of a download.
+pub(crate) fn after_overload(entropy: &dyn Entropy) -> Duration {
+    Duration::from_millis(within(1_000..10_000, entropy))
+}
+
 /// The delay after a download has failed.
 pub const fn after_failed_download() -> Duration {
     FAILED_DOWNLOAD

@@ -3,7 +3,9 @@
 //! ```text
 //! device.toml   identity, secret, and how to reach the cluster; readable only by the owner
 //! apps.toml     the installed apps; written after each installation
-//! downloads/    files of a release, by their SHA-256; deleted after the installation
+//! status.toml   the known authority nodes, and a failure that is not reported yet
+//! install.log   the output of the last installer
+//! downloads/    the file that is being downloaded; deleted after the installation
 //! ```
 
 use std::{
@@ -15,15 +17,16 @@ use std::{
 use bursar_net::{FileError, Files, FormatError, from_versioned_toml, to_versioned_toml};
 use bursar_releases::{FileError as ContentError, Manifest, ReleaseFile};
 use bursar_wire::{Secret, devices::App};
-use serde::{Deserialize, Serialize};
+use serde::{Deserialize, Serialize, de::DeserializeOwned};
 
 use crate::Enrollment;
 
 const BYTES_MAX: usize = 256 * 1024;
 const DEVICE_FILE: &str = "device.toml";
 const APPS_FILE: &str = "apps.toml";
+const STATUS_FILE: &str = "status.toml";
 const DOWNLOADS: &str = "downloads";
-const REMEDY: &str = "Enrol the device again with `bursar device enroll`";
+const REMEDY: &str = "Delete the file, and enroll the device again with `bursar device enroll`";
 
 /// Why the files of a device cannot be used.
 #[derive(Debug, thiserror::Error)]
@@ -49,7 +52,19 @@ pub(crate) struct Identity {
     pub secret: Secret,
     /// For instance `x86_64-linux`.
     pub platform: String,
+    /// Without the key of the group, which a stolen device must not reveal.
     pub enrollment: Enrollment,
+}
+
+/// What a device keeps from one check-in to the next.
+#[derive(Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default, deny_unknown_fields)]
+pub(crate) struct CheckInStatus {
+    /// The authority nodes that the last answer has named.
+    pub nodes: Vec<String>,
+    /// The failure to report with the next check-in.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub failure: Option<String>,
 }
 
 #[derive(Default, Serialize, Deserialize)]
@@ -92,12 +107,7 @@ impl Directory {
     }
 
     pub fn apps(&self) -> Result<Vec<App>, DirectoryError> {
-        let path = self.path.join(APPS_FILE);
-        if !self.files.exists(&path)? {
-            return Ok(Vec::new());
-        }
-        let apps: Apps = from_versioned_toml(&path, self.files.read_text(&path, BYTES_MAX)?.as_bytes(), REMEDY)?;
-        Ok(apps.app)
+        Ok(self.read_or_default::<Apps>(APPS_FILE)?.app)
     }
 
     pub fn write_apps(&self, apps: &[App]) -> Result<(), DirectoryError> {
@@ -105,11 +115,36 @@ impl Directory {
         Ok(self.files.write_atomic(&self.path.join(APPS_FILE), to_versioned_toml(&apps).as_bytes())?)
     }
 
-    /// A download, which may be incomplete.
+    pub fn installer_log(&self) -> PathBuf {
+        self.path.join("install.log")
+    }
+
+    pub fn status(&self) -> Result<CheckInStatus, DirectoryError> {
+        self.read_or_default(STATUS_FILE)
+    }
+
+    pub fn write_status(&self, status: &CheckInStatus) -> Result<(), DirectoryError> {
+        Ok(self.files.write_atomic(&self.path.join(STATUS_FILE), to_versioned_toml(status).as_bytes())?)
+    }
+
+    fn read_or_default<T: DeserializeOwned + Default>(&self, name: &str) -> Result<T, DirectoryError> {
+        let path = self.path.join(name);
+        if !self.files.exists(&path)? {
+            return Ok(T::default());
+        }
+        Ok(from_versioned_toml(&path, self.files.read_text(&path, BYTES_MAX)?.as_bytes(), REMEDY)?)
+    }
+
+    /// A download, which may be incomplete. Deletes those of other files.
     pub fn download(&self, file: &ReleaseFile) -> Result<Download, DirectoryError> {
         let folder = self.path.join(DOWNLOADS);
         self.files.create_directory(&folder)?;
-        let path = folder.join(&file.sha256);
+        // Installers need the extension, and releases may use the same name for other contents.
+        let name = format!("{}-{}", file.sha256, file.name);
+        for other in self.files.list(&folder)?.into_iter().filter(|other| *other != *name) {
+            self.files.remove(&folder.join(other))?;
+        }
+        let path = folder.join(name);
         let bytes = self.files.size(&path)?.unwrap_or_default();
         Ok(Download { path, bytes, files: Arc::clone(&self.files) })
     }
@@ -129,14 +164,11 @@ impl Download {
         Ok(())
     }
 
-    /// Checks the hash of the complete file, and deletes a wrong one.
+    /// Checks the hash of the complete file.
     pub fn verify(&self, manifest: &Manifest, file: &ReleaseFile) -> Result<(), DirectoryError> {
         let opened = File::open(&self.path).map_err(ContentError::from);
         let verified = opened.and_then(|content| manifest.verify_file(file, content));
-        verified.or_else(|source| {
-            self.delete()?;
-            Err(DirectoryError::Contents { file: file.name.clone(), source })
-        })
+        verified.map_err(|source| DirectoryError::Contents { file: file.name.clone(), source })
     }
 
     pub fn delete(&self) -> Result<(), DirectoryError> {

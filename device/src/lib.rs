@@ -1,7 +1,7 @@
 //! The reference client for devices, and a simulation of many of them.
 //!
 //! ```text
-//! enrollment file ──> enrol ──> device.toml
+//! enrollment file ──> enroll ──> device.toml
 //!                                  │
 //!          ┌───────────────────────┴─> check in ──> offer? ──> download ──> verify ──> installer
 //!          └── wait: see `delays` <────────────────────────────────────────────────────────┘
@@ -9,9 +9,11 @@
 //!
 //! | module | purpose |
 //! |---|---|
-//! | `enrollment` | the file with which devices enrol |
+//! | `enrollment` | the file with which devices enroll |
 //! | `directory` | what a device stores: its identity, its apps, and downloads |
-//! | `client` | enrols, checks in, downloads and installs |
+//! | `client` | enrolls, checks in, downloads and installs |
+//! | `offer` | verifies an offered release |
+//! | `installer` | runs the program that installs an app |
 //! | `delays` | when a device contacts the authority again |
 //! | `simulation` | the upgrade of many devices by the rules of the cluster, in virtual time |
 
@@ -19,10 +21,13 @@ mod client;
 mod delays;
 mod directory;
 mod enrollment;
+mod installer;
+mod offer;
 mod simulation;
 
-pub use client::{DeviceClient, DeviceError, Installer, NewDevice, Outcome, enroll};
+pub use client::{DeviceClient, DeviceError, NewDevice, Outcome, enroll, is_refused};
 pub use delays::{after_check_in, after_failed_download, reconnect};
 pub use directory::DirectoryError;
 pub use enrollment::{Enrollment, EnrollmentError};
-pub use simulation::{Fleet, Simulated, Wave};
+pub use installer::Installer;
+pub use simulation::{Fleet, Simulated, SimulatedEnd, Wave};

@@ -1,17 +1,21 @@
 //! Simulates the upgrade of many devices in virtual time. All decisions are those of the cluster's rules, in a ledger of its own.
 
-use std::{cmp::Reverse, collections::BinaryHeap, time::Duration};
+use std::{
+    cmp::Reverse,
+    collections::{BTreeMap, BinaryHeap},
+    time::Duration,
+};
 
 use bursar_domain::{
     Actor, AuthorityNodeId, ClusterId, Command, DeviceGroupId, DeviceId, Hash, Level, Name, Proposal, Rejection, ReleaseId,
     ReleaseKeyId, Reply, RequestId, State, StoreId, Submission, Timestamp, Version, authority_node, cluster, decide,
-    device::{self, App, Device, Step},
+    device::{self, App},
     device_group::{self, Change, Rollout},
     evolve, release, release_key, seal, would_change_at,
 };
 use bursar_net::Entropy;
 
-use crate::after_check_in;
+use crate::{after_check_in, reconnect};
 
 const NODE: AuthorityNodeId = AuthorityNodeId(1);
 const GROUP: DeviceGroupId = DeviceGroupId(1);
@@ -27,11 +31,14 @@ pub struct Fleet {
     pub devices: u32,
     /// Changes to the default settings of the group.
     pub settings: Change,
-    /// The percentage of the devices on which the installation fails.
+    /// The percentage of the devices on which the installation fails. They are evenly spread over the order of the installations,
+    /// so that the result depends on the rules and not on chance.
     pub failing_percent: u8,
     pub check_in: Duration,
     /// The longest time for download and installation.
     pub installation_max: Duration,
+    /// How long the authority is unreachable at the beginning.
+    pub outage: Duration,
 }
 
 /// The course of an upgrade.
@@ -42,9 +49,21 @@ pub struct Simulated {
     pub failed: u32,
     /// The highest number of devices that were upgrading at the same time.
     pub parallel: usize,
-    /// Whether the upgrade was paused because of failures.
-    pub is_paused: bool,
+    /// The number of attempts to reconnect, by their delay in whole minutes.
+    pub reconnects: BTreeMap<u64, u64>,
+    pub end: SimulatedEnd,
     pub duration: Duration,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, serde::Serialize)]
+#[serde(rename_all = "snake_case")]
+pub enum SimulatedEnd {
+    /// Each device has succeeded or failed.
+    Complete,
+    /// Too many devices have failed.
+    Paused,
+    /// Devices were still waiting after a year.
+    Unfinished,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -112,13 +131,14 @@ impl Ledger {
         };
         let key = release_key::Command::Add { name: "publisher".to_owned(), public_key: "RW".to_owned() + &"Q".repeat(54) };
         ledger.submit(administrator, start, key.into())?;
+        let name = app(NEXT).component;
         let terms = release::Terms {
             minimum_version: version(FORMER),
             level: Level::SUPPORTED,
             waiting_ms: 0,
             expires_at: None,
             migrations: Vec::new(),
-            files: Vec::new(),
+            files: vec![release::File { component: name.clone(), platform: name.clone(), name, bytes: 1, sha256: Hash::ZERO }],
         };
         let (manifest, signature) = ("simulated".to_owned(), "simulated".to_owned());
         let add = release::Command::Add { version: version(NEXT), manifest, signature, key: ReleaseKeyId(1), terms };
@@ -146,12 +166,24 @@ impl Ledger {
         Ok(DeviceId(reply.object.number()))
     }
 
-    fn device(&self, device: DeviceId) -> Option<&Device> {
-        self.state.devices().get(device).map(|device| &**device)
+    /// Lets a device check in, and returns whether it is offered the release.
+    fn check_in(&mut self, now: Timestamp, device: DeviceId, next: Next) -> Result<bool, Rejection> {
+        let command = Command::from(device::Command::CheckIn {
+            device,
+            apps: vec![app(if next == (Next::Report { has_failed: false }) { NEXT } else { FORMER })],
+            failure: (next == Next::Report { has_failed: true }).then(|| "simulated".to_owned()),
+            available: (next == Next::CheckIn).then(|| (RELEASE, vec![app(NEXT)])),
+        });
+        let actor = Actor::AuthorityNode(NODE);
+        if would_change_at(&self.state, now, actor, &command) {
+            self.submit(actor, now, command)?;
+        }
+        Ok(self.rollout().in_progress.contains_key(&device))
     }
 
-    fn rollout(&self) -> Option<&Rollout> {
-        self.state.device_groups().get(GROUP)?.rollout.as_ref()
+    fn rollout(&self) -> &Rollout {
+        let group = self.state.device_groups().get(GROUP);
+        group.and_then(|group| group.rollout.as_ref()).expect("the ledger is created with an upgrade")
     }
 }
 
@@ -168,11 +200,13 @@ fn app(installed: &str) -> App {
 enum Next {
     CheckIn,
     /// The installation has ended.
-    Report,
+    Report {
+        has_failed: bool,
+    },
 }
 
 impl Fleet {
-    /// Simulates the upgrade until all devices that can be upgraded are, or until it is paused.
+    /// Simulates the upgrade until each device has tried it once, or until it is paused.
     ///
     /// # Errors
     /// The settings are invalid.
@@ -189,67 +223,54 @@ impl Fleet {
             upgraded: 0,
             failed: 0,
             parallel: 0,
-            is_paused: false,
+            reconnects: BTreeMap::new(),
+            end: SimulatedEnd::Complete,
             duration: Duration::ZERO,
         };
+        let mut installations = 0;
         while let Some(Reverse((now, next, device))) = queue.pop() {
-            if now > END_MS {
-                break;
+            let mut schedule = |delay, next| queue.push(Reverse((now + millis(delay).max(1), next, device)));
+            if now < millis(self.outage) {
+                let delay = reconnect(entropy);
+                *simulated.reconnects.entry(delay.as_secs() / 60).or_default() += 1;
+                schedule(delay, next);
+                continue;
             }
-            let delay = self.act(&mut ledger, Timestamp(now), next, device, entropy)?;
-            if let Some((delay, next)) = delay {
-                queue.push(Reverse((now + millis(delay).max(1), next, device)));
+            if ledger.check_in(Timestamp(now), device, next)? {
+                installations += 1;
+                let installation = Duration::from_millis(random(entropy, millis(self.installation_max).max(1)));
+                schedule(installation, Next::Report { has_failed: self.fails(installations) });
+            } else if next == Next::CheckIn {
+                schedule(after_check_in(self.check_in, entropy), next);
             }
-            let Some(rollout) = ledger.rollout() else { break };
-            let is_new_wave = rollout.wave as usize >= simulated.waves.len();
-            if is_new_wave {
-                let started_after = Duration::from_millis(now);
-                simulated.waves.push(Wave { started_after, upgraded_before: rollout.upgraded });
-            }
-            if delay.is_none() || next == Next::Report || is_new_wave {
-                simulated.duration = Duration::from_millis(now);
-            }
-            simulated.parallel = simulated.parallel.max(rollout.in_progress.len());
-            (simulated.upgraded, simulated.failed) = (rollout.upgraded, rollout.failed);
-            simulated.is_paused = rollout.paused.is_some();
-            if simulated.is_paused {
+            simulated.update(ledger.rollout(), now);
+            if simulated.end != SimulatedEnd::Complete {
                 break;
             }
         }
         Ok(simulated)
     }
 
-    /// Lets a device act, and returns when it acts again. `None` if it needs nothing more.
-    fn act(
-        &self,
-        ledger: &mut Ledger,
-        now: Timestamp,
-        next: Next,
-        device: DeviceId,
-        entropy: &dyn Entropy,
-    ) -> Result<Option<(Duration, Next)>, Rejection> {
-        let has_failed = next == Next::Report && random(entropy, 100) < u64::from(self.failing_percent);
-        let has_release = next == Next::Report && !has_failed;
-        let command: Command = device::Command::CheckIn {
-            device,
-            apps: vec![app(if has_release { NEXT } else { FORMER })],
-            failure: has_failed.then(|| "simulated".to_owned()),
-            available: (!has_release).then(|| (RELEASE, vec![app(NEXT)])),
+    /// Whether the installation with this number fails. The first one has number 1.
+    fn fails(&self, installation: u64) -> bool {
+        let failures_until = |installation: u64| installation * u64::from(self.failing_percent) / 100;
+        failures_until(installation) > failures_until(installation - 1)
+    }
+}
+
+impl Simulated {
+    fn update(&mut self, rollout: &Rollout, now_ms: u64) {
+        self.duration = Duration::from_millis(now_ms);
+        if rollout.wave as usize >= self.waves.len() {
+            self.waves.push(Wave { started_after: self.duration, upgraded_before: rollout.upgraded });
         }
-        .into();
-        let actor = Actor::AuthorityNode(NODE);
-        if would_change_at(&ledger.state, now, actor, &command) {
-            ledger.submit(actor, now, command)?;
+        self.parallel = self.parallel.max(rollout.in_progress.len());
+        (self.upgraded, self.failed) = (rollout.upgraded, rollout.failed);
+        if rollout.paused.is_some() {
+            self.end = SimulatedEnd::Paused;
+        } else if now_ms > END_MS {
+            self.end = SimulatedEnd::Unfinished;
         }
-        if has_release {
-            return Ok(None);
-        }
-        let is_offered = ledger.device(device).and_then(|device| device.upgrade.as_ref());
-        if is_offered.is_some_and(|upgrade| upgrade.step == Step::Offered) {
-            let installation = Duration::from_millis(random(entropy, millis(self.installation_max).max(1)));
-            return Ok(Some((installation, Next::Report)));
-        }
-        Ok(Some((after_check_in(self.check_in, entropy), Next::CheckIn)))
     }
 }
 
@@ -276,21 +297,33 @@ mod tests {
             failing_percent,
             check_in: Duration::from_millis(hour_ms),
             installation_max: Duration::from_secs(20 * 60),
+            outage: Duration::ZERO,
         }
     }
 
     #[test]
     fn devices_are_upgraded_in_waves_with_a_limit() {
-        let simulated = fleet(1_000, 0).simulate(&SystemEntropy::new()).expect("valid settings");
-        assert_eq!((simulated.upgraded, simulated.failed, simulated.is_paused), (1_000, 0, false));
+        let simulated = fleet(1_000, 1).simulate(&SystemEntropy::new()).expect("valid settings");
+        assert_eq!((simulated.upgraded, simulated.failed, simulated.end), (990, 10, SimulatedEnd::Complete));
         assert!(simulated.parallel <= 50, "{simulated:?}");
         let before: Vec<u32> = simulated.waves.iter().map(|wave| wave.upgraded_before).collect();
         assert!(before.len() == 4 && before[1] == 1 && before[2] <= 150 && before[3] <= 600, "{simulated:?}");
     }
 
     #[test]
+    fn upgrade_that_takes_years_is_unfinished() {
+        let settings = Change {
+            waves: Some((1..=19).chain([100]).collect()),
+            wave_ms: Some(device_group::WAVE_MS_MAX),
+            ..Change::default()
+        };
+        let slow = Fleet { settings, check_in: Duration::from_secs(24 * 60 * 60), ..fleet(20, 0) };
+        assert_eq!(slow.simulate(&SystemEntropy::new()).expect("valid settings").end, SimulatedEnd::Unfinished);
+    }
+
+    #[test]
     fn failures_pause_the_upgrade_before_it_spreads() {
         let simulated = fleet(1_000, 60).simulate(&SystemEntropy::new()).expect("valid settings");
-        assert!(simulated.is_paused && simulated.upgraded < 200, "{simulated:?}");
+        assert!(simulated.end == SimulatedEnd::Paused && simulated.waves.len() == 2, "{simulated:?}");
     }
 }

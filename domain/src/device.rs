@@ -1,8 +1,10 @@
 //! A device: a computer whose files are backed up, with its apps.
 //!
-//! Devices enrol with the key of their group, and check in regularly. A check-in reports the versions of the apps and the result
+//! Devices enroll with the key of their group, and check in regularly. A check-in reports the versions of the apps and the result
 //! of an upgrade, and may return an offer to upgrade: see [`crate::device_group`]. The node that receives it has checked the
 //! secret of the device, and submits a command only if something changes.
+
+mod rules;
 
 use std::fmt;
 
@@ -11,16 +13,15 @@ use serde::{Deserialize, Serialize};
 use crate::{
     access::{Place, Required},
     actor::Actor,
-    decision::{Outcome, Reply},
-    device_group::{self, change_rollout, offer, report_failure, with_key},
-    draft::Draft,
+    cursor::Revision,
+    device_group::Rollout,
     encoding::{Encoded, Kind},
     hash::Hash,
     level::Level,
     noun::{Noun, NounCommand, NounEvent, event_kinds},
     nouns::{DeviceGroupId, DeviceId, ObjectRef, ReleaseId},
     permission::Permission,
-    rejection::{FieldFault, Rejection},
+    rejection::Rejection,
     state::{Stamp, State, advance_past},
     table::Row,
     text::{Name, Text, escape_control},
@@ -28,6 +29,13 @@ use crate::{
     version::Version,
 };
 
+pub(crate) use rules::decide;
+
+/// The maximum number of devices.
+pub const DEVICES_MAX: u32 = 1_000_000;
+/// Changed apps are recorded at most this often, except with the result of an upgrade: 10 minutes. Clones of a device would
+/// otherwise write with every check-in.
+pub const APPS_INTERVAL_MS: u64 = 10 * 60 * 1_000;
 /// The maximum number of apps of a device.
 pub const APPS_MAX: u32 = 32;
 /// The maximum length of the details of a failure. Longer ones are truncated.
@@ -57,7 +65,7 @@ pub struct Device {
     pub last_seen: Timestamp,
     /// The time and actor of the first enrollment.
     pub created: Stamp,
-    /// The time and actor of the last change. Contacts are no changes.
+    /// The time and actor of the last change. A contact is not a change.
     pub changed: Stamp,
 }
 
@@ -80,6 +88,10 @@ pub struct Upgrade {
     pub step: Step,
     /// When it reached the step.
     pub since: Timestamp,
+    /// The revision of the offer.
+    pub offered: Revision,
+    /// The number of failed attempts. 0 after a success.
+    pub failures: u32,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -125,7 +137,7 @@ impl Noun for Device {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case", deny_unknown_fields)]
 pub enum Command {
-    /// A device enrols, perhaps again.
+    /// A device enrolls. A known one must have the same secret, and keeps its name and group.
     Enroll {
         /// The hash of the key of its group.
         key: Hash,
@@ -145,7 +157,7 @@ pub enum Command {
         name: Option<String>,
         group: Option<DeviceGroupId>,
     },
-    /// The device must enrol again to check in.
+    /// The device must enroll again to check in.
     Remove { device: DeviceId },
     CheckIn {
         device: DeviceId,
@@ -206,98 +218,6 @@ pub enum Event {
     },
 }
 
-pub(crate) fn decide(draft: &mut Draft<'_>, command: &Command) -> Outcome {
-    match command {
-        Command::Enroll { key, guid, name, platform, apps, secret } => {
-            let state = draft.state();
-            let (level, group) = (state.level(), with_key(state, key).ok_or(Rejection::EnrollmentRefused)?.id);
-            check_apps(apps)?;
-            let guid = Name::parse_at(level, "guid", guid, None)?;
-            let name = Name::parse_at(level, "name", name, None)?;
-            let platform = Name::parse_at(level, "platform", platform, None)?;
-            let known = state.devices().find(&guid.comparison_key());
-            let device = known.map_or(DeviceId(state.next().device), |device| device.id);
-            if known.is_some_and(|known| known.secret == *secret && known.apps == *apps) {
-                // The device repeats its request, because it did not get the answer.
-                return Ok(Reply::unchanged(device));
-            }
-            let reply = if known.is_some() { Reply::changed(device) } else { Reply::created(device) };
-            let (apps, secret) = (apps.clone(), *secret);
-            draft.emit(Event::Enrolled { device, guid, name, platform, group, apps, secret }.into());
-            Ok(reply)
-        }
-        Command::Edit { device, name, group } => {
-            let state = draft.state();
-            let current = existing(state, *device)?;
-            let name =
-                name.as_deref().map(|name| Name::parse_at(state.level(), "name", name, Some(&current.name))).transpose()?;
-            let name = name.filter(|name| *name != current.name);
-            if let Some(unknown) = group.filter(|group| state.device_groups().get(*group).is_none()) {
-                let fault = FieldFault::Unknown { object: unknown.into() };
-                return Err(Rejection::InvalidField { field: "group".into(), fault });
-            }
-            let group = group.filter(|group| *group != current.group);
-            if name.is_none() && group.is_none() {
-                return Ok(Reply::unchanged(*device));
-            }
-            draft.emit(Event::Edited { device: *device, name, group }.into());
-            Ok(Reply::changed(*device))
-        }
-        Command::Remove { device } => {
-            existing(draft.state(), *device)?;
-            draft.emit(Event::Removed { device: *device }.into());
-            Ok(Reply::removed(*device))
-        }
-        Command::CheckIn { device, apps, failure, available } => {
-            check_apps(apps)?;
-            let current = existing(draft.state(), *device)?;
-            let (group, has_changed) = (current.group, current.apps != *apps);
-            let offered = current.upgrade.as_ref().filter(|upgrade| !matches!(upgrade.step, Step::Upgraded));
-            let is_upgraded = offered.is_some_and(|upgrade| upgrade.is_reached_by(apps));
-            let has_offer = offered.is_some_and(|upgrade| matches!(upgrade.step, Step::Offered));
-            if has_changed {
-                draft.emit(Event::AppsChanged { device: *device, apps: apps.clone() }.into());
-            }
-            if is_upgraded {
-                draft.emit(Event::Upgraded { device: *device }.into());
-            } else if let Some(detail) = failure.as_ref().filter(|_| has_offer) {
-                let detail =
-                    detail.chars().filter(|character| !character.is_control()).take(DETAIL_CHARACTERS_MAX).collect::<String>();
-                draft.emit(Event::UpgradeFailed { device: *device, detail: Text::parse("failure", &detail)? }.into());
-                report_failure(draft, group)?;
-            }
-            if let Some((release, apps)) = available {
-                check_apps(apps)?;
-                offer(draft, *device, *release, apps)?;
-            }
-            Ok(if draft.is_empty() { Reply::unchanged(*device) } else { Reply::changed(*device) })
-        }
-        Command::RecordContact { devices } => {
-            let invalid = |fault| Rejection::InvalidField { field: "devices".into(), fault };
-            let first = devices.first().ok_or_else(|| invalid(FieldFault::Empty))?;
-            if devices.len() > CONTACTS_MAX as usize {
-                return Err(invalid(FieldFault::TooMany { entries_max: CONTACTS_MAX }));
-            }
-            let now = draft.now();
-            let state = draft.state();
-            let is_due = |device: &&DeviceId| state.devices().get(**device).is_some_and(|device| device.is_contact_due(now));
-            let due: Vec<_> = devices.iter().filter(is_due).copied().collect();
-            if due.is_empty() {
-                return Ok(Reply::unchanged(*first));
-            }
-            draft.emit(Event::Contacted { devices: due }.into());
-            Ok(Reply::changed(*first))
-        }
-    }
-}
-
-fn check_apps(apps: &[App]) -> Result<(), Rejection> {
-    if apps.len() <= APPS_MAX as usize {
-        return Ok(());
-    }
-    Err(Rejection::InvalidField { field: "apps".into(), fault: FieldFault::TooMany { entries_max: APPS_MAX } })
-}
-
 pub(crate) fn existing(state: &State, device: DeviceId) -> Result<&Device, Rejection> {
     state.devices().get(device).map(|device| &**device).ok_or(Rejection::NotFound { object: device.into() })
 }
@@ -311,9 +231,11 @@ impl Device {
 
 pub(crate) fn evolve(state: &mut State, event: &Event, stamp: Stamp) {
     match event {
+        Event::Enrolled { device, platform, apps, .. } if state.devices().get(*device).is_some() => {
+            change_by_contact(state, *device, stamp, |device| (device.platform, device.apps) = (platform.clone(), apps.clone()));
+        }
         Event::Enrolled { device, guid, name, platform, group, apps, secret } => {
-            leave_rollout(state, *device, stamp);
-            let created = state.tables.devices.get(*device).map_or(stamp, |device| device.created);
+            join_group(state, *group);
             advance_past(&mut state.header.next.device, device.0);
             state.tables.devices.put(Device {
                 id: *device,
@@ -325,13 +247,14 @@ pub(crate) fn evolve(state: &mut State, event: &Event, stamp: Stamp) {
                 secret: *secret,
                 upgrade: None,
                 last_seen: stamp.at,
-                created,
+                created: stamp,
                 changed: stamp,
             });
         }
         Event::Edited { device, name, group } => {
-            if group.is_some() {
-                leave_rollout(state, *device, stamp);
+            if let Some(group) = group {
+                leave_group(state, *device);
+                join_group(state, *group);
             }
             change(state, *device, stamp, |device| {
                 if let Some(name) = name {
@@ -343,37 +266,30 @@ pub(crate) fn evolve(state: &mut State, event: &Event, stamp: Stamp) {
             });
         }
         Event::Removed { device } => {
-            leave_rollout(state, *device, stamp);
+            leave_group(state, *device);
             state.tables.devices.remove(*device);
         }
         Event::AppsChanged { device, apps } => {
             change_by_contact(state, *device, stamp, |device| device.apps.clone_from(apps));
         }
         Event::UpgradeOffered { device, release, apps } => {
-            let before = state.tables.devices.get(*device).and_then(|device| device.upgrade.clone());
-            let is_retry = before.is_some_and(|before| before.release == *release && matches!(before.step, Step::Failed { .. }));
-            let upgrade = Upgrade { release: *release, apps: apps.clone(), step: Step::Offered, since: stamp.at };
+            let mut failures = 0;
+            count(state, *device, |rollout, last| {
+                failures = last.map_or(0, |last| last.failures);
+                rollout.count_offer(*device, last, stamp.at);
+            });
+            let upgrade = Upgrade {
+                release: *release,
+                apps: apps.clone(),
+                step: Step::Offered,
+                since: stamp.at,
+                offered: stamp.revision,
+                failures,
+            };
             change_by_contact(state, *device, stamp, |device| device.upgrade = Some(upgrade));
-            change_rollout_of(state, *device, stamp, |rollout| {
-                rollout.in_progress.retain(|_, since| stamp.at < since.plus_ms(device_group::OFFER_MS));
-                rollout.in_progress.insert(*device, stamp.at);
-                rollout.failed = rollout.failed.saturating_sub(is_retry.into());
-            });
         }
-        Event::Upgraded { device } => {
-            finish(state, *device, Step::Upgraded, stamp);
-            change_rollout_of(state, *device, stamp, |rollout| {
-                rollout.in_progress.remove(device);
-                rollout.upgraded = rollout.upgraded.saturating_add(1);
-            });
-        }
-        Event::UpgradeFailed { device, detail } => {
-            finish(state, *device, Step::Failed { detail: detail.clone() }, stamp);
-            change_rollout_of(state, *device, stamp, |rollout| {
-                rollout.in_progress.remove(device);
-                rollout.failed = rollout.failed.saturating_add(1);
-            });
-        }
+        Event::Upgraded { device } => finish(state, *device, Step::Upgraded, stamp),
+        Event::UpgradeFailed { device, detail } => finish(state, *device, Step::Failed { detail: detail.clone() }, stamp),
         Event::Contacted { devices } => {
             for device in devices {
                 state.tables.devices.change(*device, |device| device.last_seen = stamp.at);
@@ -398,32 +314,44 @@ fn change_by_contact(state: &mut State, device: DeviceId, stamp: Stamp, change: 
 }
 
 fn finish(state: &mut State, device: DeviceId, step: Step, stamp: Stamp) {
-    change_by_contact(state, device, stamp, |device| {
+    let is_success = step == Step::Upgraded;
+    count(state, device, |rollout, last| match last {
+        Some(last) if is_success => rollout.count_success(device, last, stamp.at),
+        Some(last) => rollout.count_failure(device, last),
+        None => {}
+    });
+    // This does not update `last_seen`, because a device also fails by being silent.
+    change(state, device, stamp, |device| {
         if let Some(upgrade) = &mut device.upgrade {
+            upgrade.failures = if is_success { 0 } else { upgrade.failures.saturating_add(1) };
             (upgrade.step, upgrade.since) = (step, stamp.at);
         }
     });
 }
 
-/// Changes the upgrade of the group of a device, if the device takes part in it.
-fn change_rollout_of(state: &mut State, device: DeviceId, stamp: Stamp, change: impl FnOnce(&mut device_group::Rollout)) {
-    let Some((group, release)) =
-        state.devices().get(device).and_then(|device| Some((device.group, device.upgrade.as_ref()?.release)))
-    else {
-        return;
-    };
-    let is_current = state
-        .device_groups()
-        .get(group)
-        .and_then(|group| group.rollout.as_ref())
-        .is_some_and(|rollout| rollout.release == release);
-    if is_current {
-        change_rollout(state, group, stamp, change);
-    }
+/// Updates the counts in the upgrade of a device's group. This keeps its entity tag: `If-Match` would fail all the time.
+fn count(state: &mut State, device: DeviceId, count: impl FnOnce(&mut Rollout, Option<&Upgrade>)) {
+    let Some(device) = state.tables.devices.get(device) else { return };
+    state.tables.device_groups.change(device.group, |group| {
+        if let Some(rollout) = &mut group.rollout {
+            let last = rollout.upgrade_of(device);
+            count(rollout, last);
+        }
+    });
 }
 
-fn leave_rollout(state: &mut State, device: DeviceId, stamp: Stamp) {
-    change_rollout_of(state, device, stamp, |rollout| _ = rollout.in_progress.remove(&device));
+fn join_group(state: &mut State, group: DeviceGroupId) {
+    state.tables.device_groups.change(group, |group| group.devices = group.devices.saturating_add(1));
+}
+
+fn leave_group(state: &mut State, device: DeviceId) {
+    let Some(device) = state.tables.devices.get(device) else { return };
+    state.tables.device_groups.change(device.group, |group| {
+        group.devices = group.devices.saturating_sub(1);
+        if let Some(rollout) = &mut group.rollout {
+            rollout.remove(device);
+        }
+    });
 }
 
 impl NounCommand for Command {
@@ -444,7 +372,7 @@ impl NounCommand for Command {
     }
 
     fn level(&self) -> Level {
-        Level::THIRD
+        Level::FOURTH
     }
 }
 
@@ -477,7 +405,7 @@ impl NounEvent for Event {
 impl fmt::Display for Command {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            Self::Enroll { name, .. } => write!(f, "enrol device “{}”", escape_control(name)),
+            Self::Enroll { name, .. } => write!(f, "enroll device “{}”", escape_control(name)),
             Self::Edit { device, .. } => write!(f, "edit {device}"),
             Self::Remove { device } => write!(f, "remove {device}"),
             Self::CheckIn { device, .. } => write!(f, "check-in of {device}"),

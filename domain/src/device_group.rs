@@ -1,15 +1,16 @@
-//! A device group: devices that enrol with the same key and are upgraded by the same rules.
+//! A device group: devices that enroll with the same key and are upgraded by the same rules.
 //!
 //! A [`Rollout`] upgrades the devices of a group to a release, in waves. No background task drives it: each check-in of a device
 //! is a command that may offer the device its upgrade, see [`crate::device::Command::CheckIn`].
 
 mod display;
 mod rollout;
+mod rollout_rules;
 
 use serde::{Deserialize, Serialize};
 
 use crate::{
-    access::{Place, Required},
+    access::{Place, Required, check_required},
     actor::Actor,
     alert,
     decision::{Outcome, Reply},
@@ -28,8 +29,9 @@ use crate::{
     text::Name,
 };
 
-pub use rollout::{OFFER_MS, Pause, Rollout, next_release};
-pub(crate) use rollout::{check_release, offer, report_failure};
+pub use rollout::{FailureSample, OFFER_MS, Pause, QUIET_MS, Rollout};
+pub use rollout_rules::{ReleaseObstacle, check_release, next_releases};
+pub(crate) use rollout_rules::{advance, fail};
 
 /// The maximum number of waves.
 pub const WAVES_MAX: u32 = 20;
@@ -41,15 +43,17 @@ pub const PARALLEL_MAX: u32 = 1_000;
 /// Minutes of a day.
 const MINUTES_PER_DAY: u16 = 24 * 60;
 
-/// Devices that enrol with the same key and are upgraded by the same rules.
+/// Devices that enroll with the same key and are upgraded by the same rules.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct DeviceGroup {
     pub id: DeviceGroupId,
     pub name: Name,
-    /// The hash of the key with which devices enrol. Without a key, no device can enrol.
+    /// The hash of the key with which devices enroll. Without a key, no device can enroll.
     pub enrollment_key: Option<Hash>,
     pub settings: Settings,
+    /// The number of its devices.
+    pub devices: u32,
     /// The last upgrade of the devices. New devices take part in it, too.
     pub rollout: Option<Rollout>,
     /// The time and actor of the creation.
@@ -64,7 +68,7 @@ pub struct DeviceGroup {
 pub struct Settings {
     /// Whether the devices follow the version of the authority without a request.
     pub automatic: bool,
-    /// The percentage of the devices that may upgrade in each wave after the first one, which has a single device. Rises to 100.
+    /// The percentage of the devices that each wave after the test device reaches. Rises to 100.
     pub waves: Vec<u8>,
     /// The shortest duration of a wave, in milliseconds.
     pub wave_ms: u64,
@@ -179,7 +183,7 @@ pub enum Command {
     },
     /// Fails while the group has devices.
     Remove { group: DeviceGroupId },
-    /// Replace the key with which devices enrol. Enrolled devices are not affected.
+    /// Replace the key with which devices enroll. Enrolled devices are not affected.
     ChangeKey {
         group: DeviceGroupId,
         /// The hash of the new key. `None` prevents further enrollments.
@@ -189,12 +193,12 @@ pub enum Command {
     Upgrade {
         group: DeviceGroupId,
         release: ReleaseId,
-        /// The device of the first wave. `None` chooses the first one that checks in.
+        /// The device that is upgraded first. `None` chooses the first one that checks in.
         test_device: Option<DeviceId>,
     },
     /// Offer the upgrade to no further device.
     Pause { group: DeviceGroupId },
-    /// Continue, and forget the failures so far.
+    /// Continue, and reset the failure rate.
     Resume { group: DeviceGroupId },
 }
 
@@ -238,9 +242,22 @@ pub enum Event {
     UpgradeResumed {
         group: DeviceGroupId,
     },
+    /// All devices that check in were offered the release.
+    UpgradeCompleted {
+        group: DeviceGroupId,
+        upgraded: u32,
+        failed: u32,
+    },
 }
 
 pub(crate) fn decide(draft: &mut Draft<'_>, command: &Command) -> Outcome {
+    if let Command::Create { settings, .. } | Command::Edit { settings, .. } = command
+        && settings.automatic == Some(true)
+    {
+        // This setting starts upgrades.
+        let actor = draft.actor();
+        check_required(draft.state(), actor, &Required::permission(Permission::DeviceUpgrade, Place::FLEET))?;
+    }
     match command {
         Command::Create { name, settings } => {
             let name = unused_name(draft.state(), name, None)?;
@@ -281,28 +298,14 @@ pub(crate) fn decide(draft: &mut Draft<'_>, command: &Command) -> Outcome {
             draft.emit(Event::KeyChanged { group: *group, key: *key }.into());
             Ok(Reply::changed(*group))
         }
-        Command::Upgrade { group, release, test_device } => {
-            let now = draft.now();
-            let state = draft.state();
-            let current = existing(state, *group)?;
-            check_release(state, *release, now)?;
-            let is_member = |device: DeviceId| state.devices().get(device).is_some_and(|device| device.group == *group);
-            if let Some(device) = test_device.filter(|device| !is_member(*device)) {
-                let fault = FieldFault::Unknown { object: device.into() };
-                return Err(Rejection::InvalidField { field: "test_device".into(), fault });
-            }
-            if current.rollout.as_ref().is_some_and(|rollout| rollout.release == *release) {
-                return Ok(Reply::unchanged(*group));
-            }
-            draft.emit(Event::UpgradeStarted { group: *group, release: *release, test_device: *test_device }.into());
-            alert::device_group_changed(draft, *group);
-            Ok(Reply::changed(*group))
-        }
+        Command::Upgrade { group, release, test_device } => rollout_rules::start(draft, *group, *release, *test_device),
         Command::Pause { group } => {
-            if existing(draft.state(), *group)?.is_paused() != Some(false) {
+            // A request also replaces a pause after failures, which a newer release would end.
+            if existing(draft.state(), *group)?.rollout.as_ref().is_none_or(|rollout| rollout.paused == Some(Pause::Requested)) {
                 return Ok(Reply::unchanged(*group));
             }
             draft.emit(Event::UpgradePaused { group: *group, pause: Pause::Requested }.into());
+            alert::device_group_changed(draft, *group);
             Ok(Reply::changed(*group))
         }
         Command::Resume { group } => {
@@ -320,7 +323,7 @@ pub(crate) fn existing(state: &State, group: DeviceGroupId) -> Result<&DeviceGro
     state.device_groups().get(group).map(|group| &**group).ok_or(Rejection::NotFound { object: group.into() })
 }
 
-/// The group whose devices enrol with the key with this hash.
+/// The group whose devices enroll with the key with this hash.
 pub fn with_key<'s>(state: &'s State, key: &Hash) -> Option<&'s DeviceGroup> {
     state.device_groups().iter().find(|group| group.enrollment_key.as_ref() == Some(key)).map(|group| &**group)
 }
@@ -347,6 +350,7 @@ pub(crate) fn evolve(state: &mut State, event: &Event, stamp: Stamp) {
                 name: name.clone(),
                 enrollment_key: None,
                 settings: settings.clone(),
+                devices: 0,
                 rollout: None,
                 created: stamp,
                 changed: stamp,
@@ -357,22 +361,23 @@ pub(crate) fn evolve(state: &mut State, event: &Event, stamp: Stamp) {
                 group.name.clone_from(name);
             }
             if let Some(settings) = settings {
+                // The current wave may have other devices now.
+                if let Some(rollout) = group.rollout.as_mut().filter(|_| settings.waves != group.settings.waves) {
+                    rollout.wave_since = stamp.at;
+                }
                 group.settings.clone_from(settings);
             }
         }),
         Event::Removed { group } => state.tables.device_groups.remove(*group),
         Event::KeyChanged { group, key } => change(state, *group, stamp, |group| group.enrollment_key = *key),
         Event::UpgradeStarted { group, release, test_device } => {
-            change(state, *group, stamp, |group| group.rollout = Some(Rollout::new(*release, *test_device, stamp.at)));
+            change(state, *group, stamp, |group| group.rollout = Some(Rollout::new(*release, *test_device, stamp)));
         }
-        Event::WaveStarted { group, wave } => {
-            change_rollout(state, *group, stamp, |rollout| (rollout.wave, rollout.wave_since) = (*wave, stamp.at));
-        }
-        Event::UpgradePaused { group, pause } => {
-            change_rollout(state, *group, stamp, |rollout| rollout.paused = Some(*pause));
-        }
-        Event::UpgradeResumed { group } => {
-            change_rollout(state, *group, stamp, |rollout| (rollout.paused, rollout.failed) = (None, 0));
+        Event::WaveStarted { group, wave } => change_rollout(state, *group, stamp, |rollout| rollout.start_wave(*wave, stamp.at)),
+        Event::UpgradePaused { group, pause } => change_rollout(state, *group, stamp, |rollout| rollout.paused = Some(*pause)),
+        Event::UpgradeResumed { group } => change_rollout(state, *group, stamp, |rollout| rollout.resume(stamp.at)),
+        Event::UpgradeCompleted { group, .. } => {
+            change_rollout(state, *group, stamp, |rollout| rollout.completed_at = Some(stamp.at));
         }
     }
 }
@@ -384,8 +389,8 @@ fn change(state: &mut State, group: DeviceGroupId, stamp: Stamp, change: impl Fn
     });
 }
 
-/// Changes the upgrade of a group, if it has one. Events of its devices call this, too.
-pub(crate) fn change_rollout(state: &mut State, group: DeviceGroupId, stamp: Stamp, change: impl FnOnce(&mut Rollout)) {
+/// Changes the upgrade of a group, if it has one.
+fn change_rollout(state: &mut State, group: DeviceGroupId, stamp: Stamp, change: impl FnOnce(&mut Rollout)) {
     self::change(state, group, stamp, |group| {
         if let Some(rollout) = &mut group.rollout {
             change(rollout);
@@ -415,7 +420,7 @@ impl NounCommand for Command {
     }
 
     fn level(&self) -> Level {
-        Level::THIRD
+        Level::FOURTH
     }
 }
 
@@ -429,6 +434,7 @@ impl NounEvent for Event {
         WaveStarted => "device_group.wave_started",
         UpgradePaused => "device_group.upgrade_paused",
         UpgradeResumed => "device_group.upgrade_resumed",
+        UpgradeCompleted => "device_group.upgrade_completed",
     }
 
     fn subject(&self) -> ObjectRef {
@@ -440,6 +446,7 @@ impl NounEvent for Event {
             | Self::UpgradeStarted { group, .. }
             | Self::WaveStarted { group, .. }
             | Self::UpgradePaused { group, .. }
+            | Self::UpgradeCompleted { group, .. }
             | Self::UpgradeResumed { group } => (*group).into(),
         }
     }

@@ -18,8 +18,10 @@ impl Level {
     pub const SECOND: Self = Self(2);
     /// The third level, with users, roles, releases and upgrades.
     pub const THIRD: Self = Self(3);
+    /// The fourth level, with devices.
+    pub const FOURTH: Self = Self(4);
     /// The newest level that this program supports. New clusters start at it.
-    pub const SUPPORTED: Self = Self::THIRD;
+    pub const SUPPORTED: Self = Self::FOURTH;
 
     #[must_use]
     pub const fn next(self) -> Self {

@@ -10,10 +10,14 @@ use crate::{
     access::Place,
     actor::Actor,
     cursor::{Cursor, Revision},
+    device_group::ReleaseObstacle,
     excerpt::Excerpt,
     ids::{ServerGuid, StoreId},
     level::Level,
-    nouns::{AlertId, AuthorityNodeId, JoinTokenId, ObjectRef, OperationId, RoleId, ServerId, StorePointId, UpgradeId, UserId},
+    nouns::{
+        AlertId, AuthorityNodeId, DeviceId, JoinTokenId, ObjectRef, OperationId, RoleId, ServerId, StorePointId, UpgradeId,
+        UserId,
+    },
     path::AbsolutePath,
     permission::Permission,
     text::Name,
@@ -213,11 +217,10 @@ pub enum Rejection {
         /// The authority's version.
         current: Version,
     },
-    /// Devices cannot be upgraded to the release: it was withdrawn, or an authority node runs an older version.
+    /// Devices cannot be upgraded to the release. Written from feature level 4 on, like the variant below.
     ReleaseNotForDevices {
         version: Version,
-        /// The lowest version of the authority nodes.
-        authority: Option<Version>,
+        obstacle: ReleaseObstacle,
     },
     /// No device group has this enrollment key.
     EnrollmentRefused,
@@ -334,6 +337,10 @@ pub enum FieldFault {
     },
     /// The percentages of the waves do not rise from at least 1 to 100.
     WavesNotRising,
+    /// The device does not exist, or belongs to another group.
+    NotInGroup {
+        device: DeviceId,
+    },
     /// Not an Argon2id hash.
     #[serde(rename = "no_password_hash")]
     InvalidPasswordHash,

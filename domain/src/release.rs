@@ -98,10 +98,21 @@ pub struct File {
 /// The component that authority nodes and storage servers run.
 const SERVER_COMPONENT: &str = "server";
 
+impl File {
+    fn is_server(&self) -> bool {
+        self.component.as_str().eq_ignore_ascii_case(SERVER_COMPONENT)
+    }
+}
+
 impl Terms {
+    /// Whether there is a file for devices.
+    pub fn has_apps(&self) -> bool {
+        !self.files.iter().all(File::is_server)
+    }
+
     /// The file that installs the server on a machine with this platform: see [`matching_platform`].
     pub fn server_file(&self, platform: &str) -> Option<&File> {
-        let files = || self.files.iter().filter(|file| file.component.as_str().eq_ignore_ascii_case(SERVER_COMPONENT));
+        let files = || self.files.iter().filter(|file| file.is_server());
         let platform = matching_platform(platform, files().map(|file| file.platform.as_str()))?;
         files().find(|file| file.platform.as_str() == platform)
     }
@@ -184,6 +195,11 @@ pub enum Event {
     Withdrawn {
         release: ReleaseId,
         reason: Text,
+    },
+    /// An upgrade to it was not started, because the waiting period lasts until this time.
+    UpgradeRefused {
+        release: ReleaseId,
+        until: Timestamp,
     },
 }
 
@@ -284,6 +300,7 @@ pub(crate) fn evolve(state: &mut State, event: &Event, stamp: Stamp) {
                 changed: stamp,
             });
         }
+        Event::UpgradeRefused { .. } => {}
         Event::Withdrawn { release, reason } => releases.change(*release, |release| {
             release.withdrawn = Some(reason.clone());
             release.changed = stamp;
@@ -323,11 +340,14 @@ impl NounEvent for Event {
     event_kinds! {
         Added => "release.added",
         Withdrawn => "release.withdrawn",
+        UpgradeRefused => "release.upgrade_refused",
     }
 
     fn subject(&self) -> ObjectRef {
         match self {
-            Self::Added { release, .. } | Self::Withdrawn { release, .. } => (*release).into(),
+            Self::Added { release, .. } | Self::Withdrawn { release, .. } | Self::UpgradeRefused { release, .. } => {
+                (*release).into()
+            }
         }
     }
 }
@@ -345,6 +365,9 @@ impl fmt::Display for Event {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::Added { release, version, key, .. } => write!(f, "{release} added: version {version}, signed with {key}"),
+            Self::UpgradeRefused { release, until } => {
+                write!(f, "upgrade to {release} refused: the waiting period lasts until {until}")
+            }
             Self::Withdrawn { release, reason } => write!(f, "{release} withdrawn: {}", escape_control(reason.as_str())),
         }
     }

@@ -10,6 +10,7 @@
 mod display;
 mod noun;
 mod rules;
+mod stopping;
 
 use std::mem;
 
@@ -33,6 +34,7 @@ use crate::{
 };
 
 pub(crate) use rules::{cancel_join, decide, online};
+pub use stopping::{Redundancy, StopEffect, usable_store_points};
 
 /// A storage server, or the tombstone of a removed one.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]

@@ -93,6 +93,12 @@ impl Text {
         Err(Rejection::InvalidField { field: field.to_owned(), fault })
     }
 
+    /// The beginning of a program's output, in one line. It cannot be rejected, because that would hide the failure that it explains.
+    pub(crate) fn of_output(output: &str, characters_max: usize) -> Self {
+        let printable = output.chars().map(|character| if acts_on_terminal(character) { ' ' } else { character });
+        Self(printable.take(characters_max.min(TEXT_CHARACTERS_MAX as usize)).collect::<String>().trim().to_owned())
+    }
+
     /// Parses a text by the rules of a feature level. `current` is the present text, if any, which stays valid.
     pub fn parse_at(level: Level, field: &'static str, text: &str, current: Option<&Self>) -> Result<Self, Rejection> {
         if let Some(current) = current.filter(|current| current.0 == text) {

@@ -14,7 +14,7 @@
 //!
 //! A machine announces its version after each start, and acts on its [`Step`]:
 //!
-//! | step | while installing | on the way back |
+//! | step | while installing | in a rollback |
 //! |---|---|---|
 //! | none | fetches the program, verifies and tests it, and reports [`Report::Prepared`] | waits |
 //! | `Ordered` | starts the program of the release | starts its former program |
@@ -33,9 +33,10 @@ mod turn;
 use serde::{Deserialize, Serialize};
 
 use crate::{
+    device::App,
     encoding::{Encoded, Kind},
     hash::Hash,
-    nouns::{AuthorityNodeId, ObjectRef, ReleaseId, ServerId, UpgradeId},
+    nouns::{AuthorityNodeId, DeviceId, ObjectRef, ReleaseId, ServerId, UpgradeId},
     rejection::Blocker,
     state::{Stamp, State, advance_past},
     table::Row,
@@ -178,7 +179,7 @@ pub enum Failure {
 pub struct Options {
     /// How many storage servers of a destination may switch at the same time.
     pub parallel: u32,
-    /// The pause after each storage server, in milliseconds. There is none on the way back.
+    /// The pause after each storage server, in milliseconds. There is none in a rollback.
     pub pause_ms: u64,
     /// Finalise by itself this long after the installation, in milliseconds.
     pub finalize_after_ms: Option<u64>,
@@ -329,6 +330,9 @@ pub struct Observed {
     pub free_bytes: Vec<(AuthorityNodeId, u64)>,
     /// The files of the release that the node does not have.
     pub missing_files: Vec<Hash>,
+    /// The apps of devices that do not work with the release. Only its manifest has the compatible versions.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub incompatible_apps: Vec<(DeviceId, App)>,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -346,6 +350,8 @@ pub enum Command {
         /// The revision that the plan is based on.
         plan: crate::Revision,
     },
+    /// Record that the actor has tried to start an upgrade within the waiting period. A rejected command has no events.
+    RecordRefusal { release: ReleaseId },
     /// Order no further machine to switch.
     Pause { upgrade: UpgradeId },
     /// Continue, and try machines that have failed again. The leader resumes an upgrade whose failed machine was removed or

@@ -66,7 +66,7 @@ impl Selection {
         }
         self.installed = installed.clone();
         self.failed = None;
-        // The way back from a trial needs no other trial.
+        // The rollback from a trial needs no other trial.
         self.trial = (*version != self.selected).then(|| Trial { version: version.clone(), starts: 0 });
     }
 
@@ -172,7 +172,7 @@ mod tests {
         selection.begin_trial();
         selection.confirm(&version("0.2.0"));
         assert!(!selection.is_superseded_by(&version("0.1.0")) && selection.is_superseded_by(&version("0.3.0")));
-        // The way back to 0.2.0 is later than the installation of 0.3.0.
+        // The rollback to 0.2.0 is later than the installation of 0.3.0.
         selection.switch(&version("0.3.0"), &version("0.3.0"), &version("0.2.0"));
         selection.begin_trial();
         selection.confirm(&version("0.2.0"));

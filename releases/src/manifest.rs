@@ -140,12 +140,16 @@ impl Manifest {
         self.expires.is_some_and(|last_day| last_day.has_passed(now))
     }
 
+    /// The component with this name, ignoring case.
+    pub fn component(&self, name: &str) -> Option<&Component> {
+        self.components.iter().find(|known| known.name.eq_ignore_ascii_case(name))
+    }
+
     /// The file that upgrades an installed component on a machine with this platform, and the version that it installs. `None` if
     /// the component needs no upgrade, or if the release has none for it.
     pub fn upgrade_of(&self, component: &str, installed: &Version, platform: &str) -> Option<(&Version, &ReleaseFile)> {
-        let component = self.components.iter().find(|known| known.name.eq_ignore_ascii_case(component))?;
-        let name = matching_platform(platform, component.platforms.iter().map(|known| known.name.as_str()))?;
-        let supported = component.platforms.iter().find(|known| known.name == name && known.upgraded)?;
+        let component = self.component(component)?;
+        let supported = component.platform(platform).filter(|known| known.upgraded)?;
         let version = supported.bundled.iter().max().filter(|version| *version > installed)?;
         let files = || self.files.iter().filter(|file| file.component == component.name);
         let name = matching_platform(platform, files().map(|file| file.platform.as_str()))?;
@@ -225,10 +229,15 @@ impl Component {
         Ok(())
     }
 
+    /// The entry that fits a machine with this platform best.
+    fn platform(&self, machine: &str) -> Option<&Platform> {
+        let name = matching_platform(machine, self.platforms.iter().map(|known| known.name.as_str()))?;
+        self.platforms.iter().find(|known| known.name == name)
+    }
+
     /// Whether this version of the component works with the release.
     pub fn is_compatible(&self, platform: &str, version: &Version) -> bool {
-        let listed = self.platforms.iter().find(|listed| listed.name == platform || listed.name == ALL_OPERATING_SYSTEMS);
-        listed.is_some_and(|listed| {
+        self.platform(platform).is_some_and(|listed| {
             listed.bundled.contains(version) || listed.compatible.iter().any(|pattern| pattern.matches(version))
         })
     }

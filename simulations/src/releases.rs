@@ -1,8 +1,10 @@
-//! The releases of a simulated fleet. Their programs are the same, but state different versions.
+//! The releases of a simulated fleet. Their programs are the same, but state different versions and feature levels.
 
 use bursar_domain::{Level, Version};
-use bursar_releases::{Manifest, NewSignature, RehearsalRelease, generate_key, sign};
+use bursar_releases::{Component, Manifest, NewSignature, RehearsalRelease, ReleaseFile, generate_key, sign};
 
+/// The component that devices run.
+pub const APP: &str = "backup app";
 /// The waiting period after each upgrade, in hours. No run lasts that long.
 const WAITING_HOURS: u32 = 1;
 /// All releases are generated here.
@@ -26,6 +28,11 @@ pub fn version(release: u32) -> Version {
     format!("{}.0.0", release + 1).parse().expect("a version")
 }
 
+/// The feature level that a version supports. The first upgrade raises the level of the cluster.
+pub fn level(running: &Version) -> Level {
+    if *running == version(0) { Level(Level::SUPPORTED.0 - 1) } else { Level::SUPPORTED }
+}
+
 impl Publisher {
     pub fn new() -> Self {
         Self { key: generate_key().expect("a key") }
@@ -35,8 +42,15 @@ impl Publisher {
         let version = version(number);
         let (file_name, file) = (format!("bursar-{version}"), format!("the program of version {version}").into_bytes());
         let platform = bursar::program::facts().platform;
-        let release = RehearsalRelease::of_program(&file[..], &file_name, &platform, &version, Level::SUPPORTED).expect(VALID);
-        let manifest = Manifest::parse(release.manifest.as_bytes()).expect(VALID);
+        let release = RehearsalRelease::of_program(&file[..], &file_name, &platform, &version, level(&version)).expect(VALID);
+        let mut manifest = Manifest::parse(release.manifest.as_bytes()).expect(VALID);
+        // The app has the same contents as the server, so it needs no upload of its own.
+        manifest.components.push(Component { name: APP.to_owned(), ..manifest.components[0].clone() });
+        manifest.files.push(ReleaseFile {
+            component: APP.to_owned(),
+            name: format!("app-{version}"),
+            ..manifest.files[0].clone()
+        });
         let manifest = Manifest { waiting_hours: WAITING_HOURS, ..manifest }.to_json().expect(VALID);
         let signature = sign(manifest.as_bytes(), "manifest.json", &self.key, None).expect(VALID);
         NewRelease { manifest, signature, file_name, file }

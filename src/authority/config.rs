@@ -151,7 +151,7 @@ impl CheckedSettings for Config {
         }
         let one = pairs(advertised).find(|(one, other)| one == other);
         let others = [&listen.peer, &listen.api, &listen.control];
-        let of_devices = || others.into_iter().zip(&listen.devices).find(|(one, other)| overlap(one, other));
+        let of_devices = || others.into_iter().zip(listen.devices.iter().cycle()).find(|(one, other)| overlap(one, other));
         let one = one.or_else(|| pairs(others).find(|(one, other)| overlap(one, other))).or_else(of_devices);
         if let Some((_, port)) = one {
             return Err(ConfigFault::PortConflict(port.clone()));
@@ -204,6 +204,16 @@ mod tests {
         let advertised = Advertised { peer, api, control };
         let (raft, checkpoints, fleet) = (RaftTiming::default(), Checkpoints::default(), FleetTiming::default());
         Config { listen, advertised, plain_http_on_loopback: false, raft, checkpoints, fleet }
+    }
+
+    #[test]
+    fn device_port_differs_from_all_others() {
+        let ports = ["127.0.0.1:4283", "127.0.0.1:4285", "127.0.0.1:4288"];
+        for taken in ports {
+            let mut config = config(ports, ports);
+            config.listen.devices = Some(taken.parse().unwrap());
+            assert!(matches!(config.check(), Err(ConfigFault::PortConflict(_))), "{taken}");
+        }
     }
 
     #[test]

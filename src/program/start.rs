@@ -186,7 +186,7 @@ fn replace_with(program: PathBuf) -> ReplaceError {
     ReplaceError::Start { source: command.exec(), program }
 }
 
-/// Checks that a program can be run at all: there would be no way back from one that lacks a library.
+/// Checks that a program can be run at all: there would be no rollback from one that lacks a library.
 async fn check_starts(program: &Path) -> Result<(), ReplaceError> {
     let mut command = Command::new(program);
     command.arg("--version").stdin(Stdio::null()).kill_on_drop(true);

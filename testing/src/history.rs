@@ -181,7 +181,12 @@ impl History {
         {
             return self.upgrade(state, current, administrator);
         }
-        if state.level() >= Level::THIRD && self.dice.chance(15) {
+        if let Some(last) = state.upgrades().iter().next_back().filter(|last| last.phase == upgrade::Phase::Finalized)
+            && self.dice.chance(5)
+        {
+            return (administrator, upgrade::Command::RecordRefusal { release: last.release }.into());
+        }
+        if state.level() >= Level::FOURTH && self.dice.chance(20) {
             return self.device(state, administrator);
         }
         match self.dice.below(100) {
@@ -202,7 +207,8 @@ impl History {
     }
 
     fn create_cluster(&mut self) -> cluster::Command {
-        let level = self.dice.perhaps(70, |dice| dice.pick(&[Level::SECOND, Level::THIRD, Level::THIRD]));
+        let level =
+            self.dice.perhaps(70, |dice| dice.pick(&[Level::SECOND, Level::THIRD, Level::FOURTH, Level::FOURTH, Level::FOURTH]));
         let founded_at = level.unwrap_or(Level::FIRST);
         let mut node = self.facts_at(founded_at);
         if self.dice.chance(90) {
@@ -375,7 +381,7 @@ impl History {
             api_address: address(dice),
             control_address: address(dice),
             version: if dice.chance(85) { "0.1.0".to_owned() } else { format!("0.{}.0", dice.below(3)) },
-            supported: Level(dice.pick(&[1, 2, 3, 3, 3, 0])),
+            supported: Level(dice.pick(&[1, 2, 3, 4, 4, 4, 4, 0])),
             platform: None,
         }
     }

@@ -107,7 +107,8 @@ async fn set_enrollment_key(State(service): State<Service>, Id(id): Id, mutation
 
 /// Upgrade the devices of a group to a release, first a single device, then in waves.
 ///
-/// All authority nodes must run the release or a newer one, and no upgrade of the authority may be in progress.
+/// All authority nodes must run the release or a newer one, and no upgrade of the authority may be in progress. Until the test
+/// device has succeeded, another one can be chosen. Choosing an older release than the newest switches automatic upgrades off.
 #[utoipa::path(post, path = "/api/v1/device-groups/{id}/upgrade", tag = "devices", operation_id = "upgrade_devices",
     params(("id" = u64, Path)), request_body = UpgradeDevices, security(("token" = ["device.upgrade"])),
     responses((status = 200, description = "The updated device group.", body = device_groups::DeviceGroup)))]
@@ -126,7 +127,7 @@ async fn pause(State(service): State<Service>, Id(id): Id, Bodiless(call): Bodil
     service.change(call, device_groups::pause(DeviceGroupId(id))).await
 }
 
-/// Resume the upgrade of the devices. Failures so far no longer count.
+/// Resume the upgrade of the devices. The failure rate is reset, and failed devices try again.
 #[utoipa::path(post, path = "/api/v1/device-groups/{id}/resume", tag = "devices", operation_id = "resume_device_upgrade",
     params(("id" = u64, Path)), security(("token" = ["device.upgrade"])),
     responses((status = 200, description = "The updated device group.", body = device_groups::DeviceGroup)))]

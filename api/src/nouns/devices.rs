@@ -2,6 +2,7 @@
 
 mod check_in;
 mod client;
+mod offers;
 
 use axum::extract::State;
 use bursar_domain::{self as domain, DeviceId, Permission, device::Device, table::Table};
@@ -22,6 +23,7 @@ use crate::{
 
 pub(crate) use check_in::{Contacts, routes as client_routes};
 pub(crate) use client::DeviceClient;
+pub(crate) use offers::incompatible_apps;
 
 impl Resource for Device {
     type Representation = devices::Device;

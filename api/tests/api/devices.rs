@@ -1,4 +1,4 @@
-//! Devices enrol, check in and download the release that they are offered.
+//! Devices enroll, check in and download the release that they are offered.
 
 use axum::http::{Method, StatusCode};
 use bursar_releases::{Manifest, TEMPLATE};
@@ -33,12 +33,12 @@ async fn world_with_app() -> World {
 }
 
 #[tokio::test]
-async fn devices_enrol_with_the_key_of_their_group() {
+async fn devices_enroll_with_the_key_of_their_group() {
     let world = world_with_app().await;
     world.enrollment("laptop", "another-key-with-many-characters-1").send().await.refuses(401, "enrollment_refused");
     let revision = world.authority.state().revision();
     let device = world.enroll("laptop").await;
-    assert_eq!(world.enroll("laptop").await, device, "a repeated request enrols the device once");
+    assert_eq!(world.enroll("laptop").await, device, "a repeated request enrolls the device once");
     assert_eq!(world.authority.state().revision(), revision.next());
 
     let short = json!({ "key": "short" });
@@ -99,4 +99,42 @@ async fn failure_of_the_first_device_pauses_the_upgrade() {
     assert_eq!(alerts["items"][0]["kind"], "device_upgrade_paused");
     let resumed = world.post_without_body("/api/v1/device-groups/1/resume").send().await;
     assert_eq!(resumed.json()["upgrade"]["paused"], json!(null));
+}
+
+#[tokio::test]
+async fn group_shows_what_its_upgrade_waits_for() {
+    let world = world_with_app().await;
+    let device = world.enroll("laptop").await;
+    let waits_for = async || world.get("/api/v1/device-groups/1").send().await.json()["upgrade"]["waiting_on"]["code"].clone();
+    world.post("/api/v1/device-groups/1/upgrade", &json!({ "release": VERSION })).send().await;
+    assert_eq!(waits_for().await, "test_device");
+    world.check_in(device, "4.2.0", None).await;
+    world.check_in(device, VERSION, None).await;
+    assert_eq!(waits_for().await, "devices");
+    world.post_without_body("/api/v1/device-groups/1/pause").send().await;
+    assert_eq!(waits_for().await, "paused");
+    world.machines_run("4.2.0");
+    assert_eq!(waits_for().await, "release");
+}
+
+#[tokio::test]
+async fn repeated_and_too_many_apps_are_refused() {
+    let world = world_with_app().await;
+    let device = world.enroll("laptop").await;
+    let app = |component: &str| json!({ "component": component, "version": "1.0" });
+    for apps in [vec![app("backup app"), app("Backup App")], (0..33).map(|number| app(&number.to_string())).collect()] {
+        let check_in = world.by_device(device, Method::POST, "/api/v1/devices/check-in").body(&json!({ "apps": apps }));
+        check_in.send().await.refuses(400, "malformed_request");
+    }
+}
+
+#[tokio::test]
+async fn plan_names_incompatible_devices() {
+    let world = world_with_app().await;
+    world.enroll("current").await;
+    world.enrollment_with("outdated", ENROLLMENT_KEY, "3.6.4").send().await;
+    let plan = world.plan(&[]).await;
+    let findings = plan["findings"].as_array().unwrap().iter().filter(|finding| finding["code"] == "device_compatible");
+    let reasons: Vec<_> = findings.map(|finding| &finding["reason"]).collect();
+    assert_eq!(reasons, ["device 2 “outdated”: an app does not work with the release (backup app 3.6.4)"]);
 }

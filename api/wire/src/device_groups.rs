@@ -1,4 +1,6 @@
-//! Device groups: devices that enrol with the same key and are upgraded by the same rules.
+//! Device groups: devices that enroll with the same key and are upgraded by the same rules.
+
+mod waits;
 
 use bursar_domain::{Command, DeviceGroupId, DeviceId, LedgerTime, ReleaseId, State, device_group};
 use serde::{Deserialize, Serialize};
@@ -11,18 +13,22 @@ use crate::{
     times::rfc3339,
 };
 
-/// The minimum length of an enrollment key, so that nobody can guess it.
+pub use waits::GroupUpgradeWait;
+
+/// The minimum length of an enrollment key, so that it cannot be guessed.
 const KEY_CHARACTERS_MIN: usize = 32;
 
-/// Devices that enrol with the same key and are upgraded by the same rules.
+/// Devices that enroll with the same key and are upgraded by the same rules.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 pub struct DeviceGroup {
     /// Number of the group.
     pub id: u64,
     /// Name of the group, unique among the device groups.
     pub name: String,
-    /// Whether the group has an enrollment key. Without one, no device can enrol.
+    /// Whether the group has an enrollment key. Without one, no device can enroll.
     pub enrollable: bool,
+    /// Number of devices in the group.
+    pub devices: u32,
     /// How the devices are upgraded.
     pub upgrade_rules: UpgradeRules,
     /// The last upgrade of the devices; null if there was none.
@@ -40,7 +46,7 @@ pub struct DeviceGroup {
 pub struct UpgradeRules {
     /// Whether the devices are upgraded automatically after the authority.
     pub automatic: bool,
-    /// Percentages of the devices that can upgrade in each wave. Before the first wave, a single device is upgraded.
+    /// Percentages of the devices that the waves after the test device reach.
     pub waves: Vec<u8>,
     /// Minimum duration of a wave in seconds.
     pub wave_seconds: u64,
@@ -74,8 +80,14 @@ pub struct GroupUpgrade {
     pub upgrading: u64,
     /// Number of devices that were upgraded.
     pub upgraded: u32,
-    /// Number of devices on which the upgrade failed since it was started or resumed.
+    /// Number of devices on which the upgrade failed, and that were not upgraded since.
     pub failed: u32,
+    /// What the upgrade waits for; null if it is complete and not paused.
+    pub waiting_on: Option<GroupUpgradeWait>,
+    /// Earliest time at which the upgrade is complete; null if it is complete or paused, and until the test device has succeeded.
+    pub earliest_end: Option<String>,
+    /// When the upgrade was completed: no further device had needed it for a day. Devices that check in later are still upgraded.
+    pub completed_at: Option<String>,
 }
 
 impl DeviceGroup {
@@ -84,6 +96,7 @@ impl DeviceGroup {
         Self {
             id: group.id.0,
             name: group.name.to_string(),
+            devices: group.devices,
             enrollable: group.enrollment_key.is_some(),
             upgrade_rules: UpgradeRules {
                 automatic,
@@ -103,17 +116,22 @@ impl DeviceGroup {
 
 impl GroupUpgrade {
     fn of(state: &State, group: &device_group::DeviceGroup, rollout: &device_group::Rollout, now: LedgerTime) -> Self {
+        let time = |time| rfc3339(now.to_clock_time(time));
+        let is_running = rollout.paused.is_none() && rollout.completed_at.is_none();
         Self {
             release: rollout.release.0,
             version: state.releases().get(rollout.release).map(|release| release.version.to_string()).unwrap_or_default(),
             paused: rollout.paused.map(|pause| pause.code().to_owned()),
             wave: rollout.wave,
             wave_percent: rollout.percent(&group.settings),
-            wave_since: rfc3339(now.to_clock_time(rollout.wave_since)),
+            wave_since: time(rollout.wave_since),
             test_device: rollout.test_device.map(|device| device.0),
-            upgrading: rollout.upgrading(now.ledger) as u64,
+            upgrading: rollout.in_progress.len() as u64,
             upgraded: rollout.upgraded,
             failed: rollout.failed,
+            waiting_on: GroupUpgradeWait::of(state, &group.settings, rollout, now),
+            earliest_end: rollout.earliest_end(&group.settings).filter(|_| is_running).map(time),
+            completed_at: rollout.completed_at.map(time),
         }
     }
 }
@@ -211,7 +229,7 @@ pub fn remove(group: DeviceGroupId) -> Command {
     device_group::Command::Remove { group }.into()
 }
 
-/// The key with which devices enrol in a group.
+/// The key with which devices enroll in a group.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
 pub struct SetEnrollmentKey {

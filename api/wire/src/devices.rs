@@ -1,5 +1,7 @@
 //! Devices: computers whose files are backed up. Also the messages that they exchange with the authority.
 
+use std::collections::BTreeMap;
+
 use bursar_domain::{Command, DeviceGroupId, DeviceId, LedgerTime, Name, State, device};
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
@@ -70,7 +72,7 @@ pub enum DeviceStep {
     Offered,
     /// The device has the release.
     Upgraded,
-    /// The device could not install the release, and tries again after an hour.
+    /// The device could not install the release, or did not report in time. It tries again later.
     Failed,
 }
 
@@ -88,8 +90,19 @@ impl App {
         Ok(device::App { component, version })
     }
 
+    /// Parses the field `apps` of a request. The result is sorted, so that reordering is not a change.
     pub fn parse_all(apps: &[Self]) -> Result<Vec<device::App>, FieldError> {
-        apps.iter().enumerate().map(|(index, app)| app.parse(index)).collect()
+        if apps.len() > device::APPS_MAX as usize {
+            return Err(FieldError::new("/apps", format!("must have at most {} entries", device::APPS_MAX)));
+        }
+        let mut parsed = BTreeMap::new();
+        for (index, app) in apps.iter().enumerate() {
+            let app = app.parse(index)?;
+            if let Some(first) = parsed.insert(app.component.comparison_key(), app) {
+                return Err(FieldError::new("/apps", format!("must not list “{}” twice", first.component)));
+            }
+        }
+        Ok(parsed.into_values().collect())
     }
 }
 
@@ -145,7 +158,7 @@ pub fn remove(device: DeviceId) -> Command {
     device::Command::Remove { device }.into()
 }
 
-/// The request of a device to enrol, perhaps again.
+/// The request of a device to enroll, perhaps again.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
 pub struct EnrollDevice {
@@ -159,7 +172,8 @@ pub struct EnrollDevice {
     pub platform: String,
     /// Installed apps, at most 32.
     pub apps: Vec<App>,
-    /// The secret with which the device will check in: at least 32 random characters, chosen by the device.
+    /// The secret with which the device will check in: at least 32 random characters, chosen by the device. A known
+    /// device must send the same secret again.
     pub secret: Secret,
 }
 
@@ -179,6 +193,23 @@ impl EnrollDevice {
 pub struct EnrolledDevice {
     /// Number of the device. The device checks in with `Authorization: Bearer <number>.<secret>`.
     pub id: u64,
+    /// Name of the device. A known device keeps its name.
+    pub name: String,
+    /// Name of the device group. A known device stays in its group.
+    pub group_name: String,
+}
+
+impl EnrolledDevice {
+    /// After a dry run, the device may not exist. Then the names are empty.
+    pub fn of(state: &State, id: DeviceId) -> Self {
+        let device = state.devices().get(id);
+        let group = device.and_then(|device| state.device_groups().get(device.group));
+        Self {
+            id: id.0,
+            name: device.map(|device| device.name.to_string()).unwrap_or_default(),
+            group_name: group.map(|group| group.name.to_string()).unwrap_or_default(),
+        }
+    }
 }
 
 /// The regular report of a device.

@@ -7,6 +7,7 @@ use bursar_domain::hash::hex;
 use bursar_net::{Entropy, SystemEntropy};
 use bursar_wire::{
     Secret,
+    client::NodeUrl,
     destinations::Window,
     device_groups::{
         CreateDeviceGroup, DeviceGroup, EditDeviceGroup, EditUpgradeRules, GroupUpgrade, SetEnrollmentKey, UpgradeDevices,
@@ -50,7 +51,7 @@ pub enum DeviceGroupCommand {
         #[command(flatten)]
         options: ChangeOptions,
     },
-    /// Change a device group
+    /// Change a device group; rules that are not given keep their values
     Edit {
         /// ID or name of the group
         device_group: String,
@@ -69,19 +70,19 @@ pub enum DeviceGroupCommand {
         #[command(flatten)]
         options: ConfirmedOptions,
     },
-    /// Create a new enrollment file, with which devices enrol in the group; earlier files become invalid
+    /// Create a new enrollment file, with which devices enroll in the group; earlier files become invalid
     Enrollment {
         /// ID or name of the group
         device_group: String,
-        /// URL at which devices reach an authority node; repeatable [default: those of this command]
+        /// URL at which devices reach an authority node; repeatable [default: the API URLs]
         #[arg(long = "device-url", value_name = "URL")]
-        urls: Vec<String>,
+        device_urls: Vec<NodeUrl>,
         #[command(flatten)]
         secret: SecretOptions,
         #[command(flatten)]
         options: ChangeOptions,
     },
-    /// Upgrade the devices to a release: first a single device, then in waves
+    /// Upgrade the devices to a release: first a test device, then in waves
     Upgrade {
         /// ID or name of the group
         device_group: String,
@@ -100,7 +101,7 @@ pub enum DeviceGroupCommand {
         #[command(flatten)]
         options: EditOptions,
     },
-    /// Resume the upgrade, and forget its failures
+    /// Resume the upgrade, reset its failure rate, and retry failed devices
     Resume {
         /// ID or name of the group
         device_group: String,
@@ -115,7 +116,7 @@ pub struct UpgradeRuleOptions {
     /// Whether devices are upgraded automatically after the authority [default: off]
     #[arg(long, value_name = "on|off", value_parser = switch_parser())]
     automatic: Option<bool>,
-    /// Rising percentages of the devices that can upgrade in each wave, the last one 100 [default: 10,50,100]
+    /// Rising percentages of the devices that the waves reach, the last one 100 [default: 10,50,100]
     #[arg(long, value_name = "PERCENTAGES", value_delimiter = ',')]
     waves: Option<Vec<u8>>,
     /// Minimum duration of a wave, for instance 12h [default: 1d]
@@ -124,7 +125,8 @@ pub struct UpgradeRuleOptions {
     /// Maximum number of devices that upgrade at the same time [default: 100]
     #[arg(long, value_name = "COUNT", value_parser = parse_parallel, allow_negative_numbers = true)]
     parallel: Option<u32>,
-    /// Pause the upgrade if it fails on a larger percentage of the devices [default: 5]
+    /// Pause the upgrade if it fails on the test device, or on more than this percentage of the devices (at least 3); 100
+    /// never pauses [default: 5]
     #[arg(long, value_name = "PERCENT", value_parser = parse_percentage, allow_negative_numbers = true)]
     failure_limit: Option<u8>,
     /// Daily time window in which devices begin to upgrade, in UTC: HH:MM-HH:MM, or always [default: always]
@@ -175,8 +177,8 @@ impl DeviceGroupCommand {
             Self::Remove { device_group, options } => {
                 session.remove::<DeviceGroup>(&device_group, "Remove", "bursar device-group remove", &options).await
             }
-            Self::Enrollment { device_group, urls, secret, options } => {
-                create_enrollment(session, &device_group, urls, secret, &options).await
+            Self::Enrollment { device_group, device_urls, secret, options } => {
+                create_enrollment(session, &device_group, device_urls, secret, &options).await
             }
             Self::Upgrade { device_group, release, test_device, options } => {
                 let before: DeviceGroup = session.find(&device_group).await?;
@@ -196,7 +198,7 @@ impl DeviceGroupCommand {
 async fn create_enrollment(
     session: &mut Session<'_>,
     group: &str,
-    urls: Vec<String>,
+    urls: Vec<NodeUrl>,
     secret: SecretOptions,
     options: &ChangeOptions,
 ) -> Result<(), Failure> {
@@ -206,7 +208,7 @@ async fn create_enrollment(
         let message = "Devices could not verify any release: the cluster has no release key.";
         return Err(Failure::new(Exit::Conflict, message, "bursar release-key add --help"));
     }
-    let urls = if urls.is_empty() { session.client.nodes().iter().map(ToString::to_string).collect() } else { urls };
+    let urls: Vec<_> = if urls.is_empty() { session.client.nodes() } else { &urls }.iter().map(ToString::to_string).collect();
     let ca_certificate = match session.ca_file.as_ref().filter(|_| urls.iter().any(|url: &String| url.starts_with("https://"))) {
         Some(path) => Some(fs::read_to_string(path).map_err(|error| Failure::file("read", path, &error))?),
         None => None,
@@ -230,6 +232,7 @@ async fn create_enrollment(
 fn progress(upgrade: &GroupUpgrade) -> String {
     let failed = if upgrade.failed == 0 { String::new() } else { format!(", {} failed", upgrade.failed) };
     let paused = match upgrade.paused.as_deref() {
+        None if upgrade.completed_at.is_some() => "; complete",
         None => "",
         Some("failures") => "; paused after failures",
         Some(_) => "; paused",
@@ -252,7 +255,7 @@ impl ApiObject for DeviceGroup {
     const PATH: &'static str = "device-groups";
     const LIST: &'static str = "bursar device-group list";
     const SHOW: Option<&'static str> = Some("bursar device-group show");
-    const HEADING: &'static [&'static str] = &["id", "name", "automatic", "upgrade"];
+    const HEADING: &'static [&'static str] = &["id", "name", "devices", "automatic", "upgrade"];
     const NAME_FIELD: Option<&'static str> = Some("name");
     const ARGUMENTS: &'static [&'static str] = &["device_group", "group"];
     const SWITCH_FIELDS: &'static [&'static str] = &["automatic"];
@@ -271,21 +274,32 @@ impl ApiObject for DeviceGroup {
 
     fn row(&self) -> Vec<String> {
         let upgrade = or_dash(self.upgrade.as_ref().map(progress));
-        vec![self.id.to_string(), self.name.clone(), on_or_off(self.upgrade_rules.automatic).to_owned(), upgrade]
+        vec![
+            self.id.to_string(),
+            self.name.clone(),
+            self.devices.to_string(),
+            on_or_off(self.upgrade_rules.automatic).to_owned(),
+            upgrade,
+        ]
     }
 
     fn details(&self) -> Vec<(&'static str, String)> {
         let rules = &self.upgrade_rules;
+        let wait = self.upgrade.as_ref().and_then(|upgrade| upgrade.waiting_on.as_ref());
         let waves = rules.waves.iter().map(|percent| format!("{percent} %")).collect::<Vec<_>>().join(", ");
         vec![
             ("id", self.id.to_string()),
             ("name", self.name.clone()),
-            ("can enrol devices", yes_or_no(self.enrollable).to_owned()),
+            ("devices", self.devices.to_string()),
+            ("can enroll devices", yes_or_no(self.enrollable).to_owned()),
             ("upgrade", or_dash(self.upgrade.as_ref().map(progress))),
             ("wave", or_dash(self.upgrade.as_ref().map(wave))),
+            ("waiting on", or_dash(wait.map(|wait| format!("{} ({})", wait.reason, wait.code)))),
+            ("remedy", or_dash(wait.map(|wait| &wait.remedy))),
+            ("earliest end", or_dash(self.upgrade.as_ref().and_then(|upgrade| upgrade.earliest_end.as_ref()))),
             ("rules", String::new()),
             ("  automatic", on_or_off(rules.automatic).to_owned()),
-            ("  waves", format!("a single device, {waves}")),
+            ("  waves", format!("a test device, {waves}")),
             ("  wave duration", format!("at least {}", durations::display(rules.wave_seconds))),
             ("  parallel", rules.parallel.to_string()),
             ("  failure limit", format!("{} %", rules.failure_percent)),

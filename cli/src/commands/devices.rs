@@ -64,7 +64,7 @@ pub enum DeviceCommand {
 /// Commands that run on a device, or simulate some. They use no context.
 #[derive(Subcommand, Clone, Debug)]
 pub enum LocalCommand {
-    /// Enrol this machine as a device
+    /// Enroll this machine as a device
     Enroll(Enroll),
     /// Check in regularly, and install the releases that the authority offers
     Run(Run),

@@ -227,7 +227,7 @@ pub(super) fn text(state: &State, kind: Kind, subject: ObjectRef) -> String {
             format!("Switch to version {name} failed on {machine}: {failure}")
         }
         Kind::UpgradeInstalled => format!("Upgrade waits to be finalized: version {name}"),
-        Kind::DeviceUpgradePaused => format!("Upgrade of devices has stopped: {name}"),
+        Kind::DeviceUpgradePaused => format!("Upgrade of devices is paused: {name}"),
         Kind::VersionConflict => {
             let version = match subject {
                 ObjectRef::Server(id) => state.servers().get(id).map(|server| server.facts.program.version.to_string()),

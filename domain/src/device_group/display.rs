@@ -2,13 +2,33 @@
 
 use std::fmt;
 
-use super::{Command, Event, Pause};
+use super::{Command, Event, Pause, ReleaseObstacle};
 
 impl Pause {
     pub const fn code(self) -> &'static str {
         match self {
             Self::Requested => "requested",
             Self::Failures => "failures",
+        }
+    }
+}
+
+impl ReleaseObstacle {
+    pub const fn remedy(&self) -> &'static str {
+        match self {
+            Self::Withdrawn | Self::NoApps => "Choose another release.",
+            Self::AuthorityOlder(_) => "Upgrade the authority nodes and storage servers first.",
+        }
+    }
+}
+
+impl fmt::Display for ReleaseObstacle {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::Withdrawn => f.write_str("it was withdrawn"),
+            Self::NoApps => f.write_str("it has files only for servers"),
+            Self::AuthorityOlder(Some(version)) => write!(f, "an authority node still runs version {version}"),
+            Self::AuthorityOlder(None) => f.write_str("the version of the authority nodes is unknown"),
         }
     }
 }
@@ -49,6 +69,9 @@ impl fmt::Display for Event {
             Self::UpgradePaused { group, pause: Pause::Requested } => write!(f, "upgrade of {group} paused"),
             Self::UpgradePaused { group, pause: Pause::Failures } => {
                 write!(f, "upgrade of {group} paused: it failed on too many devices")
+            }
+            Self::UpgradeCompleted { group, upgraded, failed } => {
+                write!(f, "upgrade of {group} completed: {upgraded} upgraded, {failed} failed")
             }
             Self::UpgradeResumed { group } => write!(f, "upgrade of {group} resumed"),
         }

@@ -2,7 +2,7 @@
 //!
 //! When all authority nodes are prepared, they switch one at a time, the leader last, after it has transferred the leadership. A
 //! node follows only after the one before has replicated the log and has run the release for a while, the probation. Storage
-//! servers follow, a few of each destination at a time. On the way back, the storage servers are first, so none of them ever runs
+//! servers follow, a few of each destination at a time. In a rollback, the storage servers are first, so none of them ever runs
 //! a newer version than the authority.
 //!
 //! `now` is ledger time: see [`crate::LedgerTime`].
@@ -14,7 +14,7 @@ use crate::{
     authority_node::Intent,
     decision::would_change,
     nouns::{AuthorityNodeId, Command, DestinationId, ObjectRef},
-    server::{self, Condition, Server},
+    server::{self, Condition, Redundancy, Server},
     state::State,
     time::Timestamp,
     upgrade::{self, Check, Machine, Pause, Phase, Step, Turn, Upgrade, can_switch, current, members, next_phase, runs},
@@ -69,6 +69,8 @@ pub enum WaitReason {
     QuorumAtRisk,
     /// A storage server is offline.
     ServerOffline,
+    /// The destination of a storage server would be interrupted while the server restarts.
+    DestinationAtRisk,
     /// The pause after the last storage server.
     PauseBetweenServers,
     /// The upgrade can be finalized.
@@ -85,6 +87,7 @@ impl WaitReason {
         Self::NodeNotReady,
         Self::QuorumAtRisk,
         Self::ServerOffline,
+        Self::DestinationAtRisk,
         Self::PauseBetweenServers,
         Self::Finalization,
     ];
@@ -99,6 +102,7 @@ impl WaitReason {
             Self::NodeNotReady => "node_not_ready",
             Self::QuorumAtRisk => "quorum_at_risk",
             Self::ServerOffline => "server_offline",
+            Self::DestinationAtRisk => "destination_at_risk",
             Self::PauseBetweenServers => "pause_between_servers",
             Self::Finalization => "finalization",
         }
@@ -126,6 +130,10 @@ impl WaitReason {
             Self::ServerOffline => {
                 "Bring the storage server online, or exclude it with `bursar upgrade exclude SERVER --reason TEXT`. To upgrade \
                  the others first, run `bursar upgrade accept server_online --reason TEXT`."
+            }
+            Self::DestinationAtRisk => {
+                "Follow the remedy of `bursar server ok-to-stop SERVER`. To continue although backups stop while the server \
+                 restarts, run `bursar upgrade accept ok_to_stop --reason TEXT`."
             }
             Self::Finalization => {
                 "Check the fleet, then run `bursar upgrade finalize`. After that, the former version cannot be restored."
@@ -300,10 +308,30 @@ fn next_server(turn: &Turn<'_>, now: Timestamp) -> Option<Action> {
     if pause_end(upgrade).is_some_and(|end| end > now) {
         return None;
     }
-    let blocked = blocked_destinations(state, upgrade);
-    let may_stop = |row: &Server| !blocked.contains(&row.destination) && turn.allows(Machine::Server(row.id));
-    let server = state.servers().iter().find(|row| may_stop(row))?;
+    let is_switching = |server| upgrade.step_of(Machine::Server(server)).is_some_and(Step::is_open);
+    let redundancy = Redundancy::without(state, is_switching);
+    let server = ready_servers(turn).find(|row| !is_needed(turn, &redundancy, row))?;
     Some(order(upgrade, Machine::Server(server.id)))
+}
+
+/// The servers whose turn it is, in destinations without an unavailable server.
+fn ready_servers<'t>(turn: &'t Turn<'_>) -> impl Iterator<Item = &'t Server> {
+    let blocked = blocked_destinations(turn.state, turn.upgrade);
+    let servers = turn.state.servers().iter().map(|row| &**row);
+    servers.filter(move |row| !blocked.contains(&row.destination) && turn.allows(Machine::Server(row.id)))
+}
+
+/// Whether a server must not stop, because its destination depends on it.
+fn is_needed(turn: &Turn<'_>, redundancy: &Redundancy<'_>, server: &Server) -> bool {
+    // An accepted interruption is no reason to cause one by switching in parallel.
+    let is_accepted = turn.upgrade.has_accepted(Check::OkToStop) && turn.switching_in(server.destination) == 0;
+    !is_accepted && redundancy.stop_effect(server).is_avoidable_outage()
+}
+
+/// The servers that must not stop, in destinations in which the upgrade itself has stopped none.
+fn needed_servers<'t>(turn: &'t Turn<'_>) -> impl Iterator<Item = &'t Server> {
+    let redundancy = Redundancy::of(turn.state);
+    ready_servers(turn).filter(move |row| turn.switching_in(row.destination) == 0 && is_needed(turn, &redundancy, row))
 }
 
 /// The destinations in which no server may stop, because another one is unavailable already.
@@ -367,6 +395,7 @@ pub fn waits(state: &State, upgrade: &Upgrade, observed: Option<&ObservedNodes>,
         let blocking = blocking.filter(|row| destinations.contains(&row.destination));
         waits.extend(blocking.map(|row| wait(WaitReason::ServerOffline, row.id.into(), None)));
     }
+    waits.extend(needed_servers(&turn).map(|row| wait(WaitReason::DestinationAtRisk, row.id.into(), None)));
     if let Some(end) = pause_end(upgrade).filter(|end| *end > now && !next.is_empty()) {
         waits.push(wait(WaitReason::PauseBetweenServers, upgrade.id.into(), Some(end)));
     }

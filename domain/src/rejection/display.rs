@@ -68,14 +68,8 @@ impl fmt::Display for Rejection {
             Self::ReleaseOutdated { version, current } => {
                 write!(f, "release {version} is older than version {current}, which the authority runs")
             }
-            Self::ReleaseNotForDevices { version, authority: Some(authority) } => {
-                write!(
-                    f,
-                    "devices cannot be upgraded to release {version}: it was withdrawn, or is newer than version {authority}, which an authority node runs"
-                )
-            }
-            Self::ReleaseNotForDevices { version, authority: None } => {
-                write!(f, "devices cannot be upgraded to release {version}")
+            Self::ReleaseNotForDevices { version, obstacle } => {
+                write!(f, "devices cannot be upgraded to release {version}: {obstacle}")
             }
             Self::EnrollmentRefused => f.write_str("no device group has this enrollment key"),
             Self::UpgradeActive { upgrade } => write!(f, "{upgrade} is not finished"),
@@ -97,6 +91,7 @@ impl fmt::Display for FieldFault {
             Self::Empty => f.write_str("must not be empty"),
             Self::TooLong { characters_max } => write!(f, "must have at most {characters_max} characters"),
             Self::TooMany { entries_max } => write!(f, "must have at most {entries_max} entries"),
+            Self::NotInGroup { device } => write!(f, "names {device}, which is not in this group"),
             Self::WavesNotRising => f.write_str("must be percentages that rise from at least 1 to 100, for example 10, 50, 100"),
             Self::ControlCharacter => f.write_str("must not contain control characters"),
             Self::SurroundingBlank => f.write_str("must not start or end with whitespace"),

@@ -78,7 +78,7 @@ impl Rejection {
             }
             Self::ReleaseExpired { .. } => "Get a newer release from the publisher.",
             Self::ReleaseOutdated { .. } => "Add a release of at least the authority's version.",
-            Self::ReleaseNotForDevices { .. } => "Upgrade the authority nodes and storage servers first.",
+            Self::ReleaseNotForDevices { obstacle, .. } => obstacle.remedy(),
             Self::EnrollmentRefused => "Get the current enrollment file of the group.",
             Self::UpgradeActive { .. } => "Finalize or abort that upgrade first.",
             Self::WrongPhase { .. } => "See the phase and the next steps with `bursar upgrade show`.",

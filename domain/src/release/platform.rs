@@ -10,7 +10,8 @@ pub const ALL_OPERATING_SYSTEMS: &str = "all operating systems";
 /// operating system alone, and that over [`ALL_OPERATING_SYSTEMS`].
 pub fn matching_platform<'p>(machine: &str, platforms: impl IntoIterator<Item = &'p str>) -> Option<&'p str> {
     let (architecture, system) = machine.rsplit_once('-').unwrap_or(("", machine));
-    let accepted = [machine, &format!("{system}-{architecture}"), system, ALL_OPERATING_SYSTEMS];
+    let alias = if system.eq_ignore_ascii_case("macos") { "mac" } else { system };
+    let accepted = [machine, &format!("{system}-{architecture}"), system, alias, ALL_OPERATING_SYSTEMS];
     let rank = |platform: &str| accepted.iter().position(|accepted| accepted.eq_ignore_ascii_case(platform));
     let ranked = platforms.into_iter().filter_map(|platform| Some((rank(platform)?, platform)));
     ranked.min_by_key(|(rank, _)| *rank).map(|(_, platform)| platform)
@@ -29,6 +30,11 @@ mod tests {
             assert_eq!(matching_platform("x86_64-linux", offered), Some(names[count - 1]));
         }
         assert_eq!(matching_platform("x86_64-linux", ["Windows", "aarch64-linux"]), None);
+    }
+
+    #[test]
+    fn macos_is_also_called_mac() {
+        assert_eq!(matching_platform("aarch64-macos", ["Linux", "Mac"]), Some("Mac"));
     }
 
     #[test]

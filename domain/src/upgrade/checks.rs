@@ -5,11 +5,12 @@ use serde::{Deserialize, Serialize};
 use crate::{
     alert::{self, Alert},
     cluster::existing_cluster,
+    device::App,
     level::Level,
     migration,
     nouns::ObjectRef,
     release::{File, RESERVED_BYTES, Release},
-    server::Condition,
+    server::{Condition, Redundancy},
     state::State,
     text::{Name, Text},
     time::Timestamp,
@@ -56,6 +57,10 @@ pub enum Check {
     ServerOnline,
     /// No provider manages the environment.
     SelfManaged,
+    /// The destination of a storage server continues to work while the server restarts, if it has other servers.
+    OkToStop,
+    /// The apps of a device work with the release.
+    DeviceCompatible,
 }
 
 impl Check {
@@ -75,6 +80,8 @@ impl Check {
         Self::DiskSpace,
         Self::ServerOnline,
         Self::SelfManaged,
+        Self::OkToStop,
+        Self::DeviceCompatible,
     ];
 
     /// The name by which administrators accept it.
@@ -95,6 +102,8 @@ impl Check {
             Self::DiskSpace => "disk_space",
             Self::ServerOnline => "server_online",
             Self::SelfManaged => "self_managed",
+            Self::OkToStop => "ok_to_stop",
+            Self::DeviceCompatible => "device_compatible",
         }
     }
 
@@ -115,7 +124,9 @@ impl Check {
             | Self::NoCriticalAlert
             | Self::DiskSpace
             | Self::ServerOnline
-            | Self::SelfManaged => true,
+            | Self::SelfManaged
+            | Self::OkToStop
+            | Self::DeviceCompatible => true,
         }
     }
 
@@ -139,6 +150,10 @@ impl Check {
             Self::DiskSpace => "Free disk space on the node.",
             Self::ServerOnline => "Bring the storage server online, or exclude it.",
             Self::SelfManaged => "Ask the provider to upgrade the environment.",
+            Self::OkToStop => "Follow the remedy of `bursar server ok-to-stop SERVER`, or accept the interruption.",
+            Self::DeviceCompatible => {
+                "Upgrade the device first, or remove it. `bursar release show VERSION` lists the compatible versions."
+            }
         }
     }
 }
@@ -148,7 +163,7 @@ impl Check {
 #[serde(deny_unknown_fields)]
 pub struct Finding {
     pub check: Check,
-    /// The machine, alert or release that is the cause.
+    /// The machine, device, alert or release that is the cause.
     pub object: Option<ObjectRef>,
     pub limit: Option<Limit>,
 }
@@ -173,6 +188,8 @@ pub enum Limit {
     Name(Name),
     /// The provider to ask.
     Provider(Text),
+    /// The app that does not work with the release.
+    App(App),
 }
 
 impl Finding {
@@ -215,6 +232,10 @@ pub fn findings(
     }
     for machine in machines(state).filter(|machine| !is_excluded(*machine)) {
         check_machine(state, release, observed, machine, &mut found);
+    }
+    check_destinations(state, release, &is_excluded, &mut found);
+    for (device, app) in &observed.incompatible_apps {
+        found.push(Finding::new(Check::DeviceCompatible).about(*device).limit(Limit::App(app.clone())));
     }
     check_cluster(state, is_excluded, now, &mut found);
     found
@@ -303,6 +324,14 @@ fn check_machine(state: &State, release: &Release, observed: &Observed, machine:
     }
 }
 
+fn check_destinations(state: &State, release: &Release, is_excluded: impl Fn(Machine) -> bool, found: &mut Vec<Finding>) {
+    let redundancy = Redundancy::of(state);
+    let restarts = |machine| !is_excluded(machine) && !runs(state, machine, &release.version);
+    let restarting = state.servers().iter().filter(|row| restarts(Machine::Server(row.id)));
+    let needed = restarting.filter(|row| redundancy.stop_effect(row).is_avoidable_outage());
+    found.extend(needed.map(|row| Finding::new(Check::OkToStop).about(row.id)));
+}
+
 fn check_cluster(state: &State, is_excluded: impl Fn(Machine) -> bool, now: Timestamp, found: &mut Vec<Finding>) {
     let nodes = || machines(state).filter(|machine| matches!(machine, Machine::AuthorityNode(_)));
     let mut versions: Vec<_> = nodes().map(|node| version_of(state, node)).collect();
@@ -336,7 +365,7 @@ fn is_obstacle(state: &State, alert: &Alert, is_excluded: impl Fn(Machine) -> bo
 }
 
 /// The latest end of the waiting periods after upgrades. A period begins with the finalization, because the migrations run then.
-fn waiting_period_end(state: &State) -> Option<Timestamp> {
+pub(super) fn waiting_period_end(state: &State) -> Option<Timestamp> {
     let finalized = state.upgrades().iter().filter(|upgrade| upgrade.phase == Phase::Finalized);
     // A finalized upgrade never changes again.
     let ends = finalized.filter_map(|upgrade| {

@@ -80,6 +80,8 @@ impl fmt::Display for Finding {
             Check::DiskSpace => "its disk has too little free space",
             Check::ServerOnline => "it is not online",
             Check::SelfManaged => "a provider manages the environment",
+            Check::OkToStop => "its destination would be interrupted while it restarts",
+            Check::DeviceCompatible => "an app does not work with the release",
         };
         match limit {
             None => f.write_str(failure),
@@ -90,6 +92,7 @@ impl fmt::Display for Finding {
             Some(Limit::Time(time)) => write!(f, "{failure} until {time}"),
             Some(Limit::Bytes(bytes)) => write!(f, "{failure} ({bytes} bytes are required)"),
             Some(Limit::Name(name)) => write!(f, "{failure} ({name})"),
+            Some(Limit::App(app)) => write!(f, "{failure} ({} {})", app.component, app.version),
             Some(Limit::Provider(provider)) => write!(f, "{failure} ({})", escape_control(provider.as_str())),
         }
     }
@@ -99,6 +102,7 @@ impl fmt::Display for Command {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::Start { release, .. } => write!(f, "start an upgrade to {release}"),
+            Self::RecordRefusal { release } => write!(f, "record that an upgrade to {release} was refused"),
             Self::Pause { upgrade } => write!(f, "pause {upgrade}"),
             Self::Resume { upgrade } => write!(f, "resume {upgrade}"),
             Self::Abort { upgrade } => write!(f, "abort {upgrade}"),

@@ -85,7 +85,7 @@ pub(crate) fn changing(state: &State, server: ServerId) -> Option<ObjectRef> {
     (!upgrade.is_excluded(server)).then(|| upgrade.id.into())
 }
 
-/// The upgrade from which a storage server was excluded while the others completed it, or completed the way back. The server gets
+/// The upgrade from which a storage server was excluded while the others completed it, or completed the rollback. The server gets
 /// no events until it runs [`Upgrade::target`]: its program may not support the feature level, or is newer than the authority's.
 pub fn missed_upgrade(state: &State, server: ServerId) -> Option<&Upgrade> {
     missed_by(state, server, &state.servers().get(server)?.facts.program)
@@ -135,12 +135,12 @@ impl Upgrade {
 
     /// The step of a machine after the leader has seen that it works. `None` if that proves nothing.
     pub(crate) fn confirmed_step(&self, state: &State, machine: Machine) -> Option<Step> {
-        let is_way_back = self.phase == Phase::Reverting;
+        let is_rollback = self.phase == Phase::Reverting;
         match self.step_of(machine)? {
             Step::Recalled => Some(Step::Prepared),
             Step::Ordered if self.is_reached(state, machine) => Some(Step::Done),
-            // On the way back, the machine may have announced the version before it was ordered to switch.
-            Step::Failed { failure: Failure::TimedOut, .. } if !is_way_back && self.is_reached(state, machine) => {
+            // In a rollback, the machine may have announced the version before it was ordered to switch.
+            Step::Failed { failure: Failure::TimedOut, .. } if !is_rollback && self.is_reached(state, machine) => {
                 Some(Step::Done)
             }
             _ => None,
@@ -149,11 +149,11 @@ impl Upgrade {
 
     /// The machines after the upgrade was resumed. Those that have reported a failure begin again. The others may still switch.
     pub(super) fn retried_machines(&self, state: &State, now: Timestamp) -> Vec<MachineStatus> {
-        let is_way_back = self.phase == Phase::Reverting;
+        let is_rollback = self.phase == Phase::Reverting;
         let retried = self.machines.iter().filter_map(|status| {
             let step = match &status.step {
                 // As in `confirmed_step`, the announced version proves nothing.
-                Step::Failed { failure: Failure::TimedOut, .. } if is_way_back && self.is_reached(state, status.machine) => {
+                Step::Failed { failure: Failure::TimedOut, .. } if is_rollback && self.is_reached(state, status.machine) => {
                     Step::Recalled
                 }
                 Step::Failed { failure: Failure::TimedOut, .. } => Step::Ordered,
@@ -165,7 +165,7 @@ impl Upgrade {
         retried.collect()
     }
 
-    /// The machines at the begin of the way back. Most begin again, but some may still be switching.
+    /// The machines at the start of a rollback. Most begin again, but some may still be switching.
     pub(super) fn recalled_machines(&self, state: &State, now: Timestamp) -> Vec<MachineStatus> {
         let recalled = self.machines.iter().filter_map(|status| match &status.step {
             step if step.is_open() => Some(MachineStatus { machine: status.machine, step: Step::Recalled, since: now }),

@@ -21,7 +21,7 @@ impl Noun for Upgrade {
 impl NounCommand for Command {
     fn subject(&self) -> Option<ObjectRef> {
         match self {
-            Self::Start { .. } => None,
+            Self::Start { .. } | Self::RecordRefusal { .. } => None,
             Self::Pause { upgrade }
             | Self::Resume { upgrade }
             | Self::Abort { upgrade }
@@ -40,7 +40,7 @@ impl NounCommand for Command {
         let is_duty = actor == Actor::Duty(Duty::Upgrade);
         let permission = match self {
             // Accepted checks and excluded servers need further permissions, which the rules check.
-            Self::Start { .. } => Permission::UpgradeStart,
+            Self::Start { .. } | Self::RecordRefusal { .. } => Permission::UpgradeStart,
             // The leader resumes an upgrade that has recovered, and finalizes one at the time that was chosen.
             Self::Resume { .. } | Self::Finalize { .. } if is_duty => return Required::Actor(true),
             Self::Pause { .. } | Self::Resume { .. } | Self::Abort { .. } | Self::Exclude { .. } => Permission::UpgradeControl,

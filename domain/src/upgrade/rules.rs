@@ -15,7 +15,8 @@ use crate::{
 
 use super::{
     Accepted, Check, Command, DETAIL_CHARACTERS_MAX, Event, Failure, Machine, Pause, Phase, Report, Step, Turn, Upgrade,
-    next_phase, start::Start,
+    next_phase,
+    start::{Start, record_refusal},
 };
 
 pub(crate) fn decide(draft: &mut Draft<'_>, command: &Command) -> Outcome {
@@ -24,6 +25,7 @@ pub(crate) fn decide(draft: &mut Draft<'_>, command: &Command) -> Outcome {
             let start = Start { release: *release, options: *options, accept, exclude, observed, plan: *plan };
             start.decide(draft)
         }
+        Command::RecordRefusal { release } => record_refusal(draft, *release),
         Command::Pause { upgrade } => {
             // A request also replaces a pause that would end by itself.
             if active(draft.state(), *upgrade)?.paused == Some(Pause::Requested) {
@@ -189,10 +191,7 @@ fn advance(draft: &mut Draft<'_>, upgrade: UpgradeId, machine: Machine, step: St
 }
 
 fn fail(draft: &mut Draft<'_>, upgrade: UpgradeId, machine: Machine, failure: Failure, detail: &str) -> Outcome {
-    let printable = detail.chars().map(|character| if character.is_control() { ' ' } else { character });
-    let detail: String = printable.take(DETAIL_CHARACTERS_MAX).collect();
-    // The text comes from a program, so an invisible character in it must not hide the failure.
-    let detail = Text::parse("detail", detail.trim()).unwrap_or_default();
+    let detail = Text::of_output(detail, DETAIL_CHARACTERS_MAX);
     let paused = draft.state().upgrades().get(upgrade).and_then(|found| found.paused);
     let is_paused = matches!(paused, Some(Pause::Requested | Pause::Failed(_)));
     draft.emit(Event::Advanced { upgrade, machine, step: Step::Failed { failure, detail } }.into());

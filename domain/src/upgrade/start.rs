@@ -17,6 +17,7 @@ use crate::{
 
 use super::{
     Accepted, Check, Event, FINALIZE_AFTER_MS_MAX, Finding, Machine, Observed, Options, PARALLEL_MAX, PAUSE_MS_MAX, Step,
+    checks::waiting_period_end,
     current, findings, machines,
     rules::{checked_acceptance, checked_exclusion},
     version_of,
@@ -93,6 +94,14 @@ impl Start<'_> {
         let mut changed = objects.filter(|object| state.changed_at(*object).is_some_and(|changed| changed > self.plan));
         changed.next().map_or(Ok(()), |object| Err(Rejection::PlanStale { object, planned_on: self.plan }))
     }
+}
+
+pub(super) fn record_refusal(draft: &mut Draft<'_>, release: ReleaseId) -> Outcome {
+    let now = draft.now();
+    release::existing(draft.state(), release)?;
+    let Some(until) = waiting_period_end(draft.state()).filter(|end| *end > now) else { return Ok(Reply::unchanged(release)) };
+    draft.emit(release::Event::UpgradeRefused { release, until }.into());
+    Ok(Reply::changed(release))
 }
 
 fn check_options(options: &Options) -> Result<(), Rejection> {

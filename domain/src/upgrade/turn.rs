@@ -8,8 +8,8 @@ use super::{Machine, Phase, Step, Upgrade, fleet::can_switch, members};
 
 /// The machines whose turn it is.
 ///
-/// The authority nodes switch first, one at a time, and then the storage servers, a few of each destination at a time. On the way
-/// back, the storage servers are first. So no storage server ever runs a newer version than an authority node.
+/// The authority nodes switch first, one at a time, and then the storage servers, a few of each destination at a time. In a
+/// rollback, the storage servers are first. So no storage server ever runs a newer version than an authority node.
 pub(crate) struct Turn<'s> {
     pub(crate) state: &'s State,
     pub(crate) upgrade: &'s Upgrade,
@@ -23,7 +23,7 @@ pub(crate) struct Turn<'s> {
 
 impl<'s> Turn<'s> {
     pub(crate) fn of(state: &'s State, upgrade: &'s Upgrade) -> Self {
-        let is_way_back = upgrade.phase == Phase::Reverting;
+        let is_rollback = upgrade.phase == Phase::Reverting;
         let are_settled = |is_of_tier: fn(Machine) -> bool| {
             members(state).filter(|machine| is_of_tier(*machine)).all(|machine| upgrade.is_settled(state, machine))
         };
@@ -39,14 +39,19 @@ impl<'s> Turn<'s> {
             upgrade,
             is_node_switching,
             switching_servers,
-            includes_nodes: !is_way_back || are_settled(Machine::is_server),
-            includes_servers: is_way_back || are_settled(Machine::is_node),
+            includes_nodes: !is_rollback || are_settled(Machine::is_server),
+            includes_servers: is_rollback || are_settled(Machine::is_node),
         }
     }
 
     /// Whether it is the turn of machines of this type.
     pub(crate) const fn includes(&self, machine: Machine) -> bool {
         if machine.is_node() { self.includes_nodes } else { self.includes_servers }
+    }
+
+    /// The number of storage servers of a destination that were ordered to switch, and may be down.
+    pub(crate) fn switching_in(&self, destination: DestinationId) -> usize {
+        self.switching_servers.get(&destination).copied().unwrap_or(0)
     }
 
     /// Whether the machine may be ordered to switch.
@@ -73,7 +78,7 @@ impl<'s> Turn<'s> {
             Machine::AuthorityNode(_) => !self.is_node_switching,
             Machine::Server(server) => {
                 let Some(row) = self.state.servers().get(server) else { return false };
-                let switching = self.switching_servers.get(&row.destination).copied().unwrap_or(0);
+                let switching = self.switching_in(row.destination);
                 row.condition == Condition::Online && switching < self.upgrade.options.parallel as usize
             }
         }

@@ -24,7 +24,7 @@ pub const USERS: [&str; 3] = ["users.proposals.v1.bin", "users.journal.v1.bin", 
 pub const RELEASES: [&str; 3] = ["releases.proposals.v1.bin", "releases.journal.v1.bin", "releases.journal.v1.txt"];
 /// A history of an upgrade, which exist from [`Level::THIRD`](bursar_domain::Level::THIRD) on.
 pub const UPGRADES: [&str; 3] = ["upgrades.proposals.v1.bin", "upgrades.journal.v1.bin", "upgrades.journal.v1.txt"];
-/// A history of devices, which exist from [`Level::THIRD`](bursar_domain::Level::THIRD) on.
+/// A history of devices, which exist from [`Level::FOURTH`](bursar_domain::Level::FOURTH) on.
 pub const DEVICES: [&str; 3] = ["devices.proposals.v1.bin", "devices.journal.v1.bin", "devices.journal.v1.txt"];
 /// All histories, as (proposals, journal, summary).
 pub const HISTORIES: [[&str; 3]; 7] = [MIXED, FIRST_LEVEL, FREE_SPACE, USERS, RELEASES, UPGRADES, DEVICES];

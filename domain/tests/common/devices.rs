@@ -6,11 +6,13 @@ use bursar_domain::{
     DeviceGroupId, DeviceId,
     destination::DailyWindow,
     device::{self, App, Device, Step, Upgrade},
-    device_group::{self, Change, DeviceGroup, Pause, Rollout, Settings},
+    device_group::{self, Change, DeviceGroup, FailureSample, Pause, ReleaseObstacle, Rollout, Settings},
     encoding::{DecodeError, decode, encode},
 };
 
-use super::{Hash, LATER, NOW, RELEASE, Reading, STAMP, Specimen, name, text, version};
+use super::{
+    Hash, LATER, NOW, RELEASE, Reading, Rejection, STAMP, Specimen, StoredRequest, name, refusal, refused, text, version,
+};
 
 pub(super) const DEVICE: DeviceId = DeviceId(70_000);
 pub(super) const DEVICE_GROUP: DeviceGroupId = DeviceGroupId(300);
@@ -39,7 +41,17 @@ pub(super) fn rows() -> Vec<Specimen> {
         "upgraded": Step::Upgraded => Step::Upgraded,
         "failed": Step::Failed { .. } => Step::Failed { detail: text("no space left on device") },
     };
-    [groups, pauses, devices, steps].into_iter().flatten().collect()
+    fn obstacle(stored: &StoredRequest) -> &ReleaseObstacle {
+        let Rejection::ReleaseNotForDevices { obstacle, .. } = refusal(stored) else { panic!("expected an obstacle") };
+        obstacle
+    }
+    let refused_for = |obstacle| refused(Rejection::ReleaseNotForDevices { version: version("4.3.5"), obstacle });
+    let obstacles = family! { "release_obstacle": ReleaseObstacle => StoredRequest, refused_for, obstacle;
+        "withdrawn": ReleaseObstacle::Withdrawn => ReleaseObstacle::Withdrawn,
+        "no_apps": ReleaseObstacle::NoApps => ReleaseObstacle::NoApps,
+        "authority_older": ReleaseObstacle::AuthorityOlder(_) => ReleaseObstacle::AuthorityOlder(Some(version("4.2"))),
+    };
+    [groups, pauses, devices, steps, obstacles].into_iter().flatten().collect()
 }
 
 fn group() -> DeviceGroup {
@@ -48,6 +60,7 @@ fn group() -> DeviceGroup {
         name: name("Laptops"),
         enrollment_key: Some(Hash([6; 32])),
         settings: settings(),
+        devices: 400,
         rollout: None,
         created: STAMP,
         changed: STAMP,
@@ -57,6 +70,10 @@ fn group() -> DeviceGroup {
 fn upgrading(paused: Option<Pause>) -> DeviceGroup {
     let rollout = Rollout {
         release: RELEASE,
+        started: STAMP.revision,
+        resumed_at: Some(NOW),
+        completed_at: Some(LATER),
+        last_offer_at: NOW,
         paused,
         wave: 2,
         wave_since: NOW,
@@ -64,6 +81,7 @@ fn upgrading(paused: Option<Pause>) -> DeviceGroup {
         in_progress: BTreeMap::from([(DEVICE, NOW)]),
         upgraded: 300,
         failed: 2,
+        sample: FailureSample { results: 200, failures: 1 },
     };
     DeviceGroup { rollout: Some(rollout), ..group() }
 }
@@ -104,7 +122,10 @@ fn device() -> Device {
 }
 
 fn at_step(step: Step) -> Device {
-    Device { upgrade: Some(Upgrade { release: RELEASE, apps: apps(), step, since: NOW }), ..device() }
+    Device {
+        upgrade: Some(Upgrade { release: RELEASE, apps: apps(), step, since: NOW, offered: STAMP.revision, failures: 1 }),
+        ..device()
+    }
 }
 
 pub(super) fn enroll() -> device::Command {

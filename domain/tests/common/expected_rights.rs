@@ -111,6 +111,7 @@ fn required(state: &State, client: Actor, command: &Command) -> Option<Required>
                 let exclusions = (!exclude.is_empty()).then_some("upgrade.control");
                 return Some(Required::AllOf(["upgrade.start"].into_iter().chain(overrides).chain(exclusions).collect()));
             }
+            upgrade::Command::RecordRefusal { .. } => ("upgrade.start", vec![FLEET]),
             upgrade::Command::Pause { .. }
             | upgrade::Command::Resume { .. }
             | upgrade::Command::Abort { .. }
@@ -120,6 +121,11 @@ fn required(state: &State, client: Actor, command: &Command) -> Option<Required>
             _ => return None,
         },
         Command::DeviceGroup(command) => match command {
+            device_group::Command::Create { settings, .. } | device_group::Command::Edit { settings, .. }
+                if settings.automatic == Some(true) =>
+            {
+                return Some(Required::AllOf(vec!["device.group.edit", "device.upgrade"]));
+            }
             device_group::Command::Create { .. }
             | device_group::Command::Edit { .. }
             | device_group::Command::Remove { .. }

@@ -29,7 +29,7 @@ pub fn command(verb: &[&str], arguments: &Arguments, now: Timestamp) -> Option<C
                 waiting_ms: 86_400_000,
                 expires_at: arguments.get("expires").map(|shift| shifted(now, shift)),
                 migrations: arguments.list("migrations").map(name).collect(),
-                files: arguments.list("files").map(|platform| file(version, platform)).collect(),
+                files: arguments.list("files").map(|platform| file(version, platform)).chain(apps(version, arguments)).collect(),
             },
         }),
         ["withdraw", "release", release] => Command::Release(release::Command::Withdraw {
@@ -47,6 +47,10 @@ fn parsed(version: &str) -> Version {
 
 fn name(text: &str) -> Name {
     Name::parse("name", text).expect("valid name")
+}
+
+fn apps(version: &str, arguments: &Arguments) -> Vec<File> {
+    arguments.list("apps").map(|platform| File { component: name("backup app"), ..file(version, platform) }).collect()
 }
 
 /// The file that installs the server on a platform. Its hash is that of the platform's name.

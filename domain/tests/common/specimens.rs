@@ -344,6 +344,8 @@ pub fn commands() -> Vec<Specimen> {
         "upgrade.start": Command::Upgrade(upgrade::Command::Start { .. }) => upgrades::start(),
         "upgrade.pause": Command::Upgrade(upgrade::Command::Pause { .. }) =>
             Command::Upgrade(upgrade::Command::Pause { upgrade: UPGRADE }),
+        "upgrade.record_refusal": Command::Upgrade(upgrade::Command::RecordRefusal { .. }) =>
+            Command::Upgrade(upgrade::Command::RecordRefusal { release: RELEASE }),
         "upgrade.resume": Command::Upgrade(upgrade::Command::Resume { .. }) =>
             Command::Upgrade(upgrade::Command::Resume { upgrade: UPGRADE }),
         "upgrade.abort": Command::Upgrade(upgrade::Command::Abort { .. }) =>
@@ -647,6 +649,8 @@ pub fn events() -> Vec<Specimen> {
             upgrade: UPGRADE,
             cause: upgrade::Pause::Failed(Machine::AuthorityNode(NODE)),
         }),
+        "release.upgrade_refused": Event::Release(release::Event::UpgradeRefused { .. }) =>
+            Event::Release(release::Event::UpgradeRefused { release: RELEASE, until: LATER }),
         "upgrade.resumed": Event::Upgrade(upgrade::Event::Resumed { .. }) =>
             Event::Upgrade(upgrade::Event::Resumed { upgrade: UPGRADE }),
         "upgrade.accepted": Event::Upgrade(upgrade::Event::Accepted { .. }) =>
@@ -679,6 +683,8 @@ pub fn events() -> Vec<Specimen> {
             }),
         "device_group.upgrade_resumed": Event::DeviceGroup(device_group::Event::UpgradeResumed { .. }) =>
             Event::DeviceGroup(device_group::Event::UpgradeResumed { group: DEVICE_GROUP }),
+        "device_group.upgrade_completed": Event::DeviceGroup(device_group::Event::UpgradeCompleted { .. }) =>
+            Event::DeviceGroup(device_group::Event::UpgradeCompleted { group: DEVICE_GROUP, upgraded: 300, failed: 2 }),
         "device.enrolled": Event::Device(device::Event::Enrolled { .. }) => Event::Device(devices::enrolled()),
         "device.edited": Event::Device(device::Event::Edited { .. }) =>
             Event::Device(device::Event::Edited { device: DEVICE, name: Some(name("laptop-8")), group: None }),
@@ -754,7 +760,7 @@ pub fn rejections() -> Vec<Specimen> {
         "release_outdated": Rejection::ReleaseOutdated { .. } =>
             Rejection::ReleaseOutdated { version: version("4.3.5"), current: version("4.4") },
         "release_not_for_devices": Rejection::ReleaseNotForDevices { .. } =>
-            Rejection::ReleaseNotForDevices { version: version("4.3.5"), authority: Some(version("4.2")) },
+            Rejection::ReleaseNotForDevices { version: version("4.3.5"), obstacle: device_group::ReleaseObstacle::NoApps },
         "enrollment_refused": Rejection::EnrollmentRefused => Rejection::EnrollmentRefused,
         "upgrade_active": Rejection::UpgradeActive { .. } => Rejection::UpgradeActive { upgrade: UPGRADE },
         "wrong_phase": Rejection::WrongPhase { .. } =>
@@ -817,6 +823,7 @@ fn field_faults() -> Vec<Specimen> {
         "unknown_permission": FieldFault::UnknownPermission { .. } => FieldFault::UnknownPermission { name: "stor".into() },
         "no_password_hash": FieldFault::InvalidPasswordHash => FieldFault::InvalidPasswordHash,
         "no_public_key": FieldFault::InvalidPublicKey => FieldFault::InvalidPublicKey,
+        "not_in_group": FieldFault::NotInGroup { .. } => FieldFault::NotInGroup { device: DEVICE },
         "waves_not_rising": FieldFault::WavesNotRising => FieldFault::WavesNotRising,
     }
 }

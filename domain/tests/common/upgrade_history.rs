@@ -49,6 +49,8 @@ pub fn commands() -> Vec<(Actor, Command)> {
         of_upgrade(duty, upgrade::Command::Confirm { upgrade: UPGRADE, machine }),
         of_upgrade(duty, upgrade::Command::Complete { upgrade: UPGRADE }),
         of_upgrade(ADMINISTRATOR, upgrade::Command::Finalize { upgrade: UPGRADE }),
+        (ADMINISTRATOR, add("0.3.0")),
+        of_upgrade(ADMINISTRATOR, upgrade::Command::RecordRefusal { release: ReleaseId(2) }),
     ]
 }
 

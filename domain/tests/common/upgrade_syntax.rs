@@ -74,6 +74,7 @@ fn start(arguments: &Arguments, reason: &str) -> upgrade::Command {
             },
             free_bytes: free_bytes.collect(),
             missing_files: arguments.list("missing").map(|platform| Hash::of(platform.as_bytes())).collect(),
+            incompatible_apps: Vec::new(),
         },
         plan: Revision(arguments.number("plan").unwrap_or(u64::MAX)),
     }

@@ -122,6 +122,8 @@ pub(super) fn findings() -> Vec<Specimen> {
         "disk_space": Check::DiskSpace => Check::DiskSpace,
         "server_online": Check::ServerOnline => Check::ServerOnline,
         "self_managed": Check::SelfManaged => Check::SelfManaged,
+        "ok_to_stop": Check::OkToStop => Check::OkToStop,
+        "device_compatible": Check::DeviceCompatible => Check::DeviceCompatible,
     };
     fn limit(stored: &StoredRequest) -> &Limit {
         finding(stored).limit.as_ref().expect("a limit")
@@ -135,6 +137,7 @@ pub(super) fn findings() -> Vec<Specimen> {
         "bytes": Limit::Bytes(_) => Limit::Bytes(1 << 40),
         "name": Limit::Name(_) => Limit::Name(name("x86_64-linux")),
         "provider": Limit::Provider(_) => Limit::Provider(text("Example Hosting, +1 555 0100")),
+        "app": Limit::App(_) => Limit::App(super::devices::apps().remove(0)),
     };
     [checks, limits].into_iter().flatten().collect()
 }
@@ -145,7 +148,12 @@ pub(super) fn start() -> Command {
         options: options(),
         accept: vec![(Check::FaultTolerance, "a test cluster".into())],
         exclude: vec![(SERVER, "new disks".into())],
-        observed: Observed { responding: vec![NODE], free_bytes: vec![(NODE, 1 << 40)], missing_files: vec![Hash([0x5a; 32])] },
+        observed: Observed {
+            responding: vec![NODE],
+            free_bytes: vec![(NODE, 1 << 40)],
+            missing_files: vec![Hash([0x5a; 32])],
+            incompatible_apps: vec![(super::devices::DEVICE, super::devices::apps().remove(0))],
+        },
         plan: Revision(70_000),
     })
 }

@@ -4,7 +4,7 @@ mod failures;
 
 use bursar_domain::{
     Actor, AuthorityNodeId, Command, Decision, DestinationId, Duty, Hash, Level, Name, ObjectRef, Proposal, ReleaseId,
-    ReleaseKeyId, ServerGuid, ServerId, SiteId, State, Submission, Timestamp, UpgradeId,
+    ReleaseKeyId, ServerGuid, ServerId, SiteId, State, StorePointId, Submission, Timestamp, UpgradeId,
     authority_node::{self, Facts},
     destination::{self, Balancing, FreeSpaceThresholds},
     join_token,
@@ -12,6 +12,7 @@ use bursar_domain::{
     release::{self, File, Terms},
     release_key,
     server::{self, Introduction, Ports, ProgramFacts},
+    store_point,
     upgrade::{self, Check, Failure, Limit, Machine, Observed, Options, Phase, Report, machines},
 };
 use bursar_testing::{
@@ -135,6 +136,27 @@ impl Fleet {
         self.must(Actor::Duty(Duty::Join), Command::Server(server::Command::JoinSucceeded { server }));
     }
 
+    /// Gives each server an online store point.
+    fn add_store_points(&mut self) {
+        for server in self.state().clone().servers().iter().map(|row| row.id) {
+            let (store_point, path) = (StorePointId(self.state().next().store_point), "/srv/disk".to_owned());
+            let findings = store_point::Findings {
+                found: store_point::Found::Directory,
+                canonical_path: path.clone(),
+                writable: true,
+                within: None,
+                foreign_identity: false,
+                free_bytes: 1 << 40,
+            };
+            let (name, notes, quota) = (format!("disk of {server}"), String::new(), store_point::Quota::default());
+            self.must(ADMINISTRATOR, store_point::Command::Create { server, name, path, notes, quota, findings }.into());
+            self.must(
+                Actor::Server(server),
+                store_point::Command::Report { store_point, report: store_point::Report::Online }.into(),
+            );
+        }
+    }
+
     /// The failure detector reports a server.
     fn detect(&mut self, command: server::Command) {
         self.must(Actor::Duty(Duty::FailureDetection), Command::Server(command));
@@ -251,7 +273,7 @@ fn add_release(version: &str) -> release::Command {
         key: ReleaseKeyId(1),
         terms: Terms {
             minimum_version: FORMER.parse().expect("valid version"),
-            level: Level::THIRD,
+            level: Level::SUPPORTED,
             waiting_ms: 24 * 60 * MINUTE_MS,
             expires_at: None,
             migrations: Vec::new(),
@@ -514,6 +536,38 @@ fn accepted_offline_server_delays_only_the_end() {
 }
 
 #[test]
+fn last_working_server_of_a_destination_waits() {
+    let mut fleet = Fleet::prepared(1, &[2, 1], Options::default());
+    fleet.add_store_points();
+    fleet.switch(node(1), LATEST);
+    fleet.detect(server::Command::WentOffline { server: ServerId(2) });
+    fleet.administer(upgrade::Command::Exclude { upgrade: UPGRADE, server: ServerId(2), reason: "new disks".into() });
+    // Waiting would not help the only server of the other destination.
+    fleet.switch(server(3), LATEST);
+    assert_eq!((fleet.plan(), fleet.waits()), (None, waiting([(WaitReason::DestinationAtRisk, server(1))])));
+    let release = fleet.state().releases().get(ReleaseId(1)).expect("the release");
+    let planned = upgrade::findings(fleet.state(), release, &Observed::default(), |_| false, fleet.now);
+    let needed: Vec<_> =
+        planned.iter().filter(|finding| finding.check == Check::OkToStop).map(|finding| finding.object).collect();
+    assert_eq!(needed, [Some(server(1).into())]);
+    fleet.accept(Check::OkToStop);
+    fleet.switch(server(1), LATEST);
+}
+
+#[test]
+fn parallel_switches_leave_one_server_online() {
+    let mut fleet = Fleet::prepared(1, &[2], Options { parallel: 2, ..Options::default() });
+    fleet.add_store_points();
+    fleet.switch(node(1), LATEST);
+    fleet.lead(upgrade::Command::Order { upgrade: UPGRADE, machine: server(1) });
+    assert_eq!(fleet.plan(), None);
+    fleet.detect(server::Command::WentOffline { server: ServerId(1) });
+    assert_eq!((fleet.plan(), fleet.waits()), (None, waiting([(WaitReason::Switching, server(1))])));
+    fleet.accept(Check::OkToStop);
+    assert_eq!(fleet.plan(), None);
+}
+
+#[test]
 fn pause_follows_each_server() {
     let mut fleet = Fleet::prepared(1, &[2], Options { pause_ms: MINUTE_MS, ..Options::default() });
     fleet.switch(node(1), LATEST);
@@ -695,7 +749,7 @@ fn servers_return_before_the_nodes() {
 }
 
 #[test]
-fn way_back_waits_for_a_server_that_was_switching() {
+fn rollback_waits_for_a_server_that_was_switching() {
     let aborted = || {
         let mut fleet = Fleet::prepared(1, &[1], Options::default());
         fleet.switch(node(1), LATEST);

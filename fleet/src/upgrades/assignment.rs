@@ -42,7 +42,7 @@ pub fn server_assignment(state: &State, server: ServerId, running: &str) -> Opti
     former_version(state, server, &running).or_else(|| catch_up(state, server, &running))
 }
 
-/// Assigns the former version to a server that runs the release of an aborted upgrade. The way back has not waited for it, because
+/// Assigns the former version to a server that runs the release of an aborted upgrade. The rollback has not waited for it, because
 /// it was excluded.
 fn former_version(state: &State, server: ServerId, running: &Version) -> Option<Assignment> {
     let missed = missed_upgrade(state, server)?;
@@ -98,5 +98,5 @@ pub fn signed_release(state: &State, version: &Version, platform: &str) -> Optio
 
 /// Why a machine cannot get a release, with the remedy.
 pub fn missing_release(platform: &str) -> String {
-    format!("the cluster has no file of it for {platform}. Install the version by hand")
+    format!("the cluster has no file of this release for {platform}. Install the version by hand")
 }

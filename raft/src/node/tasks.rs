@@ -104,7 +104,7 @@ pub(crate) async fn write_checkpoints(raft: Raft, ledger: Ledger, published: Arc
     }
 }
 
-/// Announces the facts of this node whenever the ledger has others. Each restart is announced, too, while the leader of an upgrade
+/// Announces the facts of this node whenever they differ from the ledger. Each restart is announced, too, while the leader of an upgrade
 /// waits for proof that the version works.
 ///
 /// Starts before the node has caught up: after its address has changed, other nodes can reach it only after the announcement.

@@ -54,7 +54,7 @@ impl Upgrades {
     }
 }
 
-/// Checks that the authority runs what a device was offered. It can only have been upgraded since: the way back to a former version
+/// Checks that the authority runs what a device was offered. It can only have been upgraded since: the rollback to a former version
 /// ends before devices are upgraded.
 fn check_offer(state: &State, device: DeviceId, release: ReleaseId) -> Result<(), InvariantViolation> {
     let (offered, lowest) = (state.releases().get(release).map(|release| &release.version), lowest_authority_version(state));
@@ -71,7 +71,7 @@ fn lowest_authority_version(state: &State) -> Option<Version> {
     nodes.filter_map(|node| Version::of_program(node.version.as_str())).min()
 }
 
-/// Checks that no storage server runs a newer version than an authority node, except one that was excluded from the way back.
+/// Checks that no storage server runs a newer version than an authority node, except one that was excluded from the rollback.
 fn check_versions(state: &State) -> Result<(), InvariantViolation> {
     let Some(lowest) = lowest_authority_version(state) else { return Ok(()) };
     let version = |row: &Server| Version::of_program(row.facts.program.version.as_str());

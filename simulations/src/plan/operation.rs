@@ -99,7 +99,7 @@ pub enum Action {
     AcceptUpgradeCheck,
     /// Do what the last upgrade waits for: resume it, or finalize it.
     FollowRemedies,
-    /// This device enrols if it has not, checks in, and installs the release that it is offered.
+    /// This device enrolls if it has not, checks in, and installs the release that it is offered.
     CheckInDevice,
 }
 

@@ -6,16 +6,14 @@ use bursar_wire::devices::{App, CheckIn, CheckInAnswer, EnrollDevice, EnrolledDe
 use bursar_wire::{ClientError, Secret};
 
 use super::{OperationOutcome, Worker};
-use crate::releases;
+use crate::releases::{self, APP};
 
 /// The only device group. All devices may upgrade at once after the first one, but only two at a time.
 const GROUP: u64 = 1;
 const PARALLEL: u32 = 2;
-/// The component of the simulated releases.
-const APP: &str = "server";
 
 impl Worker {
-    /// A device enrols if it has not, checks in, and installs what it is offered. Every third installation fails.
+    /// A device enrolls if it has not, checks in, and installs what it is offered. Every third installation fails.
     pub(super) async fn check_in_device(&mut self, number: u32) -> OperationOutcome {
         let key = Secret::new("a simulated enrollment key with many characters");
         if !self.devices.contains_key(&number) {
@@ -32,7 +30,11 @@ impl Worker {
             self.send_write(async |client, change| client.post("device-groups", &group, change).await).await;
             let set_key = SetEnrollmentKey { key: Some(key.clone()) };
             let path = format!("device-groups/{GROUP}/enrollment-key");
-            self.send_write(async |client, change| client.put(&path, &set_key, change).await).await;
+            let outcome = self.send_write(async |client, change| client.put(&path, &set_key, change).await).await;
+            // Before the first upgrade is finalized, the feature level is too low.
+            if outcome != OperationOutcome::Done {
+                return outcome;
+            }
             self.devices.insert(number, releases::version(0).to_string());
         }
         match self.use_device(number, key).await {
@@ -53,7 +55,7 @@ impl Worker {
         };
         let enrolled = self.clients.client_with(None).post("devices/enroll", &enroll, Change::default()).await;
         self.shared.check_response(&enrolled);
-        let EnrolledDevice { id } = enrolled?.json()?;
+        let EnrolledDevice { id, .. } = enrolled?.json()?;
         let client = self.clients.client_with(Some(Secret::new(format!("{id}.{}", secret.expose()))));
         let mut failure = None;
         // The second check-in reports the result of the installation.

@@ -141,6 +141,9 @@ impl Worker {
         let waits_for = |codes: &[&str]| upgrade.waiting_on.iter().any(|wait| codes.contains(&wait.code.as_str()));
         if waits_for(&["paused", "machine_failed"]) {
             self.control_upgrade("resume").await
+        } else if waits_for(&["destination_at_risk"]) {
+            let body = AcceptCheck { check: "ok_to_stop".to_owned(), reason: self.next_name() };
+            self.change_upgrade("accept", &body).await
         } else if waits_for(&["finalization"]) {
             self.control_upgrade("finalize").await
         } else {

@@ -6,7 +6,7 @@ use bursar_domain::{
     Actor, AuthorityNodeId, Command, DeviceGroupId, DeviceId, Hash, Name, ReleaseId, State, Version,
     destination::DailyWindow,
     device::{self, App, Device, SEEN_MS},
-    device_group::{self, Change, next_release},
+    device_group::{self, Change, next_releases},
 };
 
 use super::History;
@@ -41,6 +41,10 @@ impl History {
             2 => {
                 self.wait_ms(SEEN_MS);
                 (node, device::Command::RecordContact { devices: vec![device] }.into())
+            }
+            3 | 4 => {
+                self.wait_ms(device_group::QUIET_MS);
+                (node, Command::Device(self.check_in(state, device)))
             }
             _ => (node, Command::Device(self.check_in(state, device))),
         }
@@ -93,7 +97,7 @@ impl History {
             name: self.name(),
             platform: "x86_64-linux".into(),
             apps: vec![app("0.0.1")],
-            secret: Hash::of(&self.dice.number().to_le_bytes()),
+            secret: Hash::of(&self.dice.below(2).to_le_bytes()),
         }
     }
 
@@ -106,7 +110,7 @@ impl History {
             (_, Some(device)) if self.dice.chance(90) => device.apps.clone(),
             _ => vec![app("0.0.1")],
         };
-        let release = device.and_then(|device| next_release(state, device.group, self.now));
+        let release = device.and_then(|device| next_releases(state, device.group, self.now).next());
         device::Command::CheckIn {
             device: id,
             apps,

@@ -67,24 +67,25 @@ impl History {
             bytes: 41_000_000,
             sha256: Hash::of(platform.as_bytes()),
         };
+        let app = self.dice.chance(80).then(|| File { component: name("backup app"), ..file("Mac") });
         let now = self.now;
         let oldest = "0.1".parse().expect("valid version");
         Terms {
             // Most machines can be upgraded.
             minimum_version: version(&mut self.dice).min(oldest),
-            level: Level::THIRD,
+            level: Level::SUPPORTED,
             waiting_ms: self.dice.below(48) * 60 * MINUTE_MS,
             // Some releases have expired already.
             expires_at: self.dice.perhaps(50, |dice| now.plus_ms(dice.below(3) * 60 * MINUTE_MS)),
             migrations: self.dice.perhaps(30, |_| name("archive index")).into_iter().collect(),
-            files: ["Linux", "Windows"].into_iter().take(self.dice.within(0..3)).map(file).collect(),
+            files: ["Linux", "Windows"].into_iter().take(self.dice.within(0..3)).map(file).chain(app).collect(),
         }
     }
 }
 
-/// A version that is rarely older than the authority's. Some versions are equal in another spelling.
+/// A version that is sometimes older than the authority's. Some versions are equal in another spelling.
 fn version(dice: &mut Dice) -> Version {
-    let (minor, patch) = (dice.below(6), dice.below(4));
+    let (minor, patch) = (dice.below(4), dice.below(4));
     let text = if patch == 0 && dice.chance(50) { format!("0.{minor}") } else { format!("0.{minor}.{patch}") };
     text.parse().expect("numbers separated by dots")
 }

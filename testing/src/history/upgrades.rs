@@ -17,7 +17,8 @@ impl History {
     /// The start of an upgrade. `None` if no release fits, and often otherwise.
     pub(super) fn start_upgrade(&mut self, state: &State) -> Option<Command> {
         let now = self.now;
-        let fits = |release: &Release| release.is_offered() && !release.has_expired(now) && !release.terms.files.is_empty();
+        let fits =
+            |release: &Release| release.is_offered() && !release.has_expired(now) && release.terms.server_file("Linux").is_some();
         let fitting: Vec<_> = state.releases().iter().filter(|release| fits(release)).map(|release| release.id).collect();
         if fitting.is_empty() || !self.dice.chance(50) {
             return None;
@@ -65,7 +66,11 @@ impl History {
                     10..=11 => upgrade::Command::Exclude { upgrade, server, reason },
                     12..=13 => {
                         let any = self.dice.pick(Check::ALL);
-                        upgrade::Command::Accept { upgrade, check: self.dice.pick(&[any, Check::SelfManaged]), reason }
+                        upgrade::Command::Accept {
+                            upgrade,
+                            check: self.dice.pick(&[any, Check::Platform, Check::SelfManaged]),
+                            reason,
+                        }
                     }
                     14..=15 => upgrade::Command::Abort { upgrade },
                     _ => upgrade::Command::Finalize { upgrade },

@@ -1,4 +1,4 @@
-//! The requests that devices send: they enrol, check in, and download releases.
+//! The requests that devices send: they enroll, check in, and download releases.
 //!
 //! A check-in changes the ledger only if the device or its upgrade changes. Whether it does is decided on this node's state first.
 
@@ -13,22 +13,20 @@ use axum::{
     http::HeaderMap,
 };
 use bursar_domain::{
-    self as domain, Actor, Command, DeviceId, Hash, Level, ReleaseId, Submission, Timestamp,
+    Actor, Command, DeviceId, Effect, Hash, Submission,
     authority_node::Intent,
-    device::{self, CONTACTS_MAX, Device, Step},
-    device_group::{OFFER_MS, next_release},
-    release::Release,
+    device::{self, CONTACTS_MAX},
     would_change_at,
 };
-use bursar_releases::{Manifest, ReleaseFile};
 use bursar_wire::{
     API,
-    devices::{App, CheckIn, CheckInAnswer, EnrollDevice, EnrolledDevice, OfferedFile, OfferedUpgrade},
+    devices::{App, CheckIn, CheckInAnswer, EnrollDevice, EnrolledDevice},
 };
 use tokio::time::sleep;
-use tracing::{debug, warn};
+use tracing::debug;
 use utoipa_axum::{router::OpenApiRouter, routes};
 
+use super::offers::{available_release, offered_upgrade};
 use crate::{
     api::Service,
     failure::Failure,
@@ -47,7 +45,7 @@ pub(crate) fn routes() -> OpenApiRouter<Service> {
     OpenApiRouter::new().routes(routes!(enroll)).routes(routes!(check_in)).routes(routes!(download_file))
 }
 
-/// Enrol a device, or enrol it again.
+/// Enroll a device, or enroll it again.
 ///
 /// The device chooses its own secret, so it can repeat the request if it does not get the answer.
 #[utoipa::path(post, path = "/api/v1/devices/enroll", tag = "devices", operation_id = "enroll_device", request_body = EnrollDevice,
@@ -58,15 +56,18 @@ pub(crate) fn routes() -> OpenApiRouter<Service> {
 async fn enroll(State(service): State<Service>, request: Request) -> HandlerResult {
     let Mutation { call, body } = Mutation::<EnrollDevice>::receive(request, &service, Actor::Founder).await?;
     let command = body.command().map_err(Failure::malformed_part)?;
-    if service.authority.latest().level() >= Level::THIRD {
-        // Requests with a wrong key must not fill the log. The key may have just been changed at another node.
-        let submission = service.submission(&service.device_call(&call), command.clone())?;
-        let decision = service.decide_dry_run(submission, call.deadline).await?;
-        decision.outcome.map_err(|rejection| Failure::refused(&rejection, &decision.state))?;
-    }
-    let MutationResult { outcome, state, .. } = service.submit_or_dry_run(service.device_call(&call), command).await?;
-    let reply = outcome.map_err(|rejection| Failure::refused(&rejection, &state))?;
-    Ok(response::json(&state, &EnrolledDevice { id: reply.object.number() }))
+    let call = service.device_call(&call);
+    // Repeated requests and those with a wrong key must not fill the log.
+    let predicted = service.decide_dry_run(service.submission(&call, command.clone())?, call.deadline).await?;
+    let (outcome, state) = match predicted.outcome {
+        Ok(reply) if reply.effect != Effect::Unchanged => {
+            let MutationResult { outcome, state, .. } = service.submit_or_dry_run(call, command).await?;
+            (outcome, state)
+        }
+        outcome => (outcome, predicted.state),
+    };
+    let id = outcome.map_err(|rejection| Failure::refused(&rejection, &state))?.object.number();
+    Ok(response::json(&state, &EnrolledDevice::of(&state, DeviceId(id))))
 }
 
 /// Report the apps of a device, and get the release to install, if there is one.
@@ -82,7 +83,8 @@ async fn check_in(State(service): State<Service>, request: Request) -> HandlerRe
     let (mut state, now) = (service.authority.latest(), service.now());
     let current = client.find(&state)?;
     let available = available_release(&state, current, &apps, now);
-    let command: Command = device::Command::CheckIn { device: client.device, apps, failure: body.failure, available }.into();
+    let command: Command =
+        device::Command::CheckIn { device: client.device, apps: apps.clone(), failure: body.failure, available }.into();
     let call = service.device_call(&call);
     if would_change_at(&state, now, call.actor, &command) {
         let decided = service.submit_or_dry_run(call, command).await?;
@@ -96,7 +98,7 @@ async fn check_in(State(service): State<Service>, request: Request) -> HandlerRe
     let answer = CheckInAnswer {
         next_check_in_seconds: service.config.check_in_interval.as_secs(),
         nodes: voting.map(|node| node.api_address.to_string()).collect(),
-        upgrade: offered_upgrade(&state, device, now),
+        upgrade: offered_upgrade(&state, device, &apps, now),
     };
     Ok(response::json(&state, &answer))
 }
@@ -118,53 +120,6 @@ async fn download_file(State(service): State<Service>, Path(name): Path<String>,
     let file = release.terms.files.iter().find(|file| file.name.as_str() == name);
     let file = file.ok_or_else(|| Failure::no_such_file(&name, release))?;
     respond_with_file(&service, Client::Device(client), file, &headers).await
-}
-
-/// The upgrades of a device's apps in a release.
-fn upgrades<'m>(manifest: &'m Manifest, device: &Device, apps: &[device::App]) -> Vec<(device::App, &'m ReleaseFile)> {
-    let upgrade = |app: &device::App| {
-        let (version, file) = manifest.upgrade_of(app.component.as_str(), &app.version, device.platform.as_str())?;
-        Some((device::App { component: app.component.clone(), version: version.clone() }, file))
-    };
-    apps.iter().filter_map(upgrade).collect()
-}
-
-fn manifest_of(release: &Release) -> Option<Manifest> {
-    Manifest::parse(release.manifest.as_bytes())
-        .inspect_err(|error| warn!(release = %release.version, %error, "invalid manifest"))
-        .ok()
-}
-
-/// The release that a device should have, with the versions that it installs there. `None` if the device needs no upgrade.
-fn available_release(
-    state: &domain::State,
-    device: &Device,
-    apps: &[device::App],
-    now: Timestamp,
-) -> Option<(ReleaseId, Vec<device::App>)> {
-    let release = next_release(state, device.group, now)?;
-    let upgraded: Vec<_> = upgrades(&manifest_of(release)?, device, apps).into_iter().map(|(app, _)| app).collect();
-    (!upgraded.is_empty()).then_some((release.id, upgraded))
-}
-
-/// The release that a device can install now.
-fn offered_upgrade(state: &domain::State, device: &Device, now: Timestamp) -> Option<OfferedUpgrade> {
-    let offer =
-        device.upgrade.as_ref().filter(|upgrade| upgrade.step == Step::Offered && now < upgrade.since.plus_ms(OFFER_MS))?;
-    let release = state.releases().get(offer.release).filter(|release| release.is_offered())?;
-    let manifest = manifest_of(release)?;
-    let files = upgrades(&manifest, device, &device.apps).into_iter().map(|(app, file)| OfferedFile {
-        component: app.component.to_string(),
-        version: app.version.to_string(),
-        name: file.name.clone(),
-    });
-    let files: Vec<_> = files.collect();
-    (!files.is_empty()).then(|| OfferedUpgrade {
-        version: release.version.to_string(),
-        manifest: release.manifest.clone(),
-        signature: release.signature.clone(),
-        files,
-    })
 }
 
 /// The devices whose contact is not recorded yet.

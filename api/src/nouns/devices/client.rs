@@ -17,12 +17,12 @@ pub(crate) struct DeviceClient {
 }
 
 impl DeviceClient {
-    /// The device in a version of the state, unless it was removed or enrolled again since.
+    /// The device in a version of the state, unless it was removed since.
     pub(crate) fn find<'s>(&self, state: &'s State) -> Result<&'s Device, Failure> {
         let device = state.devices().get(self.device).filter(|device| device.secret == self.secret);
-        device.map(|device| &**device).ok_or_else(|| {
-            Failure::unauthenticated("The device is unknown: it was removed, or was enrolled again with another secret.")
-        })
+        device
+            .map(|device| &**device)
+            .ok_or_else(|| Failure::unauthenticated("The device is unknown: it was removed, or its secret is wrong."))
     }
 }
 

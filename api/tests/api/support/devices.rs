@@ -18,15 +18,20 @@ impl World {
         assert_eq!((changed.status, &changed.json()["enrollable"]), (StatusCode::OK, &json!(true)));
     }
 
-    /// The request of a device to enrol.
+    /// The request of a device to enroll.
     pub fn enrollment(&self, guid: &str, key: &str) -> TestRequest {
-        let apps = [json!({ "component": "backup app", "version": "4.2.0" })];
+        self.enrollment_with(guid, key, "4.2.0")
+    }
+
+    /// Like [`Self::enrollment`], with this version of the app.
+    pub fn enrollment_with(&self, guid: &str, key: &str, version: &str) -> TestRequest {
+        let apps = [json!({ "component": "backup app", "version": version })];
         let device =
             json!({ "key": key, "guid": guid, "name": guid, "platform": "x86_64-linux", "apps": apps, "secret": SECRET });
         self.request(Method::POST, "/api/v1/devices/enroll").body(&device)
     }
 
-    /// Enrols a device, and returns its number.
+    /// Enrolls a device, and returns its number.
     pub async fn enroll(&self, guid: &str) -> u64 {
         let enrolled = self.enrollment(guid, ENROLLMENT_KEY).send().await;
         assert_eq!(enrolled.status, StatusCode::OK, "{enrolled:?}");

@@ -3,9 +3,9 @@
 use bursar_domain::{
     Actor, Command, Duty, Event, Hash, ObjectRef, Proposal, RequestId, State, Submission,
     alert::{self, Raised},
-    decide, destination,
-    server::{self, Server},
-    store_point::{self, OfflineReason, StorePoint},
+    decide,
+    server::{self, Redundancy, Server, StopEffect, usable_store_points},
+    store_point,
 };
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
@@ -56,117 +56,71 @@ impl OkToStop {
             text: alert.text.clone(),
             covered_by: alert.inhibited_by.map(|by| NamedObject::of(state, cause(state, &raised, by))),
         };
-        let effect = StopEffect::on(state, server);
+        let effect = Redundancy::of(state).stop_effect(server);
         Self {
             server: NamedObject::of(state, server.id.into()),
-            ok: effect.remedy().is_none(),
-            reason: effect.reason(state, server),
+            ok: remedy(effect).is_none(),
+            reason: reason(effect, state, server),
             pauses: pauses(state, server),
-            remedy: effect.remedy().map(str::to_owned),
+            remedy: remedy(effect).map(str::to_owned),
             alerts: raised.iter().map(expected).collect(),
         }
     }
 }
 
-/// The effect of stopping a server on its destination.
-#[derive(Clone, Copy)]
-enum StopEffect {
-    /// None: the server is not online.
-    NotOnline,
-    /// None: the server has no usable store points.
-    Idle,
-    /// The destination has no other server online, or no other server at all.
-    StopsDestination { has_others: bool },
-    /// No other server of the destination that is online accepts backups.
-    StopsBackups,
-    /// No other server of the destination that is online has a usable store point.
-    StopsArchives,
-    /// Other servers of the destination stay online.
-    OthersOnline { others: usize },
-}
-
-impl StopEffect {
-    fn on(state: &State, server: &Server) -> Self {
-        if server.condition != server::Condition::Online {
-            return Self::NotOnline;
+fn reason(effect: StopEffect, state: &State, server: &Server) -> String {
+    let name = &server.name;
+    let destination = NamedObject::of(state, server.destination.into());
+    let has_store_points = store_point::of_server(state, server.id).next().is_some();
+    match (effect, server.condition) {
+        (StopEffect::StopsDestination { .. }, _) => {
+            format!("{name} is the last online server of {destination}: without it, backups and restores are not possible there")
         }
-        if usable(state, server).next().is_none() {
-            return Self::Idle;
+        (StopEffect::StopsBackups, _) => {
+            format!("no other online server of {destination} accepts backups: without {name}, backups are not possible there")
         }
-        let others = || destination::servers(state, server.destination).filter(|other| other.id != server.id);
-        let online = || others().filter(|other| other.condition == server::Condition::Online);
-        let accepts_backups = |server: &Server| store_point::of_server(state, server.id).any(StorePoint::is_accepting);
-        match online().count() {
-            0 => Self::StopsDestination { has_others: others().next().is_some() },
-            _ if accepts_backups(server) && !online().any(accepts_backups) => Self::StopsBackups,
-            _ if !online().any(|other| usable(state, other).next().is_some()) => Self::StopsArchives,
-            others => Self::OthersOnline { others },
+        (StopEffect::StopsArchives, _) => format!(
+            "no other online server of {destination} has a usable store point: without {name}, backups and restores are not \
+             possible there"
+        ),
+        (StopEffect::OthersOnline { others: 1 }, _) => format!("{destination} has another server online"),
+        (StopEffect::OthersOnline { others }, _) => format!("{destination} has {others} other servers online"),
+        (StopEffect::Idle, _) if has_store_points => {
+            format!("{name} is not in use: none of its store points can be read")
         }
-    }
-
-    fn reason(self, state: &State, server: &Server) -> String {
-        let name = &server.name;
-        let destination = NamedObject::of(state, server.destination.into());
-        let has_store_points = store_point::of_server(state, server.id).next().is_some();
-        match (self, server.condition) {
-            (Self::StopsDestination { .. }, _) => {
-                format!(
-                    "{name} is the last online server of {destination}: without it, backups and restores are not possible there"
-                )
-            }
-            (Self::StopsBackups, _) => {
-                format!("no other online server of {destination} accepts backups: without {name}, backups are not possible there")
-            }
-            (Self::StopsArchives, _) => format!(
-                "no other online server of {destination} has a usable store point: without {name}, backups and restores are not \
-                 possible there"
-            ),
-            (Self::OthersOnline { others: 1 }, _) => format!("{destination} has another server online"),
-            (Self::OthersOnline { others }, _) => format!("{destination} has {others} other servers online"),
-            (Self::Idle, _) if has_store_points => {
-                format!("{name} is not in use: none of its store points can be read")
-            }
-            (Self::Idle, _) => format!("{name} is not in use: it has no store points"),
-            (Self::NotOnline, server::Condition::Joining { .. }) if server.is_replacement() => {
-                format!("{name} is not in use: the machine that replaces it has not joined yet")
-            }
-            (Self::NotOnline, server::Condition::Joining { .. }) => format!("{name} is not in use: it has not joined yet"),
-            (Self::NotOnline, server::Condition::Excluded) => {
-                format!("{name} is not in use: it was removed")
-            }
-            (Self::NotOnline, _) => format!("{name} is already offline"),
+        (StopEffect::Idle, _) => format!("{name} is not in use: it has no store points"),
+        (StopEffect::NotOnline, server::Condition::Joining { .. }) if server.is_replacement() => {
+            format!("{name} is not in use: the machine that replaces it has not joined yet")
         }
-    }
-
-    /// What to do before stopping the server, if it should not be stopped now.
-    const fn remedy(self) -> Option<&'static str> {
-        match self {
-            Self::StopsDestination { has_others: true } => Some(
-                "Bring another server of the destination online first. If you must stop this one, announce the interruption: \
-                 archives wait for the server.",
-            ),
-            Self::StopsDestination { has_others: false } => Some(
-                "Add another server to the destination first: it has only this one. If you must stop it, announce the \
-                 interruption: archives wait for the server.",
-            ),
-            Self::StopsBackups => Some(
-                "Make sure that another server accepts backups first: bring one of its store points online, or run \
-                 `bursar store-point edit STORE_POINT --accepting-data on`.",
-            ),
-            Self::StopsArchives => Some(
-                "Make sure that another server of the destination has an online store point first. If you must stop this one, \
-                 announce the interruption: archives wait for the server.",
-            ),
-            Self::NotOnline | Self::Idle | Self::OthersOnline { .. } => None,
+        (StopEffect::NotOnline, server::Condition::Joining { .. }) => format!("{name} is not in use: it has not joined yet"),
+        (StopEffect::NotOnline, server::Condition::Excluded) => {
+            format!("{name} is not in use: it was removed")
         }
+        (StopEffect::NotOnline, _) => format!("{name} is already offline"),
     }
 }
 
-/// The store points of a server from which archives can at least be restored.
-fn usable<'s>(state: &'s State, server: &Server) -> impl Iterator<Item = &'s StorePoint> {
-    store_point::of_server(state, server.id).filter(|row| {
-        matches!(row.condition, store_point::Condition::Online | store_point::Condition::Offline(OfflineReason::ReadOnly))
-    })
+/// What to do before stopping the server, if it should not be stopped now.
+const fn remedy(effect: StopEffect) -> Option<&'static str> {
+    match effect {
+        StopEffect::StopsDestination { has_others: true } => Some(
+            "Bring another server of the destination online first. If you must stop this one, announce the interruption: \
+             archives wait for the server.",
+        ),
+        StopEffect::StopsDestination { has_others: false } => Some(
+            "Add another server to the destination first: it has only this one. If you must stop it, announce the \
+             interruption: archives wait for the server.",
+        ),
+        StopEffect::StopsBackups => Some(
+            "Make sure that another server accepts backups first: bring one of its store points online, or run \
+             `bursar store-point edit STORE_POINT --accepting-data on`.",
+        ),
+        StopEffect::StopsArchives => Some(
+            "Make sure that another server of the destination has an online store point first. If you must stop this one, \
+             announce the interruption: archives wait for the server.",
+        ),
+        StopEffect::NotOnline | StopEffect::Idle | StopEffect::OthersOnline { .. } => None,
+    }
 }
 
 /// The maximum number of store points listed by name.
@@ -177,7 +131,7 @@ fn pauses(state: &State, server: &Server) -> Option<String> {
     if server.condition != server::Condition::Online {
         return None;
     }
-    let names: Vec<_> = usable(state, server).map(|row| format!("“{}”", row.name)).collect();
+    let names: Vec<_> = usable_store_points(state, server).map(|row| format!("“{}”", row.name)).collect();
     let noun = match names.len() {
         0 => return None,
         1 => "store point",

@@ -41,11 +41,11 @@ impl UpgradeProgress {
     pub(super) fn of(upgrade: &upgrade::Upgrade, machines: &[MachineProgress]) -> Self {
         let (nodes, servers): (Vec<_>, Vec<_>) =
             machines.iter().partition(|progress| matches!(progress.machine, Machine::AuthorityNode(_)));
-        let is_way_back = matches!(upgrade.phase, Phase::Reverting | Phase::Reverted);
+        let is_rollback = matches!(upgrade.phase, Phase::Reverting | Phase::Reverted);
         // Each storage server counts with the pause before the next one, also the first.
         let before_pause = |start: Timestamp| Timestamp(start.0.saturating_sub(upgrade.options.pause_ms));
         let (nodes_start, servers_start) =
-            if is_way_back { (last_done(&servers), None) } else { (None, last_done(&nodes).map(before_pause)) };
+            if is_rollback { (last_done(&servers), None) } else { (None, last_done(&nodes).map(before_pause)) };
         Self {
             authority_nodes: TierProgress::of(upgrade, &nodes, nodes_start),
             servers: TierProgress::of(upgrade, &servers, servers_start),

@@ -18,7 +18,7 @@ const LISTED_MAX: usize = 10;
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 pub struct UpgradeWait {
     /// Stable code: `paused`, `machine_failed`, `preparing`, `switching`, `membership_change`, `node_not_ready`, `quorum_at_risk`,
-    /// `server_offline`, `pause_between_servers` or `finalization`.
+    /// `server_offline`, `destination_at_risk`, `pause_between_servers` or `finalization`.
     pub code: String,
     /// Object that the condition is about.
     pub object: NamedObject,
@@ -61,6 +61,9 @@ impl UpgradeWait {
             WaitReason::QuorumAtRisk => "changes would stop while another authority node restarts".to_owned(),
             WaitReason::MembershipChange => format!("{object} joins or leaves"),
             WaitReason::ServerOffline => format!("{object} is offline"),
+            WaitReason::DestinationAtRisk => {
+                format!("the destination of {object} would be interrupted while the server restarts")
+            }
             WaitReason::PauseBetweenServers => "the next storage server switches after the pause".to_owned(),
             WaitReason::Finalization if upgrade.paused == Some(Pause::NotFinalized) => {
                 "a machine does not support the feature level of the release".to_owned()

@@ -6,13 +6,11 @@ use std::{
     sync::Arc,
 };
 
-use bursar_device::{DeviceClient, DeviceError, Enrollment, Installer, NewDevice, Outcome, enroll};
+use bursar_device::{DeviceClient, DeviceError, Enrollment, Installer, NewDevice, Outcome, enroll, is_refused};
 use bursar_domain::Version;
-use bursar_net::shell::quoted_path;
 use bursar_net::{DiskFiles, SystemEntropy};
 use bursar_wire::devices::App;
 use clap::Args;
-use serde::Serialize;
 use tokio::time::sleep;
 
 use crate::{
@@ -30,7 +28,7 @@ pub struct Enroll {
     /// Directory for the identity of the device; created if it does not exist
     #[arg(long, value_name = "DIRECTORY")]
     dir: PathBuf,
-    /// Name of the device [default: the host name]
+    /// Name of a new device [default: the host name]
     #[arg(long)]
     name: Option<String>,
     /// Platform, as releases name it [default: that of this machine]
@@ -47,12 +45,6 @@ fn parse_app(text: &str) -> Result<App, String> {
     Ok(App { component: component.trim().to_owned(), version: version.to_string() })
 }
 
-#[derive(Serialize)]
-struct Enrolled {
-    id: u64,
-    name: String,
-}
-
 impl Enroll {
     pub(super) async fn run(self, format: Format, console: &mut Console) -> Result<(), Failure> {
         let enrollment = Enrollment::read(&DiskFiles, &self.enrollment);
@@ -61,12 +53,15 @@ impl Enroll {
         let host_name = || rustix::system::uname().nodename().to_string_lossy().into_owned();
         let name = self.name.unwrap_or_else(host_name);
         let platform = self.platform.unwrap_or_else(|| format!("{ARCH}-{OS}"));
-        let device =
-            NewDevice { enrollment, name: name.clone(), platform, apps: Some(self.apps).filter(|apps| !apps.is_empty()) };
-        let id = enroll(&self.dir, Arc::new(DiskFiles), Arc::new(SystemEntropy::new()), device).await.map_err(explain)?;
+        let device = NewDevice { enrollment, name, platform, apps: Some(self.apps).filter(|apps| !apps.is_empty()) };
+        let enrolled = enroll(&self.dir, Arc::new(DiskFiles), Arc::new(SystemEntropy::new()), device).await.map_err(explain)?;
         match format {
-            Format::Json => console.line(&output::json(&Enrolled { id, name })),
-            Format::Table => console.text(&output::details([("device", id.to_string()), ("name", name)])),
+            Format::Json => console.line(&output::json(&enrolled)),
+            Format::Table => console.text(&output::details([
+                ("device", enrolled.id.to_string()),
+                ("name", enrolled.name),
+                ("group", enrolled.group_name),
+            ])),
         }
     }
 }
@@ -94,22 +89,26 @@ impl Run {
         let mut client = DeviceClient::open(&self.dir, Arc::new(DiskFiles), Arc::new(SystemEntropy::new())).map_err(explain)?;
         loop {
             let (outcome, delay) = client.check_in(&installer).await.map_err(explain)?;
+            if self.once {
+                return report_once(outcome?, console);
+            }
             let next = format!("next check-in in {}", durations::estimate(delay.as_secs()));
             match outcome {
-                Ok(Outcome::Failed { version, reason }) if self.once => {
-                    let message = format!("Version {version} was not installed: {reason}.");
-                    return Err(Failure::new(Exit::Failed, message, format!("ls -l {}", quoted_path(&self.dir))));
-                }
-                Err(error) if self.once => return Err(error.into()),
                 Ok(outcome) => console.line(&format!("{}; {next}", described(&outcome)))?,
                 Err(error) => console.eprintln(&format!("cannot check in: {error}; {next}"))?,
-            }
-            if self.once {
-                return Ok(());
             }
             sleep(delay).await;
         }
     }
+}
+
+fn report_once(outcome: Outcome, console: &mut Console) -> Result<(), Failure> {
+    let hint = match outcome {
+        Outcome::UpToDate | Outcome::Upgraded { .. } => return console.line(&described(&outcome)),
+        Outcome::Failed { .. } => "Remove the cause. The release is offered again later, or when the group's upgrade is resumed.",
+        Outcome::Interrupted { .. } => "Run the command again to continue the download.",
+    };
+    Err(Failure::new(Exit::Failed, described(&outcome), "bursar device run --help").with_hint(hint))
 }
 
 fn described(outcome: &Outcome) -> String {
@@ -123,7 +122,11 @@ fn described(outcome: &Outcome) -> String {
 
 fn explain(error: DeviceError) -> Failure {
     match error {
-        DeviceError::Client(error) => Failure::from(error).with_hint("Enrol the device again if it is unknown."),
+        DeviceError::Client(error) if is_refused(&error) => {
+            let failure = Failure::from(error).with_hint("Enroll the device with the current enrollment file of its group.");
+            Failure { next: "bursar device enroll --help".into(), ..failure }
+        }
+        DeviceError::Client(error) => error.into(),
         error => Failure::usage(error.to_string(), "bursar device enroll --help"),
     }
 }

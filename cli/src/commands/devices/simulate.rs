@@ -1,9 +1,9 @@
 //! `bursar device simulate`
 
-use std::time::Duration;
+use std::{collections::BTreeMap, time::Duration};
 
-use bursar_device::{Fleet, Simulated};
-use bursar_domain::device_group::Change;
+use bursar_device::{Fleet, Simulated, SimulatedEnd};
+use bursar_domain::{device::DEVICES_MAX, device_group::Change};
 use bursar_net::SystemEntropy;
 use bursar_wire::device_groups::{CreateDeviceGroup, EditUpgradeRules};
 use clap::Args;
@@ -30,14 +30,20 @@ pub struct Simulate {
     /// Longest time that a device needs for download and installation
     #[arg(long, value_name = "DURATION", default_value = "20m", value_parser = durations::parse)]
     installation: u64,
+    /// Time for which the authority is unreachable at the beginning, at most a day [default: none]
+    #[arg(long, value_name = "DURATION", value_parser = parse_outage)]
+    outage: Option<u64>,
     #[command(flatten)]
     rules: UpgradeRuleOptions,
 }
 
-/// Above the number of devices of the largest fleets.
-const DEVICES_MAX: u32 = 1_000_000;
 /// The interval that authority nodes request.
 const CHECK_IN: Duration = Duration::from_secs(60 * 60);
+
+fn parse_outage(text: &str) -> Result<u64, String> {
+    let seconds = durations::parse(text).map_err(|error| error.to_string())?;
+    if seconds <= 24 * 60 * 60 { Ok(seconds) } else { Err("must be at most 1d".to_owned()) }
+}
 
 fn parse_count(text: &str) -> Result<u32, String> {
     parse_in_range(1, DEVICES_MAX, text)
@@ -53,8 +59,9 @@ struct Report {
     devices: u32,
     upgraded: u32,
     failed: u32,
-    paused: bool,
-    most_upgrading: usize,
+    result: SimulatedEnd,
+    reconnects_by_minutes: BTreeMap<u64, u64>,
+    peak_parallel: usize,
     duration_seconds: u64,
     waves: Vec<WaveReport>,
 }
@@ -73,6 +80,7 @@ impl Simulate {
             failing_percent: self.failing,
             check_in: CHECK_IN,
             installation_max: Duration::from_secs(self.installation),
+            outage: Duration::from_secs(self.outage.unwrap_or(0)),
         };
         let simulated = fleet.simulate(&SystemEntropy::new());
         let simulated = simulated.map_err(|rejection| Failure::usage(format!("Invalid rules: {rejection}."), Next::Help))?;
@@ -95,8 +103,9 @@ fn report(devices: u32, simulated: Simulated) -> Report {
         devices,
         upgraded: simulated.upgraded,
         failed: simulated.failed,
-        paused: simulated.is_paused,
-        most_upgrading: simulated.parallel,
+        result: simulated.end,
+        reconnects_by_minutes: simulated.reconnects,
+        peak_parallel: simulated.parallel,
         duration_seconds: simulated.duration.as_secs(),
         waves: simulated
             .waves
@@ -107,13 +116,22 @@ fn report(devices: u32, simulated: Simulated) -> Report {
 }
 
 fn details(report: &Report) -> Vec<(String, String)> {
-    let result = if report.paused { "paused after too many failures" } else { "complete" };
+    let result = match report.result {
+        SimulatedEnd::Complete => "complete",
+        SimulatedEnd::Paused => "paused after too many failures",
+        SimulatedEnd::Unfinished => "unfinished after a year",
+    };
     let mut details = vec![
         ("result".to_owned(), result.to_owned()),
         ("devices".to_owned(), format!("{} upgraded, {} failed, of {}", report.upgraded, report.failed, report.devices)),
         ("duration".to_owned(), durations::estimate(report.duration_seconds)),
-        ("most upgrading".to_owned(), report.most_upgrading.to_string()),
+        ("peak parallel upgrades".to_owned(), report.peak_parallel.to_string()),
     ];
+    let reconnects = &report.reconnects_by_minutes;
+    if let Some((shortest, longest)) = reconnects.keys().next().zip(reconnects.keys().next_back()) {
+        let count: u64 = reconnects.values().sum();
+        details.push(("reconnects".to_owned(), format!("{count}, after {shortest} to {} minutes", longest + 1)));
+    }
     details.extend(report.waves.iter().enumerate().map(|(number, wave)| {
         let start = durations::estimate(wave.started_after_seconds);
         (format!("wave {number}"), format!("started after {start}, with {} devices upgraded before", wave.upgraded_before))

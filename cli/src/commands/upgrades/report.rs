@@ -6,6 +6,7 @@ use bursar_domain::{Cursor, Revision};
 use bursar_wire::{
     alerts::Alert,
     cluster::Member,
+    device_groups::DeviceGroup,
     events::EventLine,
     query::EventsQuery,
     releases::{Release, SignedManifest},
@@ -30,8 +31,8 @@ use crate::{
 
 /// What a report contains.
 const CONTENTS: &str = "the upgrade with its machines, the checks that fail now, the manifest of the release, the authority \
-                        nodes, the firing alerts, and the events of the upgrade. It has names and addresses of machines, names \
-                        of users, and the reasons that they gave, but no passwords, tokens or keys";
+                        nodes, the firing alerts, the events of the upgrade, and the device groups. It has names and addresses \
+                        of machines, names of users, and the reasons that they gave, but no passwords, tokens or keys";
 
 /// `bursar upgrade report`
 #[derive(Args, Clone, Debug)]
@@ -59,6 +60,7 @@ struct Document {
     members: Part<Vec<Member>>,
     alerts: Part<Vec<Alert>>,
     events: Part<Vec<EventLine>>,
+    device_groups: Part<Vec<DeviceGroup>>,
 }
 
 /// A part of the report, or why it is missing.
@@ -87,6 +89,7 @@ impl Report {
             members: list::<Member>(session, &version, None).await.into(),
             alerts: list::<Alert>(session, &version, Some("condition=firing")).await.into(),
             events: events(session, &upgrade.summary).await.into(),
+            device_groups: list::<DeviceGroup>(session, &version, None).await.into(),
             upgrade,
         };
         let json = output::json(&document);

@@ -91,7 +91,11 @@ impl Start {
             session.console.eprintln(&format!("  The upgrade {finalization}."))?;
         }
         let (command, watch_option) = (self.command(), if self.watch { " --watch" } else { "" });
-        check_startable(&plan, &self.accept, &format!("{command}{watch_option}"))?;
+        let refusal = match check_startable(&plan, &self.accept, &format!("{command}{watch_option}")) {
+            // The authority records an early start, so it must get the request.
+            Err(refusal) if !self.is_early(&plan) => return Err(refusal),
+            checked => checked.err(),
+        };
         let accept = self.accept.iter().cloned().map(|WithReason { subject, reason }| AcceptCheck { check: subject, reason });
         let request = StartUpgrade {
             release: release.to_string(),
@@ -108,13 +112,24 @@ impl Start {
         let question = Confirmation::new(format!("Start the upgrade to version {}{finalization}", plan.version), command)
             .with_run_options(watch_option);
         let start_upgrade = async |client: &Client, change| Ok(client.post("upgrades", &request, change).await?);
-        let answer = session.confirmed(question, &self.options(), start_upgrade).await.map_err(explain_unknown_outcome)?;
+        let answer = session.confirmed(question, &self.options(), start_upgrade).await;
+        let answer = answer.map_err(|failure| match refusal {
+            Some(refusal) if failure.exit == Exit::Conflict && !failure.is_plan_stale => refusal,
+            _ => explain_unknown_outcome(failure),
+        })?;
         if self.dry_run {
             return session.show_dry_run(&answer);
         }
         let upgrade: Upgrade = answer.json()?;
         session.console.eprintln(&format!("started {}", upgrade.summary.described()))?;
         if self.watch { watch(session, upgrade).await } else { show_upgrade(session, &upgrade) }
+    }
+
+    /// Whether this is a confirmed start within the waiting period, without an override.
+    fn is_early(&self, plan: &Plan) -> bool {
+        let check = Check::WaitingPeriod.code();
+        let is_accepted = self.accept.iter().any(|accepted| accepted.subject == check);
+        self.yes && !is_accepted && plan.findings.iter().any(|finding| finding.code == check)
     }
 
     /// Fails if there is no check with the name of an accepted one. A newer authority has checks that this program does not know.

@@ -1,13 +1,13 @@
-//! Devices, their groups and upgrades, from the third feature level on. The script `devices` shows a whole upgrade.
+//! Devices, their groups and upgrades, from the fourth feature level on. The script `devices` shows a whole upgrade.
 
 use bursar_domain::{
     Actor, AuthorityNodeId, Command, DeviceGroupId, DeviceId, Effect, Event, FieldFault, Hash, Level, Rejection, ReleaseId,
-    Version,
+    ReleaseKeyId, Version,
     alert::{self, Kind, Severity},
     authority_node::{self, CheckedFacts},
     destination::DailyWindow,
-    device::{self, App, CONTACTS_MAX, SEEN_MS},
-    device_group::{self, Change, OFFER_MS, Pause, Settings},
+    device::{self, APPS_INTERVAL_MS, App, CONTACTS_MAX, SEEN_MS},
+    device_group::{self, Change, OFFER_MS, Pause, QUIET_MS, ReleaseObstacle, Settings},
     release::{self, Terms},
     release_key,
 };
@@ -17,6 +17,7 @@ use super::notation::*;
 const NODE: Actor = Actor::AuthorityNode(AuthorityNodeId(1));
 const GROUP: DeviceGroupId = DeviceGroupId(1);
 const RELEASE: ReleaseId = ReleaseId(1);
+const KEY: ReleaseKeyId = ReleaseKeyId(1);
 const HOUR_MS: u64 = 60 * MINUTE_MS;
 
 fn version(text: &str) -> Version {
@@ -71,7 +72,7 @@ fn check_in(device: u64, version: &str) -> Command {
 }
 
 fn report_failure(device: u64) -> Command {
-    let failure = Some("disk\u{7} full".into());
+    let failure = Some("disk\nfull\u{7}".into());
     device::Command::CheckIn { device: DeviceId(device), apps: apps("0.1.0"), failure, available: None }.into()
 }
 
@@ -80,29 +81,35 @@ fn settings() -> Settings {
     Settings { waves: vec![100], wave_ms: 0, parallel: 2, ..Settings::default() }
 }
 
-/// A cluster whose node runs this version, with release 0.2.0.
-fn a_cluster_with(running: &str) -> Given {
+/// A release with a file for this component.
+fn released(release: ReleaseId, number: &str, component: &str) -> Event {
+    let file =
+        release::File { component: name(component), platform: name("Linux"), name: name("file"), bytes: 1, sha256: Hash::ZERO };
     let terms = Terms {
         minimum_version: version("0.1.0"),
-        level: Level::THIRD,
+        level: Level::FOURTH,
         waiting_ms: 0,
         expires_at: None,
         migrations: Vec::new(),
-        files: Vec::new(),
+        files: vec![file],
     };
-    let key = bursar_domain::ReleaseKeyId(1);
-    let facts = CheckedFacts { version: name(running), supported: Level::THIRD, ..checked_facts(1) };
-    a_cluster().at_level(Level::THIRD).and([
-        release_key::Event::Added { release_key: key, name: name("publisher"), public_key: "RW".into() }.into(),
-        release::Event::Added {
-            release: RELEASE,
-            version: version("0.2.0"),
-            manifest: "{}".into(),
-            signature: "signature".into(),
-            key,
-            terms,
-        }
-        .into(),
+    release::Event::Added {
+        release,
+        version: version(number),
+        manifest: "{}".into(),
+        signature: "signature".into(),
+        key: KEY,
+        terms,
+    }
+    .into()
+}
+
+/// A cluster whose node runs this version, with release 0.2.0.
+fn a_cluster_with(running: &str) -> Given {
+    let facts = CheckedFacts { version: name(running), supported: Level::FOURTH, ..checked_facts(1) };
+    a_cluster().at_level(Level::FOURTH).and([
+        release_key::Event::Added { release_key: KEY, name: name("publisher"), public_key: "RW".into() }.into(),
+        released(RELEASE, "0.2.0", "backup app"),
         authority_node::Event::Announced { node: AuthorityNodeId(1), facts }.into(),
     ])
 }
@@ -118,6 +125,22 @@ fn second_wave() -> Given {
     an_upgrade().and([offered(1), upgraded(1), wave.into()])
 }
 
+fn wave(wave: u32) -> Event {
+    device_group::Event::WaveStarted { group: GROUP, wave }.into()
+}
+
+fn paused(pause: Pause) -> Event {
+    device_group::Event::UpgradePaused { group: GROUP, pause }.into()
+}
+
+fn resumed() -> Event {
+    device_group::Event::UpgradeResumed { group: GROUP }.into()
+}
+
+fn edited(settings: Settings) -> Event {
+    device_group::Event::Edited { group: GROUP, name: None, settings: Some(settings) }.into()
+}
+
 fn alert_raised() -> Event {
     alert::Event::Raised {
         alerts: vec![alert::Raised {
@@ -125,7 +148,7 @@ fn alert_raised() -> Event {
             kind: Kind::DeviceUpgradePaused,
             severity: Severity::Warning,
             subject: GROUP.into(),
-            text: "Upgrade of devices has stopped: group 1".into(),
+            text: "Upgrade of devices is paused: group 1".into(),
             reason: alert::Reason::DevicesFailed,
             extent: alert::Extent::Whole,
             inhibited_by: None,
@@ -183,7 +206,7 @@ rules! {
             .because(Rejection::AlreadyIssued { object: GROUP.into() });
     }
 
-    fn devices_enrol_only_with_a_key() {
+    fn devices_enroll_only_with_a_key() {
         let enroll = device::Command::Enroll {
             key: Hash::of(b"key"),
             guid: "guid 1".into(),
@@ -229,7 +252,7 @@ rules! {
 
     fn devices_never_run_a_newer_version_than_the_authority() {
         let upgrade = || device_group::Command::Upgrade { group: GROUP, release: RELEASE, test_device: None }.into();
-        let refused = Rejection::ReleaseNotForDevices { version: version("0.2.0"), authority: Some(version("0.1.9")) };
+        let refused = Rejection::ReleaseNotForDevices { version: version("0.2.0"), obstacle: ReleaseObstacle::AuthorityOlder(Some(version("0.1.9"))) };
         a_cluster_with("0.1.9")
             .and([created(1, settings())])
             .when(ADMINISTRATOR, upgrade())
@@ -237,7 +260,7 @@ rules! {
             .because(refused);
         a_cluster_with("0.2.0").and([created(1, settings())]).when(ADMINISTRATOR, upgrade()).then([started(GROUP)]);
         // The authority has returned to the former version since.
-        let facts = CheckedFacts { version: name("0.1.9"), supported: Level::THIRD, ..checked_facts(1) };
+        let facts = CheckedFacts { version: name("0.1.9"), supported: Level::FOURTH, ..checked_facts(1) };
         let returned = authority_node::Event::Announced { node: AuthorityNodeId(1), facts };
         an_upgrade().and([returned.into()]).when(NODE, check_in(1, "0.1.0")).then([]);
     }
@@ -245,8 +268,6 @@ rules! {
     fn first_wave_has_a_single_device() {
         an_upgrade().when(NODE, check_in(1, "0.1.0")).then([offered(1)]);
         an_upgrade().and([offered(1)]).when(NODE, check_in(2, "0.1.0")).then([]);
-        // Another one takes its place if it does not answer.
-        an_upgrade().and([offered(1)]).later(OFFER_MS).when(NODE, check_in(2, "0.1.0")).then([offered(2)]);
         let wave = device_group::Event::WaveStarted { group: GROUP, wave: 1 };
         an_upgrade().and([offered(1), upgraded(1)]).when(NODE, check_in(2, "0.1.0")).then([wave.into(), offered(2)]);
     }
@@ -259,7 +280,7 @@ rules! {
     }
 
     fn upgraded_device_reports_its_apps() {
-        an_upgrade().and([offered(1)]).when(NODE, check_in(1, "0.2.0")).then([has(1, "0.2.0"), upgraded(1)]);
+        an_upgrade().and([offered(1)]).when(NODE, check_in(1, "0.2.0")).then([has(1, "0.2.0"), upgraded(1), wave(1)]);
     }
 
     fn failure_of_the_first_device_pauses_the_upgrade() {
@@ -275,6 +296,96 @@ rules! {
         let given = || second_wave().and([offered(2), failed(2)]);
         given().later(HOUR_MS - 1).when(NODE, check_in(2, "0.1.0")).then([]);
         given().later(HOUR_MS).when(NODE, check_in(2, "0.1.0")).then([offered(2)]);
+    }
+
+    fn silent_device_counts_as_failed() {
+        an_upgrade().and([offered(1)]).later(OFFER_MS - 1).when(NODE, check_in(2, "0.1.0")).then([]);
+        let detail = description("no result within 2 hours: the device is offline, or cannot download the release");
+        let silent = device::Event::UpgradeFailed { device: DeviceId(1), detail }.into();
+        let given = an_upgrade().and([offered(1)]).later(OFFER_MS);
+        given.when(NODE, check_in(2, "0.1.0")).then([silent, paused(Pause::Failures), alert_raised()]);
+    }
+
+    fn test_device_can_be_replaced() {
+        let test_device = |device| Some(DeviceId(device));
+        let with = |device| device_group::Event::UpgradeStarted { group: GROUP, release: RELEASE, test_device: test_device(device) };
+        let choose = || device_group::Command::Upgrade { group: GROUP, release: RELEASE, test_device: test_device(2) }.into();
+        let given = || an_upgrade().and([with(1).into()]);
+        given().when(ADMINISTRATOR, choose()).then([with(2).into()]);
+        given().and([offered(1), upgraded(1)]).when(ADMINISTRATOR, choose()).then([]);
+        let removed = device::Event::Removed { device: DeviceId(1) };
+        given().and([removed.into()]).when(NODE, check_in(3, "0.1.0")).then([offered(3)]);
+    }
+
+    fn earlier_waves_do_not_hide_failures() {
+        let given = || {
+            let successes = (5..205).flat_map(|device| [enrolled(device), offered(device), upgraded(device)]);
+            second_wave().and(successes)
+        };
+        let failures = || [offered(2), failed(2), offered(3), failed(3), offered(4)];
+        given().and(failures()).when(NODE, report_failure(4)).then([failed(4)]);
+        let next_wave = given().and([wave(2)]).and(failures());
+        next_wave.when(NODE, report_failure(4)).then([failed(4), paused(Pause::Failures), alert_raised()]);
+    }
+
+    fn retries_slow_down_and_count_as_one_failure() {
+        let given = || second_wave().and([offered(2), failed(2), offered(2), failed(2)]);
+        given().later(2 * HOUR_MS - 1).when(NODE, check_in(2, "0.1.0")).then([]);
+        given().later(2 * HOUR_MS).when(NODE, check_in(2, "0.1.0")).then([offered(2)]);
+        given().and([offered(2)]).when(NODE, report_failure(2)).then([failed(2)]);
+        given().later(1).and([paused(Pause::Requested), resumed()]).when(NODE, check_in(2, "0.1.0")).then([offered(2)]);
+    }
+
+    fn waves_are_observed_for_their_whole_duration() {
+        let slow = || edited(Settings { wave_ms: HOUR_MS, ..settings() });
+        let tested_late = || an_upgrade().and([slow()]).later(HOUR_MS).and([offered(1), upgraded(1)]);
+        tested_late().later(HOUR_MS - 1).when(NODE, check_in(2, "0.1.0")).then([]);
+        tested_late().later(HOUR_MS).when(NODE, check_in(2, "0.1.0")).then([wave(1), offered(2)]);
+        tested_late().and([paused(Pause::Requested)]).later(HOUR_MS).and([resumed()]).when(NODE, check_in(2, "0.1.0")).then([]);
+        let closed = Settings { window: DailyWindow { from_minute: 777, to_minute: 778 }, ..settings() };
+        tested_late().and([edited(closed)]).later(HOUR_MS).when(NODE, check_in(2, "0.1.0")).then([]);
+    }
+
+    fn upgrade_is_complete_after_a_day_without_offers() {
+        let given = || second_wave().and([has(1, "0.2.0"), offered(2), failed(2)]);
+        let completed = || device_group::Event::UpgradeCompleted { group: GROUP, upgraded: 1, failed: 1 }.into();
+        given().later(QUIET_MS - 1).when(NODE, check_in(1, "0.2.0")).then([]);
+        given().later(QUIET_MS).when(NODE, check_in(1, "0.2.0")).then([completed()]);
+        given().later(QUIET_MS).and([completed()]).when(NODE, check_in(1, "0.2.0")).then([]);
+        given().later(QUIET_MS).and([completed()]).when(NODE, check_in(3, "0.1.0")).then([offered(3)]);
+    }
+
+    fn new_waves_delay_the_completion() {
+        let given = second_wave().and([has(1, "0.2.0"), edited(Settings { waves: vec![10, 100], ..settings() })]);
+        given.later(QUIET_MS).and([edited(settings())]).when(NODE, check_in(1, "0.2.0")).then([]);
+    }
+
+    fn requested_pause_replaces_one_after_failures() {
+        let given = an_upgrade().and([offered(1), failed(1), paused(Pause::Failures), alert_raised()]);
+        let pause = device_group::Command::Pause { group: GROUP }.into();
+        given.when(ADMINISTRATOR, pause).then([paused(Pause::Requested), super::fleet::resolved([1])]);
+    }
+
+    fn changed_apps_are_recorded_every_ten_minutes() {
+        let given = || a_cluster_with("0.2.0").and([created(1, settings()), enrolled(1)]);
+        given().later(APPS_INTERVAL_MS - 1).when(NODE, check_in(1, "0.1.5")).then([]);
+        given().later(APPS_INTERVAL_MS).when(NODE, check_in(1, "0.1.5")).then([has(1, "0.1.5")]);
+    }
+
+    fn automatic_upgrades_respect_administrators() {
+        let with_newer = |component| {
+            let automatic = created(1, Settings { automatic: true, ..settings() });
+            a_cluster_with("0.3.0").and([automatic, enrolled(1), released(ReleaseId(2), "0.3.0", component)])
+        };
+        let older = device_group::Command::Upgrade { group: GROUP, release: RELEASE, test_device: None };
+        with_newer("backup app").and([started(GROUP)]).when(ADMINISTRATOR, older.clone().into()).then([edited(settings())]);
+        with_newer("backup app").when(ADMINISTRATOR, older.into()).then([edited(settings()), started(GROUP)]);
+        let available = Some((ReleaseId(2), apps("0.3.0")));
+        let needs_newer = device::Command::CheckIn { device: DeviceId(1), apps: apps("0.1.0"), failure: None, available };
+        with_newer("backup app").and([started(GROUP), paused(Pause::Requested)]).when(NODE, needs_newer.into()).then([]);
+        // A release that the device does not need does not replace the upgrade.
+        with_newer("share app").and([started(GROUP)]).when(NODE, check_in(1, "0.1.0")).then([offered(1)]);
+        with_newer("server").and([started(GROUP)]).when(NODE, check_in(1, "0.1.0")).then([offered(1)]);
     }
 
     fn administrator_can_pause_and_resume() {

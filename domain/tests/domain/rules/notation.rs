@@ -99,12 +99,12 @@ impl Given {
                 planned_on: None,
                 command: remove_site(0),
             };
-            let proposal = Proposal { time: START, submission };
+            let proposal = Proposal { time: self.now, submission };
             let decision = Decision {
                 events: vec![event],
                 outcome: Ok(Reply::changed(ObjectRef::Cluster)),
                 revision: number,
-                time: START,
+                time: self.now,
                 repeated: false,
                 defect: None,
             };

@@ -196,7 +196,7 @@ fn permissions_are_enforced_for_every_command() {
         _ => vec!["administrator"],
     };
     let given = two_nodes().and([site_created(1, "Dublin"), destination_created(1, "vault", 1)]);
-    let given = given.and(added_as(ServerId(300), 1, 2)).and(added_as(ServerId(301), 2, 3)).at_level(Level::THIRD);
+    let given = given.and(added_as(ServerId(300), 1, 2)).and(added_as(ServerId(301), 2, 3)).at_level(Level::SUPPORTED);
     let state: State = given.and([user_created(user, "alice", &[]), token_of(2, Some(user), None)]).into_state();
     for specimen in specimens::commands() {
         let submission: Submission = encoding::decode(&specimen.bytes).expect("valid submission");

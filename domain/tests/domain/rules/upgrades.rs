@@ -15,7 +15,7 @@ use bursar_domain::{
 
 use super::{access::token_of, fleet::*, notation::*};
 
-const FOURTH: Level = Level(4);
+const FOURTH: Level = Level::FOURTH;
 const UPGRADE: UpgradeId = UpgradeId(1);
 const RELEASE: ReleaseId = ReleaseId(1);
 const LEADER: Actor = Actor::Duty(Duty::Upgrade);
@@ -198,6 +198,14 @@ rules! {
         }
     }
 
+    fn refusal_is_recorded_only_within_the_waiting_period() {
+        let record = || of_upgrade(upgrade::Command::RecordRefusal { release: RELEASE });
+        let finalized = || installed_to_be_finalized(FOURTH).and([reached(Phase::Finalized)]);
+        let until = finalized().into_state().time().plus_ms(60 * MINUTE_MS);
+        finalized().when(ADMINISTRATOR, record()).then([release::Event::UpgradeRefused { release: RELEASE, until }.into()]);
+        finalized().later(60 * MINUTE_MS).when(ADMINISTRATOR, record()).then([]);
+    }
+
     fn provider_is_named_and_removed() {
         let set = |provider: Option<&str>| {
             Event::Cluster(cluster::Event::ProviderSet { provider: provider.map(description) })
@@ -346,7 +354,7 @@ rules! {
     }
 
     /// It could not install the release, which nothing needs any more.
-    fn late_failure_does_not_stop_the_way_back() {
+    fn late_failure_does_not_stop_the_rollback() {
         let failed = Report::Failed { failure: Failure::Download, detail: String::new() };
         let given = an_upgrade().and([reached(Phase::Reverting)]).when(SERVER, report(FIRST_SERVER, failed));
         given.then([]).returns(Effect::Unchanged, UPGRADE);
