@@ -1,6 +1,6 @@
 # The README uses only `make run` and `make test`. The other targets are their parts, and tools for developers.
 
-.PHONY: help setup build run test check unit process contract simulate bench deny clean-demo
+.PHONY: help setup build run test check unit process contract simulate released bench deny clean-demo
 
 DEMO_DIR ?= demo-data
 
@@ -51,6 +51,9 @@ simulate: setup ## Test the simulator, then simulate one fleet per seed (SEEDS=0
 	cargo test --profile simulation --locked -p bursar-simulations -p bursar-net -p bursar-raft --lib $(SIMULATOR_TESTS)
 	$(SIMULATE) sweep --seeds $(SEEDS) --jobs $(JOBS) --all $(SWEEP)
 	$(SIMULATE) meta --seeds 0..5 --jobs $(JOBS)
+
+released: setup ## Build the first release, and upgrade a running fleet of it to this version
+	scripts/test-released
 
 bench: setup ## Benchmark the program against etcd and update docs/benchmarks.md
 	scripts/bench

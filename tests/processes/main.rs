@@ -3,7 +3,7 @@
 mod damage;
 mod data_directory;
 mod demo;
-mod device_manual;
+mod devices;
 mod durability;
 mod durability_faults;
 mod durability_power_cut;

@@ -10,7 +10,7 @@ use crate::support::{
     storage::{StorageServer, open_alerts},
     traffic::journal_of,
     until,
-    upgrades::{INSTALLED, NEXT, assert_order, speed_up_upgrades},
+    upgrades::{INSTALLED, NEXT, assert_order},
 };
 
 const NODE: u64 = 1;
@@ -31,7 +31,7 @@ async fn aborted_upgrade_returns_all_machines_to_the_former_version() {
     let fleet = Fleet::for_storage().await;
     let servers = [StorageServer::join(&fleet, "first").await, StorageServer::join(&fleet, "second").await];
     for directory in servers.iter().map(|server| &server.dir).chain([&fleet.node(NODE).dir]) {
-        speed_up_upgrades(directory);
+        fleet.speed_up_upgrades(directory);
     }
     fleet.add_copy();
     // The second server waits for the end of the pause.
@@ -49,7 +49,7 @@ async fn abort_waits_for_a_server_that_is_down() {
     let fleet = Fleet::for_storage().await;
     let mut server = StorageServer::join(&fleet, "store").await;
     for directory in [&fleet.node(NODE).dir, &server.dir] {
-        speed_up_upgrades(directory);
+        fleet.speed_up_upgrades(directory);
     }
     fleet.add_copy();
     let upgrade = fleet.start_upgrade(NEXT, &StartOptions::default(), &[]).await;
@@ -68,12 +68,12 @@ async fn abort_waits_for_a_server_that_is_down() {
     assert_order(&journal, 1);
     // The server may have run either version when it started, so the authority node must not return before its report.
     let aborted = journal.iter().position(|line| line.kind == "upgrade.reached" && line.data["phase"] == "reverting");
-    let way_back = &journal[aborted.expect("the upgrade was aborted")..];
+    let rollback = &journal[aborted.expect("the upgrade was aborted")..];
     let first_step = |machine: &str| {
         let is_of_machine = |line: &EventLine| line.kind == "upgrade.advanced" && line.data["machine"][machine].is_u64();
-        way_back.iter().position(is_of_machine).expect("both machines return")
+        rollback.iter().position(is_of_machine).expect("both machines return")
     };
-    assert!(first_step("server") < first_step("authority_node"), "{way_back:#?}");
+    assert!(first_step("server") < first_step("authority_node"), "{rollback:#?}");
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -82,7 +82,7 @@ async fn broken_version_pauses_the_upgrade_and_raises_an_alert() {
     fleet.stop(NODE);
     fleet.restart_with(NODE, &[("BURSAR_TRIAL_TIMEOUT", TRIAL_TIMEOUT)]);
     fleet.wait_until_ready(NODE).await;
-    speed_up_upgrades(&fleet.node(NODE).dir);
+    fleet.speed_up_upgrades(&fleet.node(NODE).dir);
     for (version, script, expected, reported) in [
         ("9.0.1", "echo 'error: no such library' >&2; exit 3", "start", "error: no such library"),
         ("9.0.2", "echo 'waiting for a leader' >&2; exec sleep 600", "health", "waiting for a leader"),

@@ -1,17 +1,22 @@
 //! Runs the commands of the manual pages about releases and upgrades as written: a publisher signs a release, and an operator
 //! upgrades a cluster to it.
 
-use std::{collections::BTreeSet, fs, path::Path};
+use std::{collections::BTreeSet, env, fs, path::Path};
 
-use bursar_wire::{page::Page, query::ReadQuery, releases::StoredFile};
+use bursar_domain::Level;
+use bursar_wire::{page::Page, query::ReadQuery, releases::StoredFile, servers::ServerCondition};
 use minisign::KeyPair;
 
 use crate::support::{
-    Fleet,
+    BURSAR, Fleet,
     manual::Manual,
     pages::{fences, sections},
+    shell::Shell,
+    stderr_of,
+    storage::StorageServer,
+    traffic::{RetryPolicy, Traffic, journal_of},
     until,
-    upgrades::{INSTALLED, copy_stripped, speed_up_upgrades},
+    upgrades::{INSTALLED, NEXT, copy_stripped},
     write_private,
 };
 
@@ -50,23 +55,21 @@ const ORDER: [(&str, &str); 11] = [
     (UPGRADES, "Environments of a provider"),
     (RELEASES, "Install a new storage server"),
 ];
-/// The sections whose commands are not run here, with the reason.
-const NOT_RUN: [(&str, &str); 2] = [
-    ("Upgrade a single server", "the cluster has three authority nodes"),
-    ("Upgrade from release 0.1.0 of the first feature level", "the cluster has the highest feature level"),
-];
+/// The sections that need another cluster, and have their own tests.
+const SINGLE_SERVER: &str = "Upgrade a single server";
+const FIRST_RELEASE: &str = "Upgrade from release 0.1.0 of the first feature level";
 
 #[tokio::test]
 async fn release_and_upgrade_pages_work_as_written() {
     let pages = [RELEASES, UPGRADES].into_iter().flat_map(sections);
     let with_commands = pages.filter(|(_, text)| fences(text).iter().any(|(info, _)| info != "text"));
-    let known = ORDER.iter().map(|(_, heading)| *heading).chain(NOT_RUN.iter().map(|(heading, _)| *heading));
+    let known = ORDER.iter().map(|(_, heading)| *heading).chain([SINGLE_SERVER, FIRST_RELEASE]);
     let with_commands: BTreeSet<&str> = with_commands.map(|(heading, _)| heading).collect();
-    assert_eq!(with_commands, known.collect::<BTreeSet<_>>(), "add new sections to ORDER or NOT_RUN");
+    assert_eq!(with_commands, known.collect::<BTreeSet<_>>(), "add new sections to ORDER");
 
     let fleet = Fleet::start();
     for id in fleet.ids() {
-        speed_up_upgrades(&fleet.node(id).dir);
+        fleet.speed_up_upgrades(&fleet.node(id).dir);
     }
     prepare(fleet.folder());
     let mut manual = Manual::of(&fleet, REPLACEMENTS);
@@ -86,6 +89,79 @@ async fn release_and_upgrade_pages_work_as_written() {
     assert!(upgrade.contains("finalized"), "{upgrade}");
     let installed = manual.shell.output_of("installed/bursar --version");
     assert!(installed.contains(VERSION), "{installed}");
+}
+
+#[tokio::test]
+async fn single_server_upgrades_and_then_has_a_waiting_period() {
+    let fleet = Fleet::single_node().await;
+    fleet.speed_up_upgrades(&fleet.node(1).dir);
+    fleet.add_copy();
+    let mut manual = Manual::of(&fleet, &[(VERSION, NEXT), ("--watch", "--watch --yes")]);
+    manual.run_section(UPGRADES, SINGLE_SERVER);
+    fleet.assert_all_run(NEXT).await;
+    manual.shell.output_of("bursar upgrade finalize --yes");
+
+    // It fails its self-test, so the node keeps running.
+    fleet.add_program("9.0.1", "#!/bin/sh\nexit 1\n");
+    let start = "bursar upgrade start 9.0.1 --yes --accept fault_tolerance='one node'";
+    let refused = manual.shell.run(start);
+    assert!(refused.status.code() == Some(5) && stderr_of(&refused).contains("--accept waiting_period"), "{refused:?}");
+    manual.shell.output_of(&format!("{start} --accept waiting_period='it repairs restores'"));
+    let journal = journal_of(&fleet, 1).await;
+    let starts: Vec<_> =
+        journal.iter().filter(|line| ["upgrade.started", "release.upgrade_refused"].contains(&line.kind.as_str())).collect();
+    let [_, refused, overridden] = starts[..] else { panic!("{starts:#?}") };
+    assert_eq!((refused.kind.as_str(), &refused.actor), ("release.upgrade_refused", &overridden.actor));
+    assert!(overridden.summary.contains("accepted waiting_period: it repairs restores"), "{overridden:?}");
+}
+
+#[tokio::test]
+async fn demo_rehearses_an_upgrade() {
+    let fleet = Fleet::at_former_level();
+    for id in fleet.ids() {
+        fleet.speed_up_upgrades(&fleet.node(id).dir);
+    }
+    Shell::in_folder(fleet.folder()).output_of("./bursar demo --dir demo --rehearse-upgrade");
+    let upgrade = fleet.until_upgrade(1, "the upgrade exists", |upgrade| Some(upgrade.summary.clone())).await;
+    assert_ne!(upgrade.version, INSTALLED);
+    fleet.assert_all_run(&upgrade.version).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs the program of the first release: run `make released`"]
+async fn first_release_is_upgraded_by_hand() {
+    let released = env::var_os("BURSAR_RELEASED").expect("BURSAR_RELEASED is the path of the released program");
+    let mut fleet = Fleet::start_with(Path::new(&released), tempfile::tempdir().expect("a temporary directory"));
+    let mut servers = [
+        StorageServer::join_with_store_point(&fleet, "first").await,
+        StorageServer::join_with_store_point(&fleet, "second").await,
+    ];
+    let mut traffic = Traffic::new();
+    for number in 0..3 {
+        traffic.write(fleet.client_from(number), RetryPolicy::Retry);
+    }
+    let leader = fleet.leader().await;
+    for id in fleet.others(leader).into_iter().chain([leader]) {
+        traffic.progress(100).await;
+        fleet.stop(id);
+        fleet.node_mut(id).program = BURSAR.into();
+        fleet.restart(id);
+        fleet.wait_until_ready(id).await;
+    }
+    for server in &mut servers {
+        server.kill();
+        server.wait_for_condition(&fleet, ServerCondition::Offline).await;
+        server.program = BURSAR.into();
+        server.start();
+        server.wait_for_condition(&fleet, ServerCondition::Online).await;
+    }
+    traffic.progress(100).await;
+    assert_eq!(fleet.level().await, Level::FIRST);
+    Manual::of(&fleet, &[("raise-level", "raise-level --yes")]).run_section(UPGRADES, FIRST_RELEASE);
+    assert_eq!(fleet.level().await, Level::SUPPORTED);
+    traffic.progress(100).await;
+    traffic.end(&fleet).await.assert_valid();
+    fleet.stop_and_examine();
 }
 
 /// Creates what the reader has already: an installed program, release notes, and the keys of the publisher.

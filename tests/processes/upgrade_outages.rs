@@ -1,4 +1,4 @@
-//! Upgrades while machines fail: leaders are killed, and a storage server is unreachable.
+//! An upgrade while a storage server is unreachable.
 
 use bursar_wire::{
     query::ReadQuery,
@@ -10,29 +10,10 @@ use crate::support::{
     Fleet,
     storage::StorageServer,
     until,
-    upgrades::{INSTALLED, NEXT, speed_up_upgrades},
+    upgrades::{INSTALLED, NEXT},
 };
 
 const NODE: u64 = 1;
-
-#[tokio::test(flavor = "multi_thread")]
-async fn next_leader_continues_an_upgrade() {
-    let mut fleet = Fleet::start();
-    for id in fleet.ids() {
-        speed_up_upgrades(&fleet.node(id).dir);
-    }
-    fleet.add_copy();
-    let upgrade = fleet.start_upgrade(NEXT, &StartOptions::default(), &[]).await;
-    // While the nodes prepare, and while each of the others may be switching.
-    for done in 0..fleet.ids().len() {
-        fleet.until_done(upgrade, done).await;
-        let leader = fleet.leader().await;
-        fleet.kill(leader);
-        fleet.restart(leader);
-    }
-    fleet.until_phase(upgrade, UpgradePhase::Installed).await;
-    fleet.assert_all_run(NEXT).await;
-}
 
 #[tokio::test(flavor = "multi_thread")]
 async fn excluded_server_is_upgraded_when_it_returns() {
@@ -40,7 +21,7 @@ async fn excluded_server_is_upgraded_when_it_returns() {
     let mut server = StorageServer::join(&fleet, "store").await;
     server.kill();
     for directory in [&fleet.node(NODE).dir, &server.dir] {
-        speed_up_upgrades(directory);
+        fleet.speed_up_upgrades(directory);
     }
     fleet.add_copy();
     let upgrade = fleet.start_upgrade(NEXT, &StartOptions::default(), &[server.id]).await;

@@ -19,10 +19,14 @@ pub struct Manual {
 }
 
 impl Manual {
-    /// Logs in to a demo, and runs the commands in its folder.
+    /// Logs in to a cluster, and runs the commands in its folder.
     pub fn of(fleet: &Fleet, replacements: &'static [(&'static str, &'static str)]) -> Self {
         let (shell, folder) = (Shell::in_folder(fleet.folder()), fleet.folder().to_owned());
-        shell.output_of("bursar login --credentials-file demo/credentials.json");
+        if folder.join("demo").exists() {
+            shell.output_of("bursar login --credentials-file demo/credentials.json");
+        } else {
+            shell.output_of(&format!("bursar login --url {} --token-file token", fleet.node(1).api));
+        }
         Self { shell, folder, replacements, outputs: Vec::new() }
     }
 

@@ -129,6 +129,16 @@ impl Node {
         let NodeAddresses { peer, api, namespace, .. } = addresses;
         // Beside the data directory, which contains only files of the program.
         let log = dir.with_extension("node-log");
-        Self { id, dir: dir.to_owned(), log, api: format!("https://{api}"), peer, namespace, pid: 0, process: None }
+        Self {
+            id,
+            dir: dir.to_owned(),
+            log,
+            api: format!("https://{api}"),
+            peer,
+            program: BURSAR.into(),
+            namespace,
+            pid: 0,
+            process: None,
+        }
     }
 }

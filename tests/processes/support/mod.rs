@@ -106,6 +106,8 @@ pub struct Node {
     pub log: PathBuf,
     pub api: String,
     pub peer: String,
+    /// The installed program, which the next start runs.
+    pub program: PathBuf,
     /// The network namespace of the node, if it has its own.
     namespace: Option<String>,
     pid: i32,
@@ -124,6 +126,14 @@ impl Fleet {
     pub fn start_in(folder: TempDir) -> Self {
         let ready = run_demo(folder.path());
         Self::of_demo(folder, &ready)
+    }
+
+    /// Starts a new cluster with another program than the one under test. Its storage servers get that program, too.
+    pub fn start_with(program: &Path, folder: TempDir) -> Self {
+        let ready = run_demo_of(program, folder.path(), 0);
+        let mut fleet = Self::of_demo(folder, &ready);
+        fleet.nodes.iter_mut().for_each(|node| node.program = program.to_owned());
+        fleet
     }
 
     /// The authority nodes of a running demo.
@@ -341,7 +351,7 @@ impl Node {
     fn of(process: &DemoProcess) -> Self {
         let DemoProcess { id, pid, dir, log, api, peer, .. } = process.clone();
         let api = api.expect("an authority node has an API");
-        Self { id, dir, log, api, peer, namespace: None, pid, process: None }
+        Self { id, dir, log, api, peer, program: BURSAR.into(), namespace: None, pid, process: None }
     }
 
     /// Trusts the certificate authority of the node's cluster.
@@ -383,7 +393,7 @@ impl Node {
 
     pub fn start(&mut self, environment: &[(&str, &str)]) {
         assert_eq!(self.pid, 0, "authority node {} must have ended", self.id);
-        let mut command = program_in(self.namespace.as_deref());
+        let mut command = program_in(self.namespace.as_deref(), &self.program);
         command.args(["authority", "run", "--own-session", "--dir"]).arg(&self.dir).envs(environment.iter().copied());
         let process = Background::start(&mut command, &self.log);
         self.pid = process.pid();
@@ -467,10 +477,10 @@ pub fn write_private(path: &Path, text: &str) {
 }
 
 /// The command that runs the program, in a network namespace if one is given.
-fn program_in(namespace: Option<&str>) -> Command {
-    let Some(namespace) = namespace else { return Command::new(BURSAR) };
+fn program_in(namespace: Option<&str>, program: &Path) -> Command {
+    let Some(namespace) = namespace else { return Command::new(program) };
     let mut command = Command::new("ip");
-    command.args(["netns", "exec", namespace, BURSAR]);
+    command.args(["netns", "exec", namespace]).arg(program);
     command
 }
 
@@ -487,7 +497,11 @@ pub fn run_demo(folder: &Path) -> DemoOutput {
 
 /// Starts, or continues, the demo in a directory with at least this many storage servers.
 pub fn run_demo_with(folder: &Path, storage_servers: u64) -> DemoOutput {
-    let output = Command::new(BURSAR)
+    run_demo_of(Path::new(BURSAR), folder, storage_servers)
+}
+
+fn run_demo_of(program: &Path, folder: &Path, storage_servers: u64) -> DemoOutput {
+    let output = Command::new(program)
         .args(["demo", "--json", "--ports", "auto", "--storage-servers", &storage_servers.to_string(), "--dir"])
         .arg(folder.join("demo"))
         .stdin(Stdio::null())

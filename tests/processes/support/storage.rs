@@ -16,7 +16,7 @@ use bursar_wire::{
     store_points::{CreateStorePoint, StorePoint, StorePointCondition, StorePointDetails},
 };
 
-use super::{BURSAR, Fleet, free_addresses, program::Background, program_in, site, stderr_of, until};
+use super::{Fleet, free_addresses, program::Background, program_in, site, stderr_of, until};
 
 /// A storage server, or one that has not joined yet. Dropping it kills its process.
 pub struct StorageServer {
@@ -25,6 +25,8 @@ pub struct StorageServer {
     pub dir: PathBuf,
     /// The connection string printed by `init`.
     pub string: String,
+    /// The installed program, which the next start runs.
+    pub program: PathBuf,
     /// The network namespace of the server, if it has its own.
     namespace: Option<String>,
     log: PathBuf,
@@ -65,13 +67,14 @@ impl StorageServer {
     /// Runs `storage-server init` with these arguments.
     pub(super) fn init(fleet: &Fleet, name: &str, license: &Path, arguments: &[&str], namespace: Option<String>) -> Self {
         let dir = fleet.folder().join(name);
-        let mut command = Command::new(BURSAR);
+        let program = fleet.nodes[0].program.clone();
+        let mut command = Command::new(&program);
         command.args(["storage-server", "init", "--name", name]).args(arguments).arg("--license-key-file").arg(license);
         let made = command.arg("--dir").arg(&dir).output().expect("the program starts");
         assert!(made.status.success(), "{}", stderr_of(&made));
         let string = String::from_utf8(made.stdout).expect("a connection string is text").trim_end().to_owned();
         let log = fleet.folder().join(format!("{name}.log"));
-        Self { id: 0, name: name.into(), dir, string, namespace, log, process: None }
+        Self { id: 0, name: name.into(), dir, string, program, namespace, log, process: None }
     }
 
     /// The path of its first disk. Creates the directory if it is missing.
@@ -119,7 +122,7 @@ impl StorageServer {
     /// Starts the process with additional environment variables.
     pub fn start_with(&mut self, environment: &[(&str, &str)]) {
         assert!(self.process.is_none(), "{} must have ended", self.name);
-        let mut command = program_in(self.namespace.as_deref());
+        let mut command = program_in(self.namespace.as_deref(), &self.program);
         command.args(["storage-server", "run", "--dir"]).arg(&self.dir).envs(environment.iter().copied());
         self.process = Some(Background::start(&mut command, &self.log));
     }

@@ -12,12 +12,12 @@ use std::{
     time::Duration,
 };
 
-use bursar::program;
+use bursar::{authority::LOCK_FILE, program};
 use bursar_domain::Level;
-use bursar_releases::RehearsalRelease;
+use bursar_releases::{Manifest, RehearsalRelease, generate_key, sign};
 use bursar_wire::{
     client::Change,
-    cluster::Member,
+    cluster::{Member, RaiseLevel},
     events::EventLine,
     query::{ListQuery, ReadQuery},
     servers::Server,
@@ -29,12 +29,14 @@ use tokio::{
     time::{interval, timeout},
 };
 
-use super::{BURSAR, Fleet, stderr_of, until};
+use super::{BURSAR, Fleet, is_alive, stderr_of, until};
 
 /// The version under test, which an administrator has installed.
 pub const INSTALLED: &str = env!("CARGO_PKG_VERSION");
 /// The version of the release.
 pub const NEXT: &str = "9.0.0";
+/// The feature level before that of the release.
+pub const FORMER_LEVEL: Level = Level(Level::SUPPORTED.0 - 1);
 /// The time within which an upgrade must reach its next phase. Each machine copies the program, verifies it and restarts.
 const PHASE_TIMEOUT: Duration = Duration::from_secs(300);
 /// A short probation period of a new version, in seconds.
@@ -43,16 +45,47 @@ pub const SHORT_PROBATION: u64 = 1;
 const PORT_CHECK_INTERVAL: Duration = Duration::from_millis(50);
 
 impl Fleet {
+    /// Starts a new cluster with a copy of the program that supports only [`FORMER_LEVEL`].
+    pub fn at_former_level() -> Self {
+        let folder = tempfile::tempdir().expect("a temporary directory");
+        let program = folder.path().join("bursar");
+        copy_stamped(&program, INSTALLED, FORMER_LEVEL);
+        Self::start_with(&program, folder)
+    }
+
     /// Adds the release [`NEXT`] with a copy of the program under test.
     pub fn add_copy(&self) {
-        let stripped = self.folder().join("stripped");
-        copy_stripped(&stripped);
         let program = self.release_file(NEXT);
-        let mut stamp = Command::new(BURSAR);
-        stamp.args(["release", "stamp", "--version", NEXT, "--program"]).arg(&stripped).arg("--out").arg(&program);
-        assert_succeeds(&mut stamp);
-        fs::remove_file(&stripped).expect("the copy is removed");
+        copy_stamped(&program, NEXT, Level::SUPPORTED);
         self.add_release(NEXT, &program);
+    }
+
+    /// Kills the leader, and starts it again.
+    pub async fn crash_leader(&mut self) {
+        let leader = self.leader().await;
+        self.kill(leader);
+        // After a switch, the node is a child of the killed process, and ends a moment later.
+        let holder = fs::read_to_string(self.node(leader).dir.join(LOCK_FILE)).expect("the lock file");
+        until("the node ends", async || (!holder.trim().parse().is_ok_and(is_alive)).then_some(())).await;
+        self.restart(leader);
+    }
+
+    /// The feature level of the cluster.
+    pub async fn level(&self) -> Level {
+        let answer = until("the level", async || self.client().get("cluster/level", &ReadQuery::default()).await.ok()).await;
+        Level(answer.json::<RaiseLevel>().expect("a level").level)
+    }
+
+    /// Lets a machine upgrade faster: it gets a short probation period, and a link to the installed program, which it would copy
+    /// before its first switch.
+    pub fn speed_up_upgrades(&self, data_directory: &Path) {
+        set_probation(data_directory, SHORT_PROBATION);
+        let program = data_directory.join("programs").join(INSTALLED).join("bursar");
+        fs::create_dir_all(program.parent().expect("a directory")).expect("a directory");
+        if fs::hard_link(&self.nodes[0].program, &program).is_err() {
+            // Another file system: the machine copies the program itself.
+            fs::remove_dir_all(data_directory.join("programs")).expect("the directory is removed");
+        }
     }
 
     /// Adds a release with a shell script that passes its self-test, and runs `script` instead of a machine.
@@ -77,14 +110,21 @@ impl Fleet {
         directory.join(format!("bursar-{version}"))
     }
 
-    /// Signs a release, and adds it with the operators' commands.
+    /// Adds a release with this program, and the usual waiting period.
     fn add_release(&self, version: &str, program: &Path) {
         let file = fs::File::open(program).expect("the program");
         let name = program.file_name().expect("a name").to_string_lossy();
         let (platform, number) = (program::facts().platform, version.parse().expect("a version"));
         let release = RehearsalRelease::of_program(file, &name, &platform, &number, Level::SUPPORTED);
-        let RehearsalRelease { manifest, signature } = release.expect("a signed release");
-        let path = program.with_file_name("manifest.json");
+        let manifest = Manifest::parse(release.expect("a release").manifest.as_bytes()).expect("a manifest");
+        self.publish(&Manifest { waiting_hours: 24, ..manifest }, program.parent().expect("a directory"));
+    }
+
+    /// Signs a manifest with a new key, and adds both with the operators' commands, with the files that are in the directory.
+    pub fn publish(&self, manifest: &Manifest, directory: &Path) {
+        let (version, manifest) = (&manifest.version, manifest.to_json().expect("a valid manifest"));
+        let signature = sign(manifest.as_bytes(), "manifest.json", &generate_key().expect("a key"), None).expect("a signature");
+        let path = directory.join("manifest.json");
         fs::write(&path, manifest).expect("the manifest");
         fs::write(path.with_extension("json.minisig"), signature.text).expect("the signature");
         let key = ["release-key", "add", &format!("Publisher of {version}"), "--public-key", &signature.public_key];
@@ -141,14 +181,14 @@ impl Fleet {
         self.until_upgrade(id, &format!("the upgrade is {}", phase.as_str()), reached).await;
     }
 
-    /// Waits until this many machines run the release and work. The upgrade must not pause.
-    pub async fn until_done(&self, id: u64, machines: usize) {
+    /// Waits until this many machines run the release and work, and returns their number. The upgrade must not pause.
+    pub async fn until_done(&self, id: u64, machines: usize) -> usize {
         let reached = |upgrade: &Upgrade| {
             assert_eq!(upgrade.summary.paused, None, "{upgrade:#?}");
             let done = upgrade.machines.iter().filter(|machine| machine.step == MachineStep::Done);
-            (done.count() >= machines).then_some(())
+            Some(done.count()).filter(|done| *done >= machines)
         };
-        self.until_upgrade(id, &format!("{machines} machines run the release"), reached).await;
+        self.until_upgrade(id, &format!("{machines} machines run the release"), reached).await
     }
 
     /// Pauses, resumes, aborts or finalizes an upgrade.
@@ -171,21 +211,19 @@ pub fn copy_stripped(copy: &Path) {
     assert_succeeds(Command::new("strip").args(["--strip-all", "-o"]).arg(copy).arg(BURSAR));
 }
 
+/// Copies the program under test with another version and feature level.
+fn copy_stamped(copy: &Path, version: &str, level: Level) {
+    let stripped = copy.with_file_name("stripped");
+    copy_stripped(&stripped);
+    let mut stamp = Command::new(BURSAR);
+    stamp.args(["release", "stamp", "--version", version, "--level", &level.0.to_string()]);
+    assert_succeeds(stamp.arg("--program").arg(&stripped).arg("--out").arg(copy));
+    fs::remove_file(&stripped).expect("the copy is removed");
+}
+
 fn assert_succeeds(command: &mut Command) {
     let output = command.output().expect("the program starts");
     assert!(output.status.success(), "{command:?}: {}", stderr_of(&output));
-}
-
-/// Lets a machine upgrade faster: it gets a short probation period, and a link to the program under test, which it would copy
-/// before its first switch.
-pub fn speed_up_upgrades(data_directory: &Path) {
-    set_probation(data_directory, SHORT_PROBATION);
-    let program = data_directory.join("programs").join(INSTALLED).join("bursar");
-    fs::create_dir_all(program.parent().expect("a directory")).expect("a directory");
-    if fs::hard_link(BURSAR, &program).is_err() {
-        // Another file system: the machine copies the program itself.
-        fs::remove_dir_all(data_directory.join("programs")).expect("the directory is removed");
-    }
 }
 
 /// Sets the probation period of new versions, from the next start of a machine on.
