@@ -90,7 +90,7 @@ pub(super) async fn run(arguments: &Arguments) -> Result<bool, CommandError> {
 /// Prints the coverage, and returns whether it is complete.
 fn print_coverage(coverage: &Coverage) -> Result<bool, CommandError> {
     let uncovered = Uncovered::load();
-    print(format_args!("\nexercised, with counts:\n{coverage}\nnot exercised, with reasons:\n{uncovered}"))?;
+    print(format_args!("\nexercised, with counts:\n{coverage}\nexempt from coverage, with reasons:\n{uncovered}"))?;
     let gaps = coverage.gaps(&uncovered);
     for gap in &gaps {
         warn(format_args!("coverage: {gap}\n"));
