@@ -125,23 +125,28 @@ pub fn generate_key() -> Result<String, SignError> {
 
 /// Whether a secret key is protected by a password. `key` is the contents of its file.
 pub fn needs_password(key: &str) -> Result<bool, SignError> {
+    Ok(decode_secret_key(key)?.is_encrypted())
+}
+
+fn decode_secret_key(key: &str) -> Result<minisign::SecretKey, SignError> {
     let encoded = key.lines().nth(1).ok_or(SignError::NotAKey)?;
     let bytes = BASE64.decode(encoded.trim().as_bytes()).map_err(|_| SignError::NotAKey)?;
-    minisign::SecretKey::from_bytes(&bytes).map(|key| key.is_encrypted()).map_err(|_| SignError::NotAKey)
+    minisign::SecretKey::from_bytes(&bytes).map_err(|_| SignError::NotAKey)
 }
 
 /// Signs a complete manifest. `key` is the contents of a secret key file. The signature also covers the file name and the
 /// version.
 pub fn sign(json: &[u8], file_name: &str, key: &str, password: Option<String>) -> Result<NewSignature, SignError> {
     let version = Manifest::parse(json)?.version;
-    let key = minisign::SecretKeyBox::from(key.to_owned());
     let key = match password {
-        Some(password) => key.into_secret_key(Some(password)).map_err(|error| match error.kind() {
-            minisign::ErrorKind::Verify => SignError::WrongPassword,
-            _ => SignError::NotAKey,
-        })?,
-        // `into_secret_key` would prompt for a password.
-        None => key.into_unencrypted_secret_key().map_err(|_| SignError::NotAKey)?,
+        Some(password) => {
+            minisign::SecretKeyBox::from(key.to_owned()).into_secret_key(Some(password)).map_err(|error| match error.kind() {
+                minisign::ErrorKind::Verify => SignError::WrongPassword,
+                _ => SignError::NotAKey,
+            })?
+        }
+        // `minisign -G -W` leaves the checksum empty, which the library refuses. Signing verifies the key in any case.
+        None => Some(decode_secret_key(key)?).filter(|key| !key.is_encrypted()).ok_or(SignError::NotAKey)?,
     };
     let failed = |error: minisign::PError| SignError::Failed(error.to_string());
     let public_key = minisign::PublicKey::from_secret_key(&key).map_err(failed)?;

@@ -237,3 +237,20 @@ fn downloaded_file_is_compared_with_the_manifest() {
     let mut endless = std::io::repeat(0);
     assert!(matches!(release.verify_file(&release.files[0], &mut endless), Err(FileError::TooLong { .. })));
 }
+
+/// `minisign -G -W` creates such keys.
+#[test]
+fn key_without_password_and_checksum_signs() {
+    let KeyPair { pk, sk } = KeyPair::generate_unencrypted_keypair().unwrap();
+    let mut bytes = sk.to_bytes();
+    let checksum = bytes.len() - 32;
+    bytes[checksum..].fill(0);
+    let sign_with = |bytes: &[u8]| {
+        let key = format!("untrusted comment: secret key\n{}\n", data_encoding::BASE64.encode(bytes));
+        sign(NEWER.as_bytes(), "manifest.json", &key, None)
+    };
+    let signature = sign_with(&bytes).unwrap();
+    verify(NEWER.as_bytes(), &signature.text, &PublicKey::parse(&pk.to_base64()).unwrap()).unwrap();
+    bytes[checksum - 64] ^= 1;
+    assert!(sign_with(&bytes).is_err(), "a damaged key is still refused");
+}

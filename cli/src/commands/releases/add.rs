@@ -14,7 +14,7 @@ use clap::Args;
 use serde::Serialize;
 
 use super::{
-    files::{invalid, read, read_text, signature_path, untrusted},
+    files::{invalid, read, read_signature, untrusted},
     local_files::{LocalFiles, listed, names},
     lookup::{find, signed_manifest},
     programs,
@@ -110,7 +110,7 @@ impl Add {
             ManifestError::ByteOrderMark => untrusted(&self.manifest, VerifyError::SavedByEditor("a byte-order mark")),
             error => invalid(&self.manifest, &error),
         })?;
-        let signature = read_text(&signature_path(&self.manifest))?;
+        let signature = read_signature(&self.manifest)?;
         Ok((SignedManifest { manifest, signature }, parsed))
     }
 }

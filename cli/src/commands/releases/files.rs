@@ -28,6 +28,11 @@ pub(super) fn signature_path(manifest: &Path) -> PathBuf {
     path.into()
 }
 
+pub(super) fn read_signature(manifest: &Path) -> Result<String, Failure> {
+    let hint = "Get the signature from the publisher, or create it with `bursar release sign`.";
+    read_text(&signature_path(manifest)).map_err(|failure| failure.with_hint(hint))
+}
+
 pub(super) fn invalid(path: &Path, error: &ManifestError) -> Failure {
     Failure::usage(format!("{} is not a valid manifest: {error}.", path.display()), Next::Help)
 }

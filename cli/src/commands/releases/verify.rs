@@ -7,7 +7,7 @@ use clap::Args;
 use serde::Serialize;
 
 use super::{
-    files::{public_key, read, read_text, signature_path, untrusted},
+    files::{public_key, read, read_signature, untrusted},
     local_files::{LocalFiles, listed, names},
 };
 use crate::{Console, failure::Failure, options::Format, output};
@@ -40,7 +40,7 @@ impl Verify {
     pub(super) fn run(&self, format: Format, console: &mut Console) -> Result<(), Failure> {
         let key = public_key(&self.public_key)?;
         let json = read(&self.manifest)?;
-        let signature = read_text(&signature_path(&self.manifest))?;
+        let signature = read_signature(&self.manifest)?;
         let Signed { manifest, comment } = verify(&json, &signature, &key).map_err(|error| untrusted(&self.manifest, error))?;
         if let Some(last_day) = manifest.expires.filter(|last_day| last_day.has_passed(SystemTime::now())) {
             return Err(untrusted(&self.manifest, format!("release {} expired after {last_day}", manifest.version)));
