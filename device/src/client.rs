@@ -38,6 +38,8 @@ pub enum DeviceError {
     Trust(#[from] TrustError),
     #[error(transparent)]
     Client(#[from] ClientError),
+    #[error("the device has no app, so it would never be upgraded: name its apps with --app")]
+    NoApps,
 }
 
 /// A device to enroll.
@@ -53,8 +55,10 @@ pub struct NewDevice {
 /// The result of a check-in.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Outcome {
-    /// There was nothing to install.
-    UpToDate,
+    /// There was nothing to install. The notice says why, unless the device is up to date.
+    NoOffer {
+        notice: Option<String>,
+    },
     Upgraded {
         version: String,
     },
@@ -90,6 +94,9 @@ pub async fn enroll(
         }
     };
     let apps = apps.map_or_else(|| directory.apps(), Ok)?;
+    if apps.is_empty() {
+        return Err(DeviceError::NoApps);
+    }
     let Identity { guid, platform, secret, .. } = identity.clone();
     let request = EnrollDevice { key, guid, name, platform, apps, secret };
     let client = connect(&identity.enrollment, &[], None)?;
@@ -150,7 +157,7 @@ impl DeviceClient {
             Err(error) => return Err(error),
         };
         let next = after_check_in(Duration::from_secs(answer.next_check_in_seconds), &*self.entropy);
-        let Some(offer) = answer.upgrade else { return Ok((Ok(Outcome::UpToDate), next)) };
+        let Some(offer) = answer.upgrade else { return Ok((Ok(Outcome::NoOffer { notice: answer.notice }), next)) };
         let version = offer.version.clone();
         info!(version, "installing a release");
         Ok(match self.install(&offer, installer).await {

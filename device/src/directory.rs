@@ -26,7 +26,7 @@ const DEVICE_FILE: &str = "device.toml";
 const APPS_FILE: &str = "apps.toml";
 const STATUS_FILE: &str = "status.toml";
 const DOWNLOADS: &str = "downloads";
-const REMEDY: &str = "Delete the file, and enroll the device again with `bursar device enroll`";
+const REMEDY: &str = "delete the file, and enroll the device again with `bursar device enroll`";
 
 /// Why the files of a device cannot be used.
 #[derive(Debug, thiserror::Error)]

@@ -8,7 +8,7 @@ use bursar_wire::{Secret, client::NodeUrl};
 use serde::{Deserialize, Serialize};
 
 const BYTES_MAX: usize = 256 * 1024;
-const REMEDY: &str = "Create a new enrollment file with `bursar device-group enrollment`";
+const REMEDY: &str = "create a new enrollment file with `bursar device-group enrollment`";
 
 /// How devices find the cluster, and what they trust.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -32,7 +32,7 @@ pub enum EnrollmentError {
     File(#[from] bursar_net::FileError),
     #[error(transparent)]
     Format(#[from] FormatError),
-    #[error("{file}: {reason}. {REMEDY}")]
+    #[error("{file}: {reason}; {REMEDY}")]
     Invalid { file: String, reason: String },
 }
 

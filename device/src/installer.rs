@@ -1,6 +1,7 @@
 //! Runs the program that installs an app.
 
 use std::{
+    env,
     fs::File,
     io::{self, Read, Seek, SeekFrom},
     path::{Path, PathBuf},
@@ -24,6 +25,14 @@ pub struct Installer {
 }
 
 impl Installer {
+    /// Whether the program exists: at its path, or in `PATH` if it has only a name.
+    pub fn exists(&self) -> bool {
+        match env::var_os("PATH").filter(|_| self.program.components().count() == 1) {
+            Some(path) => env::split_paths(&path).any(|directory| directory.join(&self.program).is_file()),
+            None => self.program.is_file(),
+        }
+    }
+
     /// Runs the installer. Returns the end of its output if it fails.
     pub(crate) async fn install(&self, file: &Path, component: &str, version: &Version, log: &Path) -> Result<(), String> {
         let program = self.program.display();
@@ -31,8 +40,8 @@ impl Installer {
         command.args(&self.arguments).arg(file).env("BURSAR_COMPONENT", component).env("BURSAR_VERSION", version.to_string());
         match timeout(TIMEOUT, run(command, log)).await {
             Ok(Ok((status, _))) if status.success() => Ok(()),
-            Ok(Ok((status, errors))) if errors.is_empty() => Err(format!("the installer {program} failed with {status}")),
-            Ok(Ok((status, errors))) => Err(format!("the installer {program} failed with {status}: {errors}")),
+            Ok(Ok((status, errors))) if errors.is_empty() => Err(format!("the installer {program} failed ({status})")),
+            Ok(Ok((status, errors))) => Err(format!("the installer {program} failed ({status}): {errors}")),
             Ok(Err(error)) => Err(format!("cannot run the installer {program}: {error}")),
             Err(_elapsed) => Err(format!("the installer {program} did not end within {} s", TIMEOUT.as_secs())),
         }

@@ -299,15 +299,7 @@ pub(crate) fn decide(draft: &mut Draft<'_>, command: &Command) -> Outcome {
             Ok(Reply::changed(*group))
         }
         Command::Upgrade { group, release, test_device } => rollout_rules::start(draft, *group, *release, *test_device),
-        Command::Pause { group } => {
-            // A request also replaces a pause after failures, which a newer release would end.
-            if existing(draft.state(), *group)?.rollout.as_ref().is_none_or(|rollout| rollout.paused == Some(Pause::Requested)) {
-                return Ok(Reply::unchanged(*group));
-            }
-            draft.emit(Event::UpgradePaused { group: *group, pause: Pause::Requested }.into());
-            alert::device_group_changed(draft, *group);
-            Ok(Reply::changed(*group))
-        }
+        Command::Pause { group } => rollout_rules::pause(draft, *group),
         Command::Resume { group } => {
             if existing(draft.state(), *group)?.is_paused() != Some(true) {
                 return Ok(Reply::unchanged(*group));

@@ -47,6 +47,8 @@ async fn device_recovers_from_failures_on_its_own_port() {
     shell.output_of(&format!("bursar device-group enrollment laptops --device-url http://{port} --out first.toml"));
     shell.output_of("bursar device enroll first.toml --dir ann --app 'backup app=0.0.9' --app 'Share App=0.0.9'");
 
+    assert_fails(&shell, "bursar device enroll first.toml --dir bob", "no app");
+    assert_fails(&shell, "bursar device run --dir ann --once instal-app", "was not found");
     // A refused enrollment leaves the device as it was.
     shell.output_of("bursar device-group enrollment laptops --out second.toml");
     assert_fails(&shell, "bursar device enroll first.toml --dir ann", "enrollment key");

@@ -118,6 +118,20 @@ async fn group_shows_what_its_upgrade_waits_for() {
 }
 
 #[tokio::test]
+async fn device_learns_why_it_is_offered_nothing() {
+    let world = world_with_app().await;
+    let device = world.enroll("laptop").await;
+    assert_eq!(world.check_in(device, "4.2.0", None).await["notice"], json!(null));
+    let mistyped = json!({ "apps": [{ "component": "backup-app", "version": "4.2.0" }] });
+    let answer = world.by_device(device, Method::POST, "/api/v1/devices/check-in").body(&mistyped).send().await.json();
+    assert_eq!(answer["notice"], "release 4.3.5 has no app “backup-app”; it lists: server, backup app");
+    world.post("/api/v1/device-groups/1/upgrade", &json!({ "release": VERSION })).send().await;
+    world.post_without_body("/api/v1/device-groups/1/pause").send().await;
+    let answer = world.check_in(device, "4.2.0", None).await;
+    assert_eq!(answer["notice"], "release 4.3.5 is available, but the upgrade of the group is paused");
+}
+
+#[tokio::test]
 async fn repeated_and_too_many_apps_are_refused() {
     let world = world_with_app().await;
     let device = world.enroll("laptop").await;

@@ -233,6 +233,8 @@ pub struct CheckInAnswer {
     pub nodes: Vec<String>,
     /// The release to install now; null if there is none.
     pub upgrade: Option<OfferedUpgrade>,
+    /// Why no release is offered; null if one is offered, or if the device is up to date.
+    pub notice: Option<String>,
 }
 
 /// A release that a device can install.

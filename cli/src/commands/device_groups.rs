@@ -221,6 +221,9 @@ async fn create_enrollment(
     if options.dry_run {
         return session.show_dry_run(&answer);
     }
+    if group.enrollable {
+        session.console.eprintln("Earlier enrollment files of this group are now invalid.")?;
+    }
     let release_keys = keys.into_iter().map(|key| key.public_key).collect();
     let enrollment = Enrollment { urls, key, release_keys, ca_certificate };
     let file = Secret::new(enrollment.to_toml().trim_end());

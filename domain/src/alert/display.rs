@@ -51,7 +51,7 @@ impl fmt::Display for Reason {
             Self::SpaceCritical => f.write_str("free space is below the destination's critical threshold"),
             Self::MachineFailed => f.write_str("a machine could not switch to the other version"),
             Self::NotFinalized => f.write_str("all machines that take part run the release"),
-            Self::DevicesFailed => f.write_str("too many devices could not install the release"),
+            Self::DevicesFailed => f.write_str("the release failed on the test device, or on too many devices"),
         }
     }
 }

@@ -56,7 +56,7 @@ impl fmt::Display for Event {
                 if let Some(name) = name {
                     write!(f, ", name “{name}”")?;
                 }
-                if settings.is_some() { f.write_str(", settings of upgrades") } else { Ok(()) }
+                if settings.is_some() { f.write_str(", upgrade rules changed") } else { Ok(()) }
             }
             Self::Removed { group } => write!(f, "{group} removed"),
             Self::KeyChanged { group, key: Some(_) } => write!(f, "enrollment key of {group} changed"),

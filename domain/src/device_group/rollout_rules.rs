@@ -17,7 +17,7 @@ use crate::{
     version::Version,
 };
 
-use super::{Event, Pause, QUIET_MS, Rollout, Settings, existing};
+use super::{DeviceGroup, Event, Pause, QUIET_MS, Rollout, Settings, existing};
 
 /// The number of overdue devices that one check-in records, so that decisions stay small.
 const OVERDUE_MAX: usize = 10;
@@ -81,14 +81,32 @@ pub(super) fn start(draft: &mut Draft<'_>, group: DeviceGroupId, release: Releas
     let is_started = running.is_some_and(|rollout| rollout.test_device == test_device || !rollout.awaits_test_device());
     // The next check-in would replace the choice of the administrator.
     if current.settings.automatic && newer_release(state, Some(chosen), now).is_some() {
-        let settings = Some(Settings { automatic: false, ..current.settings.clone() });
-        draft.emit(Event::Edited { group, name: None, settings }.into());
+        let event = switched_to_manual(current);
+        draft.emit(event.into());
     }
     if !is_started {
         draft.emit(Event::UpgradeStarted { group, release, test_device }.into());
         alert::device_group_changed(draft, group);
     }
     Ok(if draft.is_empty() { Reply::unchanged(group) } else { Reply::changed(group) })
+}
+
+/// Makes sure that no further device begins to upgrade.
+pub(super) fn pause(draft: &mut Draft<'_>, group: DeviceGroupId) -> Outcome {
+    let current = existing(draft.state(), group)?;
+    let event = match &current.rollout {
+        // A request also replaces a pause after failures, which a newer release would end.
+        Some(rollout) if rollout.paused != Some(Pause::Requested) => Event::UpgradePaused { group, pause: Pause::Requested },
+        None if current.settings.automatic => switched_to_manual(current),
+        _ => return Ok(Reply::unchanged(group)),
+    };
+    draft.emit(event.into());
+    alert::device_group_changed(draft, group);
+    Ok(Reply::changed(group))
+}
+
+fn switched_to_manual(group: &DeviceGroup) -> Event {
+    Event::Edited { group: group.id, name: None, settings: Some(Settings { automatic: false, ..group.settings.clone() }) }
 }
 
 /// Advances the upgrade of a device's group, and offers it to the device if it is its turn. `needed` is the release that upgrades

@@ -57,7 +57,7 @@ pub enum WaitReason {
     Paused,
     /// A machine could not switch.
     MachineFailed,
-    /// A machine fetches and tests the release.
+    /// A machine downloads and tests the release.
     Preparing,
     /// A machine restarts with the other version, or is on probation.
     Switching,
@@ -297,7 +297,7 @@ fn next_node(turn: &Turn<'_>, observed: &ObservedNodes) -> Option<Action> {
     ready().find(|other| *other != node).map(Action::TransferLeadership)
 }
 
-/// Whether the machine fetches and tests the release.
+/// Whether the machine downloads and tests the release.
 fn is_preparing(state: &State, upgrade: &Upgrade, machine: Machine) -> bool {
     let has_reported = !matches!(upgrade.step_of(machine), None | Some(Step::Done));
     upgrade.phase != Phase::Reverting && !has_reported && !upgrade.is_reached(state, machine)

@@ -26,7 +26,7 @@ use tokio::time::sleep;
 use tracing::debug;
 use utoipa_axum::{router::OpenApiRouter, routes};
 
-use super::offers::{available_release, offered_upgrade};
+use super::offers::{available_release, notice, offered_upgrade};
 use crate::{
     api::Service,
     failure::Failure,
@@ -83,6 +83,7 @@ async fn check_in(State(service): State<Service>, request: Request) -> HandlerRe
     let (mut state, now) = (service.authority.latest(), service.now());
     let current = client.find(&state)?;
     let available = available_release(&state, current, &apps, now);
+    let needed = available.as_ref().map(|(release, _)| *release);
     let command: Command =
         device::Command::CheckIn { device: client.device, apps: apps.clone(), failure: body.failure, available }.into();
     let call = service.device_call(&call);
@@ -95,10 +96,12 @@ async fn check_in(State(service): State<Service>, request: Request) -> HandlerRe
     }
     let device = client.find(&state)?;
     let voting = state.authority_nodes().iter().filter(|node| node.intent == Intent::Voting);
+    let upgrade = offered_upgrade(&state, device, &apps, now);
     let answer = CheckInAnswer {
         next_check_in_seconds: service.config.check_in_interval.as_secs(),
         nodes: voting.map(|node| node.api_address.to_string()).collect(),
-        upgrade: offered_upgrade(&state, device, &apps, now),
+        notice: if upgrade.is_none() { notice(&state, device, &apps, needed, now) } else { None },
+        upgrade,
     };
     Ok(response::json(&state, &answer))
 }

@@ -67,13 +67,35 @@ pub(super) fn offered_upgrade(
     })
 }
 
-/// The apps of all devices that do not work with a release. Apps that the release does not mention are not checked.
+/// The apps of all devices that do not work with a release. An app that it does not list may have a mistyped name, so it counts,
+/// unless the release is only about servers.
 pub(crate) fn incompatible_apps(state: &domain::State, release: &Release) -> Vec<(DeviceId, device::App)> {
     let Some(manifest) = manifest_of(release) else { return Vec::new() };
     let apps = state.devices().iter().flat_map(|device| device.apps.iter().map(move |app| (device, app)));
     let incompatible = apps.filter(|(device, app)| {
         let component = manifest.component(app.component.as_str());
-        component.is_some_and(|component| !component.is_compatible(device.platform.as_str(), &app.version))
+        component
+            .map_or(manifest.components.len() > 1, |component| !component.is_compatible(device.platform.as_str(), &app.version))
     });
     incompatible.map(|(device, app)| (device.id, app.clone())).collect()
+}
+
+/// Why a device is offered nothing, unless it is up to date. `needed` is the release that would upgrade it.
+pub(super) fn notice(
+    state: &domain::State,
+    device: &Device,
+    apps: &[device::App],
+    needed: Option<ReleaseId>,
+    now: Timestamp,
+) -> Option<String> {
+    if let Some(needed) = needed.and_then(|release| state.releases().get(release)) {
+        let is_paused = state.device_groups().get(device.group)?.is_paused() == Some(true);
+        let reason = if is_paused { "the upgrade of the group is paused" } else { "it is not this device's turn yet" };
+        return Some(format!("release {} is available, but {reason}", needed.version));
+    }
+    let newest = || state.releases().iter().map(|release| &**release).max_by_key(|release| &release.version);
+    let manifest = manifest_of(next_releases(state, device.group, now).next().or_else(newest)?)?;
+    let unknown = apps.iter().find(|app| manifest.component(app.component.as_str()).is_none())?;
+    let known: Vec<_> = manifest.components.iter().map(|component| component.name.as_str()).collect();
+    Some(format!("release {} has no app “{}”; it lists: {}", manifest.version, unknown.component, known.join(", ")))
 }

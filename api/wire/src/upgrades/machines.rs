@@ -27,7 +27,7 @@ pub struct UpgradeMachine {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(tag = "state", rename_all = "snake_case")]
 pub enum MachineStep {
-    /// The machine fetches and tests the release.
+    /// The machine downloads and tests the release.
     Preparing,
     /// The machine has the other version, and waits for its turn.
     Prepared,

@@ -49,7 +49,7 @@ impl UpgradeWait {
         let reason = match wait.reason {
             WaitReason::Paused => "an administrator has paused the upgrade".to_owned(),
             WaitReason::MachineFailed => step.map_or_else(String::new, |step| format!("{object} {step}")),
-            WaitReason::Preparing => format!("{object} fetches and tests the release"),
+            WaitReason::Preparing => format!("{object} downloads and tests the release"),
             WaitReason::Switching if step == Some(&Step::Recalled) => {
                 format!("{object} may still restart with version {}", upgrade.to)
             }

@@ -9,13 +9,13 @@ use std::{
 use bursar_device::{DeviceClient, DeviceError, Enrollment, Installer, NewDevice, Outcome, enroll, is_refused};
 use bursar_domain::Version;
 use bursar_net::{DiskFiles, SystemEntropy};
-use bursar_wire::devices::App;
+use bursar_wire::{ClientError, devices::App};
 use clap::Args;
 use tokio::time::sleep;
 
 use crate::{
     Console, durations,
-    failure::{Exit, Failure},
+    failure::{Exit, Failure, Next},
     options::Format,
     output,
 };
@@ -86,15 +86,22 @@ impl Run {
         let mut words = self.installer.into_iter();
         let program = words.next().unwrap_or_default().into();
         let installer = Installer { program, arguments: words.collect() };
+        // Otherwise the mistake would show only in an upgrade, and pause it for the whole group.
+        if !installer.exists() {
+            return Err(Failure::usage(format!("The installer {} was not found.", installer.program.display()), Next::Help));
+        }
+        if installer.arguments.iter().any(|argument| argument == "--once") {
+            console.eprintln("warning: --once is passed to the installer; options of bursar must come before it")?;
+        }
         let mut client = DeviceClient::open(&self.dir, Arc::new(DiskFiles), Arc::new(SystemEntropy::new())).map_err(explain)?;
         loop {
             let (outcome, delay) = client.check_in(&installer).await.map_err(explain)?;
             if self.once {
-                return report_once(outcome?, console);
+                return report_once(outcome.map_err(|error| explain(error.into()))?, console);
             }
             let next = format!("next check-in in {}", durations::estimate(delay.as_secs()));
             match outcome {
-                Ok(outcome) => console.line(&format!("{}; {next}", described(&outcome)))?,
+                Ok(outcome) => console.text(&format!("{}; {next}", described(&outcome)))?,
                 Err(error) => console.eprintln(&format!("cannot check in: {error}; {next}"))?,
             }
             sleep(delay).await;
@@ -104,7 +111,7 @@ impl Run {
 
 fn report_once(outcome: Outcome, console: &mut Console) -> Result<(), Failure> {
     let hint = match outcome {
-        Outcome::UpToDate | Outcome::Upgraded { .. } => return console.line(&described(&outcome)),
+        Outcome::NoOffer { .. } | Outcome::Upgraded { .. } => return console.text(&described(&outcome)),
         Outcome::Failed { .. } => "Remove the cause. The release is offered again later, or when the group's upgrade is resumed.",
         Outcome::Interrupted { .. } => "Run the command again to continue the download.",
     };
@@ -113,7 +120,8 @@ fn report_once(outcome: Outcome, console: &mut Console) -> Result<(), Failure> {
 
 fn described(outcome: &Outcome) -> String {
     match outcome {
-        Outcome::UpToDate => "nothing to install".to_owned(),
+        Outcome::NoOffer { notice: None } => "nothing to install".to_owned(),
+        Outcome::NoOffer { notice: Some(notice) } => format!("nothing to install: {notice}"),
         Outcome::Upgraded { version } => format!("upgraded to version {version}"),
         Outcome::Failed { version, reason } => format!("version {version} was not installed: {reason}"),
         Outcome::Interrupted { version, reason } => format!("the download of version {version} was interrupted: {reason}"),
@@ -124,7 +132,11 @@ fn explain(error: DeviceError) -> Failure {
     match error {
         DeviceError::Client(error) if is_refused(&error) => {
             let failure = Failure::from(error).with_hint("Enroll the device with the current enrollment file of its group.");
-            Failure { next: "bursar device enroll --help".into(), ..failure }
+            Failure { next: "bursar device enroll --help".into(), token_fault: None, ..failure }
+        }
+        DeviceError::Client(error @ ClientError::Unreachable { .. }) => {
+            let failure = Failure::from(error).with_hint("Check that the device can reach the URLs in its enrollment file.");
+            Failure { next: Next::Help, ..failure }
         }
         DeviceError::Client(error) => error.into(),
         error => Failure::usage(error.to_string(), "bursar device enroll --help"),

@@ -134,7 +134,7 @@ fn details(report: &Report) -> Vec<(String, String)> {
     }
     details.extend(report.waves.iter().enumerate().map(|(number, wave)| {
         let start = durations::estimate(wave.started_after_seconds);
-        (format!("wave {number}"), format!("started after {start}, with {} devices upgraded before", wave.upgraded_before))
+        (format!("wave {number}"), format!("started after {start}, upgraded before: {}", wave.upgraded_before))
     }));
     details
 }

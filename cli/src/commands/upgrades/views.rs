@@ -148,7 +148,7 @@ fn next_commands(upgrade: &UpgradeSummary, connection: &str) -> String {
     let former = &upgrade.former_version;
     let commands = upgrade.actions.iter().map(|action| {
         let effect = match action {
-            UpgradeAction::Pause => "let no further machine switch".to_owned(),
+            UpgradeAction::Pause => "pause before the next machine".to_owned(),
             UpgradeAction::Resume => "continue, and try failed machines again".to_owned(),
             UpgradeAction::Abort => format!("return all machines to version {former}"),
             UpgradeAction::Finalize => format!("complete the upgrade; version {former} cannot be restored afterwards"),

@@ -360,6 +360,11 @@ rules! {
         given.later(QUIET_MS).and([edited(settings())]).when(NODE, check_in(1, "0.2.0")).then([]);
     }
 
+    fn pause_prevents_the_first_automatic_upgrade() {
+        let given = a_cluster_with("0.2.0").and([created(1, Settings { automatic: true, ..settings() })]);
+        given.when(ADMINISTRATOR, device_group::Command::Pause { group: GROUP }.into()).then([edited(settings())]);
+    }
+
     fn requested_pause_replaces_one_after_failures() {
         let given = an_upgrade().and([offered(1), failed(1), paused(Pause::Failures), alert_raised()]);
         let pause = device_group::Command::Pause { group: GROUP }.into();
