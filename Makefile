@@ -13,9 +13,10 @@ setup: ## Install what a build and the tests need; compile RocksDB once for this
 build: setup ## Build the release version of the program
 	cargo build --release --locked -p bursar
 
-# A development build takes a third of the time of a release build, and the tests use many of its parts.
+# A development build takes a third of the time of a release build, and the tests use many of its parts. Incremental
+# compilation would slow down the first build.
 run: setup ## Start the demo: three authority nodes and two storage servers on this machine; Ctrl-C stops it
-	cargo build --locked -p bursar
+	CARGO_INCREMENTAL=0 cargo build --locked -p bursar
 	target/debug/bursar demo --dir $(DEMO_DIR)
 
 clean-demo: ## Delete the demo's data; fails while the demo runs

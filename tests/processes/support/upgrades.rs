@@ -206,7 +206,7 @@ impl Fleet {
     }
 }
 
-/// Copies the program under test without debug information, so that the machines copy half as much.
+/// Copies the program under test without its symbols, so that the machines copy less.
 pub fn copy_stripped(copy: &Path) {
     assert_succeeds(Command::new("strip").args(["--strip-all", "-o"]).arg(copy).arg(BURSAR));
 }
