@@ -81,6 +81,9 @@ def test_reads_of_a_fleet_get_declared_responses(fleet, query):
         collection, _, rest = path.partition("/{id}")
         if "get" not in item or "{revision}" in path or path == "/api/v1/events":
             continue
+        if {"device": []} in item["get"].get("security", []):
+            assert get(fleet, path, name="app.deb").status_code == 401, "a token is not the credential of a device"
+            continue
         declared = {parameter["name"] for parameter in item["get"].get("parameters", [])}
         taken = {name: value for name, value in query.items() if name in declared}
         if "{id}" not in path:

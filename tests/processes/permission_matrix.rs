@@ -212,7 +212,7 @@ impl Route {
     fn body(&self, objects: &Objects) -> Value {
         let numbers = &objects.numbers;
         match self.to_string().as_str() {
-            "POST sites" | "POST users" => json!({ "name": "new" }),
+            "POST sites" | "POST users" | "POST device-groups" => json!({ "name": "new" }),
             "POST roles" => json!({ "name": "new", "copy_of": numbers["roles"] }),
             "POST destinations" => json!({ "name": "new", "site": numbers["sites"] }),
             "POST alerts/acknowledge" => json!({ "ids": [numbers["alerts"]] }),
@@ -227,7 +227,7 @@ impl Route {
             "POST release-keys" => json!({ "name": "new", "public_key": objects.public_key }),
             "POST releases" => json!(objects.manifest),
             "POST releases/{id}/withdraw" => json!({ "reason": "It is a test." }),
-            "POST upgrades/plan" => json!({ "release": RELEASE }),
+            "POST upgrades/plan" | "POST device-groups/{id}/upgrade" => json!({ "release": RELEASE }),
             "POST upgrades" => json!({ "release": RELEASE, "plan_revision": "1-1" }),
             "POST upgrades/{id}/exclude" => json!({ "server": numbers["servers"], "reason": "It is a test." }),
             "POST upgrades/{id}/accept" => json!({ "check": "server_online", "reason": "It is a test." }),
@@ -288,11 +288,14 @@ impl Objects {
         let key = client.page::<ReleaseKey>("release-keys", &ListQuery::default()).await.expect("the keys").items.remove(0);
         let manifest = client.get(&format!("releases/{}/manifest", release.id), &()).await.expect("the manifest");
         let role = create(fleet, "roles", &json!({ "name": "copy", "copy_of": 1 })).await;
+        let device_group = create(fleet, "device-groups", &json!({ "name": "laptops" })).await;
         let numbers = BTreeMap::from([
             ("alerts", alert),
             ("cluster/invitations", create(fleet, "cluster/members", &json!({})).await),
             ("cluster/members", 1),
             ("destinations", destination),
+            ("device-groups", device_group),
+            ("devices", enroll_device(fleet, device_group).await),
             ("events", revision_of(&own_site.created.revision)),
             ("operations", operations[0].id),
             ("release-keys", key.id),
@@ -352,6 +355,14 @@ fn includes(group: &str, permission: &str) -> bool {
 async fn create(fleet: &Fleet, path: &str, body: &impl Serialize) -> u64 {
     let created = fleet.client().post(path, body, Change::default()).await.unwrap_or_else(|error| panic!("{path}: {error}"));
     created.json::<Value>().expect("JSON")["id"].as_u64().expect("an object has a number")
+}
+
+/// Enrolls a device in a group, and returns its number.
+async fn enroll_device(fleet: &Fleet, group: u64) -> u64 {
+    let (path, key) = (format!("device-groups/{group}/enrollment-key"), "k".repeat(32));
+    fleet.client().put(&path, &json!({ "key": key }), Change::default()).await.expect("an enrollment key");
+    let device = json!({ "key": key, "guid": "1", "name": "ann", "platform": "Linux", "apps": [], "secret": "s".repeat(32) });
+    create(fleet, "devices/enroll", &device).await
 }
 
 /// Starts an upgrade to a broken program, and waits until all machines have reported that they cannot install it.
