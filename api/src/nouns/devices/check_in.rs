@@ -114,7 +114,10 @@ async fn check_in(State(service): State<Service>, request: Request) -> HandlerRe
     responses(
         (status = 200, description = "The file.", content_type = "application/octet-stream"),
         (status = 206, description = "The requested range.", content_type = "application/octet-stream"),
-        (status = 404, description = "The device was not offered a release with this file.")))]
+        (status = 400, description = "The name or a header is invalid."),
+        (status = 401, description = "The device is unknown. It must be enrolled again."),
+        (status = 404, description = "The device was not offered a release with this file."),
+        (status = 416, description = "The range is beyond the end of the file.")))]
 async fn download_file(State(service): State<Service>, Path(name): Path<String>, headers: HeaderMap) -> HandlerResult {
     let client = service.authenticate_device(&headers).await?;
     let state = service.authority.latest();
