@@ -1,6 +1,6 @@
 # The README uses only `make run` and `make test`. The other targets are their parts, and tools for developers.
 
-.PHONY: help setup build run test check unit process contract simulate released bench deny clean-demo
+.PHONY: help setup build run test check unit process contract simulator simulate released bench deny clean-demo
 
 DEMO_DIR ?= demo-data
 
@@ -22,8 +22,9 @@ run: setup ## Start the demo: three authority nodes and two storage servers on t
 clean-demo: ## Delete the demo's data; fails while the demo runs
 	@scripts/clean-demo $(DEMO_DIR)
 
+# The contract tests leave one processor idle, so the simulator is built meanwhile.
 test: ## Run all checks and tests (check, unit, process, contract, simulate)
-	@scripts/test check unit process contract simulate
+	@scripts/test check unit process contract+simulator simulate
 
 check: setup ## Check formatting and lints
 	cargo fmt --all --check
@@ -47,9 +48,14 @@ SWEEP ?= --budget 200 --at-least 50
 SIMULATE = $${CARGO_TARGET_DIR:-target}/simulation/bursar-simulate
 SIMULATOR_TESTS = $(patsubst simulations/tests/%.rs,--test %,$(wildcard simulations/tests/*.rs)) --test composition
 
-simulate: setup ## Test the simulator, then simulate one fleet per seed (SEEDS=0..200, JOBS=2), and five of them twice
 # All in one command: the selected packages decide the features, and other features would mean a second build.
-	cargo test --profile simulation --locked -p bursar-simulations -p bursar-net -p bursar-raft --lib $(SIMULATOR_TESTS)
+TEST_SIMULATOR = cargo test --profile simulation --locked -p bursar-simulations -p bursar-net -p bursar-raft --lib $(SIMULATOR_TESTS)
+
+simulator: setup ## Build the simulator and its tests
+	nice $(TEST_SIMULATOR) --no-run
+
+simulate: setup ## Test the simulator, then simulate one fleet per seed (SEEDS=0..200, JOBS=2), and five of them twice
+	$(TEST_SIMULATOR)
 	$(SIMULATE) sweep --seeds $(SEEDS) --jobs $(JOBS) --all $(SWEEP)
 	$(SIMULATE) meta --seeds 0..5 --jobs $(JOBS)
 
