@@ -45,7 +45,7 @@ impl Arguments {
 /// The subcommands.
 #[derive(Subcommand, Debug)]
 pub enum Command {
-    /// Initialise, join and run authority nodes
+    /// Initialise, join, run and restore authority nodes
     #[command(subcommand)]
     Authority(Authority),
     /// Initialise storage servers, print their connection strings, and run them
@@ -68,7 +68,12 @@ impl Command {
     pub fn data_directory(&self) -> Option<(Owner, &Path)> {
         Some(match self {
             Self::Authority(
-                Authority::Init(Init { dir, .. }) | Authority::Join(Join { dir, .. }) | Authority::Run(Run { dir, .. }),
+                Authority::Init(Init { dir, .. })
+                | Authority::Join(Join { dir, .. })
+                | Authority::Run(Run { dir, .. })
+                | Authority::Restore(Restore { dir, .. })
+                | Authority::Recover(Recover { dir, .. })
+                | Authority::NewSetupSecret { dir },
             ) => (Owner::AuthorityNode, dir),
             Self::StorageServer(StorageServer::Init(init)) => (Owner::StorageServer, &init.dir),
             Self::StorageServer(
@@ -101,6 +106,16 @@ pub enum Authority {
     Join(Join),
     /// Run an authority node
     Run(Run),
+    /// Create the only node of a cluster from a backup, after all nodes were lost
+    Restore(Restore),
+    /// Make a stopped node the only member of its cluster, after the majority of the nodes was lost
+    Recover(Recover),
+    /// Write a new setup secret on a stopped node, after the credentials of all administrators were lost
+    NewSetupSecret {
+        /// Data directory of the node
+        #[arg(long, value_name = "DIRECTORY")]
+        dir: PathBuf,
+    },
 }
 
 /// Listening and advertised addresses of an authority node.
@@ -153,6 +168,45 @@ pub struct Join {
     /// Timeout for joining, in seconds
     #[arg(long = "timeout", alias = "patience", value_name = "SECONDS", default_value_t = 60)]
     pub timeout_s: u64,
+}
+
+/// `bursar authority restore`
+#[derive(Args, Debug)]
+pub struct Restore {
+    /// Backup, written by `bursar cluster backup` or by the schedule
+    #[arg(long, value_name = "FILE")]
+    pub from: PathBuf,
+    /// File with the secret key of the backup, readable only by its owner
+    #[arg(long, value_name = "FILE")]
+    pub key_file: PathBuf,
+    /// Data directory of the node, empty or not existing yet
+    #[arg(long, value_name = "DIRECTORY")]
+    pub dir: PathBuf,
+    #[command(flatten)]
+    pub addresses: Addresses,
+    /// Also write a new setup secret, which creates an administrator
+    #[arg(long)]
+    pub new_setup_secret: bool,
+}
+
+/// `bursar authority recover`
+#[derive(Args, Debug)]
+pub struct Recover {
+    /// Data directory of the surviving node
+    #[arg(long, value_name = "DIRECTORY")]
+    pub dir: PathBuf,
+    /// Dry run: show the revision of the node and what may be missing, change nothing
+    #[arg(long)]
+    pub dry_run: bool,
+    /// Confirm that all other nodes are removed for good, and that changes may be lost
+    #[arg(short, long)]
+    pub yes: bool,
+    /// Recover although a storage server knows a later epoch, because that cluster is lost too
+    #[arg(long)]
+    pub force: bool,
+    /// Also write a new setup secret, which creates an administrator
+    #[arg(long)]
+    pub new_setup_secret: bool,
 }
 
 /// `bursar authority run`, `bursar storage-server run`

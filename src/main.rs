@@ -6,7 +6,10 @@ use bursar::{
     World,
     advice::Advice,
     arguments::{Arguments, Authority, Command, Run, StorageServer, help_for},
-    authority::{self, CommandError},
+    authority::{
+        self, CommandError,
+        recovery::{self, RecoveryError},
+    },
     demo,
     directory_owner::WrongDirectory,
     doctor, logging,
@@ -46,6 +49,22 @@ async fn main() -> ExitCode {
             let directory = join.dir.clone();
             let result = authority::join_command(&world, join).await;
             report_result(result, CommandError::exit_code, |error| error.advice(&directory, "bursar authority join --help"))
+        }
+        Command::Authority(Authority::Restore(restore)) => {
+            let result = recovery::restore_command(&world, &restore).await;
+            report_result(result, RecoveryError::exit_code, |error| error.advice(&restore.dir, "bursar authority restore --help"))
+        }
+        Command::Authority(Authority::Recover(recover)) => {
+            program::continue_doctor(&world, &recover.dir).await;
+            let result = recovery::recover_command(&world, &recover).await;
+            report_result(result, RecoveryError::exit_code, |error| error.advice(&recover.dir, "bursar authority recover --help"))
+        }
+        Command::Authority(Authority::NewSetupSecret { dir }) => {
+            program::continue_doctor(&world, &dir).await;
+            let result = recovery::new_setup_secret_command(&world, &dir);
+            report_result(result, RecoveryError::exit_code, |error| {
+                error.advice(&dir, "bursar authority new-setup-secret --help")
+            })
         }
         Command::Authority(Authority::Run(run)) => match service(&run) {
             Ok(mut signals) => {

@@ -10,11 +10,12 @@ use std::{
 use serde_json::Value;
 
 /// Each crate of the workspace with the workspace crates on which it may depend.
-const ALLOWED_DEPENDENCIES: [(&str, &[&str]); 17] = [
+const ALLOWED_DEPENDENCIES: [(&str, &[&str]); 18] = [
     ("bursar-domain", &[]),
     ("bursar-net", &[]),
     ("bursar-releases", &["bursar-domain"]),
     ("bursar-protocol", &["bursar-domain", "bursar-net"]),
+    ("bursar-backup", &["bursar-domain", "bursar-net"]),
     ("bursar-artifacts", &["bursar-domain", "bursar-net", "bursar-protocol"]),
     ("bursar-installer", &["bursar-domain", "bursar-net", "bursar-protocol", "bursar-artifacts", "bursar-releases"]),
     ("bursar-storage", &["bursar-domain", "bursar-net"]),
@@ -24,11 +25,20 @@ const ALLOWED_DEPENDENCIES: [(&str, &[&str]); 17] = [
     ("bursar-wire", &["bursar-domain", "bursar-net", "bursar-protocol"]),
     (
         "bursar-api",
-        &["bursar-domain", "bursar-net", "bursar-protocol", "bursar-storage", "bursar-raft", "bursar-releases", "bursar-wire"],
+        &[
+            "bursar-domain",
+            "bursar-net",
+            "bursar-protocol",
+            "bursar-backup",
+            "bursar-storage",
+            "bursar-raft",
+            "bursar-releases",
+            "bursar-wire",
+        ],
     ),
     ("bursar-agent", &["bursar-domain", "bursar-net", "bursar-protocol", "bursar-artifacts", "bursar-installer", "bursar-wire"]),
     ("bursar-device", &["bursar-domain", "bursar-net", "bursar-releases", "bursar-wire"]),
-    ("bursar-cli", &["bursar-device", "bursar-domain", "bursar-net", "bursar-releases", "bursar-wire"]),
+    ("bursar-cli", &["bursar-backup", "bursar-device", "bursar-domain", "bursar-net", "bursar-releases", "bursar-wire"]),
     (
         "bursar",
         &[
@@ -36,6 +46,7 @@ const ALLOWED_DEPENDENCIES: [(&str, &[&str]); 17] = [
             "bursar-net",
             "bursar-protocol",
             "bursar-artifacts",
+            "bursar-backup",
             "bursar-installer",
             "bursar-storage",
             "bursar-raft",
@@ -65,7 +76,8 @@ const ALLOWED_DEPENDENCIES: [(&str, &[&str]); 17] = [
 ];
 
 /// Libraries on which only one crate may depend.
-const EXCLUSIVE_LIBRARIES: [(&str, &str); 9] = [
+const EXCLUSIVE_LIBRARIES: [(&str, &str); 10] = [
+    ("age", "bursar-backup"),
     ("openraft", "bursar-raft"),
     ("rocksdb", "bursar-storage"),
     ("axum", "bursar-api"),

@@ -8,7 +8,7 @@ use std::{
 
 use axum::http::HeaderMap;
 use bursar_domain::{Cursor, Permission, Place, Rejection, Revision, State, Timestamp, server::ProgramFacts};
-use bursar_net::{Blocking, Entropy, Fingerprint, PasswordHasher, Shutdown, WallClock};
+use bursar_net::{Blocking, ClusterKey, Entropy, Fingerprint, PasswordHasher, Shutdown, WallClock};
 use bursar_wire::{
     FieldError,
     header::{TIMEOUT_MS, TIMEOUT_MS_FORMER},
@@ -50,9 +50,11 @@ pub struct Api {
     pub program: ProgramFacts,
     pub clock: Arc<dyn WallClock>,
     pub entropy: Arc<dyn Entropy>,
-    /// Runs the password hasher.
+    /// Runs the password hasher, and the encryption of backups.
     pub blocking: Arc<dyn Blocking>,
     pub password_hasher: Arc<PasswordHasher>,
+    /// Part of every backup.
+    pub cluster_key: ClusterKey,
     /// Fingerprint of the cluster's certificate authority, for invitations of new nodes.
     pub authority_fingerprint: Fingerprint,
     /// Ends the event streams.
@@ -215,7 +217,8 @@ impl Service {
         let state = if requested.revision == latest.revision() {
             latest
         } else {
-            self.past_versions.state_at(&self.authority, requested, deadline).await?
+            let past = self.past_versions.state_at(&self.authority, requested, deadline).await?;
+            Arc::new(State::clone(&past).in_epoch(requested.epoch))
         };
         if let Some(time) = time.filter(|time| state.time() > *time) {
             return Err(Failure::gone_by(time, requested));

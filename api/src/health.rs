@@ -142,7 +142,7 @@ impl Service {
         page.single("bursar_streams_open", "gauge", "Open event streams.", streams);
         page.single("bursar_transfers_open", "gauge", "Release files being uploaded or downloaded.", self.transfers.count());
         page.single("bursar_revision", "gauge", "Last revision applied by this node.", state.revision());
-        page.single("bursar_epoch", "gauge", "Epoch of the ledger, incremented by each restore.", state.epoch());
+        page.single("bursar_epoch", "gauge", "Epoch of the ledger; rises with each restore or recovery.", state.epoch());
         page.single("bursar_raft_term", "gauge", "Current Raft term.", status.term);
         page.single(
             "bursar_raft_leader",

@@ -4,6 +4,7 @@
 //! registry, because it has no table: [`path`] and [`show`] handle it separately.
 
 mod alerts;
+mod backups;
 mod cluster;
 mod destinations;
 mod device_groups;
@@ -105,7 +106,7 @@ fn is_row_visible<R: Resource>(visible: &Visible<'_>, number: u64) -> bool {
 
 /// The routes of the cluster and of all object kinds that need a token.
 pub(crate) fn routes() -> OpenApiRouter<Service> {
-    NOUNS.iter().fold(cluster::routes(), |router, noun| router.merge((noun.routes)()))
+    NOUNS.iter().fold(cluster::routes().merge(backups::routes()), |router, noun| router.merge((noun.routes)()))
 }
 
 pub(crate) fn path(object: ObjectRef) -> String {

@@ -14,9 +14,9 @@ use bursar_wire::{
     query::MutationQuery,
 };
 use utoipa::{
-    IntoParams, OpenApi as _,
+    IntoParams, OpenApi as _, PartialSchema, ToSchema,
     openapi::{
-        Object, OpenApi, RefOr, Type,
+        KnownFormat, Object, ObjectBuilder, OpenApi, RefOr, Schema, SchemaFormat, Type,
         path::{Operation, Parameter, ParameterBuilder, ParameterIn, PathItem},
         security::{Http, HttpAuthScheme, SecurityRequirement, SecurityScheme},
     },
@@ -47,6 +47,17 @@ const DEVICE: &str = "device";
     components(schemas(Problem, DryRun))
 )]
 struct Base;
+
+/// Describes the contents of a file in the OpenAPI document.
+pub(crate) enum Contents {}
+
+impl PartialSchema for Contents {
+    fn schema() -> RefOr<Schema> {
+        ObjectBuilder::new().schema_type(Type::String).format(Some(SchemaFormat::KnownFormat(KnownFormat::Binary))).into()
+    }
+}
+
+impl ToSchema for Contents {}
 
 /// The OpenAPI 3.1 document of all routes. The output is deterministic.
 pub fn openapi() -> OpenApi {

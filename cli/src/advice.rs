@@ -92,7 +92,10 @@ impl Advice {
             Self::Text(text) => text.clone(),
             Self::StartMembers => {
                 let stale = if invocation.has_stale { ", or read with --stale from a single node" } else { "" };
-                format!("Start the unreachable members{stale}. With --timeout SECONDS, the command waits for a quorum.")
+                format!(
+                    "Start the unreachable members{stale}. With --timeout SECONDS, the command waits for a quorum. If they are \
+                     lost for good, see `bursar authority recover --help`."
+                )
             }
             Self::Retry { allows_stale: true, .. } if invocation.has_stale => {
                 "Retry the request, use another node, or allow stale data with --stale.".to_owned()

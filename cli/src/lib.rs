@@ -17,6 +17,7 @@ mod failure;
 mod flags;
 mod login;
 mod member_urls;
+mod new_file;
 mod object;
 mod options;
 mod output;
@@ -32,7 +33,7 @@ use std::{path::PathBuf, process::ExitCode};
 use clap::{ArgMatches, FromArgMatches, Subcommand, parser::ValueSource};
 use clap_complete::Shell;
 
-use commands::{CommandGroup, devices::DeviceCommand, events::EventCommand, releases::ReleaseCommand};
+use commands::{CommandGroup, cluster::ClusterCommand, devices::DeviceCommand, events::EventCommand, releases::ReleaseCommand};
 use config::session_user;
 pub use console::{Console, OutputTarget};
 pub use environment::CommandEnvironment;
@@ -242,6 +243,9 @@ async fn execute(
             }
             CommandGroup::Device(WithOptions { options, command: DeviceCommand::Local(command) }) => {
                 command.run(offline_format(&options, environment), &mut environment.console).await
+            }
+            CommandGroup::Cluster(WithOptions { options, command: ClusterCommand::Backup(backup) }) => {
+                backup.run(&options, needed, environment).await
             }
             group => group.run(needed, environment).await,
         },

@@ -6,6 +6,8 @@
 //! cargo run -p bursar-domain --example corpus
 //! ```
 
+#[path = "../tests/common/backup_history.rs"]
+mod backup_history;
 #[path = "../tests/common/corpus.rs"]
 #[allow(dead_code, reason = "the tests use the functions for reading")]
 mod corpus;
@@ -27,7 +29,7 @@ use std::{fs, io, path::Path};
 
 use bursar_domain::{Actor, Command, Hash, Proposal, RequestId, Submission, Timestamp};
 use bursar_testing::Ledger;
-use corpus::{DEVICES, FREE_SPACE, RELEASES, UPGRADES, USERS, folder, joined, summary};
+use corpus::{BACKUPS, DEVICES, FREE_SPACE, RELEASES, UPGRADES, USERS, folder, joined, summary};
 
 /// The time before the first command of a history.
 const BEGINNING: Timestamp = Timestamp(1_760_000_000_000);
@@ -46,6 +48,7 @@ fn main() -> io::Result<()> {
         (RELEASES, SECOND_MS, release_history::commands()),
         (UPGRADES, SECOND_MS, upgrade_history::commands()),
         (DEVICES, HOUR_MS, device_history::commands()),
+        (BACKUPS, SECOND_MS, backup_history::commands()),
     ];
     for ([proposed, journal, led_to], step_ms, commands) in histories {
         if [proposed, journal, led_to].iter().all(|file| !folder.join(file).exists()) {

@@ -197,7 +197,7 @@ impl<'s> Rights<'s> {
             return None;
         }
         let place = scope.place(self.state);
-        let missing = role.permissions.permissions().find(|permission| !self.allows(*permission, place));
+        let missing = role.permissions.permissions_at(self.state.level()).find(|permission| !self.allows(*permission, place));
         missing.map(|permission| (permission, place))
     }
 }

@@ -10,7 +10,7 @@ use crate::nouns::{AuthorityNodeId, ServerId, TokenId, UserId};
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Actor {
-    /// The machine that runs `bursar authority init`, or a client with the setup secret.
+    /// The machine that runs `bursar authority init`, `restore` or `recover`, or a client with the setup secret.
     Founder,
     /// A client with a token that belongs to no user.
     Token(TokenId),
@@ -78,6 +78,8 @@ pub enum Duty {
     FailureDetection,
     /// Upgrades one machine after another.
     Upgrade,
+    /// Takes scheduled backups, and checks their age.
+    Backup,
 }
 
 impl fmt::Display for Duty {
@@ -87,6 +89,7 @@ impl fmt::Display for Duty {
             Self::Join => "join",
             Self::FailureDetection => "failure detection",
             Self::Upgrade => "upgrade",
+            Self::Backup => "backup",
         })
     }
 }

@@ -27,8 +27,8 @@ use crate::{
 
 pub use alert_status::{AlertStatus, alert_status};
 pub(crate) use update::{
-    authority_changed, device_group_changed, server_changed, server_changed_in, space_changed, store_point_changed,
-    upgrade_changed,
+    authority_changed, backups_changed, device_group_changed, history_lost, server_changed, server_changed_in, space_changed,
+    store_point_changed, upgrade_changed,
 };
 
 /// The maximum number of alerts in one acknowledgement.
@@ -81,6 +81,12 @@ pub enum Kind {
     UpgradeInstalled,
     /// The upgrade of a device group has failed on too many devices.
     DeviceUpgradePaused,
+    /// No backup was stored in time. From feature level 5 on, like the kinds below.
+    BackupOverdue,
+    /// No backup was verified in time.
+    BackupUnverified,
+    /// The nodes were started from older copies of their data. It fires until it is acknowledged.
+    HistoryLost,
 }
 
 impl Kind {
@@ -91,8 +97,14 @@ impl Kind {
             | Self::ServerOffline
             | Self::DestinationOffline
             | Self::ProjectionMismatch
-            | Self::UpgradeFailed => Severity::Critical,
-            Self::VersionConflict | Self::FreeSpaceLow | Self::UpgradeInstalled | Self::DeviceUpgradePaused => Severity::Warning,
+            | Self::UpgradeFailed
+            | Self::BackupOverdue
+            | Self::HistoryLost => Severity::Critical,
+            Self::BackupUnverified
+            | Self::VersionConflict
+            | Self::FreeSpaceLow
+            | Self::UpgradeInstalled
+            | Self::DeviceUpgradePaused => Severity::Warning,
         }
     }
 }
@@ -131,6 +143,10 @@ pub enum Reason {
     NotFinalized,
     /// Too many devices could not install a release.
     DevicesFailed,
+    /// The last backup or verification is too old, or there is none.
+    Overdue,
+    /// A storage server has read records that the ledger lacks.
+    OlderCopy,
 }
 
 impl Reason {
@@ -147,7 +163,9 @@ impl Reason {
             | Self::DigestDiffers
             | Self::MachineFailed
             | Self::NotFinalized
-            | Self::DevicesFailed => None,
+            | Self::DevicesFailed
+            | Self::Overdue
+            | Self::OlderCopy => None,
         }
     }
 }
@@ -326,6 +344,11 @@ pub(crate) fn decide(draft: &mut Draft<'_>, command: &Command) -> Outcome {
         }
     }
     let Some(noted) = newly_acknowledged.first().copied() else { return Ok(Reply::unchanged(first)) };
+    // Lost changes never come back, so only an operator can end this alert.
+    let lost = draft.state().alerts().find(&(Kind::HistoryLost, ObjectRef::Cluster)).map(|alert| alert.id);
+    if let Some(lost) = lost.filter(|lost| newly_acknowledged.contains(lost)) {
+        draft.emit(Event::Resolved { alerts: vec![lost] }.into());
+    }
     draft.emit(Event::Acknowledged { alerts: newly_acknowledged, note }.into());
     Ok(Reply::changed(noted))
 }

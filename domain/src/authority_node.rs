@@ -42,8 +42,8 @@ pub struct AuthorityNode {
     pub id: AuthorityNodeId,
     /// The identity of the data directory.
     pub store: StoreId,
-    /// The hash of the public key that was certified when the node joined. `None` for the first node, which issued its own
-    /// certificate.
+    /// The hash of the public key that was certified when the node joined. `None` for the first node and a restored
+    /// one, which issued their own certificates.
     pub public_key: Option<Hash>,
     /// The site, if an administrator has set it.
     pub site: Option<SiteId>,
@@ -192,6 +192,11 @@ pub enum Command {
 pub enum Event {
     /// It created the cluster.
     Founded {
+        node: AuthorityNodeId,
+        facts: CheckedFacts,
+    },
+    /// It was created from a backup, and is a voter.
+    Restored {
         node: AuthorityNodeId,
         facts: CheckedFacts,
     },
@@ -348,7 +353,28 @@ pub(crate) fn cancel_removal(draft: &mut Draft<'_>, node: AuthorityNodeId, opera
     Ok(Reply::changed(operation))
 }
 
-fn existing(state: &State, node: AuthorityNodeId) -> Result<&AuthorityNode, Rejection> {
+/// Makes a node the only voter, and removes all others at once. Ends the operations that add or remove nodes.
+pub(crate) fn keep_only(draft: &mut Draft<'_>, survivor: AuthorityNodeId) {
+    use operation::End::{Cancelled, Succeeded};
+    let present = draft.state().authority_nodes().iter().filter(|node| node.intent.is_present());
+    for (node, intent) in present.map(|node| (node.id, node.intent)).collect::<Vec<_>>() {
+        let stays = node == survivor;
+        match (stays, intent) {
+            (true, Intent::Voting) => {}
+            (true, _) => draft.emit(Event::Joined { node }.into()),
+            (false, _) => draft.emit(Event::Removed { node }.into()),
+        }
+        let (operation, has_succeeded) = match intent {
+            Intent::Joining { operation } => (operation, stays),
+            Intent::Leaving { operation } => (operation, !stays),
+            Intent::Voting | Intent::Removed => continue,
+        };
+        draft.emit(operation::Event::Ended { operation, end: if has_succeeded { Succeeded } else { Cancelled } }.into());
+    }
+    alert::authority_changed(draft);
+}
+
+pub(crate) fn existing(state: &State, node: AuthorityNodeId) -> Result<&AuthorityNode, Rejection> {
     let found = state.authority_nodes().get(node).filter(|node| node.intent.is_present());
     found.map(|node| &**node).ok_or(Rejection::NotFound { object: node.into() })
 }
@@ -381,8 +407,9 @@ fn check_version(state: &State, version: &Name) -> Result<(), Rejection> {
 
 /// Validates what a machine reports, including that it supports the cluster's feature level.
 fn checked_facts(state: &State, facts: &Facts) -> Result<CheckedFacts, Rejection> {
-    if facts.supported < state.level() {
-        return Err(Rejection::LevelTooLow { needed: state.level(), supported: facts.supported });
+    let needed = state.level_of_journal();
+    if facts.supported < needed {
+        return Err(Rejection::LevelTooLow { needed, supported: facts.supported });
     }
     if facts.store == StoreId([0; 16]) {
         return Err(Rejection::InvalidField { field: "store".into(), fault: FieldFault::Empty });
@@ -401,7 +428,7 @@ fn checked_facts(state: &State, facts: &Facts) -> Result<CheckedFacts, Rejection
 pub(crate) fn evolve(state: &mut State, event: &Event, stamp: Stamp) {
     let nodes = &mut state.tables.authority_nodes;
     match event {
-        Event::Founded { node, facts } => put(state, *node, None, facts, Intent::Voting, stamp),
+        Event::Founded { node, facts } | Event::Restored { node, facts } => put(state, *node, None, facts, Intent::Voting, stamp),
         Event::Admitted { node, public_key, facts, operation } => {
             put(state, *node, Some(*public_key), facts, Intent::Joining { operation: *operation }, stamp);
         }
@@ -503,6 +530,7 @@ impl NounCommand for Command {
 impl NounEvent for Event {
     event_kinds! {
         Founded => "authority_node.founded",
+        Restored => "authority_node.restored",
         Admitted => "authority_node.admitted",
         Announced => "authority_node.announced",
         Edited => "authority_node.edited",
@@ -514,6 +542,7 @@ impl NounEvent for Event {
     fn subject(&self) -> ObjectRef {
         match self {
             Self::Founded { node, .. }
+            | Self::Restored { node, .. }
             | Self::Admitted { node, .. }
             | Self::Announced { node, .. }
             | Self::Edited { node, .. }
@@ -526,7 +555,7 @@ impl NounEvent for Event {
     fn audience(&self) -> Audience {
         match self {
             // Storage servers use these addresses to fail over to another node.
-            Self::Admitted { .. } | Self::Announced { .. } | Self::Removed { .. } => Audience::Servers,
+            Self::Restored { .. } | Self::Admitted { .. } | Self::Announced { .. } | Self::Removed { .. } => Audience::Servers,
             Self::Founded { .. } | Self::Edited { .. } | Self::Joined { .. } | Self::RemovalStarted { .. } => {
                 Audience::Administrators
             }
@@ -551,6 +580,7 @@ impl fmt::Display for Event {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::Founded { node, facts } => write!(f, "{node} created the cluster at {}", facts.peer_address),
+            Self::Restored { node, facts } => write!(f, "{node} restored the cluster at {}", facts.peer_address),
             Self::Admitted { node, facts, operation, .. } => {
                 write!(f, "{node} admitted at {} by {operation}", facts.peer_address)
             }

@@ -1,13 +1,18 @@
-//! The cluster: settings that all authority nodes share.
+//! The cluster: settings that all authority nodes share, its backups and its epochs.
 
-use std::{fmt, sync::Arc};
+pub mod backups;
+mod display;
+mod epoch;
+
+use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
 
 use crate::{
     access::{Place, Required},
-    actor::Actor,
+    actor::{Actor, Duty},
     authority_node::{self, Facts},
+    cursor::{Cursor, Epoch},
     decision::{Outcome, Reply},
     draft::Draft,
     encoding::{Encoded, Kind},
@@ -16,14 +21,17 @@ use crate::{
     ids::ClusterId,
     level::Level,
     noun::{NounCommand, NounEvent, event_kinds},
-    nouns::ObjectRef,
+    nouns::{AuthorityNodeId, ObjectRef, ServerId},
     permission::Permission,
     rejection::Rejection,
     role,
     state::{Stamp, State},
-    text::{Text, escape_control},
+    text::Text,
     upgrade,
 };
+use backups::{Backup, Backups, Overdue};
+
+pub use epoch::EpochCause;
 
 /// Settings that all authority nodes share.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -43,6 +51,9 @@ pub struct Cluster {
     /// The provider that manages the environment, with its contact. It carries out the upgrades. From feature level 3 on.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub provider: Option<Text>,
+    /// From feature level 5 on.
+    #[serde(default, skip_serializing_if = "Backups::is_default")]
+    pub backups: Backups,
     /// The time and actor of the creation.
     pub created: Stamp,
     /// The time and actor of the last change.
@@ -86,6 +97,56 @@ pub enum Command {
         /// Not validated yet. An empty text removes it.
         provider: String,
     },
+    /// Replace the setup secret, so that an administrator can be created without a token. A node sends it when a command on its
+    /// data directory asks for it.
+    IssueSetupSecret {
+        /// The hash of the new secret.
+        setup_secret: Hash,
+    },
+    ConfigureBackups {
+        change: backups::Change,
+    },
+    /// Report that a backup was stored or verified.
+    RecordBackup {
+        /// The last record in it.
+        cursor: Cursor,
+        location: String,
+        verified: bool,
+    },
+    /// The leader reports that a scheduled backup has failed.
+    ReportBackupFailure {
+        detail: String,
+    },
+    /// The leader reports that a backup or a verification has become overdue.
+    CheckBackups,
+    /// Continue a backup with a new node as the only member.
+    ///
+    /// Like [`Command::Recover`], it is decided on a stopped node and never enters the log, so it works at every feature level.
+    Restore {
+        /// The new epoch, unless it is not higher than the current one.
+        epoch: Epoch,
+        node: Facts,
+        /// The hash of a new setup secret.
+        setup_secret: Option<Hash>,
+    },
+    /// Continue with one node as the only member.
+    Recover {
+        /// See [`Command::Restore`].
+        epoch: Epoch,
+        survivor: AuthorityNodeId,
+        /// The hash of a new setup secret.
+        setup_secret: Option<Hash>,
+    },
+    /// A node reports that a storage server has read records that the ledger lacks.
+    ReportLostHistory {
+        /// See [`Command::Restore`].
+        epoch: Epoch,
+        /// The end of the history, as confirmed by a quorum.
+        head: Cursor,
+        server: ServerId,
+        /// The position of the server.
+        reached: Cursor,
+    },
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -114,6 +175,37 @@ pub enum Event {
     /// The provider that manages the environment was named or removed.
     ProviderSet {
         provider: Option<Text>,
+    },
+    /// A new setup secret replaces the former one.
+    SetupSecretIssued {
+        /// The hash of the secret.
+        setup_secret: Hash,
+    },
+    BackupsConfigured {
+        settings: backups::Settings,
+    },
+    BackupStored {
+        cursor: Cursor,
+        location: Text,
+    },
+    BackupVerified {
+        cursor: Cursor,
+        location: Text,
+    },
+    /// A scheduled backup has failed.
+    BackupFailed {
+        detail: Text,
+    },
+    /// Something has become overdue, or is no longer overdue.
+    BackupsChecked {
+        overdue: Overdue,
+    },
+    /// A new epoch has started. Some ids are skipped, and the setup secret and unused join tokens are revoked.
+    EpochStarted {
+        epoch: Epoch,
+        /// The last record of the former epoch that is part of the history.
+        after: Cursor,
+        cause: EpochCause,
     },
 }
 
@@ -171,6 +263,22 @@ pub(crate) fn decide(draft: &mut Draft<'_>, command: &Command) -> Outcome {
             draft.emit(Event::ProviderSet { provider }.into());
             Ok(Reply::changed(ObjectRef::Cluster))
         }
+        Command::IssueSetupSecret { setup_secret } => {
+            if existing_cluster(draft.state())?.setup_secret == Some(*setup_secret) {
+                return Ok(Reply::unchanged(ObjectRef::Cluster));
+            }
+            draft.emit(Event::SetupSecretIssued { setup_secret: *setup_secret }.into());
+            Ok(Reply::changed(ObjectRef::Cluster))
+        }
+        Command::ConfigureBackups { change } => backups::configure(draft, change),
+        Command::RecordBackup { cursor, location, verified } => backups::record(draft, *cursor, location, *verified),
+        Command::ReportBackupFailure { detail } => backups::report_failure(draft, detail),
+        Command::CheckBackups => backups::check(draft),
+        Command::Restore { epoch, node, setup_secret } => epoch::restore(draft, *epoch, node, *setup_secret),
+        Command::Recover { epoch, survivor, setup_secret } => epoch::recover(draft, *epoch, *survivor, *setup_secret),
+        Command::ReportLostHistory { epoch, head, server, reached } => {
+            epoch::report_loss(draft, *epoch, *head, *server, *reached)
+        }
     }
 }
 
@@ -206,6 +314,7 @@ pub(crate) fn evolve(state: &mut State, event: &Event, stamp: Stamp) {
                 sealed_ca_key: sealed_ca_key.clone(),
                 setup_secret: Some(*setup_secret),
                 provider: None,
+                backups: Backups::default(),
                 created: stamp,
                 changed: stamp,
             }));
@@ -217,6 +326,22 @@ pub(crate) fn evolve(state: &mut State, event: &Event, stamp: Stamp) {
             state.header.level = *level;
             change(state, stamp, |_| {});
         }
+        Event::SetupSecretIssued { setup_secret } => change(state, stamp, |cluster| cluster.setup_secret = Some(*setup_secret)),
+        Event::BackupsConfigured { settings } => change(state, stamp, |cluster| cluster.backups.configure(settings, stamp.at)),
+        Event::BackupStored { cursor, location } => {
+            note(state, |backups| backups.store(Backup { cursor: *cursor, location: location.clone(), recorded: stamp }));
+        }
+        Event::BackupVerified { cursor, location } => {
+            let verified = Backup { cursor: *cursor, location: location.clone(), recorded: stamp };
+            note(state, |backups| backups.last_verified = Some(verified));
+        }
+        Event::BackupFailed { detail } => note(state, |backups| backups.failure = Some(detail.clone())),
+        Event::BackupsChecked { overdue } => note(state, |backups| backups.overdue = *overdue),
+        Event::EpochStarted { epoch, .. } => {
+            epoch::evolve(state, *epoch);
+            // The setup secret may have been used in the lost records.
+            change(state, stamp, |cluster| (cluster.setup_secret, cluster.backups.scheduled_at) = (None, None));
+        }
     }
 }
 
@@ -227,17 +352,37 @@ fn change(state: &mut State, stamp: Stamp, change: impl FnOnce(&mut Cluster)) {
     }
 }
 
+/// Changes the status of backups. That is no change of the settings, so it does not affect `If-Match`.
+fn note(state: &mut State, change: impl FnOnce(&mut Backups)) {
+    if let Some(cluster) = state.cluster.as_mut().map(Arc::make_mut) {
+        change(&mut cluster.backups);
+    }
+}
+
 impl NounCommand for Command {
     fn subject(&self) -> Option<ObjectRef> {
         match self {
-            Self::Found { .. } => None,
-            Self::RaiseLevel { .. } | Self::SetProvider { .. } => Some(ObjectRef::Cluster),
+            Self::Found { .. } | Self::Restore { .. } | Self::RecordBackup { .. } | Self::ReportLostHistory { .. } => None,
+            Self::RaiseLevel { .. }
+            | Self::SetProvider { .. }
+            | Self::IssueSetupSecret { .. }
+            | Self::ConfigureBackups { .. }
+            | Self::ReportBackupFailure { .. }
+            | Self::CheckBackups
+            | Self::Recover { .. } => Some(ObjectRef::Cluster),
         }
     }
 
     fn required(&self, _: &State, actor: Actor) -> Required {
+        let is_schedule = actor == Actor::Duty(Duty::Backup);
         match self {
-            Self::Found { .. } => Required::Actor(actor == Actor::Founder),
+            Self::Found { .. } | Self::Restore { .. } | Self::Recover { .. } => Required::Actor(actor == Actor::Founder),
+            Self::IssueSetupSecret { .. } | Self::ReportLostHistory { .. } => {
+                Required::Actor(matches!(actor, Actor::AuthorityNode(_)))
+            }
+            Self::ConfigureBackups { .. } => Required::permission(Permission::ClusterBackupConfigure, Place::FLEET),
+            Self::RecordBackup { .. } if !is_schedule => Required::permission(Permission::ClusterBackupCreate, Place::FLEET),
+            Self::RecordBackup { .. } | Self::ReportBackupFailure { .. } | Self::CheckBackups => Required::Actor(is_schedule),
             Self::RaiseLevel { .. } => Required::permission(Permission::ClusterLevelRaise, Place::FLEET),
             Self::SetProvider { .. } => Required::permission(Permission::ClusterProviderEdit, Place::FLEET),
         }
@@ -245,8 +390,14 @@ impl NounCommand for Command {
 
     fn level(&self) -> Level {
         match self {
-            Self::Found { .. } | Self::RaiseLevel { .. } => Level::FIRST,
+            Self::Found { .. } | Self::RaiseLevel { .. } | Self::Restore { .. } | Self::Recover { .. } => Level::FIRST,
             Self::SetProvider { .. } => Level::THIRD,
+            Self::IssueSetupSecret { .. }
+            | Self::ConfigureBackups { .. }
+            | Self::RecordBackup { .. }
+            | Self::ReportBackupFailure { .. }
+            | Self::CheckBackups
+            | Self::ReportLostHistory { .. } => Level::FIFTH,
         }
     }
 }
@@ -257,34 +408,16 @@ impl NounEvent for Event {
         SetupClaimed => "cluster.setup_claimed",
         LevelRaised => "cluster.level_raised",
         ProviderSet => "cluster.provider_set",
+        SetupSecretIssued => "cluster.setup_secret_issued",
+        BackupsConfigured => "cluster.backups_configured",
+        BackupStored => "cluster.backup_stored",
+        BackupVerified => "cluster.backup_verified",
+        BackupFailed => "cluster.backup_failed",
+        BackupsChecked => "cluster.backups_checked",
+        EpochStarted => "cluster.epoch_started",
     }
 
     fn subject(&self) -> ObjectRef {
         ObjectRef::Cluster
-    }
-}
-
-impl fmt::Display for Command {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            Self::Found { cluster, .. } => write!(f, "create cluster {cluster}"),
-            Self::RaiseLevel { level } => write!(f, "raise the cluster to {level}"),
-            Self::SetProvider { provider } if provider.is_empty() => f.write_str("remove the provider"),
-            Self::SetProvider { provider } => write!(f, "set the provider to “{provider}”"),
-        }
-    }
-}
-
-impl fmt::Display for Event {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            Self::Founded { cluster, .. } => write!(f, "cluster {cluster} created"),
-            Self::SetupClaimed => f.write_str("setup secret used"),
-            Self::LevelRaised { level } => write!(f, "cluster raised to {level}"),
-            Self::ProviderSet { provider: Some(provider) } => {
-                write!(f, "the environment is managed by {}", escape_control(provider.as_str()))
-            }
-            Self::ProviderSet { provider: None } => f.write_str("the environment is not managed by a provider"),
-        }
     }
 }

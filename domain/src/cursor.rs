@@ -4,8 +4,9 @@ use std::{fmt, str::FromStr};
 
 use serde::{Deserialize, Serialize};
 
-/// The number of times that a cluster was restored from a backup, plus one. It distinguishes revisions from before and after a
-/// restore.
+use crate::time::Timestamp;
+
+/// Distinguishes revisions from before and after a restore or a recovery. A later epoch has a higher number.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(transparent)]
 pub struct Epoch(pub u64);
@@ -13,6 +14,11 @@ pub struct Epoch(pub u64);
 impl Epoch {
     /// The epoch of a cluster that was never restored.
     pub const FIRST: Self = Self(1);
+
+    /// The epoch that starts at a clock time. With a counter, two restores of the same backup would get the same epoch.
+    pub const fn starting_at(time: Timestamp) -> Self {
+        Self(time.0)
+    }
 }
 
 impl fmt::Display for Epoch {

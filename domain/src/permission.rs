@@ -7,7 +7,10 @@ use std::{collections::BTreeSet, fmt};
 
 use serde::{Deserialize, Serialize};
 
-use crate::rejection::{FieldFault, Rejection};
+use crate::{
+    level::Level,
+    rejection::{FieldFault, Rejection},
+};
 
 /// The maximum number of names in a [`PermissionSet`].
 pub const NAMES_MAX: u32 = 200;
@@ -50,6 +53,8 @@ macro_rules! permissions {
 permissions! {
     AlertAcknowledge = "alert.acknowledge", "Acknowledge alerts";
     AlertRead = "alert.read", "See alerts";
+    ClusterBackupConfigure = "cluster.backup.configure", "Choose the keys that open backups, and schedule backups";
+    ClusterBackupCreate = "cluster.backup.create", "Download encrypted backups, and record their verification";
     ClusterLevelRaise = "cluster.level.raise", "Raise the feature level";
     ClusterMemberEdit = "cluster.member.edit", "Change authority nodes";
     ClusterMemberInvite = "cluster.member.invite", "Invite authority nodes, and revoke invitations";
@@ -111,11 +116,21 @@ permissions! {
 }
 
 impl Permission {
+    /// The feature level from which on the ledger knows it.
+    pub const fn level(self) -> Level {
+        match self {
+            Self::ClusterBackupConfigure | Self::ClusterBackupCreate => Level::FIFTH,
+            _ => Level::FIRST,
+        }
+    }
+
     /// Whether it is always required for the whole fleet. Grants at a site or destination then have no effect.
     pub const fn is_fleet_wide(self) -> bool {
         matches!(
             self,
-            Self::ClusterLevelRaise
+            Self::ClusterBackupConfigure
+                | Self::ClusterBackupCreate
+                | Self::ClusterLevelRaise
                 | Self::ClusterMemberEdit
                 | Self::ClusterMemberInvite
                 | Self::ClusterMemberRemove
@@ -177,10 +192,15 @@ pub struct PermissionSet(BTreeSet<String>);
 impl PermissionSet {
     /// Parses the names in `field` of a request.
     pub fn parse<'n>(field: &'static str, names: impl IntoIterator<Item = &'n str>) -> Result<Self, Rejection> {
+        Self::parse_at(Level::SUPPORTED, field, names)
+    }
+
+    /// Like [`parse`](Self::parse), with the permissions of a feature level.
+    pub fn parse_at<'n>(level: Level, field: &'static str, names: impl IntoIterator<Item = &'n str>) -> Result<Self, Rejection> {
         let invalid = |fault| Rejection::InvalidField { field: field.into(), fault };
         let mut parsed = BTreeSet::new();
         for name in names {
-            if within(name).next().is_none() {
+            if !within(name).any(|permission| permission.level() <= level) {
                 let name = name.chars().take(100).collect();
                 return Err(invalid(FieldFault::UnknownPermission { name }));
             }
@@ -214,6 +234,11 @@ impl PermissionSet {
     /// The single permissions that the set includes.
     pub fn permissions(&self) -> impl Iterator<Item = Permission> {
         Permission::ALL.iter().copied().filter(|permission| self.includes(*permission))
+    }
+
+    /// Like [`permissions`](Self::permissions), without those of later feature levels.
+    pub fn permissions_at(&self, level: Level) -> impl Iterator<Item = Permission> {
+        self.permissions().filter(move |permission| permission.level() <= level)
     }
 
     /// The set with a further permission or group.
@@ -250,12 +275,15 @@ mod tests {
     fn new_permission_needs_a_new_level() {
         // Nodes of different releases decide by this list, so it is part of the third feature level. A later permission counts
         // only from its own level on.
-        assert_eq!(Permission::ALL.len(), 60);
+        let count = |level| set(&["*"]).permissions_at(level).count();
+        assert_eq!([Level::THIRD, Level::FOURTH, Level::FIFTH].map(count), [60, 60, 62]);
+        assert!(PermissionSet::parse_at(Level::FOURTH, "permissions", ["cluster.backup"]).is_err());
     }
 
     #[test]
     fn permissions_on_the_cluster_and_its_users_are_fleet_wide() {
         let groups = [
+            "cluster.backup",
             "cluster.level",
             "cluster.member",
             "cluster.provider",

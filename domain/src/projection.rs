@@ -146,9 +146,9 @@ impl Projection {
     }
 
     fn apply_authority_node(&mut self, event: &authority_node::Event) {
-        use authority_node::Event::{Admitted, Announced, Edited, Founded, Joined, RemovalStarted, Removed};
+        use authority_node::Event::{Admitted, Announced, Edited, Founded, Joined, RemovalStarted, Removed, Restored};
         match event {
-            Admitted { node, facts, .. } | Announced { node, facts } => {
+            Restored { node, facts } | Admitted { node, facts, .. } | Announced { node, facts } => {
                 let CheckedFacts { control_address, peer_address, .. } = facts;
                 let addresses = NodeAddresses { control: control_address.clone(), peer: peer_address.clone() };
                 self.authority.insert(*node, addresses);

@@ -211,7 +211,7 @@ pub(crate) fn decide(draft: &mut Draft<'_>, command: &Command) -> Outcome {
                 None => original.description.clone(),
             };
             let permissions = match permissions {
-                Some(permissions) => parse_permissions(permissions)?,
+                Some(permissions) => parse_permissions(state, permissions)?,
                 None => original.permissions.clone(),
             };
             check_fleet_rights(state, actor, &permissions)?;
@@ -228,7 +228,7 @@ pub(crate) fn decide(draft: &mut Draft<'_>, command: &Command) -> Outcome {
                 .map(|text| Text::parse_at(state.level(), "description", text, Some(&current.description)))
                 .transpose()?
                 .filter(|description| *description != current.description);
-            let permissions = permissions.as_deref().map(parse_permissions).transpose()?;
+            let permissions = permissions.as_deref().map(|names| parse_permissions(state, names)).transpose()?;
             let permissions = permissions.filter(|permissions| *permissions != current.permissions);
             if name.is_none() && description.is_none() && permissions.is_none() {
                 return Ok(Reply::unchanged(*role));
@@ -251,8 +251,8 @@ pub(crate) fn decide(draft: &mut Draft<'_>, command: &Command) -> Outcome {
     }
 }
 
-fn parse_permissions(permissions: &[String]) -> Result<PermissionSet, Rejection> {
-    PermissionSet::parse("permissions", permissions.iter().map(String::as_str))
+fn parse_permissions(state: &State, permissions: &[String]) -> Result<PermissionSet, Rejection> {
+    PermissionSet::parse_at(state.level(), "permissions", permissions.iter().map(String::as_str))
 }
 
 /// The role, if it exists and can be changed.
@@ -265,7 +265,7 @@ fn editable(state: &State, role: RoleId) -> Result<&Role, Rejection> {
 fn check_fleet_rights(state: &State, actor: Actor, permissions: &PermissionSet) -> Result<(), Rejection> {
     let rights = Rights::of(state, actor);
     let place = Place::FLEET;
-    match permissions.permissions().find(|permission| !rights.allows(*permission, place)) {
+    match permissions.permissions_at(state.level()).find(|permission| !rights.allows(*permission, place)) {
         None => Ok(()),
         Some(permission) => Err(Rejection::PermissionMissing { actor, permission, place }),
     }

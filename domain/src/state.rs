@@ -78,6 +78,11 @@ impl State {
     pub const fn level(&self) -> Level {
         self.header.level
     }
+    /// The level that a program must support to read the journal. A restore or a recovery writes events of the fifth level,
+    /// whatever the level of the cluster is.
+    pub fn level_of_journal(&self) -> Level {
+        if self.epoch() == Epoch::FIRST { self.level() } else { self.level().max(Level::FIFTH) }
+    }
     pub const fn revision(&self) -> Revision {
         self.header.revision
     }
@@ -106,6 +111,13 @@ impl State {
     /// The stored requests, for retries.
     pub const fn requests(&self) -> &RequestHistory {
         &self.requests
+    }
+
+    /// A past version under the current epoch, in which all cursors of the history are written.
+    #[must_use]
+    pub fn in_epoch(mut self, epoch: Epoch) -> Self {
+        self.header.epoch = epoch;
+        self
     }
 
     /// The digest of the whole state, which is equal on all replicas at the same revision.

@@ -14,7 +14,7 @@ use bursar_domain::{
 };
 use bursar_net::{FrameReader, FrameWriter};
 use bursar_protocol::{FeedItem, Follow};
-use bursar_raft::{Consistency, Node, ReadError};
+use bursar_raft::{Consistency, Node};
 use bytes::Bytes;
 use serde_bytes::ByteBuf;
 use tokio::{
@@ -126,7 +126,9 @@ impl Feed<'_> {
             // Read the head before the state, so that the state is at least as new as the records to send.
             let head = *self.revisions.borrow_and_update();
             let state = self.current_state()?;
-            if self.position.revision < head {
+            if self.position.epoch != state.epoch() {
+                self.send_projection().await?;
+            } else if self.position.revision < head {
                 self.advance(head).await?;
             } else if Instant::now() >= self.head_at && self.position == state.cursor() {
                 self.send_head(&state).await?;
@@ -154,21 +156,18 @@ impl Feed<'_> {
 
     /// The position to resume from. `None` if the server has none, or one that is not in this history.
     async fn resume_position(&mut self, since: Option<Cursor>) -> Result<Option<Cursor>, End> {
-        let state = self.current_state()?;
-        let Some(since) = since.filter(|since| since.epoch == state.epoch() && since.revision >= self.node().journal().floor())
-        else {
-            return Ok(None);
-        };
-        if since.revision <= state.revision() {
-            return Ok(Some(since));
+        let mut state = self.current_state()?;
+        let Some(since) = since else { return Ok(None) };
+        if since > state.cursor() {
+            let caught_up = self.node().read(Consistency::Linearizable, None, Instant::now() + CATCH_UP_TIMEOUT).await;
+            state = caught_up.map_err(|error| End::Broken(format!("this node has not caught up with {since}: {error}")))?;
         }
-        let deadline = Instant::now() + CATCH_UP_TIMEOUT;
-        match self.node().read(Consistency::Linearizable, Some(since.revision), deadline).await {
-            Ok(_) => Ok(Some(since)),
-            // This node has every acknowledged record, and the position is still ahead: it belongs to another history.
-            Err(ReadError::Behind { .. }) => Ok(None),
-            Err(error) => Err(End::Broken(format!("this node has not caught up with {since}: {error}"))),
+        // This node has every acknowledged record, and the position is still ahead: it belongs to another history.
+        if since > state.cursor() {
+            let reported = self.fleet.losses.report(self.fleet, &state, self.server, since).await;
+            return reported.map(|()| None).map_err(|error| End::Broken(format!("cannot report lost records: {error}")));
         }
+        Ok(Some(since).filter(|since| since.epoch == state.epoch() && since.revision >= self.node().journal().floor()))
     }
 
     async fn send_projection(&mut self) -> Result<(), End> {

@@ -21,6 +21,7 @@ use crate::{
     failure_detection::{self, NodeDisks},
     heartbeats::{Meter, Observations},
     join::{self, Issuer, JoiningServerClient},
+    lost_history::LossReporter,
     member_client::{CallFailure, MemberClient},
     probes,
 };
@@ -41,6 +42,7 @@ pub(crate) struct Shared {
     pub(crate) observations: Arc<Observations>,
     pub(crate) meter: Arc<Meter>,
     pub(crate) disks: NodeDisks,
+    pub(crate) losses: LossReporter,
 }
 
 impl Fleet {
@@ -58,6 +60,7 @@ impl Fleet {
             observations,
             meter: Arc::default(),
             disks: NodeDisks::new(disk),
+            losses: LossReporter::default(),
         }))
     }
 

@@ -2,7 +2,7 @@
 
 use std::{sync::Arc, time::Duration};
 
-use bursar_domain::{ServerId, server::Server, text};
+use bursar_domain::{Cursor, ServerId, server::Server, text};
 use bursar_net::{Address, CallError, Caller, DialError, Dialer, Lane, Link, Member, StoreId};
 use bursar_protocol::{AuthorityRequest, AuthorityResponse, Examined, Probed};
 use bursar_wire::servers::ExamineError;
@@ -68,6 +68,14 @@ impl MemberClient {
         }
     }
 
+    /// Asks a server how far it has read the history.
+    pub(crate) async fn position(&self, server: &Server, deadline: Instant) -> Result<Option<Cursor>, CallFailure> {
+        match self.call(server, &AuthorityRequest::Position, deadline).await? {
+            AuthorityResponse::Position(position) => Ok(position),
+            other => Err(unexpected_response(server.id, other)),
+        }
+    }
+
     /// Tries the primary address, then the secondary one. Requests are read-only, so repeating one is safe.
     async fn call(
         &self,
@@ -124,9 +132,10 @@ pub(crate) fn parse_address(address: &text::Address) -> Option<Address> {
 fn unexpected_response(server: ServerId, answer: AuthorityResponse) -> CallFailure {
     let detail = match answer {
         AuthorityResponse::Failed { detail } => detail,
-        AuthorityResponse::Found(_) | AuthorityResponse::Examined(_) | AuthorityResponse::Probed(_) => {
-            "unexpected response type".to_owned()
-        }
+        AuthorityResponse::Found(_)
+        | AuthorityResponse::Examined(_)
+        | AuthorityResponse::Probed(_)
+        | AuthorityResponse::Position(_) => "unexpected response type".to_owned(),
     };
     CallFailure::Failed { server, detail }
 }

@@ -26,7 +26,7 @@ pub use credentials::{CertificateFacts, Credentials};
 pub use key::{CertificateRequest, NodeKey};
 pub use pin::Fingerprint;
 pub use plaintext::TLS_REQUIRED_PROBLEM;
-pub use seal::{ClusterKey, SealError};
+pub use seal::{ClusterKey, SEALED_CA_KEY, SealError};
 pub use self_signed::SelfSignedCertificate;
 pub use signature::{KeySignature, PublicKey};
 pub use transport::{TlsTransport, Transport};

@@ -1,6 +1,6 @@
 //! Checks that a storage server carries out for an authority node.
 
-use bursar_domain::store_point::Findings;
+use bursar_domain::{Cursor, store_point::Findings};
 use bursar_net::Address;
 use serde::{Deserialize, Serialize};
 
@@ -20,6 +20,8 @@ pub enum AuthorityRequest {
         /// The addresses to probe, at most [`PROBED_MAX`](crate::PROBED_MAX).
         addresses: Vec<Address>,
     },
+    /// Report how far the server has read the history. Servers before the fifth feature level answer with an error.
+    Position,
 }
 
 /// A storage server's findings about a path.
@@ -56,6 +58,8 @@ pub enum AuthorityResponse {
     Examined(Examined),
     /// The response to [`AuthorityRequest::Probe`], in the order of the addresses.
     Probed(Vec<Probed>),
+    /// The response to [`AuthorityRequest::Position`]. `None` if the server has no projection yet.
+    Position(Option<Cursor>),
     /// The request failed.
     Failed { detail: String },
 }

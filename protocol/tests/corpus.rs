@@ -228,6 +228,7 @@ fn samples() -> BTreeMap<&'static str, Sample> {
             AuthorityRequest::Examine { path: "/srv/first".into() },
         "authority_question.probe": AuthorityRequest::Probe { .. } =>
             AuthorityRequest::Probe { addresses: vec![address("10.0.0.7:4283")] },
+        "authority_question.position": AuthorityRequest::Position => AuthorityRequest::Position,
     }
     every! { samples, AuthorityResponse:
         "authority_answer.found": AuthorityResponse::Found(_) => AuthorityResponse::Found(findings()),
@@ -242,6 +243,8 @@ fn samples() -> BTreeMap<&'static str, Sample> {
         }),
         "authority_answer.probed": AuthorityResponse::Probed(_) =>
             AuthorityResponse::Probed(vec![probed(ProbeOutcome::Reached { after_us: 350 })]),
+        "authority_answer.position": AuthorityResponse::Position(_) =>
+            AuthorityResponse::Position(Some(Cursor { epoch: Epoch(1), revision: Revision(42) })),
         "authority_answer.failed": AuthorityResponse::Failed { .. } => AuthorityResponse::Failed { detail: "no".into() },
     }
     samples

@@ -19,6 +19,7 @@
 //! | `state_machine` | applies committed entries; publishes the state; builds checkpoints |
 //! | `network` | connections between nodes, both sides, and their messages |
 //! | `leader` | work of the leader |
+//! | `offline` | makes a stopped node the only member, for a restore or a recovery |
 //! | `config`, `error`, `stop`, `counters` | configuration, errors, stop reasons, counters |
 //! | `types`, `convert`, `runtime` | openraft's types, conversions to our own, and its async runtime |
 
@@ -30,6 +31,7 @@ mod leader;
 mod log;
 mod network;
 mod node;
+mod offline;
 mod runtime;
 mod state_machine;
 mod stop;
@@ -44,6 +46,7 @@ pub use leader::rpc::LeaderRpc;
 pub use log::store::LogStore;
 pub use node::status::{NodeStatus, PeerStatus, RaftRole};
 pub use node::{Consistency, Node};
+pub use offline::StoppedNode;
 pub use state_machine::StateMachine;
 pub use state_machine::snapshot::{SnapshotBuilder, SnapshotData};
 pub use stop::{StopReason, StopSignal};

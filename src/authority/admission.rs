@@ -10,14 +10,14 @@ use bursar_domain::{
 };
 use bursar_net::{
     Address, AddressError, CertificateAuthority, CertificateError, CertificateRequest, ClusterKey, Entropy, FrameReader,
-    FrameWriter, Hello, Lane, LaneHandler, SealError, WallClock,
+    FrameWriter, Hello, Lane, LaneHandler, SEALED_CA_KEY, SealError, WallClock,
 };
 use bursar_raft::{Consistency, Node, ReadError, SubmitError, net_store};
 use serde::{Deserialize, Serialize};
 use tokio::time::{Instant, timeout};
 use tracing::{info, warn};
 
-use super::{SEALED_CA_KEY, cluster_init::profile, members::Members};
+use super::{cluster_init::profile, members::Members};
 
 /// How long a connected machine may take to send its request.
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(5);

@@ -5,7 +5,7 @@ use std::path::Path;
 use bursar_net::shell::quoted_path;
 use bursar_raft::StopReason;
 
-use super::{ClusterInitError, CommandError, DirectoryError, JoinError, RunError};
+use super::{ClusterInitError, CommandError, DirectoryError, JoinError, RunError, recovery::RecoveryError};
 use crate::advice::{Advice, CLOCK};
 
 const INIT_HELP: &str = "bursar authority init --help";
@@ -30,6 +30,30 @@ impl CommandError {
             Self::Join(JoinError::Refused { .. }) => Advice::next("bursar cluster members"),
             Self::Join(JoinError::Unreachable { .. }) => Advice::next("bursar status"),
             Self::File(_) | Self::License(_) | Self::Addresses(_) => Advice::next(help),
+        }
+    }
+}
+
+impl RecoveryError {
+    /// What to do next after a command for emergencies failed. `help` is the help command of that subcommand.
+    pub fn advice(&self, directory: &Path, help: &str) -> Advice {
+        let recover = |option| Advice::next(format!("bursar authority recover --dir {} {option}", quoted_path(directory)));
+        match self {
+            Self::Directory(error) => directory_advice(error, directory, help),
+            Self::Certificate(_) => Advice::next(help).with_hint(CLOCK),
+            Self::Store(_) | Self::Unusable(_) => Advice::run_doctor(directory),
+            Self::OtherNodeRuns(_) | Self::LaterEpoch { .. } => recover("--dry-run"),
+            Self::LevelTooLow(_) => recover("--new-setup-secret --dry-run"),
+            Self::Unconfirmed { with_setup_secret: true } => recover("--new-setup-secret --yes"),
+            Self::Unconfirmed { with_setup_secret: false } => recover("--yes"),
+            Self::File(_)
+            | Self::Key { .. }
+            | Self::Addresses(_)
+            | Self::Backup { .. }
+            | Self::Storage(_)
+            | Self::Rejected(_)
+            | Self::NoNode(_)
+            | Self::NoMember(_) => Advice::next(help),
         }
     }
 }

@@ -7,11 +7,12 @@ use bursar_domain::{
     server::ProgramFacts,
 };
 use bursar_net::{
-    CertificateAuthority, CertificateError, ClusterKey, LeafProfile, MasterLicenseKey, Member, NodeKey, PeerIdentity, SubjectName,
+    CertificateAuthority, CertificateError, ClusterKey, Entropy, LeafProfile, MasterLicenseKey, Member, NodeKey, PeerIdentity,
+    SEALED_CA_KEY, SubjectName,
 };
 
 use super::{
-    AUTHORITY_LIFETIME, NODE_LIFETIME, SEALED_CA_KEY,
+    AUTHORITY_LIFETIME, NODE_LIFETIME,
     config::Config,
     directory::{DataDirectory, DirectoryError, NewNode},
     identity::{Identity, net_cluster, new_store},
@@ -64,7 +65,7 @@ pub fn found(founding: Founding<'_>) -> Result<InitialisedCluster, ClusterInitEr
     let key = NodeKey::generate()?;
     let certificate = authority.issue(&key.request()?, &leaf_profile(&identity, &config), clock, entropy)?;
 
-    let setup_secret = format!("bursar-setup-{}", base64_url(&entropy.array::<32>()));
+    let setup_secret = generate_setup_secret(entropy);
     let command = cluster::Command::Found {
         cluster,
         license_key: license_key.public_key(),
@@ -131,7 +132,7 @@ pub(super) fn profile(cluster: ClusterId, node: AuthorityNodeId, api_host: &str)
     }
 }
 
-fn base64_url(bytes: &[u8]) -> String {
+pub(super) fn generate_setup_secret(entropy: &dyn Entropy) -> String {
     use base64::Engine;
-    base64::engine::general_purpose::URL_SAFE_NO_PAD.encode(bytes)
+    format!("bursar-setup-{}", base64::engine::general_purpose::URL_SAFE_NO_PAD.encode(entropy.array::<32>()))
 }

@@ -95,7 +95,7 @@ fn read_invitation(files: &dyn Files, file: &Path) -> Result<Invitation, Command
     invitation.map_err(|source| CommandError::Invitation { file: file.to_owned(), source })
 }
 
-fn config(addresses: &Addresses) -> Result<Config, ConfigFault> {
+pub(super) fn config(addresses: &Addresses) -> Result<Config, ConfigFault> {
     let everywhere = |advertised: &Address| Address::on_all_interfaces(advertised.port(), [advertised]);
     let Addresses { peer_address: peer, api_address: api, control_address: control, .. } = addresses.clone();
     let control = control.unwrap_or_else(|| Address::new(peer.host(), CONTROL_PORT).expect("the host of an address"));

@@ -11,7 +11,9 @@
 //! members         on a joined node until its ledger has them: the members that it received when it joined
 //! founding        on the first node until its first start: the command that initialises the cluster
 //! removed         on a node that was notified of its removal from the cluster
-//! setup-secret    on the first node until the first administrator is created with it
+//! restoring       while a backup is restored into the directory
+//! setup-secret    on the first node, or after a request for a new one, until an administrator is created with it
+//! setup-request   until the ledger has the new setup secret
 //! license.key     on the first node if it generated the master license key, until an operator removes it
 //! log/  ledger/   storage engines, created with the directory and marked with its store id
 //! releases/       the files of releases, named by their SHA-256; the node fetches missing ones from other nodes
@@ -27,6 +29,7 @@ mod checked;
 mod error;
 mod founder;
 mod joining;
+mod recovery;
 
 use std::{
     path::{Path, PathBuf},
@@ -36,13 +39,12 @@ use std::{
 use bursar_domain::State;
 use bursar_installer::UpgradeSettings;
 use bursar_net::{
-    CertificateError, CertificateFacts, ClusterKey, Credentials, FileError, FileLock, Files, NodeKey, SETTINGS_FILE, SealError,
-    read_settings, read_versioned_toml, text::decode_lossy, to_versioned_toml, write_settings,
+    CertificateError, CertificateFacts, ClusterKey, Credentials, FileError, FileLock, Files, NodeKey, SEALED_CA_KEY,
+    SETTINGS_FILE, SealError, read_settings, read_versioned_toml, text::decode_lossy, to_versioned_toml, write_settings,
 };
 use bursar_storage::engine::Engines;
 
 use super::{
-    SEALED_CA_KEY,
     config::{Config, ConfigFault},
     identity::Identity,
     stores::{self, Copies},
@@ -63,15 +65,17 @@ const JOINING_FILE: &str = "joining";
 const MEMBERS_FILE: &str = "members";
 const FOUNDING_FILE: &str = "founding";
 const SETUP_SECRET_FILE: &str = "setup-secret";
+const SETUP_REQUEST_FILE: &str = "setup-request";
+const RESTORING_FILE: &str = "restoring";
 const REMOVED_FILE: &str = "removed";
 const LICENSE_FILE: &str = "license.key";
 /// The lock file in the data directory. It names the process that holds it.
 pub const LOCK_FILE: &str = "lock";
 const STORES: [&str; 2] = ["log", "ledger"];
 const RELEASES_DIRECTORY: &str = "releases";
-/// Files that an interrupted `init` or `join` may leave, the one that a file system has at its root, and the files of releases,
+/// Files that an interrupted `init`, `join` or `restore` may leave, the one that a file system has at its root, and the files of releases,
 /// which any node can use.
-const LEFTOVERS: [&str; 13] = [
+const LEFTOVERS: [&str; 14] = [
     SETTINGS_FILE,
     CA_FILE,
     CERTIFICATE_FILE,
@@ -80,6 +84,7 @@ const LEFTOVERS: [&str; 13] = [
     JOINING_FILE,
     MEMBERS_FILE,
     FOUNDING_FILE,
+    RESTORING_FILE,
     SETUP_SECRET_FILE,
     LICENSE_FILE,
     LOCK_FILE,
@@ -128,7 +133,7 @@ impl DataDirectory {
         Ok(FileLock::new(Writer { files: Arc::clone(files), root: root.to_owned(), _lock: lock }))
     }
 
-    /// Fails if the directory has anything other than leftovers of an interrupted `init` or `join`.
+    /// Fails if the directory has anything other than leftovers of an interrupted `init`, `join` or `restore`.
     fn require_vacant(World { files, engines, .. }: &World, root: &Path) -> Result<(), DirectoryError> {
         // The identity is written last: without it, the other files are leftovers that may be overwritten.
         if files.exists(&root.join(IDENTITY_FILE))? {
@@ -138,7 +143,7 @@ impl DataDirectory {
         // Some engines do not store files.
         names.extend(STORES.iter().filter(|name| engines.exists(&root.join(name))).map(|name| name.to_string()));
         // Stores without these files belong to a node that lost its identity.
-        let interrupted = names.iter().any(|name| [JOINING_FILE, FOUNDING_FILE].contains(&name.as_str()));
+        let interrupted = names.iter().any(|name| [JOINING_FILE, FOUNDING_FILE, RESTORING_FILE].contains(&name.as_str()));
         let is_expected = |name: &str| is_leftover(name) || interrupted && STORES.contains(&name);
         if let Some(name) = names.into_iter().find(|name| !is_expected(name)) {
             return Err(DirectoryError::OtherFiles { path: root.to_owned(), name });
@@ -205,13 +210,21 @@ impl DataDirectory {
 
     /// Writes a new node's files and creates its stores. The identity comes last, so that an interrupted attempt leaves no node.
     pub fn write(&self, node: &NewNode<'_>) -> Result<(), DirectoryError> {
+        self.write_settings_and_keys(node)?;
+        stores::create_stores(self, node.identity.store)?;
+        self.write_identity(&node.identity)
+    }
+
+    fn write_settings_and_keys(&self, node: &NewNode<'_>) -> Result<(), DirectoryError> {
         write_settings(&*self.files, &self.root, &node.config)?;
         self.write_file(CA_FILE, node.ca_certificate.as_bytes())?;
         self.write_file(CERTIFICATE_FILE, node.certificate.as_bytes())?;
         self.write_file(KEY_FILE, node.key.to_pem().as_bytes())?;
-        self.write_file(CLUSTER_KEY_FILE, node.cluster_key.as_bytes())?;
-        stores::create_stores(self, node.identity.store)?;
-        self.write_file(IDENTITY_FILE, to_versioned_toml(&node.identity).as_bytes())
+        self.write_file(CLUSTER_KEY_FILE, node.cluster_key.as_bytes())
+    }
+
+    fn write_identity(&self, identity: &Identity) -> Result<(), DirectoryError> {
+        self.write_file(IDENTITY_FILE, to_versioned_toml(identity).as_bytes())
     }
 
     /// Reads the identity.
@@ -226,7 +239,12 @@ impl DataDirectory {
 
     /// Reads the settings.
     pub fn config(&self) -> Result<Config, DirectoryError> {
-        Ok(read_settings(&*self.files, &self.root)?)
+        Self::read_config(&*self.files, &self.root)
+    }
+
+    /// Reads the settings without locking the directory.
+    pub fn read_config(files: &dyn Files, root: &Path) -> Result<Config, DirectoryError> {
+        Ok(read_settings(files, root)?)
     }
 
     /// Reads the settings of upgrades.

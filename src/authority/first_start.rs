@@ -1,17 +1,17 @@
-//! One-time tasks of the first node: initialise the cluster, and delete the setup secret after its use.
+//! One-time tasks after a start: initialise the cluster, submit a new setup secret, and delete it after its use.
 
 use std::{convert::Infallible, time::Duration};
 
-use bursar_domain::{Rejection, Submission};
-use bursar_raft::{Node, StartError};
+use bursar_domain::{Actor, Hash, Rejection, RequestId, Submission, cluster};
+use bursar_raft::{Applied, Node, StartError};
 use tokio::time::{Instant, sleep};
 use tracing::{debug, info, warn};
 
 use super::{directory::DataDirectory, run::RunError};
 
-/// Timeout of one attempt to commit the initialisation.
-const FOUNDING_TIMEOUT: Duration = Duration::from_secs(10);
-const FOUNDING_RETRY_DELAY: Duration = Duration::from_millis(200);
+/// Timeout of one attempt to commit a command.
+const SUBMIT_TIMEOUT: Duration = Duration::from_secs(10);
+const RETRY_DELAY: Duration = Duration::from_millis(200);
 
 /// Runs the remaining tasks. Returns only if the cluster cannot be initialised.
 pub(super) async fn finish_initialisation(
@@ -21,6 +21,9 @@ pub(super) async fn finish_initialisation(
 ) -> Result<Infallible, RunError> {
     if let Some(founding) = founding {
         initialise_cluster(directory, founding, node).await?;
+    }
+    if let Some(setup_secret) = directory.requested_setup_secret()? {
+        issue_setup_secret(directory, setup_secret, node).await?;
     }
     delete_setup_secret(directory, node).await;
     std::future::pending().await
@@ -33,22 +36,48 @@ async fn initialise_cluster(directory: &DataDirectory, submission: Submission, n
         Ok(()) | Err(StartError::NotEmpty) => {}
         Err(error) => return Err(error.into()),
     }
-    loop {
-        match node.submit(submission.clone(), Instant::now() + FOUNDING_TIMEOUT).await {
-            Ok(decided) => match decided.outcome {
-                Ok(_) | Err(Rejection::AlreadyFounded) => break,
-                Err(rejection) => return Err(RunError::ClusterInit(rejection)),
-            },
-            // Other errors are temporary, or stop the node with their own message.
-            Err(error) => {
-                debug!(%error, "cannot initialise the cluster yet, retrying");
-                sleep(FOUNDING_RETRY_DELAY).await;
-            }
-        }
+    match submit_until_decided(node, submission).await.outcome {
+        Ok(_) | Err(Rejection::AlreadyFounded) => {}
+        Err(rejection) => return Err(RunError::ClusterInit(rejection)),
     }
     directory.delete_founding()?;
     info!("cluster initialised");
     Ok(())
+}
+
+/// Commits the setup secret that `bursar authority new-setup-secret` has written.
+async fn issue_setup_secret(directory: &DataDirectory, setup_secret: Hash, node: &Node) -> Result<(), RunError> {
+    // The request is public, so it must not contain the hash that the ledger compares.
+    let fingerprint = Hash::of(&setup_secret.0);
+    let submission = Submission {
+        actor: Actor::AuthorityNode(node.id()),
+        request: RequestId::minted(&format!("setup-secret-{fingerprint}")).expect("an id of visible characters"),
+        fingerprint,
+        expected: None,
+        planned_on: None,
+        command: cluster::Command::IssueSetupSecret { setup_secret }.into(),
+    };
+    let Applied { outcome, revision, .. } = submit_until_decided(node, submission).await;
+    // Before, this node would take the new secret for a used one. If the node stops meanwhile, its next start continues.
+    if node.revisions().wait_for(|applied| *applied >= revision).await.is_ok() {
+        directory.delete_setup_request()?;
+    }
+    match outcome {
+        Ok(_) => warn!("new setup secret issued"),
+        Err(rejection) => warn!(%rejection, "new setup secret rejected"),
+    }
+    Ok(())
+}
+
+async fn submit_until_decided(node: &Node, submission: Submission) -> Applied {
+    loop {
+        match node.submit(submission.clone(), Instant::now() + SUBMIT_TIMEOUT).await {
+            Ok(applied) => return applied,
+            // Errors are temporary, or stop the node with their own message.
+            Err(error) => debug!(command = %submission.command, %error, "command not decided yet, retrying"),
+        }
+        sleep(RETRY_DELAY).await;
+    }
 }
 
 /// Deletes the setup secret once the first administrator exists, whichever node created it. The secret is useless then, and

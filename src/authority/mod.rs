@@ -1,4 +1,4 @@
-//! The authority node: initialise or join a cluster, and run.
+//! The authority node: initialise, join or restore a cluster, and run.
 
 mod admission;
 mod advice;
@@ -13,8 +13,10 @@ mod identity;
 mod join;
 mod joiner;
 mod members;
+pub mod recovery;
 mod releases;
 mod run;
+mod scheduled_backups;
 mod storage_servers;
 mod stores;
 mod upgrades;
@@ -33,7 +35,5 @@ pub use stores::{StoreError, Stores, check_stores_exist, compare_stores, open_le
 const AUTHORITY_LIFETIME: std::time::Duration = std::time::Duration::from_secs(10 * 365 * 24 * 3600);
 /// Validity period of the certificate of a node or a storage server.
 const NODE_LIFETIME: std::time::Duration = std::time::Duration::from_secs(2 * 365 * 24 * 3600);
-/// The purpose for which the cluster key seals the certificate authority's private key.
-pub const SEALED_CA_KEY: &str = "certificate authority key";
 /// The largest payload on a lane between nodes.
 const FRAME_BYTES_MAX: usize = bursar_net::FRAME_BYTES_MAX;

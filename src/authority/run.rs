@@ -16,7 +16,7 @@ use tokio::task::JoinError;
 use tracing::{error, info, warn};
 
 use super::{
-    FRAME_BYTES_MAX, NODE_LIFETIME, SEALED_CA_KEY,
+    FRAME_BYTES_MAX, NODE_LIFETIME,
     admission::{JoinHandler, Lanes},
     cluster_init::facts,
     config::{Advertised, Config},
@@ -24,6 +24,7 @@ use super::{
     first_start::finish_initialisation,
     identity::Identity,
     releases::{ReleaseStore, WithFiles},
+    scheduled_backups::ScheduledBackups,
     storage_servers::StorageServers,
     stores::{StoreError, Stores},
     upgrades::{confirm_program, node_upgrade},
@@ -103,6 +104,7 @@ pub async fn run_watched(
     let identity = directory.identity()?;
     // An interrupted join may have left this file, which has a second copy of the key.
     directory.delete_joining()?;
+    directory.delete_restore_mark()?;
     let (config, upgrades) = (directory.config()?, directory.upgrade_settings()?);
     let credentials = directory.credentials()?;
     let cluster_key = directory.cluster_key()?;
@@ -194,6 +196,7 @@ pub async fn run_watched(
     let Advertised { peer, api, control } = &config.advertised;
     info!(node = %identity.node, %peer, %api, %control, "authority node started");
 
+    let backups = ScheduledBackups { world, node: &node, cluster_key: &cluster_key };
     let ended = tokio::select! {
         by = shutdown_signal => {
             info!(by, "shutting down");
@@ -207,6 +210,7 @@ pub async fn run_watched(
         Err(refused) = finish_initialisation(&directory, founding, &node) => Err(refused),
         never = fleet.run_background_tasks() => match never {},
         never = releases.replicate() => match never {},
+        never = backups.run() => match never {},
         never = node_upgrade(&world.program, &node, &programs, &releases).run() => match never {},
         never = confirm_program(&node, &*programs, upgrades.probation) => match never {},
         listener_stopped = listener_stopped(&mut ports) => Err(listener_stopped),
@@ -269,7 +273,7 @@ async fn listen(world: &World, address: &Address, directory: &DataDirectory) -> 
 }
 
 /// A dialer for the other members of the cluster, authority nodes and storage servers.
-fn dialer(world: &World, identity: &Identity, credentials: &Credentials) -> Result<Arc<Dialer>, RunError> {
+pub(super) fn dialer(world: &World, identity: &Identity, credentials: &Credentials) -> Result<Arc<Dialer>, CertificateError> {
     Ok(Arc::new(Dialer {
         network: Arc::clone(&world.network),
         connector: world.transport.connect_to_members(credentials)?,
@@ -297,7 +301,7 @@ fn fleet_parts(
         pinned: world.transport.connect_to_pinned(),
         issuer: Issuer {
             cluster_key,
-            sealed_for: SEALED_CA_KEY,
+            sealed_for: bursar_net::SEALED_CA_KEY,
             lifetime: NODE_LIFETIME,
             clock: Arc::clone(&world.clock),
             entropy: Arc::clone(&world.entropy),
@@ -358,6 +362,7 @@ fn routers(
         entropy: Arc::clone(&world.entropy),
         blocking: Arc::clone(&world.blocking),
         password_hasher: Arc::new(PasswordHasher::new(cluster_key, Arc::clone(&world.entropy), world.password_cost)),
+        cluster_key: cluster_key.clone(),
         authority_fingerprint: credentials.authority_fingerprint(),
         shutdown,
         config: bursar_api::Config::default(),

@@ -15,6 +15,7 @@ use bursar_domain::{
 use crate::dice::Dice;
 
 mod access;
+mod backups;
 mod devices;
 mod fleet;
 mod releases;
@@ -139,8 +140,8 @@ impl History {
         let current = state.changed_at(object).unwrap_or_default();
         let (epoch, revision) = match self.dice.below(5) {
             0 => (Epoch(2), current),
-            1 => (Epoch::FIRST, Revision(self.dice.below(state.revision().0 + 2))),
-            _ => (Epoch::FIRST, current),
+            1 => (state.epoch(), Revision(self.dice.below(state.revision().0 + 2))),
+            _ => (state.epoch(), current),
         };
         Some(ExpectedRevision { object, at: Cursor { epoch, revision } })
     }
@@ -177,14 +178,17 @@ impl History {
             return self.access(state, administrator);
         }
         if let Some(current) = upgrade::current(state)
-            && self.dice.chance(30)
+            && self.dice.chance(40)
         {
             return self.upgrade(state, current, administrator);
         }
         if let Some(last) = state.upgrades().iter().next_back().filter(|last| last.phase == upgrade::Phase::Finalized)
-            && self.dice.chance(5)
+            && self.dice.chance(10)
         {
             return (administrator, upgrade::Command::RecordRefusal { release: last.release }.into());
+        }
+        if state.level() >= Level::FIFTH && self.dice.chance(6) {
+            return self.backup_or_epoch(state, administrator);
         }
         if state.level() >= Level::FOURTH && self.dice.chance(20) {
             return self.device(state, administrator);
@@ -208,7 +212,7 @@ impl History {
 
     fn create_cluster(&mut self) -> cluster::Command {
         let level =
-            self.dice.perhaps(70, |dice| dice.pick(&[Level::SECOND, Level::THIRD, Level::FOURTH, Level::FOURTH, Level::FOURTH]));
+            self.dice.perhaps(70, |dice| dice.pick(&[Level::SECOND, Level::THIRD, Level::FOURTH, Level::FOURTH, Level::FIFTH]));
         let founded_at = level.unwrap_or(Level::FIRST);
         let mut node = self.facts_at(founded_at);
         if self.dice.chance(90) {
@@ -381,7 +385,7 @@ impl History {
             api_address: address(dice),
             control_address: address(dice),
             version: if dice.chance(85) { "0.1.0".to_owned() } else { format!("0.{}.0", dice.below(3)) },
-            supported: Level(dice.pick(&[1, 2, 3, 4, 4, 4, 4, 0])),
+            supported: Level(dice.pick(&[1, 2, 3, 5, 5, 5, 5, 0])),
             platform: None,
         }
     }

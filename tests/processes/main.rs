@@ -1,5 +1,6 @@
 //! Tests with real processes of the program. `scripts/test-programs` runs each module in its own process.
 
+mod backups;
 mod damage;
 mod data_directory;
 mod demo;
@@ -25,6 +26,8 @@ mod partition;
 mod permission_matrix;
 mod program_switch;
 mod readme;
+mod recovery;
+mod recovery_interrupted;
 mod released;
 mod servers_replaced;
 mod sign_in_under_attack;

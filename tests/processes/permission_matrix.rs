@@ -184,6 +184,7 @@ impl Route {
             // Tokens other than the caller's.
             "GET tokens/{id}" => ("token.read", RequiredScope::Fleet),
             "DELETE tokens/{id}" => ("token.revoke", RequiredScope::Fleet),
+            "GET cluster/backups/file" => (permission, RequiredScope::Fleet),
             // Users other than the caller's.
             "GET users/{id}/explain" => ("user.read", RequiredScope::Fleet),
             _ if permission == "own" => return true,
@@ -222,6 +223,7 @@ impl Route {
             "POST destinations/{id}/servers" | "POST servers/{id}/replace" | "POST servers/inspect" => {
                 json!({ "connection_string": objects.connection_string })
             }
+            "POST cluster/backups" => json!({ "revision": "1-1", "location": "a file" }),
             "PUT cluster/level" => json!({ "level": 1 }),
             "PUT cluster/provider" => json!({ "provider": "Example Ltd" }),
             "POST release-keys" => json!({ "name": "new", "public_key": objects.public_key }),

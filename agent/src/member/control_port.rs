@@ -125,6 +125,7 @@ impl RequestHandler {
             Ok(AuthorityRequest::Probe { addresses }) => {
                 Ok(AuthorityResponse::Probed(probe_addresses(&self.network, addresses).await))
             }
+            Ok(AuthorityRequest::Position) => Ok(AuthorityResponse::Position(self.fleet_projection.borrow().position())),
             Err(error) => Err(error.to_string()),
         };
         answered.unwrap_or_else(|detail| AuthorityResponse::Failed { detail })

@@ -131,6 +131,7 @@ impl Stream {
         loop {
             self.service.check_again(self.caller).map_err(End::Refused)?;
             let head = *self.revisions.borrow_and_update();
+            self.check_epoch()?;
             if self.position.revision < head {
                 self.advance(head).await?;
             } else if self.ends_at_head {
@@ -146,6 +147,16 @@ impl Stream {
                 self.check_quorum()?;
                 self.bookmark().await?;
             }
+        }
+    }
+
+    /// Ends the stream when a new epoch starts: what the client has built from earlier events may be wrong.
+    fn check_epoch(&self) -> Result<(), End> {
+        let latest = self.service.authority.latest();
+        if latest.epoch() == self.position.epoch {
+            Ok(())
+        } else {
+            Err(End::Refused(Failure::foreign_epoch(self.position, &latest)))
         }
     }
 

@@ -51,6 +51,9 @@ impl Resource for Alert {
                 "upgrade_failed",
                 "upgrade_installed",
                 "device_upgrade_paused",
+                "backup_overdue",
+                "backup_unverified",
+                "history_lost",
             ],
             |alert| alert.kind.code().to_owned(),
         ),
@@ -73,6 +76,8 @@ impl Resource for Alert {
                 "machine_failed",
                 "not_finalized",
                 "devices_failed",
+                "overdue",
+                "older_copy",
             ],
             |alert| alert.reason.code().to_owned(),
         ),
@@ -105,9 +110,10 @@ impl Resource for Alert {
 /// List alerts. By default only open ones; a `filter` selects from all alerts, including closed ones.
 ///
 /// Supported `filter` fields: `id`, `kind` (`store_point_offline`, `server_offline`, `destination_offline`, `version_conflict`,
-/// `projection_mismatch`, `free_space_low`, `upgrade_failed`, `upgrade_installed` or `device_upgrade_paused`), `reason` (`read_only`, `missing`,
-/// `symbolic_link`, `not_a_directory`, `foreign_identity`, `io_failing`, `server_silent`, `silent`, `all_servers_silent`,
-/// `version_differs`, `digest_differs`, `space_low`, `space_critical`, `machine_failed`, `not_finalized` or `devices_failed`), `severity`
+/// `projection_mismatch`, `free_space_low`, `upgrade_failed`, `upgrade_installed`, `device_upgrade_paused`, `backup_overdue`,
+/// `backup_unverified` or `history_lost`), `reason` (`read_only`, `missing`, `symbolic_link`, `not_a_directory`,
+/// `foreign_identity`, `io_failing`, `server_silent`, `silent`, `all_servers_silent`, `version_differs`, `digest_differs`,
+/// `space_low`, `space_critical`, `machine_failed`, `not_finalized`, `devices_failed`, `overdue` or `older_copy`), `severity`
 /// (`critical` or `warning`), `condition` (`firing` or `resolved`), `open` and `acknowledged` (`true` or `false`), `subject` (for
 /// instance `server:3`) and `text`. The default is `open=true`. Supported `sort` field: `id`.
 #[utoipa::path(get, path = "/api/v1/alerts", tag = "alerts", operation_id = "list_alerts", params(ListQuery),

@@ -4,8 +4,11 @@ use std::{collections::BTreeSet, sync::Arc};
 
 use axum::{extract::State, response::Response};
 
-use bursar_domain::{AuthorityNodeId, LedgerTime, Permission, Timestamp, authority_node::AuthorityNode, server::ProgramFacts};
+use bursar_domain::{
+    AuthorityNodeId, LedgerTime, Level, Permission, Timestamp, authority_node::AuthorityNode, server::ProgramFacts,
+};
 use bursar_wire::{
+    backups::BackupStatus,
     cluster::MemberIntent,
     problem::code::{NO_LEADER, NO_QUORUM},
     query::CurrentQuery,
@@ -21,7 +24,7 @@ use crate::{
     authentication::Caller,
     authority::{NodeStatus, RaftRole},
     failure::Failure,
-    nouns::{cluster::role, node_disks},
+    nouns::{backups, cluster::role, node_disks},
     parameters::Parameters,
     response,
     visibility::Visibility,
@@ -75,6 +78,7 @@ async fn status(
     let time = service.authority.time();
     checks.extend(ledger_ahead(time));
     checks.extend(node_disks::checks(&service.fleet.node_disks(), &state));
+    checks.extend(backups::failure_check(cluster));
     // The permission of the route is for the cluster, so each kind of object is counted by its own.
     let visibility = Visibility::of(Caller { permission: None, ..caller }, Arc::clone(&state));
     let visible = visibility.within(&state);
@@ -95,6 +99,7 @@ async fn status(
         unobserved_reason: (node.role != RaftRole::Leader).then(|| unobserved_reason(&node)),
         counts: Counts::of(&state, |object| visible.includes_object(object)),
         partial_counts: !visible.has_fleet_wide(&COUNTED),
+        backups: (state.level() >= Level::FIFTH).then(|| BackupStatus::of(&state, cluster)),
         node: node_figures(&node),
     };
     Ok(response::json(&state, &body))

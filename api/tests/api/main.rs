@@ -4,6 +4,7 @@
 
 mod access;
 mod alerts;
+mod backups;
 mod changes;
 mod devices;
 mod document;

@@ -21,7 +21,8 @@ pub struct Alert {
     /// Number of the alert.
     pub id: u64,
     /// Kind of problem: `store_point_offline`, `server_offline`, `destination_offline`, `version_conflict`,
-    /// `projection_mismatch`, `free_space_low`, `upgrade_failed`, `upgrade_installed` or `device_upgrade_paused`.
+    /// `projection_mismatch`, `free_space_low`, `upgrade_failed`, `upgrade_installed`, `device_upgrade_paused`,
+    /// `backup_overdue`, `backup_unverified` or `history_lost`.
     pub kind: String,
     /// Severity of the alert.
     pub severity: AlertSeverity,
@@ -32,7 +33,7 @@ pub struct Alert {
     /// Stable code of the current or last cause. Store points: `read_only`, `missing`, `symbolic_link`, `not_a_directory`,
     /// `foreign_identity`, `io_failing`, `server_silent`, `space_low` or `space_critical`. Servers: `silent`, `version_differs`
     /// or `digest_differs`. Destinations: `all_servers_silent`. Upgrades: `machine_failed` or `not_finalized`. Device
-    /// groups: `devices_failed`.
+    /// groups: `devices_failed`. The cluster: `overdue` or `older_copy`.
     pub reason: String,
     /// Description of the cause.
     pub detail: String,
@@ -206,6 +207,16 @@ fn remedy(state: &State, alert: &alert::Alert) -> Option<String> {
             Some(failure_remedy(state.upgrades().get(id)?).into())
         }
         (alert::Kind::UpgradeInstalled, _) if alert.is_firing() => Some(WaitReason::Finalization.remedy().into()),
+        (alert::Kind::BackupOverdue, _) if alert.is_firing() => Some(
+            "`bursar cluster backup status` shows why a scheduled backup failed. Or take one with `bursar cluster backup --out FILE`."
+                .into(),
+        ),
+        (alert::Kind::BackupUnverified, _) if alert.is_firing() => {
+            Some("Verify a recent backup with `bursar cluster backup verify FILE --key-file KEY`.".into())
+        }
+        (alert::Kind::HistoryLost, _) if alert.is_firing() => {
+            Some("Repeat the lost changes, above all revoked tokens and removed users. Then acknowledge this alert.".into())
+        }
         _ => None,
     }
 }

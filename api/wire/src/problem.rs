@@ -140,6 +140,10 @@ pub mod code {
     pub const METHOD_NOT_ALLOWED: &str = "method_not_allowed";
     /// A cursor has another epoch: the cluster was restored. Status 409.
     pub const FOREIGN_EPOCH: &str = "foreign_epoch";
+    /// A verified backup is not part of the cluster's history. Status 409.
+    pub const FOREIGN_BACKUP: &str = "foreign_backup";
+    /// There is no public key to encrypt a backup to. Status 409.
+    pub const NO_BACKUP_RECIPIENT: &str = "no_backup_recipient";
     /// The cursor is greater than the last revision. Status 409.
     pub const CURSOR_BEYOND_END: &str = "cursor_beyond_end";
     /// A retry of a request whose response contained a secret, which is shown only once. Status 409.

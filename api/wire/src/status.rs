@@ -10,14 +10,17 @@ use bursar_domain::{
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
-use crate::cluster::{MemberIntent, MemberRole, intent};
+use crate::{
+    backups::BackupStatus,
+    cluster::{MemberIntent, MemberRole, intent},
+};
 
 /// Status of the cluster, as observed by the responding node.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 pub struct Status {
     /// Random id of the cluster, 32 hexadecimal digits.
     pub cluster: String,
-    /// Epoch of the ledger: 1, incremented by each restore.
+    /// Epoch of the ledger: 1, until a restore, a recovery or lost changes start a higher one.
     pub epoch: u64,
     /// Feature level of the cluster.
     pub level: u16,
@@ -52,6 +55,10 @@ pub struct Status {
     /// Whether `counts` omits objects because the caller may not see all objects of each kind.
     #[serde(default)]
     pub partial_counts: bool,
+    /// The last backups; absent below feature level 5.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schema(nullable = false)]
+    pub backups: Option<BackupStatus>,
     /// Raft state of the responding node.
     pub node: NodeFigures,
 }

@@ -1,5 +1,6 @@
 //! `bursar cluster`
 
+mod backups;
 mod provider;
 
 use bursar_wire::{
@@ -22,6 +23,7 @@ use crate::{
     secret_output::SecretOutput,
     session::{Confirmation, Session},
 };
+use backups::BackupCommand;
 use provider::ProviderCommand;
 
 /// Commands for authority nodes.
@@ -88,6 +90,8 @@ pub enum ClusterCommand {
     },
     /// Show or set the provider that manages the environment; others need its consent for upgrades
     Provider(ProviderCommand),
+    /// Take, schedule and verify encrypted backups of the ledger
+    Backup(BackupCommand),
 }
 
 impl ClusterCommand {
@@ -117,6 +121,7 @@ impl ClusterCommand {
             Self::TransferLeadership { to, options } => transfer(session, to, &options).await,
             Self::RaiseLevel { level, options } => raise_level(session, level, &options).await,
             Self::Provider(provider) => provider.run(session).await,
+            Self::Backup(_) => unreachable!("it opens its own session, if it needs one"),
         }
     }
 }

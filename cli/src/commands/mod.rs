@@ -120,7 +120,7 @@ command_groups! {
     Operation(operations::OperationCommand) for [Operation],
     /// List, watch, export and verify events
     Event(events::EventCommand) for [],
-    /// Manage authority nodes
+    /// Manage authority nodes and backups
     Cluster(cluster::ClusterCommand) for [Member, Invitation],
     /// Manage API tokens
     Token(tokens::TokenCommand) for [Token],

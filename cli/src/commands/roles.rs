@@ -1,7 +1,13 @@
 //! `bursar role`
 
-use bursar_domain::permission::PermissionSet;
-use bursar_wire::roles::{CreateRole, EditRole, PermissionInfo, Role};
+use bursar_domain::{
+    Level, Permission,
+    permission::{self, PermissionSet},
+};
+use bursar_wire::{
+    cluster::AgreedLevel,
+    roles::{CreateRole, EditRole, PermissionInfo, Role},
+};
 use clap::{Args, Subcommand};
 use serde::Deserialize;
 
@@ -104,6 +110,18 @@ impl PermissionOptions {
         }
         Ok(Some(permissions.names().map(str::to_owned).collect()))
     }
+
+    /// Like `applied_to`, without the permissions of a split group that the cluster does not know at its feature level.
+    async fn to_request(&self, session: &Session<'_>, role: &Role) -> Result<Option<Vec<String>>, Failure> {
+        let Some(mut names) = self.applied_to(role)? else { return Ok(None) };
+        let level_of =
+            |name: &str| permission::named(name).filter(|_| !self.allow.iter().any(|given| given == name)).map(Permission::level);
+        if names.iter().any(|name| level_of(name) > Some(Level::FIRST)) {
+            let level = Level(session.read::<AgreedLevel>("cluster/level").await?.level);
+            names.retain(|name| level_of(name) <= Some(level));
+        }
+        Ok(Some(names))
+    }
 }
 
 /// The response with all permissions.
@@ -119,7 +137,7 @@ impl RoleCommand {
             Self::Show { role, version } => session.show_found::<Role>(&version, &role).await,
             Self::Add { name, copy_of, description, permissions, options } => {
                 let original: Role = session.find(&copy_of).await?;
-                let permissions = permissions.applied_to(&original)?;
+                let permissions = permissions.to_request(session, &original).await?;
                 let request = CreateRole { name, copy_of: original.id, description, permissions };
                 session.create::<Role>(Role::PATH, &request, &options).await
             }
@@ -129,7 +147,7 @@ impl RoleCommand {
                     return session.edit::<Role>(&role, &request, &options).await;
                 }
                 let before: Role = session.find(&role).await?;
-                let request = EditRole { name, description, permissions: permissions.applied_to(&before)? };
+                let request = EditRole { name, description, permissions: permissions.to_request(session, &before).await? };
                 // The request replaces all permissions, so it must not undo a concurrent change.
                 session.edit_computed(&before, &request, &before.etag, options).await
             }

@@ -4,6 +4,7 @@ use std::fmt::Write;
 
 use bursar_domain::text::escape_control_in_lines;
 use bursar_wire::{
+    backups::{BackupStatus, RecordedBackup},
     status::{Counts, Grade, MemberStatus, Status},
     upgrades::{UpgradeProgress, UpgradeSummary},
 };
@@ -45,6 +46,9 @@ pub(super) fn render(report: &StatusReport, console: &Console, width: Option<usi
     if let Some(upgrade) = &report.upgrade {
         line("Upgrade", self::upgrade(upgrade));
     }
+    if let Some(backups) = &status.backups {
+        line("Backups", self::backups(backups));
+    }
     line("Objects", counts(status) + limited + &as_of);
     let node = &status.node;
     let recovered = if node.recovered { "" } else { ", still recovering" };
@@ -64,6 +68,14 @@ pub(super) fn render(report: &StatusReport, console: &Console, width: Option<usi
     text
 }
 
+fn backups(status: &BackupStatus) -> String {
+    let described = |backup: &RecordedBackup| format!("{} at {}", backup.revision, backup.recorded.at);
+    match (status.last.as_ref().map(described), status.last_verified.as_ref().map(described)) {
+        (None, None) => "none recorded; see `bursar cluster backup --help`".to_owned(),
+        (last, verified) => format!("last {}, last verified {}", or_dash(last), or_dash(verified)),
+    }
+}
+
 /// Formats the health with its reasons.
 pub(super) fn health(status: &Status, console: &Console) -> String {
     let mut text = format!("{}\n", summary(status, console));
@@ -71,7 +83,7 @@ pub(super) fn health(status: &Status, console: &Console) -> String {
     text
 }
 
-/// The health of the authority, and the alerts. Alerts are about storage, so they do not affect the health of the authority, but
+/// The health of the authority, and the alerts. Most alerts are about storage, so they do not affect the health of the authority, but
 /// they are always shown with it, even if they are acknowledged.
 fn summary(status: &Status, console: &Console) -> String {
     let grade = grade(status.health, console);

@@ -1,7 +1,9 @@
 //! The conditions under which alerts fire.
 
 use crate::{
-    authority_node, device_group,
+    authority_node,
+    cluster::backups::Overdue,
+    device_group,
     nouns::{DestinationId, DeviceGroupId, ObjectRef, ServerId, StorePointId, UpgradeId},
     server::{self, ProjectionState, Server},
     state::State,
@@ -38,6 +40,9 @@ pub fn alert_status(state: &State, kind: Kind, subject: ObjectRef) -> AlertStatu
         (Kind::ServerOffline, ObjectRef::Server(id)) => of_server(state, id, server_offline),
         (Kind::VersionConflict, ObjectRef::Server(id)) => of_server(state, id, version_conflict),
         (Kind::ProjectionMismatch, ObjectRef::Server(id)) => of_server(state, id, projection_mismatch),
+        (Kind::BackupOverdue, ObjectRef::Cluster) => backup_overdue(state, |overdue| overdue.backup),
+        (Kind::BackupUnverified, ObjectRef::Cluster) => backup_overdue(state, |overdue| overdue.verification),
+        (Kind::HistoryLost, ObjectRef::Cluster) => AlertStatus::Undetermined,
         _ => AlertStatus::Inactive,
     }
 }
@@ -186,6 +191,13 @@ fn device_upgrade_paused(state: &State, group: DeviceGroupId) -> AlertStatus {
     }
 }
 
+fn backup_overdue(state: &State, is_overdue: fn(Overdue) -> bool) -> AlertStatus {
+    match state.cluster() {
+        Some(cluster) if is_overdue(cluster.backups.overdue) => whole(Reason::Overdue, None),
+        _ => AlertStatus::Inactive,
+    }
+}
+
 fn firing(state: &State, kind: Kind, subject: ObjectRef) -> Option<ObjectRef> {
     let alert = state.alerts().find(&(kind, subject)).filter(|alert| alert.is_firing());
     alert.map(|alert| alert.id.into())
@@ -228,6 +240,9 @@ pub(super) fn text(state: &State, kind: Kind, subject: ObjectRef) -> String {
         }
         Kind::UpgradeInstalled => format!("Upgrade waits to be finalized: version {name}"),
         Kind::DeviceUpgradePaused => format!("Upgrade of devices is paused: {name}"),
+        Kind::BackupOverdue => "Backup of the authority is overdue".to_owned(),
+        Kind::BackupUnverified => "Verification of a backup of the authority is overdue".to_owned(),
+        Kind::HistoryLost => "Changes were lost".to_owned(),
         Kind::VersionConflict => {
             let version = match subject {
                 ObjectRef::Server(id) => state.servers().get(id).map(|server| server.facts.program.version.to_string()),

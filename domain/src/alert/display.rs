@@ -16,6 +16,9 @@ impl Kind {
             Self::UpgradeFailed => "upgrade_failed",
             Self::UpgradeInstalled => "upgrade_installed",
             Self::DeviceUpgradePaused => "device_upgrade_paused",
+            Self::BackupOverdue => "backup_overdue",
+            Self::BackupUnverified => "backup_unverified",
+            Self::HistoryLost => "history_lost",
         }
     }
 }
@@ -34,6 +37,8 @@ impl Reason {
             Self::MachineFailed => "machine_failed",
             Self::NotFinalized => "not_finalized",
             Self::DevicesFailed => "devices_failed",
+            Self::Overdue => "overdue",
+            Self::OlderCopy => "older_copy",
         }
     }
 }
@@ -52,6 +57,8 @@ impl fmt::Display for Reason {
             Self::MachineFailed => f.write_str("a machine could not switch to the other version"),
             Self::NotFinalized => f.write_str("all machines that take part run the release"),
             Self::DevicesFailed => f.write_str("the release failed on the test device, or on too many devices"),
+            Self::Overdue => f.write_str("the last one is too old, or there is none"),
+            Self::OlderCopy => f.write_str("the authority nodes were started from older copies of their data"),
         }
     }
 }

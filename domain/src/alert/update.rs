@@ -13,7 +13,7 @@ use crate::{
     upgrade,
 };
 
-use super::{AlertStatus, Covered, Event, Explained, Kind, Raised, alert_status, alert_status::text};
+use super::{AlertStatus, Covered, Event, Explained, Extent, Kind, Raised, Reason, alert_status, alert_status::text};
 
 /// Updates alerts after a server was added, removed or changed its status.
 pub(crate) fn server_changed(draft: &mut Draft<'_>, server: ServerId) {
@@ -73,6 +73,27 @@ pub(crate) fn authority_changed(draft: &mut Draft<'_>) {
         draft.state().servers().iter().map(|server| (Kind::VersionConflict, ObjectRef::from(server.id))).collect();
     update(draft, &alerts);
     current_upgrade_changed(draft);
+}
+
+/// Updates alerts after a backup or a verification became overdue, or was carried out.
+pub(crate) fn backups_changed(draft: &mut Draft<'_>) {
+    update(draft, &[(Kind::BackupOverdue, ObjectRef::Cluster), (Kind::BackupUnverified, ObjectRef::Cluster)]);
+}
+
+/// Raises the alert for lost records. Unlike all others, it does not follow from the state.
+pub(crate) fn history_lost(draft: &mut Draft<'_>, detail: &str) {
+    let (state, kind, subject) = (draft.state(), Kind::HistoryLost, ObjectRef::Cluster);
+    let raised = Raised {
+        alert: state.alerts().find(&(kind, subject)).map_or(AlertId(state.next().alert), |open| open.id),
+        kind,
+        severity: kind.severity(),
+        subject,
+        text: format!("{}: {detail}", text(state, kind, subject)),
+        reason: Reason::OlderCopy,
+        extent: Extent::Partial,
+        inhibited_by: None,
+    };
+    draft.emit(Event::Raised { alerts: vec![raised] }.into());
 }
 
 /// A machine that was removed or replaced no longer counts as failed.

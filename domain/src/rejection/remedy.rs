@@ -40,7 +40,8 @@ impl Rejection {
             Self::NotFounded => "Create the cluster with `bursar authority init`.",
             Self::SetupRefused => {
                 "Use the setup secret that `bursar authority init` wrote. If it was used before, issue a token with an \
-                 administrator's token."
+                 administrator's token, or get a new secret with `bursar authority new-setup-secret`. A new secret is valid a few \
+                 seconds after its node has started."
             }
             Self::JoinTokenUnknown | Self::JoinTokenUsed { .. } | Self::JoinTokenExpired { .. } => {
                 "Issue a new join token with `bursar cluster invite`."

@@ -38,6 +38,11 @@ pub(crate) fn decide(draft: &mut Draft<'_>, command: &Command) -> Outcome {
         Command::Resume { upgrade } => resume(draft, *upgrade),
         Command::Abort { upgrade } => match existing(draft.state(), *upgrade)?.phase {
             Phase::Installing | Phase::Installed => {
+                let (needed, current) = (draft.state().level_of_journal(), draft.state().level());
+                // The former version may be unable to read the journal.
+                if needed > current {
+                    return Err(Rejection::LevelRequired { needed, current });
+                }
                 let overdue = overdue_servers(draft.state(), *upgrade);
                 reach(draft, *upgrade, Phase::Reverting);
                 servers_changed(draft, overdue);

@@ -26,8 +26,10 @@ pub const RELEASES: [&str; 3] = ["releases.proposals.v1.bin", "releases.journal.
 pub const UPGRADES: [&str; 3] = ["upgrades.proposals.v1.bin", "upgrades.journal.v1.bin", "upgrades.journal.v1.txt"];
 /// A history of devices, which exist from [`Level::FOURTH`](bursar_domain::Level::FOURTH) on.
 pub const DEVICES: [&str; 3] = ["devices.proposals.v1.bin", "devices.journal.v1.bin", "devices.journal.v1.txt"];
+/// A history of backups and epochs, which exist from [`Level::FIFTH`](bursar_domain::Level::FIFTH) on.
+pub const BACKUPS: [&str; 3] = ["backups.proposals.v1.bin", "backups.journal.v1.bin", "backups.journal.v1.txt"];
 /// All histories, as (proposals, journal, summary).
-pub const HISTORIES: [[&str; 3]; 7] = [MIXED, FIRST_LEVEL, FREE_SPACE, USERS, RELEASES, UPGRADES, DEVICES];
+pub const HISTORIES: [[&str; 3]; 8] = [MIXED, FIRST_LEVEL, FREE_SPACE, USERS, RELEASES, UPGRADES, DEVICES, BACKUPS];
 
 /// The directory of the corpus.
 pub fn folder() -> PathBuf {

@@ -37,6 +37,8 @@ fn required(state: &State, client: Actor, command: &Command) -> Option<Required>
     let (permission, places) = match command {
         Command::Cluster(cluster::Command::RaiseLevel { .. }) => ("cluster.level.raise", vec![FLEET]),
         Command::Cluster(cluster::Command::SetProvider { .. }) => ("cluster.provider.edit", vec![FLEET]),
+        Command::Cluster(cluster::Command::ConfigureBackups { .. }) => ("cluster.backup.configure", vec![FLEET]),
+        Command::Cluster(cluster::Command::RecordBackup { .. }) => ("cluster.backup.create", vec![FLEET]),
         Command::AuthorityNode(authority_node::Command::Edit { .. }) => ("cluster.member.edit", vec![FLEET]),
         Command::AuthorityNode(authority_node::Command::Remove { .. }) => ("cluster.member.remove", vec![FLEET]),
         Command::JoinToken(_) => ("cluster.member.invite", vec![FLEET]),
@@ -165,7 +167,7 @@ fn place_of(state: &State, object: ObjectRef) -> Place {
             (None, Task::JoinServer { server }) => place_of(state, server.into()),
             (None, Task::AddAuthorityNode { node } | Task::RemoveAuthorityNode { node }) => place_of(state, node.into()),
         }),
-        ObjectRef::Upgrade(_) | ObjectRef::DeviceGroup(_) | ObjectRef::Device(_) => None,
+        ObjectRef::Cluster | ObjectRef::Upgrade(_) | ObjectRef::DeviceGroup(_) | ObjectRef::Device(_) => None,
         _ => panic!("no command needs the place of {object}"),
     };
     place.unwrap_or(FLEET)

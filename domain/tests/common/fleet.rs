@@ -183,6 +183,9 @@ pub(super) fn alerts() -> Vec<Specimen> {
         "upgrade_failed": Kind::UpgradeFailed => Kind::UpgradeFailed,
         "upgrade_installed": Kind::UpgradeInstalled => Kind::UpgradeInstalled,
         "device_upgrade_paused": Kind::DeviceUpgradePaused => Kind::DeviceUpgradePaused,
+        "backup_overdue": Kind::BackupOverdue => Kind::BackupOverdue,
+        "backup_unverified": Kind::BackupUnverified => Kind::BackupUnverified,
+        "history_lost": Kind::HistoryLost => Kind::HistoryLost,
     };
     fn with_severity(severity: Severity) -> Alert {
         Alert { severity, ..alert() }
@@ -210,6 +213,8 @@ pub(super) fn alerts() -> Vec<Specimen> {
         "machine_failed": Reason::MachineFailed => Reason::MachineFailed,
         "not_finalized": Reason::NotFinalized => Reason::NotFinalized,
         "devices_failed": Reason::DevicesFailed => Reason::DevicesFailed,
+        "overdue": Reason::Overdue => Reason::Overdue,
+        "older_copy": Reason::OlderCopy => Reason::OlderCopy,
     };
     fn with_condition(condition: alert::Condition) -> Alert {
         Alert { condition, ..alert() }

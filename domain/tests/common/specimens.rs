@@ -9,7 +9,7 @@ use bursar_domain::{
     Permission, Place, Record, Rejection, Reply, RequestId, Revision, ServerId, SiteId, Stamp, StoreId, StorePointId, Submission,
     Text, Timestamp, TokenId, alert,
     authority_node::{self, AuthorityNode, CheckedFacts, Facts, Intent},
-    cluster::{self, Cluster},
+    cluster::{self, Cluster, EpochCause, backups::Backups},
     destination::{self, Balancing, Change, DailyWindow, Destination, FreeSpaceThresholds},
     device, device_group,
     encoding::{DecodeError, decode, encode},
@@ -74,6 +74,8 @@ macro_rules! family {
 
 #[path = "access.rs"]
 mod access;
+#[path = "backups.rs"]
+mod backups;
 #[path = "devices.rs"]
 mod devices;
 #[path = "fleet.rs"]
@@ -122,6 +124,7 @@ pub fn all() -> Vec<Specimen> {
         upgrades::reports(),
         upgrades::findings(),
         upgrades::all_options(),
+        backups::epoch_causes(),
         devices::rows(),
     ]
     .into_iter()
@@ -144,6 +147,27 @@ pub fn commands() -> Vec<Specimen> {
             Command::Cluster(cluster::Command::RaiseLevel { level: Level(2) }),
         "cluster.set_provider": Command::Cluster(cluster::Command::SetProvider { .. }) =>
             Command::Cluster(cluster::Command::SetProvider { provider: "Example Hosting".into() }),
+        "cluster.issue_setup_secret": Command::Cluster(cluster::Command::IssueSetupSecret { .. }) =>
+            Command::Cluster(cluster::Command::IssueSetupSecret { setup_secret: Hash([4; 32]) }),
+        "cluster.configure_backups": Command::Cluster(cluster::Command::ConfigureBackups { .. }) =>
+            Command::Cluster(cluster::Command::ConfigureBackups { change: backups::change() }),
+        "cluster.record_backup": Command::Cluster(cluster::Command::RecordBackup { .. }) =>
+            Command::Cluster(cluster::Command::RecordBackup { cursor: cursor(42), location: "a file".into(), verified: true }),
+        "cluster.report_backup_failure": Command::Cluster(cluster::Command::ReportBackupFailure { .. }) =>
+            Command::Cluster(cluster::Command::ReportBackupFailure { detail: "the disk is full".into() }),
+        "cluster.check_backups": Command::Cluster(cluster::Command::CheckBackups) =>
+            Command::Cluster(cluster::Command::CheckBackups),
+        "cluster.restore": Command::Cluster(cluster::Command::Restore { .. }) =>
+            Command::Cluster(cluster::Command::Restore { epoch: Epoch(NOW.0), node: facts(), setup_secret: Some(Hash([4; 32])) }),
+        "cluster.recover": Command::Cluster(cluster::Command::Recover { .. }) =>
+            Command::Cluster(cluster::Command::Recover { epoch: Epoch(NOW.0), survivor: NODE, setup_secret: None }),
+        "cluster.report_lost_history": Command::Cluster(cluster::Command::ReportLostHistory { .. }) =>
+            Command::Cluster(cluster::Command::ReportLostHistory {
+                epoch: Epoch(NOW.0),
+                head: cursor(42),
+                server: SERVER,
+                reached: cursor(112),
+            }),
         "authority_node.admit": Command::AuthorityNode(authority_node::Command::Admit { .. }) =>
             Command::AuthorityNode(authority_node::Command::Admit {
                 secret: Hash([3; 32]),
@@ -418,6 +442,22 @@ pub fn events() -> Vec<Specimen> {
             Event::Cluster(cluster::Event::LevelRaised { level: Level(2) }),
         "cluster.provider_set": Event::Cluster(cluster::Event::ProviderSet { .. }) =>
             Event::Cluster(cluster::Event::ProviderSet { provider: Some(text("two\nlines")) }),
+        "cluster.setup_secret_issued": Event::Cluster(cluster::Event::SetupSecretIssued { .. }) =>
+            Event::Cluster(cluster::Event::SetupSecretIssued { setup_secret: Hash([4; 32]) }),
+        "cluster.backups_configured": Event::Cluster(cluster::Event::BackupsConfigured { .. }) =>
+            Event::Cluster(cluster::Event::BackupsConfigured { settings: backups::settings() }),
+        "cluster.backup_stored": Event::Cluster(cluster::Event::BackupStored { .. }) =>
+            Event::Cluster(cluster::Event::BackupStored { cursor: cursor(42), location: text("a file") }),
+        "cluster.backup_verified": Event::Cluster(cluster::Event::BackupVerified { .. }) =>
+            Event::Cluster(cluster::Event::BackupVerified { cursor: cursor(42), location: text("a file") }),
+        "cluster.backup_failed": Event::Cluster(cluster::Event::BackupFailed { .. }) =>
+            Event::Cluster(cluster::Event::BackupFailed { detail: text("the disk is full") }),
+        "cluster.backups_checked": Event::Cluster(cluster::Event::BackupsChecked { .. }) =>
+            Event::Cluster(cluster::Event::BackupsChecked { overdue: backups::OVERDUE }),
+        "cluster.epoch_started": Event::Cluster(cluster::Event::EpochStarted { .. }) =>
+            Event::Cluster(cluster::Event::EpochStarted { epoch: Epoch(NOW.0), after: cursor(42), cause: EpochCause::Restore }),
+        "authority_node.restored": Event::AuthorityNode(authority_node::Event::Restored { .. }) =>
+            Event::AuthorityNode(authority_node::Event::Restored { node: NODE, facts: checked_facts() }),
         "authority_node.founded": Event::AuthorityNode(authority_node::Event::Founded { .. }) =>
             Event::AuthorityNode(authority_node::Event::Founded { node: NODE, facts: checked_facts() }),
         "authority_node.admitted": Event::AuthorityNode(authority_node::Event::Admitted { .. }) =>
@@ -877,6 +917,7 @@ fn duties() -> Vec<Specimen> {
         "join": Duty::Join => Duty::Join,
         "failure_detection": Duty::FailureDetection => Duty::FailureDetection,
         "upgrade": Duty::Upgrade => Duty::Upgrade,
+        "backup": Duty::Backup => Duty::Backup,
     }
 }
 
@@ -1051,6 +1092,7 @@ fn scalars() -> Vec<Specimen> {
         },
     };
     let clusters = family! { "cluster": Cluster => Cluster, |cluster| cluster, |cluster| cluster;
+        "backed_up": Cluster { backups: Backups { last: Some(_), .. }, .. } => Cluster { backups: backups::status(), ..cluster() },
         "managed": Cluster { provider: Some(_), .. } => Cluster { provider: Some(text("Example Hosting")), ..cluster() },
         "founded": Cluster { setup_secret: Some(_), .. } => cluster(),
         "claimed": Cluster { setup_secret: None, .. } => Cluster { setup_secret: None, ..cluster() },
@@ -1261,6 +1303,7 @@ fn cluster() -> Cluster {
         sealed_ca_key: vec![0xfe; 300],
         setup_secret: Some(Hash([2; 32])),
         provider: None,
+        backups: Backups::default(),
         created: STAMP,
         changed: STAMP,
     }

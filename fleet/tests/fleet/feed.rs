@@ -99,6 +99,25 @@ async fn cursor_of_another_history_restarts_the_feed() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn cursor_beyond_the_history_starts_one_epoch() {
+    let cluster = Cluster::new();
+    let nodes = cluster.three().await;
+    let own = Joined::online(&cluster, &nodes[0], 1, DESTINATION).await;
+    let other = Joined::online(&cluster, &nodes[0], 2, DESTINATION).await;
+    let head = nodes[0].node.latest().cursor();
+    let mut open = other.open_feed(1, Some(head)).await;
+    let beyond = |head: Cursor| Some(Cursor { revision: head.revision.plus(1), ..head });
+
+    let FeedItem::Anew { cursor: started, .. } = own.open_feed(2, beyond(head)).await.next().await else { panic!("a full copy") };
+    assert!(started.epoch > head.epoch, "{started}");
+    // Feeds that are open start again, too.
+    while !matches!(open.next().await, FeedItem::Anew { cursor, .. } if cursor.epoch == started.epoch) {}
+    let again = own.open_feed(2, beyond(started)).await.next().await;
+    assert!(matches!(again, FeedItem::Anew { cursor, .. } if cursor.epoch == started.epoch), "{again:?}");
+    stop_all(nodes).await;
+}
+
+#[tokio::test(start_paused = true)]
 async fn feed_ends_if_a_later_cursor_cannot_be_verified() {
     let cluster = Cluster::new();
     let nodes = cluster.three().await;

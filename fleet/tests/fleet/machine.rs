@@ -248,6 +248,7 @@ impl LaneHandler for MemberHandler {
         let handler = |message: bytes::Bytes| async move {
             let answer = match frame::decode(&message).unwrap() {
                 AuthorityRequest::Examine { path } => AuthorityResponse::Found(findings(&path)),
+                AuthorityRequest::Position => AuthorityResponse::Position(None),
                 AuthorityRequest::Probe { addresses } => {
                     let probed = addresses.into_iter().map(|address| Probed { address, outcome: ProbeOutcome::TimedOut });
                     AuthorityResponse::Probed(probed.collect())

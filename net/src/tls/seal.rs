@@ -13,6 +13,9 @@ use zeroize::Zeroizing;
 
 use crate::Entropy;
 
+/// The purpose for which the cluster key seals the certificate authority's private key.
+pub const SEALED_CA_KEY: &str = "certificate authority key";
+
 /// The only envelope version.
 const ENVELOPE_VERSION: u8 = 1;
 

@@ -5,7 +5,7 @@
 
 use std::{borrow::Cow, collections::BTreeSet, sync::Arc};
 
-use bursar_domain::{Actor, AuthorityNodeId, Submission, encoding, plan::membership::MissingQuorum};
+use bursar_domain::{Actor, AuthorityNodeId, Command, Submission, cluster, encoding, plan::membership::MissingQuorum};
 use bursar_net::{Lane, WallClock};
 use bytes::Bytes;
 use tokio::time::{Instant, error::Elapsed, timeout_at};
@@ -351,6 +351,10 @@ fn check_result<T>(checked: Result<Result<T, RoundError>, Elapsed>) -> Result<T,
 /// permanently. A node may submit only on its own behalf, and a duty only on the leader, which forwards nothing.
 fn check_submission(caller: u64, submission: &[u8]) -> Result<(), String> {
     let submission: Submission = encoding::decode(submission).map_err(|error| error.to_string())?;
+    // They would remove all other nodes without a change of the Raft membership.
+    if let Command::Cluster(cluster::Command::Restore { .. } | cluster::Command::Recover { .. }) = submission.command {
+        return Err(format!("node {caller} may not submit a command that is only for stopped nodes"));
+    }
     match submission.actor {
         Actor::AuthorityNode(AuthorityNodeId(actor)) if actor == caller => Ok(()),
         actor @ (Actor::AuthorityNode(_) | Actor::Duty(_)) => Err(format!("node {caller} may not submit as {actor}")),

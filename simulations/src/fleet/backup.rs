@@ -5,9 +5,9 @@
 use std::path::{Path, PathBuf};
 
 use bursar::World;
-use bursar::authority::{CA_FILE, Config, DataDirectory, DirectoryError, Identity, Members, NewNode, SEALED_CA_KEY};
+use bursar::authority::{CA_FILE, Config, DataDirectory, DirectoryError, Identity, Members, NewNode};
 use bursar_domain::{State, StoreId};
-use bursar_net::{ClusterKey, NodeKey, read_versioned_toml};
+use bursar_net::{ClusterKey, NodeKey, SEALED_CA_KEY, read_versioned_toml};
 
 use super::error_text;
 use crate::secrets::Secrets;

@@ -114,6 +114,8 @@ fn permission_for(event: &Event) -> &'static str {
             "alert.acknowledged" => "alert.acknowledge",
             "authority_node.edited" => "cluster.member.edit",
             "authority_node.removal_started" => "cluster.member.remove",
+            "cluster.backups_configured" => "cluster.backup.configure",
+            "cluster.backup_stored" | "cluster.backup_verified" => "cluster.backup.create",
             "cluster.level_raised" => "cluster.level.raise",
             "cluster.provider_set" => "cluster.provider.edit",
             "destination.created" => "destination.add",

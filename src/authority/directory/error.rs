@@ -74,8 +74,9 @@ pub enum DirectoryError {
     Founding(PathBuf),
     /// The setup secret does not match that of the cluster.
     #[error(
-        "{} is damaged: it is not the cluster's setup secret. Restore it from a copy. Without one, no administrator can be \
-         created: delete this directory, and run `bursar authority init` again", .0.display()
+        "{} is damaged or was replaced: it is not the cluster's setup secret. Restore it from a copy, or stop the node and run \
+         `bursar authority new-setup-secret`. If the node has never run, delete this directory, and run `bursar authority init` \
+         again", .0.display()
     )]
     SetupSecret(PathBuf),
     /// The master license key does not match that of the cluster.

@@ -95,8 +95,8 @@ impl DataDirectory {
         };
         // After its use the ledger has no setup secret any more, and the file is about to be deleted.
         if let Some(expected) = setup_secret
-            && let Some(found) = self.read_text_if_present(SETUP_SECRET_FILE)?
-            && Hash::of(without_white_space(&found).as_bytes()) != expected
+            && self.requested_setup_secret()?.is_none()
+            && self.hash_of_secret(SETUP_SECRET_FILE)?.is_some_and(|found| found != expected)
         {
             return Err(DirectoryError::SetupSecret(self.root.join(SETUP_SECRET_FILE)));
         }
@@ -106,6 +106,10 @@ impl DataDirectory {
             return Err(DirectoryError::LicenseKey(self.root.join(LICENSE_FILE)));
         }
         Ok(())
+    }
+
+    pub(super) fn hash_of_secret(&self, file: &str) -> Result<Option<Hash>, DirectoryError> {
+        Ok(self.read_text_if_present(file)?.map(|secret| Hash::of(without_white_space(&secret).as_bytes())))
     }
 
     fn read_text_if_present(&self, file: &str) -> Result<Option<String>, DirectoryError> {

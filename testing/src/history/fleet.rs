@@ -87,7 +87,7 @@ impl History {
     fn program(&mut self, state: &State) -> ProgramFacts {
         let first = state.authority_nodes().first().map(|node| node.version.to_string());
         let version = first.filter(|_| self.dice.chance(90)).unwrap_or_else(|| format!("0.{}.0", self.dice.below(3)));
-        ProgramFacts { version, platform: "x86_64-linux".into(), supported: Level(self.dice.pick(&[1, 2, 3, 4, 4, 4, 4, 9])) }
+        ProgramFacts { version, platform: "x86_64-linux".into(), supported: Level(self.dice.pick(&[1, 2, 3, 5, 5, 5, 5, 9])) }
     }
 
     fn address(&mut self) -> String {

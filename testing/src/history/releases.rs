@@ -73,7 +73,8 @@ impl History {
         Terms {
             // Most machines can be upgraded.
             minimum_version: version(&mut self.dice).min(oldest),
-            level: Level::SUPPORTED,
+            // Few fleets support the highest level, which the finalization needs.
+            level: self.dice.pick(&[Level::SUPPORTED, Level::THIRD]),
             waiting_ms: self.dice.below(48) * 60 * MINUTE_MS,
             // Some releases have expired already.
             expires_at: self.dice.perhaps(50, |dice| now.plus_ms(dice.below(3) * 60 * MINUTE_MS)),

@@ -14,6 +14,7 @@ pub mod ownership;
 pub mod pages;
 pub mod pause;
 pub mod program;
+pub mod recovery;
 pub mod shell;
 pub mod shim;
 pub mod single_node;

@@ -10,10 +10,6 @@ use bursar_wire::{
     query::{CurrentQuery, ReadQuery},
     releases::StoredFile,
 };
-use utoipa::{
-    PartialSchema, ToSchema,
-    openapi::{KnownFormat, ObjectBuilder, RefOr, Schema, SchemaFormat, Type},
-};
 use utoipa_axum::{router::OpenApiRouter, routes};
 
 use super::{
@@ -25,6 +21,7 @@ use crate::{
     api::Service,
     authentication::Caller,
     failure::Failure,
+    openapi::Contents,
     parameters::Parameters,
     resource::ReadRequest,
     response::{self, HandlerResult},
@@ -34,17 +31,6 @@ use crate::{
 pub(super) fn routes() -> OpenApiRouter<Service> {
     OpenApiRouter::new().routes(routes!(list_files)).routes(routes!(download_file, upload_file))
 }
-
-/// Describes the contents of a file in the OpenAPI document.
-enum Contents {}
-
-impl PartialSchema for Contents {
-    fn schema() -> RefOr<Schema> {
-        ObjectBuilder::new().schema_type(Type::String).format(Some(SchemaFormat::KnownFormat(KnownFormat::Binary))).into()
-    }
-}
-
-impl ToSchema for Contents {}
 
 fn stored(file: &File, stored_bytes: u64) -> StoredFile {
     StoredFile { name: file.name.to_string(), bytes: file.bytes, stored_bytes }

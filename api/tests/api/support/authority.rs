@@ -241,7 +241,7 @@ impl Authority for MemoryAuthority {
             bytes += record.len();
             fits
         };
-        let wanted = ledger.journal[after.0 as usize..(upto.0 as usize).min(ledger.journal.len())].iter();
+        let wanted = ledger.journal.iter().take(upto.0 as usize).skip(after.0 as usize);
         let records: Vec<_> = wanted.map(|sealed| Bytes::copy_from_slice(&sealed.bytes)).take_while(fits).collect();
         self.bytes_read.fetch_add(records.iter().map(Bytes::len).sum(), Ordering::SeqCst);
         Ok(records)

@@ -100,6 +100,7 @@ impl World {
             entropy: entropy.clone(),
             blocking: Arc::new(TaskBlocking),
             password_hasher: Arc::new(PasswordHasher::new(&cluster_key, entropy, HashCost::LOWEST)),
+            cluster_key,
             authority_fingerprint: Fingerprint::from([7; 32]),
             shutdown,
             config,

@@ -5,6 +5,7 @@
 //! often it arrives. Use [`Client::post_once`] for requests that are not idempotent.
 
 mod connection;
+mod download;
 mod error;
 mod events;
 mod node_url;
@@ -33,6 +34,7 @@ use tokio::time::{Instant, sleep, timeout_at};
 
 use crate::{API, Problem, Secret, header, page::Page, problem::code, query::ListQuery, status::Readiness};
 use connection::{Connections, Reply};
+pub use download::Download;
 pub use error::{ClientError, Failure, NodeFailure};
 pub use events::EventReader;
 pub use node_url::{NodeUrl, NodeUrlError};

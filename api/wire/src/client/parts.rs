@@ -9,7 +9,7 @@ use hyper::{
 use super::{Answer, Call, Client, ClientError, target};
 use crate::releases::StoredFile;
 
-const BYTES: &str = "application/octet-stream";
+pub(super) const BYTES: &str = "application/octet-stream";
 
 impl Client {
     /// Gets the part of a file that starts at the byte `first` and has at most `length` bytes. Each node stores its own copy of a

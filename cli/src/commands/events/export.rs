@@ -1,14 +1,8 @@
 //! `bursar event export`
 
-use std::{
-    fs::{self, File},
-    io::{self, BufWriter, Write},
-    os::unix::fs::OpenOptionsExt,
-    path::{Path, PathBuf},
-};
+use std::path::{Path, PathBuf};
 
 use bursar_domain::{Cursor, Hash, Revision};
-use bursar_net::shell::quoted_path;
 use bursar_releases::ProgramMark;
 use bursar_wire::{
     events::StreamItem,
@@ -25,6 +19,7 @@ use super::{
 use crate::{
     Console,
     failure::{Exit, Failure},
+    new_file::NewFile,
     session::Session,
 };
 
@@ -128,76 +123,22 @@ enum Output {
     File(NewFile),
 }
 
-/// A file with a temporary name until it is complete.
-struct NewFile {
-    path: PathBuf,
-    temporary: PathBuf,
-    file: BufWriter<File>,
-    replaces: bool,
-    is_complete: bool,
-}
-
 impl Output {
     fn open(path: &Path, replaces: bool) -> Result<Self, Failure> {
-        if path == Path::new("-") {
-            return Ok(Self::Standard);
-        }
-        check_free(path, replaces)?;
-        let Some(name) = path.file_name() else {
-            return Err(Failure::usage(format!("{} is not the name of a file.", path.display()), "bursar event export --help"));
-        };
-        let mut temporary = name.to_owned();
-        temporary.push(format!(".{}.part", std::process::id()));
-        let temporary = path.with_file_name(temporary);
-        let file = fs::OpenOptions::new().write(true).create_new(true).mode(0o600).open(&temporary);
-        let file = file.map_err(|error| Failure::file("create", &temporary, &error))?;
-        let file = BufWriter::new(file);
-        Ok(Self::File(NewFile { path: path.to_owned(), temporary, file, replaces, is_complete: false }))
+        if path == Path::new("-") { Ok(Self::Standard) } else { NewFile::create(path, replaces).map(Self::File) }
     }
 
     fn write(&mut self, console: &mut Console, line: &str) -> Result<(), Failure> {
         match self {
             Self::Standard => console.line(line),
-            Self::File(new) => writeln!(new.file, "{line}").map_err(|error| Failure::file("write", &new.temporary, &error)),
+            Self::File(file) => file.write(format!("{line}\n").as_bytes()),
         }
     }
 
-    /// Gives a complete file its name.
     fn finish(self) -> Result<(), Failure> {
-        let Self::File(mut new) = self else { return Ok(()) };
-        // Another program may have created the file meanwhile.
-        check_free(&new.path, new.replaces)?;
-        let mut complete = || -> io::Result<()> {
-            new.file.flush()?;
-            new.file.get_ref().sync_all()?;
-            fs::rename(&new.temporary, &new.path)
-        };
-        complete().map_err(|error| Failure::file("write", &new.path, &error))?;
-        new.is_complete = true;
-        Ok(())
-    }
-}
-
-/// Fails if the path exists, unless it is a regular file that may be replaced.
-fn check_free(path: &Path, replaces: bool) -> Result<(), Failure> {
-    let (shown, quoted) = (path.display(), quoted_path(path));
-    match fs::symlink_metadata(path) {
-        Ok(metadata) if !metadata.is_file() => {
-            Err(Failure::usage(format!("{shown} exists and is not a regular file."), format!("ls -ld {quoted}")))
-        }
-        Ok(_) if !replaces => {
-            Err(Failure::usage(format!("{shown} already exists."), format!("ls -l {quoted}"))
-                .with_hint("Set --force to replace it."))
-        }
-        _ => Ok(()),
-    }
-}
-
-impl Drop for NewFile {
-    fn drop(&mut self) {
-        if !self.is_complete {
-            // A file that cannot be removed is only left over.
-            let _ = fs::remove_file(&self.temporary);
+        match self {
+            Self::Standard => Ok(()),
+            Self::File(file) => file.finish(),
         }
     }
 }

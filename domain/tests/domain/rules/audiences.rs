@@ -11,7 +11,9 @@ const DESTINATION: DestinationId = DestinationId(130);
 #[test]
 fn servers_read_only_events_that_concern_them() {
     let expected = |kind: &str| match kind {
-        "authority_node.admitted" | "authority_node.announced" | "authority_node.removed" => Audience::Servers,
+        "authority_node.restored" | "authority_node.admitted" | "authority_node.announced" | "authority_node.removed" => {
+            Audience::Servers
+        }
         "server.introduced" | "server.edited" | "server.removed" | "server.withdrawn" => Audience::Destination(DESTINATION),
         "server.welcomed" | "server.intended" => Audience::Server(SERVER),
         "store_point.created" | "store_point.edited" | "store_point.intended" | "store_point.reported" => {

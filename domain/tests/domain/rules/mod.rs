@@ -3,11 +3,13 @@
 mod access;
 mod alerts;
 mod audiences;
+mod backups;
 mod cluster;
 mod credentials;
 mod destinations;
 mod detection;
 mod devices;
+mod epochs;
 mod fleet;
 mod nodes;
 mod notation;
@@ -32,10 +34,12 @@ fn every_event_and_rejection_has_a_case() {
     let cases_by_file = [
         access::CASES,
         alerts::CASES,
+        backups::CASES,
         cluster::CASES,
         credentials::CASES,
         destinations::CASES,
         devices::CASES,
+        epochs::CASES,
         nodes::CASES,
         operations::CASES,
         preconditions::CASES,

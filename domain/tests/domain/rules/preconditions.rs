@@ -169,9 +169,13 @@ fn permissions_are_enforced_for_every_command() {
         ("join duty", JOIN),
         ("detection duty", DETECTION),
         ("upgrade duty", Actor::Duty(Duty::Upgrade)),
+        ("backup duty", Actor::Duty(Duty::Backup)),
     ];
     let allowed = |command: &str| match command {
-        "cluster.found" => vec!["founder"],
+        "cluster.found" | "cluster.restore" | "cluster.recover" => vec!["founder"],
+        "cluster.issue_setup_secret" | "cluster.report_lost_history" => vec!["node", "another node"],
+        "cluster.record_backup" => vec!["administrator", "backup duty"],
+        "cluster.report_backup_failure" | "cluster.check_backups" => vec!["backup duty"],
         "token.issue" => vec!["founder", "administrator", "user"],
         "token.issue_to_service" => vec!["founder", "administrator"],
         "token.sign_in" => vec!["signing in"],
@@ -182,7 +186,7 @@ fn permissions_are_enforced_for_every_command() {
         "authority_node.admit" => vec!["joiner"],
         "authority_node.announce" => vec!["node"],
         "authority_node.settle" => vec!["duty"],
-        "operation.report" => vec!["duty", "join duty", "detection duty", "upgrade duty"],
+        "operation.report" => vec!["duty", "join duty", "detection duty", "upgrade duty", "backup duty"],
         "upgrade.order" | "upgrade.confirm" | "upgrade.give_up" | "upgrade.complete" => vec!["upgrade duty"],
         "upgrade.resume" | "upgrade.finalize" => vec!["administrator", "upgrade duty"],
         "upgrade.report" => vec!["node"],

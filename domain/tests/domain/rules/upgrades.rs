@@ -1,8 +1,9 @@
 //! The commands of upgrades, the provider of the environment, and migrations.
 
 use bursar_domain::{
-    Actor, AlertId, AuthorityNodeId, Blocker, Command, Duty, Effect, Event, FieldFault, Grant, Level, ObjectRef, Permission,
-    Place, Rejection, ReleaseId, ReleaseKeyId, Revision, RoleId, Scope, ServerId, State, Text, TokenId, UpgradeId, Version,
+    Actor, AlertId, AuthorityNodeId, Blocker, Command, Cursor, Duty, Effect, Epoch, Event, FieldFault, Grant, Level, ObjectRef,
+    Permission, Place, Rejection, ReleaseId, ReleaseKeyId, Revision, RoleId, Scope, ServerId, State, Text, TokenId, UpgradeId,
+    Version,
     alert::{self, Kind, Raised, Reason},
     authority_node::{self, CheckedFacts, Facts},
     cluster, migration,
@@ -196,6 +197,14 @@ rules! {
         for command in [of_upgrade(start()), finalize(), set_provider("Example Hosting")] {
             a_cluster_at_second_level().when(ADMINISTRATOR, command).refused("level_required").because(needed());
         }
+    }
+
+    fn upgrade_cannot_be_aborted_after_a_recovery() {
+        let given = installed_to_be_finalized(FOURTH);
+        let (after, current) = (Cursor { epoch: Epoch::FIRST, revision: given.revision() }, Level::THIRD);
+        let given = given.and([cluster::Event::EpochStarted { epoch: Epoch(2), after, cause: cluster::EpochCause::Recovery }.into()]);
+        let refused = given.when(ADMINISTRATOR, of_upgrade(upgrade::Command::Abort { upgrade: UPGRADE })).refused("level_required");
+        refused.because(Rejection::LevelRequired { needed: Level::FIFTH, current });
     }
 
     fn refusal_is_recorded_only_within_the_waiting_period() {

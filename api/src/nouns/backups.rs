@@ -1,0 +1,145 @@
+//! Backups of the ledger: their settings, their download, and the record of stored and verified ones.
+
+mod download;
+
+use axum::extract::State;
+use bursar_backup::Recipient;
+use bursar_domain::{
+    self as domain, Command, Cursor, Hash, Permission, Revision,
+    cluster::{self, backups::RECIPIENTS_MAX},
+};
+use bursar_wire::{
+    FieldError,
+    backups::{BackupQuery, Backups, ConfigureBackups, RecordBackup},
+    objects::parse_cursor,
+    query::{CurrentQuery, ReadQuery},
+    status::{Check, Grade},
+};
+use utoipa_axum::{router::OpenApiRouter, routes};
+
+use crate::{
+    api::Service,
+    authentication::Caller,
+    failure::Failure,
+    mutation::{Call, Mutation},
+    mutation_handler::{MutationResult, OutcomeSource},
+    openapi::Contents,
+    parameters::Parameters,
+    resource::ReadRequest,
+    response::{self, HandlerResult, Representation},
+};
+
+pub(super) fn routes() -> OpenApiRouter<Service> {
+    OpenApiRouter::new().routes(routes!(read, configure, record)).routes(routes!(take))
+}
+
+/// The status check for a scheduled backup that has failed.
+pub(super) fn failure_check(cluster: &cluster::Cluster) -> Option<Check> {
+    Some(Check {
+        code: "backup_failed".into(),
+        severity: Grade::Warn,
+        summary: format!("The last scheduled backup failed: {}", cluster.backups.failure.as_ref()?),
+        remedy:
+            "Fix the cause, or set another directory with `bursar cluster backup configure`. The leader retries every minute."
+                .into(),
+    })
+}
+
+/// Get the settings and the status of backups.
+#[utoipa::path(get, path = "/api/v1/cluster/backups", tag = "cluster", operation_id = "read_backups", params(ReadQuery),
+    security(("token" = ["cluster.read"])),
+    responses((status = 200, description = "The settings and the status.", body = Backups)))]
+async fn read(read_request: ReadRequest<ReadQuery>) -> HandlerResult {
+    read_request.shown(|view| show(view)).await
+}
+
+/// Change the settings of backups.
+#[utoipa::path(patch, path = "/api/v1/cluster/backups", tag = "cluster", operation_id = "configure_backups",
+    request_body = ConfigureBackups,
+    security(("token" = ["cluster.backup.configure"])),
+    responses((status = 200, description = "The new settings.", body = Backups)))]
+async fn configure(State(service): State<Service>, mutation: Mutation<ConfigureBackups>) -> HandlerResult {
+    let Mutation { call, mut body } = mutation;
+    if let Some(given) = &mut body.recipients {
+        let recipients = parse_recipients("/recipients", given.iter().map(String::as_str))?;
+        *given = recipients.iter().map(ToString::to_string).collect();
+    }
+    change(&service, call, body.command()?).await
+}
+
+/// Record that a downloaded backup was stored, or that a backup was verified.
+#[utoipa::path(post, path = "/api/v1/cluster/backups", tag = "cluster", operation_id = "record_backup",
+    request_body = RecordBackup,
+    security(("token" = ["cluster.backup.create"])),
+    responses((status = 200, description = "The settings and the new status.", body = Backups)))]
+async fn record(State(service): State<Service>, caller: Caller, mutation: Mutation<RecordBackup>) -> HandlerResult {
+    let Mutation { call, body: RecordBackup { revision, location, verified_head } } = mutation;
+    let state = service.read_for_change(call.deadline).await?;
+    caller.check_for_fleet(&state)?;
+    let cursor = parse_cursor("/revision", &revision)?;
+    match &verified_head {
+        // A backup from a former epoch is part of this history if the cluster was restored from it, or from a later one.
+        Some(head) => check_head(&service, cursor, head).await?,
+        None if cursor.epoch != state.epoch() => return Err(Failure::foreign_epoch(cursor, &state)),
+        None => {}
+    }
+    change(&service, call, cluster::Command::RecordBackup { cursor, location, verified: verified_head.is_some() }.into()).await
+}
+
+/// Download a new backup.
+///
+/// It contains all events up to the cursor in `X-Bursar-Revision`, and the cluster key. It is compressed, and encrypted in the
+/// format of age. If the node fails meanwhile, the connection ends before the body is complete. The download changes nothing:
+/// record the backup once it is stored.
+#[utoipa::path(get, path = "/api/v1/cluster/backups/file", tag = "cluster", operation_id = "download_backup", params(BackupQuery),
+    security(("token" = ["cluster.backup.create"])),
+    responses(
+        (status = 200, description = "The backup.", body = inline(Contents), content_type = "application/octet-stream"),
+        (status = 409, description = "Neither the settings nor the request name a recipient.")))]
+async fn take(State(service): State<Service>, caller: Caller, Parameters(query): Parameters<BackupQuery>) -> HandlerResult {
+    let state = service.read_current(caller, &CurrentQuery { consistency: query.consistency, min_revision: None }).await?;
+    caller.check_for_fleet(&state)?;
+    let cluster = state.cluster().ok_or_else(|| Failure::not_founded(&state))?;
+    let recipients = match &query.recipients {
+        Some(given) => {
+            Caller { permission: Some(Permission::ClusterBackupConfigure), ..caller }.check_for_fleet(&state)?;
+            parse_recipients("?recipients", given.split(',')).map_err(Failure::malformed_part)?
+        }
+        None => parse_recipients("/recipients", cluster.backups.settings.recipients.iter().map(|key| key.as_str()))?,
+    };
+    if recipients.is_empty() {
+        return Err(Failure::no_backup_recipient());
+    }
+    download::respond(&service, caller, &state, &recipients)
+}
+
+async fn change(service: &Service, call: Call, command: Command) -> HandlerResult {
+    let MutationResult { outcome, source, state } = service.submit_or_dry_run(call, command).await?;
+    match (outcome, source) {
+        (Ok(_), OutcomeSource::Decided | OutcomeSource::Repeated) => Ok(response::updated(&state, show(&state)?)),
+        (outcome, source) => service.respond(MutationResult { outcome, source, state }),
+    }
+}
+
+fn show(state: &domain::State) -> Result<Representation, Failure> {
+    let cluster = state.cluster().ok_or_else(|| Failure::not_founded(state))?;
+    let changed = Cursor { epoch: state.epoch(), revision: cluster.changed.revision };
+    Ok(Representation { body: response::encode(&Backups::of(state, cluster)), changed })
+}
+
+fn parse_recipients<'k>(pointer: &str, keys: impl Iterator<Item = &'k str>) -> Result<Vec<Recipient>, FieldError> {
+    let parse = |(number, key): (u32, &str)| match number {
+        ..=RECIPIENTS_MAX => {
+            key.parse().map_err(|error| FieldError::new(pointer, format!("has an invalid key {number}: {error}")))
+        }
+        _ => Err(FieldError::new(pointer, format!("must have at most {RECIPIENTS_MAX} keys"))),
+    };
+    (1..).zip(keys).map(parse).collect()
+}
+
+/// Checks that the history has a record with this hash at the cursor.
+async fn check_head(service: &Service, cursor: Cursor, head: &str) -> Result<(), Failure> {
+    let head: Hash = head.parse().map_err(|_| FieldError::new("/verified_head", "must be 64 hexadecimal digits"))?;
+    let records = service.authority.records(Revision(cursor.revision.0.saturating_sub(1)), cursor.revision, 1).await?;
+    if records.first().is_some_and(|record| Hash::of(record) == head) { Ok(()) } else { Err(Failure::foreign_backup(cursor)) }
+}

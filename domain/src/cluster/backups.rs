@@ -1,0 +1,245 @@
+//! Backups of the ledger: their settings, and what is known about the last ones. The files themselves are outside of the cluster.
+
+use std::fmt;
+
+use serde::{Deserialize, Serialize};
+
+use super::{Event, existing_cluster};
+use crate::{
+    actor::{Actor, Duty},
+    alert,
+    cursor::Cursor,
+    decision::{Outcome, Reply},
+    draft::Draft,
+    nouns::ObjectRef,
+    path::AbsolutePath,
+    rejection::{FieldFault, Rejection},
+    state::Stamp,
+    text::{Name, Text},
+    time::Timestamp,
+};
+
+/// The maximum number of keys that a backup is encrypted to.
+pub const RECIPIENTS_MAX: u32 = 10;
+/// The maximum number of scheduled backups in a directory.
+pub const KEEP_MAX: u64 = 10_000;
+/// The longest interval, in seconds.
+pub const INTERVAL_SECONDS_MAX: u64 = 366 * DAY_SECONDS;
+
+const DAY_SECONDS: u64 = 24 * 3_600;
+const DETAIL_CHARACTERS_MAX: usize = 1_000;
+
+/// The settings and the status of backups.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct Backups {
+    pub settings: Settings,
+    /// Since when there are recipients. Backups are expected only while there are.
+    pub expected_since: Option<Timestamp>,
+    pub last: Option<Backup>,
+    pub last_verified: Option<Backup>,
+    /// The time of the last scheduled backup. `None` if there is none with the current recipients, directory and epoch.
+    pub scheduled_at: Option<Timestamp>,
+    /// Why the last scheduled backup failed.
+    pub failure: Option<Text>,
+    /// The result of the last check.
+    pub overdue: Overdue,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct Settings {
+    /// The public keys that backups are encrypted to. The node that receives the request checks their format.
+    pub recipients: Vec<Name>,
+    /// The directory on the leader for scheduled backups. `None` if there are none.
+    pub directory: Option<AbsolutePath>,
+    /// The time between two backups. A backup is overdue after twice this time.
+    pub interval_seconds: u64,
+    /// The number of scheduled backups that stay in the directory.
+    pub keep: u64,
+    /// A verification is overdue after this time. 0 means never.
+    pub verify_interval_seconds: u64,
+}
+
+impl Default for Settings {
+    fn default() -> Self {
+        Self {
+            recipients: Vec::new(),
+            directory: None,
+            interval_seconds: DAY_SECONDS,
+            keep: 14,
+            verify_interval_seconds: 30 * DAY_SECONDS,
+        }
+    }
+}
+
+/// A change of the [`Settings`], not validated yet.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct Change {
+    pub recipients: Option<Vec<String>>,
+    /// An empty text removes the directory.
+    pub directory: Option<String>,
+    pub interval_seconds: Option<u64>,
+    pub keep: Option<u64>,
+    pub verify_interval_seconds: Option<u64>,
+}
+
+/// A backup that was stored or verified.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct Backup {
+    /// Its last record.
+    pub cursor: Cursor,
+    /// Where the file is, for people.
+    pub location: Text,
+    pub recorded: Stamp,
+}
+
+/// What has not happened in time.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct Overdue {
+    pub backup: bool,
+    pub verification: bool,
+}
+
+impl Backups {
+    pub(super) fn is_default(&self) -> bool {
+        *self == Self::default()
+    }
+
+    /// What is overdue at a ledger time.
+    pub fn overdue_at(&self, now: Timestamp) -> Overdue {
+        let Some(since) = self.expected_since else { return Overdue::default() };
+        let is_older = |backup: &Option<Backup>, seconds: u64| {
+            now >= backup.as_ref().map_or(since, |backup| backup.recorded.at.max(since)).plus_ms(seconds * 1_000)
+        };
+        let Settings { interval_seconds, verify_interval_seconds, .. } = self.settings;
+        Overdue {
+            backup: is_older(&self.last, 2 * interval_seconds),
+            verification: verify_interval_seconds > 0 && is_older(&self.last_verified, verify_interval_seconds),
+        }
+    }
+
+    /// The directory for the next scheduled backup, if that is due at a ledger time.
+    pub fn due_directory(&self, now: Timestamp) -> Option<&AbsolutePath> {
+        let is_due = self.scheduled_at.is_none_or(|at| now >= at.plus_ms(self.settings.interval_seconds * 1_000));
+        self.settings.directory.as_ref().filter(|_| is_due)
+    }
+
+    pub(super) fn configure(&mut self, settings: &Settings, now: Timestamp) {
+        if (&settings.recipients, &settings.directory) != (&self.settings.recipients, &self.settings.directory) {
+            (self.scheduled_at, self.failure) = (None, None);
+        }
+        self.expected_since = self.expected_since.or(Some(now)).filter(|_| !settings.recipients.is_empty());
+        self.settings = settings.clone();
+    }
+
+    pub(super) fn store(&mut self, backup: Backup) {
+        if backup.recorded.by == Actor::Duty(Duty::Backup) {
+            (self.scheduled_at, self.failure) = (Some(backup.recorded.at), None);
+        }
+        self.last = Some(backup);
+    }
+}
+
+impl Settings {
+    fn changed(&self, change: &Change) -> Result<Self, Rejection> {
+        let invalid = |field: &str, fault| Rejection::InvalidField { field: field.into(), fault };
+        let within = |field, given: Option<u64>, current, min, max| match given {
+            Some(value) if !(min..=max).contains(&value) => Err(invalid(field, FieldFault::OutOfRange { min, max })),
+            given => Ok(given.unwrap_or(current)),
+        };
+        let recipients = match &change.recipients {
+            Some(given) if given.len() > RECIPIENTS_MAX as usize => {
+                return Err(invalid("recipients", FieldFault::TooMany { entries_max: RECIPIENTS_MAX }));
+            }
+            Some(given) => given.iter().map(|key| Name::parse("recipients", key)).collect::<Result<_, _>>()?,
+            None => self.recipients.clone(),
+        };
+        let directory = match change.directory.as_deref() {
+            Some("") => None,
+            Some(given) => Some(AbsolutePath::parse("directory", given)?),
+            None => self.directory.clone(),
+        };
+        if directory.is_some() && recipients.is_empty() {
+            return Err(invalid("recipients", FieldFault::Empty));
+        }
+        let (verify_interval, max) = (change.verify_interval_seconds, INTERVAL_SECONDS_MAX);
+        Ok(Self {
+            recipients,
+            directory,
+            interval_seconds: within("interval_seconds", change.interval_seconds, self.interval_seconds, 1, max)?,
+            keep: within("keep", change.keep, self.keep, 1, KEEP_MAX)?,
+            verify_interval_seconds: within("verify_interval_seconds", verify_interval, self.verify_interval_seconds, 0, max)?,
+        })
+    }
+}
+
+pub(super) fn configure(draft: &mut Draft<'_>, change: &Change) -> Outcome {
+    let current = &existing_cluster(draft.state())?.backups.settings;
+    let settings = current.changed(change)?;
+    if settings != *current {
+        draft.emit(Event::BackupsConfigured { settings }.into());
+    }
+    check(draft)
+}
+
+pub(super) fn record(draft: &mut Draft<'_>, cursor: Cursor, location: &str, verified: bool) -> Outcome {
+    let state = draft.state();
+    let last = state.revision().0;
+    if !(1..=last).contains(&cursor.revision.0) {
+        return Err(Rejection::InvalidField { field: "revision".into(), fault: FieldFault::OutOfRange { min: 1, max: last } });
+    }
+    let location = Text::of_output(location, DETAIL_CHARACTERS_MAX);
+    draft.emit(
+        if verified { Event::BackupVerified { cursor, location } } else { Event::BackupStored { cursor, location } }.into(),
+    );
+    check(draft)
+}
+
+/// The same failure is recorded once, however often the backup is retried.
+pub(super) fn report_failure(draft: &mut Draft<'_>, detail: &str) -> Outcome {
+    let detail = Text::of_output(detail, DETAIL_CHARACTERS_MAX);
+    if existing_cluster(draft.state())?.backups.failure.as_ref() != Some(&detail) {
+        draft.emit(Event::BackupFailed { detail }.into());
+    }
+    check(draft)
+}
+
+/// Records what is overdue now, and updates the alerts. Every command on backups ends with this.
+pub(super) fn check(draft: &mut Draft<'_>) -> Outcome {
+    let now = draft.now();
+    let backups = &existing_cluster(draft.state())?.backups;
+    let overdue = backups.overdue_at(now);
+    if overdue != backups.overdue {
+        draft.emit(Event::BackupsChecked { overdue }.into());
+        alert::backups_changed(draft);
+    }
+    Ok(if draft.is_empty() { Reply::unchanged(ObjectRef::Cluster) } else { Reply::changed(ObjectRef::Cluster) })
+}
+
+impl fmt::Display for Settings {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let Self { recipients, directory, interval_seconds, keep, .. } = self;
+        match (recipients.len(), directory) {
+            (0, _) => f.write_str("no recipients"),
+            (count, None) => write!(f, "recipients: {count}, expected every {interval_seconds} s"),
+            (count, Some(directory)) => {
+                write!(f, "recipients: {count}, every {interval_seconds} s into {directory}, keep {keep}")
+            }
+        }
+    }
+}
+
+impl fmt::Display for Overdue {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(match (self.backup, self.verification) {
+            (true, true) => "a backup and its verification are overdue",
+            (true, false) => "a backup is overdue",
+            (false, true) => "the verification of a backup is overdue",
+            (false, false) => "backups are up to date",
+        })
+    }
+}

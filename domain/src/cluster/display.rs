@@ -1,0 +1,51 @@
+//! Texts of the commands and events of the cluster.
+
+use std::fmt;
+
+use super::{Command, Event};
+use crate::text::escape_control;
+
+impl fmt::Display for Command {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::Found { cluster, .. } => write!(f, "create cluster {cluster}"),
+            Self::RaiseLevel { level } => write!(f, "raise the cluster to {level}"),
+            Self::SetProvider { provider } if provider.is_empty() => f.write_str("remove the provider"),
+            Self::SetProvider { provider } => write!(f, "set the provider to “{provider}”"),
+            Self::IssueSetupSecret { .. } => f.write_str("issue a setup secret"),
+            Self::ConfigureBackups { .. } => f.write_str("configure backups"),
+            Self::RecordBackup { cursor, verified: false, .. } => write!(f, "record the backup at {cursor}"),
+            Self::RecordBackup { cursor, verified: true, .. } => write!(f, "record the verification of the backup at {cursor}"),
+            Self::ReportBackupFailure { .. } => f.write_str("report a failed backup"),
+            Self::CheckBackups => f.write_str("check the age of backups"),
+            Self::Restore { node, .. } => write!(f, "restore the cluster at {}", node.peer_address),
+            Self::Recover { survivor, .. } => write!(f, "recover the cluster from {survivor}"),
+            Self::ReportLostHistory { head, reached, .. } => write!(f, "report lost records from {head} to {reached}"),
+        }
+    }
+}
+
+impl fmt::Display for Event {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::Founded { cluster, .. } => write!(f, "cluster {cluster} created"),
+            Self::SetupClaimed => f.write_str("setup secret used"),
+            Self::LevelRaised { level } => write!(f, "cluster raised to {level}"),
+            Self::ProviderSet { provider: Some(provider) } => {
+                write!(f, "the environment is managed by {}", escape_control(provider.as_str()))
+            }
+            Self::ProviderSet { provider: None } => f.write_str("the environment is not managed by a provider"),
+            Self::SetupSecretIssued { .. } => f.write_str("new setup secret issued"),
+            Self::BackupsConfigured { settings } => write!(f, "backups configured: {settings}"),
+            Self::BackupStored { cursor, location } => {
+                write!(f, "backup at {cursor} stored: {}", escape_control(location.as_str()))
+            }
+            Self::BackupVerified { cursor, location } => {
+                write!(f, "backup at {cursor} verified: {}", escape_control(location.as_str()))
+            }
+            Self::BackupFailed { detail } => write!(f, "scheduled backup failed: {}", escape_control(detail.as_str())),
+            Self::BackupsChecked { overdue } => overdue.fmt(f),
+            Self::EpochStarted { epoch, after, cause } => write!(f, "epoch {epoch} started after {after}: {cause}"),
+        }
+    }
+}

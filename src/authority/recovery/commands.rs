@@ -1,0 +1,118 @@
+//! `bursar authority restore`, `recover` and `new-setup-secret`, and their output.
+
+use std::{fmt, path::Path};
+
+use bursar_domain::{Cursor, text::escape_control};
+use bursar_net::shell::quoted_path;
+
+use super::{NewEpoch, RecoveryError, RecoveryOptions, Restored, Restoring, Survey, new_setup_secret, recover, restore, survey};
+use crate::{
+    World,
+    arguments::{Recover, Restore},
+    authority::{CA_FILE, DataDirectory, commands::config},
+};
+
+const KEY_FILE_BYTES_MAX: usize = 64 * 1024;
+/// The maximum number of storage servers with an unknown position that are listed.
+const LISTED_MAX: usize = 10;
+
+/// `bursar authority restore`
+pub async fn restore_command(world: &World, arguments: &Restore) -> Result<(), RecoveryError> {
+    let Restore { from, key_file, dir, addresses, new_setup_secret } = arguments;
+    let config = config(addresses)?;
+    let control_address = config.advertised.control.to_string();
+    let keys = world.files.read_private_text(key_file, KEY_FILE_BYTES_MAX)?.parse();
+    let keys = keys.map_err(|source| RecoveryError::Key { file: key_file.clone(), source })?;
+    let restoring = Restoring { backup: from, keys: &keys, directory: dir, config, with_setup_secret: *new_setup_secret };
+    let Restored { backup, started, expected_addresses } = restore(world, restoring).await?;
+    println!("Cluster {} restored from its backup of {}. All later changes are lost.", backup.cluster, backup.taken_at);
+    println!("Make sure that no former node runs: a majority of them would continue as a second cluster.");
+    if !expected_addresses.is_empty() && !expected_addresses.contains(&control_address) {
+        eprintln!(
+            "warning: storage servers look for the authority at {}, not at {control_address}. They find this node only if one of \
+             these addresses leads to it.",
+            expected_addresses.join(", ")
+        );
+    }
+    print_next_steps(world, dir, &started)
+}
+
+/// `bursar authority recover`
+pub async fn recover_command(world: &World, arguments: &Recover) -> Result<(), RecoveryError> {
+    let Recover { dir, dry_run, yes, force, new_setup_secret } = arguments;
+    if *dry_run || !*yes {
+        print!("{}", survey(world, dir).await?);
+        return if *dry_run { Ok(()) } else { Err(RecoveryError::Unconfirmed { with_setup_secret: *new_setup_secret }) };
+    }
+    let options = RecoveryOptions { with_setup_secret: *new_setup_secret, ignores_later_epoch: *force };
+    let (survey, started) = recover(world, dir, options).await?;
+    print!("{survey}");
+    print_next_steps(world, dir, &started)
+}
+
+/// `bursar authority new-setup-secret`
+pub fn new_setup_secret_command(world: &World, dir: &Path) -> Result<(), RecoveryError> {
+    let file = new_setup_secret(world, dir)?;
+    println!(
+        "New setup secret written to {}. It is valid once the node has started and the cluster has a quorum.",
+        file.display()
+    );
+    println!("Next, start the node, then create an administrator with the setup secret:");
+    print_start(world, dir, Some(&file))
+}
+
+fn print_next_steps(world: &World, dir: &Path, started: &NewEpoch) -> Result<(), RecoveryError> {
+    let NewEpoch { node, after, epoch, setup_secret_file } = started;
+    println!("Epoch {epoch} begins after revision {after}, with {node} as the only member.");
+    println!("Tokens, users and passwords that were revoked, removed or changed in lost events are valid again: repeat that.");
+    println!("Next, start the node. Then add two nodes with `bursar cluster invite`, and take a new backup:");
+    print_start(world, dir, setup_secret_file.as_deref())
+}
+
+fn print_start(world: &World, dir: &Path, setup_secret_file: Option<&Path>) -> Result<(), RecoveryError> {
+    println!("  bursar authority run --dir {}", quoted_path(dir));
+    if let Some(file) = setup_secret_file {
+        let config = DataDirectory::read_config(&*world.files, dir)?;
+        let (api, scheme) = (config.advertised.api, if config.plain_http_on_loopback { "http" } else { "https" });
+        let (ca_file, file) = (quoted_path(&dir.join(CA_FILE)), quoted_path(file));
+        println!("  bursar login --url {scheme}://{api} --ca-file {ca_file} --setup-secret-file {file}");
+    }
+    Ok(())
+}
+
+impl fmt::Display for Survey {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let Self { node, state, committed, last_entry, others, servers } = self;
+        let head = state.cursor();
+        writeln!(f, "survivor         {node}")?;
+        writeln!(f, "log              term {}, index {}", last_entry.term, last_entry.index)?;
+        writeln!(f, "revision         {head}, written at {}", state.time())?;
+        if *committed < head.revision {
+            writeln!(f, "unconfirmed      the events after revision {committed} are kept, but were perhaps never acknowledged")?;
+        }
+        for (other, runs) in others {
+            writeln!(
+                f,
+                "to be removed    {other}, which {}",
+                if *runs { "STILL RUNS: stop it first" } else { "does not answer" }
+            )?;
+        }
+        let unknown: Vec<_> = servers.iter().filter_map(|server| server.position.as_ref().err()).collect();
+        writeln!(f, "storage servers  {} of {} answered", servers.len() - unknown.len(), servers.len())?;
+        for reason in unknown.iter().take(LISTED_MAX) {
+            writeln!(f, "                 {}", escape_control(reason))?;
+        }
+        let confirmed = Cursor { revision: *committed, ..head };
+        let Some((reached, server)) = self.furthest().filter(|(reached, _)| *reached > confirmed) else {
+            return writeln!(f, "missing          none that a storage server has reported; other nodes may have later events");
+        };
+        let lost = match reached.revision.0.saturating_sub(head.revision.0) {
+            _ if reached.epoch != head.epoch => "a later epoch".to_owned(),
+            0 => "none, unless another leader has replaced the unconfirmed events".to_owned(),
+            1 => "at least 1 event".to_owned(),
+            count => format!("at least {count} events"),
+        };
+        let name = state.name_of(server.into()).unwrap_or_default();
+        writeln!(f, "missing          {lost}: storage server {name} has read up to {reached}")
+    }
+}

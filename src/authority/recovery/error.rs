@@ -1,0 +1,86 @@
+//! Errors of the commands for emergencies, with their remedies.
+
+use std::path::PathBuf;
+
+use bursar_backup::{KeyError, ReadError};
+use bursar_domain::{AuthorityNodeId, Cursor, Level, Rejection, ServerId};
+use bursar_net::{CertificateError, FileError};
+use bursar_raft::StopReason;
+use bursar_storage::StorageError;
+
+use crate::authority::{ConfigFault, DirectoryError, StoreError};
+
+/// Why `restore`, `recover` or `new-setup-secret` failed.
+#[derive(Debug, thiserror::Error)]
+pub enum RecoveryError {
+    /// A file given on the command line is not readable.
+    #[error(transparent)]
+    File(#[from] FileError),
+    #[error("cannot use {}: {source}", file.display())]
+    Key { file: PathBuf, source: KeyError },
+    #[error(transparent)]
+    Addresses(#[from] ConfigFault),
+    #[error("cannot restore {}: {source}", file.display())]
+    Backup { file: PathBuf, source: ReadError },
+    #[error("{} has no authority node. Check --dir, or restore a backup if the data of all nodes is lost", .0.display())]
+    NoNode(PathBuf),
+    #[error(transparent)]
+    Directory(DirectoryError),
+    #[error(transparent)]
+    Store(#[from] StoreError),
+    #[error(transparent)]
+    Storage(#[from] StorageError),
+    #[error(transparent)]
+    Certificate(#[from] CertificateError),
+    #[error("cannot use the data of the node: {0}")]
+    Unusable(StopReason),
+    #[error("cannot start a new epoch: {0}")]
+    Rejected(Rejection),
+    #[error("{0} was removed from its cluster, or has not received the ledger yet. Use another node, or restore a backup")]
+    NoMember(AuthorityNodeId),
+    #[error(
+        "an authority node still runs at the address of {0}, so nothing was changed. If a majority of the nodes can run, start \
+         them: no recovery is needed. Otherwise stop all nodes, and recover the one with the newest log"
+    )]
+    OtherNodeRuns(AuthorityNodeId),
+    #[error(
+        "{server} has read up to {reached}, so the cluster was restored or recovered without this node. Nothing was changed. If \
+         that cluster is lost for good, add --force"
+    )]
+    LaterEpoch { server: ServerId, reached: Cursor },
+    #[error("nothing was changed: a recovery removes all other nodes for good, so it needs --yes")]
+    Unconfirmed { with_setup_secret: bool },
+    #[error(
+        "a new setup secret needs feature level 5, but the cluster is at {0}. The only other way is a recovery with \
+         --new-setup-secret, which removes all other nodes: they must join again with new data directories"
+    )]
+    LevelTooLow(Level),
+}
+
+impl From<DirectoryError> for RecoveryError {
+    fn from(error: DirectoryError) -> Self {
+        match error {
+            // The usual remedy, to create a cluster, is wrong in an emergency.
+            DirectoryError::NotInitialised(directory) => Self::NoNode(directory),
+            error => Self::Directory(error),
+        }
+    }
+}
+
+impl RecoveryError {
+    /// The exit code: 2 for invalid input, 5 if the state of the cluster does not allow the command, else 1.
+    pub const fn exit_code(&self) -> u8 {
+        match self {
+            Self::Key { .. } | Self::Addresses(_) | Self::Unconfirmed { .. } => 2,
+            Self::Rejected(_) | Self::NoMember(_) | Self::OtherNodeRuns(_) | Self::LaterEpoch { .. } | Self::LevelTooLow(_) => 5,
+            Self::File(_)
+            | Self::Backup { .. }
+            | Self::NoNode(_)
+            | Self::Directory(_)
+            | Self::Store(_)
+            | Self::Storage(_)
+            | Self::Certificate(_)
+            | Self::Unusable(_) => 1,
+        }
+    }
+}

@@ -1,0 +1,166 @@
+//! A task of the leader: takes the scheduled backups, and reports when backups become overdue.
+
+use std::{convert::Infallible, path::PathBuf, sync::Arc, time::Duration};
+
+use bursar_backup::{BackupWriter, Header, KeyError, MissingRecords, PAGE_BYTES, Recipient};
+use bursar_domain::{
+    Actor, Duty, ObjectRef, State,
+    cluster::{Command, backups::Settings},
+};
+use bursar_net::{ClusterKey, FileError, Files, JobLost};
+use bursar_raft::{Node, internal_submission};
+use bursar_storage::StorageError;
+use tokio::time::{Instant, sleep};
+use tracing::{debug, info, warn};
+
+use crate::World;
+
+const CHECK_INTERVAL: Duration = Duration::from_secs(1);
+/// The delay after a failure, unless the settings change.
+const RETRY_DELAY: Duration = Duration::from_secs(60);
+const SUBMIT_TIMEOUT: Duration = Duration::from_secs(10);
+
+pub(super) struct ScheduledBackups<'w> {
+    pub(super) world: &'w World,
+    pub(super) node: &'w Node,
+    pub(super) cluster_key: &'w ClusterKey,
+}
+
+/// Why a scheduled backup failed.
+#[derive(Debug, thiserror::Error)]
+enum BackupError {
+    #[error(transparent)]
+    File(#[from] FileError),
+    #[error("{} does not exist on this node: create it on every node", .0.display())]
+    NoDirectory(PathBuf),
+    #[error("a recipient is invalid: {0}")]
+    Recipient(#[from] KeyError),
+    #[error(transparent)]
+    Journal(#[from] StorageError),
+    #[error(transparent)]
+    Missing(#[from] MissingRecords),
+    #[error(transparent)]
+    Lost(#[from] JobLost),
+}
+
+impl ScheduledBackups<'_> {
+    pub(super) async fn run(&self) -> Infallible {
+        loop {
+            let term = self.node.wait_for_leadership().await;
+            // Independent of each other, so that a backup on a hanging disk becomes overdue.
+            tokio::select! {
+                never = self.take_backups() => match never {},
+                never = self.check_age() => match never {},
+                () = self.node.wait_for_leadership_loss(term) => {}
+            }
+        }
+    }
+
+    async fn check_age(&self) -> Infallible {
+        loop {
+            sleep(CHECK_INTERVAL).await;
+            let (state, now) = (self.node.latest(), self.node.time().ledger);
+            if state.cluster().is_some_and(|cluster| cluster.backups.overdue_at(now) != cluster.backups.overdue) {
+                self.submit(ObjectRef::Cluster, Command::CheckBackups).await;
+            }
+        }
+    }
+
+    async fn take_backups(&self) -> Infallible {
+        // The settings of the last attempt that was not recorded as a success, and the time of the next one.
+        let mut retry: Option<(Settings, Instant)> = None;
+        loop {
+            sleep(CHECK_INTERVAL).await;
+            let state = self.node.latest();
+            let Some(backups) = state.cluster().map(|cluster| &cluster.backups) else { continue };
+            let Some(directory) = backups.due_directory(self.node.time().ledger) else { continue };
+            if retry.as_ref().is_some_and(|(settings, at)| *settings == backups.settings && Instant::now() < *at) {
+                continue;
+            }
+            let node = self.node.id();
+            let is_recorded = match self.take(&state, &backups.settings, directory.as_str().into()).await {
+                Ok(file) => {
+                    info!(file = %file.display(), cursor = %state.cursor(), "backup stored");
+                    let location = format!("{} on {node}", file.display());
+                    // With other settings, such as new recipients, another backup is due.
+                    self.node.latest().cluster().is_some_and(|cluster| cluster.backups.settings == backups.settings)
+                        && self
+                            .submit(node.into(), Command::RecordBackup { cursor: state.cursor(), location, verified: false })
+                            .await
+                }
+                Err(error) => {
+                    warn!(%directory, %error, "scheduled backup failed");
+                    self.submit(node.into(), Command::ReportBackupFailure { detail: format!("{node}: {error}") }).await;
+                    false
+                }
+            };
+            retry = (!is_recorded).then(|| (backups.settings.clone(), Instant::now() + RETRY_DELAY));
+        }
+    }
+
+    /// Writes a backup of `state` into a directory, deletes the oldest ones there, and returns its path.
+    async fn take(&self, state: &State, settings: &Settings, directory: PathBuf) -> Result<PathBuf, BackupError> {
+        let recipients: Vec<Recipient> = settings.recipients.iter().map(|key| key.as_str().parse()).collect::<Result<_, _>>()?;
+        let header = Header::of(state, &self.world.program.version, self.node.time().ledger).expect("a cluster has the settings");
+        let checked = directory.clone();
+        if !self.on_disk(move |files| files.exists(&checked)).await? {
+            return Err(BackupError::NoDirectory(directory));
+        }
+        // Nodes may share the directory, and a write of an earlier attempt may still hang.
+        let partial_prefix = format!(".bursar-{}-{}-", header.cluster, self.node.id().0);
+        let partial = directory.join(format!("{partial_prefix}{}.partial", header.taken_at.0));
+        if let Err(error) = self.write(BackupWriter::new(&header, self.cluster_key, &recipients), partial.clone()).await {
+            // It only takes up space, which may be the cause.
+            let _ = self.on_disk(move |files| files.remove(&partial)).await;
+            return Err(error);
+        }
+        let (name, keep) = (header.file_name(), settings.keep as usize);
+        self.on_disk(move |files| {
+            files.rename(&partial, &name)?;
+            // The backup is complete, and must not be taken again because of old files.
+            let names = files.list(&directory).unwrap_or_default();
+            let newest_first = || names.iter().rev().filter_map(|name| name.to_str());
+            // The new backup is kept even if the clock was ahead for older ones.
+            let outdated = newest_first().filter(|other| *other != name && header.is_name_of_same_epoch(other)).skip(keep - 1);
+            for unused in outdated.chain(newest_first().filter(|other| other.starts_with(&partial_prefix))) {
+                if let Err(error) = files.remove(&directory.join(unused)) {
+                    warn!(%error, "cannot delete an old backup");
+                }
+            }
+            Ok(directory.join(name))
+        })
+        .await
+    }
+
+    async fn write(&self, mut writer: BackupWriter, path: PathBuf) -> Result<(), BackupError> {
+        let mut offset = 0;
+        while let Some((after, upto)) = writer.missing() {
+            let records = self.node.records(after, upto, PAGE_BYTES).await?;
+            let records: Vec<_> = records.into_iter().map(|record| record.bytes).collect();
+            let part;
+            (part, writer) = self.world.blocking.run(move || (writer.write(&records), writer)).await?;
+            let (part, path) = (part?, path.clone());
+            offset = self.on_disk(move |files| files.append(&path, offset, &part).map(|()| offset + part.len() as u64)).await?;
+        }
+        Ok(())
+    }
+
+    /// Runs file operations on a thread of their own: the directory may be on a network file system that hangs.
+    async fn on_disk<T: Send + 'static>(
+        &self,
+        work: impl FnOnce(&dyn Files) -> Result<T, FileError> + Send + 'static,
+    ) -> Result<T, BackupError> {
+        let files = Arc::clone(&self.world.files);
+        Ok(self.world.detached.run(move || work(&*files)).await??)
+    }
+
+    /// Returns whether the command was applied. Each task names another object, which keeps their request ids apart.
+    async fn submit(&self, object: ObjectRef, command: Command) -> bool {
+        let planned_on = self.node.latest().revision();
+        let submission = internal_submission(Actor::Duty(Duty::Backup), planned_on, object, command.into());
+        let decided = self.node.submit_as_leader(&submission, Instant::now() + SUBMIT_TIMEOUT).await;
+        let outcome = decided.map(|applied| applied.outcome);
+        debug!(command = %submission.command, ?outcome, "command of the backup schedule submitted");
+        matches!(outcome, Ok(Ok(_)))
+    }
+}
