@@ -1,6 +1,6 @@
 # The README uses only `make run` and `make test`. The other targets are their parts, and tools for developers.
 
-.PHONY: help setup build run test check unit process contract simulator simulate released bench deny clean-demo
+.PHONY: help setup build package run test check unit process contract simulator simulate released bench deny clean-demo
 
 DEMO_DIR ?= demo-data
 
@@ -12,6 +12,12 @@ setup: ## Install what a build and the tests need; compile RocksDB once for this
 
 build: setup ## Build the release version of the program
 	cargo build --release --locked -p bursar
+
+PACKAGE_DIR = $${CARGO_TARGET_DIR:-target}/package
+
+package: build ## Build the Debian package in target/package
+	rm -f $(PACKAGE_DIR)/bursar_*.deb
+	scripts/package $${CARGO_TARGET_DIR:-target}/release/bursar $(PACKAGE_DIR)
 
 # A development build takes a third of the time of a release build, and the tests use many of its parts. Incremental
 # compilation would slow down the first build.

@@ -8,7 +8,7 @@ use std::{
 use bursar_net::Address;
 use clap::{ArgMatches, Args, CommandFactory, FromArgMatches, Parser, Subcommand, error::ErrorKind, value_parser};
 
-use crate::{directory_owner::Owner, logging::LogFormat, program};
+use crate::{directory_owner::Owner, logging::LogFormat, man_pages::ManPages, program};
 
 /// Replicated authority of a private backup-storage fleet
 #[derive(Parser, Debug)]
@@ -58,6 +58,9 @@ pub enum Command {
     /// Check that this version works with a data directory, before a machine switches to it
     #[command(hide = true)]
     SelfTest(SelfTest),
+    /// Write a man page for each command; used to build packages
+    #[command(hide = true)]
+    ManPages(ManPages),
     /// Commands that use the API
     #[command(flatten)]
     Operator(bursar_cli::Command),
@@ -79,7 +82,7 @@ impl Command {
             Self::StorageServer(
                 StorageServer::ConnectionString(ConnectionString { dir, .. }) | StorageServer::Run(Run { dir, .. }),
             ) => (Owner::StorageServer, dir),
-            Self::Demo(_) | Self::Doctor(_) | Self::SelfTest(_) | Self::Operator(_) => return None,
+            Self::Demo(_) | Self::Doctor(_) | Self::SelfTest(_) | Self::ManPages(_) | Self::Operator(_) => return None,
         })
     }
 }

@@ -14,6 +14,7 @@ use bursar::{
     directory_owner::WrongDirectory,
     doctor, logging,
     program::{self, Ended, Start},
+    readiness,
     signals::{SignalError, Signals},
     storage_server::{self, StorageServerError},
 };
@@ -68,10 +69,11 @@ async fn main() -> ExitCode {
         }
         Command::Authority(Authority::Run(run)) => match service(&run) {
             Ok(mut signals) => {
+                let world = program::with_bind_retries(world, &run.dir);
                 if let Start::Elsewhere(code) = program::start(&world, &run, &mut signals).await {
                     return code;
                 }
-                let result = authority::run(&world, &run.dir, signals.received()).await;
+                let result = authority::run_watched(&world, &run.dir, signals.received(), |_node| readiness::notify()).await;
                 end_service(&world, &run, &mut signals, result, |_| FAILED, |error| error.advice(&run.dir)).await
             }
             Err(error) => report_result(Err(error), |_| FAILED, |_| Advice::next("bursar authority run --help")),
@@ -86,10 +88,11 @@ async fn main() -> ExitCode {
         }
         Command::StorageServer(StorageServer::Run(run)) => match service(&run) {
             Ok(mut signals) => {
+                let world = program::with_bind_retries(world, &run.dir);
                 if let Start::Elsewhere(code) = program::start(&world, &run, &mut signals).await {
                     return code;
                 }
-                let result = storage_server::run_command(&world, &run.dir, signals.received()).await;
+                let result = storage_server::run_command(&world, &run.dir, signals.received(), readiness::notify).await;
                 let exit_code = storage_server::RunError::exit_code;
                 end_service(&world, &run, &mut signals, result, exit_code, |error| error.advice(&run.dir)).await
             }
@@ -106,6 +109,10 @@ async fn main() -> ExitCode {
         Command::SelfTest(options) => {
             let result = program::self_test_command(&world, &options.dir);
             report_result(result, |_| FAILED, |_| Advice::run_doctor(&options.dir))
+        }
+        Command::ManPages(pages) => {
+            rustix::process::umask(inherited_umask);
+            report_result(pages.write(Arguments::command()), |_| FAILED, |_| Advice::next("bursar man-pages --help"))
         }
         Command::Operator(command) => {
             if command.writes_public_files() {

@@ -2,12 +2,14 @@
 //!
 //! | module | purpose |
 //! |---|---|
+//! | `predecessor` | waits for the lock and the ports of the process that ran the machine before |
 //! | `self_test` | `bursar self-test`: shows that this version works on a machine |
 //! | `start` | selects the version that runs a machine, and replaces this process with it |
 //! | `trial` | runs a new version as a child process until it has proved to work, and returns to this one if it does not |
 //! | `output` | passes on the standard error of that process, and keeps its last lines |
 
 mod output;
+mod predecessor;
 mod self_test;
 mod start;
 mod trial;
@@ -17,6 +19,7 @@ use std::{env, ffi::OsStr};
 use bursar_domain::{Version, server::ProgramFacts};
 use bursar_releases::ProgramMark;
 
+pub use predecessor::with_bind_retries;
 pub use self_test::{SelfTestFailure, self_test_command};
 pub use start::{Start, continue_doctor, continue_with_selected, start};
 

@@ -93,7 +93,8 @@ pub async fn run(world: &World, root: &Path, shutdown_signal: impl Future<Output
     run_watched(world, root, shutdown_signal, |_node| ()).await
 }
 
-/// Like [`run`], and passes the started node to `watch`. Simulations use this to compare the state of nodes.
+/// Like [`run`], and passes the started node to `watch`, when its ports are bound and its ledger is open. The program then
+/// reports its readiness. Simulations use this to compare the state of nodes.
 pub async fn run_watched(
     world: &World,
     root: &Path,

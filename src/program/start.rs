@@ -11,25 +11,21 @@ use std::{
 
 use bursar_domain::{Version, text::escape_control_in_lines};
 use bursar_installer::{InstallError, ProgramDirectory};
-use bursar_net::{FileError, FileLock};
-use rustix::{
-    event::{PollFd, PollFlags, Timespec, poll},
-    process::{Pid, PidfdFlags, Signal, getppid, pidfd_open, set_parent_process_death_signal},
-};
+use bursar_net::FileError;
+use rustix::process::{Signal, getppid, set_parent_process_death_signal};
 use tokio::{process::Command, time::timeout};
 use tracing::{error, info};
 
 use super::{
     INSTALLED_VERSION, SUPERVISOR, installed_version,
+    predecessor::{is_run_elsewhere, wait_for_lock},
     trial::{RESTART, TrialEnd, TrialSupervisor},
     version_number, was_started_by_another,
 };
-use crate::{World, arguments::Run, authority::LOCK_FILE, signals::Signals};
+use crate::{World, arguments::Run, signals::Signals};
 
 /// How long a program may take to print its version.
 const VERSION_TIMEOUT: Duration = Duration::from_secs(10);
-/// How long the process of a killed supervisor may take to end, in seconds.
-const ORPHAN_END_S: i64 = 10;
 /// Exit code if no program can run the machine.
 const FAILED: u8 = 1;
 
@@ -61,11 +57,14 @@ pub async fn start(world: &World, run: &Run, signals: &mut Signals) -> Start {
     if let Some(supervisor) = env::var_os(SUPERVISOR) {
         return start_supervised(&supervisor.to_string_lossy());
     }
+    tokio::select! {
+        () = wait_for_lock(world, &run.dir) => {}
+        _ = signals.next() => return Start::Elsewhere(ExitCode::SUCCESS),
+    }
     let programs = program_directory(world, &run.dir);
     if matches!(programs.selection(), Ok(None)) {
         return Start::Here;
     }
-    wait_for_orphan(world, &run.dir).await;
     if is_run_elsewhere(world, &run.dir) {
         // The record belongs to the other process. Opening the data directory reports it.
         return Start::Here;
@@ -211,27 +210,4 @@ fn start_supervised(supervisor: &str) -> Start {
     }
     error!(supervisor, "the process that supervises this version has ended, start the service again");
     Start::Elsewhere(ExitCode::from(FAILED))
-}
-
-/// Waits for the end of a process that was supervised by a killed one. The kernel ends it, which may take a moment.
-async fn wait_for_orphan(world: &World, directory: &Path) {
-    let Err(FileError::Locked { pid: Some(pid), .. }) = lock_unchanged(world, directory) else { return };
-    let Some(pid) = i32::try_from(pid).ok().and_then(Pid::from_raw) else { return };
-    let Ok(process) = pidfd_open(pid, PidfdFlags::empty()) else { return };
-    let until_exit = move || {
-        let limit = Timespec { tv_sec: ORPHAN_END_S, tv_nsec: 0 };
-        // The caller checks whether the process has ended.
-        let _ = poll(&mut [PollFd::new(&process, PollFlags::IN)], Some(&limit));
-    };
-    let _ = world.blocking.run(until_exit).await;
-}
-
-/// Whether another process runs the machine.
-pub(super) fn is_run_elsewhere(world: &World, directory: &Path) -> bool {
-    matches!(lock_unchanged(world, directory), Err(FileError::Locked { .. }))
-}
-
-fn lock_unchanged(world: &World, directory: &Path) -> Result<Option<FileLock>, FileError> {
-    // Storage servers use the same name.
-    world.files.lock_unchanged(&directory.join(LOCK_FILE))
 }

@@ -21,7 +21,7 @@ use tokio::{
 };
 use tracing::{error, info, warn};
 
-use super::{INSTALLED_VERSION, SUPERVISOR, installed_version, output::Output, start::is_run_elsewhere};
+use super::{INSTALLED_VERSION, SUPERVISOR, installed_version, output::Output, predecessor::is_run_elsewhere};
 use crate::{World, arguments::Run, signals::Signals};
 
 /// The exit code of a supervised version that was ordered to switch. All versions must use the same one.

@@ -43,13 +43,14 @@ impl RunError {
 }
 
 /// `bursar storage-server run`. Records an exclusion in the data directory, because the doctor could not detect it on a stopped
-/// server.
+/// server. Calls `on_listening` each time the server has bound its ports: at its start, and after it has joined.
 pub async fn run_command(
     world: &World,
     root: &Path,
     shutdown_signal: impl Future<Output = &'static str>,
+    on_listening: impl FnMut(),
 ) -> Result<Ended, RunError> {
-    let ended = run(world, root, shutdown_signal).await;
+    let ended = run_watched(world, root, shutdown_signal, on_listening).await;
     if let Err(RunError::Member(MemberError::Excluded)) = &ended
         && let Err(error) = DataDirectory::open(Arc::clone(&world.files), root).and_then(|directory| directory.record_exclusion())
     {
@@ -64,6 +65,15 @@ pub async fn run_command(
 ///
 /// Dropping the future at any time stops the server, and leaves its files consistent.
 pub async fn run(world: &World, root: &Path, shutdown_signal: impl Future<Output = &'static str>) -> Result<Ended, RunError> {
+    run_watched(world, root, shutdown_signal, || ()).await
+}
+
+async fn run_watched(
+    world: &World,
+    root: &Path,
+    shutdown_signal: impl Future<Output = &'static str>,
+    on_listening: impl FnMut(),
+) -> Result<Ended, RunError> {
     let directory = Arc::new(DataDirectory::open(Arc::clone(&world.files), root)?);
     let _lock = directory.lock()?;
     let server = Arc::new(directory.server()?);
@@ -77,7 +87,7 @@ pub async fn run(world: &World, root: &Path, shutdown_signal: impl Future<Output
             info!("shutting down to switch to another version");
             Ok(Ended::Switch)
         }
-        Err(reason) = serve(world, &directory, &server, &programs) => {
+        Err(reason) = serve(world, &directory, &server, &programs, on_listening) => {
             error!(%reason, "server failed");
             Err(reason)
         }
@@ -90,6 +100,7 @@ async fn serve(
     directory: &Arc<DataDirectory>,
     server: &Arc<Server>,
     programs: &Arc<dyn Programs>,
+    mut on_listening: impl FnMut(),
 ) -> Result<Infallible, RunError> {
     let transport = &world.transport;
     loop {
@@ -102,6 +113,7 @@ async fn serve(
             source,
             settings: directory.root().join(SETTINGS_FILE).display().to_string(),
         })?;
+        on_listening();
         let control = &server.settings.advertised.primary;
         match membership {
             None => {

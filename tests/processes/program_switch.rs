@@ -16,6 +16,7 @@ use rustix::process::{Pid, Signal, kill_process};
 
 use crate::support::{
     BURSAR, Fleet, is_alive,
+    notify::NotifySocket,
     ownership::give_to_service,
     program::{bursar, doctor},
     site, stderr_of, until,
@@ -163,14 +164,18 @@ async fn node_switches_to_another_version_and_keeps_its_data() {
     set_probation(programs.directory.root(), SHORT_PROBATION);
     programs.add(NEXT, next_program());
     programs.order_switch().await;
-    fleet.restart(NODE);
+    let manager = NotifySocket::in_folder(fleet.folder());
+    fleet.restart_with(NODE, &[manager.variable()]);
+    manager.wait_for_ready().await;
     assert_runs(&fleet, NEXT).await;
     until("the version is confirmed", async || (programs.selection().selected == version(NEXT)).then_some(())).await;
     assert_ne!(programs.running_pid(), Some(fleet.node(NODE).pid()), "the former version supervises it");
     fleet.stop(NODE);
 
     // From now on, the process continues with that version itself.
-    fleet.restart(NODE);
+    manager.assert_empty();
+    fleet.restart_with(NODE, &[manager.variable()]);
+    manager.wait_for_ready().await;
     assert_runs(&fleet, NEXT).await;
     assert_eq!(programs.running_pid(), Some(fleet.node(NODE).pid()));
     fleet.stop(NODE);
@@ -181,7 +186,10 @@ async fn version_that_ends_is_replaced_by_the_former_one() {
     let (mut fleet, programs) = stopped_node().await;
     programs.add_script(NEXT, "echo 'error: no such library' >&2; exit 3");
     programs.order_switch().await;
-    fleet.restart(NODE);
+    let manager = NotifySocket::in_folder(fleet.folder());
+    fleet.restart_with(NODE, &[manager.variable()]);
+    manager.wait_for_ready().await;
+    assert!(programs.selection().failed.is_some(), "a supervisor is not ready before it runs the node itself");
     assert_returned(&fleet, &programs, Failure::Start, "it ended with exit status: 3\nerror: no such library").await;
     fleet.stop(NODE);
     // The version is not tried again.

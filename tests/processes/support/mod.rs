@@ -10,6 +10,7 @@ pub mod mounts;
 pub mod namespaces;
 pub mod network;
 pub mod no_quorum;
+pub mod notify;
 pub mod ownership;
 pub mod pages;
 pub mod pause;
