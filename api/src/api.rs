@@ -32,6 +32,7 @@ use crate::{
     parameters::{self, Moment},
     passwords::Passwords,
     past_versions::PastVersions,
+    quota::{Quota, QuotaLimits},
     refusals::Refusals,
     release_files::ReleaseFiles,
     resource::View,
@@ -84,8 +85,10 @@ pub(crate) struct Shared {
     pub(crate) unauthenticated_permits: Semaphore,
     /// Permits for requests of devices.
     pub(crate) device_permits: Semaphore,
-    /// Permits for event streams.
-    pub(crate) stream_permits: Arc<Semaphore>,
+    /// Open event streams.
+    pub(crate) streams: Arc<Quota>,
+    /// Bytes of request bodies and unread responses.
+    pub(crate) buffers: Arc<Quota>,
     pub(crate) transfers: Arc<Transfers>,
     pub(crate) route_permissions: RoutePermissions,
     pub(crate) refusals: Refusals,
@@ -119,7 +122,16 @@ impl Service {
             permits: Semaphore::new(api.config.requests_max),
             unauthenticated_permits: Semaphore::new(api.config.unauthenticated_requests_max),
             device_permits: Semaphore::new(api.config.device_requests_max),
-            stream_permits: Arc::new(Semaphore::new(api.config.streams_max)),
+            streams: Quota::new(QuotaLimits {
+                node: api.config.streams_max,
+                caller: api.config.streams_per_caller_max,
+                guaranteed: 0,
+            }),
+            buffers: Quota::new(QuotaLimits {
+                node: api.config.buffer_bytes_max,
+                caller: api.config.buffer_bytes_per_caller_max,
+                guaranteed: api.config.buffer_bytes_guaranteed,
+            }),
             transfers: Transfers::new(api.config.transfers_max),
             route_permissions,
             refusals: Refusals::default(),
@@ -132,13 +144,14 @@ impl Service {
 
     /// Acquires a permit for a request of an authenticated client.
     pub(crate) fn permit(&self) -> Result<SemaphorePermit<'_>, Failure> {
-        self.permits.try_acquire().map_err(|_| Failure::overloaded("This node is processing too many requests."))
+        self.permits.try_acquire().map_err(|_| Failure::at_limit(self.config.requests_max, "concurrent requests"))
     }
 
     /// Acquires a permit for a request whose client is not authenticated, or not yet.
     pub(crate) fn unauthenticated_permit(&self) -> Result<SemaphorePermit<'_>, Failure> {
         let permit = self.unauthenticated_permits.try_acquire();
-        permit.map_err(|_| Failure::overloaded("This node is processing too many requests without a known token."))
+        permit
+            .map_err(|_| Failure::at_limit(self.config.unauthenticated_requests_max, "concurrent requests without a known token"))
     }
 
     /// The current ledger time, which deadlines in the ledger are compared with.

@@ -42,7 +42,7 @@ impl Caller {
         }
     }
 
-    /// The user, or the token if it belongs to none. All tokens of a user share the limits on transfers.
+    /// The user, or the token if it belongs to none. All tokens of a user share the limits of a caller.
     pub(crate) fn owner(self) -> ObjectRef {
         self.user.map_or_else(|| self.token.into(), ObjectRef::from)
     }
@@ -109,7 +109,7 @@ pub(crate) async fn guard(AxumState(service): AxumState<Service>, mut request: R
     let response = match authorized {
         Ok(caller) => {
             request.extensions_mut().insert(caller);
-            next.run(request).await
+            service.run_buffered(caller, request, next).await?
         }
         Err(failure) => failure.into_response(),
     };
@@ -124,11 +124,13 @@ pub(crate) async fn admit_unauthenticated(
     next: Next,
 ) -> Result<Response, Failure> {
     let known = secret_hash(request.headers()).and_then(|secret| service.caller_with_secret(secret, service.deadline()));
-    let _permit = if matches!(known, Ok(Some(_))) { service.permit()? } else { service.unauthenticated_permit()? };
-    let response = next.run(request).await;
-    if let Ok(Some(caller)) = known {
-        service.count_refusal(caller, &response);
-    }
+    let Ok(Some(caller)) = known else {
+        let _permit = service.unauthenticated_permit()?;
+        return Ok(next.run(request).await);
+    };
+    let _permit = service.permit()?;
+    let response = service.run_buffered(caller, request, next).await?;
+    service.count_refusal(caller, &response);
     Ok(response)
 }
 
@@ -139,7 +141,7 @@ pub(crate) async fn admit_device(
     next: Next,
 ) -> Result<Response, Failure> {
     let permit = service.device_permits.try_acquire();
-    let _permit = permit.map_err(|_| Failure::overloaded("This node is processing too many device requests."))?;
+    let _permit = permit.map_err(|_| Failure::at_limit(service.config.device_requests_max, "concurrent device requests"))?;
     Ok(next.run(request).await)
 }
 

@@ -9,7 +9,7 @@ pub(crate) const SESSION_MS: u64 = 12 * 60 * 60 * 1_000;
 /// A session expires after this time without use, in milliseconds.
 pub(crate) const SESSION_IDLE_MS: u64 = 30 * 60 * 1_000;
 /// Password hashes that are running or waiting.
-pub(crate) const PASSWORD_HASHES_MAX: usize = 32;
+pub const PASSWORD_HASHES_MAX: usize = 32;
 /// Password hashes that run at the same time.
 pub(crate) const PASSWORD_HASHES_RUNNING_MAX: usize = 2;
 
@@ -30,11 +30,21 @@ pub struct Config {
     pub unauthenticated_body_bytes_max: usize,
     /// Timeout for receiving a request body.
     pub body_timeout: Duration,
+    /// Memory for the request bodies and unread responses of all authenticated callers.
+    pub buffer_bytes_max: usize,
+    /// The part of it that one user, or one token without a user, can use.
+    pub buffer_bytes_per_caller_max: usize,
+    /// What each caller can use even if the others use all of it, so that an administrator can still revoke their tokens.
+    pub buffer_bytes_guaranteed: usize,
+    /// Objects of each kind that the API creates. Devices have their own limit.
+    pub objects_per_kind_max: usize,
     /// Past versions of the state that are being built or cached. Each needs as much memory as the current state, and building it
     /// takes CPU time.
     pub past_versions_max: usize,
     /// Concurrent event streams.
     pub streams_max: usize,
+    /// Concurrent event streams of one user, or of one token without a user.
+    pub streams_per_caller_max: usize,
     /// Approximate size of the journal page that an event stream keeps in memory.
     pub stream_page_bytes: usize,
     /// Write timeout of an event stream.
@@ -61,8 +71,13 @@ impl Default for Config {
             body_bytes_max: 1 << 20,
             unauthenticated_body_bytes_max: 8 << 10,
             body_timeout: Duration::from_secs(10),
+            buffer_bytes_max: 256 << 20,
+            buffer_bytes_per_caller_max: 64 << 20,
+            buffer_bytes_guaranteed: 256 << 10,
+            objects_per_kind_max: 100_000,
             past_versions_max: 2,
             streams_max: 1_024,
+            streams_per_caller_max: 256,
             stream_page_bytes: 64 << 10,
             stream_write_timeout: Duration::from_secs(30),
             transfers_max: 32,

@@ -29,6 +29,8 @@ const INVALID_PAGE_TOKEN: &str = "invalid_page_token";
 const NOT_ACCEPTABLE: &str = "not_acceptable";
 /// The request body did not arrive before the timeout. Status 408.
 const TOO_SLOW: &str = "too_slow";
+/// The cluster has reached the limit of objects of a kind. Status 409.
+const TOO_MANY_OBJECTS: &str = "too_many_objects";
 
 /// An error response: the problem document and additional headers.
 #[derive(Debug)]
@@ -85,6 +87,13 @@ impl Failure {
         let detail = format!("The request body exceeds {bytes_max} bytes.");
         Self::new(StatusCode::PAYLOAD_TOO_LARGE, code::TOO_LARGE, "Request too large", detail)
             .hint("Split it into smaller requests.")
+    }
+
+    /// `kind` is in the plural.
+    pub(crate) fn too_many_objects(kind: &str, max: usize) -> Self {
+        let detail = format!("The cluster has reached the limit of {max} {kind}.");
+        Self::new(StatusCode::CONFLICT, TOO_MANY_OBJECTS, "Too many objects", detail)
+            .hint(&format!("Remove {kind} that are no longer needed."))
     }
 
     pub(crate) fn too_slow() -> Self {
@@ -191,6 +200,11 @@ impl Failure {
             .hint("Nothing was changed. Retry after the time in Retry-After, or use another node.")
             .fate(Fate::NotDone)
             .retry_after_ms(DEFAULT_RETRY_AFTER_MS)
+    }
+
+    /// Like [`overloaded`](Self::overloaded), for a limit of `max` times `what`.
+    pub(crate) fn at_limit(max: usize, what: &str) -> Self {
+        Self::overloaded(&format!("This node has reached its limit of {max} {what}."))
     }
 
     pub(crate) fn stopping() -> Self {

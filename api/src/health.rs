@@ -131,7 +131,6 @@ impl Service {
         let in_progress = self.config.requests_max.saturating_sub(self.permits.available_permits());
         let unauthenticated =
             self.config.unauthenticated_requests_max.saturating_sub(self.unauthenticated_permits.available_permits());
-        let streams = self.config.streams_max.saturating_sub(self.stream_permits.available_permits());
         page.single("bursar_http_requests_under_way", "gauge", "Requests in progress.", in_progress);
         page.single(
             "bursar_http_strangers_under_way",
@@ -139,7 +138,8 @@ impl Service {
             "Requests of unauthenticated clients in progress.",
             unauthenticated,
         );
-        page.single("bursar_streams_open", "gauge", "Open event streams.", streams);
+        page.single("bursar_streams_open", "gauge", "Open event streams.", self.streams.total());
+        page.single("bursar_http_buffer_bytes", "gauge", "Memory for request bodies and unread responses.", self.buffers.total());
         page.single("bursar_transfers_open", "gauge", "Release files being uploaded or downloaded.", self.transfers.count());
         page.single("bursar_revision", "gauge", "Last revision applied by this node.", state.revision());
         page.single("bursar_epoch", "gauge", "Epoch of the ledger; rises with each restore or recovery.", state.epoch());

@@ -12,6 +12,7 @@
 mod api;
 mod authentication;
 mod authority;
+mod buffers;
 mod config;
 mod etag;
 mod events;
@@ -24,11 +25,13 @@ mod mutation;
 mod mutation_handler;
 mod node;
 mod nouns;
+mod object_limit;
 mod openapi;
 mod parameters;
 mod parsing;
 mod passwords;
 mod past_versions;
+mod quota;
 mod refusals;
 mod release_files;
 mod resource;
@@ -47,7 +50,7 @@ pub use authority::{
     Applied, Authority, BelowFloor, Consistency, JournalError, NodeStatus, PeerStatus, RaftRole, ReadError, RequestOutcome,
     StateAtError, SubmitError, TransferError, Unavailability,
 };
-pub use config::{Config, ServeLimits};
+pub use config::{Config, PASSWORD_HASHES_MAX, ServeLimits};
 pub use fleet::Fleet;
 pub use health::RemoteAddress;
 pub use openapi::openapi;

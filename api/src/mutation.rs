@@ -7,11 +7,14 @@ use axum::{
 };
 use bursar_domain::{Actor, Command, Cursor, ExpectedRevision, Hash, RequestId, Submission};
 use bursar_wire::{header::IDEMPOTENCY_KEY, query::MutationQuery};
-use http_body_util::{BodyExt, LengthLimitError, Limited};
+use http_body_util::BodyExt;
 use serde::de::DeserializeOwned;
 use tokio::time::{Instant, timeout};
 
-use crate::{api::Service, authentication::Caller, config::Config, etag, failure::Failure, parameters::Parameters, parsing};
+use crate::{
+    api::Service, authentication::Caller, buffers::Buffer, config::Config, etag, failure::Failure, parameters::Parameters,
+    parsing,
+};
 
 /// The caller, idempotency key, precondition and deadline of a change request.
 #[derive(Clone, Debug)]
@@ -93,7 +96,7 @@ async fn receive(request: Request, service: &Service, actor: Actor) -> Result<(C
     // The founder is not authenticated, so the lower limit applies.
     let Config { body_bytes_max, unauthenticated_body_bytes_max, .. } = service.config;
     let bytes_max = if actor == Actor::Founder { unauthenticated_body_bytes_max } else { body_bytes_max };
-    let bytes = collect(body, bytes_max, service).await?;
+    let bytes = collect(body, bytes_max, parts.extensions.get(), service).await?;
     let fingerprint = fingerprint(&parts.method, &parts.uri, &parts.headers, &bytes);
     Ok((Call { actor, request, fingerprint, if_match, dry_run, deadline }, bytes))
 }
@@ -119,18 +122,30 @@ fn fingerprint(method: &Method, uri: &Uri, headers: &HeaderMap, body: &[u8]) -> 
     Hash(*hasher.finalize().as_bytes())
 }
 
-async fn collect(body: Body, bytes_max: usize, service: &Service) -> Result<Bytes, Failure> {
+/// Reads a body. Requests without a token have no `buffer`: they are few, and their bodies are small.
+async fn collect(mut body: Body, bytes_max: usize, buffer: Option<&Buffer>, service: &Service) -> Result<Bytes, Failure> {
     let too_large = || Failure::too_large(bytes_max as u64);
     // A declared size is checked before the body is read.
     if body.size_hint().lower() > bytes_max as u64 {
         return Err(too_large());
     }
-    match timeout(service.config.body_timeout, Limited::new(body, bytes_max).collect()).await {
-        Ok(Ok(collected)) => Ok(collected.to_bytes()),
-        Ok(Err(error)) if error.is::<LengthLimitError>() => Err(too_large()),
-        Ok(Err(error)) => Err(Failure::malformed(format!("Cannot read the request body: {error}."))),
-        Err(_) => Err(Failure::too_slow()),
-    }
+    let read = async {
+        // Frames are copied, because a small one can keep a whole read buffer of the connection in memory.
+        let mut bytes = Vec::new();
+        while let Some(frame) = body.frame().await {
+            let frame = frame.map_err(|error| Failure::malformed(format!("Cannot read the request body: {error}.")))?;
+            let Some(data) = frame.data_ref() else { continue };
+            if bytes.len() + data.len() > bytes_max {
+                return Err(too_large());
+            }
+            if let Some(buffer) = buffer {
+                buffer.grow(data.len())?;
+            }
+            bytes.extend_from_slice(data);
+        }
+        Ok(Bytes::from(bytes))
+    };
+    timeout(service.config.body_timeout, read).await.map_err(|_elapsed| Failure::too_slow())?
 }
 
 fn is_json(headers: &HeaderMap) -> bool {

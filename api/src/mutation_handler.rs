@@ -137,6 +137,7 @@ impl Service {
     pub(crate) async fn submit_or_dry_run(&self, call: Call, command: Command) -> Result<MutationResult, Failure> {
         let deadline = call.deadline;
         let submission = self.submission(&call, command)?;
+        self.check_object_limit(&submission, deadline).await?;
         if call.dry_run {
             let DryRunDecision { outcome, records, state, .. } = self.decide_dry_run(submission, deadline).await?;
             return Ok(MutationResult { outcome, source: OutcomeSource::Predicted { records, warnings: Vec::new() }, state });

@@ -42,7 +42,7 @@ impl Passwords {
     pub(crate) fn acquire_permit(&self, network: ClientNetwork) -> Result<SemaphorePermit<'_>, Failure> {
         let group = usize::from(Hash::of(network.to_string().as_bytes()).0[0]) % NETWORK_GROUPS;
         let permit = self.network_permits[group].try_acquire();
-        permit.map_err(|_| Failure::overloaded("This node is checking too many passwords from this network."))
+        permit.map_err(|_| Failure::at_limit(PASSWORD_HASHES_MAX / 2, "password checks for this network"))
     }
 
     /// Hashes a new password, if there is one. `pointer` locates it in the request.
@@ -84,7 +84,8 @@ impl Passwords {
         work: impl FnOnce(&PasswordHasher) -> T + Send + 'static,
     ) -> Result<T, Failure> {
         let overloaded = || Failure::overloaded("This node is checking too many passwords.");
-        let permit = Arc::clone(&self.permits).try_acquire_owned().map_err(|_| overloaded())?;
+        let permit = Arc::clone(&self.permits).try_acquire_owned();
+        let permit = permit.map_err(|_| Failure::at_limit(PASSWORD_HASHES_MAX, "password checks"))?;
         let running_permit = timeout_at(deadline, Arc::clone(&self.running_permits).acquire_owned()).await;
         let running_permit = running_permit.map_err(|_elapsed| overloaded())?.expect("the semaphore is never closed");
         let hasher = Arc::clone(&self.hasher);

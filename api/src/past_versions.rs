@@ -72,7 +72,7 @@ impl PastVersions {
         if versions.len() >= self.versions_max {
             let settled = versions.iter().filter(|(_, version)| version.is_settled());
             let oldest = settled.min_by_key(|(_, version)| version.last_used).map(|(revision, _)| *revision);
-            let oldest = oldest.ok_or_else(|| Failure::overloaded("This node is building too many past versions."))?;
+            let oldest = oldest.ok_or_else(|| Failure::at_limit(self.versions_max, "past versions that are being built"))?;
             versions.remove(&oldest);
         }
         let (sender, result) = watch::channel(None);

@@ -53,10 +53,10 @@ impl Transfers {
         };
         let mut by_caller = self.by_caller();
         if by_caller.get(&caller).is_some_and(|own| *own >= share.max(1)) {
-            return Err(Failure::overloaded("This client is transferring too many release files at this node."));
+            return Err(Failure::at_limit(share.max(1), "transfers of release files for this client"));
         }
         if by_caller.values().sum::<usize>() >= max {
-            return Err(Failure::overloaded("This node is transferring too many release files."));
+            return Err(Failure::at_limit(max, "transfers of release files"));
         }
         *by_caller.entry(caller).or_default() += 1;
         Ok(TransferPermit { transfers: Arc::clone(self), caller })

@@ -24,6 +24,7 @@ use crate::{
     lost_history::LossReporter,
     member_client::{CallFailure, MemberClient},
     probes,
+    report_budget::ReportBudget,
 };
 
 /// The communication of an authority node with the storage servers. Clones share their state.
@@ -43,6 +44,7 @@ pub(crate) struct Shared {
     pub(crate) meter: Arc<Meter>,
     pub(crate) disks: NodeDisks,
     pub(crate) losses: LossReporter,
+    pub(crate) report_budget: ReportBudget,
 }
 
 impl Fleet {
@@ -61,6 +63,7 @@ impl Fleet {
             meter: Arc::default(),
             disks: NodeDisks::new(disk),
             losses: LossReporter::default(),
+            report_budget: ReportBudget::default(),
         }))
     }
 

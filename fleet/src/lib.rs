@@ -14,6 +14,7 @@
 //! | [`Fleet`] | the handle: requests to storage servers, and background tasks |
 //! | `control_port`, `feed` | the control port: admission of storage servers, and the record feed |
 //! | `requests`, `status_updates` | requests of storage servers, and their reports for the ledger |
+//! | `report_budget` | the limit on what each storage server writes to the log |
 //! | `heartbeats` | heartbeats of storage servers: forwarding to the leader, its observations, counters |
 //! | `probes` | port probes by every node, the leader's reachability matrix, latency |
 //! | `failure_detection` | detection of failed servers, and free disk space of the authority nodes |
@@ -40,6 +41,7 @@ mod leader_rpc;
 mod lost_history;
 mod member_client;
 mod probes;
+mod report_budget;
 mod requests;
 mod status_updates;
 mod upgrades;
@@ -50,4 +52,5 @@ pub use fleet::Fleet;
 pub use heartbeats::Observations;
 pub use join::{IssueError, Issuer};
 pub use lost_history::{ServerPosition, server_positions};
+pub use report_budget::{REPORT_BURST, REPORT_UNIT_BYTES, REPORTS_PER_SECOND};
 pub use upgrades::{assignment, is_needed, missing_release, server_assignment, signed_release};

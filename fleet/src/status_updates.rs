@@ -32,7 +32,12 @@ impl Shared {
             planned_on: None,
             command: command(server, update),
         };
-        submission.fingerprint = Hash::of(&encode(&submission));
+        let encoded = encode(&submission);
+        if let Err(exhausted) = self.report_budget.charge(server, encoded.len(), Instant::now()) {
+            // Not `Refused`: the server would drop the update.
+            return ServerResponse::Unavailable { detail: exhausted.to_string() };
+        }
+        submission.fingerprint = Hash::of(&encoded);
         match self.node.submit(submission, Instant::now() + COMMIT_TIMEOUT).await {
             Ok(applied) => match applied.outcome {
                 Ok(_) => {

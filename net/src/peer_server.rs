@@ -86,7 +86,15 @@ impl PeerPort {
         reader.set_bytes_max(bytes_max);
         writer.set_bytes_max(bytes_max);
         // Connections of unauthenticated clients may be evicted when the port is full.
-        let _in_use = needs_credential(hello.lane).then(|| activity.work());
+        let member = hello.from.filter(|_| needs_credential(hello.lane));
+        let _in_use = match member.map(|member| activity.work_for(member)).transpose() {
+            Ok(in_use) => in_use,
+            Err(limit) => {
+                let peer = member.map(|member| member.to_string());
+                info!(%remote, peer, limit, "peer refused: it has reached the limit of connections per member. Restart it");
+                return;
+            }
+        };
         self.lanes.serve(hello, reader, writer).await;
     }
 }

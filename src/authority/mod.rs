@@ -28,7 +28,7 @@ pub use directory::{CA_FILE, DataDirectory, DirectoryError, LOCK_FILE, NewNode};
 pub use identity::Identity;
 pub use join::{JoinError, Joining, join};
 pub use members::Members;
-pub use run::{RunError, run, run_watched};
+pub use run::{CONTROL_CONNECTIONS_MAX, CONTROL_CONNECTIONS_PER_ADDRESS_MAX, RunError, run, run_watched};
 pub use stores::{StoreError, Stores, check_stores_exist, compare_stores, open_ledger, open_log};
 
 /// Validity period of a cluster's certificate authority.

@@ -33,10 +33,10 @@ use crate::{World, program::Ended};
 
 /// Memory for the most recent Raft log entries, which followers need.
 const LOG_CACHE_BYTES: u64 = 64 << 20;
-/// Connection limits of the control port. Each storage server has two connections, and many servers may share an address behind
-/// NAT.
-const CONTROL_CONNECTIONS_MAX: usize = 8_192;
-const CONTROL_CONNECTIONS_PER_ADDRESS_MAX: usize = 2_048;
+/// Connections of the control port. Each storage server has two.
+pub const CONTROL_CONNECTIONS_MAX: usize = 8_192;
+/// Many servers may share an address behind NAT, and connect at the same time.
+pub const CONTROL_CONNECTIONS_PER_ADDRESS_MAX: usize = 2_048;
 /// How long the node may take to shut down.
 const DRAIN_TIMEOUT: Duration = Duration::from_secs(10);
 

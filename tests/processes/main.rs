@@ -19,6 +19,7 @@ mod install_manual;
 mod interrupted_setup;
 mod joining_refused;
 mod leadership_transfer;
+mod limits;
 mod many_servers;
 mod namespaces;
 mod open_files;

@@ -1,9 +1,11 @@
 //! Many storage servers with one authority node: events reach the disks of all servers soon, and each server costs little memory.
+//!
+//! The node starts with a shell's default limit of open files. `BURSAR_TEST_SERVERS` sets the number of servers.
 
 use std::{
-    fs,
+    env, fs,
     path::Path,
-    sync::Arc,
+    sync::{Arc, LazyLock},
     thread,
     time::{Duration, Instant},
 };
@@ -27,12 +29,19 @@ use bursar_wire::{
 };
 use tokio::task::JoinSet;
 
-use crate::support::{Fleet, until, within_timeout};
+use crate::support::{Fleet, memory_of, program::Background, shell::Shell, until, within_timeout};
 
-const SERVERS: usize = 200;
-/// The number of servers that are added at the same time.
-const CONCURRENT_JOINS: usize = 20;
-/// The time within which all servers must have an event. An idle machine needs a small part of it.
+/// The number of servers in the test suite. Their connections exceed the control port's share of [`OPEN_FILES`].
+const SERVERS_DEFAULT: usize = 200;
+static SERVERS: LazyLock<usize> = LazyLock::new(|| {
+    env::var("BURSAR_TEST_SERVERS").map_or(SERVERS_DEFAULT, |text| text.parse().expect("BURSAR_TEST_SERVERS is a number"))
+});
+/// The soft limit of open files that the node starts with.
+const OPEN_FILES: usize = 1_024;
+/// The number of servers that are added at the same time. On a busy machine, more would exceed the timeout of a request.
+const CONCURRENT_JOINS: usize = 5;
+/// The time within which each [`SERVERS_DEFAULT`] servers must have an event.
+/// An idle machine needs a small part of it.
 const DELAY_MAX: Duration = Duration::from_secs(5);
 /// The number of attempts until all servers must have had an event in time.
 const ATTEMPTS_MAX: usize = 5;
@@ -52,7 +61,7 @@ struct Servers {
 impl Servers {
     /// Initialises all servers.
     fn init_all(folder: &Path, license: &MasterLicenseKey) -> Self {
-        let numbers: Vec<_> = (0..SERVERS).collect();
+        let numbers: Vec<_> = (0..*SERVERS).collect();
         let threads = thread::available_parallelism().map_or(1, usize::from);
         let initialised: Vec<_> = thread::scope(|scope| {
             let init_chunk =
@@ -76,18 +85,15 @@ impl Servers {
         self.tasks.shutdown().await;
     }
 
-    /// The revision that every server has stored; `None` if a server has stored none.
-    fn lowest_revision(&self) -> Option<Revision> {
-        let positions = self.all.iter().map(|(directory, server)| {
-            let saved = directory.projection_file(server).load().expect("the stored data is valid");
-            saved.map(|saved| saved.position.revision)
-        });
-        positions.min().flatten()
-    }
-
     /// Waits until all servers have stored a revision.
     async fn wait_for_revision(&self, revision: Revision) {
-        until("all servers have stored the revision", async || (self.lowest_revision() >= Some(revision)).then_some(())).await;
+        for (directory, server) in &self.all {
+            until("a server has stored the revision", async || {
+                let saved = directory.projection_file(server).load().expect("the stored data is valid")?;
+                (saved.position.revision >= revision).then_some(())
+            })
+            .await;
+        }
     }
 }
 
@@ -164,14 +170,23 @@ async fn add_all(fleet: &Fleet, servers: &Servers) {
         adding.join_all().await;
     }
     // Wait in steps, because the timeout of `until` is too short for all servers at once.
-    for expected in (CONCURRENT_JOINS..=SERVERS).step_by(CONCURRENT_JOINS) {
-        until(&format!("{expected} have joined"), async || {
-            let query = ListQuery { limit: Some(1_000), ..ListQuery::default() };
-            let all = client.page::<servers::Server>("servers", &query).await.ok()?.items;
-            let online = all.iter().filter(|server| server.condition == ServerCondition::Online).count();
-            (online >= expected).then_some(())
-        })
-        .await;
+    for expected in (CONCURRENT_JOINS..*SERVERS).step_by(CONCURRENT_JOINS).chain([*SERVERS]) {
+        let have_joined = async || (fleet.find_metric(1, "bursar_fleet_servers_heard").await? >= expected as u64).then_some(());
+        until(&format!("{expected} have joined"), have_joined).await;
+    }
+    until("all servers are online", async || (count_online(fleet).await? == *SERVERS).then_some(())).await;
+}
+
+async fn count_online(fleet: &Fleet) -> Option<usize> {
+    let (client, mut online) = (fleet.client(), 0);
+    let mut query = ListQuery { limit: Some(1_000), ..ListQuery::default() };
+    loop {
+        let page = client.page::<servers::Server>("servers", &query).await.ok()?;
+        online += page.items.iter().filter(|server| server.condition == ServerCondition::Online).count();
+        query.page_token = page.next_page_token;
+        if query.page_token.is_none() {
+            return Some(online);
+        }
     }
 }
 
@@ -198,51 +213,66 @@ async fn cause_event(fleet: &Fleet, name: &str) -> (Instant, Revision) {
 
 /// The shortest time from receiving an event until all servers have stored it. A pause of the machine delays a measurement, so
 /// it is repeated until one is in time, at most `ATTEMPTS_MAX` times.
-async fn measure_delay(fleet: &Fleet, servers: &Servers) -> Duration {
+async fn measure_delay(fleet: &Fleet, servers: &Servers, delay_max: Duration) -> Duration {
     let mut best = Duration::MAX;
     for attempt in 1..=ATTEMPTS_MAX {
         let (received, revision) = cause_event(fleet, &format!("attempt-{attempt}")).await;
         servers.wait_for_revision(revision).await;
         let delay = received.elapsed();
-        println!("{SERVERS} servers have stored the event after {delay:.2?}");
+        println!("{} servers have stored the event after {delay:.2?}", *SERVERS);
         best = best.min(delay);
-        if best < DELAY_MAX {
+        if best < delay_max {
             break;
         }
     }
     best
 }
 
-/// The resident memory of the authority node's process, in bytes.
-fn memory(fleet: &Fleet) -> u64 {
-    let status = fs::read_to_string(format!("/proc/{}/status", fleet.node(1).pid())).expect("a running process has figures");
-    let line = status.lines().find_map(|line| line.strip_prefix("VmRSS:")).expect("its memory");
-    line.trim().trim_end_matches(" kB").parse::<u64>().expect("a number") * 1024
+/// Starts the node from a shell with the default limit of open files.
+async fn start_node(fleet: &Fleet) -> Background {
+    let line = format!("sh -c 'ulimit -Sn {OPEN_FILES}; exec bursar authority run --dir {}'", fleet.node(1).dir.display());
+    let node = Shell::in_folder(fleet.folder()).start(&line, "node.log");
+    fleet.wait_until_ready(1).await;
+    node
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn events_reach_two_hundred_servers_in_time() {
-    let mut fleet = Fleet::for_storage().await;
+async fn events_reach_many_servers_in_time() {
+    // Each server in this process has three listeners, two connections and a lock.
+    bursar_net::raise_open_files_limit();
+    let mut fleet = Fleet::single_node_never_started();
+    let node = start_node(&fleet).await;
+    fleet.create_administrator().await;
+    fleet.create_destination().await;
     let license = fs::read_to_string(fleet.node(1).dir.join("license.key")).expect("the license key");
     let license = MasterLicenseKey::parse(&license).expect("a license key");
     let mut servers = Servers::init_all(fleet.folder(), &license);
     servers.start();
+    let started = Instant::now();
     add_all(&fleet, &servers).await;
+    println!("{} servers are online after {:.2?}", *SERVERS, started.elapsed());
 
     // Measure the memory of a restarted node without servers, then with all of them.
     servers.stop().await;
-    fleet.stop(1);
-    fleet.restart(1);
-    fleet.wait_until_ready(1).await;
-    let memory_without_servers = memory(&fleet);
+    drop(node);
+    let node = start_node(&fleet).await;
+    let memory_without_servers = memory_of(node.pid(), "VmRSS");
     servers.start();
     let (_, revision) = cause_event(&fleet, "first").await;
     servers.wait_for_revision(revision).await;
-    let each = memory(&fleet).saturating_sub(memory_without_servers) / SERVERS as u64;
+    let are_connected = async || {
+        let feeds = fleet.find_metric(1, "bursar_fleet_feeds_open").await?;
+        let heard = fleet.find_metric(1, "bursar_fleet_servers_heard").await?;
+        (feeds.min(heard) >= *SERVERS as u64).then_some(())
+    };
+    until("all servers are connected", are_connected).await;
+    let each = memory_of(node.pid(), "VmRSS").saturating_sub(memory_without_servers) / *SERVERS as u64;
 
     println!("each takes {} KiB of the node's memory", each >> 10);
     assert!(each < MEMORY_MAX, "{each} bytes each");
-    let delay = measure_delay(&fleet, &servers).await;
-    assert!(delay < DELAY_MAX, "the shortest delay of {ATTEMPTS_MAX} attempts is {delay:?}, not below {DELAY_MAX:?}");
+    let delay_max = DELAY_MAX * u32::try_from(SERVERS.div_ceil(SERVERS_DEFAULT)).expect("a small factor");
+    let delay = measure_delay(&fleet, &servers, delay_max).await;
+    assert!(delay < delay_max, "the shortest delay of {ATTEMPTS_MAX} attempts is {delay:?}, not below {delay_max:?}");
+    assert!(!node.messages().contains("cannot accept connections"), "{}", node.messages());
     servers.stop().await;
 }

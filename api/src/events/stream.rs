@@ -17,13 +17,20 @@ use bursar_wire::{
     header::REVISION,
 };
 use tokio::{
-    sync::{OwnedSemaphorePermit, mpsc, watch},
+    sync::{mpsc, watch},
     time::{Instant, sleep_until, timeout},
 };
 use tracing::debug;
 
 use super::{EventFilter, Format, GONE_HINT};
-use crate::{api::Service, authentication::Caller, authority::JournalError, failure::Failure, response::header_value};
+use crate::{
+    api::Service,
+    authentication::Caller,
+    authority::JournalError,
+    failure::Failure,
+    quota::{QuotaPermit, Reached},
+    response::header_value,
+};
 
 /// Opens a stream of the events after `start`.
 pub(super) fn open(
@@ -39,8 +46,11 @@ pub(super) fn open(
     if start.revision < floor && format == Format::Ndjson {
         return Err(Failure::gone(start, Cursor { revision: floor, ..start }));
     }
-    let permit = service.stream_permits.clone().try_acquire_owned();
-    let permit = permit.map_err(|_| Failure::overloaded("This node has too many open event streams."))?;
+    let permit = service.streams.acquire(caller.owner(), 1).map_err(|reached| match reached {
+        Reached::Node(max) => Failure::at_limit(max, "event streams"),
+        Reached::Caller(max) => Failure::at_limit(max, "event streams for this user or service")
+            .hint("Close streams that are no longer needed, or use another node."),
+    })?;
     let (pages, receiver) = mpsc::channel(1);
     let stream = Stream {
         revisions: service.authority.revisions(),
@@ -104,7 +114,7 @@ enum End {
 }
 
 impl Stream {
-    async fn run(mut self, permit: OwnedSemaphorePermit) {
+    async fn run(mut self, permit: QuotaPermit) {
         let Err(end) = self.follow().await;
         let position = self.position;
         match end {

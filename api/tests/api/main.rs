@@ -11,6 +11,7 @@ mod document;
 mod entity_tags;
 mod export;
 mod ledger_time;
+mod limits;
 mod listener;
 mod past;
 mod permissions;

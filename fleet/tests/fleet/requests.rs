@@ -7,6 +7,7 @@ use bursar_domain::{
     server::{self, Condition, ProgramFacts, ProjectionState},
     store_point::{self, Quota, Report},
 };
+use bursar_fleet::REPORT_BURST;
 use bursar_protocol::{PortRole, ProbeOutcome, ServerRequest, ServerResponse, StatusUpdate};
 use bursar_testing::{findings, server_program};
 use bursar_wire::servers::{ContactError, ExamineError, Inspection, PathState};
@@ -114,6 +115,41 @@ async fn report_of_an_offline_server_can_be_retried() {
     joined.send_heartbeat(1).await;
     first.until_server(joined.server, Condition::Online).await;
     assert!(matches!(joined.update_status(1, "one", report()).await, ServerResponse::StatusUpdateRecorded { .. }));
+    first.stop().await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn updates_above_the_budget_are_delayed_and_not_logged() {
+    let cluster = Cluster::new();
+    let first = cluster.found().await;
+    let flooding = Joined::online(&cluster, &first, 1, DESTINATION).await;
+    let other = Joined::online(&cluster, &first, 2, DESTINATION).await;
+    // The ledger rejects these updates, but only after they are in the log. Each counts as 256 small ones.
+    let large = StatusUpdate::Program(ProgramFacts { version: "1".repeat((255 << 10) + 1), ..server_program() });
+    for number in 0..REPORT_BURST / 256 {
+        let refused = flooding.update_status(1, &format!("large-{number}"), large.clone()).await;
+        assert!(matches!(refused, ServerResponse::Refused { .. }), "{refused:?}");
+    }
+    // The budget has grown a little meanwhile.
+    for number in 0.. {
+        let answer = flooding.update_status(1, &format!("rest-{number}"), StatusUpdate::Program(server_program())).await;
+        if matches!(answer, ServerResponse::Unavailable { .. }) {
+            break;
+        }
+        assert!(number < 50, "updates are not limited");
+    }
+    let mismatch = || StatusUpdate::Projection { state: ProjectionState::Mismatched, at: Revision(9) };
+    let decided = first.node.counters().proposals_decided;
+    let delayed = flooding.update_status(1, "small", mismatch()).await;
+    assert!(matches!(&delayed, ServerResponse::Unavailable { detail } if detail.contains("limit of 4096")), "{delayed:?}");
+    assert_eq!(first.node.counters().proposals_decided, decided);
+
+    assert!(matches!(flooding.send_heartbeat(1).await, ServerResponse::HeartbeatReceived { .. }));
+    assert!(matches!(other.update_status(1, "small", mismatch()).await, ServerResponse::StatusUpdateRecorded { .. }));
+    // A server retries after a second.
+    tokio::time::advance(Duration::from_secs(1)).await;
+    assert!(matches!(flooding.update_status(1, "small", mismatch()).await, ServerResponse::StatusUpdateRecorded { .. }));
+    assert_eq!(first.node.latest().servers().get(flooding.server).unwrap().projection, ProjectionState::Mismatched);
     first.stop().await;
 }
 

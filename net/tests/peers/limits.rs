@@ -59,8 +59,12 @@ impl Port {
     }
 
     fn connect_from(&self, last_byte: u8) -> DuplexStream {
+        self.connect_from_address(&format!("10.0.0.{last_byte}"))
+    }
+
+    fn connect_from_address(&self, address: &str) -> DuplexStream {
         let (near, far) = duplex(64 * 1024);
-        let remote = SocketAddr::new(IpAddr::from([10, 0, 0, last_byte]), 1234);
+        let remote = SocketAddr::new(address.parse::<IpAddr>().unwrap(), 1234);
         self.connections.send((far, remote)).unwrap();
         near
     }
@@ -101,7 +105,7 @@ async fn connections_above_the_limits_are_closed_and_counted() {
 
     let mut other_address = port.connect_from(2);
     assert!(is_welcome(&mut other_address).await);
-    let mut fourth_of_all = port.connect_from(3);
+    let mut fourth_of_all = port.connect_from(2);
     assert!(!is_welcome(&mut fourth_of_all).await);
 
     let counts = port.meter.counts();
@@ -120,6 +124,24 @@ async fn slot_is_free_again_after_its_connection_ends() {
     }
     let counts = port.meter.counts();
     assert_eq!((counts.open, counts.accepted, counts.refused_address), (0, 10, 0));
+}
+
+#[tokio::test(start_paused = true)]
+async fn ipv6_clients_are_counted_by_their_first_64_bits() {
+    let port = Port::open(None, Arc::new(Greeter));
+    let mut same_network = ["2001:db8::1", "2001:db8::8000:0:0:2"].map(|address| port.connect_from_address(address));
+    assert!(is_welcome(&mut same_network[0]).await && is_welcome(&mut same_network[1]).await);
+    assert!(!is_welcome(&mut port.connect_from_address("2001:db8::3")).await);
+    assert!(is_welcome(&mut port.connect_from_address("2001:db8:0:1::1")).await);
+}
+
+#[tokio::test(start_paused = true)]
+async fn ipv4_mapped_clients_are_counted_by_their_address() {
+    let port = Port::open(None, Arc::new(Greeter));
+    let mut clients = [1, 2, 3].map(|number| port.connect_from_address(&format!("::ffff:10.0.0.{number}")));
+    for client in &mut clients {
+        assert!(is_welcome(client).await);
+    }
 }
 
 fn peer_port(cluster: &Cluster) -> Port {
@@ -164,6 +186,74 @@ impl ConnectionHandler for NeverReturns {
 async fn secured(cluster: &Cluster, stream: DuplexStream) -> BoxedStream {
     let peer = PeerIdentity { member: Member::authority(1), cluster: cluster.id.clone() };
     cluster.dialer(2).connector.connect(Box::new(stream), &peer).await.unwrap()
+}
+
+/// Opens the lane for log entries as an authority node. `None` if the port closes the connection before it answers.
+async fn open_lane(cluster: &Cluster, node: u64, stream: DuplexStream) -> Option<(FrameReader, FrameWriter)> {
+    let peer = PeerIdentity { member: Member::authority(1), cluster: cluster.id.clone() };
+    let secured = cluster.dialer(node).connector.connect(Box::new(stream), &peer).await.ok()?;
+    let (mut reader, mut writer) = frame::frames(secured, FRAME_BYTES_MAX);
+    let me = cluster.local_node(node);
+    let hello = Hello {
+        protocol: PROTOCOL,
+        cluster: me.cluster,
+        from: Some(me.member),
+        from_store: me.store,
+        to: Member::authority(1),
+        to_store: None,
+        lane: Lane::Append,
+    };
+    introduce(&mut reader, &mut writer, &hello).await.ok()?;
+    Some((reader, writer))
+}
+
+#[tokio::test(start_paused = true)]
+async fn member_gets_a_slot_at_a_port_full_of_new_connections() {
+    let cluster = Cluster::new("c1");
+    let port = peer_port(&cluster);
+    let started = Instant::now();
+    let [_other_network, mut oldest_of_most, _newest] = [2, 1, 1].map(|last_byte| port.connect_from(last_byte));
+    assert!(open_lane(&cluster, 2, port.connect_from(9)).await.is_some());
+    time_until_closed(&mut oldest_of_most).await;
+    assert_eq!((started.elapsed(), port.meter.counts().evicted), (Duration::ZERO, 1));
+}
+
+#[tokio::test(start_paused = true)]
+async fn flood_does_not_abort_the_handshake_of_a_known_member() {
+    let cluster = Cluster::new("c1");
+    let port = peer_port(&cluster);
+    let _first = open_lane(&cluster, 2, port.connect_from_address("2001:db8::2")).await.unwrap();
+    // Other machines in the member's network fill its limit, and the port.
+    let _neighbours = ["2001:db8::a", "2001:db8::b"].map(|address| port.connect_from_address(address));
+    let second = port.connect_from_address("2001:db8::2");
+    let _flood: Vec<_> = (1..=200).map(|last_byte| port.connect_from(last_byte)).collect();
+    assert!(open_lane(&cluster, 2, second).await.is_some());
+}
+
+#[tokio::test(start_paused = true)]
+async fn members_at_one_address_do_not_share_its_limit() {
+    let cluster = Cluster::new("c1");
+    let port = peer_port(&cluster);
+    let mut lanes = Vec::new();
+    for node in [2, 3, 4] {
+        lanes.push(open_lane(&cluster, node, port.connect_from(1)).await.unwrap());
+    }
+    // The port is full, and members are never evicted.
+    assert!(open_lane(&cluster, 5, port.connect_from(2)).await.is_none());
+    let counts = port.meter.counts();
+    assert_eq!((counts.open, counts.evicted, counts.refused_full), (3, 0, 1));
+}
+
+#[tokio::test(start_paused = true)]
+async fn connections_of_a_member_are_limited_across_addresses() {
+    let cluster = Cluster::new("c1");
+    let port = peer_port(&cluster);
+    let _first = open_lane(&cluster, 2, port.connect_from(1)).await.unwrap();
+    let _second = open_lane(&cluster, 2, port.connect_from(2)).await.unwrap();
+    let (mut third, _writer) = open_lane(&cluster, 2, port.connect_from(3)).await.unwrap();
+    let ended = tokio::time::timeout(LIMITS.handshake_timeout, third.receive_raw()).await;
+    assert!(matches!(ended, Ok(Err(_))), "the third connection stays open");
+    assert_eq!(port.meter.counts().refused_address, 1);
 }
 
 #[tokio::test(start_paused = true)]
@@ -223,19 +313,7 @@ async fn oversized_hello_is_refused_without_reading_it() {
 async fn shutdown_ends_lanes_immediately() {
     let cluster = Cluster::new("c1");
     let port = peer_port(&cluster);
-    let secured = secured(&cluster, port.connect_from(1)).await;
-    let (mut reader, mut writer) = frame::frames(secured, FRAME_BYTES_MAX);
-    let me = cluster.local_node(2);
-    let hello = Hello {
-        protocol: PROTOCOL,
-        cluster: me.cluster,
-        from: Some(me.member),
-        from_store: me.store,
-        to: Member::authority(1),
-        to_store: None,
-        lane: Lane::Append,
-    };
-    introduce(&mut reader, &mut writer, &hello).await.unwrap();
+    let (mut reader, _writer) = open_lane(&cluster, 2, port.connect_from(1)).await.unwrap();
 
     let requested_at = Instant::now();
     port.trigger.request();

@@ -457,6 +457,13 @@ pub fn is_alive(pid: i32) -> bool {
     state.is_some_and(|state| (state != "Z" && state != "X") || threads > 1)
 }
 
+/// A figure of a process's memory in bytes: `VmRSS` for the resident memory, `VmHWM` for its peak.
+pub fn memory_of(pid: i32, figure: &str) -> u64 {
+    let status = std::fs::read_to_string(format!("/proc/{pid}/status")).expect("a running process has figures");
+    let line = status.lines().find_map(|line| line.strip_prefix(figure)?.strip_prefix(':')).expect("its memory");
+    line.trim().trim_end_matches(" kB").parse::<u64>().expect("a number") * 1024
+}
+
 /// A query that allows stale reads.
 pub fn stale() -> ReadQuery {
     ReadQuery::stale()
