@@ -12,6 +12,7 @@ pub(crate) mod tasks;
 use std::{
     fmt,
     sync::{Arc, Mutex, PoisonError, atomic::AtomicBool},
+    time::Duration,
 };
 
 use bursar_domain::{AuthorityNodeId, LedgerTime, Revision, State};
@@ -277,6 +278,24 @@ impl Node {
     /// Notifies of each new revision of this node's state. Revisions never decrease.
     pub fn revisions(&self) -> watch::Receiver<Revision> {
         self.0.published.revisions()
+    }
+
+    /// Waits until `find` returns something for this node's newest state. Returns `None` if the node has stopped.
+    ///
+    /// For background tasks: under constant writes it skips states, because waking for each batch slows the writes down.
+    pub async fn wait_for_state<T>(&self, mut find: impl FnMut(&State) -> Option<T>) -> Option<T> {
+        const CHECK_INTERVAL_MIN: Duration = Duration::from_millis(50);
+        let mut revisions = self.revisions();
+        loop {
+            revisions.mark_unchanged();
+            let next_check = Instant::now() + CHECK_INTERVAL_MIN;
+            let found = find(&self.latest());
+            if found.is_some() {
+                return found;
+            }
+            revisions.changed().await.ok()?;
+            tokio::time::sleep_until(next_check).await;
+        }
     }
 
     /// Reads journal records after `after` up to and including `upto`, in order: about `bytes_max` bytes, and at least one record

@@ -97,9 +97,8 @@ impl ReleaseStore {
 
     /// Waits until the releases require something else. Never returns after the node has stopped.
     async fn retention_other_than(&self, known: &Retention) -> Retention {
-        let (mut revisions, mut seen, mut next) = (self.node.revisions(), None, None);
-        let changed = revisions.wait_for(|_| {
-            let state = self.node.latest();
+        let mut seen = None;
+        let changed = self.node.wait_for_state(|state| {
             // Everything that `is_needed` depends on. Most revisions change none of it.
             let digests = [
                 state.releases().digest(),
@@ -107,15 +106,11 @@ impl ReleaseStore {
                 state.authority_nodes().digest(),
                 state.servers().digest(),
             ];
-            if seen.replace(digests) != Some(digests) {
-                next = Some(Retention::of(&state)).filter(|next| next != known);
-            }
-            next.is_some()
+            (seen.replace(digests) != Some(digests)).then(|| Retention::of(state)).filter(|next| next != known)
         });
-        let has_changed = changed.await.is_ok();
-        match next {
-            Some(next) if has_changed => next,
-            _ => pending().await,
+        match changed.await {
+            Some(next) => next,
+            None => pending().await,
         }
     }
 

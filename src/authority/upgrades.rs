@@ -82,9 +82,8 @@ impl LedgerCoordinator {
 #[async_trait]
 impl Coordinator for LedgerCoordinator {
     async fn next_assignment(&mut self) -> Assignment {
-        let mut revisions = self.node.revisions();
         loop {
-            if revisions.wait_for(|_| self.assignment(&self.node.latest()).is_some()).await.is_err() {
+            if self.node.wait_for_state(|state| self.assignment(state)).await.is_none() {
                 // The node has stopped.
                 return pending().await;
             }
