@@ -302,7 +302,6 @@ fn fleet_parts(
         pinned: world.transport.connect_to_pinned(),
         issuer: Issuer {
             cluster_key,
-            sealed_for: bursar_net::SEALED_CA_KEY,
             lifetime: NODE_LIFETIME,
             clock: Arc::clone(&world.clock),
             entropy: Arc::clone(&world.entropy),

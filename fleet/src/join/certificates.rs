@@ -5,15 +5,13 @@ use std::{sync::Arc, time::Duration};
 use bursar_domain::{ServerId, cluster::Cluster};
 use bursar_net::{
     CertificateAuthority, CertificateError, CertificateRequest, ClusterKey, Entropy, LeafProfile, Member, PeerIdentity,
-    SealError, WallClock,
+    SEALED_CA_KEY, SealError, WallClock,
 };
 
 /// Issues certificates for storage servers with the CA key, which the ledger stores sealed.
 pub struct Issuer {
     /// Unseals the CA key.
     pub cluster_key: ClusterKey,
-    /// Purpose that the CA key was sealed for.
-    pub sealed_for: &'static str,
     /// Validity period of a certificate.
     pub lifetime: Duration,
     pub clock: Arc<dyn WallClock>,
@@ -40,7 +38,7 @@ impl Issuer {
         server: ServerId,
         request: &CertificateRequest,
     ) -> Result<String, IssueError> {
-        let key = self.cluster_key.open(self.sealed_for, &cluster.sealed_ca_key)?;
+        let key = self.cluster_key.open(SEALED_CA_KEY, &cluster.sealed_ca_key)?;
         let authority = CertificateAuthority::from_pem(&cluster.ca_certificate, &String::from_utf8_lossy(&key))?;
         let profile = LeafProfile {
             identity: PeerIdentity { member: Member::server(server.0), cluster: authority.cluster().clone() },

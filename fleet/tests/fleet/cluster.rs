@@ -9,7 +9,7 @@ use bursar_domain::{
 use bursar_fleet::{DataDisk, Fleet, FleetConfig, FleetParts, Issuer, Observations};
 use bursar_net::{
     Address, Admission, ClusterKey, Credentials, Dialer, DiskVolumes, LaneHandler, LocalNode, Member, Network, NodeKey,
-    ShutdownTrigger, SystemEntropy, TlsPinnedConnector, WallClock,
+    SEALED_CA_KEY, ShutdownTrigger, SystemEntropy, TlsPinnedConnector, WallClock,
 };
 use bursar_raft::{Node, NodeConfig};
 use bursar_testing::{
@@ -21,7 +21,6 @@ use tokio::{task::JoinHandle, time::Instant};
 /// The destination of the servers.
 pub const DESTINATION: DestinationId = DestinationId(1);
 
-const SEALED_FOR: &str = "a test";
 const YEAR: Duration = Duration::from_secs(365 * 24 * 3_600);
 
 /// The deadline of an action that starts now. The clock is paused, so waiting costs no real time.
@@ -117,7 +116,6 @@ impl Cluster {
         let node = Node::start(NodeConfig::new(AuthorityNodeId(id), released_node(number)), parts).await.unwrap();
         let issuer = Issuer {
             cluster_key: self.cluster_key.clone(),
-            sealed_for: SEALED_FOR,
             lifetime: YEAR,
             clock: Arc::clone(&clock),
             entropy: Arc::new(SystemEntropy::new()),
@@ -144,7 +142,7 @@ impl Cluster {
         let ca = &self.ca.authority;
         let founding = Founding {
             ca_certificate: ca.certificate_pem().to_owned(),
-            sealed_ca_key: self.cluster_key.seal(SEALED_FOR, ca.key_pem().as_bytes(), &SystemEntropy::new()),
+            sealed_ca_key: self.cluster_key.seal(SEALED_CA_KEY, ca.key_pem().as_bytes(), &SystemEntropy::new()),
             ..Founding::by(released_node(1))
         };
         found(&first.node, founding).await;
