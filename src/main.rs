@@ -56,12 +56,12 @@ async fn main() -> ExitCode {
             report_result(result, RecoveryError::exit_code, |error| error.advice(&restore.dir, "bursar authority restore --help"))
         }
         Command::Authority(Authority::Recover(recover)) => {
-            program::continue_doctor(&world, &recover.dir).await;
+            program::continue_offline_command(&world, &recover.dir).await;
             let result = recovery::recover_command(&world, &recover).await;
             report_result(result, RecoveryError::exit_code, |error| error.advice(&recover.dir, "bursar authority recover --help"))
         }
         Command::Authority(Authority::NewSetupSecret { dir }) => {
-            program::continue_doctor(&world, &dir).await;
+            program::continue_offline_command(&world, &dir).await;
             let result = recovery::new_setup_secret_command(&world, &dir);
             report_result(result, RecoveryError::exit_code, |error| {
                 error.advice(&dir, "bursar authority new-setup-secret --help")
@@ -103,7 +103,7 @@ async fn main() -> ExitCode {
             report_result(demo::run(options).await, |_| FAILED, |error| error.advice(&folder))
         }
         Command::Doctor(options) => {
-            program::continue_doctor(&world, &options.dir).await;
+            program::continue_offline_command(&world, &options.dir).await;
             doctor::run(&world, options).await
         }
         Command::SelfTest(options) => {

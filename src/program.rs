@@ -21,7 +21,7 @@ use bursar_releases::ProgramMark;
 
 pub use predecessor::with_bind_retries;
 pub use self_test::{SelfTestFailure, self_test_command};
-pub use start::{Start, continue_doctor, continue_with_selected, start};
+pub use start::{Start, continue_offline_command, continue_with_selected, start};
 
 /// Set in a process that the installed program was replaced with: the version of the installed program.
 const INSTALLED_VERSION: &str = "BURSAR_INSTALLED_VERSION";

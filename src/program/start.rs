@@ -121,9 +121,9 @@ pub async fn continue_with_selected(world: &World, directory: &Path, signals: &m
     if signals.has_received().await { ExitCode::SUCCESS } else { ExitCode::from(RESTART) }
 }
 
-/// Continues `bursar doctor` with the version that runs the machine: after an upgrade, the installed one may not be able to read
-/// the data. Returns if this version is the right one, or must be used instead.
-pub async fn continue_doctor(world: &World, directory: &Path) {
+/// Continues a command such as `bursar doctor` with the version that runs the machine: after an upgrade, the installed one may
+/// not be able to read the data. Returns if this version is the right one, or must be used instead.
+pub async fn continue_offline_command(world: &World, directory: &Path) {
     let (programs, running) = (program_directory(world, directory), version_number());
     // The machine also runs the installed version if the record cannot be read.
     let Ok(Some(selection)) = programs.selection() else { return };
@@ -134,7 +134,7 @@ pub async fn continue_doctor(world: &World, directory: &Path) {
         Ok(program) => replace_with(program),
         Err(error) => error,
     };
-    let warning = format!("warning: version {running} checks the data of version {}: {error}", selection.selected);
+    let warning = format!("warning: version {running} opens the data of version {}: {error}", selection.selected);
     eprintln!("{}", escape_control_in_lines(&warning));
 }
 
