@@ -17,7 +17,7 @@ use tokio::{
 use crate::support::{Fleet, memory_of, pages::sections, until, within_timeout};
 
 const PAGE: &str = include_str!("../../docs/operations/limits.md");
-/// How much the peak memory of the node may grow under one client. Without limits, each kind of load takes more than 400 MiB.
+/// How much the peak memory of the node may grow under one client. Each test requests or sends 512 MiB.
 const GROWTH_MAX: u64 = 256 << 20;
 const BUFFER_BYTES: &str = "bursar_http_buffer_bytes";
 
