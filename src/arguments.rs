@@ -8,7 +8,7 @@ use std::{
 use bursar_net::Address;
 use clap::{ArgMatches, Args, CommandFactory, FromArgMatches, Parser, Subcommand, error::ErrorKind, value_parser};
 
-use crate::{directory_owner::Owner, logging::LogFormat, man_pages::ManPages, program};
+use crate::{authority::SetPeers, directory_owner::Owner, logging::LogFormat, man_pages::ManPages, program};
 
 /// Replicated authority of a private backup-storage fleet
 #[derive(Parser, Debug)]
@@ -76,6 +76,7 @@ impl Command {
                 | Authority::Run(Run { dir, .. })
                 | Authority::Restore(Restore { dir, .. })
                 | Authority::Recover(Recover { dir, .. })
+                | Authority::SetPeers(SetPeers { dir, .. })
                 | Authority::NewSetupSecret { dir },
             ) => (Owner::AuthorityNode, dir),
             Self::StorageServer(StorageServer::Init(init)) => (Owner::StorageServer, &init.dir),
@@ -109,6 +110,8 @@ pub enum Authority {
     Join(Join),
     /// Run an authority node
     Run(Run),
+    /// Set the new peer addresses of the other nodes on a stopped node, after several nodes have moved at once
+    SetPeers(SetPeers),
     /// Create the only node of a cluster from a backup, after all nodes were lost
     Restore(Restore),
     /// Make a stopped node the only member of its cluster, after the majority of the nodes was lost

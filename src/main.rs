@@ -7,7 +7,7 @@ use bursar::{
     advice::Advice,
     arguments::{Arguments, Authority, Command, Run, StorageServer, help_for},
     authority::{
-        self, CommandError,
+        self, CommandError, SetPeersError,
         recovery::{self, RecoveryError},
     },
     demo,
@@ -50,6 +50,11 @@ async fn main() -> ExitCode {
             let directory = join.dir.clone();
             let result = authority::join_command(&world, join).await;
             report_result(result, CommandError::exit_code, |error| error.advice(&directory, "bursar authority join --help"))
+        }
+        Command::Authority(Authority::SetPeers(arguments)) => {
+            program::continue_offline_command(&world, &arguments.dir).await;
+            let result = authority::set_peers_command(&world, &arguments);
+            report_result(result, SetPeersError::exit_code, |error| error.advice(&arguments.dir))
         }
         Command::Authority(Authority::Restore(restore)) => {
             let result = recovery::restore_command(&world, &restore).await;

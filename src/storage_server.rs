@@ -118,5 +118,6 @@ fn settings(arguments: &InitStorageServer) -> Settings {
             control: or_everywhere(listen_control, primary_address.port()),
         },
         advertised: Advertised { primary: primary_address.clone(), secondary: secondary_address.clone() },
+        authority: Default::default(),
     }
 }

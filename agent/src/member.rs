@@ -50,6 +50,7 @@ use crate::{
     tasks::{TaskStopped, Tasks},
 };
 
+pub use self::search::dial_known_or_newer_node;
 use self::{
     authority_connection::AuthorityConnection,
     control_port::{Lanes, PortAdmission, RequestHandler},
@@ -246,7 +247,8 @@ impl Member {
         successes: watch::Sender<u64>,
     ) -> Search {
         let dialer = self.dialer(frame_bytes_max);
-        Search::new(dialer, self.membership.authority.clone(), fleet_projection, Arc::clone(&self.environment.entropy), successes)
+        let (initial_nodes, configured) = (self.membership.authority.clone(), self.server.settings.authority.addresses.clone());
+        Search::new(dialer, initial_nodes, configured, fleet_projection, Arc::clone(&self.environment.entropy), successes)
     }
 }
 

@@ -15,6 +15,22 @@ pub struct Settings {
     pub listen: Listen,
     /// The addresses under which other machines reach the control port.
     pub advertised: Advertised,
+    #[serde(default, skip_serializing_if = "AuthoritySettings::is_empty")]
+    pub authority: AuthoritySettings,
+}
+
+/// How a storage server finds the authority.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields, default)]
+pub struct AuthoritySettings {
+    /// Control addresses of authority nodes, tried in turn with those that the server has received.
+    pub addresses: Vec<Address>,
+}
+
+impl AuthoritySettings {
+    fn is_empty(&self) -> bool {
+        self.addresses.is_empty()
+    }
 }
 
 /// The listening addresses of a storage server, each with its own port. Other machines reach `peer` and `transfer` with these
@@ -55,6 +71,8 @@ pub enum SettingsFault {
     SamePort(Address, Address),
     #[error("{0} is both the primary and the secondary address: change or remove the secondary address")]
     SameAddress(Address),
+    #[error("cannot connect to {0} in authority.addresses: use advertised.control from the settings of an authority node")]
+    AuthorityAddress(Address),
 }
 
 impl CheckedSettings for Settings {
@@ -63,7 +81,8 @@ impl CheckedSettings for Settings {
     const OTHER_TABLES: &'static [&'static str] = &[UpgradeSettings::TABLE];
 
     fn check(&self) -> Result<(), SettingsFault> {
-        let Self { name, listen: Listen { peer, transfer, control }, advertised: Advertised { primary, secondary } } = self;
+        let Self { name, listen: Listen { peer, transfer, control }, advertised: Advertised { primary, secondary }, authority } =
+            self;
         if Name::parse("name", name).is_err() {
             return Err(SettingsFault::Name(name.clone()));
         }
@@ -80,6 +99,9 @@ impl CheckedSettings for Settings {
         }
         if secondary.as_ref() == Some(primary) {
             return Err(SettingsFault::SameAddress(primary.clone()));
+        }
+        if let Some(address) = authority.addresses.iter().find(|address| address.is_unspecified() || address.port() == 0) {
+            return Err(SettingsFault::AuthorityAddress(address.clone()));
         }
         Ok(())
     }
@@ -99,6 +121,7 @@ mod tests {
             name: "store-7".into(),
             listen: Listen { peer: address("[::]:4283"), transfer: address("[::]:4286"), control: address("[::]:4288") },
             advertised: Advertised { primary: address("store-7.example:4288"), secondary: Some(address("10.0.0.7:4288")) },
+            authority: Default::default(),
         }
     }
 
@@ -146,6 +169,10 @@ mod tests {
         let transfer = address("127.0.0.1:4288");
         let same = SettingsFault::SamePort(transfer.clone(), address("[::]:4288"));
         assert_eq!(refused(&|settings| settings.listen.transfer = transfer.clone()), same);
+        for wrong in ["0.0.0.0:4288", "auth-1.example:0"].map(address) {
+            let fault = refused(&|settings| settings.authority.addresses = vec![wrong.clone()]);
+            assert_eq!(fault, SettingsFault::AuthorityAddress(wrong));
+        }
         let primary = settings().advertised.primary;
         let same = refused(&|settings| settings.advertised.secondary = Some(settings.advertised.primary.clone()));
         assert_eq!(same, SettingsFault::SameAddress(primary));

@@ -10,7 +10,7 @@ use bursar_storage::{
 };
 use openraft::SnapshotPolicy;
 
-use crate::{error::StartError, leader::rpc::LeaderRpc};
+use crate::{error::StartError, leader::rpc::LeaderRpc, network::address_override::AddressOverride};
 
 /// Configuration of a node.
 #[derive(Clone, Debug)]
@@ -37,6 +37,8 @@ pub struct NodeConfig {
     pub facts: authority_node::Facts,
     /// The members that the node received when it joined. It contacts them until its ledger contains the members.
     pub introduced: BTreeMap<AuthorityNodeId, Member>,
+    /// New peer addresses of other nodes that the ledger may not have yet.
+    pub overrides: Vec<AddressOverride>,
 }
 
 /// Limits for pending proposals on the leader. Submissions beyond them are refused at once.
@@ -70,6 +72,7 @@ impl NodeConfig {
             supported: Level::SUPPORTED,
             facts,
             introduced: BTreeMap::new(),
+            overrides: Vec::new(),
         }
     }
 

@@ -44,6 +44,7 @@ pub use error::{ReadError, RequestOutcome, StartError, SubmitError, TransferErro
 pub use leader::duty::internal_submission;
 pub use leader::rpc::LeaderRpc;
 pub use log::store::LogStore;
+pub use network::address_override::AddressOverride;
 pub use node::status::{NodeStatus, PeerStatus, RaftRole};
 pub use node::{Consistency, Node};
 pub use offline::StoppedNode;

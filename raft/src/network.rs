@@ -3,6 +3,7 @@
 //! Each kind of call has its own lane, so that it does not wait behind slower ones: replication streams and heartbeats use
 //! separate append connections, all elections share one connection, and each snapshot has its own.
 
+pub(crate) mod address_override;
 pub(crate) mod admission;
 pub(crate) mod append_client;
 #[cfg(feature = "simulation")]

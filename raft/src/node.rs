@@ -102,7 +102,7 @@ impl Node {
         startup_repair::checkpoint_if_log_is_behind(&log, &ledger, &recovered, &blocking).await?;
         let state_machine = StateMachine::new(ledger.clone(), recovered, config.supported, Arc::clone(&blocking), stop.clone());
         let (published, meter) = (state_machine.published(), state_machine.meter());
-        let peers = Peers::new(dialer, Arc::clone(&published), Arc::clone(&meter), stop.clone());
+        let peers = Peers::new(dialer, Arc::clone(&published), Arc::clone(&meter), stop.clone(), config.overrides.clone());
         for (member, described) in &config.introduced {
             peers.add_member(member.0, described);
         }
@@ -241,7 +241,7 @@ impl Node {
         spawn("log purge", Box::pin(purging));
         spawn("removal watcher", Box::pin(tasks::stop_when_removed(config.id, Arc::clone(published), stop.clone())));
         spawn("announcement", Box::pin(tasks::announce(self.clone(), Arc::clone(published), config.facts.clone())));
-        spawn("membership check", Box::pin(tasks::check_membership(self.clone())));
+        spawn("membership check", Box::pin(tasks::check_membership(self.clone(), config.facts.clone())));
         let follower_clock = Arc::clone(&clock);
         spawn("clock comparison", Box::pin(async move { follower_clock.run_as_follower().await }));
         spawn("leadership", Box::pin(duty::run(membership, clock, leadership.clone(), Arc::clone(published))));
@@ -265,9 +265,10 @@ impl Node {
     }
 
     /// Sends a request without side effects to every other node. If one of them refuses this node permanently, this node stops.
-    pub(crate) async fn ping_others(&self, deadline: Instant) {
+    /// Returns whether one of them leads.
+    pub(crate) async fn ping_others(&self, deadline: Instant) -> bool {
         // In parallel, so that an unresponsive node does not delay the others.
-        join_all(self.others().into_iter().map(|id| self.0.forwarder.ping(id, deadline))).await;
+        join_all(self.others().into_iter().map(|id| self.0.forwarder.ping(id, deadline))).await.contains(&true)
     }
 
     /// The latest applied state, without waiting. It can be stale, for instance while the node recovers.

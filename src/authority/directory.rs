@@ -9,6 +9,7 @@
 //! cluster.key     seals the certificate authority's key, which is stored in the ledger
 //! joining         while a node joins: its store id and key
 //! members         on a joined node until its ledger has them: the members that it received when it joined
+//! peers.toml      until the ledger has them: the addresses of moved nodes, from `bursar authority set-peers`
 //! founding        on the first node until its first start: the command that initialises the cluster
 //! removed         on a node that was notified of its removal from the cluster
 //! restoring       while a backup is restored into the directory
@@ -29,6 +30,7 @@ mod checked;
 mod error;
 mod founder;
 mod joining;
+mod peers;
 mod recovery;
 
 use std::{

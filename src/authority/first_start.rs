@@ -1,9 +1,9 @@
-//! One-time tasks after a start: initialise the cluster, submit a new setup secret, and delete it after its use.
+//! One-time tasks after a start: initialise the cluster, submit a new setup secret, and delete files that are no longer needed.
 
 use std::{convert::Infallible, time::Duration};
 
-use bursar_domain::{Actor, Hash, Rejection, RequestId, Submission, cluster};
-use bursar_raft::{Applied, Node, StartError};
+use bursar_domain::{Actor, Hash, Rejection, RequestId, State, Submission, cluster};
+use bursar_raft::{AddressOverride, Applied, Node, StartError};
 use tokio::time::{Instant, sleep};
 use tracing::{debug, info, warn};
 
@@ -17,6 +17,7 @@ const RETRY_DELAY: Duration = Duration::from_millis(200);
 pub(super) async fn finish_initialisation(
     directory: &DataDirectory,
     founding: Option<Submission>,
+    overrides: &[AddressOverride],
     node: &Node,
 ) -> Result<Infallible, RunError> {
     if let Some(founding) = founding {
@@ -25,7 +26,7 @@ pub(super) async fn finish_initialisation(
     if let Some(setup_secret) = directory.requested_setup_secret()? {
         issue_setup_secret(directory, setup_secret, node).await?;
     }
-    delete_setup_secret(directory, node).await;
+    tokio::join!(delete_setup_secret(directory, node), delete_address_overrides(directory, overrides, node));
     std::future::pending().await
 }
 
@@ -93,5 +94,17 @@ async fn delete_setup_secret(directory: &DataDirectory, node: &Node) {
         Ok(true) => info!("deleted the file of the used setup secret"),
         Ok(false) => {}
         Err(error) => warn!(%error, "cannot delete the file of the used setup secret, delete it manually"),
+    }
+}
+
+/// Deletes the addresses from `bursar authority set-peers` once none of them applies.
+async fn delete_address_overrides(directory: &DataDirectory, overrides: &[AddressOverride], node: &Node) {
+    let have_ended = |state: &State| (!overrides.iter().any(|moved| moved.applies_in(state))).then_some(());
+    if overrides.is_empty() || node.wait_for_state(have_ended).await.is_none() {
+        return;
+    }
+    match directory.delete_address_overrides() {
+        Ok(()) => info!("addresses of moved nodes recorded in the ledger"),
+        Err(error) => warn!(%error, "cannot delete the file with the addresses of moved nodes, which has no effect any more"),
     }
 }

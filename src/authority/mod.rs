@@ -17,6 +17,7 @@ pub mod recovery;
 mod releases;
 mod run;
 mod scheduled_backups;
+mod set_peers;
 mod storage_servers;
 mod stores;
 mod upgrades;
@@ -29,6 +30,7 @@ pub use identity::Identity;
 pub use join::{JoinError, Joining, join};
 pub use members::Members;
 pub use run::{CONTROL_CONNECTIONS_MAX, CONTROL_CONNECTIONS_PER_ADDRESS_MAX, RunError, run, run_watched};
+pub use set_peers::{PeerAddress, SetPeers, SetPeersError, set_peers_command};
 pub use stores::{StoreError, Stores, check_stores_exist, compare_stores, open_ledger, open_log};
 
 /// Validity period of a cluster's certificate authority.

@@ -51,7 +51,7 @@ fn open_stores(world: &World, directory: &DataDirectory, identity: &Identity) ->
 }
 
 /// Opens the stores of a node that is a member of its cluster, as far as it knows.
-fn open_member(world: &World, directory: &DataDirectory, identity: &Identity) -> Result<StoppedNode, RecoveryError> {
+pub(super) fn open_member(world: &World, directory: &DataDirectory, identity: &Identity) -> Result<StoppedNode, RecoveryError> {
     let Stores { log, ledger, recovered } = open_stores(world, directory, identity)?;
     let node = StoppedNode::open(log, ledger, recovered, world.program.supported).map_err(RecoveryError::Unusable)?;
     directory.check_against(node.state())?;

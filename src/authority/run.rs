@@ -130,7 +130,9 @@ pub async fn run_watched(
         warn!(%error, "invalid file for operators, continuing without it");
     }
     let introduced = directory.members(&parts.recovered.state)?.into_peers();
-    let node = Node::start(NodeConfig { introduced, ..node_config(&world.program, &identity, &config) }, parts).await?;
+    let overrides = directory.readable_address_overrides();
+    let node_config = NodeConfig { introduced, overrides: overrides.clone(), ..node_config(&world.program, &identity, &config) };
+    let node = Node::start(node_config, parts).await?;
     let _abort_on_drop = AbortOnDrop(node.clone());
     watch(&node);
     let releases = release_store(world, &directory, &node, &dialer);
@@ -208,7 +210,7 @@ pub async fn run_watched(
             Ok(Ended::Switch)
         }
         reason = node.stopped() => Err(RunError::Stopped(record_if_removed(&directory, reason))),
-        Err(refused) = finish_initialisation(&directory, founding, &node) => Err(refused),
+        Err(refused) = finish_initialisation(&directory, founding, &overrides, &node) => Err(refused),
         never = fleet.run_background_tasks() => match never {},
         never = releases.replicate() => match never {},
         never = backups.run() => match never {},

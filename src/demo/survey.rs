@@ -204,6 +204,7 @@ fn new_settings(instance: &Instance, ports: [u16; 3]) -> agent::Settings {
     agent::Settings {
         name: instance.server_name(),
         advertised: agent::Advertised { primary: control.clone(), secondary: None },
+        authority: Default::default(),
         listen: agent::Listen { peer, transfer, control },
     }
 }

@@ -10,6 +10,7 @@
 //! the fleet's state, and its store point directories. The doctor also checks whether the ports are free or used by this server,
 //! and whether the authority still accepts the server, which the files do not show.
 
+mod addresses;
 mod report;
 mod running;
 mod stopped;

@@ -58,6 +58,7 @@ fn examine_stores(directory: &DataDirectory, identity: &Identity, report: &mut R
         report.add(Finding::from_result("secrets kept here", operator_files));
     }
     report.add(membership(directory, identity.node, &recovered.state));
+    super::addresses::examine_node(directory, identity.node, &recovered.state, report);
 }
 
 fn describe_members_source(has_members_file: bool) -> String {

@@ -96,13 +96,14 @@ async fn examine_files(world: &World, directory: &DataDirectory, server: &Server
     let Ok(Some(membership)) = membership else { return };
     let known = known.ok().flatten().map(|(projection, _)| projection);
     if let Some(projection) = &known {
+        report.add(super::addresses::server_finding(&server.settings, projection));
         examine_store_points(world, &membership, &projection.store_points, &created.unwrap_or_default(), report).await;
     }
     let nodes = known.map(|projection| control_addresses(&projection)).filter(|nodes| !nodes.is_empty());
     let nodes = nodes.unwrap_or_else(|| membership.authority.clone());
     report.add(match directory.was_excluded() {
         Ok(was_excluded) => {
-            let responses = AuthorityResponses::query(world, &membership, &nodes).await;
+            let responses = AuthorityResponses::query(world, &membership, &nodes, &server.settings.authority.addresses).await;
             responses.finding(membership.server, was_excluded, runs, directory.root())
         }
         Err(error) => Finding::bad("authority", error.to_string()),

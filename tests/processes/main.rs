@@ -1,5 +1,6 @@
 //! Tests with real processes of the program. `scripts/test-programs` runs each module in its own process.
 
+mod addresses;
 mod backups;
 mod damage;
 mod data_directory;

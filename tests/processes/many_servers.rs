@@ -106,6 +106,7 @@ fn init_server(folder: &Path, number: usize, license: &MasterLicenseKey) -> ((Ar
         name: format!("server-{number}"),
         listen: Listen { peer: at(4283), transfer: at(4286), control: at(4288) },
         advertised: Advertised { primary: at(4288), secondary: None },
+        authority: Default::default(),
     };
     let (clock, entropy) = (SystemClock, SystemEntropy::new());
     let options = InitOptions {

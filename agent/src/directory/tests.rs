@@ -43,6 +43,7 @@ fn settings() -> Settings {
         name: "store-7".into(),
         listen: Listen { peer: address("[::]:4283"), transfer: address("[::]:4286"), control: address("[::]:4288") },
         advertised: Advertised { primary: address("store-7.example:4288"), secondary: None },
+        authority: Default::default(),
     }
 }
 

@@ -22,6 +22,15 @@ const BACKOFF_MAX: Duration = Duration::from_secs(5);
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct Excluded;
 
+/// Where the server looks for the authority.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+enum Target {
+    /// A node at its last known address.
+    Node(AuthorityNodeId),
+    /// Any node at the address with this index in the settings.
+    Configured(usize),
+}
+
 /// Finds an authority node that answers. Each server starts with a random node, so that the load is distributed, and tries the
 /// nodes in turn. If a node does not answer within a head start, the next one is dialled concurrently, so that two machines
 /// without power do not delay the server beyond the failure detection timeout (similar to the address racing in RFC 8305).
@@ -29,10 +38,12 @@ pub(super) struct Search {
     dialer: Dialer,
     /// Addresses from the time of the adoption, used while the projection has none.
     initial_nodes: BTreeMap<AuthorityNodeId, Address>,
+    /// Addresses from the settings, for nodes that have moved while the server could not learn of it.
+    configured: Vec<Address>,
     fleet_projection: watch::Receiver<FleetProjection>,
     entropy: Arc<dyn Entropy>,
     /// The last node that was tried.
-    last: Option<AuthorityNodeId>,
+    last: Option<Target>,
     /// The node to try next, out of turn.
     preferred: Option<AuthorityNodeId>,
     /// Number of failed attempts since the last success.
@@ -54,6 +65,7 @@ impl Search {
     pub(super) fn new(
         dialer: Dialer,
         initial_nodes: BTreeMap<AuthorityNodeId, Address>,
+        configured: Vec<Address>,
         fleet_projection: watch::Receiver<FleetProjection>,
         entropy: Arc<dyn Entropy>,
         successes: watch::Sender<u64>,
@@ -63,6 +75,7 @@ impl Search {
         Self {
             dialer,
             initial_nodes,
+            configured,
             fleet_projection,
             entropy,
             last: None,
@@ -106,22 +119,25 @@ impl Search {
     }
 
     /// Dials the next node in turn.
-    fn attempt(&mut self, lane: Lane) -> impl Future<Output = (AuthorityNodeId, Result<Link, DialError>)> + use<> {
-        let (node, address) = self.next();
+    fn attempt(&mut self, lane: Lane) -> impl Future<Output = (Target, Result<Link, DialError>)> + use<> {
+        let (target, address) = self.next();
         let (dialer, nodes) = (self.dialer.clone(), self.nodes());
         async move {
-            let dialled = dial_node_or_successor(&dialer, node, &address, &nodes, lane).await;
+            let dialled = match target {
+                Target::Node(node) => dial_node_or_successor(&dialer, node, &address, &nodes, lane).await,
+                Target::Configured(_) => dial_known_or_newer_node(&dialer, &address, &nodes, lane, DIAL_TIMEOUT).await,
+            };
             match &dialled {
-                Ok(link) => debug!(%node, peer = %link.peer.member, %address, ?lane, "connected"),
-                Err(error) => debug!(%node, %address, ?lane, %error, "not connected"),
+                Ok(link) => debug!(peer = %link.peer.member, %address, ?lane, "connected"),
+                Err(error) => debug!(%address, ?lane, %error, "not connected"),
             }
-            (node, dialled)
+            (target, dialled)
         }
     }
 
     /// Records that the connected node works: resets the backoff and wakes other searches.
     pub(super) fn mark_useful(&mut self) {
-        if self.failed_attempts > self.nodes().len() {
+        if self.failed_attempts > self.targets().len() {
             info!("connected to an authority node again");
         }
         (self.failed_attempts, self.backoff) = (0, BACKOFF_MIN);
@@ -145,9 +161,12 @@ impl Search {
         self.last_error.as_deref()
     }
 
-    /// The node of the last connection.
+    /// The node of the last connection, unless its address is from the settings.
     pub(super) const fn last_node(&self) -> Option<AuthorityNodeId> {
-        self.last
+        match self.last {
+            Some(Target::Node(node)) => Some(node),
+            Some(Target::Configured(_)) | None => None,
+        }
     }
 
     /// Tries this node first, because another search is connected to it.
@@ -162,14 +181,14 @@ impl Search {
 
     /// Whether every node was tried equally often without success.
     fn all_nodes_tried(&self) -> bool {
-        self.failed_attempts > 0 && self.failed_attempts.is_multiple_of(self.nodes().len())
+        self.failed_attempts > 0 && self.failed_attempts.is_multiple_of(self.targets().len())
     }
 
     /// The next node in turn.
-    fn next(&mut self) -> (AuthorityNodeId, Address) {
+    fn next(&mut self) -> (Target, Address) {
         self.failed_attempts += 1;
-        let nodes = self.nodes();
-        let preferred = self.preferred.take().filter(|node| nodes.contains_key(node));
+        let nodes = self.targets();
+        let preferred = self.preferred.take().map(Target::Node).filter(|node| nodes.contains_key(node));
         let in_turn = || match self.last {
             Some(last) => nodes.range(last..).map(|(node, _)| *node).find(|node| *node > last),
             None => nodes.keys().nth(self.random_below(nodes.len() as u64) as usize).copied(),
@@ -182,7 +201,7 @@ impl Search {
 
     /// Waits with exponential backoff, or only briefly if another search succeeds.
     async fn back_off(&mut self) {
-        if self.failed_attempts == self.nodes().len() {
+        if self.failed_attempts == self.targets().len() {
             let error = self.last_error.as_deref();
             warn!(error, "no authority node reachable, continuing with the last known state");
         }
@@ -200,6 +219,17 @@ impl Search {
         if nodes.is_empty() { self.initial_nodes.clone() } else { nodes }
     }
 
+    /// The known nodes, and the addresses in the settings that none of them has.
+    fn targets(&self) -> BTreeMap<Target, Address> {
+        let mut targets: BTreeMap<_, _> = self.nodes().into_iter().map(|(node, address)| (Target::Node(node), address)).collect();
+        for (index, address) in self.configured.iter().enumerate() {
+            if !targets.values().any(|known| known == address) {
+                targets.insert(Target::Configured(index), address.clone());
+            }
+        }
+        targets
+    }
+
     /// A random duration between half of `backoff` and `backoff`, so that servers do not retry at the same time.
     fn with_jitter(&self, backoff: Duration) -> Duration {
         let half = backoff.as_millis() as u64 / 2;
@@ -213,8 +243,6 @@ impl Search {
 }
 
 /// Dials a node, or its successor at the same address: while the server was offline, all known nodes may have been replaced.
-/// Accepts a known node or one with a higher id than all of them. An unknown node with a lower id was removed, because ids are
-/// never reused.
 async fn dial_node_or_successor(
     dialer: &Dialer,
     node: AuthorityNodeId,
@@ -227,9 +255,8 @@ async fn dial_node_or_successor(
         Err(error @ DialError::Tls { .. }) => error,
         dialled => return dialled,
     };
-    let is_acceptable = |id| known_nodes.contains_key(&AuthorityNodeId(id)) || known_nodes.keys().all(|node| node.0 < id);
     let within = deadline.saturating_duration_since(Instant::now());
-    match dialer.dial_any_authority(address, is_acceptable, lane, within).await {
+    match dial_known_or_newer_node(dialer, address, known_nodes, lane, within).await {
         // A refusal by the successor is final.
         dialled @ (Ok(_) | Err(DialError::Refused { .. })) => dialled,
         Err(error) => {
@@ -237,4 +264,17 @@ async fn dial_node_or_successor(
             Err(tls_error)
         }
     }
+}
+
+/// Dials the authority node at an address. Accepts a known node of the cluster, or one with a higher id than all of them. An
+/// unknown node with a lower id was removed, because ids are never reused.
+pub async fn dial_known_or_newer_node(
+    dialer: &Dialer,
+    address: &Address,
+    known_nodes: &BTreeMap<AuthorityNodeId, Address>,
+    lane: Lane,
+    within: Duration,
+) -> Result<Link, DialError> {
+    let is_acceptable = |id| known_nodes.contains_key(&AuthorityNodeId(id)) || known_nodes.keys().all(|node| node.0 < id);
+    dialer.dial_any_authority(address, is_acceptable, lane, within).await
 }

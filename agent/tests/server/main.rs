@@ -2,6 +2,7 @@
 
 #![allow(clippy::unwrap_used, reason = "a panic shows the failing line")]
 
+mod addresses;
 mod adoption;
 mod event_feed;
 mod failover;

@@ -162,11 +162,12 @@ impl Forwarder {
     }
 
     /// Sends a request without side effects. If the other node refuses this one permanently, this node stops.
-    pub(crate) async fn ping(&self, id: u64, deadline: Instant) {
+    /// Returns whether the other node leads with a quorum.
+    pub(crate) async fn ping(&self, id: u64, deadline: Instant) -> bool {
         let request = wire::encode(&ForwardRequest::ReadIndex { remaining_ms: wire::remaining_ms(deadline) });
-        if let Err(error) = self.peers.call(id, Lane::Forward, request, deadline).await {
-            tracing::debug!(node = id, %error, "peer unreachable");
-        }
+        let answer = self.peers.call(id, Lane::Forward, request, deadline).await;
+        let answer = answer.inspect_err(|error| tracing::debug!(node = id, %error, "peer unreachable"));
+        answer.is_ok_and(|answer| matches!(wire::decode(&answer), Ok(ForwardResponse::ReadAt { .. })))
     }
 
     /// Reads the wall clock of another node, in milliseconds since 1970. `None` if it does not answer by the deadline.

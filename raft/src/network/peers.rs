@@ -2,7 +2,7 @@
 
 use std::{
     collections::BTreeMap,
-    fmt,
+    fmt, io,
     sync::{Arc, Mutex, MutexGuard, PoisonError},
     time::Duration,
 };
@@ -19,6 +19,7 @@ use tokio::{
 use crate::{
     convert::net_store,
     counters::Meter,
+    network::address_override::AddressOverride,
     state_machine::published::PublishedState,
     stop::{StopReason, StopSignal},
 };
@@ -39,6 +40,9 @@ pub(crate) struct Peers {
     pub(crate) stop: StopSignal,
     /// Nodes as described by Raft's membership, for those that the state does not contain yet.
     members: Mutex<BTreeMap<u64, log::Member>>,
+    overrides: Vec<AddressOverride>,
+    /// The address of each node's last failed dial, on any lane.
+    failed_addresses: Mutex<BTreeMap<u64, Address>>,
     lanes: Mutex<BTreeMap<(u64, Lane), Arc<CallLane>>>,
 }
 
@@ -52,6 +56,11 @@ pub(crate) enum Unreachable {
     /// The dial failed, now or recently.
     #[error("{0}")]
     Dial(Arc<DialError>),
+    #[error(
+        "{address} is the address of authority node {found}, not of authority node {id}: check advertised.peer of both nodes, and \
+         the list for `bursar authority set-peers`"
+    )]
+    OtherNode { id: u64, address: Address, found: u64 },
     /// The dial was not complete by the deadline. It continues in the background.
     #[error("timed out connecting to authority node {0}")]
     TimedOut(u64),
@@ -68,9 +77,15 @@ pub(crate) enum PeerCallError {
 }
 
 impl Peers {
-    pub(crate) fn new(dialer: Arc<Dialer>, published: Arc<PublishedState>, meter: Arc<Meter>, stop: StopSignal) -> Arc<Self> {
-        let (members, lanes) = Default::default();
-        Arc::new(Self { dialer, published, meter, stop, members, lanes })
+    pub(crate) fn new(
+        dialer: Arc<Dialer>,
+        published: Arc<PublishedState>,
+        meter: Arc<Meter>,
+        stop: StopSignal,
+        overrides: Vec<AddressOverride>,
+    ) -> Arc<Self> {
+        let (members, failed_addresses, lanes) = Default::default();
+        Arc::new(Self { dialer, published, meter, stop, members, overrides, failed_addresses, lanes })
     }
 
     /// Stores the description of a node from Raft's membership.
@@ -91,6 +106,8 @@ impl Peers {
     }
 
     /// The address and store id of a node: as announced in the ledger, otherwise from Raft's membership.
+    ///
+    /// An override comes first. Failed dials alternate between both addresses, so that a wrong override does not hide a node.
     fn endpoint(&self, id: u64) -> Result<(Address, StoreId), Unreachable> {
         let state = self.published.state();
         let announced = state.authority_nodes().get(AuthorityNodeId(id));
@@ -99,14 +116,36 @@ impl Peers {
             None => lock(&self.members).get(&id).map(|member| (member.peer_address.clone(), member.store_id)),
         };
         let (address, store) = known.ok_or(Unreachable::Unknown(id))?;
+        let moved = self.overrides.iter().find(|moved| moved.node.0 == id && moved.applies_in(&state));
+        if let Some(moved) = moved.filter(|moved| lock(&self.failed_addresses).get(&id) != Some(&moved.address)) {
+            return Ok((moved.address.clone(), net_store(store)));
+        }
         let address =
             address.parse().map_err(|error: bursar_net::AddressError| Unreachable::Address { id, detail: error.to_string() })?;
         Ok((address, net_store(store)))
     }
 
+    /// Dials node `id`. If the certificate at the address is refused, finds out whether it is that of another node.
+    async fn dial(self: Arc<Self>, id: u64, address: Address, store: StoreId, lane: Lane) -> Result<Link, Unreachable> {
+        let error = match self.dialer.dial(&address, bursar_net::Member::authority(id), Some(store), lane, DIAL_TIMEOUT).await {
+            Ok(link) => return Ok(link),
+            Err(error) => error,
+        };
+        lock(&self.failed_addresses).insert(id, address.clone());
+        let is_refused = matches!(&error, DialError::Tls { source, .. } if source.kind() == io::ErrorKind::InvalidData);
+        if is_refused {
+            let probed = self.dialer.dial_any_authority(&address, move |found| found != id, Lane::Probe, DIAL_TIMEOUT).await;
+            if let Ok(other) = probed {
+                return Err(Unreachable::OtherNode { id, address, found: other.peer.member.id });
+            }
+        }
+        Err(Unreachable::Dial(Arc::new(error)))
+    }
+
     /// Stops this node after a permanent refusal: it was removed, or its data directory was replaced.
-    fn stop_if_excluded(&self, error: &DialError) {
-        let DialError::Refused { refusal, .. } = error else { return };
+    fn stop_if_excluded(&self, error: &Unreachable) {
+        let Unreachable::Dial(error) = error else { return };
+        let DialError::Refused { refusal, .. } = &**error else { return };
         match refusal.code {
             RefusalCode::RemovedNode => self.stop.stop(StopReason::Removed),
             RefusalCode::ForeignStore => self.stop.stop(StopReason::Refused(refusal.clone())),
@@ -133,7 +172,7 @@ pub(crate) struct Redial {
     failure: Option<Failure>,
 }
 
-struct Dialling(JoinHandle<Result<Link, DialError>>);
+struct Dialling(JoinHandle<Result<Link, Unreachable>>);
 
 impl Drop for Dialling {
     fn drop(&mut self) {
@@ -143,7 +182,10 @@ impl Drop for Dialling {
 
 struct Failure {
     error: Unreachable,
+    /// Number of failed dials in a row.
     count: u32,
+    /// Whether another node has answered one of them.
+    found_other_node: bool,
     retry_at: Instant,
 }
 
@@ -161,10 +203,8 @@ impl Redial {
                 return Err(failure.error.clone());
             }
             let (address, store) = self.peers.endpoint(self.id)?;
-            let (dialer, id, lane) = (Arc::clone(&self.peers.dialer), self.id, self.lane);
-            self.dialling = Some(Dialling(bursar_net::tasks::spawn(async move {
-                dialer.dial(&address, bursar_net::Member::authority(id), Some(store), lane, DIAL_TIMEOUT).await
-            })));
+            let dial = Arc::clone(&self.peers).dial(self.id, address, store, self.lane);
+            self.dialling = Some(Dialling(bursar_net::tasks::spawn(dial)));
         }
         let dialling = self.dialling.as_mut().expect("it was set above");
         let ended = timeout_at(deadline, &mut dialling.0).await.map_err(|_| Unreachable::TimedOut(self.id))?;
@@ -179,20 +219,24 @@ impl Redial {
             }
             Err(error) => {
                 self.peers.stop_if_excluded(&error);
-                match self.failure {
-                    None => tracing::warn!(node = self.id, lane = ?self.lane, %error, "peer unreachable, retrying"),
-                    Some(_) => tracing::debug!(node = self.id, lane = ?self.lane, %error, "peer still unreachable"),
-                }
-                Err(self.failed(Unreachable::Dial(Arc::new(error))))
+                self.record_failure(error.clone());
+                Err(error)
             }
         }
     }
 
-    fn failed(&mut self, error: Unreachable) -> Unreachable {
-        let count = self.failure.as_ref().map_or(0, |failure| failure.count + 1);
-        let wait = REDIAL_AFTER.saturating_mul(1 << count.min(5)).min(REDIAL_AFTER_MAX);
-        self.failure = Some(Failure { error: error.clone(), count, retry_at: Instant::now() + wait });
-        error
+    fn record_failure(&mut self, error: Unreachable) {
+        let earlier = self.failure.as_ref().map_or(0, |failure| failure.count);
+        let was_other_node = self.failure.as_ref().is_some_and(|failure| failure.found_other_node);
+        let is_other_node = matches!(error, Unreachable::OtherNode { .. });
+        // Nodes start one after another, so the first failure may not show that an address is wrong.
+        if earlier == 0 || (is_other_node && !was_other_node) {
+            tracing::warn!(node = self.id, lane = ?self.lane, %error, "peer unreachable, retrying");
+        } else {
+            tracing::debug!(node = self.id, lane = ?self.lane, %error, "peer still unreachable");
+        }
+        let retry_at = Instant::now() + REDIAL_AFTER.saturating_mul(1 << earlier.min(5)).min(REDIAL_AFTER_MAX);
+        self.failure = Some(Failure { error, count: earlier + 1, found_other_node: is_other_node || was_other_node, retry_at });
     }
 }
 

@@ -3,7 +3,7 @@
 use std::{panic::AssertUnwindSafe, sync::Arc, time::Duration};
 
 use bursar_domain::{
-    Actor, AuthorityNodeId, Command, Level, Revision, Submission,
+    Actor, AuthorityNodeId, Command, Level, RequestId, Revision, Submission,
     authority_node::{self, AuthorityNode, Facts, Intent},
     text::Name,
     upgrade::{self, Machine},
@@ -30,6 +30,8 @@ const ANNOUNCE_TIMEOUT: Duration = Duration::from_secs(10);
 const ANNOUNCE_DELAY: Duration = Duration::from_secs(1);
 /// How often a node that may have been removed contacts the others.
 const MEMBERSHIP_CHECK_INTERVAL: Duration = Duration::from_secs(2);
+/// Number of such checks in a row after which a node that reaches the leader, but gets no calls from it, announces itself again.
+const UNCONTACTED_CHECKS_MAX: u32 = 2;
 
 /// Runs `work` under the name `task`. A panic stops the node, which must not continue without one of its tasks.
 pub(crate) async fn watched(task: &'static str, stop: StopSignal, work: impl Future<Output = ()>) {
@@ -130,11 +132,11 @@ pub(crate) async fn announce(node: Node, published: Arc<PublishedState>, facts: 
 /// Returns whether the ledger has recorded the announcement. A repeated one may be from before a restart.
 async fn announce_once(node: &Node, known: &AuthorityNode, facts: &Facts) -> bool {
     let command = Command::AuthorityNode(authority_node::Command::Announce { node: known.id, facts: facts.clone() });
+    let planned = internal_submission(Actor::AuthorityNode(known.id), known.changed.revision, known.id.into(), command);
+    // The id depends on the facts: a node that has announced a wrong address stays at its revision, and must correct it.
+    let request = RequestId::minted(&format!("announce.{}", planned.fingerprint)).expect("an id of visible characters");
     // No planned revision: the announcement is valid whatever the ledger contained before.
-    let announcement = Submission {
-        planned_on: None,
-        ..internal_submission(Actor::AuthorityNode(known.id), known.changed.revision, known.id.into(), command)
-    };
+    let announcement = Submission { request, planned_on: None, ..planned };
     match node.submit(announcement, Instant::now() + ANNOUNCE_TIMEOUT).await {
         Ok(Applied { outcome: Ok(_), repeated, .. }) => return !repeated,
         Ok(Applied { outcome: Err(rejection), .. }) => tracing::warn!(%rejection, "announcement rejected"),
@@ -176,12 +178,25 @@ pub(crate) async fn stop_when_removed(id: AuthorityNodeId, published: Arc<Publis
 
 /// Contacts the other nodes periodically while this node does not vote or knows no leader. A removed node gets no messages, but
 /// the nodes that it contacts refuse it with the reason.
-pub(crate) async fn check_membership(node: Node) {
+///
+/// A node that reaches the leader but gets no calls from it announces itself again. The leader may have a wrong address, and then
+/// the state of this node does not show that.
+pub(crate) async fn check_membership(node: Node, facts: Facts) {
+    let mut uncontacted_checks = 0;
     loop {
         sleep(MEMBERSHIP_CHECK_INTERVAL).await;
         let status = node.status();
-        if !status.voters.contains(&node.id()) || status.leader.is_none() {
-            node.ping_others(Instant::now() + MEMBERSHIP_CHECK_INTERVAL).await;
+        let is_due = !status.voters.contains(&node.id()) || status.leader.is_none();
+        let reaches_leader = is_due && node.ping_others(Instant::now() + MEMBERSHIP_CHECK_INTERVAL).await;
+        uncontacted_checks = if reaches_leader && node.leader().is_none() { uncontacted_checks + 1 } else { 0 };
+        if uncontacted_checks == UNCONTACTED_CHECKS_MAX {
+            uncontacted_checks = 0;
+            let address = facts.peer_address.as_str();
+            tracing::warn!(address, "leader does not reach this node, check advertised.peer, listen.peer and the firewall");
+            let state = node.latest();
+            if let Some(known) = state.authority_nodes().get(node.id()) {
+                announce_once(&node, known, &facts_at(state.level(), &facts)).await;
+            }
         }
     }
 }

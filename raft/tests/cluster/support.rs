@@ -13,7 +13,7 @@ use bursar_net::{
     Address, Credentials, Dialer, Lane, Link, Listener, Member, Network, NodeKey, ShutdownTrigger, StoreId, SystemClock,
     TcpNetwork, ThreadBlocking,
 };
-use bursar_raft::{Applied, LeaderRpc, Node, NodeConfig, NodeStatus, RaftRole, StartError, SubmitError};
+use bursar_raft::{AddressOverride, Applied, LeaderRpc, Node, NodeConfig, NodeStatus, RaftRole, StartError, SubmitError};
 pub use bursar_testing::{ADMINISTRATOR, Disk, create_site, submission, until_state};
 use bursar_testing::{ClusterCa, Founding, TestClock, admit, init_logging, node_facts, until, until_voting};
 use bytes::Bytes;
@@ -37,6 +37,8 @@ pub struct Cluster {
     ca: ClusterCa,
     /// Changes the configuration of nodes that are started from now on.
     pub configure: fn(&mut NodeConfig),
+    /// The address overrides of nodes that are started from now on.
+    pub overrides: Vec<AddressOverride>,
     pub partitions: Partitions,
     addresses: Mutex<BTreeMap<u64, Address>>,
     clocks: Mutex<BTreeMap<u64, Arc<TestClock>>>,
@@ -81,6 +83,7 @@ impl Cluster {
         Self {
             ca: ClusterCa::new(Arc::new(SystemClock)),
             configure,
+            overrides: Vec::new(),
             partitions: Partitions::default(),
             addresses: Mutex::default(),
             clocks: Mutex::default(),
@@ -132,7 +135,7 @@ impl Cluster {
     }
 
     /// Starts node `id` on `disk` with the given listener.
-    async fn try_start_on(&self, listener: Box<dyn Listener>, id: u64, disk: Disk) -> Result<RunningNode, StartError> {
+    pub async fn try_start_on(&self, listener: Box<dyn Listener>, id: u64, disk: Disk) -> Result<RunningNode, StartError> {
         let address = Address::from(listener.local_address().unwrap());
         self.addresses.lock().unwrap().insert(id, address.clone());
         self.partitions.register(id, &address);
@@ -140,6 +143,7 @@ impl Cluster {
         let mut config = NodeConfig::new(AuthorityNodeId(id), facts(&address, disk.store));
         config.heartbeat = Duration::from_millis(100);
         config.election_timeout = ELECTION_TIMEOUT;
+        config.overrides.clone_from(&self.overrides);
         (self.configure)(&mut config);
         let dialer = Arc::new(self.dialer(id, disk.store));
         let parts = disk.open(self.clock(id), Arc::new(ThreadBlocking), dialer, Arc::new(AppendNodeId(id)));
@@ -211,7 +215,7 @@ async fn listen_on_free_port() -> Box<dyn Listener> {
 }
 
 /// Listens on the previous address of a node. Another process may hold the port for a while.
-async fn listen_again(address: &Address) -> Box<dyn Listener> {
+pub async fn listen_again(address: &Address) -> Box<dyn Listener> {
     until(TIMEOUT, &format!("{address} is free again"), async || TcpNetwork.bind(address).await.ok()).await
 }
 

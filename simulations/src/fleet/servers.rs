@@ -84,6 +84,7 @@ impl StorageServer {
                 control: location.listen_address(CONTROL_PORT),
             },
             advertised: bursar_agent::Advertised { primary: location.address(CONTROL_PORT), secondary: None },
+            authority: Default::default(),
         };
         let (license_key, connection_details, root) =
             (Arc::clone(license_key), Arc::clone(&self.connection_details), location.root());

@@ -265,5 +265,6 @@ fn settings() -> Settings {
         name: "store-1".into(),
         listen: bursar_agent::Listen { peer, transfer, control: control.clone() },
         advertised: bursar_agent::Advertised { primary: control, secondary: None },
+        authority: Default::default(),
     }
 }

@@ -30,7 +30,7 @@ pub async fn restore_command(world: &World, arguments: &Restore) -> Result<(), R
     if !expected_addresses.is_empty() && !expected_addresses.contains(&control_address) {
         eprintln!(
             "warning: storage servers look for the authority at {}, not at {control_address}. They find this node only if one of \
-             these addresses leads to it.",
+             these addresses leads to it, or if you add it to authority.addresses in their bursar.toml.",
             expected_addresses.join(", ")
         );
     }

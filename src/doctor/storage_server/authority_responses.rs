@@ -3,7 +3,7 @@
 
 use std::{collections::BTreeMap, path::Path, sync::Arc};
 
-use bursar_agent::Membership;
+use bursar_agent::{Membership, dial_known_or_newer_node};
 use bursar_domain::{AuthorityNodeId, ServerId};
 use bursar_net::shell::quoted_path;
 use bursar_net::{Address, DialError, Dialer, FRAME_BYTES_MAX, Lane, Member, RefusalCode};
@@ -24,7 +24,12 @@ pub(super) struct AuthorityResponses {
 
 impl AuthorityResponses {
     /// Connects to each node as the server would, and sends nothing after the handshake.
-    pub async fn query(world: &World, membership: &Membership, nodes: &BTreeMap<AuthorityNodeId, Address>) -> Self {
+    pub async fn query(
+        world: &World,
+        membership: &Membership,
+        nodes: &BTreeMap<AuthorityNodeId, Address>,
+        configured: &[Address],
+    ) -> Self {
         let mut responses = Self::default();
         let connector = match world.transport.connect_to_members(&membership.credentials) {
             Ok(connector) => connector,
@@ -38,6 +43,10 @@ impl AuthorityResponses {
         for (node, address) in nodes {
             let result = dialer.dial(address, Member::authority(node.0), None, Lane::Control, PORT_TIMEOUT).await;
             responses.record(format!("{node} at {address}"), result.map(drop));
+        }
+        for address in configured.iter().filter(|address| !nodes.values().any(|known| known == *address)) {
+            let result = dial_known_or_newer_node(&dialer, address, nodes, Lane::Control, PORT_TIMEOUT).await;
+            responses.record(format!("the node at {address} from authority.addresses"), result.map(drop));
         }
         responses
     }
@@ -91,7 +100,7 @@ impl AuthorityResponses {
             format!(
                 "no authority node admits the server: {undecided}.{running_note} Whether {server} is still a member cannot be \
                  determined here: run `bursar server show {number}` where you administer the fleet. Check that the nodes run \
-                 and that this machine reaches them"
+                 and that this machine reaches them. If they have moved, set authority.addresses in bursar.toml"
             ),
         )
     }

@@ -66,6 +66,7 @@ impl Machine {
             name: "store-7".into(),
             listen: Listen { peer: address("0.0.0.0:4283"), transfer: address("0.0.0.0:4286"), control: address("0.0.0.0:4288") },
             advertised: Advertised { primary: address("store-7.example:4288"), secondary: None },
+            authority: Default::default(),
         };
         let options = InitOptions {
             directory: &folder.path().join("server"),
