@@ -6,8 +6,8 @@
 //! node.key                the server's private key
 //! node.crt                the server's self-signed certificate
 //! connection-string.toml  hash of the secret in the valid connection string
-//! server.crt              certificate from the cluster, if the server is a member
-//! ca.crt                  certificate of the cluster's authority
+//! server.crt              certificate from the cluster with its issuers, if the server is a member
+//! ca.crt                  certificate of the cluster's authority; two during a rotation
 //! membership.toml         cluster and server id; written last of these three
 //! projection              state of the fleet as known to the server, with its journal position
 //! made.toml               ids of the store points whose directories were created
@@ -22,6 +22,7 @@
 //! The directory and its secret files are accessible only to the owner; a server refuses to start if they are not. The settings
 //! file is exempt: it has no secrets, and editors may change its mode.
 
+mod certificates;
 mod error;
 
 use std::{
@@ -53,7 +54,7 @@ use error::RESTORE;
 
 pub use error::DirectoryError;
 
-/// Why a server could not become a member.
+/// Why a server could not become a member, or not store a new certificate.
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum AdoptionError {
     /// The membership is invalid.
@@ -71,7 +72,8 @@ const IDENTITY_FILE: &str = "identity.toml";
 const KEY_FILE: &str = "node.key";
 const CERTIFICATE_FILE: &str = "node.crt";
 const CONNECTION_STRING_FILE: &str = "connection-string.toml";
-const CLUSTER_CERTIFICATE_FILE: &str = "server.crt";
+/// The certificate from the cluster in the data directory, PEM.
+pub const CLUSTER_CERTIFICATE_FILE: &str = "server.crt";
 const CA_FILE: &str = "ca.crt";
 const MEMBERSHIP_FILE: &str = "membership.toml";
 const PROJECTION_FILE: &str = "projection";

@@ -33,7 +33,7 @@ mod tcp_probe;
 mod valid_connection_string;
 
 pub use connection_string::{Issued, issue};
-pub use directory::{DataDirectory, DirectoryError, LOCK_FILE, Server};
+pub use directory::{CLUSTER_CERTIFICATE_FILE, DataDirectory, DirectoryError, LOCK_FILE, Server};
 pub use environment::Environment;
 pub use identity::Identity;
 pub use init::{InitError, InitOptions, init};

@@ -22,6 +22,7 @@ mod path_inspection;
 mod path_warnings;
 mod probe_results;
 mod probes;
+mod renewal;
 mod search;
 mod status_updates;
 mod upgrades;
@@ -31,7 +32,7 @@ use std::{convert::Infallible, future::pending, sync::Arc, time::Duration};
 use bursar_domain::encoding::DecodeError;
 use bursar_installer::{MachineUpgrade, Programs};
 use bursar_net::{
-    Acceptor, ConnectionLimits, ConnectionMeter, Connector, Dialer, FRAME_BYTES_MAX, Listener, PeerPort, serve_peers,
+    ActiveCredentials, ConnectionLimits, ConnectionMeter, Dialer, FRAME_BYTES_MAX, Listener, PeerPort, serve_peers,
     shutdown_channel,
 };
 use bursar_protocol::StatusUpdate;
@@ -57,6 +58,7 @@ use self::{
     follow::Follower,
     heartbeats::HeartbeatSender,
     probe_results::ProbeResults,
+    renewal::{CertificateChecks, Renewal},
     search::Search,
     upgrades::{AuthorityCoordinator, HeartbeatAnswer},
 };
@@ -74,10 +76,8 @@ pub struct Member {
     pub server: Arc<Server>,
     pub membership: Membership,
     pub environment: Environment,
-    /// Secures incoming connections.
-    pub acceptor: Arc<dyn Acceptor>,
-    /// Secures outgoing connections.
-    pub connector: Arc<dyn Connector>,
+    /// Secures connections. It starts with the credentials of the membership.
+    pub credentials: ActiveCredentials,
 }
 
 /// Why a storage server stopped.
@@ -168,7 +168,17 @@ impl Member {
         let search = self.search(FRAME_BYTES_MAX, fleet_projection.subscribe(), successes);
         let upgrade = self.upgrade(answers.subscribe(), search, Arc::clone(&outbox));
         tasks.spawn("upgrades", async move { never(upgrade.run().await) });
+        let renewal = Renewal {
+            directory: Arc::clone(directory),
+            server: Arc::clone(server),
+            environment: environment.clone(),
+            credentials: self.credentials.clone(),
+            installation: Arc::default(),
+        };
+        let recovery = renewal.clone().recover(reporting.certificate_refusals());
+        tasks.spawn("certificate recovery", async move { never(recovery.await) });
         let authority_connection = AuthorityConnection {
+            certificate_checks: CertificateChecks::new(renewal, Arc::clone(&level), answers.subscribe()),
             search: reporting,
             outbox: Arc::clone(&outbox),
             heartbeats: HeartbeatSender::new(
@@ -227,14 +237,14 @@ impl Member {
             lanes: Arc::new(lanes),
             frame_bytes_max: REQUEST_BYTES_MAX,
         };
-        let acceptor = Arc::clone(&self.acceptor);
+        let acceptor = self.credentials.member_acceptor();
         serve_peers(listener, acceptor, limits, ConnectionMeter::new(), port, shutdown)
     }
 
     fn dialer(&self, frame_bytes_max: usize) -> Dialer {
         Dialer {
             network: Arc::clone(&self.environment.network),
-            connector: Arc::clone(&self.connector),
+            connector: self.credentials.connector(),
             me: self.membership.me.clone(),
             frame_bytes_max,
         }

@@ -48,7 +48,7 @@ pub(crate) struct MembershipFile {
     pub guid: ServerGuid,
     pub cluster: ClusterId,
     pub server: ServerId,
-    /// Fingerprint of the authority's certificate.
+    /// Fingerprint of the authority's certificate at the time of the adoption.
     pub ca_fingerprint: Fingerprint,
     pub authority: Vec<NodeAddress>,
 }
@@ -87,7 +87,8 @@ impl MembershipFile {
             return Err(MembershipFault::AnotherServer { found: *guid, expected: server.identity.guid });
         }
         let credentials = Credentials::new(certificate, ca_certificate, &server.key)?;
-        if credentials.authority_fingerprint() != *ca_fingerprint {
+        // After a rotation, the issuers in the server's certificate file show a change of the authority's certificate instead.
+        if credentials.issuers().len() == 1 && credentials.authority_fingerprint() != *ca_fingerprint {
             let found = credentials.authority_fingerprint();
             return Err(MembershipFault::AnotherAuthority { found, expected: *ca_fingerprint });
         }

@@ -8,7 +8,7 @@ use std::{
 
 use axum::http::HeaderMap;
 use bursar_domain::{Cursor, Permission, Place, Rejection, Revision, State, Timestamp, server::ProgramFacts};
-use bursar_net::{Blocking, ClusterKey, Entropy, Fingerprint, PasswordHasher, Shutdown, WallClock};
+use bursar_net::{Blocking, ClusterKey, Entropy, PasswordHasher, Shutdown, WallClock};
 use bursar_wire::{
     FieldError,
     header::{TIMEOUT_MS, TIMEOUT_MS_FORMER},
@@ -54,10 +54,8 @@ pub struct Api {
     /// Runs the password hasher, and the encryption of backups.
     pub blocking: Arc<dyn Blocking>,
     pub password_hasher: Arc<PasswordHasher>,
-    /// Part of every backup.
+    /// Part of every backup, and seals the key of the certificate authority.
     pub cluster_key: ClusterKey,
-    /// Fingerprint of the cluster's certificate authority, for invitations of new nodes.
-    pub authority_fingerprint: Fingerprint,
     /// Ends the event streams.
     pub shutdown: Shutdown,
     pub config: Config,

@@ -1,6 +1,7 @@
 //! Converts every error into an HTTP response with RFC 9457 problem details.
 
 mod backups;
+mod certificates;
 mod fleet;
 mod named;
 mod releases;

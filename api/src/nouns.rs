@@ -5,6 +5,7 @@
 
 mod alerts;
 mod backups;
+mod certificates;
 mod cluster;
 mod destinations;
 mod device_groups;
@@ -106,7 +107,9 @@ fn is_row_visible<R: Resource>(visible: &Visible<'_>, number: u64) -> bool {
 
 /// The routes of the cluster and of all object kinds that need a token.
 pub(crate) fn routes() -> OpenApiRouter<Service> {
-    NOUNS.iter().fold(cluster::routes().merge(backups::routes()), |router, noun| router.merge((noun.routes)()))
+    NOUNS.iter().fold(cluster::routes().merge(backups::routes()).merge(certificates::routes()), |router, noun| {
+        router.merge((noun.routes)())
+    })
 }
 
 pub(crate) fn path(object: ObjectRef) -> String {

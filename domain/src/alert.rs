@@ -27,8 +27,8 @@ use crate::{
 
 pub use alert_status::{AlertStatus, alert_status};
 pub(crate) use update::{
-    authority_changed, backups_changed, device_group_changed, history_lost, server_changed, server_changed_in, space_changed,
-    store_point_changed, upgrade_changed,
+    authority_changed, backups_changed, certificates_changed, device_group_changed, history_lost, server_changed,
+    server_changed_in, space_changed, store_point_changed, upgrade_changed,
 };
 
 /// The maximum number of alerts in one acknowledgement.
@@ -87,6 +87,10 @@ pub enum Kind {
     BackupUnverified,
     /// The nodes were started from older copies of their data. It fires until it is acknowledged.
     HistoryLost,
+    /// The certificate of at least one machine expires soon.
+    CertificateExpiring,
+    /// The certificate authority expires soon.
+    CaExpiring,
 }
 
 impl Kind {
@@ -101,6 +105,8 @@ impl Kind {
             | Self::BackupOverdue
             | Self::HistoryLost => Severity::Critical,
             Self::BackupUnverified
+            | Self::CertificateExpiring
+            | Self::CaExpiring
             | Self::VersionConflict
             | Self::FreeSpaceLow
             | Self::UpgradeInstalled
@@ -147,14 +153,18 @@ pub enum Reason {
     Overdue,
     /// A storage server has read records that the ledger lacks.
     OlderCopy,
+    /// A certificate expires within 30 days.
+    ExpiresSoon,
+    /// A certificate expires within 7 days, or has expired.
+    ExpiryImminent,
 }
 
 impl Reason {
     /// The severity, or `None` if it depends on the kind of the alert only.
     pub const fn severity(self) -> Option<Severity> {
         match self {
-            Self::SpaceLow => Some(Severity::Warning),
-            Self::SpaceCritical => Some(Severity::Critical),
+            Self::SpaceLow | Self::ExpiresSoon => Some(Severity::Warning),
+            Self::SpaceCritical | Self::ExpiryImminent => Some(Severity::Critical),
             Self::Unusable(_)
             | Self::ServerSilent
             | Self::Silent

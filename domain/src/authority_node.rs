@@ -12,7 +12,7 @@ use crate::{
     actor::{Actor, Duty},
     alert,
     audience::Audience,
-    cluster::existing_cluster,
+    cluster::{certificates::Certificate, existing_cluster},
     decision::{Outcome, Reply},
     draft::Draft,
     encoding::{Encoded, Kind},
@@ -60,6 +60,9 @@ pub struct AuthorityNode {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub platform: Option<Name>,
     pub intent: Intent,
+    /// `None` until it is reported or requested, from feature level 5 on. Read it with [`Certificate::of`].
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub certificate: Option<Certificate>,
     /// The time and actor of the admission.
     pub created: Stamp,
     /// The time and actor of the last change.
@@ -474,6 +477,7 @@ fn put(state: &mut State, id: AuthorityNodeId, public_key: Option<Hash>, facts: 
         supported,
         platform,
         intent,
+        certificate: None,
         created: stamp,
         changed: stamp,
     });

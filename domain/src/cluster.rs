@@ -1,10 +1,11 @@
-//! The cluster: settings that all authority nodes share, its backups and its epochs.
+//! The cluster: settings that all authority nodes share, its backups, its certificates and its epochs.
 
 pub mod backups;
+pub mod certificates;
 mod display;
 mod epoch;
 
-use std::sync::Arc;
+use std::{collections::BTreeSet, sync::Arc};
 
 use serde::{Deserialize, Serialize};
 
@@ -27,9 +28,11 @@ use crate::{
     role,
     state::{Stamp, State},
     text::Text,
-    upgrade,
+    time::Timestamp,
+    upgrade::{self, Machine},
 };
 use backups::{Backup, Backups, Overdue};
+use certificates::{Certificate, Certificates, Expiring};
 
 pub use epoch::EpochCause;
 
@@ -54,6 +57,9 @@ pub struct Cluster {
     /// From feature level 5 on.
     #[serde(default, skip_serializing_if = "Backups::is_default")]
     pub backups: Backups,
+    /// From feature level 5 on.
+    #[serde(default, skip_serializing_if = "Certificates::is_default")]
+    pub certificates: Certificates,
     /// The time and actor of the creation.
     pub created: Stamp,
     /// The time and actor of the last change.
@@ -147,6 +153,38 @@ pub enum Command {
         /// The position of the server.
         reached: Cursor,
     },
+    /// Request new certificates.
+    RenewCertificates {
+        /// `None` means all machines.
+        machine: Option<Machine>,
+    },
+    /// A machine reports the certificate that it uses.
+    ReportCertificate {
+        machine: Machine,
+        /// See [`Certificate::ca`].
+        ca: u32,
+        expires_at: Timestamp,
+    },
+    /// Replace the certificate authority. The former one stays trusted until it is retired.
+    RotateCa {
+        /// The number of the certificate authority that signed the cross certificate.
+        replaces: u32,
+        ca_certificate: String,
+        /// See [`certificates::FormerCa::cross_certificate`].
+        cross_certificate: String,
+        #[serde(with = "serde_bytes")]
+        sealed_ca_key: Vec<u8>,
+        expires_at: Timestamp,
+    },
+    /// Retire the former certificate authority, although some storage servers still need it.
+    RetireCa {
+        leave_behind: BTreeSet<ServerId>,
+    },
+    /// The leader reports that a certificate expires soon, or that a rotation is complete.
+    CheckCertificates {
+        /// The expiry in the certificate of the certificate authority.
+        ca_expires_at: Timestamp,
+    },
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -206,6 +244,36 @@ pub enum Event {
         /// The last record of the former epoch that is part of the history.
         after: Cursor,
         cause: EpochCause,
+    },
+    CertificateRenewalRequested {
+        /// `None` means all machines.
+        machine: Option<Machine>,
+    },
+    /// A machine uses another certificate than the ledger had.
+    CertificateReported {
+        machine: Machine,
+        /// See [`Certificate::ca`].
+        ca: u32,
+        expires_at: Timestamp,
+    },
+    /// A new certificate authority signs from now on.
+    CaRotated {
+        ca_certificate: String,
+        /// See [`certificates::FormerCa::cross_certificate`].
+        cross_certificate: String,
+        #[serde(with = "serde_bytes")]
+        sealed_ca_key: Vec<u8>,
+        expires_at: Timestamp,
+    },
+    /// Machines no longer trust the former certificate authority.
+    CaRetired {
+        /// The servers that still have certificates from a former one.
+        left_behind: Vec<ServerId>,
+    },
+    /// Something expires soon, or no longer does.
+    CertificatesChecked {
+        ca_expires_at: Timestamp,
+        expiring: Expiring,
     },
 }
 
@@ -279,6 +347,19 @@ pub(crate) fn decide(draft: &mut Draft<'_>, command: &Command) -> Outcome {
         Command::ReportLostHistory { epoch, head, server, reached } => {
             epoch::report_loss(draft, *epoch, *head, *server, *reached)
         }
+        Command::RenewCertificates { machine } => certificates::request_renewal(draft, *machine),
+        Command::ReportCertificate { machine, ca, expires_at } => certificates::report(draft, *machine, *ca, *expires_at),
+        Command::RotateCa { replaces, ca_certificate, cross_certificate, sealed_ca_key, expires_at } => {
+            let rotated = Event::CaRotated {
+                ca_certificate: ca_certificate.clone(),
+                cross_certificate: cross_certificate.clone(),
+                sealed_ca_key: sealed_ca_key.clone(),
+                expires_at: *expires_at,
+            };
+            certificates::rotate(draft, *replaces, rotated)
+        }
+        Command::RetireCa { leave_behind } => certificates::retire(draft, leave_behind),
+        Command::CheckCertificates { ca_expires_at } => certificates::check(draft, *ca_expires_at),
     }
 }
 
@@ -315,6 +396,7 @@ pub(crate) fn evolve(state: &mut State, event: &Event, stamp: Stamp) {
                 setup_secret: Some(*setup_secret),
                 provider: None,
                 backups: Backups::default(),
+                certificates: Certificates::default(),
                 created: stamp,
                 changed: stamp,
             }));
@@ -342,6 +424,19 @@ pub(crate) fn evolve(state: &mut State, event: &Event, stamp: Stamp) {
             // The setup secret may have been used in the lost records.
             change(state, stamp, |cluster| (cluster.setup_secret, cluster.backups.scheduled_at) = (None, None));
         }
+        Event::CertificateRenewalRequested { machine } => certificates::mark_for_renewal(state, *machine),
+        Event::CertificateReported { machine, ca, expires_at } => {
+            certificates::record(state, *machine, Certificate { ca: *ca, expires_at: *expires_at, renewal_requested: false });
+        }
+        Event::CaRotated { ca_certificate, cross_certificate, sealed_ca_key, expires_at } => change(state, stamp, |cluster| {
+            certificates::replace_ca(cluster, ca_certificate, cross_certificate, stamp.at);
+            cluster.sealed_ca_key.clone_from(sealed_ca_key);
+            cluster.certificates.ca_expires_at = Some(*expires_at);
+        }),
+        Event::CaRetired { .. } => change(state, stamp, |cluster| cluster.certificates.overlap_since = None),
+        Event::CertificatesChecked { ca_expires_at, expiring } => change(state, stamp, |cluster| {
+            (cluster.certificates.ca_expires_at, cluster.certificates.expiring) = (Some(*ca_expires_at), *expiring);
+        }),
     }
 }
 
@@ -370,6 +465,10 @@ impl NounCommand for Command {
             | Self::ReportBackupFailure { .. }
             | Self::CheckBackups
             | Self::Recover { .. } => Some(ObjectRef::Cluster),
+            Self::ReportCertificate { .. } => None,
+            Self::RenewCertificates { .. } | Self::RotateCa { .. } | Self::RetireCa { .. } | Self::CheckCertificates { .. } => {
+                Some(ObjectRef::Cluster)
+            }
         }
     }
 
@@ -385,6 +484,15 @@ impl NounCommand for Command {
             Self::RecordBackup { .. } | Self::ReportBackupFailure { .. } | Self::CheckBackups => Required::Actor(is_schedule),
             Self::RaiseLevel { .. } => Required::permission(Permission::ClusterLevelRaise, Place::FLEET),
             Self::SetProvider { .. } => Required::permission(Permission::ClusterProviderEdit, Place::FLEET),
+            Self::RenewCertificates { .. } => Required::permission(Permission::ClusterCertificateRenew, Place::FLEET),
+            Self::RotateCa { .. } | Self::RetireCa { .. } => {
+                Required::permission(Permission::ClusterCertificateRotate, Place::FLEET)
+            }
+            Self::ReportCertificate { machine: Machine::AuthorityNode(node), .. } => {
+                Required::Actor(actor == Actor::AuthorityNode(*node))
+            }
+            Self::ReportCertificate { machine: Machine::Server(server), .. } => Required::Actor(actor == Actor::Server(*server)),
+            Self::CheckCertificates { .. } => Required::Actor(matches!(actor, Actor::AuthorityNode(_))),
         }
     }
 
@@ -398,6 +506,11 @@ impl NounCommand for Command {
             | Self::ReportBackupFailure { .. }
             | Self::CheckBackups
             | Self::ReportLostHistory { .. } => Level::FIFTH,
+            Self::RenewCertificates { .. }
+            | Self::ReportCertificate { .. }
+            | Self::RotateCa { .. }
+            | Self::RetireCa { .. }
+            | Self::CheckCertificates { .. } => Level::FIFTH,
         }
     }
 }
@@ -415,6 +528,11 @@ impl NounEvent for Event {
         BackupFailed => "cluster.backup_failed",
         BackupsChecked => "cluster.backups_checked",
         EpochStarted => "cluster.epoch_started",
+        CertificateRenewalRequested => "cluster.certificate_renewal_requested",
+        CertificateReported => "cluster.certificate_reported",
+        CaRotated => "cluster.ca_rotated",
+        CaRetired => "cluster.ca_retired",
+        CertificatesChecked => "cluster.certificates_checked",
     }
 
     fn subject(&self) -> ObjectRef {

@@ -289,6 +289,7 @@ fn alerts(state: &State, found: &mut Vec<Violation>) {
     let groups = state.device_groups().iter().map(|row| ObjectRef::from(row.id));
     let subjects = subjects.chain(groups.map(|subject| (AlertKind::DeviceUpgradePaused, subject)));
     let subjects = subjects.chain([AlertKind::BackupOverdue, AlertKind::BackupUnverified].map(|kind| (kind, ObjectRef::Cluster)));
+    let subjects = subjects.chain([AlertKind::CertificateExpiring, AlertKind::CaExpiring].map(|kind| (kind, ObjectRef::Cluster)));
     // Include alerts whose subject no longer exists: they must be resolved.
     let subjects = subjects.chain(state.alerts().iter().map(|alert| (alert.kind, alert.subject)));
     for (kind, subject) in subjects {

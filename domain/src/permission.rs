@@ -55,6 +55,8 @@ permissions! {
     AlertRead = "alert.read", "See alerts";
     ClusterBackupConfigure = "cluster.backup.configure", "Choose the keys that open backups, and schedule backups";
     ClusterBackupCreate = "cluster.backup.create", "Download encrypted backups, and record their verification";
+    ClusterCertificateRenew = "cluster.certificate.renew", "Renew certificates, also expired ones";
+    ClusterCertificateRotate = "cluster.certificate.rotate", "Replace the certificate authority";
     ClusterLevelRaise = "cluster.level.raise", "Raise the feature level";
     ClusterMemberEdit = "cluster.member.edit", "Change authority nodes";
     ClusterMemberInvite = "cluster.member.invite", "Invite authority nodes, and revoke invitations";
@@ -120,6 +122,7 @@ impl Permission {
     pub const fn level(self) -> Level {
         match self {
             Self::ClusterBackupConfigure | Self::ClusterBackupCreate => Level::FIFTH,
+            Self::ClusterCertificateRenew | Self::ClusterCertificateRotate => Level::FIFTH,
             _ => Level::FIRST,
         }
     }
@@ -130,6 +133,8 @@ impl Permission {
             self,
             Self::ClusterBackupConfigure
                 | Self::ClusterBackupCreate
+                | Self::ClusterCertificateRenew
+                | Self::ClusterCertificateRotate
                 | Self::ClusterLevelRaise
                 | Self::ClusterMemberEdit
                 | Self::ClusterMemberInvite
@@ -276,7 +281,7 @@ mod tests {
         // Nodes of different releases decide by this list, so it is part of the third feature level. A later permission counts
         // only from its own level on.
         let count = |level| set(&["*"]).permissions_at(level).count();
-        assert_eq!([Level::THIRD, Level::FOURTH, Level::FIFTH].map(count), [60, 60, 62]);
+        assert_eq!([Level::THIRD, Level::FOURTH, Level::FIFTH].map(count), [60, 60, 64]);
         assert!(PermissionSet::parse_at(Level::FOURTH, "permissions", ["cluster.backup"]).is_err());
     }
 
@@ -284,6 +289,7 @@ mod tests {
     fn permissions_on_the_cluster_and_its_users_are_fleet_wide() {
         let groups = [
             "cluster.backup",
+            "cluster.certificate",
             "cluster.level",
             "cluster.member",
             "cluster.provider",

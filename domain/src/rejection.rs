@@ -254,6 +254,12 @@ pub enum Rejection {
     },
     /// A bug: the decision panicked. Its events were dropped, and the state is unchanged.
     Internal,
+    /// The last rotation of the certificate authority is not finished. Written from feature level 5 on, like the variant below.
+    RotationActive,
+    /// Machines still have certificates from the former certificate authority.
+    CaInUse {
+        by: Excerpt<ObjectRef>,
+    },
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -383,6 +389,7 @@ impl Rejection {
             Self::UpgradeActive { upgrade } | Self::WrongPhase { upgrade, .. } => Some((*upgrade).into()),
             Self::UnexpectedReport { store_point } => Some((*store_point).into()),
             Self::AlreadyFounded | Self::LevelNotNext { .. } | Self::LevelUnsupported { .. } => Some(ObjectRef::Cluster),
+            Self::RotationActive | Self::CaInUse { .. } => Some(ObjectRef::Cluster),
             Self::InvalidField { .. }
             | Self::RequestKeyReused { .. }
             | Self::NotPermitted { .. }

@@ -17,6 +17,7 @@ use std::mem;
 use serde::{Deserialize, Serialize};
 
 use crate::{
+    cluster::certificates::Certificate,
     encoding::{Encoded, Kind},
     hash::Hash,
     ids::ServerGuid,
@@ -56,6 +57,9 @@ pub struct Server {
     pub condition: Condition,
     /// Whether its projection matches the authority's.
     pub projection: ProjectionState,
+    /// `None` until it is reported or requested, from feature level 5 on. Read it with [`Certificate::of`].
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub certificate: Option<Certificate>,
     /// The time and actor of the creation.
     pub created: Stamp,
     /// The time and actor of the last change.
@@ -436,6 +440,7 @@ pub(crate) fn evolve(state: &mut State, event: &Event, stamp: Stamp) {
                 intent: Intent::Active,
                 condition: Condition::Joining { operation: *operation },
                 projection: ProjectionState::Matching,
+                certificate: None,
                 created: stamp,
                 changed: stamp,
             });

@@ -49,7 +49,7 @@ pub struct FleetParts {
     pub dialer: Arc<Dialer>,
     /// Calls machines of which only the certificate fingerprint is known.
     pub pinned: Arc<dyn PinnedConnector>,
-    /// Issues certificates to joining servers.
+    /// Issues certificates to storage servers.
     pub issuer: Issuer,
     /// Observations of this node while it leads. The same instance answers the requests that other nodes forward to it.
     pub observations: Arc<Observations>,

@@ -13,7 +13,7 @@ use bursar_raft::Node;
 use crate::{
     feed,
     fleet::Shared,
-    requests,
+    renewal, requests,
     upgrades::{reason_without_events, server_assignment},
 };
 
@@ -27,6 +27,12 @@ impl Admission for ControlAdmission {
         // A probe exchanges no data, so a valid certificate is enough.
         if hello.lane == Lane::Probe {
             return Ok(());
+        }
+        if hello.lane == Lane::Join {
+            let state = self.node.latest();
+            if let Some(server) = state.servers().find(&ServerGuid(hello.from_store.0)) {
+                return renewal::admit_without_certificate(&state, server.id);
+            }
         }
         let caller = hello.from.filter(|caller| caller.role == Role::Server);
         let (Some(caller), Some(certificate)) = (caller, certificate) else {
@@ -103,6 +109,9 @@ pub(crate) struct ControlLanes(pub(crate) Arc<Shared>);
 #[async_trait]
 impl LaneHandler for ControlLanes {
     async fn serve(&self, hello: Hello, reader: FrameReader, writer: FrameWriter) {
+        if hello.lane == Lane::Join {
+            return renewal::serve_without_certificate(&self.0, ServerGuid(hello.from_store.0), reader, writer).await;
+        }
         let Some(caller) = hello.from.filter(|caller| caller.role == Role::Server) else { return };
         let (server, guid) = (ServerId(caller.id), ServerGuid(hello.from_store.0));
         match hello.lane {

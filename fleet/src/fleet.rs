@@ -12,7 +12,7 @@ use bursar_wire::{
         ContactError, ExamineError, FleetCounters, Inspection, NodeDisk, ObservationsError, PortProbes, ServerObservations,
     },
 };
-use tokio::time::Instant;
+use tokio::{sync::Semaphore, time::Instant};
 
 use crate::{
     config::{FleetConfig, FleetParts},
@@ -24,6 +24,7 @@ use crate::{
     lost_history::LossReporter,
     member_client::{CallFailure, MemberClient},
     probes,
+    renewal::RENEWALS_MAX,
     report_budget::ReportBudget,
 };
 
@@ -45,6 +46,7 @@ pub(crate) struct Shared {
     pub(crate) disks: NodeDisks,
     pub(crate) losses: LossReporter,
     pub(crate) report_budget: ReportBudget,
+    pub(crate) renewals: Semaphore,
 }
 
 impl Fleet {
@@ -64,6 +66,7 @@ impl Fleet {
             disks: NodeDisks::new(disk),
             losses: LossReporter::default(),
             report_budget: ReportBudget::default(),
+            renewals: Semaphore::new(RENEWALS_MAX),
         }))
     }
 

@@ -8,5 +8,5 @@ mod inspection;
 mod obstacles;
 mod port_probes;
 
-pub use certificates::{IssueError, Issuer};
+pub use certificates::{CertificateStep, IssueError, Issuer};
 pub(crate) use {client::JoiningServerClient, contact::contact, duty::run, inspection::inspect};

@@ -19,6 +19,7 @@
 //! | `probes` | port probes by every node, the leader's reachability matrix, latency |
 //! | `failure_detection` | detection of failed servers, and free disk space of the authority nodes |
 //! | `join` | inspection of a machine, its admission, its certificate |
+//! | `renewal` | renewal of the certificates of storage servers |
 //! | `upgrades` | upgrades: the leader's task, and what each machine is assigned |
 //! | `duties` | background tasks of the leader, dropped when it loses leadership |
 //! | `leader_rpc`, `leader_queries` | messages between authority nodes and the leader |
@@ -41,6 +42,7 @@ mod leader_rpc;
 mod lost_history;
 mod member_client;
 mod probes;
+mod renewal;
 mod report_budget;
 mod requests;
 mod status_updates;
@@ -50,7 +52,8 @@ pub use config::{FleetConfig, FleetParts};
 pub use failure_detection::DataDisk;
 pub use fleet::Fleet;
 pub use heartbeats::Observations;
-pub use join::{IssueError, Issuer};
+pub use join::{CertificateStep, IssueError, Issuer};
 pub use lost_history::{ServerPosition, server_positions};
+pub use renewal::submit_certificate_command;
 pub use report_budget::{REPORT_BURST, REPORT_UNIT_BYTES, REPORTS_PER_SECOND};
 pub use upgrades::{assignment, is_needed, missing_release, server_assignment, signed_release};

@@ -44,6 +44,7 @@ impl Shared {
             ServerRequest::Heartbeat { heartbeat, reported } => self.forward_heartbeat(server, guid, heartbeat, reported).await,
             ServerRequest::StatusUpdate { request, update } => self.record_status_update(server, &request, update).await,
             ServerRequest::Release { version } => self.release_for(server, &version),
+            ServerRequest::Certificate(check) => ServerResponse::Certificate(self.check_certificate(server, &check).await),
         }
     }
 

@@ -59,6 +59,16 @@ pub enum DialError {
     },
 }
 
+impl DialError {
+    /// Whether the peer ended the TLS handshake with an alert, as it does if this machine's certificate has expired or its
+    /// authority was retired.
+    pub fn is_certificate_refused(&self) -> bool {
+        let Self::Tls { source, .. } = self else { return false };
+        let cause = source.get_ref().and_then(|cause| cause.downcast_ref::<rustls::Error>());
+        matches!(cause, Some(rustls::Error::AlertReceived(_)))
+    }
+}
+
 /// Dials other nodes with the identity of this node.
 #[derive(Clone)]
 pub struct Dialer {
@@ -129,12 +139,12 @@ impl Dialer {
     }
 }
 
-/// Dials the cluster for a node that has not joined yet.
+/// Dials the cluster without a client certificate: for a node that has not joined yet, or a server whose certificate is refused.
 #[derive(Clone)]
 pub struct JoinDialer {
     pub network: Arc<dyn Network>,
     pub connector: Arc<dyn PinnedConnector>,
-    /// The store that the new node will run on.
+    /// The store of this machine.
     pub store: StoreId,
     /// The payload limit after the handshake in bytes.
     pub frame_bytes_max: usize,

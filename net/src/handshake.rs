@@ -30,7 +30,7 @@ pub enum Lane {
     Snapshot,
     /// Commands and reads that a follower forwards to the leader.
     Forward,
-    /// A joining node presents its token and certificate request. The only lane that needs no client certificate.
+    /// A joining node, or a storage server whose certificate is refused, requests a certificate. The only lane that needs none.
     Join,
     /// The records for a storage server, from an authority node.
     Follow,

@@ -79,9 +79,9 @@ pub use server::{Connection, ConnectionHandler, serve};
 pub use shutdown::{Shutdown, ShutdownTrigger, shutdown_channel};
 pub use tasks::TaskSet;
 pub use tls::{
-    Acceptor, CertificateAuthority, CertificateError, CertificateFacts, CertificateRequest, ClusterKey, Connector, Credentials,
-    Fingerprint, IssuedCertificate, KeySignature, LeafProfile, NodeKey, PinnedConnector, PublicKey, SEALED_CA_KEY, SealError,
-    Secured, SelfSignedCertificate, SubjectName, TlsAcceptor, TlsConnector, TlsPinnedConnector, TlsTransport, Transport, Trust,
-    TrustError, VerifiedIdentity,
+    Acceptor, ActiveCredentials, AuthorityFacts, CertificateAuthority, CertificateError, CertificateFacts, CertificateRequest,
+    ClusterKey, Connector, Credentials, Fingerprint, IssuedCertificate, KeySignature, LeafProfile, NodeKey, PinnedConnector,
+    PublicKey, SEALED_CA_KEY, SealError, Secured, SelfSignedCertificate, SubjectName, TlsAcceptor, TlsConnector,
+    TlsPinnedConnector, TlsTransport, Transport, Trust, TrustError, VerifiedIdentity,
 };
 pub use volumes::{DiskVolumes, Folder, Space, Volumes};

@@ -3,7 +3,11 @@
 //! Every cluster has its own certificate authority and trusts no other. A node generates its private key, which never leaves it,
 //! and requests a certificate with its role, id and cluster. Sessions are never resumed, so each connection proves again that the
 //! peer has a valid certificate and its key.
+//!
+//! When the authority is replaced, the former one cross-signs the new one. Nodes present these cross certificates, so a peer that
+//! still trusts only a former authority accepts the certificates of the new one.
 
+mod active;
 mod authority;
 mod channel;
 mod configuration;
@@ -18,11 +22,12 @@ mod transport;
 mod trust;
 mod verifier_cache;
 
+pub use active::ActiveCredentials;
 pub use authority::{CertificateAuthority, IssuedCertificate, LeafProfile, SubjectName};
 pub use channel::{
     Acceptor, Connector, PinnedConnector, Secured, TlsAcceptor, TlsConnector, TlsPinnedConnector, VerifiedIdentity,
 };
-pub use credentials::{CertificateFacts, Credentials};
+pub use credentials::{AuthorityFacts, CertificateFacts, Credentials};
 pub use key::{CertificateRequest, NodeKey};
 pub use pin::Fingerprint;
 pub use plaintext::TLS_REQUIRED_PROBLEM;

@@ -13,9 +13,12 @@
 //! The arrows point from the client to the server of a connection. All connections use the control port, by default 4288.
 //! Authority nodes also request files from each other, through their peer ports.
 //!
+//! A server whose certificate is refused sends a [`CertificateCheck`] on `Lane::Join`, without a certificate.
+//!
 //! Requests are sent by [`bursar_net::Caller`] and answered by [`bursar_net::answer`]. The client sets the timeout of each
 //! request. The messages are encoded as MessagePack; `tests/corpus/messages.txt` has an example of each.
 
+mod certificates;
 mod checks;
 mod feed;
 mod files;
@@ -24,6 +27,7 @@ mod probes;
 mod reports;
 mod upgrades;
 
+pub use certificates::{CertificateCheck, CertificateFiles, CertificateResponse, InstalledCertificate};
 pub use checks::{AuthorityRequest, AuthorityResponse, Examined, PathWarning};
 pub use feed::{FeedItem, Follow};
 pub use files::{FILE_PART_BYTES_MAX, FileRequest, FileResponse};

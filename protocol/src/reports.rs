@@ -10,7 +10,7 @@ use bursar_domain::{
 };
 use serde::{Deserialize, Serialize};
 
-use crate::{Assignment, ProbeReport, SignedRelease};
+use crate::{Assignment, CertificateCheck, CertificateResponse, ProbeReport, SignedRelease};
 
 /// A request from a storage server to an authority node.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -35,6 +35,8 @@ pub enum ServerRequest {
     },
     /// Requests the signed release of an assigned version. Sent from [`Level::THIRD`] on.
     Release { version: Version },
+    /// Sent from [`Level::FIFTH`] on.
+    Certificate(Box<CertificateCheck>),
 }
 
 /// A storage server's heartbeat with its current observations.
@@ -125,4 +127,6 @@ pub enum ServerResponse {
     },
     /// The outcome is unknown, or there is no leader. The server should retry with this or another node.
     Unavailable { detail: String },
+    /// The response to [`ServerRequest::Certificate`].
+    Certificate(CertificateResponse),
 }

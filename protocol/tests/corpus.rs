@@ -18,11 +18,12 @@ use bursar_domain::{
     text::{Address as DomainAddress, Name},
     upgrade,
 };
-use bursar_net::{Address, CertificateRequest, frame};
+use bursar_net::{Address, CertificateRequest, Fingerprint, frame};
 use bursar_protocol::{
-    AssignedStep, Assignment, AuthorityRequest, AuthorityResponse, Capacity, Examined, FeedItem, FileRequest, FileResponse,
-    Follow, Heartbeat, Introduced, JoinRequest, JoinResponse, MemberId, Membership, PathWarning, PortRole, ProbeOutcome,
-    ProbeReport, Probed, ServerRequest, ServerResponse, SignedRelease, StatusUpdate,
+    AssignedStep, Assignment, AuthorityRequest, AuthorityResponse, Capacity, CertificateCheck, CertificateFiles,
+    CertificateResponse, Examined, FeedItem, FileRequest, FileResponse, Follow, Heartbeat, InstalledCertificate, Introduced,
+    JoinRequest, JoinResponse, MemberId, Membership, PathWarning, PortRole, ProbeOutcome, ProbeReport, Probed, ServerRequest,
+    ServerResponse, SignedRelease, StatusUpdate,
 };
 use serde::{Serialize, de::DeserializeOwned};
 use serde_bytes::ByteBuf;
@@ -189,6 +190,16 @@ fn samples() -> BTreeMap<&'static str, Sample> {
         "server_question.notice": ServerRequest::StatusUpdate { .. } =>
             ServerRequest::StatusUpdate { request: "request-1".into(), update: StatusUpdate::Program(program()) },
         "server_question.release": ServerRequest::Release { .. } => ServerRequest::Release { version: version() },
+        "server_question.certificate": ServerRequest::Certificate(_) => ServerRequest::Certificate(Box::new(CertificateCheck {
+            installed: InstalledCertificate {
+                signer: Fingerprint::from([1; 32]),
+                trusted: vec![Fingerprint::from([1; 32])],
+                valid_from: Timestamp(1_900_000_000_000),
+                expires_at: Timestamp(1_960_000_000_000),
+                is_new: true,
+            },
+            request: CertificateRequest::from_der(vec![0x30, 0x00]).unwrap(),
+        })),
     }
     let capacity = Capacity { total: 1 << 42, free: 1 << 40, used: 1 << 41, device: Some(64_769) };
     samples.insert("capacity.level_2", sample(&capacity));
@@ -222,6 +233,16 @@ fn samples() -> BTreeMap<&'static str, Sample> {
             ServerResponse::Refused { code: "not_found".into(), detail: "store point 5 does not exist".into() },
         "server_answer.unavailable": ServerResponse::Unavailable { .. } =>
             ServerResponse::Unavailable { detail: "no node led".into() },
+        "server_answer.certificate": ServerResponse::Certificate(_) =>
+            ServerResponse::Certificate(CertificateResponse::Current { again_ms: 60_000 }),
+    }
+    every! { samples, CertificateResponse:
+        "certificate_response.current": CertificateResponse::Current { .. } => CertificateResponse::Current { again_ms: 60_000 },
+        "certificate_response.renewed": CertificateResponse::Renewed(_) => CertificateResponse::Renewed(CertificateFiles {
+            certificate: "a certificate".into(),
+            ca_certificate: "an authority".into(),
+        }),
+        "certificate_response.failed": CertificateResponse::Failed { .. } => CertificateResponse::Failed { detail: "no".into() },
     }
     every! { samples, AuthorityRequest:
         "authority_question.examine": AuthorityRequest::Examine { .. } =>

@@ -29,7 +29,7 @@ impl Transport for Plaintext {
         certificate: &SelfSignedCertificate,
         _key: &NodeKey,
     ) -> Result<Arc<dyn Acceptor>, CertificateError> {
-        Ok(Arc::new(StatedIdentity { member: None, signed_by: Some(certificate.fingerprint()) }))
+        Ok(Arc::new(StatedIdentity { signed_by: vec![certificate.fingerprint()], ..StatedIdentity::default() }))
     }
 
     fn connect_to_members(&self, credentials: &Credentials) -> Result<Arc<dyn Connector>, CertificateError> {
@@ -37,24 +37,30 @@ impl Transport for Plaintext {
     }
 
     fn connect_to_pinned(&self) -> Arc<dyn PinnedConnector> {
-        Arc::new(StatedIdentity { member: None, signed_by: None })
+        Arc::new(StatedIdentity::default())
     }
 }
 
 /// The identity that one side states.
-#[derive(Clone, Serialize, Deserialize)]
+#[derive(Clone, Default, Serialize, Deserialize)]
 struct StatedIdentity {
     /// The identity and public key (DER) of a member.
     member: Option<(String, Vec<u8>)>,
-    /// The certificate authority, or the self-signed certificate.
-    signed_by: Option<Fingerprint>,
+    /// The certificate authority and those that it has replaced, or the self-signed certificate.
+    signed_by: Vec<Fingerprint>,
+    #[serde(skip)]
+    trusted: Vec<Fingerprint>,
 }
 
 impl StatedIdentity {
     fn of(credentials: &Credentials) -> Self {
         let VerifiedIdentity { identity, public_key } = credentials.attested();
         let member = Some((identity.to_string(), public_key.as_der().to_vec()));
-        Self { member, signed_by: Some(credentials.authority_fingerprint()) }
+        Self { member, signed_by: credentials.issuers(), trusted: credentials.trusted() }
+    }
+
+    fn trusts(&self, other: &Self) -> bool {
+        self.trusted.iter().any(|authority| other.signed_by.contains(authority))
     }
 
     fn attested(&self) -> io::Result<Option<VerifiedIdentity>> {
@@ -84,7 +90,7 @@ fn require(holds: bool, what: &str) -> io::Result<()> {
 impl Acceptor for StatedIdentity {
     async fn accept(&self, mut stream: BoxedStream) -> io::Result<Secured> {
         let other = self.exchange(&mut stream).await?;
-        require(other.member.is_none() || other.signed_by == self.signed_by, "the peer is a member of another cluster")?;
+        require(other.member.is_none() || self.trusts(&other), "the peer is a member of another cluster")?;
         Ok(Secured { stream, peer: other.attested()? })
     }
 }
@@ -99,7 +105,7 @@ impl Connector for StatedIdentity {
 
     async fn connect_to_any(&self, mut stream: BoxedStream) -> io::Result<(BoxedStream, PeerIdentity)> {
         let other = self.exchange(&mut stream).await?;
-        require(other.signed_by == self.signed_by, "the peer belongs to another cluster")?;
+        require(self.trusts(&other), "the peer belongs to another cluster")?;
         let actual = other.attested()?.ok_or_else(|| io::Error::other("the peer is not a member"))?;
         Ok((stream, actual.identity))
     }
@@ -109,14 +115,14 @@ impl Connector for StatedIdentity {
 impl PinnedConnector for StatedIdentity {
     async fn connect_pinned(&self, mut stream: BoxedStream, authority: Fingerprint) -> io::Result<(BoxedStream, PeerIdentity)> {
         let other = self.exchange(&mut stream).await?;
-        require(other.signed_by == Some(authority), "the peer belongs to another cluster")?;
+        require(other.signed_by.contains(&authority), "the peer belongs to another cluster")?;
         let actual = other.attested()?.ok_or_else(|| io::Error::other("the peer is not a member"))?;
         Ok((stream, actual.identity))
     }
 
     async fn connect_self_signed(&self, mut stream: BoxedStream, certificate: Fingerprint) -> io::Result<BoxedStream> {
         let other = self.exchange(&mut stream).await?;
-        require(other.signed_by == Some(certificate) && other.member.is_none(), "the peer has another certificate")?;
+        require(other.signed_by == [certificate] && other.member.is_none(), "the peer has another certificate")?;
         Ok(stream)
     }
 }

@@ -194,8 +194,8 @@ impl JoinHandler {
         Ok(Welcome {
             cluster: cluster.id,
             node,
-            certificate: certificate.pem,
-            ca_certificate: cluster.ca_certificate.clone(),
+            certificate: cluster.certificate_chain(certificate.pem),
+            ca_certificate: cluster.trusted_cas().collect(),
             cluster_key: self.cluster_key.as_bytes().to_vec(),
             members: Members::beside(node, state),
         })

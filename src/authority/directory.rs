@@ -3,8 +3,8 @@
 //! ```text
 //! identity.toml   ids of the cluster, the store and the node; written last
 //! bursar.toml     settings
-//! ca.crt          certificate of the cluster's certificate authority
-//! node.crt        certificate of this node
+//! ca.crt          certificate of the cluster's certificate authority; two during a rotation
+//! node.crt        certificate of this node, with its issuers after a rotation
 //! node.key        private key of this node
 //! cluster.key     seals the certificate authority's key, which is stored in the ledger
 //! joining         while a node joins: its store id and key
@@ -26,6 +26,7 @@
 //! The directory and all secrets in it must be accessible only by their owner; otherwise the node does not start. The settings
 //! file is exempt: it has no secrets, editors may change its mode, and the mode of the directory protects it.
 
+mod certificates;
 mod checked;
 mod error;
 mod founder;
@@ -60,7 +61,8 @@ pub use error::DirectoryError;
 const IDENTITY_FILE: &str = "identity.toml";
 /// Certificate of the cluster's certificate authority in the data directory, PEM.
 pub const CA_FILE: &str = "ca.crt";
-const CERTIFICATE_FILE: &str = "node.crt";
+/// Certificate of the node in the data directory, PEM.
+pub const CERTIFICATE_FILE: &str = "node.crt";
 const KEY_FILE: &str = "node.key";
 const CLUSTER_KEY_FILE: &str = "cluster.key";
 const JOINING_FILE: &str = "joining";
@@ -296,11 +298,7 @@ impl DataDirectory {
                 let expected = format!("cluster {}", cluster.id);
                 return Err(self.foreign_error(IDENTITY_FILE, format!("cluster {}", identity.cluster), expected));
             }
-            let recorded = |source| DirectoryError::Certificate { files: "the authority in the ledger".to_owned(), source };
-            if !credentials.trusts(&cluster.ca_certificate).map_err(recorded)? {
-                let found = format!("authority {}", credentials.authority_fingerprint());
-                return Err(self.foreign_error(CA_FILE, found, "the authority in the ledger"));
-            }
+            self.check_authority(&credentials, cluster)?;
             cluster_key.open(SEALED_CA_KEY, &cluster.sealed_ca_key).map_err(|source| self.unusable_cluster_key(source))?;
         }
         Ok(())

@@ -5,19 +5,20 @@ use std::{io, path::Path, sync::Arc, time::Duration};
 use bursar_api::{Api, Routers, ServeLimits};
 use bursar_artifacts::ArtifactStore;
 use bursar_domain::{Rejection, server::ProgramFacts};
-use bursar_fleet::{DataDisk, Fleet, FleetConfig, FleetParts, Issuer, Observations};
+use bursar_fleet::{DataDisk, Fleet, FleetConfig, FleetParts, Observations};
 use bursar_installer::UpgradeSettings;
 use bursar_net::{
-    Acceptor, Address, CertificateError, ClusterKey, ConnectionLimits, ConnectionMeter, Credentials, Dialer, Listener,
-    PasswordHasher, PeerPort, Shutdown, TaskSet, serve_peers, shutdown_channel,
+    Acceptor, ActiveCredentials, Address, CertificateError, ClusterKey, ConnectionLimits, ConnectionMeter, Connector, Dialer,
+    Listener, PasswordHasher, PeerPort, Shutdown, TaskSet, serve_peers, shutdown_channel,
 };
 use bursar_raft::{LeaderRpc, Node, NodeConfig, Parts, StartError, StopReason};
 use tokio::task::JoinError;
 use tracing::{error, info, warn};
 
 use super::{
-    FRAME_BYTES_MAX, NODE_LIFETIME,
+    FRAME_BYTES_MAX,
     admission::{JoinHandler, Lanes},
+    certificates::{Renewal, advertised_names, check_certificates, issuer},
     cluster_init::facts,
     config::{Advertised, Config},
     directory::{DataDirectory, DirectoryError},
@@ -107,7 +108,7 @@ pub async fn run_watched(
     directory.delete_joining()?;
     directory.delete_restore_mark()?;
     let (config, upgrades) = (directory.config()?, directory.upgrade_settings()?);
-    let credentials = directory.credentials()?;
+    let credentials = ActiveCredentials::new(Arc::clone(&world.transport), directory.credentials()?)?;
     let cluster_key = directory.cluster_key()?;
     let founding = directory.founding()?;
 
@@ -121,11 +122,19 @@ pub async fn run_watched(
     };
 
     info!(node = %identity.node, store = %identity.store, "opening the ledger");
-    let dialer = dialer(world, &identity, &credentials)?;
+    let dialer = dialer(world, &identity, credentials.connector());
     let fleet_config = fleet_config(&config, &upgrades);
     let observations = Arc::new(Observations::new(fleet_config, Arc::clone(&world.clock)));
     let parts = open(world, &directory, &identity, &dialer, &observations)?;
     directory.check_against(&parts.recovered.state)?;
+    let renewal = Renewal {
+        me: identity.node,
+        names: advertised_names(&config.advertised),
+        directory: &directory,
+        issuer: issuer(world, cluster_key.clone()),
+        credentials: credentials.clone(),
+    };
+    renewal.before_start(&parts.recovered.state);
     if let Err(error) = directory.check_operator_files(&parts.recovered.state, founding.as_ref()) {
         warn!(%error, "invalid file for operators, continuing without it");
     }
@@ -178,16 +187,14 @@ pub async fn run_watched(
         let [peer, control, api] = ConnectionLimits::of_process(wanted, &*world.network);
         [peer, control, api, api]
     };
-    let peer_server = serve_members(world, peer_listener, &credentials, peer_limits, peer_port, shutdown.clone())?;
-    let control_server = serve_members(world, control_listener, &credentials, control_limits, control_port, shutdown.clone())?;
+    let peer_server = serve_members(peer_listener, &credentials, peer_limits, peer_port, shutdown.clone());
+    let control_server = serve_members(control_listener, &credentials, control_limits, control_port, shutdown.clone());
     let servers = StorageServers(fleet.clone());
     ports.spawn(serve_named("authority nodes", peer_server));
     ports.spawn(serve_named("storage servers", control_server));
-    let keys = (&credentials, &cluster_key);
     let files = releases.clone();
-    let routers = routers(world, keys, node.clone(), (servers, files), shutdown.clone());
-    let acceptor: Option<Arc<dyn Acceptor>> =
-        if config.plain_http_on_loopback { None } else { Some(world.transport.accept_api_clients(&credentials)?) };
+    let routers = routers(world, &cluster_key, node.clone(), (servers, files), shutdown.clone());
+    let acceptor: Option<Arc<dyn Acceptor>> = if config.plain_http_on_loopback { None } else { Some(credentials.api_acceptor()) };
     let serve_http = |listener, connections, router| {
         let limits = ServeLimits { connections, ..ServeLimits::default() };
         bursar_api::serve(listener, acceptor.clone(), limits, ConnectionMeter::new(), router, shutdown.clone())
@@ -214,6 +221,8 @@ pub async fn run_watched(
         never = fleet.run_background_tasks() => match never {},
         never = releases.replicate() => match never {},
         never = backups.run() => match never {},
+        never = renewal.run(&node) => match never {},
+        never = check_certificates(&node) => match never {},
         never = node_upgrade(&world.program, &node, &programs, &releases).run() => match never {},
         never = confirm_program(&node, &*programs, upgrades.probation) => match never {},
         listener_stopped = listener_stopped(&mut ports) => Err(listener_stopped),
@@ -276,13 +285,13 @@ async fn listen(world: &World, address: &Address, directory: &DataDirectory) -> 
 }
 
 /// A dialer for the other members of the cluster, authority nodes and storage servers.
-pub(super) fn dialer(world: &World, identity: &Identity, credentials: &Credentials) -> Result<Arc<Dialer>, CertificateError> {
-    Ok(Arc::new(Dialer {
+pub(super) fn dialer(world: &World, identity: &Identity, connector: Arc<dyn Connector>) -> Arc<Dialer> {
+    Arc::new(Dialer {
         network: Arc::clone(&world.network),
-        connector: world.transport.connect_to_members(credentials)?,
+        connector,
         me: identity.local_node(),
         frame_bytes_max: FRAME_BYTES_MAX,
-    }))
+    })
 }
 
 fn release_store(world: &World, directory: &DataDirectory, node: &Node, dialer: &Arc<Dialer>) -> ReleaseStore {
@@ -302,12 +311,7 @@ fn fleet_parts(
     FleetParts {
         dialer,
         pinned: world.transport.connect_to_pinned(),
-        issuer: Issuer {
-            cluster_key,
-            lifetime: NODE_LIFETIME,
-            clock: Arc::clone(&world.clock),
-            entropy: Arc::clone(&world.entropy),
-        },
+        issuer: issuer(world, cluster_key),
         observations,
         disk: DataDisk { path: root.to_owned(), volumes: Arc::clone(&world.volumes), detached: Arc::clone(&world.detached) },
     }
@@ -336,21 +340,19 @@ fn open(
 
 /// Serves a port for members of the cluster.
 fn serve_members(
-    world: &World,
     listener: Box<dyn Listener>,
-    credentials: &Credentials,
+    credentials: &ActiveCredentials,
     limits: ConnectionLimits,
     port: PeerPort,
     shutdown: Shutdown,
-) -> Result<impl Future<Output = ()> + Send + use<>, RunError> {
-    let acceptor = world.transport.accept_members(credentials)?;
-    Ok(serve_peers(listener, acceptor, limits, ConnectionMeter::new(), port, shutdown))
+) -> impl Future<Output = ()> + Send + use<> {
+    serve_peers(listener, credentials.member_acceptor(), limits, ConnectionMeter::new(), port, shutdown)
 }
 
 /// The HTTP services of the node.
 fn routers(
     world: &World,
-    (credentials, cluster_key): (&Credentials, &ClusterKey),
+    cluster_key: &ClusterKey,
     node: Node,
     (servers, releases): (StorageServers, ReleaseStore),
     shutdown: Shutdown,
@@ -365,7 +367,6 @@ fn routers(
         blocking: Arc::clone(&world.blocking),
         password_hasher: Arc::new(PasswordHasher::new(cluster_key, Arc::clone(&world.entropy), world.password_cost)),
         cluster_key: cluster_key.clone(),
-        authority_fingerprint: credentials.authority_fingerprint(),
         shutdown,
         config: bursar_api::Config::default(),
     })

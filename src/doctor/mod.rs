@@ -11,6 +11,7 @@
 //! and whether the authority still accepts the server, which the files do not show.
 
 mod addresses;
+mod expiry;
 mod report;
 mod running;
 mod stopped;
@@ -23,7 +24,7 @@ use bursar_net::FileError;
 
 use crate::{
     World, arguments,
-    authority::{DataDirectory, DirectoryError},
+    authority::{CERTIFICATE_FILE, DataDirectory, DirectoryError},
 };
 use report::{Finding, Report};
 
@@ -38,8 +39,10 @@ pub async fn run(world: &World, options: arguments::Doctor) -> ExitCode {
     let mut report = Report::new(directory.clone(), !options.json);
     if agent::DataDirectory::has_server_files(&*world.files, directory) {
         storage_server::examine(world, directory, &mut report).await;
+        expiry::examine(world, directory, agent::CLUSTER_CERTIFICATE_FILE, &mut report);
     } else if DataDirectory::may_have_node(world, directory) {
         authority_node(world, directory, &mut report).await;
+        expiry::examine(world, directory, CERTIFICATE_FILE, &mut report);
     } else {
         return nothing_to_examine(world, directory);
     }

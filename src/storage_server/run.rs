@@ -4,7 +4,7 @@ use std::{convert::Infallible, path::Path, sync::Arc};
 
 use bursar_agent::{DataDirectory, DirectoryError, JoiningServer, ListenError, Member, MemberError, Ports, Server, TaskStopped};
 use bursar_installer::Programs;
-use bursar_net::{CertificateError, SETTINGS_FILE, SettingsError};
+use bursar_net::{ActiveCredentials, CertificateError, SETTINGS_FILE, SettingsError};
 use tracing::{error, info, warn};
 
 use crate::{World, program::Ended};
@@ -123,9 +123,8 @@ async fn serve(
             }
             Some(membership) => {
                 info!(server = %membership.server, cluster = %membership.cluster, %control, "storage server started");
-                let acceptor = transport.accept_members(&membership.credentials)?;
-                let connector = transport.connect_to_members(&membership.credentials)?;
-                return Err(Member { directory, server, membership, environment, acceptor, connector }.run(ports).await.into());
+                let credentials = ActiveCredentials::new(Arc::clone(transport), membership.credentials.clone())?;
+                return Err(Member { directory, server, membership, environment, credentials }.run(ports).await.into());
             }
         }
     }

@@ -2,6 +2,7 @@
 
 mod addresses;
 mod backups;
+mod certificates;
 mod damage;
 mod data_directory;
 mod demo;

@@ -17,8 +17,8 @@ use bursar_agent::{
 use bursar_domain::Revision;
 use bursar_installer::FixedProgram;
 use bursar_net::{
-    Address, DetachedThreads, DiskFiles, DiskVolumes, MasterLicenseKey, SystemClock, SystemEntropy, TcpNetwork, ThreadBlocking,
-    TlsAcceptor, TlsConnector,
+    ActiveCredentials, Address, DetachedThreads, DiskFiles, DiskVolumes, MasterLicenseKey, SystemClock, SystemEntropy,
+    TcpNetwork, ThreadBlocking, TlsAcceptor, TlsTransport,
 };
 use bursar_wire::{
     Secret,
@@ -146,10 +146,10 @@ async fn run_server(directory: Arc<DataDirectory>, server: Arc<Server>) {
         joining_server.wait(ports().await, Arc::new(acceptor)).await.expect("the server is added");
     }
     let membership = membership().expect("the server was added");
-    let acceptor = Arc::new(TlsAcceptor::for_peers(&membership.credentials, clock.clone()).expect("its certificate"));
-    let connector = Arc::new(TlsConnector::new(&membership.credentials, clock).expect("its certificate"));
+    let credentials =
+        ActiveCredentials::new(Arc::new(TlsTransport::new(clock)), membership.credentials.clone()).expect("its certificate");
     let ports = ports().await;
-    let ended = Member { directory, server, membership, environment, acceptor, connector }.run(ports).await;
+    let ended = Member { directory, server, membership, environment, credentials }.run(ports).await;
     panic!("a server ends: {ended}");
 }
 

@@ -224,6 +224,7 @@ impl Route {
                 json!({ "connection_string": objects.connection_string })
             }
             "POST cluster/backups" => json!({ "revision": "1-1", "location": "a file" }),
+            "POST cluster/certificates/renew" => json!({ "all": true }),
             "PUT cluster/level" => json!({ "level": 1 }),
             "PUT cluster/provider" => json!({ "provider": "Example Ltd" }),
             "POST release-keys" => json!({ "name": "new", "public_key": objects.public_key }),

@@ -9,6 +9,7 @@ use tracing::debug;
 use super::{
     MemberError, Outbox,
     heartbeats::HeartbeatSender,
+    renewal::CertificateChecks,
     search::{Excluded, Search},
 };
 
@@ -16,12 +17,13 @@ pub(super) struct AuthorityConnection {
     pub search: Search,
     pub outbox: Arc<Outbox>,
     pub heartbeats: HeartbeatSender,
+    pub certificate_checks: CertificateChecks,
 }
 
 impl AuthorityConnection {
     /// Connects to one node after another, until the server is excluded.
     pub(super) async fn run(self) -> MemberError {
-        let Self { mut search, outbox, mut heartbeats } = self;
+        let Self { mut search, outbox, mut heartbeats, mut certificate_checks } = self;
         loop {
             let link = match search.connect(Lane::Control).await {
                 Ok(link) => link,
@@ -33,6 +35,7 @@ impl AuthorityConnection {
             let reason = tokio::select! {
                 reason = heartbeats.run(&caller, &mut search, &outbox) => reason,
                 reason = outbox.deliver(&caller) => reason,
+                never = certificate_checks.run(&caller) => match never {},
                 () = caller.closed() => "connection lost".to_owned(),
             };
             debug!(%node, reason, "disconnected from the authority node");

@@ -58,6 +58,8 @@ pub(super) struct Search {
     last_successes: watch::Receiver<u64>,
     /// Whether the last connection works: from its first success until another one is needed.
     works: watch::Sender<bool>,
+    /// The address of the last node that has refused this server's certificate.
+    certificate_refusals: watch::Sender<Option<Address>>,
 }
 
 impl Search {
@@ -87,6 +89,7 @@ impl Search {
             successes,
             last_successes,
             works: watch::Sender::new(false),
+            certificate_refusals: watch::Sender::new(None),
         }
     }
 
@@ -122,6 +125,7 @@ impl Search {
     fn attempt(&mut self, lane: Lane) -> impl Future<Output = (Target, Result<Link, DialError>)> + use<> {
         let (target, address) = self.next();
         let (dialer, nodes) = (self.dialer.clone(), self.nodes());
+        let certificate_refusals = self.certificate_refusals.clone();
         async move {
             let dialled = match target {
                 Target::Node(node) => dial_node_or_successor(&dialer, node, &address, &nodes, lane).await,
@@ -130,6 +134,9 @@ impl Search {
             match &dialled {
                 Ok(link) => debug!(peer = %link.peer.member, %address, ?lane, "connected"),
                 Err(error) => debug!(%address, ?lane, %error, "not connected"),
+            }
+            if dialled.as_ref().is_err_and(DialError::is_certificate_refused) {
+                certificate_refusals.send_replace(Some(address));
             }
             (target, dialled)
         }
@@ -149,6 +156,11 @@ impl Search {
     /// Notifies of whether the connection works.
     pub(super) fn works(&self) -> watch::Receiver<bool> {
         self.works.subscribe()
+    }
+
+    /// Notifies of each node that refuses this server's certificate.
+    pub(super) fn certificate_refusals(&self) -> watch::Receiver<Option<Address>> {
+        self.certificate_refusals.subscribe()
     }
 
     /// Records why the last connection was of no use.
@@ -259,6 +271,7 @@ async fn dial_node_or_successor(
     match dial_known_or_newer_node(dialer, address, known_nodes, lane, within).await {
         // A refusal by the successor is final.
         dialled @ (Ok(_) | Err(DialError::Refused { .. })) => dialled,
+        Err(error) if error.is_certificate_refused() => Err(error),
         Err(error) => {
             debug!(%node, %address, %error, "no successor at this address");
             Err(tls_error)

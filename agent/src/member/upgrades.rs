@@ -113,9 +113,9 @@ impl AuthorityCoordinator {
         match answer {
             ServerResponse::Release(release) => Ok(*release),
             ServerResponse::Unavailable { detail } | ServerResponse::Refused { detail, .. } => Err(detail),
-            ServerResponse::HeartbeatReceived { .. } | ServerResponse::StatusUpdateRecorded { .. } => {
-                Err("unexpected answer to a request for a release".to_owned())
-            }
+            ServerResponse::HeartbeatReceived { .. }
+            | ServerResponse::StatusUpdateRecorded { .. }
+            | ServerResponse::Certificate(_) => Err("unexpected answer to a request for a release".to_owned()),
         }
     }
 

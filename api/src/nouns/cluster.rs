@@ -10,6 +10,7 @@ use bursar_domain::{
     table::Table,
     token,
 };
+use bursar_net::Fingerprint;
 use bursar_wire::{
     Secret,
     cluster::{
@@ -238,7 +239,8 @@ async fn invite(State(service): State<Service>, mutation: Mutation<InviteMember>
             *expires_at = time.clock_time_within(issuer_expires_at).min(*expires_at);
         }
     }
-    let certificate_authority = service.authority_fingerprint;
+    let ca_certificate = &latest.cluster().ok_or_else(|| Failure::not_founded(&latest))?.ca_certificate;
+    let certificate_authority = Fingerprint::from_pem(ca_certificate).map_err(|error| Failure::unusable_ca(&error))?;
     let invitation = Invitation { certificate_authority, addresses, secret: secret.expose().to_owned() };
     let MutationResult { outcome, source, state } = service.submit_or_dry_run(mutation.call, command).await?;
     match (outcome, source) {

@@ -9,6 +9,7 @@ use bursar_domain::{
 };
 use bursar_wire::{
     backups::BackupStatus,
+    certificates::CertificateStatus,
     cluster::MemberIntent,
     problem::code::{NO_LEADER, NO_QUORUM},
     query::CurrentQuery,
@@ -100,6 +101,7 @@ async fn status(
         counts: Counts::of(&state, |object| visible.includes_object(object)),
         partial_counts: !visible.has_fleet_wide(&COUNTED),
         backups: (state.level() >= Level::FIFTH).then(|| BackupStatus::of(&state, cluster)),
+        certificates: (state.level() >= Level::FIFTH).then(|| CertificateStatus::of(&state, cluster)),
         node: node_figures(&node),
     };
     Ok(response::json(&state, &body))

@@ -291,7 +291,8 @@ async fn invitation_contains_trust_and_addresses_and_is_shown_once() {
     assert_eq!(issued.status, StatusCode::CREATED, "{issued:?}");
     let text = issued.json()["join_token"].as_str().unwrap().to_owned();
     let invitation: bursar_wire::invitation::Invitation = text.parse().unwrap();
-    assert_eq!(invitation.certificate_authority, bursar_net::Fingerprint::from([7; 32]));
+    let fingerprint = bursar_net::Fingerprint::from_pem(&world.authority.state().cluster().unwrap().ca_certificate).unwrap();
+    assert_eq!(invitation.certificate_authority, fingerprint);
     assert_eq!(invitation.addresses, ["10.0.0.1:4283".parse().unwrap()]);
     let state = world.authority.state();
     let token =

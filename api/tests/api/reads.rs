@@ -160,6 +160,8 @@ async fn impossible_filter_is_rejected_with_the_valid_values() {
                 "backup_overdue",
                 "backup_unverified",
                 "history_lost",
+                "certificate_expiring",
+                "ca_expiring",
             ],
         ),
         ("servers", "condition", vec!["joining", "online", "offline", "excluded"]),

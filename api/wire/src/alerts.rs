@@ -22,7 +22,7 @@ pub struct Alert {
     pub id: u64,
     /// Kind of problem: `store_point_offline`, `server_offline`, `destination_offline`, `version_conflict`,
     /// `projection_mismatch`, `free_space_low`, `upgrade_failed`, `upgrade_installed`, `device_upgrade_paused`,
-    /// `backup_overdue`, `backup_unverified` or `history_lost`.
+    /// `backup_overdue`, `backup_unverified`, `history_lost`, `certificate_expiring` or `ca_expiring`.
     pub kind: String,
     /// Severity of the alert.
     pub severity: AlertSeverity,
@@ -33,7 +33,7 @@ pub struct Alert {
     /// Stable code of the current or last cause. Store points: `read_only`, `missing`, `symbolic_link`, `not_a_directory`,
     /// `foreign_identity`, `io_failing`, `server_silent`, `space_low` or `space_critical`. Servers: `silent`, `version_differs`
     /// or `digest_differs`. Destinations: `all_servers_silent`. Upgrades: `machine_failed` or `not_finalized`. Device
-    /// groups: `devices_failed`. The cluster: `overdue` or `older_copy`.
+    /// groups: `devices_failed`. The cluster: `overdue`, `older_copy`, `expires_soon` or `expiry_imminent`.
     pub reason: String,
     /// Description of the cause.
     pub detail: String,
@@ -214,6 +214,12 @@ fn remedy(state: &State, alert: &alert::Alert) -> Option<String> {
         (alert::Kind::BackupUnverified, _) if alert.is_firing() => {
             Some("Verify a recent backup with `bursar cluster backup verify FILE --key-file KEY`.".into())
         }
+        (alert::Kind::CertificateExpiring, _) if alert.is_firing() => Some(
+            "`bursar cluster certificates` shows the machines. Start them, or read their logs. A storage server whose certificate \
+             has expired needs `bursar cluster certificates renew --server SERVER`."
+                .into(),
+        ),
+        (alert::Kind::CaExpiring, _) if alert.is_firing() => Some("Replace it with `bursar cluster certificates rotate-ca`.".into()),
         (alert::Kind::HistoryLost, _) if alert.is_firing() => {
             Some("Repeat the lost changes, above all revoked tokens and removed users. Then acknowledge this alert.".into())
         }

@@ -13,6 +13,7 @@ use serde::de::{MapAccess, Visitor, value::MapAccessDeserializer};
 pub mod access;
 pub mod alerts;
 pub mod backups;
+pub mod certificates;
 pub mod client;
 pub mod cluster;
 pub mod connection_string;

@@ -12,6 +12,7 @@ use utoipa::ToSchema;
 
 use crate::{
     backups::BackupStatus,
+    certificates::CertificateStatus,
     cluster::{MemberIntent, MemberRole, intent},
 };
 
@@ -59,6 +60,10 @@ pub struct Status {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schema(nullable = false)]
     pub backups: Option<BackupStatus>,
+    /// Expiry of certificates; absent below feature level 5.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schema(nullable = false)]
+    pub certificates: Option<CertificateStatus>,
     /// Raft state of the responding node.
     pub node: NodeFigures,
 }

@@ -16,7 +16,8 @@ use crate::{
 /// The filter fields, as listed in the help.
 const FILTER_FIELDS: &str = "Filter fields: id, kind (store_point_offline, server_offline, destination_offline, \
                              version_conflict, projection_mismatch, free_space_low, upgrade_failed, upgrade_installed, \
-                             device_upgrade_paused, backup_overdue, backup_unverified or history_lost), \
+                             device_upgrade_paused, backup_overdue, backup_unverified, history_lost, \
+                             certificate_expiring or ca_expiring), \
                              reason (as in the JSON output, for instance missing), severity (critical or warning), condition \
                              (firing or resolved), open and acknowledged (on or off), subject (for instance server:3 or \
                              server:store-1), text";

@@ -1,6 +1,7 @@
 //! `bursar cluster`
 
 mod backups;
+mod certificates;
 mod provider;
 
 use bursar_wire::{
@@ -24,6 +25,7 @@ use crate::{
     session::{Confirmation, Session},
 };
 use backups::BackupCommand;
+use certificates::CertificatesCommand;
 use provider::ProviderCommand;
 
 /// Commands for authority nodes.
@@ -92,6 +94,8 @@ pub enum ClusterCommand {
     Provider(ProviderCommand),
     /// Take, schedule and verify encrypted backups of the ledger
     Backup(BackupCommand),
+    /// List and renew the certificates of machines, and rotate the certificate authority
+    Certificates(CertificatesCommand),
 }
 
 impl ClusterCommand {
@@ -121,6 +125,7 @@ impl ClusterCommand {
             Self::TransferLeadership { to, options } => transfer(session, to, &options).await,
             Self::RaiseLevel { level, options } => raise_level(session, level, &options).await,
             Self::Provider(provider) => provider.run(session).await,
+            Self::Certificates(certificates) => certificates.run(session).await,
             Self::Backup(_) => unreachable!("it opens its own session, if it needs one"),
         }
     }

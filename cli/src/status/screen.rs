@@ -5,6 +5,7 @@ use std::fmt::Write;
 use bursar_domain::text::escape_control_in_lines;
 use bursar_wire::{
     backups::{BackupStatus, RecordedBackup},
+    certificates::CertificateStatus,
     status::{Counts, Grade, MemberStatus, Status},
     upgrades::{UpgradeProgress, UpgradeSummary},
 };
@@ -49,6 +50,9 @@ pub(super) fn render(report: &StatusReport, console: &Console, width: Option<usi
     if let Some(backups) = &status.backups {
         line("Backups", self::backups(backups));
     }
+    if let Some(certificates) = &status.certificates {
+        line("Expiry", expiry(certificates));
+    }
     line("Objects", counts(status) + limited + &as_of);
     let node = &status.node;
     let recovered = if node.recovered { "" } else { ", still recovering" };
@@ -73,6 +77,14 @@ fn backups(status: &BackupStatus) -> String {
     match (status.last.as_ref().map(described), status.last_verified.as_ref().map(described)) {
         (None, None) => "none recorded; see `bursar cluster backup --help`".to_owned(),
         (last, verified) => format!("last {}, last verified {}", or_dash(last), or_dash(verified)),
+    }
+}
+
+fn expiry(status: &CertificateStatus) -> String {
+    let expiry = format!("first certificate {}, CA {}", or_dash(status.first_expires_at.as_ref()), status.ca_expires_at);
+    match status.rotating_since {
+        Some(_) => format!("{expiry}; the rotation of the CA waits for {}", counted(status.with_former_ca, "machine")),
+        None => expiry,
     }
 }
 

@@ -2,7 +2,10 @@
 
 use crate::{
     authority_node,
-    cluster::backups::Overdue,
+    cluster::{
+        backups::Overdue,
+        certificates::{Expiring, Urgency},
+    },
     device_group,
     nouns::{DestinationId, DeviceGroupId, ObjectRef, ServerId, StorePointId, UpgradeId},
     server::{self, ProjectionState, Server},
@@ -42,6 +45,8 @@ pub fn alert_status(state: &State, kind: Kind, subject: ObjectRef) -> AlertStatu
         (Kind::ProjectionMismatch, ObjectRef::Server(id)) => of_server(state, id, projection_mismatch),
         (Kind::BackupOverdue, ObjectRef::Cluster) => backup_overdue(state, |overdue| overdue.backup),
         (Kind::BackupUnverified, ObjectRef::Cluster) => backup_overdue(state, |overdue| overdue.verification),
+        (Kind::CertificateExpiring, ObjectRef::Cluster) => expiring(state, |expiring| expiring.machines),
+        (Kind::CaExpiring, ObjectRef::Cluster) => expiring(state, |expiring| expiring.ca),
         (Kind::HistoryLost, ObjectRef::Cluster) => AlertStatus::Undetermined,
         _ => AlertStatus::Inactive,
     }
@@ -198,6 +203,14 @@ fn backup_overdue(state: &State, is_overdue: fn(Overdue) -> bool) -> AlertStatus
     }
 }
 
+fn expiring(state: &State, urgency: fn(Expiring) -> Option<Urgency>) -> AlertStatus {
+    match state.cluster().and_then(|cluster| urgency(cluster.certificates.expiring)) {
+        Some(Urgency::Soon) => whole(Reason::ExpiresSoon, None),
+        Some(Urgency::Imminent) => whole(Reason::ExpiryImminent, None),
+        None => AlertStatus::Inactive,
+    }
+}
+
 fn firing(state: &State, kind: Kind, subject: ObjectRef) -> Option<ObjectRef> {
     let alert = state.alerts().find(&(kind, subject)).filter(|alert| alert.is_firing());
     alert.map(|alert| alert.id.into())
@@ -242,6 +255,8 @@ pub(super) fn text(state: &State, kind: Kind, subject: ObjectRef) -> String {
         Kind::DeviceUpgradePaused => format!("Upgrade of devices is paused: {name}"),
         Kind::BackupOverdue => "Backup of the authority is overdue".to_owned(),
         Kind::BackupUnverified => "Verification of a backup of the authority is overdue".to_owned(),
+        Kind::CertificateExpiring => "Certificate of a machine is expiring".to_owned(),
+        Kind::CaExpiring => "Certificate authority is expiring".to_owned(),
         Kind::HistoryLost => "Changes were lost".to_owned(),
         Kind::VersionConflict => {
             let version = match subject {

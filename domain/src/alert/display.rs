@@ -19,6 +19,8 @@ impl Kind {
             Self::BackupOverdue => "backup_overdue",
             Self::BackupUnverified => "backup_unverified",
             Self::HistoryLost => "history_lost",
+            Self::CertificateExpiring => "certificate_expiring",
+            Self::CaExpiring => "ca_expiring",
         }
     }
 }
@@ -39,6 +41,8 @@ impl Reason {
             Self::DevicesFailed => "devices_failed",
             Self::Overdue => "overdue",
             Self::OlderCopy => "older_copy",
+            Self::ExpiresSoon => "expires_soon",
+            Self::ExpiryImminent => "expiry_imminent",
         }
     }
 }
@@ -59,6 +63,8 @@ impl fmt::Display for Reason {
             Self::DevicesFailed => f.write_str("the release failed on the test device, or on too many devices"),
             Self::Overdue => f.write_str("the last one is too old, or there is none"),
             Self::OlderCopy => f.write_str("the authority nodes were started from older copies of their data"),
+            Self::ExpiresSoon => f.write_str("it expires within 30 days"),
+            Self::ExpiryImminent => f.write_str("it expires within 7 days, or has expired"),
         }
     }
 }

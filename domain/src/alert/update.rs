@@ -80,6 +80,11 @@ pub(crate) fn backups_changed(draft: &mut Draft<'_>) {
     update(draft, &[(Kind::BackupOverdue, ObjectRef::Cluster), (Kind::BackupUnverified, ObjectRef::Cluster)]);
 }
 
+/// Updates alerts after a certificate came close to its expiry, or was renewed.
+pub(crate) fn certificates_changed(draft: &mut Draft<'_>) {
+    update(draft, &[(Kind::CertificateExpiring, ObjectRef::Cluster), (Kind::CaExpiring, ObjectRef::Cluster)]);
+}
+
 /// Raises the alert for lost records. Unlike all others, it does not follow from the state.
 pub(crate) fn history_lost(draft: &mut Draft<'_>, detail: &str) {
     let (state, kind, subject) = (draft.state(), Kind::HistoryLost, ObjectRef::Cluster);

@@ -3,7 +3,7 @@
 use std::fmt;
 
 use super::{Command, Event};
-use crate::text::escape_control;
+use crate::{excerpt::Excerpt, text::escape_control};
 
 impl fmt::Display for Command {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
@@ -21,6 +21,12 @@ impl fmt::Display for Command {
             Self::Restore { node, .. } => write!(f, "restore the cluster at {}", node.peer_address),
             Self::Recover { survivor, .. } => write!(f, "recover the cluster from {survivor}"),
             Self::ReportLostHistory { head, reached, .. } => write!(f, "report lost records from {head} to {reached}"),
+            Self::RenewCertificates { machine: Some(machine) } => write!(f, "renew the certificate of {machine}"),
+            Self::RenewCertificates { machine: None } => f.write_str("renew all certificates"),
+            Self::ReportCertificate { machine, .. } => write!(f, "report the certificate of {machine}"),
+            Self::RotateCa { .. } => f.write_str("rotate the certificate authority"),
+            Self::RetireCa { .. } => f.write_str("retire the former certificate authority"),
+            Self::CheckCertificates { .. } => f.write_str("check the certificates"),
         }
     }
 }
@@ -46,6 +52,17 @@ impl fmt::Display for Event {
             Self::BackupFailed { detail } => write!(f, "scheduled backup failed: {}", escape_control(detail.as_str())),
             Self::BackupsChecked { overdue } => overdue.fmt(f),
             Self::EpochStarted { epoch, after, cause } => write!(f, "epoch {epoch} started after {after}: {cause}"),
+            Self::CertificateRenewalRequested { machine: Some(machine) } => write!(f, "new certificate requested for {machine}"),
+            Self::CertificateRenewalRequested { machine: None } => f.write_str("new certificates requested for all machines"),
+            Self::CertificateReported { machine, ca, expires_at } => {
+                write!(f, "{machine} has a certificate from certificate authority {ca} until {expires_at}")
+            }
+            Self::CaRotated { expires_at, .. } => write!(f, "new certificate authority, valid until {expires_at}"),
+            Self::CaRetired { left_behind } if left_behind.is_empty() => f.write_str("former certificate authority retired"),
+            Self::CaRetired { left_behind } => {
+                write!(f, "former certificate authority retired, left behind: {}", left_behind.iter().collect::<Excerpt<_>>())
+            }
+            Self::CertificatesChecked { expiring, .. } => expiring.fmt(f),
         }
     }
 }

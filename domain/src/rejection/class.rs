@@ -72,6 +72,8 @@ impl Rejection {
         "unexpected_report",
         "decision_too_large",
         "internal_error",
+        "rotation_active",
+        "ca_in_use",
     ];
 
     pub const fn code(&self) -> &'static str {
@@ -127,6 +129,8 @@ impl Rejection {
             Self::UnexpectedReport { .. } => "unexpected_report",
             Self::DecisionTooLarge { .. } => "decision_too_large",
             Self::Internal => "internal_error",
+            Self::RotationActive => "rotation_active",
+            Self::CaInUse { .. } => "ca_in_use",
         }
     }
 
@@ -180,6 +184,8 @@ impl Rejection {
             | Self::WrongPhase { .. }
             | Self::UpgradeBlocked { .. }
             | Self::CheckRequired { .. }
+            | Self::RotationActive
+            | Self::CaInUse { .. }
             | Self::UnexpectedReport { .. } => Class::Conflict,
             Self::Internal => Class::Internal,
         }

@@ -75,6 +75,8 @@ impl fmt::Display for Rejection {
             Self::UpgradeActive { upgrade } => write!(f, "{upgrade} is not finished"),
             Self::WrongPhase { upgrade, phase } => write!(f, "{upgrade} is {phase}, which does not allow this"),
             Self::UpgradeBlocked { findings } => write!(f, "checks fail: {findings}"),
+            Self::RotationActive => f.write_str("another rotation of the certificate authority is in progress"),
+            Self::CaInUse { by } => write!(f, "the former certificate authority is still needed by {by}"),
             Self::CheckRequired { check } => write!(f, "the check {} cannot be accepted", check.code()),
             Self::UnexpectedReport { store_point } => write!(f, "the report contradicts the recorded condition of {store_point}"),
             Self::DecisionTooLarge { events, bytes } => {

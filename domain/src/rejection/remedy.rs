@@ -84,6 +84,13 @@ impl Rejection {
             Self::UpgradeActive { .. } => "Finalize or abort that upgrade first.",
             Self::WrongPhase { .. } => "See the phase and the next steps with `bursar upgrade show`.",
             Self::UpgradeBlocked { .. } => "See the remedies with `bursar upgrade plan VERSION`.",
+            Self::RotationActive => {
+                "Wait until it has ended. `bursar cluster certificates` shows the machines that it waits for."
+            }
+            Self::CaInUse { .. } => {
+                "Start these machines, and wait for their new certificates. Or remove the authority nodes among them, and name \
+                 the storage servers with --leave-behind."
+            }
             Self::CheckRequired { check } => check.remedy(),
             Self::UnexpectedReport { .. } => "Remove the store point and create another one.",
             Self::DecisionTooLarge { .. } => "Split the request into smaller ones.",

@@ -39,6 +39,10 @@ fn required(state: &State, client: Actor, command: &Command) -> Option<Required>
         Command::Cluster(cluster::Command::SetProvider { .. }) => ("cluster.provider.edit", vec![FLEET]),
         Command::Cluster(cluster::Command::ConfigureBackups { .. }) => ("cluster.backup.configure", vec![FLEET]),
         Command::Cluster(cluster::Command::RecordBackup { .. }) => ("cluster.backup.create", vec![FLEET]),
+        Command::Cluster(cluster::Command::RenewCertificates { .. }) => ("cluster.certificate.renew", vec![FLEET]),
+        Command::Cluster(cluster::Command::RotateCa { .. } | cluster::Command::RetireCa { .. }) => {
+            ("cluster.certificate.rotate", vec![FLEET])
+        }
         Command::AuthorityNode(authority_node::Command::Edit { .. }) => ("cluster.member.edit", vec![FLEET]),
         Command::AuthorityNode(authority_node::Command::Remove { .. }) => ("cluster.member.remove", vec![FLEET]),
         Command::JoinToken(_) => ("cluster.member.invite", vec![FLEET]),

@@ -29,6 +29,7 @@ const PORTS: Ports = Ports { peer: 4283, transfer: 4286 };
 pub(super) fn servers() -> Vec<Specimen> {
     let rows = family! { "server": Server => Server, |server| server, |server| server;
         "replacement": Server { predecessor: None, .. } => Server { former: vec![ServerGuid([1; 16])], ..server() },
+        "certified": Server { certificate: Some(_), .. } => Server { certificate: Some(super::certificates::RECORDED), ..server() },
         "replacing": Server { predecessor: Some(_), .. } => Server {
             former: vec![ServerGuid([1; 16])],
             predecessor: Some(Box::new(Predecessor { facts: checked_facts(), secret: Hash([7; 32]) })),
@@ -186,6 +187,8 @@ pub(super) fn alerts() -> Vec<Specimen> {
         "backup_overdue": Kind::BackupOverdue => Kind::BackupOverdue,
         "backup_unverified": Kind::BackupUnverified => Kind::BackupUnverified,
         "history_lost": Kind::HistoryLost => Kind::HistoryLost,
+        "certificate_expiring": Kind::CertificateExpiring => Kind::CertificateExpiring,
+        "ca_expiring": Kind::CaExpiring => Kind::CaExpiring,
     };
     fn with_severity(severity: Severity) -> Alert {
         Alert { severity, ..alert() }
@@ -215,6 +218,8 @@ pub(super) fn alerts() -> Vec<Specimen> {
         "devices_failed": Reason::DevicesFailed => Reason::DevicesFailed,
         "overdue": Reason::Overdue => Reason::Overdue,
         "older_copy": Reason::OlderCopy => Reason::OlderCopy,
+        "expires_soon": Reason::ExpiresSoon => Reason::ExpiresSoon,
+        "expiry_imminent": Reason::ExpiryImminent => Reason::ExpiryImminent,
     };
     fn with_condition(condition: alert::Condition) -> Alert {
         Alert { condition, ..alert() }
@@ -348,6 +353,7 @@ fn server() -> Server {
         intent: Intent::Active,
         condition: Condition::Online,
         projection: ProjectionState::Matching,
+        certificate: None,
         created: STAMP,
         changed: STAMP,
     }

@@ -9,7 +9,7 @@ use bursar_domain::{
     Permission, Place, Record, Rejection, Reply, RequestId, Revision, ServerId, SiteId, Stamp, StoreId, StorePointId, Submission,
     Text, Timestamp, TokenId, alert,
     authority_node::{self, AuthorityNode, CheckedFacts, Facts, Intent},
-    cluster::{self, Cluster, EpochCause, backups::Backups},
+    cluster::{self, Cluster, EpochCause, backups::Backups, certificates::Certificates},
     destination::{self, Balancing, Change, DailyWindow, Destination, FreeSpaceThresholds},
     device, device_group,
     encoding::{DecodeError, decode, encode},
@@ -76,6 +76,8 @@ macro_rules! family {
 mod access;
 #[path = "backups.rs"]
 mod backups;
+#[path = "certificates.rs"]
+mod certificates;
 #[path = "devices.rs"]
 mod devices;
 #[path = "fleet.rs"]
@@ -157,6 +159,15 @@ pub fn commands() -> Vec<Specimen> {
             Command::Cluster(cluster::Command::ReportBackupFailure { detail: "the disk is full".into() }),
         "cluster.check_backups": Command::Cluster(cluster::Command::CheckBackups) =>
             Command::Cluster(cluster::Command::CheckBackups),
+        "cluster.renew_certificates": Command::Cluster(cluster::Command::RenewCertificates { .. }) =>
+            Command::Cluster(cluster::Command::RenewCertificates { machine: Some(Machine::Server(SERVER)) }),
+        "cluster.report_certificate": Command::Cluster(cluster::Command::ReportCertificate { .. }) =>
+            Command::Cluster(cluster::Command::ReportCertificate { machine: Machine::Server(SERVER), ca: 2, expires_at: LATER }),
+        "cluster.rotate_ca": Command::Cluster(cluster::Command::RotateCa { .. }) => Command::Cluster(certificates::rotate()),
+        "cluster.retire_ca": Command::Cluster(cluster::Command::RetireCa { .. }) =>
+            Command::Cluster(cluster::Command::RetireCa { leave_behind: [SERVER].into() }),
+        "cluster.check_certificates": Command::Cluster(cluster::Command::CheckCertificates { .. }) =>
+            Command::Cluster(cluster::Command::CheckCertificates { ca_expires_at: LATER }),
         "cluster.restore": Command::Cluster(cluster::Command::Restore { .. }) =>
             Command::Cluster(cluster::Command::Restore { epoch: Epoch(NOW.0), node: facts(), setup_secret: Some(Hash([4; 32])) }),
         "cluster.recover": Command::Cluster(cluster::Command::Recover { .. }) =>
@@ -454,6 +465,15 @@ pub fn events() -> Vec<Specimen> {
             Event::Cluster(cluster::Event::BackupFailed { detail: text("the disk is full") }),
         "cluster.backups_checked": Event::Cluster(cluster::Event::BackupsChecked { .. }) =>
             Event::Cluster(cluster::Event::BackupsChecked { overdue: backups::OVERDUE }),
+        "cluster.certificate_renewal_requested": Event::Cluster(cluster::Event::CertificateRenewalRequested { .. }) =>
+            Event::Cluster(cluster::Event::CertificateRenewalRequested { machine: Some(Machine::Server(SERVER)) }),
+        "cluster.certificate_reported": Event::Cluster(cluster::Event::CertificateReported { .. }) =>
+            Event::Cluster(cluster::Event::CertificateReported { machine: Machine::Server(SERVER), ca: 2, expires_at: LATER }),
+        "cluster.ca_rotated": Event::Cluster(cluster::Event::CaRotated { .. }) => Event::Cluster(certificates::rotated()),
+        "cluster.ca_retired": Event::Cluster(cluster::Event::CaRetired { .. }) =>
+            Event::Cluster(cluster::Event::CaRetired { left_behind: vec![SERVER] }),
+        "cluster.certificates_checked": Event::Cluster(cluster::Event::CertificatesChecked { .. }) =>
+            Event::Cluster(cluster::Event::CertificatesChecked { ca_expires_at: LATER, expiring: certificates::EXPIRING }),
         "cluster.epoch_started": Event::Cluster(cluster::Event::EpochStarted { .. }) =>
             Event::Cluster(cluster::Event::EpochStarted { epoch: Epoch(NOW.0), after: cursor(42), cause: EpochCause::Restore }),
         "authority_node.restored": Event::AuthorityNode(authority_node::Event::Restored { .. }) =>
@@ -814,6 +834,8 @@ pub fn rejections() -> Vec<Specimen> {
                 })
                 .collect(),
         },
+        "rotation_active": Rejection::RotationActive => Rejection::RotationActive,
+        "ca_in_use": Rejection::CaInUse { .. } => Rejection::CaInUse { by: [ObjectRef::from(SERVER)].into_iter().collect() },
         "check_required": Rejection::CheckRequired { .. } =>
             Rejection::CheckRequired { check: upgrade::Check::VersionPath },
         "unexpected_report": Rejection::UnexpectedReport { .. } => Rejection::UnexpectedReport { store_point: STORE_POINT },
@@ -1093,6 +1115,8 @@ fn scalars() -> Vec<Specimen> {
     };
     let clusters = family! { "cluster": Cluster => Cluster, |cluster| cluster, |cluster| cluster;
         "backed_up": Cluster { backups: Backups { last: Some(_), .. }, .. } => Cluster { backups: backups::status(), ..cluster() },
+        "rotated": Cluster { certificates: Certificates { rotations: 1.., .. }, .. } =>
+            Cluster { certificates: certificates::status(), ..cluster() },
         "managed": Cluster { provider: Some(_), .. } => Cluster { provider: Some(text("Example Hosting")), ..cluster() },
         "founded": Cluster { setup_secret: Some(_), .. } => cluster(),
         "claimed": Cluster { setup_secret: None, .. } => Cluster { setup_secret: None, ..cluster() },
@@ -1290,6 +1314,7 @@ fn authority_node() -> AuthorityNode {
         supported,
         platform,
         intent: Intent::Voting,
+        certificate: None,
         created: STAMP,
         changed: STAMP,
     }
@@ -1304,6 +1329,7 @@ fn cluster() -> Cluster {
         setup_secret: Some(Hash([2; 32])),
         provider: None,
         backups: Backups::default(),
+        certificates: Certificates::default(),
         created: STAMP,
         changed: STAMP,
     }

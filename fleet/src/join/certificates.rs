@@ -1,14 +1,19 @@
-//! Certificates for joining storage servers.
+//! Issues the certificates of machines, and decides when they are due.
 
 use std::{sync::Arc, time::Duration};
 
-use bursar_domain::{ServerId, cluster::Cluster};
-use bursar_net::{
-    CertificateAuthority, CertificateError, CertificateRequest, ClusterKey, Entropy, LeafProfile, Member, PeerIdentity,
-    SEALED_CA_KEY, SealError, WallClock,
+use bursar_domain::{
+    Level, State, Timestamp,
+    cluster::{self, certificates::Certificate},
+    upgrade::Machine,
 };
+use bursar_net::{
+    CertificateAuthority, CertificateError, CertificateRequest, ClusterKey, Entropy, Fingerprint, LeafProfile, Member,
+    PeerIdentity, SEALED_CA_KEY, SealError, SubjectName, WallClock,
+};
+use bursar_protocol::{CertificateFiles, InstalledCertificate};
 
-/// Issues certificates for storage servers with the CA key, which the ledger stores sealed.
+/// Issues certificates with the CA key, which the ledger stores sealed.
 pub struct Issuer {
     /// Unseals the CA key.
     pub cluster_key: ClusterKey,
@@ -28,23 +33,69 @@ pub enum IssueError {
     Sealed(#[from] SealError),
     #[error("cannot issue the certificate: {0}")]
     Certificate(#[from] CertificateError),
+    #[error("cannot issue the certificate: the cluster is not initialised yet")]
+    NotFounded,
 }
 
 impl Issuer {
-    /// Issues a PEM certificate to a server of `cluster` for the key in `request`.
-    pub(crate) fn certify(
+    /// Issues a certificate to `member` for the key in `request`, with these further names.
+    ///
+    /// It is valid both by this node's clock and by the time of the last record, so it works although one of them is wrong.
+    ///
+    /// # Errors
+    /// See [`IssueError`].
+    pub fn certify(
         &self,
-        cluster: &Cluster,
-        server: ServerId,
+        state: &State,
+        member: Member,
+        further_names: Vec<SubjectName>,
         request: &CertificateRequest,
-    ) -> Result<String, IssueError> {
+    ) -> Result<CertificateFiles, IssueError> {
+        let cluster = state.cluster().ok_or(IssueError::NotFounded)?;
         let key = self.cluster_key.open(SEALED_CA_KEY, &cluster.sealed_ca_key)?;
         let authority = CertificateAuthority::from_pem(&cluster.ca_certificate, &String::from_utf8_lossy(&key))?;
+        let (clock_ms, ledger_ms) = (self.clock.now_unix_ms(), state.time().0);
         let profile = LeafProfile {
-            identity: PeerIdentity { member: Member::server(server.0), cluster: authority.cluster().clone() },
-            further_names: Vec::new(),
-            lifetime: self.lifetime,
+            identity: PeerIdentity { member, cluster: authority.cluster().clone() },
+            further_names,
+            lifetime: self.lifetime + Duration::from_millis(clock_ms.abs_diff(ledger_ms)),
         };
-        Ok(authority.issue(request, &profile, self.clock.as_ref(), self.entropy.as_ref())?.pem)
+        let issued = authority.issue(request, &profile, &FixedClock(clock_ms.min(ledger_ms)), self.entropy.as_ref())?;
+        Ok(CertificateFiles {
+            certificate: cluster.certificate_chain(issued.pem),
+            ca_certificate: cluster.trusted_cas().collect(),
+        })
+    }
+
+    /// What a machine with this certificate must do. `None` if nothing, or if the machine is not a member.
+    pub fn next_step(&self, state: &State, machine: Machine, installed: &InstalledCertificate) -> Option<CertificateStep> {
+        let (cluster, recorded) = (state.cluster()?, Certificate::of(state, machine)?);
+        let trusted: Vec<_> = cluster.trusted_cas().filter_map(|pem| Fingerprint::from_pem(pem).ok()).collect();
+        let has_other_ca = trusted.first() != Some(&installed.signer) || installed.trusted != trusted;
+        let now = Timestamp(self.clock.now_unix_ms());
+        let remaining = Duration::from_millis(installed.expires_at.since_ms(now.max(state.time())));
+        let is_due = remaining <= self.lifetime / 3 || installed.valid_from > now;
+        if has_other_ca || is_due || (recorded.renewal_requested && !installed.is_new) {
+            return Some(CertificateStep::Renew);
+        }
+        let (ca, expires_at) = (cluster.certificates.ca(), installed.expires_at);
+        let report = cluster::Command::ReportCertificate { machine, ca, expires_at };
+        (state.level() >= Level::FIFTH && !recorded.matches(ca, expires_at)).then(|| CertificateStep::Report(Box::new(report)))
+    }
+}
+
+/// The next step in the renewal of a machine's certificate.
+#[derive(Debug, PartialEq, Eq)]
+pub enum CertificateStep {
+    Renew,
+    /// The certificate is current, and this command records it in the ledger.
+    Report(Box<cluster::Command>),
+}
+
+struct FixedClock(u64);
+
+impl WallClock for FixedClock {
+    fn now_unix_ms(&self) -> u64 {
+        self.0
     }
 }

@@ -12,7 +12,7 @@ use bursar_domain::{
     operation::{self, Operation, Step, WaitCode},
     server::{self, Condition, JoinFailure, Server},
 };
-use bursar_net::{Address, DialError, Lane};
+use bursar_net::{Address, DialError, Lane, Member};
 use bursar_protocol::{Introduced, JoinRequest, JoinResponse, Membership};
 use bursar_wire::connection_string::LIFETIME_MS;
 use futures_util::{StreamExt, stream::FuturesUnordered};
@@ -232,13 +232,14 @@ fn failed_adoption(answer: Result<JoinResponse, ContactFailure>) -> CallOutcome 
 fn membership(tasks: &LeaderTasks<'_>, server: &Server, introduced: &Introduced) -> Result<Membership, String> {
     let state = tasks.fleet.node.latest();
     let cluster = state.cluster().ok_or("the cluster is not initialised yet")?;
-    let certificate = tasks.fleet.issuer.certify(cluster, server.id, &introduced.certificate_request);
+    let files = tasks.fleet.issuer.certify(&state, Member::server(server.id.0), Vec::new(), &introduced.certificate_request);
+    let files = files.map_err(|error| error.to_string())?;
     let nodes = state.authority_nodes().iter().filter(|node| node.intent.is_present());
     Ok(Membership {
         cluster: cluster.id,
         server: server.id,
-        ca_certificate: cluster.ca_certificate.clone(),
-        certificate: certificate.map_err(|error| error.to_string())?,
+        ca_certificate: files.ca_certificate,
+        certificate: files.certificate,
         authority: nodes.filter_map(|node| Some((node.id, parse_address(&node.control_address)?))).collect(),
     })
 }

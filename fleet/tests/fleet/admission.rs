@@ -22,7 +22,7 @@ async fn connect(
     dialled.map(drop).map_err(|error| error.to_string())
 }
 
-async fn add_machine(cluster: &Cluster, running: &Running) -> (Machine, Joined) {
+pub async fn add_machine(cluster: &Cluster, running: &Running) -> (Machine, Joined) {
     let machine = Machine::new(cluster, 1);
     let waiting = machine.wait_for_join_at(cluster, &machine.primary()).await;
     machine.add_to_fleet(cluster, running, DESTINATION).await;

@@ -38,7 +38,7 @@ pub const PORTS: Ports = Ports { peer: 4283, transfer: 4286 };
 pub struct Machine {
     pub guid: ServerGuid,
     number: u8,
-    key: NodeKey,
+    pub key: NodeKey,
     certificate: SelfSignedCertificate,
     secret: Secret,
     join_responder: Arc<JoinResponder>,

@@ -10,5 +10,6 @@ mod feed;
 mod feed_catch_up;
 mod joining;
 mod machine;
+mod renewal;
 mod requests;
 mod upgrades;

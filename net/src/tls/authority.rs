@@ -55,6 +55,11 @@ impl SubjectName {
             Err(_) => SubjectName::Dns(host.to_owned()),
         }
     }
+
+    /// Whether a certificate can have it as a further name.
+    pub fn is_certifiable(&self) -> bool {
+        further_name(self).is_ok()
+    }
 }
 
 /// An issued certificate.
@@ -116,6 +121,29 @@ impl CertificateAuthority {
         Fingerprint::of(&self.certificate)
     }
 
+    /// Certifies the key of the authority that replaces this one, for `lifetime` from now. Returns the cross certificate as PEM.
+    ///
+    /// Both authorities have the same name. The certificate is therefore self-issued, and does not count against the path length
+    /// of this authority (RFC 5280, section 4.2.1.9).
+    pub fn cross_sign(
+        &self,
+        successor: &Self,
+        lifetime: Duration,
+        clock: &dyn WallClock,
+        entropy: &dyn Entropy,
+    ) -> Result<String, CertificateError> {
+        let mut params = parameters(lifetime, clock, entropy)?;
+        // It must be valid whenever a certificate of the successor is, whichever clock that was issued by.
+        params.not_before = OffsetDateTime::UNIX_EPOCH;
+        params.distinguished_name.push(DnType::CommonName, authority_name(&successor.cluster));
+        // Further cross certificates follow it after later rotations.
+        params.is_ca = IsCa::Ca(BasicConstraints::Unconstrained);
+        params.key_usages = vec![KeyUsagePurpose::KeyCertSign, KeyUsagePurpose::CrlSign];
+        params.use_authority_key_identifier_extension = true;
+        let certificate = params.signed_by(successor.issuer.key(), &self.issuer);
+        Ok(certificate.map_err(|error| CertificateError::unusable("sign the new authority", error))?.pem())
+    }
+
     /// Issues a certificate for the key in `request` with the contents of `profile`. Names in the request are ignored.
     pub fn issue(
         &self,
@@ -165,7 +193,8 @@ pub(super) fn parameters(
     let mut params = CertificateParams::default();
     params.distinguished_name = DistinguishedName::new();
     params.serial_number = Some(SerialNumber::from_slice(&serial));
-    params.not_before = now.checked_sub(backdated).ok_or(CertificateError::TimeRange)?;
+    // Peers refuse a certificate with a time before 1970.
+    params.not_before = now.checked_sub(backdated).ok_or(CertificateError::TimeRange)?.max(OffsetDateTime::UNIX_EPOCH);
     params.not_after = now.checked_add(lifetime).ok_or(CertificateError::TimeRange)?;
     Ok(params)
 }
@@ -236,6 +265,7 @@ mod tests {
         let names = vec![SubjectName::from_host("bursar.example.org"), SubjectName::from_host("10.0.0.7")];
         let issued = authority.issue(&request, &profile("c1", names), &Noon, &SystemEntropy::new()).unwrap();
         assert_eq!(issued.facts.identity, profile("c1", vec![]).identity);
+        assert_eq!(issued.facts.names[1..], ["bursar.example.org", "10.0.0.7"].map(SubjectName::from_host));
         assert_eq!(issued.facts.not_before_unix_s, 1_800_000_000 - 300);
         assert_eq!(issued.facts.not_after_unix_s, 1_800_000_000 + 86_400);
         assert_eq!(CertificateFacts::from_pem(&issued.pem).unwrap(), issued.facts);

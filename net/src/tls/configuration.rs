@@ -22,14 +22,14 @@ use crate::clock::CertificateTime;
 
 /// Accepts nodes of the cluster, and clients without a certificate, which the hello restricts to the join lane.
 pub(super) fn peer_server(credentials: &Credentials, clock: Arc<dyn WallClock>) -> Result<ServerConfig, CertificateError> {
-    let verifier = WebPkiClientVerifier::builder_with_provider(roots(&credentials.authority)?.into(), provider())
+    let verifier = WebPkiClientVerifier::builder_with_provider(roots(&credentials.authorities)?.into(), provider())
         .allow_unauthenticated()
         .build()
         .map_err(|error| CertificateError::unusable("trust the authority", error))?;
     let mut config = ServerConfig::builder_with_details(provider(), Arc::new(CertificateTime(clock)))
         .with_protocol_versions(&[&TLS13])
         .expect("the provider speaks TLS 1.3")
-        .with_client_cert_verifier(Arc::new(CachingVerifier::new(verifier, credentials.authority.clone())))
+        .with_client_cert_verifier(Arc::new(CachingVerifier::new(verifier, credentials.known_issuers())))
         .with_single_cert(credentials.chain(), credentials.key())
         .map_err(unusable_key)?;
     forbid_resumption(&mut config);
@@ -67,14 +67,14 @@ pub(super) fn self_signed_server(
 
 /// Connects to a named node of the cluster with a client certificate.
 pub(super) fn peer_client(credentials: &Credentials, clock: Arc<dyn WallClock>) -> Result<ClientConfig, CertificateError> {
-    let verifier = WebPkiServerVerifier::builder_with_provider(roots(&credentials.authority)?.into(), provider())
+    let verifier = WebPkiServerVerifier::builder_with_provider(roots(&credentials.authorities)?.into(), provider())
         .build()
         .map_err(|error| CertificateError::unusable("trust the authority", error))?;
     let mut config = ClientConfig::builder_with_details(provider(), Arc::new(CertificateTime(clock)))
         .with_protocol_versions(&[&TLS13])
         .expect("the provider speaks TLS 1.3")
         .dangerous()
-        .with_custom_certificate_verifier(Arc::new(CachingVerifier::new(verifier, credentials.authority.clone())))
+        .with_custom_certificate_verifier(Arc::new(CachingVerifier::new(verifier, credentials.known_issuers())))
         .with_client_auth_cert(credentials.chain(), credentials.key())
         .map_err(unusable_key)?;
     config.resumption = Resumption::disabled();
@@ -87,7 +87,7 @@ pub(super) fn any_peer_client(credentials: &Credentials, clock: Arc<dyn WallCloc
         .with_protocol_versions(&[&TLS13])
         .expect("the provider speaks TLS 1.3")
         .dangerous()
-        .with_custom_certificate_verifier(pinned(Pin::Authority(credentials.authority_fingerprint())))
+        .with_custom_certificate_verifier(pinned(Pin::Trusted(roots(&credentials.authorities)?)))
         .with_client_auth_cert(credentials.chain(), credentials.key())
         .map_err(unusable_key)?;
     config.resumption = Resumption::disabled();
@@ -121,17 +121,19 @@ fn pinned(pin: Pin) -> Arc<Pinned> {
     Arc::new(Pinned { pin, algorithms: provider().signature_verification_algorithms })
 }
 
-/// Checks that `authority` signed `certificate`, at a time within the certificate's validity.
+/// Checks that one of the `authorities` signed `certificate`, directly or through `intermediates`, at a time within the certificate's validity.
 pub(super) fn verify_signature(
     certificate: &CertificateDer<'_>,
-    authority: &CertificateDer<'static>,
+    intermediates: &[CertificateDer<'_>],
+    authorities: &[CertificateDer<'static>],
     valid_at_unix_s: i64,
 ) -> Result<(), CertificateError> {
     let foreign = |error: rustls::Error| CertificateError::ForeignAuthority { reason: error.to_string() };
     let certificate = ParsedCertificate::try_from(certificate).map_err(foreign)?;
     let valid_at = UnixTime::since_unix_epoch(Duration::from_secs(valid_at_unix_s.try_into().unwrap_or_default()));
     let algorithms = provider().signature_verification_algorithms.all;
-    verify_server_cert_signed_by_trust_anchor(&certificate, &roots(authority)?, &[], valid_at, algorithms).map_err(foreign)
+    verify_server_cert_signed_by_trust_anchor(&certificate, &roots(authorities)?, intermediates, valid_at, algorithms)
+        .map_err(foreign)
 }
 
 /// The cipher suites of TLS 1.3, AES-128 first: it is secure enough, and its SHA-256 has hardware support, unlike the SHA-384 of
@@ -141,9 +143,11 @@ fn provider() -> Arc<CryptoProvider> {
     Arc::new(CryptoProvider { cipher_suites, ..ring::default_provider() })
 }
 
-fn roots(authority: &CertificateDer<'static>) -> Result<RootCertStore, CertificateError> {
+fn roots(authorities: &[CertificateDer<'static>]) -> Result<RootCertStore, CertificateError> {
     let mut roots = RootCertStore::empty();
-    roots.add(authority.clone()).map_err(|error| CertificateError::unusable("trust the authority", error))?;
+    for authority in authorities {
+        roots.add(authority.clone()).map_err(|error| CertificateError::unusable("trust the authority", error))?;
+    }
     Ok(roots)
 }
 

@@ -1,6 +1,9 @@
 //! The credentials of a node and the contents of certificates.
 
+use std::net::IpAddr;
 use std::ops::RangeInclusive;
+use std::slice;
+use std::sync::Arc;
 
 use rustls::pki_types::pem::PemObject;
 use rustls::pki_types::{CertificateDer, PrivateKeyDer};
@@ -10,34 +13,55 @@ use x509_parser::prelude::FromDer;
 
 use rcgen::PublicKeyData;
 
-use super::{CertificateError, Fingerprint, NodeKey, PublicKey, VerifiedIdentity, configuration};
+use super::{CertificateError, Fingerprint, NodeKey, PublicKey, SubjectName, VerifiedIdentity, configuration};
 use crate::PeerIdentity;
 use crate::identity::IDENTITY_SUFFIX;
 
-/// A node's certificate and key, and its cluster's authority.
+/// A node's certificate and key, and the authorities that it trusts.
+#[derive(Clone)]
 pub struct Credentials {
-    pub(super) certificate: CertificateDer<'static>,
-    pub(super) authority: CertificateDer<'static>,
-    key: PrivateKeyDer<'static>,
+    certificate: CertificateDer<'static>,
+    /// The certificates that the node presents after its own: cross certificates, then authorities, for clients that pin one.
+    issuers: Vec<CertificateDer<'static>>,
+    /// The trusted authorities: two while one replaces the other, else one.
+    pub(super) authorities: Vec<CertificateDer<'static>>,
+    /// The authority that signed the certificate.
+    signer: Fingerprint,
+    key: Arc<PrivateKeyDer<'static>>,
     facts: CertificateFacts,
     public_key: PublicKey,
 }
 
 impl Credentials {
-    /// Reads the certificates of the node and the authority, both PEM, and checks that the node's certificate is for `key`.
-    pub fn new(certificate_pem: &str, authority_pem: &str, key: &NodeKey) -> Result<Self, CertificateError> {
-        let certificate = certificate_from_pem(certificate_pem)?;
-        let authority = certificate_from_pem(authority_pem)?;
+    /// Reads the certificates of the node and the trusted authorities, both PEM, and checks that the node's certificate is for
+    /// `key`. After a rotation of the authority, the node's certificate is followed by its issuers.
+    pub fn new(certificate_pem: &str, authorities_pem: &str, key: &NodeKey) -> Result<Self, CertificateError> {
+        let mut issuers = certificates_from_pem(certificate_pem)?;
+        let certificate = issuers.remove(0);
+        let authorities = certificates_from_pem(authorities_pem)?;
         let facts = CertificateFacts::from_der(&certificate)?;
         if parse(&certificate)?.public_key().raw != key.pair.subject_public_key_info() {
             return Err(CertificateError::ForeignKey);
         }
-        Ok(Self { certificate, authority, key: key.to_der(), facts, public_key: key.public_key() })
+        if issuers.is_empty() {
+            issuers.clone_from(&authorities);
+        }
+        // From the end, because an authority comes after the cross certificate for its key.
+        let signer = issuers.iter().rev().find(|issuer| {
+            configuration::verify_signature(&certificate, &[], slice::from_ref(*issuer), facts.not_before_unix_s).is_ok()
+        });
+        let signer = Fingerprint::of(signer.unwrap_or(&authorities[0]));
+        Ok(Self { certificate, issuers, authorities, signer, key: Arc::new(key.to_der()), facts, public_key: key.public_key() })
     }
 
-    /// Checks that the authority signed the certificate; otherwise every peer would refuse it. The expiry is left to the peers.
+    /// Checks that a trusted authority signed the certificate, directly or through cross certificates; otherwise every peer would
+    /// refuse it. The expiry is left to the peers.
     pub fn verify(&self) -> Result<(), CertificateError> {
-        configuration::verify_signature(&self.certificate, &self.authority, self.facts.not_before_unix_s)
+        if let Some(unknown) = self.authorities.iter().find(|authority| !self.issuers.contains(authority)) {
+            let reason = format!("authority {} is not among its issuers", Fingerprint::of(unknown));
+            return Err(CertificateError::ForeignAuthority { reason });
+        }
+        configuration::verify_signature(&self.certificate, &self.issuers, &self.authorities, self.facts.not_before_unix_s)
     }
 
     pub fn facts(&self) -> &CertificateFacts {
@@ -49,19 +73,34 @@ impl Credentials {
         VerifiedIdentity { identity: self.facts.identity.clone(), public_key: self.public_key.clone() }
     }
 
-    /// The fingerprint of the authority, which joining nodes pin.
+    /// The fingerprint of the authority that signed the certificate.
     pub fn authority_fingerprint(&self) -> Fingerprint {
-        Fingerprint::of(&self.authority)
+        self.signer
     }
 
-    /// Whether `authority_pem` is the certificate of the trusted authority.
-    pub fn trusts(&self, authority_pem: &str) -> Result<bool, CertificateError> {
-        Ok(self.authority == certificate_from_pem(authority_pem)?)
+    /// The fingerprints of the trusted authorities.
+    pub fn trusted(&self) -> Vec<Fingerprint> {
+        self.authorities.iter().map(Fingerprint::of).collect()
     }
 
-    /// The certificate chain. It includes the authority for clients that pin it.
+    /// The fingerprints of the certificates that the node presents after its own. A peer that trusts or pins one of them accepts
+    /// the node. There are several only after a rotation of the authority.
+    pub fn issuers(&self) -> Vec<Fingerprint> {
+        self.issuers.iter().map(Fingerprint::of).collect()
+    }
+
+    /// Whether `authority_pem` is the certificate of the authority that signed the certificate, or of one that it has replaced.
+    pub fn descends_from(&self, authority_pem: &str) -> Result<bool, CertificateError> {
+        Ok(self.issuers.contains(&certificate_from_pem(authority_pem)?))
+    }
+
+    /// The certificates that peers may present after their own, as far as this node knows them.
+    pub(super) fn known_issuers(&self) -> Vec<CertificateDer<'static>> {
+        self.issuers.clone()
+    }
+
     pub(super) fn chain(&self) -> Vec<CertificateDer<'static>> {
-        vec![self.certificate.clone(), self.authority.clone()]
+        [&self.certificate].into_iter().chain(&self.issuers).cloned().collect()
     }
 
     pub(super) fn key(&self) -> PrivateKeyDer<'static> {
@@ -69,10 +108,29 @@ impl Credentials {
     }
 }
 
+/// Contents of an authority's certificate.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct AuthorityFacts {
+    pub fingerprint: Fingerprint,
+    /// End of the validity as a Unix timestamp in seconds.
+    pub not_after_unix_s: u64,
+}
+
+impl AuthorityFacts {
+    /// Reads the first certificate in `pem` without verifying its signature.
+    pub fn from_pem(pem: &str) -> Result<Self, CertificateError> {
+        let certificate = certificate_from_pem(pem)?;
+        let not_after_unix_s = *CertificateFacts::validity_of(&certificate)?.end();
+        Ok(Self { fingerprint: Fingerprint::of(&certificate), not_after_unix_s })
+    }
+}
+
 /// Contents of a node's certificate.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct CertificateFacts {
     pub identity: PeerIdentity,
+    /// All subject alternative names.
+    pub names: Vec<SubjectName>,
     /// Start of the validity as a Unix timestamp in seconds.
     pub not_before_unix_s: i64,
     /// End of the validity as a Unix timestamp in seconds.
@@ -90,6 +148,7 @@ impl CertificateFacts {
         let certificate = parse(der)?;
         Ok(Self {
             identity: identity_of(&certificate)?,
+            names: general_names(&certificate)?.iter().filter_map(subject_name).collect(),
             not_before_unix_s: certificate.validity().not_before.timestamp(),
             not_after_unix_s: certificate.validity().not_after.timestamp(),
         })
@@ -115,19 +174,42 @@ pub(super) fn certificate_from_pem(pem: &str) -> Result<CertificateDer<'static>,
     CertificateDer::from_pem_slice(pem.as_bytes()).map_err(|error| CertificateError::unusable("read a certificate", error))
 }
 
+/// All certificates in `pem`, at least one.
+fn certificates_from_pem(pem: &str) -> Result<Vec<CertificateDer<'static>>, CertificateError> {
+    let mut certificates = vec![certificate_from_pem(pem)?];
+    for further in CertificateDer::pem_slice_iter(pem.as_bytes()).skip(1) {
+        certificates.push(further.map_err(|error| CertificateError::unusable("read a certificate", error))?);
+    }
+    Ok(certificates)
+}
+
 fn parse<'a>(der: &'a CertificateDer<'_>) -> Result<X509Certificate<'a>, CertificateError> {
     let (_, certificate) =
         X509Certificate::from_der(der).map_err(|error| CertificateError::unusable("read a certificate", error))?;
     Ok(certificate)
 }
 
+fn general_names<'c>(certificate: &'c X509Certificate<'_>) -> Result<&'c [GeneralName<'c>], CertificateError> {
+    let extension = certificate
+        .subject_alternative_name()
+        .map_err(|error| CertificateError::unusable("read the names of a certificate", error))?;
+    Ok(extension.map(|extension| extension.value.general_names.as_slice()).unwrap_or_default())
+}
+
+fn subject_name(name: &GeneralName<'_>) -> Option<SubjectName> {
+    match name {
+        GeneralName::DNSName(name) => Some(SubjectName::Dns((*name).to_owned())),
+        GeneralName::IPAddress(bytes) => {
+            let v4 = <[u8; 4]>::try_from(*bytes).map(IpAddr::from);
+            v4.or_else(|_| <[u8; 16]>::try_from(*bytes).map(IpAddr::from)).ok().map(SubjectName::Ip)
+        }
+        _ => None,
+    }
+}
+
 /// The only node identity in the certificate. With two, the holder could choose between them.
 fn identity_of(certificate: &X509Certificate<'_>) -> Result<PeerIdentity, CertificateError> {
-    let names = certificate
-        .subject_alternative_name()
-        .map_err(|error| CertificateError::unusable("read the names of a certificate", error))?
-        .map(|extension| extension.value.general_names.as_slice())
-        .unwrap_or_default();
+    let names = general_names(certificate)?;
     let identities: Vec<&str> = names
         .iter()
         .filter_map(|name| match name {

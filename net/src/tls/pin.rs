@@ -1,4 +1,4 @@
-//! Trust by certificate fingerprint, for nodes that have not joined a cluster yet.
+//! Trust that does not depend on a server's name: by fingerprint, for nodes that have not joined a cluster yet, or by authority.
 
 use std::fmt;
 use std::str::FromStr;
@@ -14,6 +14,9 @@ use rustls::server::ParsedCertificate;
 use rustls::{CertificateError as VerifyError, DigitallySignedStruct, OtherError, RootCertStore, SignatureScheme};
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
+use super::CertificateError;
+use super::credentials::certificate_from_pem;
+
 /// SHA-256 of a certificate in DER form. The text form is 64 hexadecimal digits.
 #[derive(Clone, Copy, PartialEq, Eq, Hash)]
 pub struct Fingerprint([u8; 32]);
@@ -27,6 +30,11 @@ impl Fingerprint {
     pub(super) fn of(certificate: &CertificateDer<'_>) -> Self {
         let hash = digest(&SHA256, certificate);
         Self(hash.as_ref().try_into().expect("SHA-256 has 32 bytes"))
+    }
+
+    /// The fingerprint of the first certificate in `pem`.
+    pub fn from_pem(pem: &str) -> Result<Self, CertificateError> {
+        Ok(Self::of(&certificate_from_pem(pem)?))
     }
 
     pub fn as_bytes(&self) -> &[u8; 32] {
@@ -85,7 +93,7 @@ pub(super) struct Pinned {
     pub(super) algorithms: WebPkiSupportedAlgorithms,
 }
 
-/// The certificate that a fingerprint belongs to.
+/// What a server must present.
 #[derive(Debug)]
 pub(super) enum Pin {
     /// The authority's certificate, which the server must include in its chain. The caller reads the server's identity from its
@@ -93,6 +101,8 @@ pub(super) enum Pin {
     Authority(Fingerprint),
     /// The server's own certificate. Its issuer and validity are not checked.
     Server(Fingerprint),
+    /// A certificate from one of these authorities.
+    Trusted(RootCertStore),
 }
 
 /// The server has no certificate with the pinned fingerprint.
@@ -118,7 +128,11 @@ impl ServerCertVerifier for Pinned {
                 let mut roots = RootCertStore::empty();
                 roots.add(authority.ok_or_else(|| not_found(fingerprint))?.clone().into_owned())?;
                 let server = ParsedCertificate::try_from(end_entity)?;
-                verify_server_cert_signed_by_trust_anchor(&server, &roots, &[], now, self.algorithms.all)?;
+                verify_server_cert_signed_by_trust_anchor(&server, &roots, intermediates, now, self.algorithms.all)?;
+            }
+            Pin::Trusted(ref roots) => {
+                let server = ParsedCertificate::try_from(end_entity)?;
+                verify_server_cert_signed_by_trust_anchor(&server, roots, intermediates, now, self.algorithms.all)?;
             }
         }
         Ok(ServerCertVerified::assertion())

@@ -27,7 +27,7 @@ const CACHED_MAX: usize = 16_384;
 #[derive(Debug)]
 pub(super) struct CachingVerifier<V: ?Sized> {
     verified: Mutex<HashMap<CacheKey, RangeInclusive<u64>>>,
-    authority: CertificateDer<'static>,
+    issuers: Vec<CertificateDer<'static>>,
     verifier: Arc<V>,
 }
 
@@ -35,13 +35,13 @@ pub(super) struct CachingVerifier<V: ?Sized> {
 type CacheKey = [u8; 32];
 
 impl<V: ?Sized> CachingVerifier<V> {
-    /// Caches the results of `verifier`, which must trust only `authority`.
-    pub(super) fn new(verifier: Arc<V>, authority: CertificateDer<'static>) -> Self {
-        Self { verified: Mutex::default(), authority, verifier }
+    /// Caches the results of `verifier`, which must trust only authorities among `issuers`.
+    pub(super) fn new(verifier: Arc<V>, issuers: Vec<CertificateDer<'static>>) -> Self {
+        Self { verified: Mutex::default(), issuers, verifier }
     }
 
     /// Checks that `certificate` is valid for `name`. Calls `verify` if the result is not cached or has expired. Certificates
-    /// presented with intermediates other than `authority` are verified each time, because an intermediate may expire first.
+    /// presented with intermediates other than `issuers` are verified each time, because an intermediate may expire first.
     fn verify(
         &self,
         certificate: &CertificateDer<'_>,
@@ -50,7 +50,7 @@ impl<V: ?Sized> CachingVerifier<V> {
         now: UnixTime,
         verify: impl FnOnce(&V) -> Result<(), Error>,
     ) -> Result<(), Error> {
-        if other_certificates.iter().any(|other| *other != self.authority) {
+        if other_certificates.iter().any(|other| self.issuers.iter().all(|issuer| issuer.as_ref() != other.as_ref())) {
             return verify(&self.verifier);
         }
         let cache_key = cache_key(certificate, name);
@@ -207,7 +207,7 @@ mod tests {
     #[test]
     fn verified_certificate_is_cached_while_valid() {
         let (certificate, trusted, unknown) = (authority(), [authority()], [authority()]);
-        let cache = CachingVerifier::new(Arc::default(), trusted[0].clone());
+        let cache = CachingVerifier::new(Arc::default(), trusted.to_vec());
         assert_eq!(verifications(&cache, &certificate, &[], "a", after_days(0)), 1);
         assert_eq!(verifications(&cache, &certificate, &trusted, "a", after_days(9)), 1, "same certificate, still valid");
         assert_eq!(verifications(&cache, &certificate, &[], "b", after_days(9)), 2, "another name");
@@ -227,7 +227,7 @@ mod tests {
 
     #[test]
     fn refused_certificate_is_verified_again() {
-        let (cache, certificate) = (CachingVerifier::new(Arc::<AtomicU32>::default(), authority()), authority());
+        let (cache, certificate) = (CachingVerifier::new(Arc::<AtomicU32>::default(), vec![authority()]), authority());
         let refused = cache.verify(&certificate, &[], "a", after_days(0), |_| Err(Error::General("no".to_owned())));
         assert!(refused.is_err());
         assert_eq!(verifications(&cache, &certificate, &[], "a", after_days(0)), 1);

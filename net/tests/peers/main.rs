@@ -6,5 +6,6 @@ mod calls;
 mod certificates;
 mod joining;
 mod limits;
+mod rotation;
 mod self_signed;
 mod support;

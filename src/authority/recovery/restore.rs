@@ -85,8 +85,8 @@ pub async fn restore(world: &World, restoring: Restoring<'_>) -> Result<Restored
     directory.finish_restore(&NewNode {
         identity,
         config,
-        ca_certificate: &cluster.ca_certificate,
-        certificate: &certificate.pem,
+        ca_certificate: &cluster.trusted_cas().collect::<String>(),
+        certificate: &cluster.certificate_chain(certificate.pem),
         key: &key,
         cluster_key: &cluster_key,
     })?;

@@ -74,7 +74,8 @@ async fn open_and_survey(world: &World, directory: &DataDirectory) -> Result<(St
         return Err(RecoveryError::NoMember(identity.node));
     }
     let node = open_member(world, directory, &identity)?;
-    let (state, dialer) = (node.state().clone(), dialer(world, &identity, &directory.credentials()?)?);
+    let connector = world.transport.connect_to_members(&directory.credentials()?)?;
+    let (state, dialer) = (node.state().clone(), dialer(world, &identity, connector));
     let (others, servers) = tokio::join!(probe_others(&dialer, &state, identity.node), server_positions(dialer.clone(), &state));
     let survey =
         Survey { node: identity.node, state, committed: node.committed(), last_entry: node.last_entry(), others, servers };

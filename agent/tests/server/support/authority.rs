@@ -150,7 +150,9 @@ impl Connection {
             match self.next_request().await {
                 (number, ServerRequest::Heartbeat { .. }) => self.answer(number, heartbeat_received()).await,
                 (number, ServerRequest::StatusUpdate { request, update }) => return (number, request, update),
-                (_, request @ ServerRequest::Release { .. }) => panic!("unexpected request: {request:?}"),
+                (_, request @ (ServerRequest::Release { .. } | ServerRequest::Certificate(_))) => {
+                    panic!("unexpected request: {request:?}")
+                }
             }
         }
     }

@@ -13,8 +13,8 @@ use bursar_agent::{
 use bursar_domain::Hash;
 use bursar_installer::FixedProgram;
 use bursar_net::{
-    Address, Caller, DiskFiles, DiskVolumes, Listener, MasterLicenseKey, Network, PinnedConnector, StoreId, SystemClock,
-    SystemEntropy, ThreadBlocking, TlsAcceptor, TlsConnector, TlsPinnedConnector, frame::frames,
+    ActiveCredentials, Address, Caller, DiskFiles, DiskVolumes, Listener, MasterLicenseKey, Network, PinnedConnector, StoreId,
+    SystemClock, SystemEntropy, ThreadBlocking, TlsAcceptor, TlsPinnedConnector, TlsTransport, frame::frames,
 };
 use bursar_protocol::{JoinRequest, JoinResponse, Membership};
 use bursar_wire::ConnectionString;
@@ -147,9 +147,9 @@ impl Machine {
     pub async fn run_in(&self, environment: Environment) -> Running<MemberError> {
         let (directory, server) = (self.directory(), Arc::new(self.server()));
         let membership = directory.membership(&server).unwrap().expect("it was adopted");
-        let acceptor = Arc::new(TlsAcceptor::for_peers(&membership.credentials, Arc::new(SystemClock)).unwrap());
-        let connector = Arc::new(TlsConnector::new(&membership.credentials, Arc::new(SystemClock)).unwrap());
-        let member = Member { directory, server, membership, environment, acceptor, connector };
+        let transport = Arc::new(TlsTransport::new(Arc::new(SystemClock)));
+        let credentials = ActiveCredentials::new(transport, membership.credentials.clone()).unwrap();
+        let member = Member { directory, server, membership, environment, credentials };
         Running { task: tokio::spawn(member.run(self.ports().await)) }
     }
 

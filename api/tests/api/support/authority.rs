@@ -64,7 +64,8 @@ impl MemoryAuthority {
     pub fn founded(clock: Arc<TestClock>, license_key: Vec<u8>, level: Level) -> Arc<Self> {
         let authority = Arc::new(Self { clock, ..Self::default() });
         let setup_secret = Hash::of(SETUP_SECRET.as_bytes());
-        let founding = Founding { license_key, setup_secret, level: Some(level), ..Founding::by(node_facts(1)) };
+        let ca_certificate = "-----BEGIN CERTIFICATE-----\nBwcH\n-----END CERTIFICATE-----\n".to_owned();
+        let founding = Founding { license_key, ca_certificate, setup_secret, level: Some(level), ..Founding::by(node_facts(1)) };
         let request = RequestId::parse("found").unwrap();
         let founding = Submission { request, ..submission(Actor::Founder, founding.command()) };
         authority.decide(founding).outcome.unwrap();

@@ -16,7 +16,7 @@ use axum::{
 };
 use bursar_api::{Api, Config, RemoteAddress, router};
 use bursar_domain::{Level, server::ProgramFacts};
-use bursar_net::{ClusterKey, Fingerprint, HashCost, PasswordHasher, ShutdownTrigger, SystemEntropy, shutdown_channel};
+use bursar_net::{ClusterKey, HashCost, PasswordHasher, ShutdownTrigger, SystemEntropy, shutdown_channel};
 use bursar_testing::{TaskBlocking, TestClock, server_program};
 use http_body_util::BodyExt;
 use serde_json::{Value, json};
@@ -101,7 +101,6 @@ impl World {
             blocking: Arc::new(TaskBlocking),
             password_hasher: Arc::new(PasswordHasher::new(&cluster_key, entropy, HashCost::LOWEST)),
             cluster_key,
-            authority_fingerprint: Fingerprint::from([7; 32]),
             shutdown,
             config,
         });

@@ -4,6 +4,7 @@ mod access;
 mod alerts;
 mod audiences;
 mod backups;
+mod certificates;
 mod cluster;
 mod credentials;
 mod destinations;
@@ -35,6 +36,7 @@ fn every_event_and_rejection_has_a_case() {
         access::CASES,
         alerts::CASES,
         backups::CASES,
+        certificates::CASES,
         cluster::CASES,
         credentials::CASES,
         destinations::CASES,

@@ -176,6 +176,8 @@ fn permissions_are_enforced_for_every_command() {
         "cluster.issue_setup_secret" | "cluster.report_lost_history" => vec!["node", "another node"],
         "cluster.record_backup" => vec!["administrator", "backup duty"],
         "cluster.report_backup_failure" | "cluster.check_backups" => vec!["backup duty"],
+        "cluster.report_certificate" => vec!["server"],
+        "cluster.check_certificates" => vec!["node", "another node"],
         "token.issue" => vec!["founder", "administrator", "user"],
         "token.issue_to_service" => vec!["founder", "administrator"],
         "token.sign_in" => vec!["signing in"],

@@ -1,0 +1,212 @@
+//! Renewal of the server's certificate. The server asks its authority node regularly, and the node decides whether one is due.
+
+use std::{
+    convert::Infallible,
+    future::pending,
+    sync::{
+        Arc, Mutex, PoisonError,
+        atomic::{AtomicBool, Ordering::Relaxed},
+    },
+    time::Duration,
+};
+
+use bursar_domain::Level;
+use bursar_net::{ActiveCredentials, Address, Caller, CertificateRequest, FRAME_BYTES_MAX, JoinDialer, Role};
+use bursar_protocol::{
+    CertificateCheck, CertificateFiles, CertificateResponse, InstalledCertificate, ServerRequest, ServerResponse,
+};
+use tokio::{
+    sync::watch,
+    time::{Instant, sleep, sleep_until, timeout},
+};
+use tracing::{debug, info, warn};
+
+use super::{AgreedLevel, upgrades::HeartbeatAnswer};
+use crate::{
+    directory::{DataDirectory, Server},
+    environment::Environment,
+    membership::handshake_store_id,
+};
+
+/// Timeout of a connection attempt, and of an answer.
+const TIMEOUT: Duration = Duration::from_secs(15);
+/// The shortest and the longest delay after a failure.
+const RETRY_DELAY_MIN: Duration = Duration::from_secs(2);
+const RETRY_DELAY_MAX: Duration = Duration::from_secs(30);
+
+/// Requests and installs certificates.
+#[derive(Clone)]
+pub(super) struct Renewal {
+    pub directory: Arc<DataDirectory>,
+    pub server: Arc<Server>,
+    pub environment: Environment,
+    pub credentials: ActiveCredentials,
+    pub installation: Arc<Installation>,
+}
+
+#[derive(Default)]
+pub(super) struct Installation {
+    /// Held while the files are written.
+    lock: Mutex<()>,
+    /// Whether a certificate was installed after the last completed check.
+    is_new: AtomicBool,
+}
+
+/// The regular checks. Their schedule outlasts a connection, so that a failover causes no burst of them.
+pub(super) struct CertificateChecks {
+    renewal: Renewal,
+    level: Arc<AgreedLevel>,
+    heartbeats: watch::Receiver<HeartbeatAnswer>,
+    /// Created once, because that takes a signature.
+    request: Option<CertificateRequest>,
+    next_at: Instant,
+    retry_delay: Duration,
+}
+
+impl CertificateChecks {
+    pub(super) fn new(renewal: Renewal, level: Arc<AgreedLevel>, heartbeats: watch::Receiver<HeartbeatAnswer>) -> Self {
+        Self { renewal, level, heartbeats, request: None, next_at: Instant::now(), retry_delay: RETRY_DELAY_MIN }
+    }
+
+    /// Checks the certificate on this connection until the future is dropped.
+    pub(super) async fn run(&mut self, caller: &Caller) -> Infallible {
+        while self.level.get() < Level::FIFTH {
+            if self.heartbeats.changed().await.is_err() {
+                return pending().await;
+            }
+        }
+        if self.renewal.is_new() {
+            self.next_at = Instant::now();
+        }
+        loop {
+            sleep_until(self.next_at).await;
+            let delay = match self.check(caller).await {
+                Ok(delay) => {
+                    self.retry_delay = RETRY_DELAY_MIN;
+                    delay
+                }
+                Err(error) => {
+                    // Single failures are normal while many servers renew.
+                    if self.retry_delay == RETRY_DELAY_MAX {
+                        warn!(error, "certificate check failed, retrying");
+                    } else {
+                        debug!(error, "certificate check failed, retrying");
+                    }
+                    back_off(&mut self.retry_delay)
+                }
+            };
+            self.next_at = Instant::now() + self.renewal.with_jitter(delay);
+        }
+    }
+
+    /// Returns the time until the next check.
+    async fn check(&mut self, caller: &Caller) -> Result<Duration, String> {
+        let request = match &self.request {
+            Some(request) => request.clone(),
+            None => self.request.insert(self.renewal.request()?).clone(),
+        };
+        let was_new = self.renewal.is_new();
+        let check = ServerRequest::Certificate(Box::new(self.renewal.check(request)));
+        let response: ServerResponse = caller.call(&check, Instant::now() + TIMEOUT).await.map_err(|error| error.to_string())?;
+        match response {
+            ServerResponse::Certificate(CertificateResponse::Current { again_ms }) => {
+                self.renewal.installation.is_new.store(false, Relaxed);
+                Ok(Duration::from_millis(again_ms).max(RETRY_DELAY_MIN))
+            }
+            ServerResponse::Certificate(CertificateResponse::Renewed(files)) => {
+                self.renewal.install(files).await?;
+                // The next check reports the certificate. If that gets another one, the server must not loop without a pause.
+                Ok(if was_new { RETRY_DELAY_MIN } else { Duration::ZERO })
+            }
+            ServerResponse::Certificate(CertificateResponse::Failed { detail })
+            | ServerResponse::Refused { detail, .. }
+            | ServerResponse::Unavailable { detail } => Err(detail),
+            _ => Err("unexpected answer to a certificate check".to_owned()),
+        }
+    }
+}
+
+impl Renewal {
+    /// Requests a certificate without presenting one, whenever `refusals` has a new address of a node that has refused it.
+    pub(super) async fn recover(self, mut refusals: watch::Receiver<Option<Address>>) -> Infallible {
+        let mut retry_delay = RETRY_DELAY_MIN;
+        while refusals.changed().await.is_ok() {
+            let Some(address) = refusals.borrow_and_update().clone() else { continue };
+            match self.recover_at(&address).await {
+                Ok(()) => retry_delay = RETRY_DELAY_MIN,
+                Err(error) => warn!(%address, error, "certificate refused by the authority, and not renewed"),
+            }
+            sleep(self.with_jitter(back_off(&mut retry_delay))).await;
+            // These refusals may have been for the former certificate.
+            refusals.mark_unchanged();
+        }
+        // The other tasks have ended, and so does the server.
+        pending().await
+    }
+
+    async fn recover_at(&self, address: &Address) -> Result<(), String> {
+        let dialer = JoinDialer {
+            network: Arc::clone(&self.environment.network),
+            connector: self.credentials.pinned_connector(),
+            store: handshake_store_id(self.server.identity.guid),
+            frame_bytes_max: FRAME_BYTES_MAX,
+        };
+        let authority = self.credentials.get().authority_fingerprint();
+        let mut link = dialer.dial_pinned(address, authority, TIMEOUT).await.map_err(|error| error.to_string())?;
+        if link.peer.member.role != Role::Authority {
+            return Err(format!("{} is not an authority node", link.peer.member));
+        }
+        let check = self.check(self.request()?);
+        let exchange = async {
+            link.writer.send(&check).await?;
+            link.reader.receive::<CertificateResponse>().await
+        };
+        let response = timeout(TIMEOUT, exchange).await.map_err(|_elapsed| "no answer in time".to_owned())?;
+        match response.map_err(|error| error.to_string())? {
+            CertificateResponse::Renewed(files) => self.install(files).await,
+            CertificateResponse::Failed { detail } => Err(detail),
+            CertificateResponse::Current { .. } => Err("unexpected answer to a certificate request".to_owned()),
+        }
+    }
+
+    fn is_new(&self) -> bool {
+        self.installation.is_new.load(Relaxed)
+    }
+
+    fn request(&self) -> Result<CertificateRequest, String> {
+        self.server.key.request().map_err(|error| error.to_string())
+    }
+
+    fn check(&self, request: CertificateRequest) -> CertificateCheck {
+        CertificateCheck { installed: InstalledCertificate::of(&self.credentials.get(), self.is_new()), request }
+    }
+
+    /// Stores the certificate, then uses it. Both happen even if the future is dropped.
+    async fn install(&self, files: CertificateFiles) -> Result<(), String> {
+        let Self { directory, server, credentials, installation, .. } = self.clone();
+        let install = move || -> Result<(), String> {
+            // It protects no data, so a poisoned lock can be used.
+            let _lock = installation.lock.lock().unwrap_or_else(PoisonError::into_inner);
+            let renewed = directory.renew_certificate(&server, &files).map_err(|error| error.to_string())?;
+            let expires_at = InstalledCertificate::of(&renewed, true).expires_at;
+            credentials.replace(renewed).map_err(|error| error.to_string())?;
+            installation.is_new.store(true, Relaxed);
+            info!(%expires_at, "certificate renewed");
+            Ok(())
+        };
+        self.environment.blocking.run(install).await.map_err(|lost| lost.to_string())?
+    }
+
+    /// A random duration between half of `delay` and `delay`, so that servers do not renew at the same time.
+    fn with_jitter(&self, delay: Duration) -> Duration {
+        let half = delay.as_millis() as u64 / 2;
+        Duration::from_millis(half + u64::from_be_bytes(self.environment.entropy.array()) % (half + 1))
+    }
+}
+
+/// Returns the delay, and doubles it for the next time.
+fn back_off(delay: &mut Duration) -> Duration {
+    let current = *delay;
+    *delay = (current * 2).min(RETRY_DELAY_MAX);
+    current
+}

@@ -1,0 +1,108 @@
+//! Certificates of machines: their list, their renewal, and the rotation of the certificate authority.
+
+use std::time::Duration;
+
+use axum::extract::State;
+use bursar_domain::{
+    self as domain, Command, Cursor, ObjectRef, Timestamp,
+    cluster::{self, Cluster, certificates::CA_LIFETIME_MS},
+};
+use bursar_net::{AuthorityFacts, CertificateAuthority, SEALED_CA_KEY};
+use bursar_wire::{
+    certificates::{Certificates, RenewCertificates, RetireCa, RotateCa},
+    query::ReadQuery,
+};
+use utoipa_axum::{router::OpenApiRouter, routes};
+
+use crate::{
+    api::Service,
+    authentication::Caller,
+    failure::Failure,
+    mutation::{Call, Mutation},
+    mutation_handler::{MutationResult, OutcomeSource},
+    resource::ReadRequest,
+    response::{self, HandlerResult, Representation},
+    visibility::{Visibility, can_see},
+};
+
+pub(super) fn routes() -> OpenApiRouter<Service> {
+    OpenApiRouter::new().routes(routes!(read)).routes(routes!(renew)).routes(routes!(rotate)).routes(routes!(retire))
+}
+
+/// List the certificates of all machines, and the certificate authority.
+#[utoipa::path(get, path = "/api/v1/cluster/certificates", tag = "cluster", operation_id = "read_certificates", params(ReadQuery),
+    security(("token" = ["cluster.read"])),
+    responses((status = 200, description = "The certificates.", body = Certificates)))]
+async fn read(State(service): State<Service>, caller: Caller, read_request: ReadRequest<ReadQuery>) -> HandlerResult {
+    // The permission of the route is for the cluster, so each kind of machine is visible by its own.
+    let visibility = Visibility::of(Caller { permission: None, ..caller }, service.authority.latest());
+    read_request.shown(|view| show(view, |object| visibility.within(view).includes_object(object))).await
+}
+
+/// Request new certificates.
+///
+/// Machines renew within a minute, or when they run again. A storage server gets one even if its certificate has expired.
+#[utoipa::path(post, path = "/api/v1/cluster/certificates/renew", tag = "cluster", operation_id = "renew_certificates",
+    request_body = RenewCertificates,
+    security(("token" = ["cluster.certificate.renew"])),
+    responses((status = 200, description = "The certificates, before their renewal.", body = Certificates)))]
+async fn renew(State(service): State<Service>, mutation: Mutation<RenewCertificates>) -> HandlerResult {
+    change(&service, mutation.call, mutation.body.command()?).await
+}
+
+/// Replace the certificate authority.
+///
+/// The former one cross-signs the new one, and is retired when all machines have new certificates.
+#[utoipa::path(post, path = "/api/v1/cluster/certificates/rotate-ca", tag = "cluster", operation_id = "rotate_ca",
+    request_body = RotateCa,
+    security(("token" = ["cluster.certificate.rotate"])),
+    responses((status = 200, description = "The new certificate authority.", body = Certificates)))]
+async fn rotate(State(service): State<Service>, caller: Caller, mutation: Mutation<RotateCa>) -> HandlerResult {
+    let state = service.read_for_change(mutation.call.deadline).await?;
+    caller.check_for_fleet(&state)?;
+    let cluster = state.cluster().ok_or_else(|| Failure::not_founded(&state))?;
+    let command = rotation(&service, cluster).map_err(|error| Failure::unusable_ca(&*error))?;
+    change(&service, mutation.call, command).await
+}
+
+/// Retire the former certificate authority, and leave storage servers behind.
+#[utoipa::path(post, path = "/api/v1/cluster/certificates/retire-ca", tag = "cluster", operation_id = "retire_ca",
+    request_body = RetireCa,
+    security(("token" = ["cluster.certificate.rotate"])),
+    responses((status = 200, description = "The certificates.", body = Certificates)))]
+async fn retire(State(service): State<Service>, mutation: Mutation<RetireCa>) -> HandlerResult {
+    change(&service, mutation.call, mutation.body.command()).await
+}
+
+/// Creates a certificate authority, and the command that replaces the current one with it.
+fn rotation(service: &Service, cluster: &Cluster) -> Result<Command, Box<dyn std::error::Error + Send + Sync>> {
+    let (clock, entropy, lifetime) = (&*service.clock, &*service.entropy, Duration::from_millis(CA_LIFETIME_MS));
+    let key = service.cluster_key.open(SEALED_CA_KEY, &cluster.sealed_ca_key)?;
+    let current = CertificateAuthority::from_pem(&cluster.ca_certificate, &String::from_utf8_lossy(&key))?;
+    let successor = CertificateAuthority::create(current.cluster(), lifetime, clock, entropy)?;
+    let command = cluster::Command::RotateCa {
+        replaces: cluster.certificates.ca(),
+        ca_certificate: successor.certificate_pem().to_owned(),
+        cross_certificate: current.cross_sign(&successor, lifetime, clock, entropy)?,
+        sealed_ca_key: service.cluster_key.seal(SEALED_CA_KEY, successor.key_pem().as_bytes(), entropy),
+        expires_at: Timestamp(AuthorityFacts::from_pem(successor.certificate_pem())?.not_after_unix_s * 1_000),
+    };
+    Ok(command.into())
+}
+
+async fn change(service: &Service, call: Call, command: Command) -> HandlerResult {
+    let actor = call.actor;
+    let MutationResult { outcome, source, state } = service.submit_or_dry_run(call, command).await?;
+    match (outcome, source) {
+        (Ok(_), OutcomeSource::Decided | OutcomeSource::Repeated) => {
+            Ok(response::updated(&state, show(&state, |object| can_see(actor, object, &state))?))
+        }
+        (outcome, source) => service.respond(MutationResult { outcome, source, state }),
+    }
+}
+
+fn show(state: &domain::State, is_visible: impl Fn(ObjectRef) -> bool) -> Result<Representation, Failure> {
+    let cluster = state.cluster().ok_or_else(|| Failure::not_founded(state))?;
+    let changed = Cursor { epoch: state.epoch(), revision: cluster.changed.revision };
+    Ok(Representation { body: response::encode(&Certificates::of(state, cluster, is_visible)), changed })
+}

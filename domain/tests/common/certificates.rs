@@ -1,0 +1,29 @@
+//! Specimens of certificates.
+
+use bursar_domain::cluster::certificates::{Certificate, Certificates, Expiring, FormerCa, Urgency};
+
+use super::*;
+
+pub(super) const EXPIRING: Expiring = Expiring { machines: Some(Urgency::Imminent), ca: Some(Urgency::Soon) };
+pub(super) const RECORDED: Certificate = Certificate { ca: 2, expires_at: LATER, renewal_requested: true };
+
+pub(super) fn status() -> Certificates {
+    let former = vec![FormerCa { certificate: CERTIFICATE.into(), cross_certificate: CERTIFICATE.into() }];
+    Certificates { rotations: 1, ca_expires_at: Some(LATER), former, overlap_since: Some(NOW), expiring: EXPIRING }
+}
+
+pub(super) fn rotate() -> cluster::Command {
+    let (ca_certificate, cross_certificate) = (CERTIFICATE.into(), CERTIFICATE.into());
+    cluster::Command::RotateCa {
+        replaces: 1,
+        ca_certificate,
+        cross_certificate,
+        sealed_ca_key: vec![0xfe; 300],
+        expires_at: LATER,
+    }
+}
+
+pub(super) fn rotated() -> cluster::Event {
+    let (ca_certificate, cross_certificate) = (CERTIFICATE.into(), CERTIFICATE.into());
+    cluster::Event::CaRotated { ca_certificate, cross_certificate, sealed_ca_key: vec![0xfe; 300], expires_at: LATER }
+}

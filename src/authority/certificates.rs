@@ -1,0 +1,159 @@
+//! Keeps the certificate of this node current, and on the leader checks those of all machines.
+//!
+//! A node issues its own certificate, because it has the key of the certificate authority. That needs no quorum, so it also works
+//! after the certificates of all nodes have expired.
+
+use std::{convert::Infallible, sync::Arc, time::Duration};
+
+use bursar_domain::{
+    Actor, AuthorityNodeId, State, Timestamp,
+    cluster::{self, certificates::Certificate},
+    upgrade::Machine,
+    would_change_at,
+};
+use bursar_fleet::{CertificateStep, IssueError, Issuer, submit_certificate_command};
+use bursar_net::{ActiveCredentials, AuthorityFacts, CertificateError, ClusterKey, Fingerprint, Member, SubjectName};
+use bursar_protocol::InstalledCertificate;
+use bursar_raft::Node;
+use tokio::time::sleep;
+use tracing::{debug, info, warn};
+
+use super::{
+    NODE_LIFETIME,
+    config::Advertised,
+    directory::{DataDirectory, DirectoryError},
+};
+use crate::World;
+
+const CHECK_INTERVAL: Duration = Duration::from_secs(1);
+/// The delay after a certificate could not be issued or stored.
+const RETRY_DELAY: Duration = Duration::from_secs(30);
+
+pub(super) fn issuer(world: &World, cluster_key: ClusterKey) -> Issuer {
+    Issuer { cluster_key, lifetime: NODE_LIFETIME, clock: Arc::clone(&world.clock), entropy: Arc::clone(&world.entropy) }
+}
+
+/// The further names in the certificate of a node.
+pub(super) fn advertised_names(advertised: &Advertised) -> Vec<SubjectName> {
+    let Advertised { peer, api, control } = advertised;
+    let mut names = Vec::new();
+    for name in [api.host(), peer.host(), control.host(), "localhost"].map(SubjectName::from_host) {
+        if name.is_certifiable() && !names.contains(&name) {
+            names.push(name);
+        }
+    }
+    names
+}
+
+/// The renewal of this node's certificate.
+pub(super) struct Renewal<'d> {
+    pub(super) me: AuthorityNodeId,
+    /// See [`advertised_names`].
+    pub(super) names: Vec<SubjectName>,
+    pub(super) directory: &'d DataDirectory,
+    pub(super) issuer: Issuer,
+    pub(super) credentials: ActiveCredentials,
+}
+
+/// Why the certificate was not renewed.
+#[derive(Debug, thiserror::Error)]
+enum RenewalError {
+    #[error(transparent)]
+    Directory(#[from] DirectoryError),
+    #[error(transparent)]
+    Issue(#[from] IssueError),
+    #[error(transparent)]
+    Certificate(#[from] CertificateError),
+    #[error("this node was removed from the cluster")]
+    Removed,
+}
+
+impl Renewal<'_> {
+    /// Renews the certificate if it is due by the stored state. After a failure the node starts with the former one.
+    pub(super) fn before_start(&self, state: &State) {
+        if self.next_step(state, false) == Some(CertificateStep::Renew) {
+            self.renew(state);
+        }
+    }
+
+    pub(super) async fn run(&self, node: &Node) -> Infallible {
+        let mut is_new = false;
+        loop {
+            sleep(CHECK_INTERVAL).await;
+            let state = node.latest();
+            match self.next_step(&state, is_new) {
+                Some(CertificateStep::Renew) => {
+                    is_new = self.renew(&state);
+                    if !is_new {
+                        sleep(RETRY_DELAY).await;
+                    }
+                }
+                Some(CertificateStep::Report(report)) => submit(node, &state, *report).await,
+                None => is_new = false,
+            }
+        }
+    }
+
+    fn next_step(&self, state: &State, is_new: bool) -> Option<CertificateStep> {
+        let machine = Machine::AuthorityNode(self.me);
+        let cluster = state.cluster().filter(|_| Certificate::of(state, machine).is_some())?;
+        let credentials = self.credentials.get();
+        let installed = InstalledCertificate::of(&credentials, is_new);
+        // After a crash, the state may lack a rotation that the files have. It catches up, unless the certificate has expired.
+        let is_state_behind = Fingerprint::from_pem(&cluster.ca_certificate).is_ok_and(|current| current != installed.signer)
+            && credentials.descends_from(&cluster.ca_certificate).unwrap_or(false);
+        if is_state_behind && installed.expires_at > Timestamp(self.issuer.clock.now_unix_ms()) {
+            return None;
+        }
+        if self.names.iter().any(|name| !credentials.facts().names.contains(name)) {
+            return Some(CertificateStep::Renew);
+        }
+        self.issuer.next_step(state, machine, &installed)
+    }
+
+    /// Returns whether the node has a new certificate.
+    fn renew(&self, state: &State) -> bool {
+        let renewed = self.issue_and_install(state);
+        match &renewed {
+            Ok(expires_at) => info!(%expires_at, "certificate renewed"),
+            Err(error) => warn!(%error, "cannot renew the certificate, continuing with the former one"),
+        }
+        renewed.is_ok()
+    }
+
+    /// Returns the expiry of the new certificate.
+    fn issue_and_install(&self, state: &State) -> Result<Timestamp, RenewalError> {
+        if self.directory.was_removed()? {
+            return Err(RenewalError::Removed);
+        }
+        let request = self.directory.certificate_request()?;
+        let files = self.issuer.certify(state, Member::authority(self.me.0), self.names.clone(), &request)?;
+        let renewed = self.directory.renew_certificate(&files)?;
+        let expires_at = InstalledCertificate::of(&renewed, true).expires_at;
+        self.credentials.replace(renewed)?;
+        Ok(expires_at)
+    }
+}
+
+/// A task of the leader: reports when certificates come close to their expiry, and when a rotation is complete.
+pub(super) async fn check_certificates(node: &Node) -> Infallible {
+    loop {
+        node.wait_for_leadership().await;
+        sleep(CHECK_INTERVAL).await;
+        let state = node.latest();
+        let Some(Ok(authority)) = state.cluster().map(|cluster| AuthorityFacts::from_pem(&cluster.ca_certificate)) else {
+            continue;
+        };
+        let check = cluster::Command::CheckCertificates { ca_expires_at: Timestamp(authority.not_after_unix_s * 1_000) };
+        if would_change_at(&state, node.time().ledger, Actor::AuthorityNode(node.id()), &check.clone().into()) {
+            submit(node, &state, check).await;
+        }
+    }
+}
+
+/// After a failure, the next check plans the command again.
+async fn submit(node: &Node, state: &State, command: cluster::Command) {
+    if let Err(error) = submit_certificate_command(node, Actor::AuthorityNode(node.id()), state, command).await {
+        debug!(error, "command about certificates not applied");
+    }
+}
