@@ -7,6 +7,7 @@
 pub mod advice;
 pub mod arguments;
 pub mod authority;
+pub mod clones;
 // The demo starts this executable, which exists only with RocksDB.
 #[cfg(feature = "rocksdb")]
 pub mod demo;

@@ -79,7 +79,8 @@ async fn main() -> ExitCode {
                     return code;
                 }
                 let result = authority::run_watched(&world, &run.dir, signals.received(), |_node| readiness::notify()).await;
-                end_service(&world, &run, &mut signals, result, |_| FAILED, |error| error.advice(&run.dir)).await
+                end_service(&world, &run, &mut signals, result, authority::RunError::exit_code, |error| error.advice(&run.dir))
+                    .await
             }
             Err(error) => report_result(Err(error), |_| FAILED, |_| Advice::next("bursar authority run --help")),
         },

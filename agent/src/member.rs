@@ -12,6 +12,7 @@
 //! upgrades.
 
 mod authority_connection;
+mod clone_check;
 mod control_port;
 mod disk_usage;
 mod fleet_projection;
@@ -32,8 +33,8 @@ use std::{convert::Infallible, future::pending, sync::Arc, time::Duration};
 use bursar_domain::encoding::DecodeError;
 use bursar_installer::{MachineUpgrade, Programs};
 use bursar_net::{
-    ActiveCredentials, ConnectionLimits, ConnectionMeter, Dialer, FRAME_BYTES_MAX, Listener, PeerPort, serve_peers,
-    shutdown_channel,
+    ActiveCredentials, Cloned, ConnectionLimits, ConnectionMeter, Dialer, FRAME_BYTES_MAX, Instance, Listener, PeerPort,
+    serve_peers, shutdown_channel,
 };
 use bursar_protocol::StatusUpdate;
 use tokio::{
@@ -54,6 +55,7 @@ use crate::{
 pub use self::search::dial_known_or_newer_node;
 use self::{
     authority_connection::AuthorityConnection,
+    clone_check::CloneCheck,
     control_port::{Lanes, PortAdmission, RequestHandler},
     follow::Follower,
     heartbeats::HeartbeatSender,
@@ -90,6 +92,9 @@ pub enum MemberError {
          `bursar storage-server init` in an empty directory"
     )]
     Excluded,
+    /// Another process runs with a copy of the data directory.
+    #[error(transparent)]
+    Cloned(Cloned),
     /// The saved projection cannot be used.
     #[error(transparent)]
     Projection(#[from] ProjectionFileError),
@@ -115,6 +120,7 @@ impl Member {
         let disk_usage = Arc::new(DiskUsage::default());
         let probe_results = Arc::new(ProbeResults::default());
         let level = Arc::new(AgreedLevel::default());
+        let instance = Instance::new(self.dialer(REQUEST_BYTES_MAX), &*environment.entropy);
         outbox.queue(StatusUpdate::Program(environment.program.clone()));
 
         let mut tasks = Tasks::new();
@@ -127,6 +133,7 @@ impl Member {
             data_directory,
             fleet_projection.subscribe(),
             Arc::clone(&level),
+            instance.clone(),
         ));
         let limits = ConnectionLimits::of_process([ConnectionLimits::default(); 3], &*environment.network);
         for ((name, listener, lanes), limits) in [
@@ -180,6 +187,12 @@ impl Member {
         let authority_connection = AuthorityConnection {
             certificate_checks: CertificateChecks::new(renewal, Arc::clone(&level), answers.subscribe()),
             search: reporting,
+            clone_check: CloneCheck::new(
+                instance,
+                server.settings.advertised.primary.clone(),
+                Arc::clone(&level),
+                answers.subscribe(),
+            ),
             outbox: Arc::clone(&outbox),
             heartbeats: HeartbeatSender::new(
                 environment.program.version.clone(),

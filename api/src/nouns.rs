@@ -10,6 +10,7 @@ mod cluster;
 mod destinations;
 mod device_groups;
 pub(crate) mod devices;
+mod license;
 mod node_disks;
 mod operations;
 mod release_keys;
@@ -107,9 +108,8 @@ fn is_row_visible<R: Resource>(visible: &Visible<'_>, number: u64) -> bool {
 
 /// The routes of the cluster and of all object kinds that need a token.
 pub(crate) fn routes() -> OpenApiRouter<Service> {
-    NOUNS.iter().fold(cluster::routes().merge(backups::routes()).merge(certificates::routes()), |router, noun| {
-        router.merge((noun.routes)())
-    })
+    let cluster = cluster::routes().merge(backups::routes()).merge(certificates::routes()).merge(license::routes());
+    NOUNS.iter().fold(cluster, |router, noun| router.merge((noun.routes)()))
 }
 
 pub(crate) fn path(object: ObjectRef) -> String {

@@ -24,7 +24,8 @@ exit_codes! {
         "the message names the source of the token; log in again with `bursar login`";
     NotFound = 4, "not found",
         "check the list that `next:` names; from `bursar storage-server run`: the authority has removed the server";
-    Conflict = 5, "conflict with the current state", "check what the message names";
+    Conflict = 5, "conflict with the current state",
+        "check what the message names; from `run`: the data directory is a clone";
     NoQuorum = 6, "no quorum, no leader, or the leader is unreachable; a change was not applied",
         "start the members that the message names, or wait for a quorum with a longer `--timeout`";
     OutcomeUnknown = 7, "outcome unknown: the change may have been applied; the hint says how to find out",

@@ -874,7 +874,7 @@ async fn filters_accept_object_names_and_switch_spellings() {
         let expected = format!(
             "\
 error: Invalid filter “subject={subject}”: the subject must be KIND:NAME, for example server:store-1.
-hint: KIND is one of server, store_point, destination, upgrade, device_group.
+hint: KIND is one of server, store_point, destination, upgrade, device_group, authority_node.
 next: bursar alert list --help
 "
         );

@@ -27,7 +27,7 @@ use crate::{
 
 pub use alert_status::{AlertStatus, alert_status};
 pub(crate) use update::{
-    authority_changed, backups_changed, certificates_changed, device_group_changed, history_lost, server_changed,
+    authority_changed, backups_changed, certificates_changed, device_group_changed, raise_incident, server_changed,
     server_changed_in, space_changed, store_point_changed, upgrade_changed,
 };
 
@@ -91,9 +91,16 @@ pub enum Kind {
     CertificateExpiring,
     /// The certificate authority expires soon.
     CaExpiring,
+    /// A second process with a copy of a machine's data directory was refused. It fires until it is acknowledged.
+    ClonedDirectory,
 }
 
 impl Kind {
+    /// Whether its alerts record something that happened, instead of following from the state.
+    pub const fn is_incident(self) -> bool {
+        matches!(self, Self::HistoryLost | Self::ClonedDirectory)
+    }
+
     /// The severity of alerts whose reason does not determine it.
     pub const fn severity(self) -> Severity {
         match self {
@@ -103,6 +110,7 @@ impl Kind {
             | Self::ProjectionMismatch
             | Self::UpgradeFailed
             | Self::BackupOverdue
+            | Self::ClonedDirectory
             | Self::HistoryLost => Severity::Critical,
             Self::BackupUnverified
             | Self::CertificateExpiring
@@ -157,6 +165,8 @@ pub enum Reason {
     ExpiresSoon,
     /// A certificate expires within 7 days, or has expired.
     ExpiryImminent,
+    /// Two processes of a machine ran at the same time.
+    SecondProcess,
 }
 
 impl Reason {
@@ -175,6 +185,7 @@ impl Reason {
             | Self::NotFinalized
             | Self::DevicesFailed
             | Self::Overdue
+            | Self::SecondProcess
             | Self::OlderCopy => None,
         }
     }
@@ -354,10 +365,12 @@ pub(crate) fn decide(draft: &mut Draft<'_>, command: &Command) -> Outcome {
         }
     }
     let Some(noted) = newly_acknowledged.first().copied() else { return Ok(Reply::unchanged(first)) };
-    // Lost changes never come back, so only an operator can end this alert.
-    let lost = draft.state().alerts().find(&(Kind::HistoryLost, ObjectRef::Cluster)).map(|alert| alert.id);
-    if let Some(lost) = lost.filter(|lost| newly_acknowledged.contains(lost)) {
-        draft.emit(Event::Resolved { alerts: vec![lost] }.into());
+    // Only an operator can end the alert of an incident.
+    let table = draft.state().alerts();
+    let is_incident = |id: &AlertId| table.get(*id).is_some_and(|alert| alert.kind.is_incident() && alert.is_firing());
+    let incidents: Vec<_> = newly_acknowledged.iter().copied().filter(is_incident).collect();
+    if !incidents.is_empty() {
+        draft.emit(Event::Resolved { alerts: incidents }.into());
     }
     draft.emit(Event::Acknowledged { alerts: newly_acknowledged, note }.into());
     Ok(Reply::changed(noted))

@@ -2,6 +2,7 @@
 
 pub mod backups;
 pub mod certificates;
+mod clones;
 mod display;
 mod epoch;
 
@@ -60,6 +61,9 @@ pub struct Cluster {
     /// From feature level 5 on.
     #[serde(default, skip_serializing_if = "Certificates::is_default")]
     pub certificates: Certificates,
+    /// When the master license key was last replaced. From feature level 5 on.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub license_key_replaced_at: Option<Timestamp>,
     /// The time and actor of the creation.
     pub created: Stamp,
     /// The time and actor of the last change.
@@ -185,6 +189,19 @@ pub enum Command {
         /// The expiry in the certificate of the certificate authority.
         ca_expires_at: Timestamp,
     },
+    /// A node reports that it has refused the second process of a data directory.
+    ReportClone {
+        machine: Machine,
+        /// Where the process answers that continues.
+        address: String,
+        refused_address: String,
+    },
+    /// Replace the master license key. The key is checked only when a server is added, so existing servers are not affected.
+    ReplaceLicenseKey {
+        /// See [`Cluster::license_key`].
+        #[serde(with = "serde_bytes")]
+        license_key: [u8; 32],
+    },
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -275,6 +292,11 @@ pub enum Event {
         ca_expires_at: Timestamp,
         expiring: Expiring,
     },
+    LicenseKeyReplaced {
+        /// See [`Cluster::license_key`].
+        #[serde(with = "serde_bytes")]
+        license_key: [u8; 32],
+    },
 }
 
 pub(crate) fn decide(draft: &mut Draft<'_>, command: &Command) -> Outcome {
@@ -360,6 +382,14 @@ pub(crate) fn decide(draft: &mut Draft<'_>, command: &Command) -> Outcome {
         }
         Command::RetireCa { leave_behind } => certificates::retire(draft, leave_behind),
         Command::CheckCertificates { ca_expires_at } => certificates::check(draft, *ca_expires_at),
+        Command::ReportClone { machine, address, refused_address } => clones::report(draft, *machine, address, refused_address),
+        Command::ReplaceLicenseKey { license_key } => {
+            if existing_cluster(draft.state())?.license_key == *license_key {
+                return Ok(Reply::unchanged(ObjectRef::Cluster));
+            }
+            draft.emit(Event::LicenseKeyReplaced { license_key: *license_key }.into());
+            Ok(Reply::changed(ObjectRef::Cluster))
+        }
     }
 }
 
@@ -397,6 +427,7 @@ pub(crate) fn evolve(state: &mut State, event: &Event, stamp: Stamp) {
                 provider: None,
                 backups: Backups::default(),
                 certificates: Certificates::default(),
+                license_key_replaced_at: None,
                 created: stamp,
                 changed: stamp,
             }));
@@ -419,6 +450,9 @@ pub(crate) fn evolve(state: &mut State, event: &Event, stamp: Stamp) {
         }
         Event::BackupFailed { detail } => note(state, |backups| backups.failure = Some(detail.clone())),
         Event::BackupsChecked { overdue } => note(state, |backups| backups.overdue = *overdue),
+        Event::LicenseKeyReplaced { license_key } => change(state, stamp, |cluster| {
+            (cluster.license_key, cluster.license_key_replaced_at) = (license_key.to_vec(), Some(stamp.at));
+        }),
         Event::EpochStarted { epoch, .. } => {
             epoch::evolve(state, *epoch);
             // The setup secret may have been used in the lost records.
@@ -457,13 +491,18 @@ fn note(state: &mut State, change: impl FnOnce(&mut Backups)) {
 impl NounCommand for Command {
     fn subject(&self) -> Option<ObjectRef> {
         match self {
-            Self::Found { .. } | Self::Restore { .. } | Self::RecordBackup { .. } | Self::ReportLostHistory { .. } => None,
+            Self::Found { .. }
+            | Self::Restore { .. }
+            | Self::RecordBackup { .. }
+            | Self::ReportLostHistory { .. }
+            | Self::ReportClone { .. } => None,
             Self::RaiseLevel { .. }
             | Self::SetProvider { .. }
             | Self::IssueSetupSecret { .. }
             | Self::ConfigureBackups { .. }
             | Self::ReportBackupFailure { .. }
             | Self::CheckBackups
+            | Self::ReplaceLicenseKey { .. }
             | Self::Recover { .. } => Some(ObjectRef::Cluster),
             Self::ReportCertificate { .. } => None,
             Self::RenewCertificates { .. } | Self::RotateCa { .. } | Self::RetireCa { .. } | Self::CheckCertificates { .. } => {
@@ -476,13 +515,14 @@ impl NounCommand for Command {
         let is_schedule = actor == Actor::Duty(Duty::Backup);
         match self {
             Self::Found { .. } | Self::Restore { .. } | Self::Recover { .. } => Required::Actor(actor == Actor::Founder),
-            Self::IssueSetupSecret { .. } | Self::ReportLostHistory { .. } => {
+            Self::IssueSetupSecret { .. } | Self::ReportLostHistory { .. } | Self::ReportClone { .. } => {
                 Required::Actor(matches!(actor, Actor::AuthorityNode(_)))
             }
             Self::ConfigureBackups { .. } => Required::permission(Permission::ClusterBackupConfigure, Place::FLEET),
             Self::RecordBackup { .. } if !is_schedule => Required::permission(Permission::ClusterBackupCreate, Place::FLEET),
             Self::RecordBackup { .. } | Self::ReportBackupFailure { .. } | Self::CheckBackups => Required::Actor(is_schedule),
             Self::RaiseLevel { .. } => Required::permission(Permission::ClusterLevelRaise, Place::FLEET),
+            Self::ReplaceLicenseKey { .. } => Required::permission(Permission::ClusterLicenseReplace, Place::FLEET),
             Self::SetProvider { .. } => Required::permission(Permission::ClusterProviderEdit, Place::FLEET),
             Self::RenewCertificates { .. } => Required::permission(Permission::ClusterCertificateRenew, Place::FLEET),
             Self::RotateCa { .. } | Self::RetireCa { .. } => {
@@ -505,6 +545,8 @@ impl NounCommand for Command {
             | Self::RecordBackup { .. }
             | Self::ReportBackupFailure { .. }
             | Self::CheckBackups
+            | Self::ReportClone { .. }
+            | Self::ReplaceLicenseKey { .. }
             | Self::ReportLostHistory { .. } => Level::FIFTH,
             Self::RenewCertificates { .. }
             | Self::ReportCertificate { .. }
@@ -533,6 +575,7 @@ impl NounEvent for Event {
         CaRotated => "cluster.ca_rotated",
         CaRetired => "cluster.ca_retired",
         CertificatesChecked => "cluster.certificates_checked",
+        LicenseKeyReplaced => "cluster.license_key_replaced",
     }
 
     fn subject(&self) -> ObjectRef {

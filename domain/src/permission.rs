@@ -58,6 +58,7 @@ permissions! {
     ClusterCertificateRenew = "cluster.certificate.renew", "Renew certificates, also expired ones";
     ClusterCertificateRotate = "cluster.certificate.rotate", "Replace the certificate authority";
     ClusterLevelRaise = "cluster.level.raise", "Raise the feature level";
+    ClusterLicenseReplace = "cluster.license.replace", "Replace the master license key";
     ClusterMemberEdit = "cluster.member.edit", "Change authority nodes";
     ClusterMemberInvite = "cluster.member.invite", "Invite authority nodes, and revoke invitations";
     ClusterMemberRemove = "cluster.member.remove", "Remove authority nodes";
@@ -121,7 +122,7 @@ impl Permission {
     /// The feature level from which on the ledger knows it.
     pub const fn level(self) -> Level {
         match self {
-            Self::ClusterBackupConfigure | Self::ClusterBackupCreate => Level::FIFTH,
+            Self::ClusterBackupConfigure | Self::ClusterBackupCreate | Self::ClusterLicenseReplace => Level::FIFTH,
             Self::ClusterCertificateRenew | Self::ClusterCertificateRotate => Level::FIFTH,
             _ => Level::FIRST,
         }
@@ -136,6 +137,7 @@ impl Permission {
                 | Self::ClusterCertificateRenew
                 | Self::ClusterCertificateRotate
                 | Self::ClusterLevelRaise
+                | Self::ClusterLicenseReplace
                 | Self::ClusterMemberEdit
                 | Self::ClusterMemberInvite
                 | Self::ClusterMemberRemove
@@ -281,7 +283,7 @@ mod tests {
         // Nodes of different releases decide by this list, so it is part of the third feature level. A later permission counts
         // only from its own level on.
         let count = |level| set(&["*"]).permissions_at(level).count();
-        assert_eq!([Level::THIRD, Level::FOURTH, Level::FIFTH].map(count), [60, 60, 64]);
+        assert_eq!([Level::THIRD, Level::FOURTH, Level::FIFTH].map(count), [60, 60, 65]);
         assert!(PermissionSet::parse_at(Level::FOURTH, "permissions", ["cluster.backup"]).is_err());
     }
 
@@ -291,6 +293,7 @@ mod tests {
             "cluster.backup",
             "cluster.certificate",
             "cluster.level",
+            "cluster.license",
             "cluster.member",
             "cluster.provider",
             "device",

@@ -11,7 +11,7 @@ use bursar_protocol::Assignment;
 use bursar_raft::Node;
 
 use crate::{
-    feed,
+    clones, feed,
     fleet::Shared,
     renewal, requests,
     upgrades::{reason_without_events, server_assignment},
@@ -38,7 +38,7 @@ impl Admission for ControlAdmission {
         let (Some(caller), Some(certificate)) = (caller, certificate) else {
             return refuse(RefusalCode::UnknownNode, "the caller is not a storage server".to_owned(), "use the peer port");
         };
-        if !matches!(hello.lane, Lane::Follow | Lane::Control | Lane::Files) {
+        if !matches!(hello.lane, Lane::Follow | Lane::Control | Lane::Files | Lane::Instance) {
             let reason = format!("the control port does not serve the lane {:?}", hello.lane);
             return refuse(RefusalCode::Unavailable, reason, "run the same version on all machines");
         }
@@ -117,6 +117,7 @@ impl LaneHandler for ControlLanes {
         match hello.lane {
             Lane::Follow => feed::serve(&self.0, server, guid, reader, writer).await,
             Lane::Control => requests::serve(&self.0, server, guid, reader, writer).await,
+            Lane::Instance => clones::serve(&self.0, &hello, reader, writer).await,
             // A probe ends with the welcome message, the owner of the port serves files, and admission rejects other lanes.
             _ => {}
         }

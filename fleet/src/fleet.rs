@@ -3,7 +3,7 @@
 use std::{collections::BTreeMap, convert::Infallible, sync::Arc};
 
 use bursar_domain::{AuthorityNodeId, DestinationId, ServerGuid, ServerId};
-use bursar_net::{Admission, Dialer, LaneHandler, WallClock};
+use bursar_net::{Address, Admission, Cloned, Dialer, Instance, LaneHandler, WallClock};
 use bursar_protocol::Examined;
 use bursar_raft::Node;
 use bursar_wire::{
@@ -15,6 +15,7 @@ use bursar_wire::{
 use tokio::{sync::Semaphore, time::Instant};
 
 use crate::{
+    clones::{self, InstanceLane},
     config::{FleetConfig, FleetParts},
     control_port::{ControlAdmission, ControlLanes},
     duties,
@@ -38,6 +39,7 @@ pub(crate) struct Shared {
     pub(crate) config: FleetConfig,
     pub(crate) clock: Arc<dyn WallClock>,
     pub(crate) dialer: Arc<Dialer>,
+    pub(crate) instance: Instance,
     pub(crate) members: MemberClient,
     pub(crate) joining_servers: JoiningServerClient,
     pub(crate) issuer: Issuer,
@@ -57,6 +59,7 @@ impl Fleet {
             node,
             config,
             clock: Arc::clone(&issuer.clock),
+            instance: Instance::new(Dialer::clone(&dialer), &*issuer.entropy),
             members: MemberClient { dialer: Arc::clone(&dialer) },
             joining_servers: JoiningServerClient { network: Arc::clone(&dialer.network), pinned },
             dialer,
@@ -87,6 +90,16 @@ impl Fleet {
     /// Handles the lanes of accepted connections, except [`Lane::Files`](bursar_net::Lane::Files).
     pub fn lanes(&self) -> Arc<dyn LaneHandler> {
         Arc::new(ControlLanes(Arc::clone(&self.0)))
+    }
+
+    /// Handles [`Lane::Instance`](bursar_net::Lane::Instance) on the peer port.
+    pub fn instance_lane(&self) -> Arc<dyn LaneHandler> {
+        Arc::new(InstanceLane(Arc::clone(&self.0)))
+    }
+
+    /// Returns when this process is refused as a clone. `advertised` is its peer address.
+    pub async fn detect_clone(&self, advertised: &Address) -> Cloned {
+        clones::detect(&self.0, advertised).await
     }
 
     /// Free space of the data disks of the authority nodes, as last reported to this node.

@@ -18,6 +18,7 @@
 //! | `heartbeats` | heartbeats of storage servers: forwarding to the leader, its observations, counters |
 //! | `probes` | port probes by every node, the leader's reachability matrix, latency |
 //! | `failure_detection` | detection of failed servers, and free disk space of the authority nodes |
+//! | `clones` | detection of data directories that run twice |
 //! | `join` | inspection of a machine, its admission, its certificate |
 //! | `renewal` | renewal of the certificates of storage servers |
 //! | `upgrades` | upgrades: the leader's task, and what each machine is assigned |
@@ -27,6 +28,7 @@
 //!
 //! Observations in memory are lost with the leadership, and the next leader collects them again. Durable facts are in the ledger.
 
+mod clones;
 mod config;
 mod control_port;
 #[cfg(test)]
@@ -48,6 +50,7 @@ mod requests;
 mod status_updates;
 mod upgrades;
 
+pub use clones::check_for_clone;
 pub use config::{FleetConfig, FleetParts};
 pub use failure_detection::DataDisk;
 pub use fleet::Fleet;

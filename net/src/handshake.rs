@@ -40,6 +40,8 @@ pub enum Lane {
     Probe,
     /// The files of releases, from an authority node.
     Files,
+    /// The check for cloned data directories, see [`Instance`](crate::Instance). Dialled from feature level 5 on.
+    Instance,
 }
 
 /// First frame of the dialling node.

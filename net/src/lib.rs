@@ -41,6 +41,7 @@ mod files;
 pub mod frame;
 mod handshake;
 mod identity;
+mod instance;
 mod license;
 mod network;
 mod password;
@@ -71,6 +72,7 @@ pub use handshake::{
     Admission, HandshakeError, Hello, HelloReply, Lane, LocalNode, PROTOCOL, Refusal, RefusalCode, introduce, receive_hello,
 };
 pub use identity::{ClusterId, IdentityError, Member, PeerIdentity, Role, StoreId};
+pub use instance::{CLONE_CHECK_INTERVAL, Cloned, Instance};
 pub use license::{LicenseKeyError, LicenseProof, MasterLicenseKey};
 pub use network::{BoxedStream, ByteStream, Listener, Network, TcpNetwork};
 pub use password::{HashCost, PasswordHasher};

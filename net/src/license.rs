@@ -69,9 +69,13 @@ impl MasterLicenseKey {
         Self::of(text)
     }
 
-    /// Parses a key as entered by an operator. White space is ignored.
+    /// Parses a key as entered by an operator. White space is ignored, and so is the case of a generated key.
     pub fn parse(text: &str) -> Result<Self, LicenseKeyError> {
-        let text = Zeroizing::new(without_white_space(text));
+        let mut text = Zeroizing::new(without_white_space(text));
+        // Other keys keep their case: clusters have stored what is derived from them.
+        if has_generated_form(&text) {
+            text.make_ascii_uppercase();
+        }
         let fits = (CHARACTERS_MIN..=CHARACTERS_MAX).contains(&text.len()) && text.bytes().all(|byte| byte.is_ascii_graphic());
         if fits { Ok(Self::of(text)) } else { Err(LicenseKeyError) }
     }
@@ -117,6 +121,15 @@ impl LicenseProof {
     pub fn attests(&self, subject: &[u8]) -> bool {
         UnparsedPublicKey::new(&ED25519, &self.public_key).verify(&attested(subject), &self.signature).is_ok()
     }
+}
+
+/// Whether `text` has the form of a generated key, in any case.
+fn has_generated_form(text: &str) -> bool {
+    let is_group =
+        |group: &str| group.len() == GROUP_DIGITS && group.bytes().all(|digit| ALPHABET.contains(&digit.to_ascii_uppercase()));
+    text.split_once('-').is_some_and(|(prefix, groups)| {
+        prefix.eq_ignore_ascii_case(PREFIX) && groups.split('-').count() == GROUPS && groups.split('-').all(is_group)
+    })
 }
 
 fn attested(subject: &[u8]) -> Vec<u8> {
@@ -168,6 +181,14 @@ mod tests {
         let [one, other] = [(); 2].map(|()| MasterLicenseKey::generate(&entropy));
         assert_eq!(MasterLicenseKey::parse(one.as_str()).expect("a valid key").as_str(), one.as_str());
         assert_ne!(one.as_str(), other.as_str());
+    }
+
+    #[test]
+    fn case_is_ignored_only_in_generated_keys() {
+        let generated = MasterLicenseKey::generate(&SystemEntropy::new());
+        let pasted = generated.as_str().to_lowercase().replace('-', "-\r\n");
+        assert_eq!(MasterLicenseKey::parse(&pasted).unwrap().as_str(), generated.as_str());
+        assert_eq!(MasterLicenseKey::parse("bursar-Chosen-by-hand").unwrap().as_str(), "bursar-Chosen-by-hand");
     }
 
     #[test]

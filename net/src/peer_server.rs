@@ -95,6 +95,10 @@ impl PeerPort {
                 return;
             }
         };
+        // Copies of a data directory may advertise the same address. Only the source of their connections tells them apart.
+        if hello.lane == Lane::Instance && writer.send(&remote.ip().to_string()).await.is_err() {
+            return;
+        }
         self.lanes.serve(hello, reader, writer).await;
     }
 }
@@ -108,7 +112,14 @@ fn lane_bytes_max(lane: Lane, port_bytes_max: usize) -> usize {
 const fn needs_credential(lane: Lane) -> bool {
     match lane {
         Lane::Join | Lane::Probe => false,
-        Lane::Append | Lane::Vote | Lane::Snapshot | Lane::Forward | Lane::Follow | Lane::Control | Lane::Files => true,
+        Lane::Append
+        | Lane::Vote
+        | Lane::Snapshot
+        | Lane::Forward
+        | Lane::Follow
+        | Lane::Control
+        | Lane::Files
+        | Lane::Instance => true,
     }
 }
 

@@ -14,6 +14,7 @@
 //! Authority nodes also request files from each other, through their peer ports.
 //!
 //! A server whose certificate is refused sends a [`CertificateCheck`] on `Lane::Join`, without a certificate.
+//! The check for cloned data directories is the same for both roles: see [`bursar_net::Instance`].
 //!
 //! Requests are sent by [`bursar_net::Caller`] and answered by [`bursar_net::answer`]. The client sets the timeout of each
 //! request. The messages are encoded as MessagePack; `tests/corpus/messages.txt` has an example of each.

@@ -70,9 +70,10 @@ pub(super) struct Welcome {
     pub members: Members,
 }
 
-/// The lanes of an authority node: those of Raft, and the join lane.
+/// The lanes of an authority node: those of Raft, the join lane, and the check for clones.
 pub(super) struct Lanes {
     pub raft: Arc<dyn LaneHandler>,
+    pub instance: Arc<dyn LaneHandler>,
     pub join_handler: JoinHandler,
 }
 
@@ -82,6 +83,7 @@ impl LaneHandler for Lanes {
         match hello.lane {
             Lane::Join => self.join_handler.serve(&hello, reader, writer).await,
             Lane::Append | Lane::Vote | Lane::Snapshot | Lane::Forward => self.raft.serve(hello, reader, writer).await,
+            Lane::Instance => self.instance.serve(hello, reader, writer).await,
             // A probe ends with the welcome message.
             Lane::Probe => {}
             // Admission rejects these lanes here and names their own port.

@@ -6,7 +6,10 @@ use bursar_net::shell::quoted_path;
 use bursar_raft::StopReason;
 
 use super::{ClusterInitError, CommandError, DirectoryError, JoinError, RunError, recovery::RecoveryError};
-use crate::advice::{Advice, CLOCK};
+use crate::{
+    advice::{Advice, CLOCK},
+    clones::LIST_ALERTS,
+};
 
 const INIT_HELP: &str = "bursar authority init --help";
 const JOIN_HELP: &str = "bursar authority join --help";
@@ -66,6 +69,7 @@ impl RunError {
             Self::Directory(error) => directory_advice(error, directory, INIT_HELP),
             Self::Certificate(_) => Advice::run_doctor(directory).with_hint(CERTIFICATE),
             Self::Listen { .. } | Self::ListenerStopped { .. } => again(),
+            Self::Cloned(_) => Advice::next(LIST_ALERTS),
             Self::Stopped(StopReason::Removed) => Advice::next(JOIN_HELP),
             Self::Stopped(StopReason::Outdated { .. } | StopReason::UnreadableProposal { .. }) => {
                 Advice::next("bursar --version")

@@ -5,7 +5,7 @@ use std::{io, path::Path, sync::Arc, time::Duration};
 use bursar_api::{Api, Routers, ServeLimits};
 use bursar_artifacts::ArtifactStore;
 use bursar_domain::{Rejection, server::ProgramFacts};
-use bursar_fleet::{DataDisk, Fleet, FleetConfig, FleetParts, Observations};
+use bursar_fleet::{DataDisk, Fleet, FleetConfig, FleetParts, Observations, check_for_clone};
 use bursar_installer::UpgradeSettings;
 use bursar_net::{
     Acceptor, ActiveCredentials, Address, CertificateError, ClusterKey, ConnectionLimits, ConnectionMeter, Connector, Dialer,
@@ -30,7 +30,11 @@ use super::{
     stores::{StoreError, Stores},
     upgrades::{confirm_program, node_upgrade},
 };
-use crate::{World, program::Ended};
+use crate::{
+    World,
+    clones::{self, ClonedDirectory},
+    program::Ended,
+};
 
 /// Memory for the most recent Raft log entries, which followers need.
 const LOG_CACHE_BYTES: u64 = 64 << 20;
@@ -68,12 +72,21 @@ pub enum RunError {
         /// The cause.
         detail: String,
     },
+    #[error(transparent)]
+    Cloned(#[from] ClonedDirectory),
     /// The Raft node stopped.
     #[error("the node stopped: {0}")]
     Stopped(StopReason),
     /// The ledger rejected the command that initialises the cluster.
     #[error("cannot initialise the cluster: {0}")]
     ClusterInit(Rejection),
+}
+
+impl RunError {
+    /// The exit code: 5 for a cloned data directory, which must not be restarted, else 1.
+    pub fn exit_code(&self) -> u8 {
+        if matches!(self, Self::Cloned(_)) { clones::EXIT_CODE } else { 1 }
+    }
 }
 
 /// The remedy if a node cannot listen on an address. The caller appends the settings file.
@@ -104,6 +117,7 @@ pub async fn run_watched(
 ) -> Result<Ended, RunError> {
     let directory = DataDirectory::open(world, root)?;
     let identity = directory.identity()?;
+    clones::require_unmarked(&*world.files, root)?;
     // An interrupted join may have left this file, which has a second copy of the key.
     directory.delete_joining()?;
     directory.delete_restore_mark()?;
@@ -111,15 +125,6 @@ pub async fn run_watched(
     let credentials = ActiveCredentials::new(Arc::clone(&world.transport), directory.credentials()?)?;
     let cluster_key = directory.cluster_key()?;
     let founding = directory.founding()?;
-
-    // Bind the ports first: a node must not take part in the cluster if it cannot serve.
-    let peer_listener = listen(world, &config.listen.peer, &directory).await?;
-    let api_listener = listen(world, &config.listen.api, &directory).await?;
-    let control_listener = listen(world, &config.listen.control, &directory).await?;
-    let device_listener = match &config.listen.devices {
-        Some(address) => Some(listen(world, address, &directory).await?),
-        None => None,
-    };
 
     info!(node = %identity.node, store = %identity.store, "opening the ledger");
     let dialer = dialer(world, &identity, credentials.connector());
@@ -139,6 +144,18 @@ pub async fn run_watched(
         warn!(%error, "invalid file for operators, continuing without it");
     }
     let introduced = directory.members(&parts.recovered.state)?.into_peers();
+    let refuse_clone = |cloned| RunError::Cloned(clones::record(&*world.files, root, &cloned));
+    check_for_clone(&dialer, &*world.entropy, &parts.recovered.state, &config.advertised.peer).await.map_err(refuse_clone)?;
+
+    // Bind the ports before Raft starts: a node must not take part in the cluster if it cannot serve.
+    let peer_listener = listen(world, &config.listen.peer, &directory).await?;
+    let api_listener = listen(world, &config.listen.api, &directory).await?;
+    let control_listener = listen(world, &config.listen.control, &directory).await?;
+    let device_listener = match &config.listen.devices {
+        Some(address) => Some(listen(world, address, &directory).await?),
+        None => None,
+    };
+
     let overrides = directory.readable_address_overrides();
     let node_config = NodeConfig { introduced, overrides: overrides.clone(), ..node_config(&world.program, &identity, &config) };
     let node = Node::start(node_config, parts).await?;
@@ -153,6 +170,7 @@ pub async fn run_watched(
     let mut ports = TaskSet::new();
     let peer_lanes = Lanes {
         raft: node.lanes(),
+        instance: fleet.instance_lane(),
         join_handler: JoinHandler {
             node: node.clone(),
             cluster_key: cluster_key.clone(),
@@ -217,6 +235,7 @@ pub async fn run_watched(
             Ok(Ended::Switch)
         }
         reason = node.stopped() => Err(RunError::Stopped(record_if_removed(&directory, reason))),
+        cloned = fleet.detect_clone(peer) => Err(refuse_clone(cloned)),
         Err(refused) = finish_initialisation(&directory, founding, &overrides, &node) => Err(refused),
         never = fleet.run_background_tasks() => match never {},
         never = releases.replicate() => match never {},

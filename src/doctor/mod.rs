@@ -25,6 +25,7 @@ use bursar_net::FileError;
 use crate::{
     World, arguments,
     authority::{CERTIFICATE_FILE, DataDirectory, DirectoryError},
+    clones,
 };
 use report::{Finding, Report};
 
@@ -45,6 +46,9 @@ pub async fn run(world: &World, options: arguments::Doctor) -> ExitCode {
         expiry::examine(world, directory, CERTIFICATE_FILE, &mut report);
     } else {
         return nothing_to_examine(world, directory);
+    }
+    if let Err(cloned) = clones::require_unmarked(&*world.files, directory) {
+        report.add(Finding::bad("clone", cloned.to_string()));
     }
     report.print();
     if report.is_healthy() { ExitCode::SUCCESS } else { ExitCode::from(UNHEALTHY) }

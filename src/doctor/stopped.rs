@@ -57,6 +57,14 @@ fn examine_stores(directory: &DataDirectory, identity: &Identity, report: &mut R
     if let Ok(operator_files) = operator_files {
         report.add(Finding::from_result("secrets kept here", operator_files));
     }
+    match directory.former_license_key(&recovered.state) {
+        Ok(None) => {}
+        Ok(Some(file)) => {
+            let detail = format!("the master license key was replaced, and {} is of no use any more. Delete it", file.display());
+            report.add(Finding::warning("license key", detail));
+        }
+        Err(error) => report.add(Finding::bad("license key", error.to_string())),
+    }
     report.add(membership(directory, identity.node, &recovered.state));
     super::addresses::examine_node(directory, identity.node, &recovered.state, report);
 }
@@ -138,6 +146,7 @@ fn membership(directory: &DataDirectory, node: AuthorityNodeId, state: &State) -
         Err(error) => return Finding::bad("membership", error.to_string()),
     };
     // Other nodes have no copy of the key.
+    let license_key = license_key.filter(|_| !matches!(directory.former_license_key(state), Ok(Some(_))));
     let copy_key = license_key.map_or_else(String::new, |key| {
         format!(
             "First copy {} to a safe place: it is the fleet's master license key, without which no storage server can be added. ",

@@ -6,10 +6,13 @@ use bursar_agent::{DirectoryError, InitError, MemberError, ProjectionFileError};
 use bursar_net::shell::quoted_path;
 
 use super::{RunError, StorageServerError};
-use crate::advice::{Advice, CLOCK};
+use crate::{
+    advice::{Advice, CLOCK},
+    clones::LIST_ALERTS,
+};
 
-const LICENSE: &str = "The key is license.key in the data directory of the authority node that initialised the cluster. Copy \
-                       this file here, readable only by its owner, and remove it after the command succeeded.";
+const LICENSE: &str = "The key is license.key in the data directory of the authority node that initialised the cluster, unless \
+                       it was replaced. Copy the file here, readable only by its owner, and remove it after the command succeeded.";
 const CERTIFICATE: &str = "Check that this machine's clock is right. If it is, restore the data directory from a backup, or \
                            initialise the server again in an empty one.";
 const PROJECTION: &str = "The fleet exceeds the limits of this version. Install the authority's version here, and report a bug \
@@ -37,6 +40,7 @@ impl RunError {
             Self::Certificate(_) => Advice::run_doctor(directory).with_hint(CERTIFICATE),
             Self::Listen { .. } => Advice::run_doctor(directory),
             Self::TaskStopped(_) | Self::Member(MemberError::TaskStopped(_)) => again(),
+            Self::Cloned(_) | Self::Member(MemberError::Cloned(_)) => Advice::next(LIST_ALERTS),
             Self::Member(MemberError::Excluded) => Advice::next(INIT_HELP),
             Self::Member(MemberError::Newer(_)) => Advice::next("bursar --version").with_hint(NEWER),
             Self::Member(MemberError::Projection(ProjectionFileError::TooLarge { .. })) => {

@@ -7,7 +7,11 @@ use bursar_installer::Programs;
 use bursar_net::{ActiveCredentials, CertificateError, SETTINGS_FILE, SettingsError};
 use tracing::{error, info, warn};
 
-use crate::{World, program::Ended};
+use crate::{
+    World,
+    clones::{self, ClonedDirectory},
+    program::Ended,
+};
 
 /// Why a storage server could not start, or stopped.
 #[derive(Debug, thiserror::Error)]
@@ -29,14 +33,18 @@ pub enum RunError {
     /// The server cannot continue as a member.
     #[error(transparent)]
     Member(#[from] MemberError),
+    #[error(transparent)]
+    Cloned(#[from] ClonedDirectory),
 }
 
 impl RunError {
-    /// The exit code: 2 for invalid settings, 4 if the server was removed from the fleet and must not be restarted, else 1.
+    /// The exit code: 2 for invalid settings, 4 if the server was removed from the fleet, 5 for a cloned data directory, else 1.
+    /// After 4 and 5 the server must not be restarted.
     pub fn exit_code(&self) -> u8 {
         match self {
             Self::Directory(DirectoryError::Settings(SettingsError::Unusable { .. })) => 2,
             Self::Member(MemberError::Excluded) => 4,
+            Self::Cloned(_) => clones::EXIT_CODE,
             Self::Directory(_) | Self::Certificate(_) | Self::Listen { .. } | Self::TaskStopped(_) | Self::Member(_) => 1,
         }
     }
@@ -76,6 +84,7 @@ async fn run_watched(
 ) -> Result<Ended, RunError> {
     let directory = Arc::new(DataDirectory::open(Arc::clone(&world.files), root)?);
     let _lock = directory.lock()?;
+    clones::require_unmarked(&*world.files, root)?;
     let server = Arc::new(directory.server()?);
     let programs = world.installer.programs(root);
     tokio::select! {
@@ -124,7 +133,12 @@ async fn serve(
             Some(membership) => {
                 info!(server = %membership.server, cluster = %membership.cluster, %control, "storage server started");
                 let credentials = ActiveCredentials::new(Arc::clone(transport), membership.credentials.clone())?;
-                return Err(Member { directory, server, membership, environment, credentials }.run(ports).await.into());
+                let root = directory.root().to_owned();
+                let member = Member { directory, server, membership, environment, credentials };
+                return Err(match member.run(ports).await {
+                    MemberError::Cloned(cloned) => clones::record(&*world.files, &root, &cloned).into(),
+                    error => error.into(),
+                });
             }
         }
     }

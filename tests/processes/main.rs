@@ -3,6 +3,7 @@
 mod addresses;
 mod backups;
 mod certificates;
+mod clones_and_license;
 mod damage;
 mod data_directory;
 mod demo;

@@ -226,6 +226,7 @@ impl Route {
             "POST cluster/backups" => json!({ "revision": "1-1", "location": "a file" }),
             "POST cluster/certificates/renew" => json!({ "all": true }),
             "PUT cluster/level" => json!({ "level": 1 }),
+            "PUT cluster/license-key" => json!({ "public_key": format!("{}=", "A".repeat(43)) }),
             "PUT cluster/provider" => json!({ "provider": "Example Ltd" }),
             "POST release-keys" => json!({ "name": "new", "public_key": objects.public_key }),
             "POST releases" => json!(objects.manifest),

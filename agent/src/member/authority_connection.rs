@@ -8,6 +8,7 @@ use tracing::debug;
 
 use super::{
     MemberError, Outbox,
+    clone_check::CloneCheck,
     heartbeats::HeartbeatSender,
     renewal::CertificateChecks,
     search::{Excluded, Search},
@@ -15,26 +16,31 @@ use super::{
 
 pub(super) struct AuthorityConnection {
     pub search: Search,
+    pub clone_check: CloneCheck,
     pub outbox: Arc<Outbox>,
     pub heartbeats: HeartbeatSender,
     pub certificate_checks: CertificateChecks,
 }
 
 impl AuthorityConnection {
-    /// Connects to one node after another, until the server is excluded.
+    /// Connects to one node after another, until the server is excluded or refused as a clone.
     pub(super) async fn run(self) -> MemberError {
-        let Self { mut search, outbox, mut heartbeats, mut certificate_checks } = self;
+        let Self { mut search, mut clone_check, outbox, mut heartbeats, mut certificate_checks } = self;
         loop {
             let link = match search.connect(Lane::Control).await {
                 Ok(link) => link,
                 Err(Excluded) => return MemberError::Excluded,
             };
             let node = link.peer.member;
+            let connected = search.last_address().map(|address| (node, address));
             let caller = Caller::new(link.reader, link.writer, CALLS_MAX);
             outbox.resend_all();
             let reason = tokio::select! {
                 reason = heartbeats.run(&caller, &mut search, &outbox) => reason,
-                reason = outbox.deliver(&caller) => reason,
+                ended = clone_check.guard(connected, outbox.deliver(&caller)) => match ended {
+                    Ok(reason) => reason,
+                    Err(cloned) => return MemberError::Cloned(cloned),
+                },
                 never = certificate_checks.run(&caller) => match never {},
                 () = caller.closed() => "connection lost".to_owned(),
             };

@@ -9,7 +9,7 @@ use std::{
 use async_trait::async_trait;
 use bursar_domain::{AbsolutePath, Level, store_point::Found};
 use bursar_net::{
-    Admission, Blocking, FrameReader, FrameWriter, Hello, Lane, LaneHandler, Network, Refusal, RefusalCode, Role,
+    Admission, Blocking, FrameReader, FrameWriter, Hello, Instance, Lane, LaneHandler, Network, Refusal, RefusalCode, Role,
     VerifiedIdentity, Volumes, answer, frame,
 };
 use bursar_protocol::{AuthorityRequest, AuthorityResponse, CALLS_MAX, Examined, PROBED_MAX};
@@ -39,7 +39,11 @@ pub(super) enum Lanes {
 #[async_trait]
 impl LaneHandler for Lanes {
     async fn serve(&self, hello: Hello, reader: FrameReader, writer: FrameWriter) {
-        let (Self::Requests(handler), Lane::Control) = (self, hello.lane) else { return };
+        let (Self::Requests(handler), Lane::Control | Lane::Instance) = (self, hello.lane) else { return };
+        if hello.lane == Lane::Instance {
+            handler.instance.serve(&hello, Vec::new(), reader, writer).await;
+            return;
+        }
         let answering = answer(reader, writer, CALLS_MAX, |request| {
             let handler = Arc::clone(handler);
             async move { frame::encode(&handler.answer(&request).await).expect("an answer can be encoded") }
@@ -67,7 +71,7 @@ impl Admission for PortAdmission {
         let is_admitted = match hello.lane {
             // The handshake has verified a certificate of the cluster.
             Lane::Probe => true,
-            Lane::Control => self.serves_requests && is_authority,
+            Lane::Control | Lane::Instance => self.serves_requests && is_authority,
             Lane::Append | Lane::Vote | Lane::Snapshot | Lane::Forward | Lane::Join | Lane::Follow | Lane::Files => false,
         };
         if is_admitted {
@@ -90,6 +94,7 @@ pub(super) struct RequestHandler {
     data_directory: PathBuf,
     fleet_projection: watch::Receiver<FleetProjection>,
     level: Arc<AgreedLevel>,
+    instance: Instance,
     permits: Arc<Semaphore>,
 }
 
@@ -100,11 +105,13 @@ impl RequestHandler {
         data_directory: PathBuf,
         fleet_projection: watch::Receiver<FleetProjection>,
         level: Arc<AgreedLevel>,
+        instance: Instance,
     ) -> Self {
         Self {
             owner,
             data_directory,
             level,
+            instance,
             network: Arc::clone(&environment.network),
             volumes: Arc::clone(&environment.volumes),
             detached: Arc::clone(&environment.detached),

@@ -181,6 +181,11 @@ impl Search {
         }
     }
 
+    /// The address of the last connection.
+    pub(super) fn last_address(&self) -> Option<Address> {
+        self.nodes().remove(&self.last?)
+    }
+
     /// Tries this node first, because another search is connected to it.
     pub(super) fn start_with(&mut self, node: Option<AuthorityNodeId>) {
         self.preferred = node;

@@ -56,6 +56,7 @@ impl Resource for Alert {
                 "history_lost",
                 "certificate_expiring",
                 "ca_expiring",
+                "cloned_directory",
             ],
             |alert| alert.kind.code().to_owned(),
         ),
@@ -82,6 +83,7 @@ impl Resource for Alert {
                 "older_copy",
                 "expires_soon",
                 "expiry_imminent",
+                "second_process",
             ],
             |alert| alert.reason.code().to_owned(),
         ),
@@ -115,11 +117,11 @@ impl Resource for Alert {
 ///
 /// Supported `filter` fields: `id`, `kind` (`store_point_offline`, `server_offline`, `destination_offline`, `version_conflict`,
 /// `projection_mismatch`, `free_space_low`, `upgrade_failed`, `upgrade_installed`, `device_upgrade_paused`, `backup_overdue`,
-/// `backup_unverified`, `history_lost`, `certificate_expiring` or `ca_expiring`),
+/// `backup_unverified`, `history_lost`, `certificate_expiring`, `ca_expiring` or `cloned_directory`),
 /// `reason` (`read_only`, `missing`, `symbolic_link`, `not_a_directory`,
 /// `foreign_identity`, `io_failing`, `server_silent`, `silent`, `all_servers_silent`, `version_differs`, `digest_differs`,
 /// `space_low`, `space_critical`, `machine_failed`, `not_finalized`, `devices_failed`, `overdue`, `older_copy`,
-/// `expires_soon` or `expiry_imminent`), `severity`
+/// `expires_soon`, `expiry_imminent` or `second_process`), `severity`
 /// (`critical` or `warning`), `condition` (`firing` or `resolved`), `open` and `acknowledged` (`true` or `false`), `subject` (for
 /// instance `server:3`) and `text`. The default is `open=true`. Supported `sort` field: `id`.
 #[utoipa::path(get, path = "/api/v1/alerts", tag = "alerts", operation_id = "list_alerts", params(ListQuery),

@@ -162,6 +162,7 @@ async fn impossible_filter_is_rejected_with_the_valid_values() {
                 "history_lost",
                 "certificate_expiring",
                 "ca_expiring",
+                "cloned_directory",
             ],
         ),
         ("servers", "condition", vec!["joining", "online", "offline", "excluded"]),

@@ -22,7 +22,7 @@ pub struct Alert {
     pub id: u64,
     /// Kind of problem: `store_point_offline`, `server_offline`, `destination_offline`, `version_conflict`,
     /// `projection_mismatch`, `free_space_low`, `upgrade_failed`, `upgrade_installed`, `device_upgrade_paused`,
-    /// `backup_overdue`, `backup_unverified`, `history_lost`, `certificate_expiring` or `ca_expiring`.
+    /// `backup_overdue`, `backup_unverified`, `history_lost`, `certificate_expiring`, `ca_expiring` or `cloned_directory`.
     pub kind: String,
     /// Severity of the alert.
     pub severity: AlertSeverity,
@@ -34,6 +34,7 @@ pub struct Alert {
     /// `foreign_identity`, `io_failing`, `server_silent`, `space_low` or `space_critical`. Servers: `silent`, `version_differs`
     /// or `digest_differs`. Destinations: `all_servers_silent`. Upgrades: `machine_failed` or `not_finalized`. Device
     /// groups: `devices_failed`. The cluster: `overdue`, `older_copy`, `expires_soon` or `expiry_imminent`.
+    /// Cloned servers and nodes: `second_process`.
     pub reason: String,
     /// Description of the cause.
     pub detail: String,
@@ -220,6 +221,9 @@ fn remedy(state: &State, alert: &alert::Alert) -> Option<String> {
                 .into(),
         ),
         (alert::Kind::CaExpiring, _) if alert.is_firing() => Some("Replace it with `bursar cluster certificates rotate-ca`.".into()),
+        (alert::Kind::ClonedDirectory, _) if alert.is_firing() => {
+            Some("The refused process has stopped. Disable its service and delete its data directory. Then acknowledge this alert.".into())
+        }
         (alert::Kind::HistoryLost, _) if alert.is_firing() => {
             Some("Repeat the lost changes, above all revoked tokens and removed users. Then acknowledge this alert.".into())
         }

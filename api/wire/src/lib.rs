@@ -24,6 +24,7 @@ pub mod devices;
 pub mod events;
 pub mod export;
 pub mod invitation;
+pub mod license;
 pub mod objects;
 pub mod operations;
 pub mod page;

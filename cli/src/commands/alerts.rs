@@ -17,13 +17,13 @@ use crate::{
 const FILTER_FIELDS: &str = "Filter fields: id, kind (store_point_offline, server_offline, destination_offline, \
                              version_conflict, projection_mismatch, free_space_low, upgrade_failed, upgrade_installed, \
                              device_upgrade_paused, backup_overdue, backup_unverified, history_lost, \
-                             certificate_expiring or ca_expiring), \
+                             certificate_expiring, ca_expiring or cloned_directory), \
                              reason (as in the JSON output, for instance missing), severity (critical or warning), condition \
                              (firing or resolved), open and acknowledged (on or off), subject (for instance server:3 or \
                              server:store-1), text";
 
 /// The kinds of objects that alerts are about.
-pub(crate) const SUBJECTS: [&str; 5] = ["server", "store_point", "destination", "upgrade", "device_group"];
+pub(crate) const SUBJECTS: [&str; 6] = ["server", "store_point", "destination", "upgrade", "device_group", "authority_node"];
 
 /// Commands for alerts.
 #[derive(Subcommand, Clone, Debug)]

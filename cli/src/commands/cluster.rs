@@ -2,6 +2,7 @@
 
 mod backups;
 mod certificates;
+mod license_key;
 mod provider;
 
 use bursar_wire::{
@@ -26,6 +27,7 @@ use crate::{
 };
 use backups::BackupCommand;
 use certificates::CertificatesCommand;
+use license_key::ReplaceLicenseKey;
 use provider::ProviderCommand;
 
 /// Commands for authority nodes.
@@ -92,6 +94,8 @@ pub enum ClusterCommand {
     },
     /// Show or set the provider that manages the environment; others need its consent for upgrades
     Provider(ProviderCommand),
+    /// Replace the master license key; existing storage servers are not affected
+    ReplaceLicenseKey(ReplaceLicenseKey),
     /// Take, schedule and verify encrypted backups of the ledger
     Backup(BackupCommand),
     /// List and renew the certificates of machines, and rotate the certificate authority
@@ -126,6 +130,7 @@ impl ClusterCommand {
             Self::RaiseLevel { level, options } => raise_level(session, level, &options).await,
             Self::Provider(provider) => provider.run(session).await,
             Self::Certificates(certificates) => certificates.run(session).await,
+            Self::ReplaceLicenseKey(replace) => replace.run(session).await,
             Self::Backup(_) => unreachable!("it opens its own session, if it needs one"),
         }
     }

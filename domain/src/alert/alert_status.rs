@@ -47,7 +47,7 @@ pub fn alert_status(state: &State, kind: Kind, subject: ObjectRef) -> AlertStatu
         (Kind::BackupUnverified, ObjectRef::Cluster) => backup_overdue(state, |overdue| overdue.verification),
         (Kind::CertificateExpiring, ObjectRef::Cluster) => expiring(state, |expiring| expiring.machines),
         (Kind::CaExpiring, ObjectRef::Cluster) => expiring(state, |expiring| expiring.ca),
-        (Kind::HistoryLost, ObjectRef::Cluster) => AlertStatus::Undetermined,
+        _ if kind.is_incident() => AlertStatus::Undetermined,
         _ => AlertStatus::Inactive,
     }
 }
@@ -258,6 +258,7 @@ pub(super) fn text(state: &State, kind: Kind, subject: ObjectRef) -> String {
         Kind::CertificateExpiring => "Certificate of a machine is expiring".to_owned(),
         Kind::CaExpiring => "Certificate authority is expiring".to_owned(),
         Kind::HistoryLost => "Changes were lost".to_owned(),
+        Kind::ClonedDirectory => format!("Data directory of {name} runs twice"),
         Kind::VersionConflict => {
             let version = match subject {
                 ObjectRef::Server(id) => state.servers().get(id).map(|server| server.facts.program.version.to_string()),

@@ -21,6 +21,7 @@ impl Kind {
             Self::HistoryLost => "history_lost",
             Self::CertificateExpiring => "certificate_expiring",
             Self::CaExpiring => "ca_expiring",
+            Self::ClonedDirectory => "cloned_directory",
         }
     }
 }
@@ -43,6 +44,7 @@ impl Reason {
             Self::OlderCopy => "older_copy",
             Self::ExpiresSoon => "expires_soon",
             Self::ExpiryImminent => "expiry_imminent",
+            Self::SecondProcess => "second_process",
         }
     }
 }
@@ -65,6 +67,7 @@ impl fmt::Display for Reason {
             Self::OlderCopy => f.write_str("the authority nodes were started from older copies of their data"),
             Self::ExpiresSoon => f.write_str("it expires within 30 days"),
             Self::ExpiryImminent => f.write_str("it expires within 7 days, or has expired"),
+            Self::SecondProcess => f.write_str("a second process ran with a copy of the data directory"),
         }
     }
 }

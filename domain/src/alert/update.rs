@@ -85,16 +85,16 @@ pub(crate) fn certificates_changed(draft: &mut Draft<'_>) {
     update(draft, &[(Kind::CertificateExpiring, ObjectRef::Cluster), (Kind::CaExpiring, ObjectRef::Cluster)]);
 }
 
-/// Raises the alert for lost records. Unlike all others, it does not follow from the state.
-pub(crate) fn history_lost(draft: &mut Draft<'_>, detail: &str) {
-    let (state, kind, subject) = (draft.state(), Kind::HistoryLost, ObjectRef::Cluster);
+/// Raises the alert for an [incident](Kind::is_incident).
+pub(crate) fn raise_incident(draft: &mut Draft<'_>, kind: Kind, subject: ObjectRef, reason: Reason, detail: &str) {
+    let state = draft.state();
     let raised = Raised {
         alert: state.alerts().find(&(kind, subject)).map_or(AlertId(state.next().alert), |open| open.id),
         kind,
         severity: kind.severity(),
         subject,
         text: format!("{}: {detail}", text(state, kind, subject)),
-        reason: Reason::OlderCopy,
+        reason,
         extent: Extent::Partial,
         inhibited_by: None,
     };

@@ -27,6 +27,8 @@ impl fmt::Display for Command {
             Self::RotateCa { .. } => f.write_str("rotate the certificate authority"),
             Self::RetireCa { .. } => f.write_str("retire the former certificate authority"),
             Self::CheckCertificates { .. } => f.write_str("check the certificates"),
+            Self::ReportClone { machine, .. } => write!(f, "report a clone of {machine}"),
+            Self::ReplaceLicenseKey { .. } => f.write_str("replace the master license key"),
         }
     }
 }
@@ -63,6 +65,7 @@ impl fmt::Display for Event {
                 write!(f, "former certificate authority retired, left behind: {}", left_behind.iter().collect::<Excerpt<_>>())
             }
             Self::CertificatesChecked { expiring, .. } => expiring.fmt(f),
+            Self::LicenseKeyReplaced { .. } => f.write_str("master license key replaced"),
         }
     }
 }

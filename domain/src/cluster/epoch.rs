@@ -9,7 +9,7 @@ use serde::{Deserialize, Serialize};
 
 use super::{Event, existing_cluster};
 use crate::{
-    alert,
+    alert::{self, Kind, Reason},
     authority_node::{self, Facts},
     cursor::{Cursor, Epoch},
     decision::{Outcome, Reply},
@@ -64,7 +64,8 @@ pub(super) fn report_loss(draft: &mut Draft<'_>, epoch: Epoch, head: Cursor, ser
     }
     let name = draft.state().name_of(server.into()).unwrap_or_else(|| server.to_string());
     start(draft, epoch, EpochCause::OlderCopy { server, reached });
-    alert::history_lost(draft, &format!("the history ended at {head}, but {name} has read it up to {reached}"));
+    let detail = format!("the history ended at {head}, but {name} has read it up to {reached}");
+    alert::raise_incident(draft, Kind::HistoryLost, ObjectRef::Cluster, Reason::OlderCopy, &detail);
     Ok(Reply::changed(ObjectRef::Cluster))
 }
 

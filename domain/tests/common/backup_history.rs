@@ -4,6 +4,7 @@ use bursar_domain::{
     Actor, AuthorityNodeId, Command, Cursor, Duty, Epoch, Hash, Level, Revision, ServerId, Timestamp,
     authority_node::Facts,
     cluster::{self, backups::Change},
+    upgrade::Machine,
 };
 use bursar_testing::{ADMINISTRATOR, Founding, admission, first_token, node_facts};
 
@@ -22,6 +23,7 @@ pub fn commands() -> Vec<(Actor, Command)> {
         keep: Some(3),
         verify_interval_seconds: Some(2),
     };
+    let machine = Machine::AuthorityNode(AuthorityNodeId(2));
     let of_cluster = [
         (ADMINISTRATOR, cluster::Command::ConfigureBackups { change }),
         (SCHEDULE, cluster::Command::ReportBackupFailure { detail: "the disk is full".into() }),
@@ -33,6 +35,8 @@ pub fn commands() -> Vec<(Actor, Command)> {
             NODE,
             cluster::Command::ReportLostHistory { epoch: Epoch(7), head: cursor(9), server: ServerId(1), reached: cursor(99) },
         ),
+        (NODE, cluster::Command::ReportClone { machine, address: "one:4283".into(), refused_address: "two:4283".into() }),
+        (ADMINISTRATOR, cluster::Command::ReplaceLicenseKey { license_key: [2; 32] }),
         (Actor::Founder, cluster::Command::Recover { epoch: Epoch(3), survivor: AuthorityNodeId(2), setup_secret: None }),
         (Actor::Founder, cluster::Command::Restore { epoch: Epoch(20), node: facts(3), setup_secret: Some(Hash::of(b"third")) }),
     ];

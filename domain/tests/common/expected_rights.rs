@@ -43,6 +43,7 @@ fn required(state: &State, client: Actor, command: &Command) -> Option<Required>
         Command::Cluster(cluster::Command::RotateCa { .. } | cluster::Command::RetireCa { .. }) => {
             ("cluster.certificate.rotate", vec![FLEET])
         }
+        Command::Cluster(cluster::Command::ReplaceLicenseKey { .. }) => ("cluster.license.replace", vec![FLEET]),
         Command::AuthorityNode(authority_node::Command::Edit { .. }) => ("cluster.member.edit", vec![FLEET]),
         Command::AuthorityNode(authority_node::Command::Remove { .. }) => ("cluster.member.remove", vec![FLEET]),
         Command::JoinToken(_) => ("cluster.member.invite", vec![FLEET]),

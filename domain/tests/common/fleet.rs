@@ -189,6 +189,7 @@ pub(super) fn alerts() -> Vec<Specimen> {
         "history_lost": Kind::HistoryLost => Kind::HistoryLost,
         "certificate_expiring": Kind::CertificateExpiring => Kind::CertificateExpiring,
         "ca_expiring": Kind::CaExpiring => Kind::CaExpiring,
+        "cloned_directory": Kind::ClonedDirectory => Kind::ClonedDirectory,
     };
     fn with_severity(severity: Severity) -> Alert {
         Alert { severity, ..alert() }
@@ -220,6 +221,7 @@ pub(super) fn alerts() -> Vec<Specimen> {
         "older_copy": Reason::OlderCopy => Reason::OlderCopy,
         "expires_soon": Reason::ExpiresSoon => Reason::ExpiresSoon,
         "expiry_imminent": Reason::ExpiryImminent => Reason::ExpiryImminent,
+        "second_process": Reason::SecondProcess => Reason::SecondProcess,
     };
     fn with_condition(condition: alert::Condition) -> Alert {
         Alert { condition, ..alert() }

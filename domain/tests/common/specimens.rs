@@ -179,6 +179,14 @@ pub fn commands() -> Vec<Specimen> {
                 server: SERVER,
                 reached: cursor(112),
             }),
+        "cluster.report_clone": Command::Cluster(cluster::Command::ReportClone { .. }) =>
+            Command::Cluster(cluster::Command::ReportClone {
+                machine: Machine::Server(SERVER),
+                address: "one.example:4288".into(),
+                refused_address: "two.example:4288".into(),
+            }),
+        "cluster.replace_license_key": Command::Cluster(cluster::Command::ReplaceLicenseKey { .. }) =>
+            Command::Cluster(cluster::Command::ReplaceLicenseKey { license_key: [8; 32] }),
         "authority_node.admit": Command::AuthorityNode(authority_node::Command::Admit { .. }) =>
             Command::AuthorityNode(authority_node::Command::Admit {
                 secret: Hash([3; 32]),
@@ -476,6 +484,8 @@ pub fn events() -> Vec<Specimen> {
             Event::Cluster(cluster::Event::CertificatesChecked { ca_expires_at: LATER, expiring: certificates::EXPIRING }),
         "cluster.epoch_started": Event::Cluster(cluster::Event::EpochStarted { .. }) =>
             Event::Cluster(cluster::Event::EpochStarted { epoch: Epoch(NOW.0), after: cursor(42), cause: EpochCause::Restore }),
+        "cluster.license_key_replaced": Event::Cluster(cluster::Event::LicenseKeyReplaced { .. }) =>
+            Event::Cluster(cluster::Event::LicenseKeyReplaced { license_key: [8; 32] }),
         "authority_node.restored": Event::AuthorityNode(authority_node::Event::Restored { .. }) =>
             Event::AuthorityNode(authority_node::Event::Restored { node: NODE, facts: checked_facts() }),
         "authority_node.founded": Event::AuthorityNode(authority_node::Event::Founded { .. }) =>
@@ -1330,6 +1340,7 @@ fn cluster() -> Cluster {
         provider: None,
         backups: Backups::default(),
         certificates: Certificates::default(),
+        license_key_replaced_at: None,
         created: STAMP,
         changed: STAMP,
     }

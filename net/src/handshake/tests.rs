@@ -65,7 +65,17 @@ fn invalid_hello_is_refused_with_its_reason() {
 #[test]
 fn client_without_certificate_can_only_join() {
     let anonymous = Hello { from: None, to_store: None, ..hello() };
-    let others = [Lane::Append, Lane::Vote, Lane::Snapshot, Lane::Forward, Lane::Follow, Lane::Control, Lane::Probe, Lane::Files];
+    let others = [
+        Lane::Append,
+        Lane::Vote,
+        Lane::Snapshot,
+        Lane::Forward,
+        Lane::Follow,
+        Lane::Control,
+        Lane::Probe,
+        Lane::Files,
+        Lane::Instance,
+    ];
     for lane in others {
         let refused = code(&Hello { lane, ..anonymous.clone() }, None);
         assert_eq!(refused, Err(RefusalCode::CertificateRequired), "{lane:?}");

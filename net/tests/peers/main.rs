@@ -4,6 +4,7 @@
 
 mod calls;
 mod certificates;
+mod instances;
 mod joining;
 mod limits;
 mod rotation;

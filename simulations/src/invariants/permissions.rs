@@ -117,6 +117,7 @@ fn permission_for(event: &Event) -> &'static str {
             "cluster.backups_configured" => "cluster.backup.configure",
             "cluster.backup_stored" | "cluster.backup_verified" => "cluster.backup.create",
             "cluster.level_raised" => "cluster.level.raise",
+            "cluster.license_key_replaced" => "cluster.license.replace",
             "cluster.provider_set" => "cluster.provider.edit",
             "destination.created" => "destination.add",
             "destination.edited" => "destination.edit",

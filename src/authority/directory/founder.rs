@@ -100,12 +100,23 @@ impl DataDirectory {
         {
             return Err(DirectoryError::SetupSecret(self.root.join(SETUP_SECRET_FILE)));
         }
-        if let Some(found) = self.read_text_if_present(LICENSE_FILE)?
-            && MasterLicenseKey::parse(&found).map(|key| key.public_key()).ok().as_ref() != Some(license_key)
-        {
+        // After a replacement, another key is no sign of damage: see `former_license_key`.
+        let is_replaced = state.cluster().is_some_and(|cluster| cluster.license_key_replaced_at.is_some());
+        if !is_replaced && self.has_other_license_key(license_key)? {
             return Err(DirectoryError::LicenseKey(self.root.join(LICENSE_FILE)));
         }
         Ok(())
+    }
+
+    /// The file with a master license key, if the cluster has replaced that key.
+    pub fn former_license_key(&self, state: &State) -> Result<Option<PathBuf>, DirectoryError> {
+        let Some(cluster) = state.cluster().filter(|cluster| cluster.license_key_replaced_at.is_some()) else { return Ok(None) };
+        Ok(self.has_other_license_key(&cluster.license_key)?.then(|| self.root.join(LICENSE_FILE)))
+    }
+
+    fn has_other_license_key(&self, public_key: &[u8]) -> Result<bool, DirectoryError> {
+        let is_expected = |text: &str| MasterLicenseKey::parse(text).is_ok_and(|key| key.public_key() == public_key);
+        Ok(self.read_text_if_present(LICENSE_FILE)?.is_some_and(|text| !is_expected(&text)))
     }
 
     pub(super) fn hash_of_secret(&self, file: &str) -> Result<Option<Hash>, DirectoryError> {

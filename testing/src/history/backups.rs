@@ -3,6 +3,7 @@
 use bursar_domain::{
     Actor, Command, Cursor, Duty, Epoch, Hash, Revision, ServerId, State,
     cluster::{self, backups::Change},
+    upgrade::Machine,
 };
 
 use super::{History, SETUP_SECRET};
@@ -13,7 +14,7 @@ impl History {
         let cursor = Cursor { revision: Revision(self.dice.below(2 * state.revision().0)), ..state.cursor() };
         let record = cluster::Command::RecordBackup { cursor, location: self.name(), verified: self.dice.chance(40) };
         let setup_secret = Hash::of(SETUP_SECRET);
-        let (actor, command) = match self.dice.below(14) {
+        let (actor, command) = match self.dice.below(16) {
             0..=2 => (administrator, cluster::Command::ConfigureBackups { change: self.backup_settings() }),
             3..=4 => (administrator, record),
             5 => (schedule, record),
@@ -26,6 +27,11 @@ impl History {
                 (Actor::AuthorityNode(node), report)
             }
             12 => (Actor::Founder, cluster::Command::Recover { epoch, survivor: node, setup_secret: None }),
+            13 => {
+                let (machine, address, refused_address) = (Machine::AuthorityNode(node), self.name(), self.name());
+                (Actor::AuthorityNode(node), cluster::Command::ReportClone { machine, address, refused_address })
+            }
+            14 => (administrator, cluster::Command::ReplaceLicenseKey { license_key: [self.dice.pick(&[1, 3]); 32] }),
             _ => {
                 let node = self.facts_at(state.level());
                 (Actor::Founder, cluster::Command::Restore { epoch, node, setup_secret: Some(setup_secret) })

@@ -66,7 +66,7 @@ impl History {
             _ if !known.is_empty() && self.dice.chance(5) => self.dice.pick(&known),
             _ => ServerGuid([number; 16]),
         };
-        let license = if self.dice.chance(97) { 1 } else { 2 };
+        let license = if self.dice.chance(97) { state.cluster().map_or(1, |cluster| cluster.license_key[0]) } else { 2 };
         Introduction {
             secret: self.secret(&used),
             expires_at: if self.dice.chance(5) { self.now } else { self.now.plus_ms(self.dice.below(120) * MINUTE_MS) },

@@ -5,6 +5,7 @@ mod alerts;
 mod audiences;
 mod backups;
 mod certificates;
+mod clones;
 mod cluster;
 mod credentials;
 mod destinations;
@@ -12,6 +13,7 @@ mod detection;
 mod devices;
 mod epochs;
 mod fleet;
+mod license_key;
 mod nodes;
 mod notation;
 mod operations;
@@ -37,11 +39,13 @@ fn every_event_and_rejection_has_a_case() {
         alerts::CASES,
         backups::CASES,
         certificates::CASES,
+        clones::CASES,
         cluster::CASES,
         credentials::CASES,
         destinations::CASES,
         devices::CASES,
         epochs::CASES,
+        license_key::CASES,
         nodes::CASES,
         operations::CASES,
         preconditions::CASES,
