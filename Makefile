@@ -1,6 +1,6 @@
 # The README uses only `make run` and `make test`. The other targets are their parts, and tools for developers.
 
-.PHONY: help setup build package run test check unit process contract simulator simulate released bench deny clean-demo
+.PHONY: help setup build package run test check unit process contract simulator simulate released soak bench deny clean-demo
 
 DEMO_DIR ?= demo-data
 
@@ -67,6 +67,9 @@ simulate: setup ## Test the simulator, then simulate one fleet per seed (SEEDS=0
 
 released: setup ## Build the first release, and upgrade a running fleet of it to this version
 	scripts/test-released
+
+soak: setup ## Measure memory and disk under 30 minutes of load, and a restart with a million records (SOAK_* set the sizes)
+	ulimit -n "$$(ulimit -Hn)" && cargo test --release --locked -p bursar --test processes -- --ignored --nocapture --test-threads 1 soak::
 
 bench: setup ## Benchmark the program against etcd and update docs/benchmarks.md
 	scripts/bench

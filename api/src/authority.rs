@@ -3,6 +3,7 @@
 use std::{collections::BTreeSet, sync::Arc};
 
 use async_trait::async_trait;
+use bursar_backup::Source;
 pub use bursar_domain::plan::membership::MissingQuorum;
 use bursar_domain::{AuthorityNodeId, LedgerTime, Revision, State, Submission};
 pub use bursar_raft::{
@@ -42,6 +43,9 @@ pub trait Authority: Send + Sync + 'static {
 
     /// The state at `revision`, if the local journal covers it. This may take a long time.
     async fn state_at(&self, revision: Revision) -> Result<Arc<State>, StateAtError>;
+
+    /// The retained history, for a backup. It is not deleted while the result exists.
+    fn backup_source(&self) -> Box<dyn Source>;
 
     /// The leader, as far as this node knows.
     fn leader(&self) -> Option<AuthorityNodeId>;

@@ -3,8 +3,9 @@
 use std::{collections::BTreeSet, sync::Arc};
 
 use async_trait::async_trait;
+use bursar_backup::{Source, WriteError};
 use bursar_domain::{AuthorityNodeId, LedgerTime, Revision, State, Submission};
-use bursar_raft::Node;
+use bursar_raft::{Node, NodeHistory};
 use bytes::Bytes;
 use tokio::{sync::watch, time::Instant};
 
@@ -49,6 +50,10 @@ impl Authority for Node {
         Self::state_at(self, revision).await.map(Arc::new)
     }
 
+    fn backup_source(&self) -> Box<dyn Source> {
+        Box::new(BackupSource(self.history()))
+    }
+
     fn leader(&self) -> Option<AuthorityNodeId> {
         Self::leader(self)
     }
@@ -79,5 +84,22 @@ impl Authority for Node {
         deadline: Instant,
     ) -> Result<AuthorityNodeId, TransferError> {
         Self::transfer_leadership(self, to, deadline).await
+    }
+}
+
+struct BackupSource(NodeHistory);
+
+impl Source for BackupSource {
+    fn floor(&self) -> Revision {
+        self.0.floor()
+    }
+
+    fn base_items(&self, page: u32) -> Result<Vec<Vec<u8>>, WriteError> {
+        self.0.base_items(page).map_err(|error| WriteError::Journal(error.to_string()))
+    }
+
+    fn records(&self, after: Revision, upto: Revision, bytes_max: usize) -> Result<Vec<Vec<u8>>, WriteError> {
+        let records = self.0.records(after, upto, bytes_max).map_err(|error| WriteError::Journal(error.to_string()))?;
+        Ok(records.into_iter().map(|record| record.bytes.into()).collect())
     }
 }

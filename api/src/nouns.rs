@@ -15,6 +15,7 @@ mod node_disks;
 mod operations;
 mod release_keys;
 pub(crate) mod releases;
+mod retention;
 mod roles;
 mod servers;
 mod sites;
@@ -108,8 +109,8 @@ fn is_row_visible<R: Resource>(visible: &Visible<'_>, number: u64) -> bool {
 
 /// The routes of the cluster and of all object kinds that need a token.
 pub(crate) fn routes() -> OpenApiRouter<Service> {
-    let cluster = cluster::routes().merge(backups::routes()).merge(certificates::routes()).merge(license::routes());
-    NOUNS.iter().fold(cluster, |router, noun| router.merge((noun.routes)()))
+    let of_cluster = [cluster::routes(), backups::routes(), certificates::routes(), license::routes(), retention::routes()];
+    of_cluster.into_iter().chain(NOUNS.iter().map(|noun| (noun.routes)())).fold(OpenApiRouter::new(), OpenApiRouter::merge)
 }
 
 pub(crate) fn path(object: ObjectRef) -> String {

@@ -1,10 +1,12 @@
 //! The description at the start of a backup.
 
-use bursar_domain::{ClusterId, Cursor, Hash, Level, State, Timestamp};
+use bursar_domain::{ClusterId, Cursor, Hash, Level, Revision, State, Timestamp};
 use serde::{Deserialize, Serialize};
 
-/// The format that this program writes, and the newest that it can read.
-pub(crate) const FORMAT: u32 = 1;
+/// The format of a backup with all records from the first.
+const FORMAT_WITHOUT_BASE: u32 = 1;
+/// The format of a backup with a base, and the newest that this program can read.
+pub(crate) const FORMAT: u32 = 2;
 
 /// What a backup contains.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -17,6 +19,9 @@ pub struct Header {
     /// The version of the program that wrote it.
     pub version: String,
     pub taken_at: Timestamp,
+    /// The revision of the base, after which the records begin. 0 if there is no base.
+    #[serde(default, skip_serializing_if = "is_zero")]
+    pub floor: Revision,
     /// The last record.
     pub cursor: Cursor,
     /// The hash of the last record.
@@ -29,15 +34,21 @@ impl Header {
     /// The header for a backup of `state`. `None` if the cluster does not exist yet.
     pub fn of(state: &State, version: &str, taken_at: Timestamp) -> Option<Self> {
         Some(Self {
-            format: FORMAT,
+            format: FORMAT_WITHOUT_BASE,
             cluster: state.cluster()?.id,
             level: state.level(),
             version: version.to_owned(),
             taken_at,
+            floor: Revision::ZERO,
             cursor: state.cursor(),
             head: state.head(),
             digest: state.digest().to_string(),
         })
+    }
+
+    /// The header for a history that begins after `floor`. Without a base, older programs can read the backup.
+    pub(crate) fn with_floor(self, floor: Revision) -> Self {
+        if is_zero(&floor) { self } else { Self { format: FORMAT, floor, ..self } }
     }
 
     /// The name for its file. The names of one epoch sort by time.
@@ -60,3 +71,7 @@ impl Header {
 }
 
 const FILE_SUFFIX: &str = ".backup";
+
+fn is_zero(revision: &Revision) -> bool {
+    *revision == Revision::ZERO
+}

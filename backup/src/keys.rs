@@ -5,7 +5,8 @@
 use std::{fmt, str::FromStr};
 
 use age::{secrecy::ExposeSecret, x25519};
-use bursar_net::text::without_white_space;
+use bursar_domain::Hash;
+use bursar_net::{ClusterKey, text::without_white_space};
 use zeroize::Zeroizing;
 
 const SECRET_PREFIX: &str = "AGE-SECRET-KEY-";
@@ -29,6 +30,13 @@ pub enum KeyError {
     PublicInsteadOfSecret,
     #[error("this is not a complete X25519 secret key: it must begin with AGE-SECRET-KEY-1 and have 74 characters")]
     InvalidSecret,
+}
+
+/// Shows that a backup has the key of a cluster, without revealing the key. The hash chain does not cover a base, so only this
+/// distinguishes the cluster's base from a forged one.
+pub fn key_proof(cluster_key: &ClusterKey) -> Hash {
+    let parts: [&[u8]; 2] = [b"bursar backup key proof\n", cluster_key.as_bytes()];
+    Hash::of(&Zeroizing::new(parts.concat()))
 }
 
 impl FromStr for Recipient {

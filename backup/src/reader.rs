@@ -1,6 +1,9 @@
 //! Reads a backup, and rebuilds the state from it.
 
-use std::io::{self, BufRead, BufReader, Read};
+use std::{
+    io::{self, BufRead, BufReader, Read},
+    iter,
+};
 
 use age::{DecryptError, Decryptor, stream::StreamReader};
 use bursar_domain::{Level, Revision, Sealed, State, evolve, invariants};
@@ -9,7 +12,7 @@ use flate2::read::MultiGzDecoder;
 use serde::Deserialize;
 use zeroize::Zeroizing;
 
-use crate::{FRAME_BYTES_MAX, Header, MAGIC, PAGE_BYTES, SecretKeys, header::FORMAT};
+use crate::{FRAME_BYTES_MAX, Header, ITEM_BYTES_MAX, MAGIC, PAGE_BYTES, SecretKeys, header::FORMAT};
 
 /// The start of every encrypted file.
 const AGE_MAGIC: &[u8] = b"age-encryption.org/";
@@ -50,7 +53,7 @@ pub struct Contents {
 }
 
 impl<R: BufRead> BackupReader<R> {
-    /// Decrypts the start of a backup. `supported` is the feature level of this program.
+    /// Decrypts the start of a backup, and reads its base. `supported` is the feature level of this program.
     pub fn open(mut file: R, keys: &SecretKeys, supported: Level) -> Result<Self, ReadError> {
         if !file.fill_buf().map_err(ReadError::Io)?.starts_with(AGE_MAGIC) {
             return Err(ReadError::NotABackup);
@@ -70,14 +73,20 @@ impl<R: BufRead> BackupReader<R> {
         if magic != MAGIC {
             return Err(ReadError::NotABackup);
         }
-        let header = parse_header(&read_frame(&mut input, Revision::ZERO)?, supported)?;
-        let cluster_key = Zeroizing::new(read_frame(&mut input, Revision::ZERO)?);
+        let header = parse_header(&read_frame(&mut input, Revision::ZERO, FRAME_BYTES_MAX)?, supported)?;
+        let cluster_key = Zeroizing::new(read_frame(&mut input, Revision::ZERO, FRAME_BYTES_MAX)?);
         let cluster_key = ClusterKey::from_bytes(&cluster_key).map_err(|error| damaged(Revision::ZERO, error))?;
-        Ok(Self { input, header, cluster_key, state: State::default() })
+        let state = if header.floor == Revision::ZERO { State::default() } else { read_base(&mut input, &header)? };
+        Ok(Self { input, header, cluster_key, state })
     }
 
     pub const fn header(&self) -> &Header {
         &self.header
+    }
+
+    /// The state after the records that were read so far. At first, this is the base, or the empty state.
+    pub const fn state(&self) -> &State {
+        &self.state
     }
 
     /// The next records: about one page of whole decisions. Empty after the last one.
@@ -89,7 +98,7 @@ impl<R: BufRead> BackupReader<R> {
             if after == self.header.cursor.revision || bytes > PAGE_BYTES + FRAME_BYTES_MAX {
                 return Err(damaged(after, "its decision does not end"));
             }
-            let sealed = Sealed::open(read_frame(&mut self.input, after)?).map_err(|error| {
+            let sealed = Sealed::open(read_frame(&mut self.input, after, FRAME_BYTES_MAX)?).map_err(|error| {
                 damaged(
                     after,
                     format!("{error}; or version {}, which took it, has events that this program lacks", self.header.version),
@@ -116,7 +125,7 @@ impl<R: BufRead> BackupReader<R> {
         if !input.fill_buf().map_err(|error| classify(error, last))?.is_empty() {
             return Err(damaged(last, "it continues after its last record"));
         }
-        if Header::of(&state, &header.version, header.taken_at).as_ref() != Some(&header) {
+        if Header::of(&state, &header.version, header.taken_at).is_none_or(|rebuilt| rebuilt.with_floor(header.floor) != header) {
             let detail = format!("the records lead to the digest {}, but the node had {}", state.digest(), header.digest);
             return Err(damaged(last, detail));
         }
@@ -148,12 +157,28 @@ fn parse_header(json: &[u8], supported: Level) -> Result<Header, ReadError> {
     Ok(header)
 }
 
-fn read_frame(input: &mut impl Read, after: Revision) -> Result<Vec<u8>, ReadError> {
+fn read_base(input: &mut impl Read, header: &Header) -> Result<State, ReadError> {
+    let mut failure = None;
+    let imported = State::import(iter::from_fn(|| {
+        let item = read_frame(input, Revision::ZERO, ITEM_BYTES_MAX).map_err(|error| failure = Some(error));
+        item.ok().filter(|item| !item.is_empty())
+    }));
+    if let Some(error) = failure {
+        return Err(error);
+    }
+    let state = imported.map_err(|error| damaged(Revision::ZERO, format!("its base is invalid: {error}")))?;
+    if state.revision() != header.floor {
+        return Err(damaged(Revision::ZERO, format!("its base is at revision {}, not at {}", state.revision(), header.floor)));
+    }
+    Ok(state)
+}
+
+fn read_frame(input: &mut impl Read, after: Revision, bytes_max: usize) -> Result<Vec<u8>, ReadError> {
     let mut length = [0; 4];
     input.read_exact(&mut length).map_err(|error| classify(error, after))?;
     let length = u32::from_be_bytes(length) as usize;
-    if length > FRAME_BYTES_MAX {
-        return Err(damaged(after, format!("a frame has {length} bytes, the limit is {FRAME_BYTES_MAX}")));
+    if length > bytes_max {
+        return Err(damaged(after, format!("a frame has {length} bytes, the limit is {bytes_max}")));
     }
     let mut frame = vec![0; length];
     input.read_exact(&mut frame).map_err(|error| classify(error, after))?;

@@ -2,8 +2,10 @@
 
 #![allow(clippy::unwrap_used, reason = "test code")]
 
-use bursar_backup::{BackupReader, BackupWriter, Contents, Header, KeyError, ReadError, Recipient, SecretKeys};
-use bursar_domain::{Actor, Level, Proposal, Timestamp};
+use bursar_backup::{
+    BackupReader, BackupWriter, Contents, Header, KeyError, ReadError, Recipient, SecretKeys, Source, WriteError,
+};
+use bursar_domain::{Actor, Level, Proposal, Revision, State, Timestamp, evolve};
 use bursar_net::{ClusterKey, SEALED_CA_KEY, SystemEntropy};
 use bursar_testing::{Founding, History, Ledger, first_token, node_facts, submission};
 
@@ -11,6 +13,8 @@ const NOW: Timestamp = Timestamp(1_760_000_000_123);
 
 struct Cluster {
     ledger: Ledger,
+    /// The state at the floor.
+    base: State,
     key: ClusterKey,
 }
 
@@ -26,7 +30,7 @@ impl Cluster {
         for _ in 0..proposals {
             ledger.put(&history.next(&ledger.state));
         }
-        Self { ledger, key }
+        Self { ledger, base: State::default(), key }
     }
 
     fn header(&self) -> Header {
@@ -34,11 +38,30 @@ impl Cluster {
     }
 
     fn backup(&self, header: &Header, recipients: &[Recipient]) -> Vec<u8> {
-        let mut writer = BackupWriter::new(header, &self.key, recipients);
-        let records: Vec<_> = self.ledger.journal.iter().map(|sealed| &sealed.bytes).collect();
-        let file = records.chunks(7).flat_map(|page| writer.write(page).unwrap()).collect();
-        assert_eq!(writer.missing(), None);
-        file
+        let records = self.ledger.journal.iter().map(|sealed| sealed.bytes.clone()).collect();
+        let source = Box::new(Pages { base: self.base.clone(), records });
+        BackupWriter::new(header, source, &self.key, recipients).flat_map(Result::unwrap).collect()
+    }
+}
+
+/// A history in small pages.
+struct Pages {
+    base: State,
+    /// All records from the first.
+    records: Vec<Vec<u8>>,
+}
+
+impl Source for Pages {
+    fn floor(&self) -> Revision {
+        self.base.revision()
+    }
+
+    fn base_items(&self, page: u32) -> Result<Vec<Vec<u8>>, WriteError> {
+        Ok(self.base.export().skip(3 * page as usize).take(3).collect())
+    }
+
+    fn records(&self, after: Revision, upto: Revision, _: usize) -> Result<Vec<Vec<u8>>, WriteError> {
+        Ok(self.records[after.0 as usize..upto.0 as usize].iter().take(7).cloned().collect())
     }
 }
 
@@ -66,6 +89,22 @@ fn each_recipient_reads_the_same_state() {
     }
     assert!(file.len() < cluster.ledger.journal.iter().map(|sealed| sealed.bytes.len()).sum::<usize>() / 2, "it is compressed");
     assert!(refusal(&file, &new_key().1).starts_with("it is not encrypted to age1"));
+}
+
+#[test]
+fn base_replaces_the_records_below_the_floor() {
+    let (mut cluster, (recipient, keys)) = (Cluster::new(100), new_key());
+    let backup = |cluster: &Cluster| cluster.backup(&cluster.header(), std::slice::from_ref(&recipient));
+    assert_eq!(read(&backup(&cluster), &keys).unwrap().header.format, 1, "older programs can read it");
+    for floor in [5, cluster.ledger.journal.len()] {
+        for sealed in &cluster.ledger.journal[cluster.base.revision().0 as usize..floor] {
+            evolve(&mut cluster.base, sealed);
+        }
+        let Contents { header, state, .. } = read(&backup(&cluster), &keys).unwrap();
+        assert_eq!((header.format, header.floor, state.digest()), (2, Revision(floor as u64), cluster.ledger.state.digest()));
+    }
+    cluster.base = cluster.base.in_epoch(bursar_domain::Epoch(7));
+    assert!(refusal(&backup(&cluster), &keys).contains("the records lead to the digest"));
 }
 
 #[test]
@@ -100,7 +139,7 @@ fn newer_formats_and_levels_are_named() {
     let (cluster, (recipient, keys)) = (Cluster::new(0), new_key());
     let refused = |header| refusal(&cluster.backup(&header, std::slice::from_ref(&recipient)), &keys);
     assert!(
-        refused(Header { format: 2, ..cluster.header() }).starts_with("it has format 2, which this program does not support")
+        refused(Header { format: 3, ..cluster.header() }).starts_with("it has format 3, which this program does not support")
     );
     assert!(refused(Header { level: Level(99), ..cluster.header() }).starts_with("it has feature level 99 of version 0.1.0"));
 }

@@ -17,6 +17,8 @@ mod device_history;
 mod free_space;
 #[path = "../tests/common/release_history.rs"]
 mod release_history;
+#[path = "../tests/common/retention_history.rs"]
+mod retention_history;
 #[path = "../tests/common/specimens.rs"]
 #[allow(dead_code, reason = "the tests use the functions for reading")]
 mod specimens;
@@ -29,7 +31,7 @@ use std::{fs, io, path::Path};
 
 use bursar_domain::{Actor, Command, Hash, Proposal, RequestId, Submission, Timestamp};
 use bursar_testing::Ledger;
-use corpus::{BACKUPS, DEVICES, FREE_SPACE, RELEASES, UPGRADES, USERS, folder, joined, summary};
+use corpus::{BACKUPS, DEVICES, FREE_SPACE, RELEASES, RETENTION, UPGRADES, USERS, folder, joined, summary};
 
 /// The time before the first command of a history.
 const BEGINNING: Timestamp = Timestamp(1_760_000_000_000);
@@ -49,6 +51,7 @@ fn main() -> io::Result<()> {
         (UPGRADES, SECOND_MS, upgrade_history::commands()),
         (DEVICES, HOUR_MS, device_history::commands()),
         (BACKUPS, SECOND_MS, backup_history::commands()),
+        (RETENTION, HOUR_MS, retention_history::commands()),
     ];
     for ([proposed, journal, led_to], step_ms, commands) in histories {
         if [proposed, journal, led_to].iter().all(|file| !folder.join(file).exists()) {

@@ -80,6 +80,8 @@ pub enum Duty {
     Upgrade,
     /// Takes scheduled backups, and checks their age.
     Backup,
+    /// Raises the floor of the journal, and removes expired objects.
+    Retention,
 }
 
 impl fmt::Display for Duty {
@@ -90,6 +92,7 @@ impl fmt::Display for Duty {
             Self::FailureDetection => "failure detection",
             Self::Upgrade => "upgrade",
             Self::Backup => "backup",
+            Self::Retention => "retention",
         })
     }
 }

@@ -5,6 +5,7 @@ pub mod certificates;
 mod clones;
 mod display;
 mod epoch;
+pub mod retention;
 
 use std::{collections::BTreeSet, sync::Arc};
 
@@ -14,7 +15,7 @@ use crate::{
     access::{Place, Required},
     actor::{Actor, Duty},
     authority_node::{self, Facts},
-    cursor::{Cursor, Epoch},
+    cursor::{Cursor, Epoch, Revision},
     decision::{Outcome, Reply},
     draft::Draft,
     encoding::{Encoded, Kind},
@@ -64,6 +65,9 @@ pub struct Cluster {
     /// When the master license key was last replaced. From feature level 5 on.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub license_key_replaced_at: Option<Timestamp>,
+    /// From feature level 5 on.
+    #[serde(default, skip_serializing_if = "retention::Policy::keeps_everything")]
+    pub retention: retention::Policy,
     /// The time and actor of the creation.
     pub created: Stamp,
     /// The time and actor of the last change.
@@ -202,6 +206,13 @@ pub enum Command {
         #[serde(with = "serde_bytes")]
         license_key: [u8; 32],
     },
+    SetRetention {
+        policy: retention::Policy,
+    },
+    /// The leader proposes the floor that follows from the retention policy.
+    ApplyRetention {
+        floor: Revision,
+    },
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -297,6 +308,16 @@ pub enum Event {
         #[serde(with = "serde_bytes")]
         license_key: [u8; 32],
     },
+    RetentionSet {
+        policy: retention::Policy,
+    },
+    /// The nodes delete the records up to and including this revision.
+    FloorRaised {
+        floor: Revision,
+    },
+    ObjectsExpired {
+        objects: retention::Expired,
+    },
 }
 
 pub(crate) fn decide(draft: &mut Draft<'_>, command: &Command) -> Outcome {
@@ -364,6 +385,8 @@ pub(crate) fn decide(draft: &mut Draft<'_>, command: &Command) -> Outcome {
         Command::RecordBackup { cursor, location, verified } => backups::record(draft, *cursor, location, *verified),
         Command::ReportBackupFailure { detail } => backups::report_failure(draft, detail),
         Command::CheckBackups => backups::check(draft),
+        Command::SetRetention { policy } => retention::set(draft, *policy),
+        Command::ApplyRetention { floor } => retention::apply(draft, *floor),
         Command::Restore { epoch, node, setup_secret } => epoch::restore(draft, *epoch, node, *setup_secret),
         Command::Recover { epoch, survivor, setup_secret } => epoch::recover(draft, *epoch, *survivor, *setup_secret),
         Command::ReportLostHistory { epoch, head, server, reached } => {
@@ -428,6 +451,7 @@ pub(crate) fn evolve(state: &mut State, event: &Event, stamp: Stamp) {
                 backups: Backups::default(),
                 certificates: Certificates::default(),
                 license_key_replaced_at: None,
+                retention: retention::Policy::default(),
                 created: stamp,
                 changed: stamp,
             }));
@@ -453,6 +477,9 @@ pub(crate) fn evolve(state: &mut State, event: &Event, stamp: Stamp) {
         Event::LicenseKeyReplaced { license_key } => change(state, stamp, |cluster| {
             (cluster.license_key, cluster.license_key_replaced_at) = (license_key.to_vec(), Some(stamp.at));
         }),
+        Event::RetentionSet { policy } => change(state, stamp, |cluster| cluster.retention = *policy),
+        Event::FloorRaised { floor } => state.header.floor = *floor,
+        Event::ObjectsExpired { objects } => retention::remove(state, objects),
         Event::EpochStarted { epoch, .. } => {
             epoch::evolve(state, *epoch);
             // The setup secret may have been used in the lost records.
@@ -503,6 +530,8 @@ impl NounCommand for Command {
             | Self::ReportBackupFailure { .. }
             | Self::CheckBackups
             | Self::ReplaceLicenseKey { .. }
+            | Self::SetRetention { .. }
+            | Self::ApplyRetention { .. }
             | Self::Recover { .. } => Some(ObjectRef::Cluster),
             Self::ReportCertificate { .. } => None,
             Self::RenewCertificates { .. } | Self::RotateCa { .. } | Self::RetireCa { .. } | Self::CheckCertificates { .. } => {
@@ -521,6 +550,8 @@ impl NounCommand for Command {
             Self::ConfigureBackups { .. } => Required::permission(Permission::ClusterBackupConfigure, Place::FLEET),
             Self::RecordBackup { .. } if !is_schedule => Required::permission(Permission::ClusterBackupCreate, Place::FLEET),
             Self::RecordBackup { .. } | Self::ReportBackupFailure { .. } | Self::CheckBackups => Required::Actor(is_schedule),
+            Self::SetRetention { .. } => Required::permission(Permission::ClusterRetentionEdit, Place::FLEET),
+            Self::ApplyRetention { .. } => Required::Actor(actor == Actor::Duty(Duty::Retention)),
             Self::RaiseLevel { .. } => Required::permission(Permission::ClusterLevelRaise, Place::FLEET),
             Self::ReplaceLicenseKey { .. } => Required::permission(Permission::ClusterLicenseReplace, Place::FLEET),
             Self::SetProvider { .. } => Required::permission(Permission::ClusterProviderEdit, Place::FLEET),
@@ -547,6 +578,8 @@ impl NounCommand for Command {
             | Self::CheckBackups
             | Self::ReportClone { .. }
             | Self::ReplaceLicenseKey { .. }
+            | Self::SetRetention { .. }
+            | Self::ApplyRetention { .. }
             | Self::ReportLostHistory { .. } => Level::FIFTH,
             Self::RenewCertificates { .. }
             | Self::ReportCertificate { .. }
@@ -576,6 +609,9 @@ impl NounEvent for Event {
         CaRetired => "cluster.ca_retired",
         CertificatesChecked => "cluster.certificates_checked",
         LicenseKeyReplaced => "cluster.license_key_replaced",
+        RetentionSet => "cluster.retention_set",
+        FloorRaised => "cluster.floor_raised",
+        ObjectsExpired => "cluster.objects_expired",
     }
 
     fn subject(&self) -> ObjectRef {

@@ -64,6 +64,7 @@ permissions! {
     ClusterMemberRemove = "cluster.member.remove", "Remove authority nodes";
     ClusterProviderEdit = "cluster.provider.edit", "Name the provider that manages the environment";
     ClusterRead = "cluster.read", "See the status of the cluster, its authority nodes and invitations";
+    ClusterRetentionEdit = "cluster.retention.edit", "Set the retention policy, which deletes old events";
     DeviceLogin = "cpd.login", "Sign in on a device and back it up";
     DeviceRestore = "cpd.restore", "Restore files to a device";
     DestinationAdd = "destination.add", "Create destinations";
@@ -123,7 +124,7 @@ impl Permission {
     pub const fn level(self) -> Level {
         match self {
             Self::ClusterBackupConfigure | Self::ClusterBackupCreate | Self::ClusterLicenseReplace => Level::FIFTH,
-            Self::ClusterCertificateRenew | Self::ClusterCertificateRotate => Level::FIFTH,
+            Self::ClusterCertificateRenew | Self::ClusterCertificateRotate | Self::ClusterRetentionEdit => Level::FIFTH,
             _ => Level::FIRST,
         }
     }
@@ -142,6 +143,7 @@ impl Permission {
                 | Self::ClusterMemberInvite
                 | Self::ClusterMemberRemove
                 | Self::ClusterProviderEdit
+                | Self::ClusterRetentionEdit
                 | Self::DeviceEdit
                 | Self::DeviceGroupEdit
                 | Self::DeviceRead
@@ -283,7 +285,7 @@ mod tests {
         // Nodes of different releases decide by this list, so it is part of the third feature level. A later permission counts
         // only from its own level on.
         let count = |level| set(&["*"]).permissions_at(level).count();
-        assert_eq!([Level::THIRD, Level::FOURTH, Level::FIFTH].map(count), [60, 60, 65]);
+        assert_eq!([Level::THIRD, Level::FOURTH, Level::FIFTH].map(count), [60, 60, 66]);
         assert!(PermissionSet::parse_at(Level::FOURTH, "permissions", ["cluster.backup"]).is_err());
     }
 
@@ -296,6 +298,7 @@ mod tests {
             "cluster.license",
             "cluster.member",
             "cluster.provider",
+            "cluster.retention",
             "device",
             "release.add",
             "release.key",

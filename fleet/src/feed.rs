@@ -126,7 +126,7 @@ impl Feed<'_> {
             // Read the head before the state, so that the state is at least as new as the records to send.
             let head = *self.revisions.borrow_and_update();
             let state = self.current_state()?;
-            if self.position.epoch != state.epoch() {
+            if self.position.epoch != state.epoch() || self.position.revision < self.node().journal().floor() {
                 self.send_projection().await?;
             } else if self.position.revision < head {
                 self.advance(head).await?;

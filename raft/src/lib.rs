@@ -45,6 +45,7 @@ pub use leader::duty::internal_submission;
 pub use leader::rpc::LeaderRpc;
 pub use log::store::LogStore;
 pub use network::address_override::AddressOverride;
+pub use node::floor::NodeHistory;
 pub use node::status::{NodeStatus, PeerStatus, RaftRole};
 pub use node::{Consistency, Node};
 pub use offline::StoppedNode;

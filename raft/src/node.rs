@@ -2,6 +2,7 @@
 //! read, leadership transfer) are in [`requests`].
 
 pub(crate) mod backoff;
+pub(crate) mod floor;
 pub(crate) mod leadership;
 pub(crate) mod readiness;
 mod requests;
@@ -239,6 +240,7 @@ impl Node {
         spawn("checkpoint writer", Box::pin(checkpoints));
         let purging = retention::purge(raft.clone(), config.log_kept);
         spawn("log purge", Box::pin(purging));
+        spawn("journal floor", Box::pin(floor::follow(self.clone())));
         spawn("removal watcher", Box::pin(tasks::stop_when_removed(config.id, Arc::clone(published), stop.clone())));
         spawn("announcement", Box::pin(tasks::announce(self.clone(), Arc::clone(published), config.facts.clone())));
         spawn("membership check", Box::pin(tasks::check_membership(self.clone(), config.facts.clone())));

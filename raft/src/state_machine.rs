@@ -178,10 +178,10 @@ impl RaftStateMachine<TypeConfig> for StateMachine {
 /// Copies another ledger's checkpoint, and the records that lead to it, into this one, except for the last step.
 fn copy(checkpoint: &Checkpoint, ledger: &Ledger) -> Result<Installer, InstallError> {
     let mut installer = ledger.installer(checkpoint.manifest().clone())?;
-    for (number, chunk) in (0..).zip(checkpoint.chunks(0)) {
+    let (mut after, upto) = installer.missing_records();
+    for (number, chunk) in (0..).zip(checkpoint.chunks(after)) {
         installer.put_chunk(number, chunk?)?;
     }
-    let (mut after, upto) = installer.missing_records();
     while after < upto {
         let records = checkpoint.records(after, COPY_BYTES)?;
         after = records.last().map_or(upto, |last| last.revision);

@@ -5,6 +5,7 @@
 
 mod devices;
 mod permissions;
+mod retention;
 mod upgrades;
 
 use std::collections::BTreeMap;
@@ -279,6 +280,7 @@ impl Worker {
             (Action::AcceptUpgradeCheck, _) => self.accept_upgrade_check(subject).await,
             (Action::FollowRemedies, _) => self.follow_remedies().await,
             (Action::CheckInDevice, _) => self.check_in_device(subject).await,
+            (Action::SetRetention, _) => self.set_retention(subject).await,
             // The object does not exist yet.
             (
                 Action::Change | Action::ChangeIfMatch | Action::ReuseKey | Action::Remove | Action::Read | Action::ReadStale,

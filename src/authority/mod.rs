@@ -16,6 +16,7 @@ mod joiner;
 mod members;
 pub mod recovery;
 mod releases;
+mod retention;
 mod run;
 mod scheduled_backups;
 mod set_peers;

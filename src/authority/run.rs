@@ -242,6 +242,7 @@ pub async fn run_watched(
         never = backups.run() => match never {},
         never = renewal.run(&node) => match never {},
         never = check_certificates(&node) => match never {},
+        never = super::retention::run(&node, &*world.blocking) => match never {},
         never = node_upgrade(&world.program, &node, &programs, &releases).run() => match never {},
         never = confirm_program(&node, &*programs, upgrades.probation) => match never {},
         listener_stopped = listener_stopped(&mut ports) => Err(listener_stopped),

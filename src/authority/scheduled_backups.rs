@@ -2,14 +2,14 @@
 
 use std::{convert::Infallible, path::PathBuf, sync::Arc, time::Duration};
 
-use bursar_backup::{BackupWriter, Header, KeyError, MissingRecords, PAGE_BYTES, Recipient};
+use bursar_api::Authority;
+use bursar_backup::{BackupWriter, Header, KeyError, Recipient, WriteError};
 use bursar_domain::{
     Actor, Duty, ObjectRef, State,
     cluster::{Command, backups::Settings},
 };
 use bursar_net::{ClusterKey, FileError, Files, JobLost};
 use bursar_raft::{Node, internal_submission};
-use bursar_storage::StorageError;
 use tokio::time::{Instant, sleep};
 use tracing::{debug, info, warn};
 
@@ -36,9 +36,7 @@ enum BackupError {
     #[error("a recipient is invalid: {0}")]
     Recipient(#[from] KeyError),
     #[error(transparent)]
-    Journal(#[from] StorageError),
-    #[error(transparent)]
-    Missing(#[from] MissingRecords),
+    Write(#[from] WriteError),
     #[error(transparent)]
     Lost(#[from] JobLost),
 }
@@ -102,6 +100,8 @@ impl ScheduledBackups<'_> {
     async fn take(&self, state: &State, settings: &Settings, directory: PathBuf) -> Result<PathBuf, BackupError> {
         let recipients: Vec<Recipient> = settings.recipients.iter().map(|key| key.as_str().parse()).collect::<Result<_, _>>()?;
         let header = Header::of(state, &self.world.program.version, self.node.time().ledger).expect("a cluster has the settings");
+        // Before anything can wait, so that the floor does not pass `state`.
+        let source = self.node.backup_source();
         let checked = directory.clone();
         if !self.on_disk(move |files| files.exists(&checked)).await? {
             return Err(BackupError::NoDirectory(directory));
@@ -109,7 +109,8 @@ impl ScheduledBackups<'_> {
         // Nodes may share the directory, and a write of an earlier attempt may still hang.
         let partial_prefix = format!(".bursar-{}-{}-", header.cluster, self.node.id().0);
         let partial = directory.join(format!("{partial_prefix}{}.partial", header.taken_at.0));
-        if let Err(error) = self.write(BackupWriter::new(&header, self.cluster_key, &recipients), partial.clone()).await {
+        let writer = BackupWriter::new(&header, source, self.cluster_key, &recipients);
+        if let Err(error) = self.write(writer, partial.clone()).await {
             // It only takes up space, which may be the cause.
             let _ = self.on_disk(move |files| files.remove(&partial)).await;
             return Err(error);
@@ -134,12 +135,9 @@ impl ScheduledBackups<'_> {
 
     async fn write(&self, mut writer: BackupWriter, path: PathBuf) -> Result<(), BackupError> {
         let mut offset = 0;
-        while let Some((after, upto)) = writer.missing() {
-            let records = self.node.records(after, upto, PAGE_BYTES).await?;
-            let records: Vec<_> = records.into_iter().map(|record| record.bytes).collect();
-            let part;
-            (part, writer) = self.world.blocking.run(move || (writer.write(&records), writer)).await?;
-            let (part, path) = (part?, path.clone());
+        while let Some((part, rest)) = writer.next_part(&*self.world.blocking).await? {
+            writer = rest;
+            let path = path.clone();
             offset = self.on_disk(move |files| files.append(&path, offset, &part).map(|()| offset + part.len() as u64)).await?;
         }
         Ok(())

@@ -106,11 +106,13 @@ fn history(ledger: &Ledger, behind: u64) -> Result<String, StorageError> {
             eprintln!("      checked {} of {} records", progress.checked, progress.total);
         }
     })?;
-    if verified.records == 0 {
+    if verified.revision.0 == 0 {
         return Ok(no_record(behind));
     }
+    let from =
+        Some(ledger.floor().0).filter(|floor| *floor > 0).map(|floor| format!(" after revision {floor}")).unwrap_or_default();
     Ok(format!(
-        "complete up to revision {} and consistent with the stored state (journal of {} records, digest {})",
+        "complete{from} up to revision {} and consistent with the stored state (journal of {} records, digest {})",
         verified.revision, verified.records, verified.digest
     ))
 }

@@ -9,7 +9,7 @@ use bursar_domain::{Digest, Hash, Revision, StoreId, hash::hex};
 use bytes::Bytes;
 
 use crate::engine::stamp::Stamp;
-use crate::envelope::{self, Kind};
+use crate::envelope::Kind;
 use crate::ledger::corpus as ledger;
 use crate::ledger::{Applied, BaseManifest, Manifest, StoredMembership};
 use crate::log::types::{Committed, Purged};
@@ -61,7 +61,6 @@ fn manifest() -> Manifest {
     Manifest { applied: applied(), digest: Digest::EMPTY, chunks: 2, items: 300, floor: Revision::ZERO, base: None }
 }
 
-/// No manifest in use has a base, because the state at the floor is never sent. Its format is fixed all the same.
 fn with_base() -> Manifest {
     let base = BaseManifest { head: Hash([1; 32]), digest: Digest::EMPTY, chunks: 1, items: 2 };
     Manifest { floor: Revision(4), base: Some(base), ..manifest() }
@@ -120,9 +119,7 @@ fn further_samples() -> impl Iterator<Item = (&'static str, Sample)> {
     let committed =
         sample(Committed { position: None }.encode(), |bytes| Committed::decode(bytes).expect("valid position").encode());
     let applied = sample(Applied::default().encode(), |bytes| Applied::decode(bytes).expect("valid position").encode());
-    let with_base = sample(with_base().encode(), |bytes| {
-        envelope::unpack::<Manifest>(Kind::CheckpointManifest, 1, bytes).expect("valid manifest").encode()
-    });
+    let with_base = sample(with_base().encode(), |bytes| Manifest::decode(bytes).expect("valid manifest").encode());
     [("committed.nothing", committed), ("applied.nothing", applied), ("manifest.with_base", with_base)].into_iter()
 }
 

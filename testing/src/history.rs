@@ -19,6 +19,7 @@ mod backups;
 mod devices;
 mod fleet;
 mod releases;
+mod retention;
 mod upgrades;
 
 /// The secret with which the first administrator logs in.
@@ -189,6 +190,9 @@ impl History {
         }
         if state.level() >= Level::FIFTH && self.dice.chance(6) {
             return self.backup_or_epoch(state, administrator);
+        }
+        if state.level() >= Level::FIFTH && self.dice.chance(3) {
+            return self.retention(state, administrator);
         }
         if state.level() >= Level::FOURTH && self.dice.chance(20) {
             return self.device(state, administrator);

@@ -1,11 +1,12 @@
 //! Backups of the ledger: their settings, their download, and the record of stored and verified ones.
 
 mod download;
+mod origin;
 
 use axum::extract::State;
 use bursar_backup::Recipient;
 use bursar_domain::{
-    self as domain, Command, Cursor, Hash, Permission, Revision,
+    self as domain, Command, Cursor, Permission,
     cluster::{self, backups::RECIPIENTS_MAX},
 };
 use bursar_wire::{
@@ -71,15 +72,17 @@ async fn configure(State(service): State<Service>, mutation: Mutation<ConfigureB
 #[utoipa::path(post, path = "/api/v1/cluster/backups", tag = "cluster", operation_id = "record_backup",
     request_body = RecordBackup,
     security(("token" = ["cluster.backup.create"])),
-    responses((status = 200, description = "The settings and the new status.", body = Backups)))]
+    responses(
+        (status = 200, description = "The settings and the new status.", body = Backups),
+        (status = 410, description = "The verified backup cannot be compared, because its last event is no longer retained.")))]
 async fn record(State(service): State<Service>, caller: Caller, mutation: Mutation<RecordBackup>) -> HandlerResult {
-    let Mutation { call, body: RecordBackup { revision, location, verified_head } } = mutation;
+    let Mutation { call, body: RecordBackup { revision, location, verified_head, key_proof } } = mutation;
     let state = service.read_for_change(call.deadline).await?;
     caller.check_for_fleet(&state)?;
     let cursor = parse_cursor("/revision", &revision)?;
     match &verified_head {
         // A backup from a former epoch is part of this history if the cluster was restored from it, or from a later one.
-        Some(head) => check_head(&service, cursor, head).await?,
+        Some(head) => origin::check(&service, &state, cursor, head, key_proof.as_deref()).await?,
         None if cursor.epoch != state.epoch() => return Err(Failure::foreign_epoch(cursor, &state)),
         None => {}
     }
@@ -88,7 +91,7 @@ async fn record(State(service): State<Service>, caller: Caller, mutation: Mutati
 
 /// Download a new backup.
 ///
-/// It contains all events up to the cursor in `X-Bursar-Revision`, and the cluster key. It is compressed, and encrypted in the
+/// It contains the retained history up to the cursor in `X-Bursar-Revision`, and the cluster key. It is compressed, and encrypted in the
 /// format of age. If the node fails meanwhile, the connection ends before the body is complete. The download changes nothing:
 /// record the backup once it is stored.
 #[utoipa::path(get, path = "/api/v1/cluster/backups/file", tag = "cluster", operation_id = "download_backup", params(BackupQuery),
@@ -135,11 +138,4 @@ fn parse_recipients<'k>(pointer: &str, keys: impl Iterator<Item = &'k str>) -> R
         _ => Err(FieldError::new(pointer, format!("must have at most {RECIPIENTS_MAX} keys"))),
     };
     (1..).zip(keys).map(parse).collect()
-}
-
-/// Checks that the history has a record with this hash at the cursor.
-async fn check_head(service: &Service, cursor: Cursor, head: &str) -> Result<(), Failure> {
-    let head: Hash = head.parse().map_err(|_| FieldError::new("/verified_head", "must be 64 hexadecimal digits"))?;
-    let records = service.authority.records(Revision(cursor.revision.0.saturating_sub(1)), cursor.revision, 1).await?;
-    if records.first().is_some_and(|record| Hash::of(record) == head) { Ok(()) } else { Err(Failure::foreign_backup(cursor)) }
 }

@@ -5,7 +5,7 @@ use std::{collections::BTreeSet, sync::Arc};
 use axum::{extract::State, response::Response};
 
 use bursar_domain::{
-    AuthorityNodeId, LedgerTime, Level, Permission, Timestamp, authority_node::AuthorityNode, server::ProgramFacts,
+    AuthorityNodeId, Cursor, LedgerTime, Level, Permission, Timestamp, authority_node::AuthorityNode, server::ProgramFacts,
 };
 use bursar_wire::{
     backups::BackupStatus,
@@ -83,12 +83,14 @@ async fn status(
     // The permission of the route is for the cluster, so each kind of object is counted by its own.
     let visibility = Visibility::of(Caller { permission: None, ..caller }, Arc::clone(&state));
     let visible = visibility.within(&state);
+    let floor = Cursor { revision: state.floor().max(service.authority.floor()), ..state.cursor() };
     let body = Status {
         cluster: cluster.id.to_string(),
         epoch: state.epoch().0,
         level: state.level().0,
         revision: state.cursor().to_string(),
         head: Some(state.head().to_string()),
+        floor: (floor.revision.0 > 0).then(|| floor.to_string()),
         stale: (!node.confirmed).then(|| Staleness { age_ms: node.confirmed_ms_ago, last_event_at: rfc3339(state.time()) }),
         time: rfc3339(now),
         ledger_ahead_ms: time.ahead_ms(),

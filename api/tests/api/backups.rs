@@ -55,8 +55,11 @@ async fn backup_service_cannot_choose_the_recipient() {
 #[tokio::test(start_paused = true)]
 async fn download_that_ends_early_fails() {
     let (world, _) = with_recipient().await;
-    world.authority.raise_floor(2);
-    assert!(world.get(FILE).open().await.into_body().collect().await.is_err());
+    let requested = world.authority.state().revision().0;
+    world.authority.lag();
+    world.authority.append_sites(["later".to_owned()].into_iter());
+    world.authority.raise_floor(requested + 1);
+    assert!(world.get(&format!("{FILE}?consistency=stale")).open().await.into_body().collect().await.is_err());
 }
 
 #[tokio::test(start_paused = true)]
@@ -68,6 +71,10 @@ async fn verified_backup_must_be_part_of_the_history() {
         world.post(BACKUPS, &verified(other)).send().await.refuses(409, "foreign_backup");
     }
     world.post(BACKUPS, &verified(&state.cursor().to_string())).send().await;
+    let forged = json!({ "revision": state.cursor().to_string(), "location": "", "verified_head": state.head(), "key_proof": state.head() });
+    world.post(BACKUPS, &forged).send().await.refuses(409, "foreign_backup");
+    world.authority.raise_floor(state.revision().0);
+    world.post(BACKUPS, &verified(&state.cursor().to_string())).send().await.refuses(410, "gone");
     let status = &world.get("/api/v1/status").send().await.json()["backups"];
     assert_eq!((&status["last"], &status["last_verified"]["revision"]), (&json!(null), &json!(state.cursor().to_string())));
 }

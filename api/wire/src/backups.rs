@@ -137,6 +137,11 @@ pub struct RecordBackup {
     #[serde(default, deserialize_with = "crate::given", skip_serializing_if = "Option::is_none")]
     #[schema(nullable = false)]
     pub verified_head: Option<String>,
+    /// Only for a verification: a hash that shows that the backup has the key of this cluster, 64 hexadecimal digits. Required if
+    /// the backup's last record is no longer retained.
+    #[serde(default, deserialize_with = "crate::given", skip_serializing_if = "Option::is_none")]
+    #[schema(nullable = false)]
+    pub key_proof: Option<String>,
 }
 
 /// The parameters of the download of a backup.

@@ -33,6 +33,7 @@ pub mod problem;
 pub mod query;
 pub mod release_keys;
 pub mod releases;
+pub mod retention;
 pub mod roles;
 pub mod secret;
 pub mod servers;

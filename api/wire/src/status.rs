@@ -31,6 +31,10 @@ pub struct Status {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schema(nullable = false)]
     pub head: Option<String>,
+    /// Cursor after which the retained history begins; absent while no event was deleted.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schema(nullable = false)]
+    pub floor: Option<String>,
     /// Age of the data, if no quorum confirms that the responding node is up to date; otherwise null.
     pub stale: Option<Staleness>,
     /// Clock time of the responding node, RFC 3339 in UTC with milliseconds.

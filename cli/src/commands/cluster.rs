@@ -4,6 +4,7 @@ mod backups;
 mod certificates;
 mod license_key;
 mod provider;
+mod retention;
 
 use bursar_wire::{
     Client, ClientError,
@@ -29,6 +30,7 @@ use backups::BackupCommand;
 use certificates::CertificatesCommand;
 use license_key::ReplaceLicenseKey;
 use provider::ProviderCommand;
+use retention::RetentionCommand;
 
 /// Commands for authority nodes.
 #[derive(Subcommand, Clone, Debug)]
@@ -100,6 +102,8 @@ pub enum ClusterCommand {
     Backup(BackupCommand),
     /// List and renew the certificates of machines, and rotate the certificate authority
     Certificates(CertificatesCommand),
+    /// Show or set how much history the cluster keeps
+    Retention(RetentionCommand),
 }
 
 impl ClusterCommand {
@@ -131,6 +135,7 @@ impl ClusterCommand {
             Self::Provider(provider) => provider.run(session).await,
             Self::Certificates(certificates) => certificates.run(session).await,
             Self::ReplaceLicenseKey(replace) => replace.run(session).await,
+            Self::Retention(retention) => retention.run(session).await,
             Self::Backup(_) => unreachable!("it opens its own session, if it needs one"),
         }
     }

@@ -9,6 +9,7 @@ use bursar_wire::{
     client::NodeUrl,
     events::{EventLine, StreamItem},
     query::{EventsQuery, ReadQuery},
+    status::Status,
 };
 use clap::{Args, Subcommand};
 
@@ -181,11 +182,11 @@ async fn latest_events(
     filter: &EventFilter,
     limit: usize,
 ) -> Result<(Vec<EventLine>, Earlier), Failure> {
-    let Cursor { epoch, revision: Revision(head) } = head(session).await?;
+    let (Revision(floor), Cursor { epoch, revision: Revision(head) }) = retained(session).await?;
     let mut range = u64::try_from(limit).unwrap_or(u64::MAX).max(FIRST_RANGE);
     let mut found: Option<Vec<EventLine>> = None;
     loop {
-        let start = head.saturating_sub(range);
+        let start = head.saturating_sub(range).max(floor);
         let since = Cursor { epoch, revision: Revision(start) };
         let query = filter.clone().query(Some(since.to_string()), Some(false));
         let events = match (read_to_head(session, query, usize::MAX).await, found.take()) {
@@ -193,11 +194,12 @@ async fn latest_events(
             (Err(failure), Some(found)) if failure.exit == Exit::NotFound => return Ok((found, Earlier::None)),
             (Err(failure), _) => return Err(failure),
         };
-        if events.len() >= limit || start == 0 {
+        if events.len() >= limit || start == floor {
             let surplus = events.len().saturating_sub(limit);
             // Without a filter and hidden events, every earlier revision is an event that would be shown.
-            let is_gapless = filter.admits_all() && events.len() as u64 >= head - start;
-            let earlier = if start == 0 || is_gapless { Earlier::Count(start + surplus as u64) } else { Earlier::Unknown };
+            let is_gapless = filter.admits_all() && events.len() as u64 >= head.saturating_sub(start);
+            let earlier =
+                if start == floor || is_gapless { Earlier::Count(start - floor + surplus as u64) } else { Earlier::Unknown };
             return Ok((events.into_iter().skip(surplus).collect(), earlier));
         }
         found = Some(events);
@@ -205,14 +207,16 @@ async fn latest_events(
     }
 }
 
-/// The cursor of the latest revision.
-async fn head(session: &Session<'_>) -> Result<Cursor, Failure> {
-    let answer = session.client.get("status", &ReadQuery::default()).await?;
-    let status: bursar_wire::status::Status = answer.json()?;
-    status
-        .revision
-        .parse()
-        .map_err(|_| Failure::new(Exit::Failed, format!("Invalid cluster revision “{}”.", status.revision), "bursar status"))
+/// The floor, and the cursor of the latest revision.
+async fn retained(session: &Session<'_>) -> Result<(Revision, Cursor), Failure> {
+    let status: Status = session.client.get("status", &ReadQuery::default()).await?.json()?;
+    let invalid = |_| Failure::new(Exit::Failed, format!("Invalid cluster revision “{}”.", status.revision), "bursar status");
+    Ok((floor_of(&status), status.revision.parse::<Cursor>().map_err(invalid)?))
+}
+
+/// The revision after which the retained history begins.
+fn floor_of(status: &Status) -> Revision {
+    status.floor.as_deref().and_then(|floor| floor.parse::<Cursor>().ok()).map_or(Revision::ZERO, |floor| floor.revision)
 }
 
 /// Reads events up to the latest one, at most `limit`.

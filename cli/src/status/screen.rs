@@ -47,6 +47,9 @@ pub(super) fn render(report: &StatusReport, console: &Console, width: Option<usi
     if let Some(upgrade) = &report.upgrade {
         line("Upgrade", self::upgrade(upgrade));
     }
+    if let Some(floor) = &status.floor {
+        line("History", format!("begins after {floor}"));
+    }
     if let Some(backups) = &status.backups {
         line("Backups", self::backups(backups));
     }

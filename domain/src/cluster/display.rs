@@ -18,6 +18,8 @@ impl fmt::Display for Command {
             Self::RecordBackup { cursor, verified: true, .. } => write!(f, "record the verification of the backup at {cursor}"),
             Self::ReportBackupFailure { .. } => f.write_str("report a failed backup"),
             Self::CheckBackups => f.write_str("check the age of backups"),
+            Self::SetRetention { policy } => write!(f, "set the retention policy: {policy}"),
+            Self::ApplyRetention { floor } => write!(f, "apply the retention policy up to revision {floor}"),
             Self::Restore { node, .. } => write!(f, "restore the cluster at {}", node.peer_address),
             Self::Recover { survivor, .. } => write!(f, "recover the cluster from {survivor}"),
             Self::ReportLostHistory { head, reached, .. } => write!(f, "report lost records from {head} to {reached}"),
@@ -53,6 +55,9 @@ impl fmt::Display for Event {
             }
             Self::BackupFailed { detail } => write!(f, "scheduled backup failed: {}", escape_control(detail.as_str())),
             Self::BackupsChecked { overdue } => overdue.fmt(f),
+            Self::RetentionSet { policy } => write!(f, "retention policy set: {policy}"),
+            Self::FloorRaised { floor } => write!(f, "events up to revision {floor} expired"),
+            Self::ObjectsExpired { objects } => write!(f, "finished objects expired: {objects}"),
             Self::EpochStarted { epoch, after, cause } => write!(f, "epoch {epoch} started after {after}: {cause}"),
             Self::CertificateRenewalRequested { machine: Some(machine) } => write!(f, "new certificate requested for {machine}"),
             Self::CertificateRenewalRequested { machine: None } => f.write_str("new certificates requested for all machines"),

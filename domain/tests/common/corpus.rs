@@ -28,8 +28,10 @@ pub const UPGRADES: [&str; 3] = ["upgrades.proposals.v1.bin", "upgrades.journal.
 pub const DEVICES: [&str; 3] = ["devices.proposals.v1.bin", "devices.journal.v1.bin", "devices.journal.v1.txt"];
 /// A history of backups and epochs, which exist from [`Level::FIFTH`](bursar_domain::Level::FIFTH) on.
 pub const BACKUPS: [&str; 3] = ["backups.proposals.v1.bin", "backups.journal.v1.bin", "backups.journal.v1.txt"];
+/// A history of retention, which exists from [`Level::FIFTH`](bursar_domain::Level::FIFTH) on.
+pub const RETENTION: [&str; 3] = ["retention.proposals.v1.bin", "retention.journal.v1.bin", "retention.journal.v1.txt"];
 /// All histories, as (proposals, journal, summary).
-pub const HISTORIES: [[&str; 3]; 8] = [MIXED, FIRST_LEVEL, FREE_SPACE, USERS, RELEASES, UPGRADES, DEVICES, BACKUPS];
+pub const HISTORIES: [[&str; 3]; 9] = [MIXED, FIRST_LEVEL, FREE_SPACE, USERS, RELEASES, UPGRADES, DEVICES, BACKUPS, RETENTION];
 
 /// The directory of the corpus.
 pub fn folder() -> PathBuf {

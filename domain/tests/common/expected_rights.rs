@@ -44,6 +44,7 @@ fn required(state: &State, client: Actor, command: &Command) -> Option<Required>
             ("cluster.certificate.rotate", vec![FLEET])
         }
         Command::Cluster(cluster::Command::ReplaceLicenseKey { .. }) => ("cluster.license.replace", vec![FLEET]),
+        Command::Cluster(cluster::Command::SetRetention { .. }) => ("cluster.retention.edit", vec![FLEET]),
         Command::AuthorityNode(authority_node::Command::Edit { .. }) => ("cluster.member.edit", vec![FLEET]),
         Command::AuthorityNode(authority_node::Command::Remove { .. }) => ("cluster.member.remove", vec![FLEET]),
         Command::JoinToken(_) => ("cluster.member.invite", vec![FLEET]),

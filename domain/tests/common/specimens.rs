@@ -84,6 +84,8 @@ mod devices;
 mod fleet;
 #[path = "releases.rs"]
 mod releases;
+#[path = "retention.rs"]
+mod retention;
 #[path = "upgrades.rs"]
 mod upgrades;
 
@@ -168,6 +170,10 @@ pub fn commands() -> Vec<Specimen> {
             Command::Cluster(cluster::Command::RetireCa { leave_behind: [SERVER].into() }),
         "cluster.check_certificates": Command::Cluster(cluster::Command::CheckCertificates { .. }) =>
             Command::Cluster(cluster::Command::CheckCertificates { ca_expires_at: LATER }),
+        "cluster.set_retention": Command::Cluster(cluster::Command::SetRetention { .. }) =>
+            Command::Cluster(cluster::Command::SetRetention { policy: retention::POLICY }),
+        "cluster.apply_retention": Command::Cluster(cluster::Command::ApplyRetention { .. }) =>
+            Command::Cluster(cluster::Command::ApplyRetention { floor: Revision(42) }),
         "cluster.restore": Command::Cluster(cluster::Command::Restore { .. }) =>
             Command::Cluster(cluster::Command::Restore { epoch: Epoch(NOW.0), node: facts(), setup_secret: Some(Hash([4; 32])) }),
         "cluster.recover": Command::Cluster(cluster::Command::Recover { .. }) =>
@@ -482,6 +488,12 @@ pub fn events() -> Vec<Specimen> {
             Event::Cluster(cluster::Event::CaRetired { left_behind: vec![SERVER] }),
         "cluster.certificates_checked": Event::Cluster(cluster::Event::CertificatesChecked { .. }) =>
             Event::Cluster(cluster::Event::CertificatesChecked { ca_expires_at: LATER, expiring: certificates::EXPIRING }),
+        "cluster.retention_set": Event::Cluster(cluster::Event::RetentionSet { .. }) =>
+            Event::Cluster(cluster::Event::RetentionSet { policy: retention::POLICY }),
+        "cluster.floor_raised": Event::Cluster(cluster::Event::FloorRaised { .. }) =>
+            Event::Cluster(cluster::Event::FloorRaised { floor: Revision(42) }),
+        "cluster.objects_expired": Event::Cluster(cluster::Event::ObjectsExpired { .. }) =>
+            Event::Cluster(cluster::Event::ObjectsExpired { objects: retention::expired() }),
         "cluster.epoch_started": Event::Cluster(cluster::Event::EpochStarted { .. }) =>
             Event::Cluster(cluster::Event::EpochStarted { epoch: Epoch(NOW.0), after: cursor(42), cause: EpochCause::Restore }),
         "cluster.license_key_replaced": Event::Cluster(cluster::Event::LicenseKeyReplaced { .. }) =>
@@ -950,6 +962,7 @@ fn duties() -> Vec<Specimen> {
         "failure_detection": Duty::FailureDetection => Duty::FailureDetection,
         "upgrade": Duty::Upgrade => Duty::Upgrade,
         "backup": Duty::Backup => Duty::Backup,
+        "retention": Duty::Retention => Duty::Retention,
     }
 }
 
@@ -1127,6 +1140,7 @@ fn scalars() -> Vec<Specimen> {
         "backed_up": Cluster { backups: Backups { last: Some(_), .. }, .. } => Cluster { backups: backups::status(), ..cluster() },
         "rotated": Cluster { certificates: Certificates { rotations: 1.., .. }, .. } =>
             Cluster { certificates: certificates::status(), ..cluster() },
+        "with_retention": Cluster { retention: retention::POLICY, .. } => Cluster { retention: retention::POLICY, ..cluster() },
         "managed": Cluster { provider: Some(_), .. } => Cluster { provider: Some(text("Example Hosting")), ..cluster() },
         "founded": Cluster { setup_secret: Some(_), .. } => cluster(),
         "claimed": Cluster { setup_secret: None, .. } => Cluster { setup_secret: None, ..cluster() },
@@ -1341,6 +1355,7 @@ fn cluster() -> Cluster {
         backups: Backups::default(),
         certificates: Certificates::default(),
         license_key_replaced_at: None,
+        retention: cluster::retention::Policy::default(),
         created: STAMP,
         changed: STAMP,
     }

@@ -77,8 +77,8 @@ async fn position_below_the_journal_floor_restarts_the_feed() {
 
     let floor = first.node.latest().cursor();
     let journal = first.node.journal();
-    let checkpoint = journal.write_checkpoint(&first.node.latest(), &journal.applied()).unwrap();
-    journal.raise_floor(checkpoint).unwrap();
+    journal.write_checkpoint(&first.node.latest(), &journal.applied()).unwrap();
+    journal.raise_floor(floor.revision).unwrap();
     assert!(journal.floor() == floor.revision && below.revision < floor.revision);
     rename("trunk").await;
 

@@ -60,6 +60,7 @@ pub fn internal_submission(actor: Actor, planned_on: Revision, object: ObjectRef
         Actor::Duty(Duty::FailureDetection) => "failure-detection",
         Actor::Duty(Duty::Upgrade) => "upgrade",
         Actor::Duty(Duty::Backup) => "backup",
+        Actor::Duty(Duty::Retention) => "retention",
         Actor::Founder
         | Actor::Token(_)
         | Actor::User { .. }

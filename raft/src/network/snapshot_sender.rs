@@ -1,4 +1,4 @@
-//! Sending a snapshot: the offer, the chunks of the state, then only the journal records that the receiver lacks.
+//! Sending a snapshot: the offer, the chunks of the state, then only the part of the history that the receiver lacks.
 
 use std::{borrow::Cow, sync::Arc, time::Duration};
 
@@ -56,9 +56,7 @@ impl SnapshotSender<'_> {
         connection.send(&SenderMessage::Offer { vote: offered, manifest: Cow::Borrowed(&manifest) }).await?;
         match connection.reply().await? {
             ReceiverMessage::Missing { after } => {
-                // Reading records that were removed would look like damage, and stop this node.
-                checkpoint.reaches(after).map_err(|gone| NetworkError::new(&gone))?;
-                self.send_chunks(&mut connection, &checkpoint).await?;
+                self.send_chunks(&mut connection, &checkpoint, after).await?;
                 self.send_records(&mut connection, &checkpoint, after).await?;
                 connection.send(&SenderMessage::Finish).await?;
             }
@@ -69,11 +67,10 @@ impl SnapshotSender<'_> {
         Ok(answer)
     }
 
-    async fn send_chunks(&self, connection: &mut Connection, checkpoint: &Checkpoint) -> Result<(), Failure> {
-        for number in 0..checkpoint.manifest().chunks {
+    async fn send_chunks(&self, connection: &mut Connection, checkpoint: &Checkpoint, head: Revision) -> Result<(), Failure> {
+        for number in 0..checkpoint.manifest().chunks_for(head) {
             let source = checkpoint.clone();
-            let read = move || source.chunks(number).next().expect("the manifest has the number of chunks");
-            let bytes = self.read(read).await?;
+            let bytes = self.read(move || source.chunk(number)).await?;
             connection.send(&SenderMessage::Chunk { number, bytes: Cow::Borrowed(&bytes) }).await?;
             self.meter.snapshot_chunks_sent.increment();
         }

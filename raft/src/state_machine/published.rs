@@ -16,6 +16,8 @@ pub(crate) struct PublishedState {
     applied_index: watch::Sender<Option<u64>>,
     /// The revision of the last change to an authority node and the feature level, for tasks that must not wake on every change.
     nodes_changed: watch::Sender<(Revision, Level)>,
+    /// The floor in the state.
+    floor: watch::Sender<Revision>,
     /// The timestamp of the last record, and when it was applied here.
     last_record: Mutex<(Timestamp, Instant)>,
 }
@@ -26,6 +28,7 @@ impl PublishedState {
             revision: watch::Sender::new(state.revision()),
             applied_index: watch::Sender::new(applied_index),
             nodes_changed: watch::Sender::new(last_change_of_nodes(&state)),
+            floor: watch::Sender::new(state.floor()),
             last_record: Mutex::new((state.time(), Instant::now())),
             state: ArcSwap::from_pointee(state),
         }
@@ -41,6 +44,7 @@ impl PublishedState {
         drop(last_record);
         notify_if_changed(&self.revision, state.revision());
         notify_if_changed(&self.nodes_changed, last_change_of_nodes(state));
+        notify_if_changed(&self.floor, state.floor());
         self.applied_index.send_replace(applied_index);
     }
 
@@ -61,6 +65,11 @@ impl PublishedState {
     /// Notifies of each change to an authority node or to the feature level.
     pub(crate) fn nodes_changed(&self) -> watch::Receiver<(Revision, Level)> {
         self.nodes_changed.subscribe()
+    }
+
+    /// Notifies of each new floor in the state.
+    pub(crate) fn floors(&self) -> watch::Receiver<Revision> {
+        self.floor.subscribe()
     }
 
     /// The index of the last applied log entry.

@@ -74,9 +74,9 @@ impl Journals {
     }
 
     /// Compares the new records and the current state of a node. After a restart its whole journal is compared again: it may have
-    /// lost unsynced records, but no others.
+    /// lost unsynced records and those below its floor, but no others.
     fn compare(&mut self, id: u64, start: u32, journal: &Ledger, state: &State) -> Result<(), InvariantViolation> {
-        let mut after = self.compared_upto(id, start);
+        let mut after = self.compared_upto(id, start).max(journal.floor());
         while after < journal.head() {
             let page = journal.records(after, journal.head(), PAGE_BYTES);
             let page = page

@@ -119,6 +119,7 @@ fn permission_for(event: &Event) -> &'static str {
             "cluster.level_raised" => "cluster.level.raise",
             "cluster.license_key_replaced" => "cluster.license.replace",
             "cluster.provider_set" => "cluster.provider.edit",
+            "cluster.retention_set" => "cluster.retention.edit",
             "destination.created" => "destination.add",
             "destination.edited" => "destination.edit",
             "destination.removed" => "destination.remove",

@@ -101,6 +101,9 @@ pub enum Action {
     FollowRemedies,
     /// This device enrolls if it has not, checks in, and installs the release that it is offered.
     CheckInDevice,
+    /// Keep events for this many seconds. If the feature level is too low, finish the last upgrade first. No seed draws it,
+    /// because followers must receive every event.
+    SetRetention,
 }
 
 impl fmt::Display for Action {

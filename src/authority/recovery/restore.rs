@@ -6,7 +6,7 @@ use std::{
 };
 
 use bursar_backup::{BackupReader, Contents, Header, SecretKeys};
-use bursar_domain::{AuthorityNodeId, cluster};
+use bursar_domain::{AuthorityNodeId, Revision, cluster};
 use bursar_net::{CertificateAuthority, Files, NodeKey, SEALED_CA_KEY};
 use bursar_raft::StoppedNode;
 use bursar_storage::ledger::{Applied, Recovered};
@@ -45,7 +45,7 @@ pub struct Restored {
     pub expected_addresses: Vec<String>,
 }
 
-/// Creates a node with all records of a backup, in a new epoch. The node exists only once the whole backup is verified and stored,
+/// Creates a node with the base and all records of a backup, in a new epoch. The node exists only once the whole backup is verified and stored,
 /// so an attempt that fails or is interrupted can be repeated.
 pub async fn restore(world: &World, restoring: Restoring<'_>) -> Result<Restored, RecoveryError> {
     let Restoring { backup, keys, directory: root, config, with_setup_secret } = restoring;
@@ -59,6 +59,9 @@ pub async fn restore(world: &World, restoring: Restoring<'_>) -> Result<Restored
     let mut identity = Identity::new(reader.header().cluster, new_store(&*world.entropy), AuthorityNodeId(0));
     create_stores(&directory, identity.store)?;
     let Stores { log, ledger, .. } = open_stores(world, &directory, &identity)?;
+    if reader.header().floor > Revision::ZERO {
+        ledger.start_at(reader.state())?;
+    }
     loop {
         let records = reader.next_records().map_err(unusable)?;
         let Some(last) = records.last() else { break };

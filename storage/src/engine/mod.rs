@@ -57,6 +57,14 @@ pub trait Engine: Send + Sync + 'static {
     /// If the engine fails or is poisoned. A failed sync is never retried: the kernel may have dropped the pages, so a second
     /// sync could report success without writing them.
     fn sync(&self) -> Result<(), StorageError>;
+
+    /// Frees the disk space of deleted keys in a range, which can take long. An engine that frees it at once does nothing.
+    ///
+    /// # Errors
+    /// If the engine is poisoned. A failure of the compaction itself fails the next write.
+    fn compact(&self, _space: Space, _range: KeyRange<'_>) -> Result<(), StorageError> {
+        Ok(())
+    }
 }
 
 /// Called for each key and value of a scan.

@@ -169,6 +169,13 @@ impl Engine for RocksEngine {
     fn sync(&self) -> Result<(), StorageError> {
         self.failure_latch.guard(|| self.database.flush_wal(true).map_err(|error| failure("sync the write-ahead log", error)))
     }
+
+    /// RocksDB compacts by itself only when enough was written, so an idle database would keep the space.
+    fn compact(&self, space: Space, range: KeyRange<'_>) -> Result<(), StorageError> {
+        self.failure_latch.check()?;
+        self.database.compact_range_cf(self.family(space)?, Some(range.from).filter(|from| !from.is_empty()), range.to);
+        Ok(())
+    }
 }
 
 impl fmt::Debug for RocksEngine {

@@ -9,7 +9,6 @@ use bytes::Bytes;
 use super::Shared;
 use super::applied::Applied;
 use super::chunk::{self, Chunk};
-use super::floor::BelowFloor;
 use super::generations::GenerationGuard;
 use super::journal::{self, StoredRecord, undecodable};
 use super::layout::{self, CHECKPOINTS};
@@ -17,7 +16,7 @@ use super::manifest::Manifest;
 use crate::StorageError;
 use crate::engine::{Batch, Engine};
 
-/// A checkpoint with the journal up to it, from which snapshots are sent. The data is kept while a handle exists.
+/// A checkpoint with the base and the journal up to it, from which snapshots are sent. The data is kept while a handle exists.
 #[derive(Clone)]
 pub struct Checkpoint {
     shared: Arc<Shared>,
@@ -31,48 +30,40 @@ impl Checkpoint {
         &self.manifest
     }
 
-    /// The chunks from number `from` on. Each one is read and validated when the iterator reaches it.
+    /// A chunk of the state. Higher numbers continue with the chunks of the base; see [`Manifest::chunks_for`].
     ///
     /// # Errors
-    /// Each item is an error if the chunk is missing or damaged, or the engine fails.
-    pub fn chunks(&self, from: u32) -> impl Iterator<Item = Result<Bytes, StorageError>> + use<'_> {
-        let generation = self.guard.generation();
-        (from..self.manifest.chunks)
-            .map(move |number| Ok(layout::read_chunk(&*self.shared.engine, generation, number)?.into_frame()))
+    /// If the chunk is missing or damaged, or the engine fails.
+    pub fn chunk(&self, number: u32) -> Result<Bytes, StorageError> {
+        let (generation, number) = match (self.guard.base(), number.checked_sub(self.manifest.chunks)) {
+            (Some((base, _)), Some(number)) => (*base, number),
+            _ => (self.guard.generation(), number),
+        };
+        Ok(layout::read_chunk(&*self.shared.engine, generation, number)?.into_frame())
     }
 
-    /// Checks that the checkpoint has all records after a revision.
-    ///
-    /// # Errors
-    /// If the revision is below the floor in the manifest.
-    pub fn reaches(&self, after: Revision) -> Result<(), BelowFloor> {
-        BelowFloor::check(after, self.manifest.floor)
+    /// The chunks for a node whose journal ends at `head`. Each one is read when the iterator reaches it.
+    pub fn chunks(&self, head: Revision) -> impl Iterator<Item = Result<Bytes, StorageError>> + use<'_> {
+        (0..self.manifest.chunks_for(head)).map(move |number| self.chunk(number))
     }
 
-    /// The records after `after` up to the checkpoint; see [`super::Ledger::records`]. Records above the floor in the manifest
-    /// are available while a handle exists, even if the floor was raised meanwhile.
+    /// The records after `after`, or after the floor in the manifest if that is higher, up to the checkpoint; see
+    /// [`super::Ledger::records`]. They are available even if the floor was raised meanwhile.
     ///
     /// # Errors
     /// If a record is missing or damaged, or the engine fails.
     pub fn records(&self, after: Revision, bytes_max: usize) -> Result<Vec<StoredRecord>, StorageError> {
-        self.shared.records_above_any_floor(after, self.manifest.applied.revision, bytes_max)
+        self.shared.records_above_any_floor(after.max(self.manifest.floor), self.manifest.applied.revision, bytes_max)
     }
 
     pub(super) fn generation(&self) -> u64 {
         self.guard.generation()
     }
 
-    pub(super) fn guard(&self) -> &GenerationGuard {
-        &self.guard
-    }
-
-    pub(super) fn is_of(&self, shared: &Arc<Shared>) -> bool {
-        Arc::ptr_eq(&self.shared, shared)
-    }
-
-    /// A handle for a generation, with the floor at the time of its creation.
+    /// A handle for a generation, with the floor and the base at the time of its creation.
     fn new(shared: &Arc<Shared>, guard: GenerationGuard, manifest: &Manifest) -> Self {
-        let manifest = Arc::new(Manifest { floor: guard.floor(), ..manifest.clone() });
+        let base = guard.base().map(|(_, base)| base.as_base());
+        let manifest = Arc::new(Manifest { floor: guard.floor(), base, ..manifest.clone() });
         Self { shared: Arc::clone(shared), guard: Arc::new(guard), manifest }
     }
 }
@@ -117,7 +108,8 @@ fn current_if_not_older(shared: &Arc<Shared>, applied: &Applied) -> Option<Check
     latest(shared).filter(|latest| latest.manifest.applied.position >= applied.position)
 }
 
-fn write_generation(
+/// Writes the chunks and the manifest of a generation. No pointer refers to it yet.
+pub(super) fn write_generation(
     engine: &dyn Engine,
     guard: &GenerationGuard,
     state: &State,

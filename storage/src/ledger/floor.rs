@@ -1,20 +1,19 @@
 //! The floor of the journal: the revision after which it begins, and the state at that revision.
 //!
-//! A journal contains all records from the first until its floor is raised to a checkpoint. This checkpoint becomes the base,
-//! which is kept as long as the floor, and replaces the deleted records when the state is rebuilt. The new floor is visible to
-//! readers immediately. The records below it are deleted once no checkpoint handle from before is left.
+//! A journal contains all records from the first until its floor is raised. The state at the floor is then stored as a generation
+//! of its own, the base, which replaces the deleted records when the state is rebuilt. The new floor is visible to readers
+//! immediately. The records below it are deleted once no handle from before is left.
 
 use std::sync::Arc;
 
 use bursar_domain::{Revision, State};
 use thiserror::Error;
 
-use super::checkpoint::{self, Checkpoint};
-use super::generations::{GenerationGuard, JournalGuard};
-use super::manifest::Manifest;
-use super::{Shared, layout};
+use super::applied::Applied;
+use super::state_at::{StateAtError, state_at};
+use super::{Shared, checkpoint, layout};
 use crate::StorageError;
-use crate::engine::{Batch, Engine};
+use crate::engine::Batch;
 
 /// The requested revision is below the floor, and no longer available.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Error)]
@@ -32,50 +31,60 @@ impl BelowFloor {
 }
 
 /// See [`super::Ledger::raise_floor`].
-pub(super) fn raise(shared: &Arc<Shared>, checkpoint: Checkpoint) -> Result<(), StorageError> {
-    assert!(checkpoint.is_of(shared), "the checkpoint must belong to the same ledger");
-    let writer = shared.writer();
-    if checkpoint.manifest().applied.revision > shared.generations.floor() {
-        let mut batch = Batch::new();
-        layout::put_base(&mut batch, checkpoint.generation());
-        shared.engine.write(&batch)?;
-        // Must be durable before any record is deleted, because the remaining records need the base.
-        shared.engine.sync()?;
-        shared.generations.raise_floor(checkpoint.guard(), Arc::new(checkpoint.manifest().clone()));
+pub(super) fn raise(shared: &Arc<Shared>, floor: Revision) -> Result<(), StorageError> {
+    if floor <= shared.generations.floor() {
+        return Ok(());
     }
-    drop(writer);
-    // It keeps the records above the former floor.
-    drop(checkpoint);
-    shared.delete_unused()
+    let is_covered = checkpoint::latest(shared).is_some_and(|latest| latest.manifest().applied.revision >= floor);
+    assert!(is_covered, "the floor must not be above the current checkpoint");
+    match state_at(shared, floor) {
+        Ok(state) => write_base(shared, &state)?,
+        // An install has raised it further meanwhile.
+        Err(StateAtError::BelowFloor(_)) => return Ok(()),
+        Err(StateAtError::Storage(error)) => return Err(error),
+        Err(StateAtError::BeyondHead { .. }) => unreachable!("a checkpoint is never beyond the head"),
+    }
+    shared.delete_unused()?;
+    layout::compact(&*shared.engine, floor)
 }
 
-/// The start for rebuilding the state from the journal. Keeps the data that this needs.
-pub(super) struct ReplayStart {
-    base: Option<(GenerationGuard, Arc<Manifest>)>,
-    // Keeps the first records if there is no base yet. If the floor is raised between the two calls, it only keeps more.
-    _journal_guard: JournalGuard,
-}
-
-impl ReplayStart {
-    pub(super) fn of(shared: &Shared) -> Self {
-        let journal_guard = shared.generations.guard_journal();
-        Self { base: shared.generations.base(), _journal_guard: journal_guard }
-    }
-
-    pub(super) fn floor(&self) -> Revision {
-        self.base.as_ref().map_or(Revision::ZERO, |(_, manifest)| manifest.applied.revision)
-    }
-
-    /// Checks that a revision is not below the floor.
-    pub(super) fn reaches(&self, asked: Revision) -> Result<(), BelowFloor> {
-        BelowFloor::check(asked, self.floor())
-    }
-
-    /// The state at the floor.
-    pub(super) fn state(&self, engine: &dyn Engine) -> Result<State, StorageError> {
-        match &self.base {
-            None => Ok(State::default()),
-            Some((guard, manifest)) => checkpoint::read_state(engine, guard.generation(), manifest),
+fn write_base(shared: &Shared, state: &State) -> Result<(), StorageError> {
+    // It also keeps the former base and its records until the new one is durable.
+    let guard = shared.generations.begin();
+    let manifest = checkpoint::write_generation(&*shared.engine, &guard, state, &end_of(state))?;
+    shared.engine.sync()?;
+    {
+        let _writer = shared.writer();
+        if state.revision() <= shared.generations.floor() {
+            return Ok(());
         }
+        let mut batch = Batch::new();
+        layout::put_base(&mut batch, guard.generation());
+        shared.engine.write(&batch)?;
+        shared.generations.raise_floor(&guard, Arc::new(manifest));
     }
+    shared.engine.sync()
+}
+
+/// See [`super::Ledger::start_at`].
+pub(super) fn start_at(shared: &Shared, state: &State) -> Result<(), StorageError> {
+    let _writer = shared.writer();
+    assert_eq!(shared.head().applied, Applied::default(), "the ledger must be empty");
+    let (guard, applied) = (shared.generations.begin(), end_of(state));
+    let manifest = checkpoint::write_generation(&*shared.engine, &guard, state, &applied)?;
+    let mut batch = Batch::new();
+    layout::put_pointer(&mut batch, guard.generation());
+    layout::put_base(&mut batch, guard.generation());
+    layout::put_applied(&mut batch, &applied);
+    shared.engine.write(&batch)?;
+    let generation = (guard.generation(), Arc::new(manifest));
+    let mut head = shared.head_mut();
+    head.applied = applied;
+    shared.generations.restart(generation.clone(), generation);
+    Ok(())
+}
+
+/// The end of the journal in a state. The log position of a past revision is unknown.
+fn end_of(state: &State) -> Applied {
+    Applied { revision: state.revision(), head: state.head(), ..Applied::default() }
 }

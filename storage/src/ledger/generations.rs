@@ -27,18 +27,18 @@ struct Table {
     base: Option<DescribedGeneration>,
 }
 
-/// Keeps a generation, and the journal above the floor at the time of its creation.
+/// Keeps a generation, and what a [`JournalGuard`] keeps.
 #[derive(Debug)]
 pub(super) struct GenerationGuard {
     generation: u64,
     journal_guard: JournalGuard,
 }
 
-/// Keeps the journal above the floor at the time of its creation.
+/// Keeps the base at the time of its creation, and the journal above it.
 #[derive(Debug)]
 pub(super) struct JournalGuard {
     generations: Generations,
-    floor: Revision,
+    base: Option<DescribedGeneration>,
 }
 
 /// Data that is no longer in use.
@@ -73,14 +73,7 @@ impl Generations {
         Some((self.guard(&mut table, generation), manifest))
     }
 
-    /// The generation at the floor. `None` if the journal starts with its first record.
-    pub(super) fn base(&self) -> Option<(GenerationGuard, Arc<Manifest>)> {
-        let mut table = self.table();
-        let (generation, manifest) = table.base.clone()?;
-        Some((self.guard(&mut table, generation), manifest))
-    }
-
-    /// Keeps the journal above the current floor for a reader.
+    /// Keeps the current base and the journal above it for a reader.
     pub(super) fn guard_journal(&self) -> JournalGuard {
         let mut table = self.table();
         self.journal_guard(&mut table)
@@ -106,6 +99,12 @@ impl Generations {
         self.table().base = Some((guard.generation, manifest));
     }
 
+    /// Changes the current generation and the base in one step. A handle with only one of them would cover a gap in the journal.
+    pub(super) fn restart(&self, latest: DescribedGeneration, base: DescribedGeneration) {
+        let mut table = self.table();
+        (table.latest, table.base) = (Some(latest), Some(base));
+    }
+
     /// Returns the generations and the records below the floor that are no longer in use, so that the caller can delete them.
     /// No new handles can be created for them.
     pub(super) fn take_unused(&self) -> UnusedData {
@@ -123,9 +122,12 @@ impl Generations {
     }
 
     fn journal_guard(&self, table: &mut Table) -> JournalGuard {
-        let floor = table.floor();
+        let (floor, base) = (table.floor(), table.base.clone());
         *table.floor_counts.entry(floor).or_insert(0) += 1;
-        JournalGuard { generations: self.clone(), floor }
+        if let Some((generation, _)) = &base {
+            *table.handle_counts.entry(*generation).or_insert(0) += 1;
+        }
+        JournalGuard { generations: self.clone(), base }
     }
 
     fn table(&self) -> MutexGuard<'_, Table> {
@@ -136,8 +138,18 @@ impl Generations {
 
 impl Table {
     fn floor(&self) -> Revision {
-        self.base.as_ref().map_or(Revision::ZERO, |(_, manifest)| manifest.applied.revision)
+        floor_of(self.base.as_ref())
     }
+
+    fn release(&mut self, generation: u64) {
+        if let Some(handles) = self.handle_counts.get_mut(&generation) {
+            *handles -= 1;
+        }
+    }
+}
+
+fn floor_of(base: Option<&DescribedGeneration>) -> Revision {
+    base.map_or(Revision::ZERO, |(_, manifest)| manifest.applied.revision)
 }
 
 impl GenerationGuard {
@@ -146,23 +158,40 @@ impl GenerationGuard {
     }
 
     /// The floor at the time of its creation.
-    pub(super) const fn floor(&self) -> Revision {
-        self.journal_guard.floor
+    pub(super) fn floor(&self) -> Revision {
+        self.journal_guard.floor()
+    }
+
+    /// The base at the time of its creation.
+    pub(super) const fn base(&self) -> Option<&DescribedGeneration> {
+        self.journal_guard.base()
+    }
+}
+
+impl JournalGuard {
+    pub(super) fn floor(&self) -> Revision {
+        floor_of(self.base())
+    }
+
+    /// `None` if the journal starts with its first record.
+    pub(super) const fn base(&self) -> Option<&DescribedGeneration> {
+        self.base.as_ref()
     }
 }
 
 impl Drop for GenerationGuard {
     fn drop(&mut self) {
-        if let Some(handles) = self.journal_guard.generations.table().handle_counts.get_mut(&self.generation) {
-            *handles -= 1;
-        }
+        self.journal_guard.generations.table().release(self.generation);
     }
 }
 
 impl Drop for JournalGuard {
     fn drop(&mut self) {
         let mut table = self.generations.table();
-        if let Entry::Occupied(mut handles) = table.floor_counts.entry(self.floor) {
+        if let Some((generation, _)) = &self.base {
+            table.release(*generation);
+        }
+        if let Entry::Occupied(mut handles) = table.floor_counts.entry(self.floor()) {
             *handles.get_mut() -= 1;
             if *handles.get() == 0 {
                 handles.remove();
@@ -222,7 +251,12 @@ mod tests {
         );
         drop(reader);
         assert_eq!(generations.take_unused(), UnusedData { generations: vec![], records_upto: Revision(20) });
-        assert_eq!(generations.base().map(|(base, _)| base.generation()), Some(8));
+
+        let reader = generations.guard_journal();
+        generations.restart((9, manifest(30)), (9, manifest(30)));
+        assert_eq!(generations.take_unused(), UnusedData { generations: vec![], records_upto: Revision(20) });
+        drop(reader);
+        assert_eq!(generations.take_unused(), UnusedData { generations: vec![8], records_upto: Revision(30) });
 
         let opened = Generations::new(Some((9, manifest(30))), Some((8, manifest(20))));
         assert_eq!((opened.floor(), opened.begin().generation()), (Revision(20), 10));

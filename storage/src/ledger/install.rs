@@ -3,6 +3,9 @@
 //! All data is first written where readers do not see it: chunks in a generation that the pointer does not refer to, and
 //! records after the head. A single batch then updates the pointer and the applied position, which switches atomically from the
 //! old to the new state. Commits can continue during an install, and their records are compared with the snapshot.
+//!
+//! A node whose journal ends below the sender's floor also gets the sender's base. The same batch makes it the base of this node,
+//! whose own records are then below the floor.
 
 use std::fmt;
 use std::sync::{Arc, MutexGuard};
@@ -47,7 +50,7 @@ pub enum InstallError {
         own: Hash,
         theirs: Hash,
     },
-    /// The sender has deleted records that this node lacks.
+    /// The sender has deleted records that this node lacks, and offers no base instead.
     #[error("the sender of the snapshot has deleted records that this node needs: {0}")]
     BelowFloor(#[from] BelowFloor),
     /// A newer install has started.
@@ -77,12 +80,14 @@ pub struct Installer {
     shared: Arc<Shared>,
     manifest: Manifest,
     guard: GenerationGuard,
+    /// The generation for the sender's base, if this node needs it.
+    base: Option<(GenerationGuard, Manifest)>,
     /// The number of the install. Only the newest one is valid.
     install_number: u64,
     /// The head of this node when the install started.
     began_at: Revision,
     next_chunk: u32,
-    /// The last received record, or the head when the install started.
+    /// The last received record. Initially the head of this node, or the sender's floor if that is higher.
     reached: Revision,
     tip: Hash,
 }
@@ -93,38 +98,49 @@ impl Installer {
         let mut writer = shared.writer();
         let own = shared.head().applied.clone();
         compare(shared, &own, &manifest.applied)?;
-        BelowFloor::check(own.revision, manifest.floor)?;
+        let base = match BelowFloor::check(own.revision, manifest.floor) {
+            Ok(()) => None,
+            Err(below) => Some(manifest.of_base().ok_or(below)?),
+        };
+        let start = base.as_ref().map_or(&own, |base| &base.applied);
+        let (reached, tip) = (start.revision, start.head);
         writer.install += 1;
         Ok(Self {
             shared: Arc::clone(shared),
             guard: shared.generations.begin(),
+            base: base.map(|base| (shared.generations.begin(), base)),
             install_number: writer.install,
             began_at: own.revision,
             next_chunk: 0,
-            reached: own.revision,
-            tip: own.head,
+            reached,
+            tip,
             manifest,
         })
     }
 
-    /// The records to request: those after the first revision, up to and including the second.
+    /// The records that this node lacks: those after the first revision, up to and including the second. The base replaces those
+    /// below the sender's floor.
     pub const fn missing_records(&self) -> (Revision, Revision) {
         (self.began_at, self.manifest.applied.revision)
     }
 
-    /// Stores the next chunk of the sender's checkpoint.
+    /// Stores the next chunk of the sender's checkpoint, and then of its base; see [`Manifest::chunks_for`].
     ///
     /// # Errors
     /// If the chunk is damaged or out of order, the storage of this node fails, or a newer install has started.
     pub fn put_chunk(&mut self, number: u32, frame: Bytes) -> Result<(), InstallError> {
         let what = || format!("chunk {number}");
-        if number != self.next_chunk || number >= self.manifest.chunks {
-            let detail = format!("expected chunk {} of {}", self.next_chunk, self.manifest.chunks);
+        if number != self.next_chunk || number >= self.chunks() {
+            let detail = format!("expected chunk {} of {}", self.next_chunk, self.chunks());
             return Err(InstallError::refused(what(), detail));
         }
-        let chunk = Chunk::open(number, frame).map_err(|error| InstallError::refused(what(), error))?;
+        let (generation, within) = match (&self.base, number.checked_sub(self.manifest.chunks)) {
+            (Some((base, _)), Some(within)) => (base.generation(), within),
+            _ => (self.guard.generation(), number),
+        };
+        let chunk = Chunk::open(within, frame).map_err(|error| InstallError::refused(what(), error))?;
         let mut batch = Batch::new();
-        layout::put_chunk(&mut batch, self.guard.generation(), number, chunk.into_frame());
+        layout::put_chunk(&mut batch, generation, within, chunk.into_frame());
         let writer = self.writer()?;
         self.shared.engine.write(&batch)?;
         drop(writer);
@@ -169,33 +185,63 @@ impl Installer {
     pub fn finish(self) -> Result<(State, Applied), InstallError> {
         self.expect_complete()?;
         let engine = &*self.shared.engine;
-        let (generation, manifest) = (self.guard.generation(), Arc::new(self.manifest.clone()));
-        let chunks = checkpoint::read_chunks(engine, generation, &manifest)?;
-        let state = checkpoint::assemble(&chunks, &manifest).map_err(|error| InstallError::refused("state", error))?;
-        drop(chunks);
-
         let mut batch = Batch::new();
-        layout::put_manifest(&mut batch, generation, &manifest);
+        if let Some((guard, base)) = &self.base {
+            self.assemble("base", guard, base)?;
+            layout::put_manifest(&mut batch, guard.generation(), base);
+        }
+        let state = self.assemble("state", &self.guard, &self.manifest)?;
+        layout::put_manifest(&mut batch, self.guard.generation(), &self.manifest);
         engine.write(&batch)?;
         engine.sync()?;
         bursar_net::point!("install.complete");
-        {
-            let _writer = self.writer()?;
-            self.expect_chained()?;
-            let mut batch = Batch::new();
-            layout::put_pointer(&mut batch, generation);
-            layout::put_applied(&mut batch, &manifest.applied);
-            engine.write(&batch)?;
-            bursar_net::point!("install.pointed");
-            engine.sync()?;
-            bursar_net::point!("install.durable");
-            let mut head = self.shared.head_mut();
-            head.applied = manifest.applied.clone();
-            head.record_cache.clear();
-            self.shared.generations.supersede(&self.guard, Arc::clone(&manifest));
+        self.switch()?;
+        let Self { shared, manifest, guard, base, .. } = self;
+        // They keep the records above the former floor.
+        drop((guard, base));
+        shared.delete_unused()?;
+        Ok((state, manifest.applied))
+    }
+
+    /// The number of chunks that this node needs.
+    fn chunks(&self) -> u32 {
+        self.manifest.chunks_for(self.began_at)
+    }
+
+    /// Checks that the received chunks of a generation contain the state in its manifest.
+    fn assemble(&self, what: &str, guard: &GenerationGuard, manifest: &Manifest) -> Result<State, InstallError> {
+        let chunks = checkpoint::read_chunks(&*self.shared.engine, guard.generation(), manifest)?;
+        checkpoint::assemble(&chunks, manifest).map_err(|error| InstallError::refused(what, error))
+    }
+
+    /// Switches to the new state, durably.
+    fn switch(&self) -> Result<(), InstallError> {
+        let Shared { engine, generations, .. } = &*self.shared;
+        let _writer = self.writer()?;
+        self.expect_chained()?;
+        // This node may have caught up and raised its own floor meanwhile.
+        let base = self.base.as_ref().filter(|_| self.manifest.floor > generations.floor());
+        let mut batch = Batch::new();
+        layout::put_pointer(&mut batch, self.guard.generation());
+        layout::put_applied(&mut batch, &self.manifest.applied);
+        if let Some((guard, _)) = base {
+            layout::put_base(&mut batch, guard.generation());
         }
-        self.shared.delete_unused()?;
-        Ok((state, self.manifest.applied))
+        engine.write(&batch)?;
+        bursar_net::point!("install.pointed");
+        engine.sync()?;
+        bursar_net::point!("install.durable");
+        let manifest = Arc::new(self.manifest.clone());
+        let mut head = self.shared.head_mut();
+        head.applied = manifest.applied.clone();
+        head.record_cache.clear();
+        match base {
+            Some((guard, base)) => {
+                generations.restart((self.guard.generation(), manifest), (guard.generation(), Arc::new(base.clone())));
+            }
+            None => generations.supersede(&self.guard, manifest),
+        }
+        Ok(())
     }
 
     /// Decodes a received record, which must follow `reached`.
@@ -223,8 +269,8 @@ impl Installer {
 
     fn expect_complete(&self) -> Result<(), InstallError> {
         let Applied { revision, head, .. } = self.manifest.applied;
-        if self.next_chunk != self.manifest.chunks {
-            let detail = format!("chunk {} of {} is missing", self.next_chunk, self.manifest.chunks);
+        if self.next_chunk != self.chunks() {
+            let detail = format!("chunk {} of {} is missing", self.next_chunk, self.chunks());
             return Err(InstallError::refused("state", detail));
         }
         if self.reached != revision {
@@ -240,7 +286,8 @@ impl Installer {
     fn expect_chained(&self) -> Result<(), InstallError> {
         let own = self.shared.head().applied.clone();
         compare(&self.shared, &own, &self.manifest.applied)?;
-        if own.revision == self.manifest.applied.revision {
+        // Below the sender's floor, there is no record to compare with.
+        if own.revision == self.manifest.applied.revision || own.revision < self.manifest.floor {
             return Ok(());
         }
         let next = journal::read(&*self.shared.engine, own.revision, own.revision.next(), 0)?;

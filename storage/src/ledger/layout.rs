@@ -203,6 +203,14 @@ pub(super) fn delete_generation(batch: &mut Batch, generation: u64) {
     batch.delete_range(Space::Checkpoints, from, to);
 }
 
+/// Frees the space of deleted generations, and of deleted records up to `floor`.
+pub(super) fn compact(engine: &dyn Engine, floor: Revision) -> Result<(), StorageError> {
+    engine.compact(Space::Journal, KeyRange::between(&[], &record_key(floor.next())))?;
+    engine.compact(Space::Checkpoints, KeyRange::ALL)?;
+    // The write-ahead log has copies of the records, and is kept until no space needs it.
+    engine.compact(Space::LedgerState, KeyRange::ALL)
+}
+
 /// The position for errors about checkpoints. The error text names the part.
 pub(super) const CHECKPOINTS: Location = Location::Key(Space::Checkpoints.name());
 

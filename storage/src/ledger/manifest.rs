@@ -22,7 +22,7 @@ pub struct Manifest {
     pub items: u64,
     /// The revision after which the journal begins.
     pub floor: Revision,
-    /// The state at the floor. `None` if the floor is 0, where the state is empty.
+    /// The state at the floor, in the manifest of a snapshot. `None` if the floor is 0, where the state is empty.
     pub base: Option<BaseManifest>,
 }
 
@@ -53,12 +53,30 @@ impl Manifest {
         Ok(manifest)
     }
 
-    /// The journal must not begin after the checkpoint. No checkpoint has a base, because the state at the floor is never sent.
-    /// Every state has a header, so there must be at least one item and one chunk.
+    /// The number of chunks that a node needs whose journal ends at `head`: those of the state, followed by those of the base if
+    /// the node lacks records below the floor.
+    pub fn chunks_for(&self, head: Revision) -> u32 {
+        let base = self.base.as_ref().filter(|_| head < self.floor);
+        self.chunks.saturating_add(base.map_or(0, |base| base.chunks))
+    }
+
+    /// The base as a generation of its own.
+    pub(super) fn of_base(&self) -> Option<Self> {
+        let BaseManifest { head, digest, chunks, items } = *self.base.as_ref()?;
+        let applied = Applied { revision: self.floor, head, ..Applied::default() };
+        Some(Self { applied, digest, chunks, items, floor: self.floor, base: None })
+    }
+
+    /// The description of this generation as the base of a snapshot.
+    pub(super) const fn as_base(&self) -> BaseManifest {
+        BaseManifest { head: self.applied.head, digest: self.digest, chunks: self.chunks, items: self.items }
+    }
+
+    /// The journal must not begin after the checkpoint. Every state has a header, so there must be at least one item and one chunk.
     pub(super) fn validate(&self) -> Result<(), String> {
-        if self.floor > self.applied.revision || self.base.is_some() {
+        if self.floor > self.applied.revision {
             let (floor, revision) = (self.floor, self.applied.revision);
-            return Err(format!("the floor {floor} is above the checkpoint at revision {revision}, or there is a base"));
+            return Err(format!("the floor {floor} is above the checkpoint at revision {revision}"));
         }
         if self.chunks == 0 || self.items == 0 {
             return Err("the checkpoint is empty".into());

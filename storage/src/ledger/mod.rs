@@ -7,7 +7,7 @@
 //!
 //! open   =  the current checkpoint + the records after it, up to the applied position
 //! install:  chunks in a new generation, records after the head · sync · update the pointer · sync
-//! floor:    a checkpoint becomes the base · sync · delete the records below it
+//! floor:    the state at the floor in a new generation · sync · make it the base · sync · delete the records below it
 //! ```
 //!
 //! Data that is not covered by the applied position, or not referred to by a pointer, is ignored. An unfinished install leaves
@@ -22,6 +22,7 @@ mod chunk;
 pub(crate) mod corpus;
 mod floor;
 mod generations;
+mod history;
 mod install;
 mod journal;
 mod layout;
@@ -39,6 +40,7 @@ use bursar_domain::{Hash, Revision, Sealed, State, StoreId};
 pub use applied::{Applied, StoredMembership};
 pub use checkpoint::Checkpoint;
 pub use floor::BelowFloor;
+pub use history::History;
 pub use install::{InstallError, Installer};
 pub use journal::StoredRecord;
 pub use manifest::{BaseManifest, Manifest};
@@ -186,20 +188,33 @@ impl Ledger {
         self.shared.generations.floor()
     }
 
-    /// Raises the floor of the journal to a checkpoint of this ledger, durably, and deletes the records below it. Does nothing
-    /// if the floor is there already, or higher. The new floor is visible immediately. Records are deleted once no checkpoint
-    /// handle from before is left.
+    /// Raises the floor of the journal durably, deletes the records up to it, and frees their space. Does nothing if the floor is
+    /// there already, or higher. Records that a [`Checkpoint`] or a [`History`] from before keeps are deleted with a later
+    /// checkpoint. This replays the records up to the new floor, which can take long, but does not block commits and readers.
     ///
-    /// If a quorum does this, it cannot be undone: no ledger can be rebuilt from its first record any more, and nodes that lack
-    /// the deleted records, which includes new nodes, reject the snapshots of this one.
+    /// # Errors
+    /// If a record or checkpoint is missing or damaged, or the engine fails.
+    ///
+    /// # Panics
+    /// If the floor is above the current checkpoint.
+    pub fn raise_floor(&self, floor: Revision) -> Result<(), StorageError> {
+        floor::raise(&self.shared, floor)
+    }
+
+    /// Lets an empty ledger begin with `state` as its base. It is durable after the next [`sync`](Self::sync).
     ///
     /// # Errors
     /// If the engine fails.
     ///
     /// # Panics
-    /// If the checkpoint belongs to another ledger.
-    pub fn raise_floor(&self, checkpoint: Checkpoint) -> Result<(), StorageError> {
-        floor::raise(&self.shared, checkpoint)
+    /// If the ledger is not empty.
+    pub fn start_at(&self, state: &State) -> Result<(), StorageError> {
+        floor::start_at(&self.shared, state)
+    }
+
+    /// The base and the journal above it, for a reader that needs all of them.
+    pub fn history(&self) -> History {
+        History::of(&self.shared)
     }
 
     /// The hash of a record, or [`Hash::ZERO`] for revision 0. `None` after the head and below the floor.

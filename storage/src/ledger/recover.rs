@@ -78,7 +78,7 @@ fn check_checkpoint(
     checkpoint::check_against_journal(engine, generation, manifest, floor)
 }
 
-/// The floor must not be above the current checkpoint, because it is raised only to checkpoints that are or were current.
+/// The floor must not be above the current checkpoint, because the records between them would be missing.
 fn check_base(restored: &State, floor: Revision) -> Result<(), StorageError> {
     if restored.revision() >= floor {
         return Ok(());

@@ -5,7 +5,8 @@ use std::sync::Arc;
 use bursar_domain::{Revision, State};
 use thiserror::Error;
 
-use super::floor::{BelowFloor, ReplayStart};
+use super::floor::BelowFloor;
+use super::history::History;
 use super::{Shared, checkpoint, journal};
 use crate::StorageError;
 
@@ -29,9 +30,10 @@ pub enum StateAtError {
 
 /// See [`super::Ledger::state_at`].
 pub(super) fn state_at(shared: &Arc<Shared>, revision: Revision) -> Result<State, StateAtError> {
-    let replay_start = ReplayStart::of(shared);
-    replay_start.reaches(revision)?;
+    // The head is read first: an install can move it beyond a gap in the journal, and then raises the floor, too.
     let head = shared.head().applied.revision;
+    let history = History::of(shared);
+    BelowFloor::check(revision, history.floor())?;
     if revision > head {
         return Err(StateAtError::BeyondHead { asked: revision, head });
     }
@@ -39,7 +41,7 @@ pub(super) fn state_at(shared: &Arc<Shared>, revision: Revision) -> Result<State
     let latest = checkpoint::latest(shared).filter(|checkpoint| checkpoint.manifest().applied.revision <= revision);
     let mut state = match latest {
         Some(latest) => checkpoint::read_state(engine, latest.generation(), latest.manifest())?,
-        None => replay_start.state(engine)?,
+        None => history.base()?,
     };
     journal::replay(engine, state.revision(), revision, |sealed| journal::follow(&mut state, sealed))?;
     Ok(state)

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use bursar_domain::{Digest, Hash, Revision, Sealed, State, invariants};
 
-use super::floor::ReplayStart;
+use super::history::History;
 use super::layout::JOURNAL;
 use super::{Shared, checkpoint, journal};
 use crate::{Location, StorageError};
@@ -45,14 +45,15 @@ pub struct Verified {
 /// See [`super::Ledger::verify`].
 pub(super) fn verify(shared: &Arc<Shared>, progress: &mut dyn FnMut(Progress)) -> Result<Verified, StorageError> {
     let engine = &*shared.engine;
-    // The order matters: the checkpoint is never before the floor, and the head never before the checkpoint.
-    let replay_start = ReplayStart::of(shared);
-    let latest = checkpoint::latest(shared);
+    // With the lock, all three are from the same moment.
+    let writer = shared.writer();
+    let (history, latest) = (History::of(shared), checkpoint::latest(shared));
     let applied = shared.head().applied.clone();
+    drop(writer);
     let from_checkpoint =
         latest.as_ref().map(|latest| checkpoint::read_state(engine, latest.generation(), latest.manifest())).transpose()?;
     let checkpoint_revision = from_checkpoint.as_ref().map(State::revision);
-    let (from_journal, floor) = (replay_start.state(engine)?, replay_start.floor());
+    let (from_journal, floor) = (history.base()?, history.floor());
     let mut states = RebuiltStates { from_journal, from_checkpoint };
     states.compare_at_checkpoint()?;
 

@@ -159,7 +159,10 @@ fn checkpoint_in_use_is_kept<F: Fixture>() {
         replica.checkpoint();
     }
     assert_eq!(generations(&*engine), 2, "the checkpoint in use and the current one");
-    assert_eq!(held.chunks(0).collect::<Result<Vec<_>, _>>().expect("valid chunks").len(), held.manifest().chunks as usize);
+    assert_eq!(
+        held.chunks(Revision::ZERO).collect::<Result<Vec<_>, _>>().expect("valid chunks").len(),
+        held.manifest().chunks as usize
+    );
     assert_eq!(held.records(Revision::ZERO, usize::MAX).expect("valid journal").len() as u64, held.manifest().applied.revision.0);
 
     drop(held);

@@ -2,9 +2,9 @@
 
 use std::sync::Arc;
 
-use bursar_domain::{Hash, Revision};
+use bursar_domain::{Hash, Revision, State};
 use bursar_storage::engine::{Engine, MemoryEngine, Space};
-use bursar_storage::ledger::{BelowFloor, Checkpoint, InstallError, Ledger, StateAtError};
+use bursar_storage::ledger::{Applied, BelowFloor, Checkpoint, InstallError, Installer, Ledger, StateAtError};
 use bytes::Bytes;
 
 use crate::common::history_builder::{Decided, history, last};
@@ -23,13 +23,13 @@ fn stored_revisions(engine: &dyn Engine) -> Vec<u64> {
     contents(engine, Space::Journal).into_iter().map(|(key, _)| number(key)).collect()
 }
 
-/// Raises the floor after the first `count` decisions of a history, and writes a checkpoint at its end.
+/// Commits a history, writes a checkpoint at its end, and raises the floor to the end of its first `count` decisions.
 fn with_raised_floor(replica: &mut Replica, history: &[Decided], count: usize) -> Revision {
-    replica.commit(&history[..count]);
-    replica.ledger.raise_floor(replica.checkpoint()).expect("raise floor");
-    replica.commit(&history[count..]);
+    replica.commit(history);
     replica.checkpoint();
-    history[count - 1].applied.revision
+    let floor = history[count - 1].applied.revision;
+    replica.ledger.raise_floor(floor).expect("raise floor");
+    floor
 }
 
 /// Checks a ledger without the first `count` decisions of its history.
@@ -78,13 +78,11 @@ fn floor_is_never_lowered<F: Fixture>() {
     let fixture = F::create();
     let history = history(&edits(20));
     let mut replica = Replica::make(fixture.engine());
-    replica.commit(&history[..5]);
-    let older = replica.checkpoint();
-    replica.commit(&history[5..]);
-    replica.ledger.raise_floor(replica.checkpoint()).expect("raise floor");
+    let older = with_raised_floor(&mut replica, &history, 5);
+    replica.ledger.raise_floor(replica.ledger.head()).expect("raise floor");
     replica.ledger.raise_floor(older).expect("raise floor");
     assert_begins_after(&replica.ledger, &history, history.len());
-    assert_eq!((stored_revisions(&*fixture.engine()), generations(&*fixture.engine())), (Vec::new(), 1));
+    assert_eq!((stored_revisions(&*fixture.engine()), generations(&*fixture.engine())), (Vec::new(), 2));
     drop(replica);
 
     let fixture = fixture.reopen();
@@ -109,8 +107,7 @@ fn interrupted_raise_of_the_floor_is_recovered() {
     for nth in 1.. {
         let disk = engine.crash();
         let opened = Replica::open(FailingEngine::failing_at(opening + nth, disk.clone())).expect("opening succeeds");
-        let checkpoint = opened.ledger.latest_checkpoint().expect("a checkpoint exists");
-        let outcome = opened.ledger.raise_floor(checkpoint);
+        let outcome = opened.ledger.raise_floor(history[9].applied.revision);
         for left in [disk.crash(), disk.crash_keeping(usize::MAX)] {
             let recovered = Replica::open(Arc::new(left.clone())).expect("recovery succeeds");
             recovered.assert_state_at(last(&history));
@@ -134,14 +131,12 @@ fn older_checkpoint_handle_keeps_its_records() {
     let (mut sender, engine) = Replica::in_memory();
     sender.commit(&history[..8]);
     let before = sender.checkpoint();
-    sender.ledger.raise_floor(sender.checkpoint()).expect("raise floor");
+    sender.ledger.raise_floor(sender.ledger.head()).expect("raise floor");
     assert_eq!(sender.ledger.floor(), history[7].applied.revision);
     assert_eq!(stored_revisions(&engine).first(), Some(&1), "the records are in use");
 
     let (receiver, _) = Replica::in_memory();
-    let mut installer = receiver.ledger.installer(before.manifest().clone()).expect("the snapshot is needed");
-    fill(&mut installer, &before);
-    installer.finish().expect("install");
+    install(&before, &receiver.ledger).expect("install");
     assert_eq!(receiver.journal_after(Revision::ZERO), journal_of(&history[..8]));
 
     drop(before);
@@ -150,38 +145,142 @@ fn older_checkpoint_handle_keeps_its_records() {
     assert_eq!(stored_revisions(&engine).first(), Some(&history[7].applied.revision.next().0));
 }
 
-fn fill(installer: &mut bursar_storage::ledger::Installer, checkpoint: &Checkpoint) {
-    for (number, chunk) in (0..).zip(checkpoint.chunks(0)) {
-        installer.put_chunk(number, chunk.expect("valid sender")).expect("valid chunk");
+fn fill(installer: &mut Installer, checkpoint: &Checkpoint) -> Result<(), InstallError> {
+    let (head, _) = installer.missing_records();
+    for (number, chunk) in (0..).zip(checkpoint.chunks(head)) {
+        installer.put_chunk(number, chunk.expect("valid sender"))?;
     }
-    let (after, _) = installer.missing_records();
-    let records = checkpoint.records(after, usize::MAX).expect("valid sender");
-    installer.put_records(&records.into_iter().map(|record| record.bytes).collect::<Vec<_>>()).expect("valid records");
+    let records = checkpoint.records(head, usize::MAX).expect("valid sender");
+    installer.put_records(&records.into_iter().map(|record| record.bytes).collect::<Vec<_>>())
+}
+
+fn install(checkpoint: &Checkpoint, ledger: &Ledger) -> Result<(), InstallError> {
+    let mut installer = ledger.installer(checkpoint.manifest().clone())?;
+    fill(&mut installer, checkpoint)?;
+    installer.finish().map(drop)
+}
+
+/// The snapshot of a ledger without the first `count` decisions of its history.
+fn snapshot_after(history: &[Decided], count: usize) -> Checkpoint {
+    let (mut sender, _) = Replica::in_memory();
+    with_raised_floor(&mut sender, history, count);
+    sender.ledger.latest_checkpoint().expect("a checkpoint exists")
 }
 
 #[test]
-fn snapshot_is_rejected_if_needed_records_are_deleted() {
+fn only_nodes_below_the_floor_receive_the_base() {
     let history = history(&edits(10));
-    let (mut sender, _) = Replica::in_memory();
-    let floor = with_raised_floor(&mut sender, &history, 6);
-    let checkpoint = sender.ledger.latest_checkpoint().expect("a checkpoint exists");
-    assert_eq!(checkpoint.manifest().floor, floor);
+    let checkpoint = snapshot_after(&history, 6);
+    for own in [0, 5, 6] {
+        let (mut receiver, engine) = Replica::in_memory();
+        receiver.commit(&history[..own]);
+        install(&checkpoint, &receiver.ledger).expect("install");
+        let reopened = Replica::open(Arc::new(engine.crash())).expect("valid ledger");
+        reopened.assert_state_at(last(&history));
+        if own == 6 {
+            assert_eq!(receiver.journal_after(Revision::ZERO), journal_of(&history));
+            continue;
+        }
+        assert_eq!(stored_revisions(&engine).first(), Some(&checkpoint.manifest().floor.next().0));
+        for ledger in [&receiver.ledger, &reopened.ledger] {
+            assert_begins_after(ledger, &history, 6);
+            assert_eq!(ledger.latest_checkpoint().expect("a checkpoint exists").manifest(), checkpoint.manifest());
+        }
+    }
+}
 
-    let (mut outdated, engine) = Replica::in_memory();
-    outdated.commit(&history[..5]);
-    let refused = outdated.ledger.installer(checkpoint.manifest().clone()).expect_err("needed records are deleted");
-    let below_floor = BelowFloor { asked: history[4].applied.revision, floor };
-    assert!(refused == InstallError::BelowFloor(below_floor) && !refused.stops_the_node(), "{refused}");
-    assert_eq!((checkpoint.reaches(below_floor.asked), checkpoint.reaches(floor)), (Err(below_floor), Ok(())));
-    Replica::open(Arc::new(engine)).expect("valid ledger").assert_state_at(&history[4]);
+#[test]
+fn commits_can_pass_the_floor_during_an_install() {
+    let history = history(&edits(10));
+    let checkpoint = snapshot_after(&history, 6);
+    for committed in [4, 8] {
+        let (mut receiver, engine) = Replica::in_memory();
+        let mut installer = receiver.ledger.installer(checkpoint.manifest().clone()).expect("the snapshot is needed");
+        receiver.commit(&history[..committed]);
+        fill(&mut installer, &checkpoint).expect("valid snapshot");
+        installer.finish().expect("install");
+        assert_begins_after(&Replica::open(Arc::new(engine)).expect("valid ledger").ledger, &history, 6);
+    }
+}
 
+#[test]
+fn invalid_base_is_rejected_without_effect() {
+    let history = history(&edits(10));
+    let checkpoint = snapshot_after(&history, 6);
+    let mut manifest = checkpoint.manifest().clone();
+    manifest.base.as_mut().expect("the floor was raised").digest = manifest.digest;
+    let (receiver, _) = Replica::in_memory();
+    let mut installer = receiver.ledger.installer(manifest).expect("the snapshot is needed");
+    fill(&mut installer, &checkpoint).expect("valid chunks and records");
+    let error = installer.finish().expect_err("the digest differs");
+    assert!(error.to_string().starts_with("the snapshot's base was rejected") && !error.stops_the_node(), "{error}");
+    assert_eq!((receiver.ledger.floor(), receiver.ledger.head()), (Revision::ZERO, Revision::ZERO));
+}
+
+#[test]
+fn interrupted_install_of_a_base_is_atomic() {
+    let history = history(&edits(10));
+    let checkpoint = snapshot_after(&history, 6);
     let (mut receiver, engine) = Replica::in_memory();
-    receiver.commit(&history[..6]);
-    let mut installer = receiver.ledger.installer(checkpoint.manifest().clone()).expect("the node has the deleted records");
-    fill(&mut installer, &checkpoint);
-    installer.finish().expect("install");
-    assert_eq!(receiver.ledger.floor(), Revision::ZERO, "the floor of the receiver is unchanged");
-    Replica::open(Arc::new(engine)).expect("valid ledger").assert_state_at(last(&history));
+    receiver.commit(&history[..3]);
+    receiver.checkpoint();
+    let counted = FailingEngine::over(engine.crash());
+    Replica::open(counted.clone()).expect("valid ledger");
+    for nth in 1.. {
+        let disk = engine.crash();
+        let opened =
+            Replica::open(FailingEngine::failing_at(counted.operations() + nth, disk.clone())).expect("opening succeeds");
+        let outcome = install(&checkpoint, &opened.ledger);
+        for left in [disk.crash(), disk.crash_keeping(usize::MAX)] {
+            let recovered = Replica::open(Arc::new(left)).expect("recovery succeeds");
+            let is_old = outcome.is_err() && recovered.ledger.floor() == Revision::ZERO;
+            recovered.assert_state_at(if is_old { &history[2] } else { last(&history) });
+        }
+        if outcome.is_ok() {
+            break;
+        }
+    }
+}
+
+#[test]
+fn history_outlasts_a_raise_and_starts_another_ledger() {
+    let history = history(&edits(10));
+    let (mut replica, _) = Replica::in_memory();
+    let floor = with_raised_floor(&mut replica, &history, 6);
+    let held = replica.ledger.history();
+    replica.ledger.raise_floor(replica.ledger.head()).expect("raise floor");
+    let records = held.records(floor, replica.ledger.head(), usize::MAX).expect("valid journal");
+    assert_eq!(records.into_iter().map(|record| record.bytes).collect::<Vec<_>>(), journal_of(&history[6..]));
+    assert_eq!(held.base_items(1), Ok(Vec::new()));
+    let base = State::import(held.base_items(0).expect("valid base")).expect("a state in one chunk");
+
+    let (restored, engine) = Replica::in_memory();
+    restored.ledger.start_at(&base).expect("write the base");
+    for decided in &history[6..] {
+        restored.ledger.commit(&decided.records, &Applied { position: None, ..decided.applied.clone() }).expect("commit");
+    }
+    assert_begins_after(&restored.ledger, &history, 6);
+    assert_begins_after(&Replica::open(Arc::new(engine)).expect("valid ledger").ledger, &history, 6);
+}
+
+#[cfg(feature = "rocksdb")]
+#[test]
+fn rocksdb_frees_the_space_of_deleted_records() {
+    use bursar_storage::engine::{Profile, RocksEngine};
+
+    let folder = tempfile::tempdir().expect("a temporary directory");
+    let path = folder.path().join("ledger");
+    let size = || -> u64 {
+        let files = std::fs::read_dir(&path).expect("the database").flatten();
+        files.filter(|file| file.path().extension().is_some()).filter_map(|file| Some(file.metadata().ok()?.len())).sum()
+    };
+    let mut replica = Replica::make(Arc::new(RocksEngine::create(&path, Profile::Ledger).expect("create database")));
+    replica.commit(&history(&bulk(100)));
+    replica.checkpoint();
+    let before = size();
+    replica.ledger.raise_floor(replica.ledger.head()).expect("raise floor");
+    drop(replica);
+    assert!(size() < before / 4, "{before} bytes before, {} after", size());
 }
 
 #[test]
@@ -203,10 +302,7 @@ fn raising_the_floor_during_a_read_is_not_damage() {
         let engine = HookedEngine::over(disk);
         let ledger = Replica::open(Arc::<HookedEngine>::clone(&engine)).expect("valid ledger").ledger;
         let raising = ledger.clone();
-        engine.before_scan.once(move || {
-            let checkpoint = raising.latest_checkpoint().expect("a checkpoint exists");
-            raising.raise_floor(checkpoint).expect("raise floor");
-        });
+        engine.before_scan.once(move || raising.raise_floor(raising.head()).expect("raise floor"));
         assert!(read(&ledger));
         assert_ne!(ledger.hash_at(ledger.floor()), Ok(Some(Hash::ZERO)));
     }
@@ -217,7 +313,7 @@ fn missing_base_or_first_record_is_reported() {
     let history = history(&edits(10));
     let (mut replica, engine) = Replica::in_memory();
     with_raised_floor(&mut replica, &history, 6);
-    let base = contents(&engine, Space::Checkpoints).into_iter().next().expect("a generation exists").0;
+    let base = contents(&engine, Space::Checkpoints).pop().expect("the base is the last generation").0.slice(..8);
     let lost = engine.crash_keeping(usize::MAX);
     let mut batch = bursar_storage::engine::Batch::new();
     batch.delete_range(Space::Checkpoints, base.clone(), [&base[..7], &[base[7] + 1]].concat());

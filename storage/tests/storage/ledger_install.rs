@@ -25,7 +25,7 @@ struct Sent {
 /// Sends a checkpoint, and the journal records that the receiver lacks.
 fn send(checkpoint: &Checkpoint, installer: &mut Installer) -> Result<Sent, InstallError> {
     let mut sent = Sent::default();
-    for chunk in checkpoint.chunks(0) {
+    for chunk in checkpoint.chunks(Revision::ZERO) {
         installer.put_chunk(sent.chunks, chunk.expect("valid sender"))?;
         sent.chunks += 1;
     }
@@ -285,7 +285,7 @@ fn refused(corrupt: impl FnOnce(&mut Manifest, &mut Vec<Bytes>, &mut Vec<Bytes>)
     let (_, checkpoint) = sender_of(&history);
     let (receiver, engine) = replica_of(&history[..5]);
     let mut manifest = checkpoint.manifest().clone();
-    let mut chunks: Vec<Bytes> = checkpoint.chunks(0).map(|chunk| chunk.expect("valid sender")).collect();
+    let mut chunks: Vec<Bytes> = checkpoint.chunks(Revision::ZERO).map(|chunk| chunk.expect("valid sender")).collect();
     let mut records = journal_of(&history[5..]);
     corrupt(&mut manifest, &mut chunks, &mut records);
     let attempt = || {

@@ -77,7 +77,7 @@ impl Node<'_> {
         let mut installer = self.replica.ledger.installer(checkpoint.manifest().clone()).expect("the snapshot is needed");
         let (after, _) = installer.missing_records();
         installer.put_records(&sender.journal_after(after)).expect("valid sender");
-        for (number, chunk) in checkpoint.chunks(0).enumerate() {
+        for (number, chunk) in checkpoint.chunks(Revision::ZERO).enumerate() {
             installer.put_chunk(number as u32, chunk.expect("valid sender")).expect("valid sender");
         }
         let (state, applied) = installer.finish().expect("install");

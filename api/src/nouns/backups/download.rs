@@ -10,9 +10,8 @@ use axum::{
     http::{HeaderValue, header},
     response::Response,
 };
-use bursar_backup::{BackupWriter, Header, MissingRecords, PAGE_BYTES, Recipient};
+use bursar_backup::{BackupWriter, Header, Recipient, WriteError};
 use bursar_domain::State;
-use bursar_net::JobLost;
 use bursar_wire::header::REVISION;
 use futures_util::stream::try_unfold;
 use tokio::sync::mpsc;
@@ -21,7 +20,6 @@ use tracing::{info, warn};
 use crate::{
     api::Service,
     authentication::Caller,
-    authority::JournalError,
     failure::Failure,
     response::{HandlerResult, header_value},
     transfers::Direction,
@@ -40,18 +38,14 @@ enum Interruption {
     #[error("the node is shutting down")]
     Shutdown,
     #[error(transparent)]
-    Journal(#[from] JournalError),
-    #[error(transparent)]
-    Missing(#[from] MissingRecords),
-    #[error(transparent)]
-    Lost(#[from] JobLost),
+    Write(#[from] WriteError),
 }
 
 /// Responds with a backup of `state`.
 pub(super) fn respond(service: &Service, caller: Caller, state: &State, recipients: &[Recipient]) -> HandlerResult {
     let description = Header::of(state, &service.program.version, service.now()).ok_or_else(|| Failure::not_founded(state))?;
     let permit = service.transfers.permit(caller.owner(), Direction::Download)?;
-    let writer = BackupWriter::new(&description, &service.cluster_key, recipients);
+    let writer = BackupWriter::new(&description, service.authority.backup_source(), &service.cluster_key, recipients);
     let (parts, receiver) = mpsc::channel(1);
     let (service, cursor) = (service.clone(), description.cursor);
     let recipients = recipients.iter().map(ToString::to_string).collect::<Vec<_>>().join(",");
@@ -91,12 +85,10 @@ async fn send(
     parts: &mpsc::Sender<Part>,
 ) -> Result<(), Interruption> {
     let timeout = service.config.transfer_part_timeout;
-    while let Some((after, upto)) = writer.missing() {
+    while let Some((part, rest)) = writer.next_part(&*service.blocking).await? {
+        writer = rest;
         service.check_again(caller).map_err(|_| Interruption::Refused)?;
-        let records = service.authority.records(after, upto, PAGE_BYTES).await?;
-        let part;
-        (part, writer) = service.blocking.run(move || (writer.write(&records), writer)).await?;
-        parts.send_timeout(Some(part?.into()), timeout).await.map_err(|_| Interruption::NotRead)?;
+        parts.send_timeout(Some(part.into()), timeout).await.map_err(|_| Interruption::NotRead)?;
     }
     parts.send_timeout(None, timeout).await.map_err(|_| Interruption::NotRead)
 }

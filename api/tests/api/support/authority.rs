@@ -11,6 +11,7 @@ use std::{
 
 use async_trait::async_trait;
 use bursar_api::{Authority, BelowFloor, JournalError, StateAtError};
+use bursar_backup::{Source, WriteError};
 use bursar_domain::{
     Actor, AuthorityNodeId, Command, Duty, Hash, LedgerTime, Level, Proposal, Reply, RequestId, Revision, State, Submission,
     authority_node, evolve,
@@ -262,6 +263,13 @@ impl Authority for MemoryAuthority {
         Ok(Arc::new(state))
     }
 
+    fn backup_source(&self) -> Box<dyn Source> {
+        let (ledger, mut base) = (self.ledger.lock().unwrap(), State::default());
+        ledger.journal[..self.floor().0 as usize].iter().for_each(|sealed| evolve(&mut base, sealed));
+        let records = ledger.journal.iter().map(|sealed| sealed.bytes.clone()).collect();
+        Box::new(MemorySource { base, records })
+    }
+
     fn leader(&self) -> Option<AuthorityNodeId> {
         (!self.without_quorum.load(Ordering::SeqCst)).then_some(THIS_NODE)
     }
@@ -323,5 +331,25 @@ impl Authority for MemoryAuthority {
             Some(node) => Err(TransferError::NotAVoter { node }),
             None => Err(TransferError::NoOtherVoter),
         }
+    }
+}
+
+struct MemorySource {
+    base: State,
+    /// All records from the first.
+    records: Vec<Vec<u8>>,
+}
+
+impl Source for MemorySource {
+    fn floor(&self) -> Revision {
+        self.base.revision()
+    }
+
+    fn base_items(&self, page: u32) -> Result<Vec<Vec<u8>>, WriteError> {
+        Ok(self.base.export().filter(|_| page == 0).collect())
+    }
+
+    fn records(&self, after: Revision, upto: Revision, _: usize) -> Result<Vec<Vec<u8>>, WriteError> {
+        Ok(self.records.iter().take(upto.0 as usize).skip(after.0 as usize).cloned().collect())
     }
 }

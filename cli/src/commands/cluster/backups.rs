@@ -107,7 +107,7 @@ impl BackupCommand {
         }
         file.finish()?;
 
-        let report = RecordBackup { revision: revision.clone(), location: location(out), verified_head: None };
+        let report = RecordBackup { revision: revision.clone(), location: location(out), verified_head: None, key_proof: None };
         // A backup of old data must not end the alert for overdue backups.
         let recorded = if self.stale {
             Err("a backup with --stale may have old data".to_owned())

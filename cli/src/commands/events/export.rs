@@ -13,7 +13,7 @@ use bursar_wire::{
 use clap::Args;
 
 use super::{
-    history_deleted,
+    floor_of, history_deleted,
     moment::{Moment, parse_moment},
 };
 use crate::{
@@ -26,7 +26,7 @@ use crate::{
 /// `bursar event export`
 #[derive(Args, Clone, Debug)]
 pub struct Export {
-    /// Start after this event: a cursor, a time (RFC 3339) or an age such as 2h [default: start with the first event]
+    /// Start after this event: a cursor, a time (RFC 3339) or an age such as 2h [default: start with the first retained event]
     #[arg(long, value_name = "CURSOR|TIME|AGE", value_parser = parse_moment)]
     since: Option<Moment>,
     /// Last event: a cursor, a time (RFC 3339) or an age such as 2h [default: the latest event]
@@ -46,7 +46,7 @@ impl Export {
         let latest: Cursor = status.revision.parse().map_err(|_| invalid(format!("revision “{}”", status.revision)))?;
         let from = match &self.since {
             Some(since) => since.cursor(session, latest.epoch).await?,
-            None => Cursor { revision: Revision::ZERO, ..latest },
+            None => Cursor { revision: floor_of(&status), ..latest },
         };
         let to = match &self.until {
             Some(until) => until.cursor(session, latest.epoch).await?,

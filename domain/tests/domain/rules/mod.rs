@@ -19,6 +19,7 @@ mod notation;
 mod operations;
 mod preconditions;
 mod releases;
+mod retention;
 mod servers;
 mod sites;
 mod store_points;
@@ -50,6 +51,7 @@ fn every_event_and_rejection_has_a_case() {
         operations::CASES,
         preconditions::CASES,
         releases::CASES,
+        retention::CASES,
         servers::CASES,
         sites::CASES,
         store_points::CASES,

@@ -170,6 +170,7 @@ fn permissions_are_enforced_for_every_command() {
         ("detection duty", DETECTION),
         ("upgrade duty", Actor::Duty(Duty::Upgrade)),
         ("backup duty", Actor::Duty(Duty::Backup)),
+        ("retention duty", Actor::Duty(Duty::Retention)),
     ];
     let allowed = |command: &str| match command {
         "cluster.found" | "cluster.restore" | "cluster.recover" => vec!["founder"],
@@ -178,6 +179,7 @@ fn permissions_are_enforced_for_every_command() {
         "cluster.report_backup_failure" | "cluster.check_backups" => vec!["backup duty"],
         "cluster.report_certificate" => vec!["server"],
         "cluster.check_certificates" => vec!["node", "another node"],
+        "cluster.apply_retention" => vec!["retention duty"],
         "token.issue" => vec!["founder", "administrator", "user"],
         "token.issue_to_service" => vec!["founder", "administrator"],
         "token.sign_in" => vec!["signing in"],
@@ -188,7 +190,7 @@ fn permissions_are_enforced_for_every_command() {
         "authority_node.admit" => vec!["joiner"],
         "authority_node.announce" => vec!["node"],
         "authority_node.settle" => vec!["duty"],
-        "operation.report" => vec!["duty", "join duty", "detection duty", "upgrade duty", "backup duty"],
+        "operation.report" => vec!["duty", "join duty", "detection duty", "upgrade duty", "backup duty", "retention duty"],
         "upgrade.order" | "upgrade.confirm" | "upgrade.give_up" | "upgrade.complete" => vec!["upgrade duty"],
         "upgrade.resume" | "upgrade.finalize" => vec!["administrator", "upgrade duty"],
         "upgrade.report" => vec!["node"],

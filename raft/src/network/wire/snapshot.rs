@@ -7,6 +7,9 @@
 //! Chunk… Records… Finish      ──>
 //!                             <──     Installed {vote} | Failed {why}
 //! ```
+//!
+//! If the head is below the floor in the manifest, the chunks of the base follow those of the state, and the records begin after
+//! the floor. The floor is 0 below feature level 5, so older nodes never get a base.
 
 use std::borrow::Cow;
 
@@ -25,7 +28,7 @@ pub(crate) enum SenderMessage<'a> {
         #[serde(borrow, with = "serde_bytes")]
         manifest: Cow<'a, [u8]>,
     },
-    /// One chunk of the state.
+    /// One chunk of the state or of the base.
     Chunk {
         /// Chunk number, from 0.
         number: u32,

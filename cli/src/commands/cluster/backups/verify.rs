@@ -2,7 +2,7 @@
 
 use std::{fs::File, io::BufReader, path::PathBuf};
 
-use bursar_backup::{BackupReader, Contents, ReadError, SecretKeys};
+use bursar_backup::{BackupReader, Contents, ReadError, SecretKeys, key_proof};
 use bursar_releases::ProgramMark;
 use bursar_wire::{ClientError, backups::RecordBackup, problem::code};
 use clap::Args;
@@ -36,6 +36,8 @@ pub(super) struct Verify {
 struct Verified {
     cluster: String,
     revision: String,
+    /// The revision after which its events begin.
+    floor: u64,
     taken_at: String,
     version: String,
     level: u16,
@@ -50,11 +52,12 @@ struct Verified {
 impl Verify {
     /// Exit code 1 means that the backup cannot be restored with this key and this program.
     pub(super) async fn run(&self, options: &Options, environment: &mut CommandEnvironment) -> Result<(), Failure> {
-        let Contents { header, state, .. } = self.read()?;
+        let Contents { header, state, cluster_key } = self.read()?;
         let nodes = state.authority_nodes().iter().filter(|node| node.intent.is_present());
         let mut verified = Verified {
             cluster: header.cluster.to_string(),
             revision: header.cursor.to_string(),
+            floor: header.floor.0,
             taken_at: header.taken_at.to_string(),
             version: header.version,
             level: header.level.0,
@@ -66,7 +69,8 @@ impl Verify {
         let mut format = crate::offline_format(options, environment);
         if !self.offline {
             let (revision, verified_head) = (verified.revision.clone(), Some(verified.head.clone()));
-            let report = RecordBackup { revision, location: location(&self.file), verified_head };
+            let key_proof = Some(key_proof(&cluster_key).to_string());
+            let report = RecordBackup { revision, location: location(&self.file), verified_head, key_proof };
             let recorded = match Session::open_for(NeededNodes::Quorum, options, environment).await {
                 Ok(session) => {
                     format = session.format;
@@ -115,6 +119,7 @@ fn details(verified: Verified) -> Vec<(&'static str, String)> {
     vec![
         ("cluster", verified.cluster),
         ("revision", verified.revision),
+        ("events", format!("from revision {}", verified.floor + 1)),
         ("taken", format!("{} by version {}, at level {}", verified.taken_at, verified.version, verified.level)),
         ("last hash", verified.head),
         ("digest", verified.digest),

@@ -1,0 +1,51 @@
+//! The retention policy of the cluster.
+
+use axum::extract::State;
+use bursar_domain::{self as domain, Cursor};
+use bursar_wire::{
+    query::ReadQuery,
+    retention::{Retention, SetRetention},
+};
+use utoipa_axum::{router::OpenApiRouter, routes};
+
+use crate::{
+    api::Service,
+    failure::Failure,
+    mutation::Mutation,
+    mutation_handler::{MutationResult, OutcomeSource},
+    resource::ReadRequest,
+    response::{self, HandlerResult, Representation},
+};
+
+pub(super) fn routes() -> OpenApiRouter<Service> {
+    OpenApiRouter::new().routes(routes!(read, set))
+}
+
+/// Get the retention policy, and the start of the retained history.
+#[utoipa::path(get, path = "/api/v1/cluster/retention", tag = "cluster", operation_id = "read_retention", params(ReadQuery),
+    security(("token" = ["cluster.read"])),
+    responses((status = 200, description = "The policy and the floor.", body = Retention)))]
+async fn read(read_request: ReadRequest<ReadQuery>) -> HandlerResult {
+    read_request.shown(|view| show(view)).await
+}
+
+/// Replace the retention policy.
+///
+/// Events beyond its limits are deleted within seconds. This cannot be undone.
+#[utoipa::path(put, path = "/api/v1/cluster/retention", tag = "cluster", operation_id = "set_retention",
+    request_body = SetRetention,
+    security(("token" = ["cluster.retention.edit"])),
+    responses((status = 200, description = "The new policy.", body = Retention)))]
+async fn set(State(service): State<Service>, mutation: Mutation<SetRetention>) -> HandlerResult {
+    let MutationResult { outcome, source, state } = service.submit_or_dry_run(mutation.call, mutation.body.command()).await?;
+    match (outcome, source) {
+        (Ok(_), OutcomeSource::Decided | OutcomeSource::Repeated) => Ok(response::updated(&state, show(&state)?)),
+        (outcome, source) => service.respond(MutationResult { outcome, source, state }),
+    }
+}
+
+fn show(state: &domain::State) -> Result<Representation, Failure> {
+    let cluster = state.cluster().ok_or_else(|| Failure::not_founded(state))?;
+    let changed = Cursor { epoch: state.epoch(), revision: cluster.changed.revision };
+    Ok(Representation { body: response::encode(&Retention::of(state, cluster)), changed })
+}
