@@ -1,9 +1,18 @@
-//! Structured logs on standard error.
+//! Structured logs on standard error. The most recent lines also stay in memory, for support bundles.
+
+mod recent;
 
 use std::io::{self, Write};
 
 use bursar_domain::text::escape_control;
+use tracing::Level;
 use tracing_subscriber::{EnvFilter, fmt, prelude::*};
+
+use recent::RecentLines;
+pub use recent::{LINE_BYTES_MAX, RECENT_BYTES_MAX};
+
+/// The subscriber belongs to the process, and so do its lines. Only logging a line takes the lock.
+static RECENT: RecentLines = RecentLines::new();
 
 /// Format of log lines.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, clap::ValueEnum)]
@@ -19,13 +28,22 @@ pub enum LogFormat {
 pub fn start(format: LogFormat) {
     let filter = EnvFilter::try_from_env("BURSAR_LOG").unwrap_or_else(|_| EnvFilter::new("info,openraft=error"));
     let registry = tracing_subscriber::registry().with(filter);
+    // The debug output of libraries may contain the data of requests, so it stays out of support bundles.
     match format {
         LogFormat::Text => {
-            let lines = fmt::layer().with_writer(|| OneLine(io::stderr()));
-            registry.with(lines.with_ansi(false)).init();
+            let writer = (|| OneLine(&RECENT)).with_max_level(Level::INFO).and(|| OneLine(io::stderr()));
+            registry.with(fmt::layer().with_writer(writer).with_ansi(false)).init();
         }
-        LogFormat::Json => registry.with(fmt::layer().with_writer(io::stderr).json()).init(),
+        LogFormat::Json => {
+            let writer = (|| &RECENT).with_max_level(Level::INFO).and(io::stderr);
+            registry.with(fmt::layer().with_writer(writer).json()).init();
+        }
     }
+}
+
+/// The most recent lines of this process from the level `info` up, oldest first.
+pub(crate) fn recent_lines() -> Vec<String> {
+    RECENT.lines()
 }
 
 /// Writes each event as one line, so that names and errors from other machines cannot forge log lines. The subscriber writes an

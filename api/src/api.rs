@@ -38,6 +38,7 @@ use crate::{
     resource::View,
     route_permissions::RoutePermissions,
     session::Sessions,
+    support_bundle::Diagnostics,
     transfers::Transfers,
     visibility::Visibility,
 };
@@ -47,6 +48,7 @@ pub struct Api {
     pub authority: Arc<dyn Authority>,
     pub fleet: Arc<dyn Fleet>,
     pub release_files: Arc<dyn ReleaseFiles>,
+    pub diagnostics: Arc<dyn Diagnostics>,
     /// The running program.
     pub program: ProgramFacts,
     pub clock: Arc<dyn WallClock>,

@@ -42,6 +42,7 @@ mod secrets;
 mod serve;
 mod session;
 mod sign_in_delays;
+mod support_bundle;
 mod transfers;
 mod visibility;
 
@@ -57,3 +58,4 @@ pub use openapi::openapi;
 pub use release_files::{ReleaseFileError, ReleaseFiles};
 pub use router::{Routers, router, routers};
 pub use serve::serve;
+pub use support_bundle::Diagnostics;

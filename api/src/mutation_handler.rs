@@ -14,7 +14,7 @@ use crate::{
     failure::Failure,
     mutation::Call,
     resource::{Resource, View},
-    response::{self, HandlerResult},
+    response::{self, HandlerResult, Representation},
     visibility::{Attempt, can_see},
 };
 
@@ -66,6 +66,20 @@ impl Service {
     pub(crate) async fn change(&self, call: Call, command: Command) -> HandlerResult {
         let mutation_result = self.submit_or_dry_run(call, command).await?;
         self.respond(mutation_result)
+    }
+
+    /// Like [`change`](Self::change), for settings of the cluster, which are no object of their own. `show` represents them.
+    pub(crate) async fn change_settings(
+        &self,
+        call: Call,
+        command: Command,
+        show: fn(&State) -> Result<Representation, Failure>,
+    ) -> HandlerResult {
+        let MutationResult { outcome, source, state } = self.submit_or_dry_run(call, command).await?;
+        match (outcome, source) {
+            (Ok(_), OutcomeSource::Decided | OutcomeSource::Repeated) => Ok(response::updated(&state, show(&state)?)),
+            (outcome, source) => self.respond(MutationResult { outcome, source, state }),
+        }
     }
 
     /// Computes a command from the current version of an object and submits it. If the object has changed in the meantime, this

@@ -20,6 +20,7 @@ use crate::{
     parsing::abridged,
     response::header_value,
     route_permissions::RoutePermissions,
+    support_bundle,
 };
 
 /// The HTTP services of a node, which share their limits.
@@ -68,7 +69,7 @@ pub(crate) struct Routes {
 }
 
 pub(crate) fn documented() -> Routes {
-    let guarded = nouns::routes().merge(nouns::status::routes()).merge(events::routes());
+    let guarded = nouns::routes().merge(nouns::status::routes()).merge(events::routes()).merge(support_bundle::routes());
     let open = OpenApiRouter::new()
         .merge(nouns::tokens::open_routes())
         .merge(nouns::status::open_routes())

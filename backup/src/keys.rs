@@ -28,6 +28,8 @@ pub enum KeyError {
     InvalidPublic,
     #[error("this is a public key: use the file with the secret key, which begins with AGE-SECRET-KEY-1")]
     PublicInsteadOfSecret,
+    #[error("this is a backup or another encrypted file: use the file with the secret key, which begins with AGE-SECRET-KEY-1")]
+    BackupInsteadOfSecret,
     #[error("this is not a complete X25519 secret key: it must begin with AGE-SECRET-KEY-1 and have 74 characters")]
     InvalidSecret,
 }

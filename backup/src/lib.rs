@@ -10,14 +10,16 @@
 //! The header has the hash of the last record and the digest of the state on the running node. A reader rebuilds the state from the
 //! base and the records, and compares both, so every read of a backup also verifies it.
 //!
-//! Both directions are streamed. This crate opens no files.
+//! Both directions are streamed. This crate opens no backup files.
 
 mod header;
+mod key_file;
 mod keys;
 mod reader;
 mod writer;
 
 pub use header::Header;
+pub use key_file::mistaken_key_file;
 pub use keys::{KeyError, Recipient, SecretKeys, key_proof};
 pub use reader::{BackupReader, Contents, ReadError};
 pub use writer::{BackupWriter, Source, WriteError};

@@ -15,7 +15,7 @@ use zeroize::Zeroizing;
 use crate::{FRAME_BYTES_MAX, Header, ITEM_BYTES_MAX, MAGIC, PAGE_BYTES, SecretKeys, header::FORMAT};
 
 /// The start of every encrypted file.
-const AGE_MAGIC: &[u8] = b"age-encryption.org/";
+pub(crate) const AGE_MAGIC: &[u8] = b"age-encryption.org/";
 
 /// Why a backup cannot be used.
 #[derive(Debug, thiserror::Error)]

@@ -27,6 +27,7 @@ mod session;
 mod settings;
 mod sizes;
 mod status;
+mod support_bundle;
 
 use std::{path::PathBuf, process::ExitCode};
 
@@ -45,6 +46,7 @@ use options::{Options, WithOptions};
 use session::{NeededNodes, Session};
 use settings::{Settings, TokenSource};
 use status::StatusCommand;
+use support_bundle::SupportBundle;
 
 /// Commands that use the HTTP API.
 #[derive(Subcommand, Clone, Debug)]
@@ -53,6 +55,8 @@ pub enum Command {
     Status(StatusCommand),
     /// Check cluster health: exit code 10 if the cluster is unhealthy or an unacknowledged critical alert is firing
     Health(Options),
+    /// Collect status, settings, logs and recent events of all reachable nodes in an archive for support, without secrets
+    SupportBundle(SupportBundle),
     /// Log in and save credentials
     Login(Login),
     /// Log out: end the session of the context, and remove its token
@@ -227,6 +231,7 @@ async fn execute(
             status::watch(&mut Session::open(&options, environment)?, interval).await
         }
         Command::Health(options) => status::health(&mut Session::open(&options, environment)?).await,
+        Command::SupportBundle(bundle) => bundle.run(environment).await,
         Command::Login(login) => login::login(login, environment).await,
         Command::Logout(logout) => login::logout(logout, environment).await,
         Command::Context(WithOptions { options, command }) => login::contexts(&options, command, environment),

@@ -30,6 +30,14 @@ pub(crate) fn are_reached_directly<'a>(urls: &[NodeUrl], addresses: impl IntoIte
     members.any(|address| urls.iter().any(|url| *url.address() == address))
 }
 
+/// The URL of a member for a client with these URLs, or why the client must not contact it.
+pub(crate) fn of_member(urls: &[NodeUrl], is_secure: bool, address: &str) -> Result<NodeUrl, &'static str> {
+    let url = NodeUrl::new(is_secure, address.parse().map_err(|_| "invalid address")?);
+    // If `--allow-cleartext-token` has allowed an unencrypted connection to one node, it is allowed for all members.
+    let is_allowed = is_safe_for_token(&url) || !urls.iter().all(is_safe_for_token);
+    if is_allowed { Ok(url) } else { Err("not probed: the token would be sent unencrypted") }
+}
+
 /// Whether a token can be sent to this URL safely: over TLS, or within this machine.
 pub(crate) fn is_safe_for_token(url: &NodeUrl) -> bool {
     url.is_secure() || url.address().is_loopback()

@@ -23,7 +23,7 @@ pub(crate) struct NewFile {
 impl NewFile {
     /// `replaces` is whether an existing file may be replaced.
     pub fn create(path: &Path, replaces: bool) -> Result<Self, Failure> {
-        check_free(path, replaces)?;
+        check_target(path, replaces)?;
         let Some(name) = path.file_name() else {
             return Err(Failure::usage(format!("{} is not the name of a file.", path.display()), Next::Help));
         };
@@ -40,6 +40,12 @@ impl NewFile {
         Ok(Self { path: path.to_owned(), temporary, file, replaces, is_complete: false })
     }
 
+    /// Like [`create`](Self::create), for a command that has no `--force`.
+    pub fn create_new(path: &Path) -> Result<Self, Failure> {
+        check_free(path, false).map_err(|failure| failure.with_hint("Choose another file."))?;
+        Self::create(path, false)
+    }
+
     pub fn write(&mut self, bytes: &[u8]) -> Result<(), Failure> {
         self.file.write_all(bytes).map_err(|error| Failure::file("write", &self.temporary, &error))
     }
@@ -47,7 +53,7 @@ impl NewFile {
     /// Gives the file its name, durably.
     pub fn finish(mut self) -> Result<(), Failure> {
         // Another program may have created the file meanwhile.
-        check_free(&self.path, self.replaces)?;
+        check_target(&self.path, self.replaces)?;
         let mut complete = || -> io::Result<()> {
             self.file.flush()?;
             self.file.get_ref().sync_all()?;
@@ -61,19 +67,24 @@ impl NewFile {
     }
 }
 
-/// Fails if the path exists, unless it is a regular file that may be replaced.
-fn check_free(path: &Path, replaces: bool) -> Result<(), Failure> {
-    let (shown, quoted) = (path.display(), quoted_path(path));
-    match fs::symlink_metadata(path) {
-        Ok(metadata) if !metadata.is_file() => {
-            Err(Failure::usage(format!("{shown} exists and is not a regular file."), format!("ls -ld {quoted}")))
-        }
-        Ok(_) if !replaces => {
-            Err(Failure::usage(format!("{shown} already exists."), format!("ls -l {quoted}"))
-                .with_hint("Set --force to replace it."))
-        }
-        _ => Ok(()),
+/// Fails if the path exists, unless it may be replaced.
+pub(crate) fn check_free(path: &Path, replaces: bool) -> Result<(), Failure> {
+    if !replaces && path.symlink_metadata().is_ok() { Err(exists_already(path)) } else { Ok(()) }
+}
+
+/// The failure for a file that only `--force` replaces.
+pub(crate) fn exists_already(path: &Path) -> Failure {
+    Failure::usage(format!("{} already exists.", path.display()), format!("ls -l {}", quoted_path(path)))
+        .with_hint("Choose another file, or replace it with --force.")
+}
+
+/// Like [`check_free`]. A rename must never replace a device, a directory or a link.
+fn check_target(path: &Path, replaces: bool) -> Result<(), Failure> {
+    if path.symlink_metadata().is_ok_and(|metadata| !metadata.is_file()) {
+        let message = format!("{} exists and is not a regular file.", path.display());
+        return Err(Failure::usage(message, format!("ls -ld {}", quoted_path(path))));
     }
+    check_free(path, replaces)
 }
 
 impl Drop for NewFile {

@@ -13,6 +13,8 @@ mod backup_history;
 mod corpus;
 #[path = "../tests/common/device_history.rs"]
 mod device_history;
+#[path = "../tests/common/finalization_history.rs"]
+mod finalization_history;
 #[path = "../tests/common/free_space.rs"]
 mod free_space;
 #[path = "../tests/common/release_history.rs"]
@@ -31,7 +33,7 @@ use std::{fs, io, path::Path};
 
 use bursar_domain::{Actor, Command, Hash, Proposal, RequestId, Submission, Timestamp};
 use bursar_testing::Ledger;
-use corpus::{BACKUPS, DEVICES, FREE_SPACE, RELEASES, RETENTION, UPGRADES, USERS, folder, joined, summary};
+use corpus::{BACKUPS, DEVICES, FINALIZATION, FREE_SPACE, RELEASES, RETENTION, UPGRADES, USERS, folder, joined, summary};
 
 /// The time before the first command of a history.
 const BEGINNING: Timestamp = Timestamp(1_760_000_000_000);
@@ -52,6 +54,7 @@ fn main() -> io::Result<()> {
         (DEVICES, HOUR_MS, device_history::commands()),
         (BACKUPS, SECOND_MS, backup_history::commands()),
         (RETENTION, HOUR_MS, retention_history::commands()),
+        (FINALIZATION, SECOND_MS, finalization_history::commands()),
     ];
     for ([proposed, journal, led_to], step_ms, commands) in histories {
         if [proposed, journal, led_to].iter().all(|file| !folder.join(file).exists()) {

@@ -10,7 +10,7 @@
 //! A background task of the leader orders one machine after another to switch. The order of the machines, and when the next one
 //! may follow, is planned in [`crate::plan::upgrade`]. Machines can be added, replaced and removed at any time. A machine that
 //! runs another version than the others takes the upgrade from `Installed` back to `Installing`. Finalising raises the feature
-//! level, after which the former version cannot be used any more.
+//! level, after which the former version cannot be used any more. From feature level 5 on, it needs a backup: see [`BackupGate`].
 //!
 //! A machine announces its version after each start, and acts on its [`Step`]:
 //!
@@ -22,6 +22,7 @@
 //!
 //! A machine that was installed again with the former version after it was `Done` begins anew.
 
+mod backup;
 mod checks;
 mod display;
 mod fleet;
@@ -33,9 +34,11 @@ mod turn;
 use serde::{Deserialize, Serialize};
 
 use crate::{
+    cursor::{Cursor, Revision},
     device::App,
     encoding::{Encoded, Kind},
     hash::Hash,
+    level::Level,
     nouns::{AuthorityNodeId, DeviceId, ObjectRef, ReleaseId, ServerId, UpgradeId},
     rejection::Blocker,
     state::{Stamp, State, advance_past},
@@ -45,6 +48,7 @@ use crate::{
     version::Version,
 };
 
+pub use backup::{BackupGate, awaits_backup};
 pub use checks::{Check, Finding, Limit, findings};
 pub use fleet::{announced_version, can_switch, current, is_on_probation, machines, members, missed_upgrade, runs, version_of};
 pub(crate) use {
@@ -84,6 +88,12 @@ pub struct Upgrade {
     pub last_switch: Option<Timestamp>,
     /// Since when all machines run the release.
     pub installed_at: Option<Timestamp>,
+    /// The revision of `installed_at`. From feature level 5 on.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub installed_revision: Option<Revision>,
+    /// The record of the request to finalize it after a backup. A pause cancels the request. From feature level 5 on.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub finalization_requested: Option<Cursor>,
     /// The time and actor of the start.
     pub created: Stamp,
     /// The time and actor of the last change.
@@ -110,8 +120,8 @@ pub enum Pause {
     Requested,
     /// A machine could not switch. The upgrade continues by itself if the machine is excluded, removed or replaced, or recovers.
     Failed(Machine),
-    /// The leader could not finalize it at the chosen time, because a machine does not support the feature level of the release.
-    /// It is finalized as soon as that is possible.
+    /// The leader could not finalize it at the chosen time, because a machine does not support the feature level of the release,
+    /// or a backup is missing. It is finalized as soon as that is possible.
     NotFinalized,
 }
 
@@ -348,7 +358,7 @@ pub enum Command {
         exclude: Vec<(ServerId, String)>,
         observed: Observed,
         /// The revision that the plan is based on.
-        plan: crate::Revision,
+        plan: Revision,
     },
     /// Record that the actor has tried to start an upgrade within the waiting period. A rejected command has no events.
     RecordRefusal { release: ReleaseId },
@@ -359,7 +369,7 @@ pub enum Command {
     Resume { upgrade: UpgradeId },
     /// Return to the former version.
     Abort { upgrade: UpgradeId },
-    /// Raise the feature level and run the migrations.
+    /// Raise the feature level and run the migrations. With scheduled backups, the leader does that after a new backup.
     Finalize { upgrade: UpgradeId },
     /// Leave a storage server out.
     Exclude {
@@ -438,6 +448,10 @@ pub enum Event {
         upgrade: UpgradeId,
         phase: Phase,
     },
+    /// The leader is to take and verify a backup, and then to finalize it. This ends a pause.
+    FinalizationRequested {
+        upgrade: UpgradeId,
+    },
 }
 
 pub(crate) fn evolve(state: &mut State, event: &Event, stamp: Stamp) {
@@ -456,6 +470,8 @@ pub(crate) fn evolve(state: &mut State, event: &Event, stamp: Stamp) {
                 machines: Vec::new(),
                 last_switch: None,
                 installed_at: None,
+                installed_revision: None,
+                finalization_requested: None,
                 created: stamp,
                 changed: stamp,
             });
@@ -470,7 +486,9 @@ pub(crate) fn evolve(state: &mut State, event: &Event, stamp: Stamp) {
                 Err(index) => upgrade.machines.insert(index, status),
             }
         }),
-        Event::Paused { upgrade, cause } => change(state, *upgrade, stamp, |upgrade| upgrade.paused = Some(*cause)),
+        Event::Paused { upgrade, cause } => change(state, *upgrade, stamp, |upgrade| {
+            (upgrade.paused, upgrade.finalization_requested) = (Some(*cause), None);
+        }),
         Event::Resumed { upgrade } => {
             let before: &State = state;
             let retried = before.upgrades().get(*upgrade).map(|upgrade| upgrade.retried_machines(before, stamp.at));
@@ -485,14 +503,15 @@ pub(crate) fn evolve(state: &mut State, event: &Event, stamp: Stamp) {
         Event::Reached { upgrade, phase } => {
             let before: &State = state;
             let recalled = before.upgrades().get(*upgrade).map(|upgrade| upgrade.recalled_machines(before, stamp.at));
+            let revision = (before.level() >= Level::FIFTH).then_some(stamp.revision);
             change(state, *upgrade, stamp, |upgrade| {
-                upgrade.phase = *phase;
+                (upgrade.phase, upgrade.finalization_requested) = (*phase, None);
                 match phase {
                     Phase::Installing => {
-                        upgrade.installed_at = None;
+                        (upgrade.installed_at, upgrade.installed_revision) = (None, None);
                         upgrade.paused = upgrade.paused.filter(|cause| *cause != Pause::NotFinalized);
                     }
-                    Phase::Installed => upgrade.installed_at = Some(stamp.at),
+                    Phase::Installed => (upgrade.installed_at, upgrade.installed_revision) = (Some(stamp.at), revision),
                     Phase::Reverting => {
                         upgrade.paused = None;
                         upgrade.machines = recalled.unwrap_or_default();
@@ -500,6 +519,10 @@ pub(crate) fn evolve(state: &mut State, event: &Event, stamp: Stamp) {
                     Phase::Finalized | Phase::Reverted => upgrade.paused = None,
                 }
             });
+        }
+        Event::FinalizationRequested { upgrade } => {
+            let request = Cursor { epoch: state.epoch(), revision: stamp.revision };
+            change(state, *upgrade, stamp, |upgrade| (upgrade.paused, upgrade.finalization_requested) = (None, Some(request)));
         }
     }
 }

@@ -56,6 +56,7 @@ impl RecoveryError {
             | Self::Storage(_)
             | Self::Rejected(_)
             | Self::NoNode(_)
+            | Self::NodeRuns { .. }
             | Self::NoMember(_) => Advice::next(help),
         }
     }

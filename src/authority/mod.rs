@@ -2,12 +2,14 @@
 
 mod admission;
 mod advice;
+mod backup_verifier;
 mod certificates;
 mod cluster_init;
 mod commands;
 mod config;
 #[cfg(test)]
 mod corpus;
+mod diagnostics;
 mod directory;
 mod first_start;
 mod identity;

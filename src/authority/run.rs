@@ -21,6 +21,7 @@ use super::{
     certificates::{Renewal, advertised_names, check_certificates, issuer},
     cluster_init::facts,
     config::{Advertised, Config},
+    diagnostics::NodeDiagnostics,
     directory::{DataDirectory, DirectoryError},
     first_start::finish_initialisation,
     identity::Identity,
@@ -211,7 +212,8 @@ pub async fn run_watched(
     ports.spawn(serve_named("authority nodes", peer_server));
     ports.spawn(serve_named("storage servers", control_server));
     let files = releases.clone();
-    let routers = routers(world, &cluster_key, node.clone(), (servers, files), shutdown.clone());
+    let diagnostics = NodeDiagnostics::new(world, root, &config, &upgrades);
+    let routers = routers(world, &cluster_key, node.clone(), (servers, files), diagnostics, shutdown.clone());
     let acceptor: Option<Arc<dyn Acceptor>> = if config.plain_http_on_loopback { None } else { Some(credentials.api_acceptor()) };
     let serve_http = |listener, connections, router| {
         let limits = ServeLimits { connections, ..ServeLimits::default() };
@@ -375,12 +377,14 @@ fn routers(
     cluster_key: &ClusterKey,
     node: Node,
     (servers, releases): (StorageServers, ReleaseStore),
+    diagnostics: NodeDiagnostics,
     shutdown: Shutdown,
 ) -> Routers {
     bursar_api::routers(Api {
         authority: Arc::new(node),
         fleet: Arc::new(servers),
         release_files: Arc::new(releases),
+        diagnostics: Arc::new(diagnostics),
         program: world.program.clone(),
         clock: Arc::clone(&world.clock),
         entropy: Arc::clone(&world.entropy),

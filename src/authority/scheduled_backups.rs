@@ -3,16 +3,18 @@
 use std::{convert::Infallible, path::PathBuf, sync::Arc, time::Duration};
 
 use bursar_api::Authority;
-use bursar_backup::{BackupWriter, Header, KeyError, Recipient, WriteError};
+use bursar_backup::{BackupWriter, Header, KeyError, ReadError, Recipient, WriteError};
 use bursar_domain::{
     Actor, Duty, ObjectRef, State,
     cluster::{Command, backups::Settings},
+    upgrade::awaits_backup,
 };
 use bursar_net::{ClusterKey, FileError, Files, JobLost};
 use bursar_raft::{Node, internal_submission};
 use tokio::time::{Instant, sleep};
 use tracing::{debug, info, warn};
 
+use super::backup_verifier::BackupVerifier;
 use crate::World;
 
 const CHECK_INTERVAL: Duration = Duration::from_secs(1);
@@ -37,6 +39,8 @@ enum BackupError {
     Recipient(#[from] KeyError),
     #[error(transparent)]
     Write(#[from] WriteError),
+    #[error("the new file failed its verification: {0}")]
+    Verification(#[from] ReadError),
     #[error(transparent)]
     Lost(#[from] JobLost),
 }
@@ -71,7 +75,9 @@ impl ScheduledBackups<'_> {
             sleep(CHECK_INTERVAL).await;
             let state = self.node.latest();
             let Some(backups) = state.cluster().map(|cluster| &cluster.backups) else { continue };
-            let Some(directory) = backups.due_directory(self.node.time().ledger) else { continue };
+            let verified = awaits_backup(&state);
+            let for_upgrade = backups.settings.directory.as_ref().filter(|_| verified);
+            let Some(directory) = for_upgrade.or(backups.due_directory(self.node.time().ledger)) else { continue };
             if retry.as_ref().is_some_and(|(settings, at)| *settings == backups.settings && Instant::now() < *at) {
                 continue;
             }
@@ -82,9 +88,7 @@ impl ScheduledBackups<'_> {
                     let location = format!("{} on {node}", file.display());
                     // With other settings, such as new recipients, another backup is due.
                     self.node.latest().cluster().is_some_and(|cluster| cluster.backups.settings == backups.settings)
-                        && self
-                            .submit(node.into(), Command::RecordBackup { cursor: state.cursor(), location, verified: false })
-                            .await
+                        && self.submit(node.into(), Command::RecordBackup { cursor: state.cursor(), location, verified }).await
                 }
                 Err(error) => {
                     warn!(%directory, %error, "scheduled backup failed");
@@ -96,9 +100,12 @@ impl ScheduledBackups<'_> {
         }
     }
 
-    /// Writes a backup of `state` into a directory, deletes the oldest ones there, and returns its path.
+    /// Writes a backup of `state` into a directory, deletes the oldest ones there, and returns its path. Verifies it if
+    /// an upgrade waits for that.
     async fn take(&self, state: &State, settings: &Settings, directory: PathBuf) -> Result<PathBuf, BackupError> {
-        let recipients: Vec<Recipient> = settings.recipients.iter().map(|key| key.as_str().parse()).collect::<Result<_, _>>()?;
+        let mut recipients: Vec<Recipient> =
+            settings.recipients.iter().map(|key| key.as_str().parse()).collect::<Result<_, _>>()?;
+        let verifier = awaits_backup(state).then(|| BackupVerifier::add_to(&mut recipients, self.world.program.supported));
         let header = Header::of(state, &self.world.program.version, self.node.time().ledger).expect("a cluster has the settings");
         // Before anything can wait, so that the floor does not pass `state`.
         let source = self.node.backup_source();
@@ -110,7 +117,7 @@ impl ScheduledBackups<'_> {
         let partial_prefix = format!(".bursar-{}-{}-", header.cluster, self.node.id().0);
         let partial = directory.join(format!("{partial_prefix}{}.partial", header.taken_at.0));
         let writer = BackupWriter::new(&header, source, self.cluster_key, &recipients);
-        if let Err(error) = self.write(writer, partial.clone()).await {
+        if let Err(error) = self.write(writer, partial.clone(), verifier).await {
             // It only takes up space, which may be the cause.
             let _ = self.on_disk(move |files| files.remove(&partial)).await;
             return Err(error);
@@ -133,14 +140,15 @@ impl ScheduledBackups<'_> {
         .await
     }
 
-    async fn write(&self, mut writer: BackupWriter, path: PathBuf) -> Result<(), BackupError> {
+    async fn write(&self, mut writer: BackupWriter, path: PathBuf, verifier: Option<BackupVerifier>) -> Result<(), BackupError> {
         let mut offset = 0;
         while let Some((part, rest)) = writer.next_part(&*self.world.blocking).await? {
             writer = rest;
             let path = path.clone();
             offset = self.on_disk(move |files| files.append(&path, offset, &part).map(|()| offset + part.len() as u64)).await?;
         }
-        Ok(())
+        let Some(verifier) = verifier else { return Ok(()) };
+        Ok(self.on_disk(move |files| Ok(verifier.verify(files, &path))).await??)
     }
 
     /// Runs file operations on a thread of their own: the directory may be on a network file system that hangs.

@@ -8,14 +8,14 @@ use std::{
     path::Path,
 };
 
-use bursar_domain::Version;
+use bursar_domain::{Version, upgrade::Check};
 use bursar_net::shell::quoted;
 use bursar_net::{DiskFiles, Files};
 use bursar_releases::RehearsalRelease;
 use bursar_wire::{
     Credentials,
     client::{Client, ClientError},
-    cluster::Member,
+    cluster::{AgreedLevel, Member},
     query::ListQuery,
     releases::Release,
     upgrades::{UpgradePhase, UpgradeSummary},
@@ -31,6 +31,7 @@ const MANIFEST: &str = "manifest.json";
 const SIGNATURE: &str = "manifest.json.minisig";
 /// The last rehearsal may have been a moment ago.
 const ACCEPTED: &str = "waiting_period=This is a rehearsal.";
+const WITHOUT_BACKUP: &str = "backup=This is a demo.";
 
 /// Upgrades the demo in a directory, and shows the progress until the upgrade can be finalized. Continues an interrupted rehearsal.
 pub async fn rehearse_upgrade(folder: &Path) -> Result<(), DemoError> {
@@ -48,7 +49,11 @@ pub async fn rehearse_upgrade(folder: &Path) -> Result<(), DemoError> {
     let removed = remove_directory(&release);
     added?;
     removed?;
-    operator.run(&["upgrade", "start", &version, "--yes", "--accept", ACCEPTED, "--watch"]).await?;
+    let mut start = vec!["upgrade", "start", &version, "--yes", "--accept", ACCEPTED, "--watch"];
+    if client.get("cluster/level", &()).await?.json::<AgreedLevel>()?.level >= Check::Backup.level().0 {
+        start.extend(["--accept", WITHOUT_BACKUP]);
+    }
+    operator.run(&start).await?;
     operator.show_next(&client).await
 }
 

@@ -21,6 +21,7 @@ use std::{path::Path, process::ExitCode};
 
 use bursar_agent as agent;
 use bursar_net::FileError;
+use tokio::time::{Instant, timeout_at};
 
 use crate::{
     World, arguments,
@@ -54,13 +55,23 @@ pub async fn run(world: &World, options: arguments::Doctor) -> ExitCode {
     if report.is_healthy() { ExitCode::SUCCESS } else { ExitCode::from(UNHEALTHY) }
 }
 
+/// The report of `bursar doctor --json` about the node of this process. At the deadline, it has the findings so far.
+pub(crate) async fn examine_own_node(world: &World, directory: &Path, deadline: Instant) -> serde_json::Value {
+    let mut report = Report::new(directory.to_owned(), false);
+    if timeout_at(deadline, running::examine(world, directory, &mut report)).await.is_err() {
+        report.add(Finding::bad("doctor", "the checks timed out. Check the disk of the node, and its advertised API address"));
+    }
+    // The only error is a path that is not UTF-8.
+    serde_json::to_value(&report).unwrap_or_else(|error| error.to_string().into())
+}
+
 async fn authority_node(world: &World, directory: &Path, report: &mut Report) {
     match DataDirectory::examine(world, directory) {
         Ok(opened) => {
             report.add_root_owned(world, directory);
             stopped::examine(&opened, report);
         }
-        Err(DirectoryError::File(FileError::Locked { .. })) => running::examine(directory, report).await,
+        Err(DirectoryError::File(FileError::Locked { .. })) => running::examine(world, directory, report).await,
         Err(DirectoryError::NotInitialised(_)) => report.add(Finding::bad("identity", LOST_IDENTITY)),
         Err(error) => report.add(Finding::bad("data directory", error.to_string())),
     }

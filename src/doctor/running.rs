@@ -2,46 +2,50 @@
 
 use std::{path::Path, sync::Arc, time::Duration};
 
-use bursar_net::{DiskFiles, Files, SystemClock, read_settings};
+use bursar_net::read_settings;
 use bursar_wire::{
-    client::{Client, ClientConfig, ClientError, ClientParts, Trust},
+    client::{Client, ClientConfig, ClientParts, NodeUrl, Trust},
     status::Readiness,
 };
 
 use super::report::{Finding, Report};
-use crate::authority::{CA_FILE, Config};
+use crate::{
+    World,
+    authority::{CA_FILE, Config},
+};
 
 /// Timeout of a request.
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(5);
 const CERTIFICATE_BYTES_MAX: usize = 64 * 1024;
 
-/// Queries the node's health checks.
-pub async fn examine(directory: &Path, report: &mut Report) {
+/// Queries the node's health checks. The node also runs this itself, so it must not block.
+pub async fn examine(world: &World, directory: &Path, report: &mut Report) {
     report.add(Finding::sound("data directory", "in use by the running node; stop the node to check its files"));
-    let config = match read_settings::<Config>(&DiskFiles, directory) {
-        Ok(config) => config,
-        Err(error) => return report.add(Finding::bad("settings", error.to_string())),
+    let (reading, root) = (world.clone(), directory.to_owned());
+    let client = match world.blocking.run(move || client(&reading, &root)).await {
+        Ok(Ok(client)) => client,
+        Ok(Err(finding)) => return report.add(finding),
+        Err(lost) => return report.add(Finding::bad("settings", lost.to_string())),
     };
-    let scheme = if config.plain_http_on_loopback { "http" } else { "https" };
-    let url = format!("{scheme}://{}", config.advertised.api);
-    let client = match client(directory, &url) {
-        Ok(client) => client,
-        Err(error) => return report.add(Finding::bad("live", error.to_string())),
-    };
-    report.add(Finding::from_result("live", client.probe("/livez").await.map(|_answer| format!("{url} answers"))));
+    let live = client.probe("/livez").await;
+    report.add(Finding::from_result("live", live.map(|answer| format!("{} answers", answer.node))));
     report.add(match client.readiness().await {
         Ok(readiness) => ready(&readiness),
         Err(error) => Finding::bad("ready", error.to_string()),
     });
 }
 
-fn client(directory: &Path, url: &str) -> Result<Client, ClientError> {
-    let node = url.parse().expect("an address makes a well-formed URL");
-    let authority = DiskFiles.read(&directory.join(CA_FILE), CERTIFICATE_BYTES_MAX).unwrap_or_default();
-    let trust = Trust::in_authorities(&authority, Arc::new(SystemClock)).ok();
+/// A client for the address that the node advertises.
+fn client(world: &World, directory: &Path) -> Result<Client, Finding> {
+    let settings =
+        read_settings::<Config>(&*world.files, directory).map_err(|error| Finding::bad("settings", error.to_string()))?;
+    let node = NodeUrl::new(!settings.plain_http_on_loopback, settings.advertised.api);
+    let authority = world.files.read(&directory.join(CA_FILE), CERTIFICATE_BYTES_MAX).unwrap_or_default();
+    let trust = Trust::in_authorities(&authority, Arc::clone(&world.clock)).ok();
     let config =
         ClientConfig { timeout: REQUEST_TIMEOUT, attempt_timeout: REQUEST_TIMEOUT, ..ClientConfig::new(vec![node], None) };
-    Client::new(config, ClientParts::real(trust))
+    let parts = ClientParts { network: Arc::clone(&world.network), entropy: Arc::clone(&world.entropy), trust };
+    Client::new(config, parts).map_err(|error| Finding::bad("live", error.to_string()))
 }
 
 /// The failed readiness checks.

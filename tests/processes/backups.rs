@@ -28,6 +28,11 @@ async fn page_works_and_the_schedule_survives_faults() {
     let status = backups(&fleet).await.expect("the status").status;
     assert_eq!(status.last.expect("a backup").revision, status.last_verified.expect("a verification").revision);
     assert!(shell.output_of("bursar status").contains(", last verified 1-"));
+    for (file, cause) in [("backup.pub", "this is a public key"), ("authority.backup", "this is a backup")] {
+        let mistaken =
+            shell.run(&format!("chmod 644 backup.pub; bursar cluster backup verify authority.backup --key-file {file}"));
+        assert!(mistaken.status.code() == Some(2) && stderr_of(&mistaken).contains(cause), "{}", stderr_of(&mistaken));
+    }
 
     // The directory is missing.
     shell.output_of("bursar cluster backup configure --every 1s --keep 2");

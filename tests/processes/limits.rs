@@ -2,7 +2,10 @@
 
 #![allow(clippy::unwrap_used, reason = "a failed test may panic")]
 
-use bursar::authority::{CONTROL_CONNECTIONS_MAX, CONTROL_CONNECTIONS_PER_ADDRESS_MAX};
+use bursar::{
+    authority::{CONTROL_CONNECTIONS_MAX, CONTROL_CONNECTIONS_PER_ADDRESS_MAX},
+    logging,
+};
 use bursar_api::{Config, PASSWORD_HASHES_MAX, ServeLimits};
 use bursar_domain::{device::DEVICES_MAX, token};
 use bursar_fleet::{REPORT_BURST, REPORT_UNIT_BYTES, REPORTS_PER_SECOND};
@@ -72,6 +75,8 @@ fn table_of_limits_matches_the_code() {
         ("status updates of one storage server without a pause", REPORT_BURST as usize),
         ("further status updates per second", REPORTS_PER_SECOND as usize),
         ("size that counts as one status update", REPORT_UNIT_BYTES),
+        ("log lines kept for support bundles", logging::RECENT_BYTES_MAX),
+        ("one of these lines", logging::LINE_BYTES_MAX),
         ("objects of each kind in the cluster", api.objects_per_kind_max),
         ("devices in the cluster", DEVICES_MAX as usize),
         ("tokens of a user", token::TOKENS_MAX as usize),

@@ -45,6 +45,7 @@ mod storage_server_run;
 mod storage_server_without_authority;
 mod store_points;
 mod support;
+mod support_bundle;
 mod upgrade;
 mod upgrade_failures;
 mod upgrade_manual;

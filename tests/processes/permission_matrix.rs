@@ -184,7 +184,7 @@ impl Route {
             // Tokens other than the caller's.
             "GET tokens/{id}" => ("token.read", RequiredScope::Fleet),
             "DELETE tokens/{id}" => ("token.revoke", RequiredScope::Fleet),
-            "GET cluster/backups/file" => (permission, RequiredScope::Fleet),
+            "GET cluster/backups/file" | "GET support-bundle" => (permission, RequiredScope::Fleet),
             // Users other than the caller's.
             "GET users/{id}/explain" => ("user.read", RequiredScope::Fleet),
             _ if permission == "own" => return true,

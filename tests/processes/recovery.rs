@@ -173,7 +173,7 @@ async fn new_setup_secret_creates_an_administrator() {
     let (shell, dir) = (Shell::in_folder(fleet.folder()), fleet.node(1).dir.clone());
     let commands = commands_of(RECOVERY_PAGE, "Get a new setup secret", &dir, &fleet.addresses_of(1));
     let [new_secret, login] = &commands[..] else { panic!("two commands") };
-    assert!(stderr_of(&shell.run(new_secret)).contains("is locked"), "the node must be stopped");
+    assert!(stderr_of(&shell.run(new_secret)).contains(": stop the node, then"), "the node must be stopped");
     fleet.stop(1);
     shell.output_of(new_secret);
     fleet.restart(1);

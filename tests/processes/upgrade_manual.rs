@@ -11,6 +11,7 @@ use crate::support::{
     BURSAR, Fleet,
     manual::Manual,
     pages::{fences, sections},
+    recovery::BACKUPS_PAGE,
     shell::Shell,
     stderr_of,
     storage::StorageServer,
@@ -73,6 +74,7 @@ async fn release_and_upgrade_pages_work_as_written() {
     }
     prepare(fleet.folder());
     let mut manual = Manual::of(&fleet, REPLACEMENTS);
+    manual.run_section(BACKUPS_PAGE, "Create a key");
     for (page, heading) in ORDER {
         match heading {
             "Check" => wait_for_files(&fleet).await,
@@ -97,9 +99,15 @@ async fn single_server_upgrades_and_then_has_a_waiting_period() {
     fleet.speed_up_upgrades(&fleet.node(1).dir);
     fleet.add_copy();
     let mut manual = Manual::of(&fleet, &[(VERSION, NEXT), ("--watch", "--watch --yes")]);
+    manual.run_section(BACKUPS_PAGE, "Create a key");
+    manual.shell.output_of("mkdir scheduled && bursar cluster backup configure --directory $HOME/scheduled");
+    manual.shell.output_of("bursar cluster backup --out before.backup");
     manual.run_section(UPGRADES, SINGLE_SERVER);
     fleet.assert_all_run(NEXT).await;
     manual.shell.output_of("bursar upgrade finalize --yes");
+    // The leader has verified a backup first, which the key of the operators opens, too.
+    assert!(fleet.status().await.backups.is_some_and(|backups| backups.last_verified.is_some()));
+    manual.shell.output_of("bursar cluster backup verify $(ls scheduled/*.backup | tail -n 1) --key-file backup.key");
 
     // It fails its self-test, so the node keeps running.
     fleet.add_program("9.0.1", "#!/bin/sh\nexit 1\n");

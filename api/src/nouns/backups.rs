@@ -6,7 +6,7 @@ mod origin;
 use axum::extract::State;
 use bursar_backup::Recipient;
 use bursar_domain::{
-    self as domain, Command, Cursor, Permission,
+    self as domain, Cursor, Permission,
     cluster::{self, backups::RECIPIENTS_MAX},
 };
 use bursar_wire::{
@@ -22,8 +22,7 @@ use crate::{
     api::Service,
     authentication::Caller,
     failure::Failure,
-    mutation::{Call, Mutation},
-    mutation_handler::{MutationResult, OutcomeSource},
+    mutation::Mutation,
     openapi::Contents,
     parameters::Parameters,
     resource::ReadRequest,
@@ -65,7 +64,7 @@ async fn configure(State(service): State<Service>, mutation: Mutation<ConfigureB
         let recipients = parse_recipients("/recipients", given.iter().map(String::as_str))?;
         *given = recipients.iter().map(ToString::to_string).collect();
     }
-    change(&service, call, body.command()?).await
+    service.change_settings(call, body.command()?, show).await
 }
 
 /// Record that a downloaded backup was stored, or that a backup was verified.
@@ -86,7 +85,8 @@ async fn record(State(service): State<Service>, caller: Caller, mutation: Mutati
         None if cursor.epoch != state.epoch() => return Err(Failure::foreign_epoch(cursor, &state)),
         None => {}
     }
-    change(&service, call, cluster::Command::RecordBackup { cursor, location, verified: verified_head.is_some() }.into()).await
+    let command = cluster::Command::RecordBackup { cursor, location, verified: verified_head.is_some() };
+    service.change_settings(call, command.into(), show).await
 }
 
 /// Download a new backup.
@@ -114,14 +114,6 @@ async fn take(State(service): State<Service>, caller: Caller, Parameters(query):
         return Err(Failure::no_backup_recipient());
     }
     download::respond(&service, caller, &state, &recipients)
-}
-
-async fn change(service: &Service, call: Call, command: Command) -> HandlerResult {
-    let MutationResult { outcome, source, state } = service.submit_or_dry_run(call, command).await?;
-    match (outcome, source) {
-        (Ok(_), OutcomeSource::Decided | OutcomeSource::Repeated) => Ok(response::updated(&state, show(&state)?)),
-        (outcome, source) => service.respond(MutationResult { outcome, source, state }),
-    }
 }
 
 fn show(state: &domain::State) -> Result<Representation, Failure> {

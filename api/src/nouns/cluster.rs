@@ -341,12 +341,7 @@ async fn read_provider(read_request: ReadRequest<ReadQuery>) -> HandlerResult {
     security(("token" = ["cluster.provider.edit"])),
     responses((status = 200, description = "The new provider.", body = Provider)))]
 async fn set_provider(State(service): State<Service>, mutation: Mutation<SetProvider>) -> HandlerResult {
-    let command = mutation.body.command()?;
-    let MutationResult { outcome, source, state } = service.submit_or_dry_run(mutation.call, command).await?;
-    match (outcome, source) {
-        (Ok(_), OutcomeSource::Decided | OutcomeSource::Repeated) => Ok(response::updated(&state, provider(&state)?)),
-        (outcome, source) => service.respond(MutationResult { outcome, source, state }),
-    }
+    service.change_settings(mutation.call, mutation.body.command()?, provider).await
 }
 
 fn provider(state: &domain::State) -> Result<Representation, Failure> {

@@ -122,10 +122,16 @@ async fn abort(State(service): State<Service>, Id(id): Id, Bodiless(call): Bodil
 /// Finalize an upgrade that is installed on all machines.
 ///
 /// This raises the feature level and runs the migrations of the release. After that, the former version cannot be restored. A
-/// dry run shows the objects that change.
+/// dry run shows the events of the request.
+///
+/// From feature level 5 on, it needs a verified backup, unless the check `backup` was accepted. With scheduled backups, the
+/// leader takes one first. Otherwise the request fails with `upgrade_blocked` until a backup from after the installation is
+/// verified.
 #[utoipa::path(post, path = "/api/v1/upgrades/{id}/finalize", tag = "upgrades", operation_id = "finalize_upgrade",
     params(("id" = u64, Path)), security(("token" = ["upgrade.finalize"])),
-    responses((status = 200, description = "The finalized upgrade.", body = upgrades::Upgrade)))]
+    responses(
+        (status = 200, description = "The finalized upgrade.", body = upgrades::Upgrade),
+        (status = 202, description = "The upgrade, which is finalized after a backup.", body = upgrades::Upgrade)))]
 async fn finalize(State(service): State<Service>, Id(id): Id, Bodiless(call): Bodiless) -> HandlerResult {
     service.change(call, upgrades::finalize(UpgradeId(id))).await
 }

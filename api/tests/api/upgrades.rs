@@ -20,14 +20,20 @@ use crate::support::{
 const PATH: &str = "/api/v1/upgrades/1";
 const SITE_OPERATOR: u64 = 3;
 
-/// A cluster with three authority nodes and a complete release.
+/// A cluster with three authority nodes, a complete release and a backup.
 async fn three_nodes() -> World {
     let world = World::new().await;
     world.authority.add_node();
     world.authority.add_node();
     world.machines_run(FORMER_VERSION);
     world.complete_release().await;
+    record_backup(&world).await;
     world
+}
+
+async fn record_backup(world: &World) {
+    let recorded = world.post("/api/v1/cluster/backups", &json!({ "revision": "1-1", "location": "a file" })).send().await;
+    assert_eq!(recorded.status, StatusCode::OK, "{recorded:?}");
 }
 
 async fn act(world: &World, action: &str) -> TestResponse {
@@ -64,6 +70,7 @@ async fn plan_names_failed_checks_with_remedies() {
         ("disk_space", "authority node 1", true),
         ("server_online", "server 1 “ark”: ", true),
         ("fault_tolerance", "three authority nodes", true),
+        ("backup", "no recent backup", true),
     ] {
         let findings = with(&plan["findings"], "code", code);
         let finding = findings.first().unwrap_or_else(|| panic!("no {code}: {plan}"));
@@ -172,6 +179,7 @@ async fn accepted_check_is_recorded_with_its_reason() {
     let world = World::new().await;
     world.machines_run(FORMER_VERSION);
     world.complete_release().await;
+    record_backup(&world).await;
     let plan_revision = world.plan(&[]).await["revision"].clone();
     let start = |accept: Value| {
         let body = json!({ "release": VERSION, "plan_revision": plan_revision, "accept": accept });

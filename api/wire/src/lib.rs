@@ -41,6 +41,7 @@ pub mod session;
 pub mod sites;
 pub mod status;
 pub mod store_points;
+pub mod support_bundle;
 pub mod times;
 pub mod tokens;
 pub mod upgrades;

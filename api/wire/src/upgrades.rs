@@ -112,7 +112,8 @@ impl UpgradePhase {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 pub struct UpgradePause {
     /// `requested`: by an administrator. `machine_failed`: a machine could not switch to the other version. `not_finalized`: a
-    /// machine does not support the feature level of the release, so the upgrade could not finalize itself.
+    /// machine does not support the feature level of the release, or a backup is missing, so the upgrade could not finalize
+    /// itself.
     pub cause: String,
     /// The machine that could not switch; null for other causes, and if the caller may not see it.
     pub machine: Option<NamedObject>,

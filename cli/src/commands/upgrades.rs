@@ -163,6 +163,13 @@ async fn finalize(session: &mut Session<'_>, upgrade: Option<&str>, options: &Co
     let path = format!("{}/finalize", before.api_path());
     let finalize_upgrade = async |client: &Client, change| Ok(client.act(&path, change).await?);
     let answer = session.confirmed(question, options, finalize_upgrade).await?;
+    if !options.dry_run() {
+        let upgrade: Upgrade = answer.json()?;
+        if upgrade.summary.phase != UpgradePhase::Finalized {
+            // The leader takes a backup first.
+            return watch::watch_finalization(session, upgrade).await;
+        }
+    }
     show_changed(session, &before, &answer, options.dry_run(), "finalized")
 }
 

@@ -180,14 +180,8 @@ pub(super) async fn probe_member(
     member: &MemberStatus,
     timeout: Duration,
 ) -> Result<Status, ProbeError> {
-    let unknown = |why: &str| ProbeError { reachable: None, why: why.to_owned() };
-    let url = member.api_address.parse().map(|address| NodeUrl::new(is_secure, address));
-    let url = url.map_err(|_| unknown("invalid address"))?;
-    // If `--allow-cleartext-token` has allowed an unencrypted connection to one node, it is allowed for all members.
-    let is_allowed = client.nodes().iter().any(|node| !member_urls::is_safe_for_token(node));
-    if !is_allowed && !member_urls::is_safe_for_token(&url) {
-        return Err(unknown("not probed: the token would be sent unencrypted"));
-    }
+    let url = member_urls::of_member(client.nodes(), is_secure, &member.api_address);
+    let url = url.map_err(|why| ProbeError { reachable: None, why: why.to_owned() })?;
     let client = client.for_single_node(url, timeout);
     let response = async { client?.get("status", &ReadQuery::stale()).await?.json() };
     response.await.map_err(probe_error)

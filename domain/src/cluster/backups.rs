@@ -26,6 +26,8 @@ pub const KEEP_MAX: u64 = 10_000;
 /// The longest interval, in seconds.
 pub const INTERVAL_SECONDS_MAX: u64 = 366 * DAY_SECONDS;
 
+/// The number of intervals for which a backup is recent.
+const RECENT_INTERVALS: u64 = 2;
 const DAY_SECONDS: u64 = 24 * 3_600;
 const DETAIL_CHARACTERS_MAX: usize = 1_000;
 
@@ -117,9 +119,15 @@ impl Backups {
         };
         let Settings { interval_seconds, verify_interval_seconds, .. } = self.settings;
         Overdue {
-            backup: is_older(&self.last, 2 * interval_seconds),
+            backup: is_older(&self.last, RECENT_INTERVALS * interval_seconds),
             verification: verify_interval_seconds > 0 && is_older(&self.last_verified, verify_interval_seconds),
         }
+    }
+
+    /// Whether the last backup is recent at a ledger time, whether backups are expected or not.
+    pub fn has_recent(&self, now: Timestamp) -> bool {
+        let recent_ms = RECENT_INTERVALS * self.settings.interval_seconds * 1_000;
+        self.last.as_ref().is_some_and(|backup| now < backup.recorded.at.plus_ms(recent_ms))
     }
 
     /// The directory for the next scheduled backup, if that is due at a ledger time.
@@ -193,9 +201,13 @@ pub(super) fn record(draft: &mut Draft<'_>, cursor: Cursor, location: &str, veri
         return Err(Rejection::InvalidField { field: "revision".into(), fault: FieldFault::OutOfRange { min: 1, max: last } });
     }
     let location = Text::of_output(location, DETAIL_CHARACTERS_MAX);
-    draft.emit(
-        if verified { Event::BackupVerified { cursor, location } } else { Event::BackupStored { cursor, location } }.into(),
-    );
+    // The leader verifies only a backup that it has just stored.
+    if !verified || draft.actor() == Actor::Duty(Duty::Backup) {
+        draft.emit(Event::BackupStored { cursor, location: location.clone() }.into());
+    }
+    if verified {
+        draft.emit(Event::BackupVerified { cursor, location }.into());
+    }
     check(draft)
 }
 

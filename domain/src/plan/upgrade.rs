@@ -17,7 +17,9 @@ use crate::{
     server::{self, Condition, Redundancy, Server},
     state::State,
     time::Timestamp,
-    upgrade::{self, Check, Machine, Pause, Phase, Step, Turn, Upgrade, can_switch, current, members, next_phase, runs},
+    upgrade::{
+        self, BackupGate, Check, Machine, Pause, Phase, Step, Turn, Upgrade, can_switch, current, members, next_phase, runs,
+    },
 };
 
 /// How long a machine may take to switch, with its probation: 15 minutes.
@@ -75,6 +77,10 @@ pub enum WaitReason {
     PauseBetweenServers,
     /// The upgrade can be finalized.
     Finalization,
+    /// The finalization needs a backup that the leader cannot take.
+    BackupMissing,
+    /// The leader takes and verifies a backup, and then finalizes the upgrade.
+    Finalizing,
 }
 
 impl WaitReason {
@@ -90,6 +96,8 @@ impl WaitReason {
         Self::DestinationAtRisk,
         Self::PauseBetweenServers,
         Self::Finalization,
+        Self::BackupMissing,
+        Self::Finalizing,
     ];
 
     pub const fn code(self) -> &'static str {
@@ -105,6 +113,8 @@ impl WaitReason {
             Self::DestinationAtRisk => "destination_at_risk",
             Self::PauseBetweenServers => "pause_between_servers",
             Self::Finalization => "finalization",
+            Self::BackupMissing => "backup_missing",
+            Self::Finalizing => "finalizing",
         }
     }
 
@@ -117,7 +127,7 @@ impl WaitReason {
                  with `bursar cluster remove ID`, or exclude the storage server with `bursar upgrade exclude SERVER --reason \
                  TEXT`. The upgrade then continues by itself."
             }
-            Self::Preparing | Self::Switching | Self::PauseBetweenServers => "No action is needed.",
+            Self::Preparing | Self::Switching | Self::PauseBetweenServers | Self::Finalizing => "No action is needed.",
             Self::MembershipChange => "Wait until the operation has ended, or cancel it with `bursar operation cancel ID`.",
             Self::NodeNotReady => {
                 "Start the node, or remove it with `bursar cluster remove ID`. To upgrade the other nodes first, run `bursar \
@@ -138,6 +148,7 @@ impl WaitReason {
             Self::Finalization => {
                 "Check the fleet, then run `bursar upgrade finalize`. After that, the former version cannot be restored."
             }
+            Self::BackupMissing => Check::Backup.remedy(),
         }
     }
 }
@@ -152,6 +163,10 @@ impl Wait {
             }
             WaitReason::ServerOffline if upgrade.has_accepted(Check::ServerOnline) => {
                 "Bring the storage server online, or exclude it with `bursar upgrade exclude SERVER --reason TEXT`."
+            }
+            WaitReason::BackupMissing if upgrade.finalization_requested.is_some() => {
+                "Repair the schedule, see `bursar cluster backup status`, or take and verify a backup yourself. The upgrade is \
+                 then finalized. To cancel that, run `bursar upgrade pause`."
             }
             reason => reason.remedy(),
         }
@@ -188,7 +203,7 @@ pub fn plan(state: &State, observed: &ObservedNodes, probation_ms: u64, now: Tim
     }
     if upgrade.phase == Phase::Installed {
         let finalize = Command::from(upgrade::Command::Finalize { upgrade: id });
-        let is_due = finalization(upgrade).is_some_and(|at| at <= now);
+        let is_due = upgrade.finalization_request(state).is_some() || finalization(upgrade).is_some_and(|at| at <= now);
         // The first attempt that fails pauses the upgrade. Further ones would change nothing.
         return (is_due && would_change(state, Actor::Duty(Duty::Upgrade), &finalize)).then_some(Action::Propose(finalize));
     }
@@ -372,8 +387,12 @@ pub fn waits(state: &State, upgrade: &Upgrade, observed: Option<&ObservedNodes>,
         waits.push(wait(WaitReason::Paused, upgrade.id.into(), None));
     }
     if open.is_empty() && upgrade.phase == Phase::Installed {
-        let until = finalization(upgrade).filter(|_| upgrade.paused.is_none());
-        waits.push(wait(WaitReason::Finalization, upgrade.id.into(), until));
+        let (reason, until) = match BackupGate::of(state, upgrade) {
+            BackupGate::Missing | BackupGate::Stalled => (WaitReason::BackupMissing, None),
+            _ if upgrade.finalization_request(state).is_some() => (WaitReason::Finalizing, None),
+            _ => (WaitReason::Finalization, finalization(upgrade).filter(|_| upgrade.paused.is_none())),
+        };
+        waits.push(wait(reason, upgrade.id.into(), until));
     }
     if upgrade.paused.is_some() {
         return waits;

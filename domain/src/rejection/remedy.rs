@@ -1,7 +1,7 @@
 //! What to do after a rejection.
 
 use super::{FieldFault, Rejection};
-use crate::nouns::ObjectRef;
+use crate::{nouns::ObjectRef, upgrade::Check};
 
 impl Rejection {
     /// What the caller should do next.
@@ -83,6 +83,9 @@ impl Rejection {
             Self::EnrollmentRefused => "Get the current enrollment file of the group.",
             Self::UpgradeActive { .. } => "Finalize or abort that upgrade first.",
             Self::WrongPhase { .. } => "See the phase and the next steps with `bursar upgrade show`.",
+            Self::UpgradeBlocked { findings } if findings.listed().iter().all(|finding| finding.check == Check::Backup) => {
+                Check::Backup.remedy()
+            }
             Self::UpgradeBlocked { .. } => "See the remedies with `bursar upgrade plan VERSION`.",
             Self::RotationActive => {
                 "Wait until it has ended. `bursar cluster certificates` shows the machines that it waits for."

@@ -17,7 +17,7 @@ use crate::{
     version::Version,
 };
 
-use super::{Machine, Observed, Phase, announced_version, machines, members, runs, version_of};
+use super::{Machine, Observed, Phase, announced_version, backup::lacks_recent_backup, machines, members, runs, version_of};
 
 /// Disk space that an installation needs beside the reserve, as a multiple of the file: the file, the unpacked program, and a copy
 /// of the running one. A program is up to 4 times as large as its archive.
@@ -61,6 +61,8 @@ pub enum Check {
     OkToStop,
     /// The apps of a device work with the release.
     DeviceCompatible,
+    /// The authority has a recent backup at the start, and a verified one at the finalization.
+    Backup,
 }
 
 impl Check {
@@ -82,6 +84,7 @@ impl Check {
         Self::SelfManaged,
         Self::OkToStop,
         Self::DeviceCompatible,
+        Self::Backup,
     ];
 
     /// The name by which administrators accept it.
@@ -104,7 +107,13 @@ impl Check {
             Self::SelfManaged => "self_managed",
             Self::OkToStop => "ok_to_stop",
             Self::DeviceCompatible => "device_compatible",
+            Self::Backup => "backup",
         }
+    }
+
+    /// The feature level from which on it can be accepted.
+    pub const fn level(self) -> Level {
+        if matches!(self, Self::Backup) { Level::FIFTH } else { Level::THIRD }
     }
 
     /// Whether an administrator can accept that it fails. An upgrade cannot succeed without the others.
@@ -126,7 +135,8 @@ impl Check {
             | Self::ServerOnline
             | Self::SelfManaged
             | Self::OkToStop
-            | Self::DeviceCompatible => true,
+            | Self::DeviceCompatible
+            | Self::Backup => true,
         }
     }
 
@@ -154,6 +164,10 @@ impl Check {
             Self::DeviceCompatible => {
                 "Upgrade the device first, or remove it. `bursar release show VERSION` lists the compatible versions."
             }
+            Self::Backup => {
+                "Take a backup with `bursar cluster backup --out FILE`, and verify it with `bursar cluster backup verify FILE \
+                 --key-file FILE`. If you back up the authority in another way, accept the check `backup`."
+            }
         }
     }
 }
@@ -163,7 +177,7 @@ impl Check {
 #[serde(deny_unknown_fields)]
 pub struct Finding {
     pub check: Check,
-    /// The machine, device, alert or release that is the cause.
+    /// The machine, device, alert, release or upgrade that is the cause.
     pub object: Option<ObjectRef>,
     pub limit: Option<Limit>,
 }
@@ -238,6 +252,9 @@ pub fn findings(
         found.push(Finding::new(Check::DeviceCompatible).about(*device).limit(Limit::App(app.clone())));
     }
     check_cluster(state, is_excluded, now, &mut found);
+    if lacks_recent_backup(state, now) {
+        found.push(Finding::new(Check::Backup));
+    }
     found
 }
 

@@ -82,6 +82,8 @@ impl fmt::Display for Finding {
             Check::SelfManaged => "a provider manages the environment",
             Check::OkToStop => "its destination would be interrupted while it restarts",
             Check::DeviceCompatible => "an app does not work with the release",
+            Check::Backup if object.is_some() => "no backup from after its installation is verified",
+            Check::Backup => "the authority has no recent backup",
         };
         match limit {
             None => f.write_str(failure),
@@ -139,6 +141,7 @@ impl fmt::Display for Event {
             Self::Resumed { upgrade } => write!(f, "{upgrade} resumed"),
             Self::Accepted { upgrade, accepted } => write!(f, "{upgrade}: {accepted}"),
             Self::Reached { upgrade, phase } => write!(f, "{upgrade} {phase}"),
+            Self::FinalizationRequested { upgrade } => write!(f, "{upgrade} is finalized after a backup"),
         }
     }
 }

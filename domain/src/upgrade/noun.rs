@@ -41,7 +41,7 @@ impl NounCommand for Command {
         let permission = match self {
             // Accepted checks and excluded servers need further permissions, which the rules check.
             Self::Start { .. } | Self::RecordRefusal { .. } => Permission::UpgradeStart,
-            // The leader resumes an upgrade that has recovered, and finalizes one at the time that was chosen.
+            // The leader resumes an upgrade that has recovered, and finalizes one at the chosen time or after a backup.
             Self::Resume { .. } | Self::Finalize { .. } if is_duty => return Required::Actor(true),
             Self::Pause { .. } | Self::Resume { .. } | Self::Abort { .. } | Self::Exclude { .. } => Permission::UpgradeControl,
             Self::Accept { .. } => Permission::UpgradeOverride,
@@ -60,7 +60,11 @@ impl NounCommand for Command {
     }
 
     fn level(&self) -> Level {
-        Level::THIRD
+        match self {
+            Self::Start { accept, .. } => accept.iter().map(|(check, _)| check.level()).fold(Level::THIRD, Ord::max),
+            Self::Accept { check, .. } => check.level(),
+            _ => Level::THIRD,
+        }
     }
 }
 
@@ -72,6 +76,7 @@ impl NounEvent for Event {
         Resumed => "upgrade.resumed",
         Accepted => "upgrade.accepted",
         Reached => "upgrade.reached",
+        FinalizationRequested => "upgrade.finalization_requested",
     }
 
     fn subject(&self) -> ObjectRef {
@@ -81,7 +86,8 @@ impl NounEvent for Event {
             | Self::Paused { upgrade, .. }
             | Self::Resumed { upgrade }
             | Self::Accepted { upgrade, .. }
-            | Self::Reached { upgrade, .. } => (*upgrade).into(),
+            | Self::Reached { upgrade, .. }
+            | Self::FinalizationRequested { upgrade } => (*upgrade).into(),
         }
     }
 }

@@ -14,8 +14,8 @@ use crate::{
 };
 
 use super::{
-    Accepted, Check, Command, DETAIL_CHARACTERS_MAX, Event, Failure, Machine, Pause, Phase, Report, Step, Turn, Upgrade,
-    next_phase,
+    Accepted, BackupGate, Check, Command, DETAIL_CHARACTERS_MAX, Event, Failure, Finding, Machine, Pause, Phase, Report, Step,
+    Turn, Upgrade, next_phase,
     start::{Start, record_refusal},
 };
 
@@ -145,7 +145,7 @@ fn resume(draft: &mut Draft<'_>, upgrade: UpgradeId) -> Outcome {
     Ok(Reply::changed(upgrade))
 }
 
-/// Raises the feature level to that of the release, and runs its migrations.
+/// Raises the feature level to that of the release, and runs its migrations. With scheduled backups, it requests one first.
 fn finalize(draft: &mut Draft<'_>, upgrade: UpgradeId) -> Outcome {
     let is_leader = draft.actor() == Actor::Duty(Duty::Upgrade);
     let state = draft.state();
@@ -159,12 +159,13 @@ fn finalize(draft: &mut Draft<'_>, upgrade: UpgradeId) -> Outcome {
         Phase::Finalized => return Ok(Reply::unchanged(upgrade)),
         phase => return Err(Rejection::WrongPhase { upgrade, phase }),
     }
-    let is_paused = found.paused.is_some();
+    let (is_paused, gate) = (found.paused.is_some(), BackupGate::of(state, found));
     let terms = release::existing(state, found.release)?.terms.clone();
     // Only a finalized upgrade leaves excluded servers behind.
     let finalized = Event::Reached { upgrade, phase: Phase::Finalized }.into();
     let supported = cluster::check_level_supported(&draft.state_after(&finalized), terms.level);
-    if is_leader && supported.is_err() {
+    let possible = supported.and_then(|()| check_backup(upgrade, gate));
+    if is_leader && possible.is_err() {
         if is_paused {
             return Ok(Reply::unchanged(upgrade));
         }
@@ -173,11 +174,27 @@ fn finalize(draft: &mut Draft<'_>, upgrade: UpgradeId) -> Outcome {
         alert::upgrade_changed(draft, upgrade);
         return Ok(Reply::changed(upgrade));
     }
-    supported?;
+    possible?;
+    if gate == BackupGate::OnRequest {
+        draft.emit(Event::FinalizationRequested { upgrade }.into());
+        alert::upgrade_changed(draft, upgrade);
+    }
+    if gate != BackupGate::Passed {
+        return Ok(Reply::accepted(upgrade));
+    }
     reach(draft, upgrade, Phase::Finalized);
     cluster::raise_level(draft, terms.level);
     migration::run(draft, &terms.migrations);
     Ok(Reply::changed(upgrade))
+}
+
+/// Fails if only an administrator can provide the backup.
+fn check_backup(upgrade: UpgradeId, gate: BackupGate) -> Result<(), Rejection> {
+    if gate != BackupGate::Missing {
+        return Ok(());
+    }
+    let finding = Finding { check: Check::Backup, object: Some(upgrade.into()), limit: None };
+    Err(Rejection::UpgradeBlocked { findings: [finding].into_iter().collect() })
 }
 
 fn reach(draft: &mut Draft<'_>, upgrade: UpgradeId, phase: Phase) {

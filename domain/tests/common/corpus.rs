@@ -30,8 +30,12 @@ pub const DEVICES: [&str; 3] = ["devices.proposals.v1.bin", "devices.journal.v1.
 pub const BACKUPS: [&str; 3] = ["backups.proposals.v1.bin", "backups.journal.v1.bin", "backups.journal.v1.txt"];
 /// A history of retention, which exists from [`Level::FIFTH`](bursar_domain::Level::FIFTH) on.
 pub const RETENTION: [&str; 3] = ["retention.proposals.v1.bin", "retention.journal.v1.bin", "retention.journal.v1.txt"];
+/// A history of an upgrade whose finalization waits for a backup, from [`Level::FIFTH`](bursar_domain::Level::FIFTH) on.
+pub const FINALIZATION: [&str; 3] =
+    ["finalization.proposals.v1.bin", "finalization.journal.v1.bin", "finalization.journal.v1.txt"];
 /// All histories, as (proposals, journal, summary).
-pub const HISTORIES: [[&str; 3]; 9] = [MIXED, FIRST_LEVEL, FREE_SPACE, USERS, RELEASES, UPGRADES, DEVICES, BACKUPS, RETENTION];
+pub const HISTORIES: [[&str; 3]; 10] =
+    [MIXED, FIRST_LEVEL, FREE_SPACE, USERS, RELEASES, UPGRADES, DEVICES, BACKUPS, RETENTION, FINALIZATION];
 
 /// The directory of the corpus.
 pub fn folder() -> PathBuf {

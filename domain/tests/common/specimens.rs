@@ -739,6 +739,8 @@ pub fn events() -> Vec<Specimen> {
             Event::Upgrade(upgrade::Event::Accepted { upgrade: UPGRADE, accepted: upgrades::accepted() }),
         "upgrade.reached": Event::Upgrade(upgrade::Event::Reached { .. }) =>
             Event::Upgrade(upgrade::Event::Reached { upgrade: UPGRADE, phase: upgrade::Phase::Reverting }),
+        "upgrade.finalization_requested": Event::Upgrade(upgrade::Event::FinalizationRequested { .. }) =>
+            Event::Upgrade(upgrade::Event::FinalizationRequested { upgrade: UPGRADE }),
         "device_group.created": Event::DeviceGroup(device_group::Event::Created { .. }) => Event::DeviceGroup(devices::created()),
         "device_group.edited": Event::DeviceGroup(device_group::Event::Edited { .. }) =>
             Event::DeviceGroup(device_group::Event::Edited {

@@ -1,7 +1,7 @@
 //! Specimens of upgrades: one value for every variant.
 
 use bursar_domain::{
-    Event, Hash, Record, Rejection, Submission, UpgradeId,
+    Cursor, Epoch, Event, Hash, Record, Rejection, Submission, UpgradeId,
     encoding::{DecodeError, decode, encode},
     requests::StoredRequest,
     upgrade::{
@@ -19,6 +19,11 @@ pub(super) const UPGRADE: UpgradeId = UpgradeId(300);
 
 pub(super) fn rows() -> Vec<Specimen> {
     let rows = family! { "upgrade": Upgrade => Upgrade, |upgrade| upgrade, |upgrade| upgrade;
+        "finalizing": Upgrade { finalization_requested: Some(_), .. } => Upgrade {
+            installed_revision: Some(Revision(300)),
+            finalization_requested: Some(Cursor { epoch: Epoch::FIRST, revision: Revision(70_000) }),
+            ..upgrade()
+        },
         "installed": Upgrade { installed_at: Some(_), .. } => Upgrade { installed_at: Some(LATER), ..upgrade() },
         "paused": Upgrade { paused: Some(_), .. } => Upgrade { paused: Some(Pause::Requested), ..upgrade() },
         "switched": Upgrade { last_switch: Some(_), .. } => Upgrade { last_switch: Some(LATER), ..upgrade() },
@@ -124,6 +129,7 @@ pub(super) fn findings() -> Vec<Specimen> {
         "self_managed": Check::SelfManaged => Check::SelfManaged,
         "ok_to_stop": Check::OkToStop => Check::OkToStop,
         "device_compatible": Check::DeviceCompatible => Check::DeviceCompatible,
+        "backup": Check::Backup => Check::Backup,
     };
     fn limit(stored: &StoredRequest) -> &Limit {
         finding(stored).limit.as_ref().expect("a limit")
@@ -213,6 +219,8 @@ fn upgrade() -> Upgrade {
         machines: vec![machine(Machine::AuthorityNode(NODE), Step::Done), machine(Machine::Server(SERVER), Step::Ordered)],
         last_switch: None,
         installed_at: None,
+        installed_revision: None,
+        finalization_requested: None,
         created: STAMP,
         changed: STAMP,
     }

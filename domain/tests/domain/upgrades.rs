@@ -1,5 +1,6 @@
 //! Upgrades of a whole fleet: the decisions of the planner, and random failures.
 
+mod backups;
 mod failures;
 
 use bursar_domain::{
@@ -164,7 +165,7 @@ impl Fleet {
 
     fn start(&self, release: ReleaseId, options: Options, exclude: Vec<(ServerId, String)>) -> Command {
         let is_fault_tolerant = machines(self.state()).filter(|machine| machine.is_node()).count() >= 3;
-        let accept = [Check::FaultTolerance, Check::WaitingPeriod, Check::NoCriticalAlert].into_iter();
+        let accept = [Check::FaultTolerance, Check::WaitingPeriod, Check::NoCriticalAlert, Check::Backup].into_iter();
         let accept = accept.filter(|check| *check != Check::FaultTolerance || !is_fault_tolerant);
         Command::Upgrade(upgrade::Command::Start {
             release,

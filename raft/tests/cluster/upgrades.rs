@@ -44,7 +44,7 @@ fn start_upgrade() -> upgrade::Command {
     upgrade::Command::Start {
         release: ReleaseId(1),
         options: Options::default(),
-        accept: vec![(Check::FaultTolerance, "a test".into())],
+        accept: vec![(Check::FaultTolerance, "a test".into()), (Check::Backup, "a test".into())],
         exclude: Vec::new(),
         observed: Observed { responding: vec![NODE], ..Observed::default() },
         plan: Revision(u64::MAX),

@@ -144,6 +144,7 @@ fn permission_for(event: &Event) -> &'static str {
             "token.revoked" => "token.revoke",
             "upgrade.accepted" => "upgrade.override",
             "upgrade.advanced" | "upgrade.paused" | "upgrade.reached" | "upgrade.resumed" => "upgrade.control",
+            "upgrade.finalization_requested" => "upgrade.finalize",
             "upgrade.started" => "upgrade.start",
             "user.created" => "user.add",
             "user.edited" | "user.password_changed" => "user.edit",

@@ -2,6 +2,7 @@
 
 use std::{fmt, path::Path};
 
+use bursar_backup::{SecretKeys, mistaken_key_file};
 use bursar_domain::{Cursor, text::escape_control};
 use bursar_net::shell::quoted_path;
 
@@ -21,8 +22,10 @@ pub async fn restore_command(world: &World, arguments: &Restore) -> Result<(), R
     let Restore { from, key_file, dir, addresses, new_setup_secret } = arguments;
     let config = config(addresses)?;
     let control_address = config.advertised.control.to_string();
-    let keys = world.files.read_private_text(key_file, KEY_FILE_BYTES_MAX)?.parse();
-    let keys = keys.map_err(|source| RecoveryError::Key { file: key_file.clone(), source })?;
+    let unusable = |source| RecoveryError::Key { file: key_file.clone(), source };
+    let text = world.files.read_private_text(key_file, KEY_FILE_BYTES_MAX).map_err(RecoveryError::File);
+    let keys = text.and_then(|text| text.parse::<SecretKeys>().map_err(unusable));
+    let keys = keys.map_err(|error| mistaken_key_file(&*world.files, key_file).map_or(error, unusable))?;
     let restoring = Restoring { backup: from, keys: &keys, directory: dir, config, with_setup_secret: *new_setup_secret };
     let Restored { backup, started, expected_addresses } = restore(world, restoring).await?;
     println!("Cluster {} restored from its backup of {}. All later changes are lost.", backup.cluster, backup.taken_at);

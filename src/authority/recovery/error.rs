@@ -24,6 +24,9 @@ pub enum RecoveryError {
     Backup { file: PathBuf, source: ReadError },
     #[error("{} has no authority node. Check --dir, or restore a backup if the data of all nodes is lost", .0.display())]
     NoNode(PathBuf),
+    #[error("{} is locked by {}: stop the node, then run the command again", lock.display(),
+        pid.map_or_else(|| "another process".to_owned(), |pid| format!("pid {pid}")))]
+    NodeRuns { lock: PathBuf, pid: Option<u32> },
     #[error(transparent)]
     Directory(DirectoryError),
     #[error(transparent)]
@@ -62,6 +65,7 @@ impl From<DirectoryError> for RecoveryError {
         match error {
             // The usual remedy, to create a cluster, is wrong in an emergency.
             DirectoryError::NotInitialised(directory) => Self::NoNode(directory),
+            DirectoryError::File(FileError::Locked { path, pid }) => Self::NodeRuns { lock: path, pid },
             error => Self::Directory(error),
         }
     }
@@ -76,6 +80,7 @@ impl RecoveryError {
             Self::File(_)
             | Self::Backup { .. }
             | Self::NoNode(_)
+            | Self::NodeRuns { .. }
             | Self::Directory(_)
             | Self::Store(_)
             | Self::Storage(_)

@@ -27,7 +27,8 @@ impl History {
         let accept_all = self.dice.chance(90);
         let has_provider = state.cluster().is_some_and(|cluster| cluster.provider.is_some());
         let is_accepted = |check: &Check| check.is_acceptable() && (*check != Check::SelfManaged || has_provider);
-        let accept = Check::ALL.iter().copied().filter(|check| accept_all && is_accepted(check));
+        let accept =
+            Check::ALL.iter().copied().filter(|check| accept_all && is_accepted(check) && check.level() <= state.level());
         let voting = state.authority_nodes().iter().filter(|node| node.intent == Intent::Voting);
         let responding = voting.map(|node| node.id).collect();
         let offline = state.servers().iter().filter(|row| row.is_present() && row.condition == Condition::Offline);

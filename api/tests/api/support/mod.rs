@@ -2,6 +2,7 @@
 
 pub mod authority;
 pub mod devices;
+mod diagnostics;
 pub mod fleet;
 pub mod releases;
 pub mod stream;
@@ -95,6 +96,7 @@ impl World {
             authority: authority.clone(),
             fleet: fleet.clone(),
             release_files: release_files.clone(),
+            diagnostics: Arc::new(diagnostics::FixedDiagnostics),
             program: program(),
             clock: clock.clone(),
             entropy: entropy.clone(),

@@ -47,7 +47,8 @@ pub struct Plan {
 pub struct PlanFinding {
     /// Stable code of the check: `release_valid`, `upgrade_needed`, `level_supported`, `same_version`, `version_path`, `platform`,
     /// `files_present`, `self_upgrade`, `nodes_respond`, `fault_tolerance`, `waiting_period`, `no_critical_alert`, `disk_space`,
-    /// `server_online`, `self_managed`, `ok_to_stop`, `device_compatible`, or `upgrade_active` if another upgrade is not finished.
+    /// `server_online`, `self_managed`, `ok_to_stop`, `device_compatible`, `backup`, or `upgrade_active` if another upgrade is
+    /// not finished.
     pub code: String,
     /// Object that causes the failure; null if there is no particular one.
     pub object: Option<NamedObject>,

@@ -18,7 +18,7 @@ const LISTED_MAX: usize = 10;
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 pub struct UpgradeWait {
     /// Stable code: `paused`, `machine_failed`, `preparing`, `switching`, `membership_change`, `node_not_ready`, `quorum_at_risk`,
-    /// `server_offline`, `destination_at_risk`, `pause_between_servers` or `finalization`.
+    /// `server_offline`, `destination_at_risk`, `pause_between_servers`, `finalization`, `backup_missing` or `finalizing`.
     pub code: String,
     /// Object that the condition is about.
     pub object: NamedObject,
@@ -69,6 +69,11 @@ impl UpgradeWait {
                 "a machine does not support the feature level of the release".to_owned()
             }
             WaitReason::Finalization => format!("all machines that take part run version {}", upgrade.target()),
+            WaitReason::BackupMissing => match state.cluster().and_then(|cluster| cluster.backups.failure.as_ref()) {
+                Some(failure) => format!("the finalization needs a backup, but the last scheduled one failed: {failure}"),
+                None => "the finalization needs a new, verified backup".to_owned(),
+            },
+            WaitReason::Finalizing => "the leader takes and verifies a backup, and then finalizes the upgrade".to_owned(),
         };
         Self {
             code: wait.reason.code().into(),

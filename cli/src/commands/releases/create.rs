@@ -9,12 +9,13 @@ use bursar_releases::Manifest;
 use clap::Args;
 
 use super::{
-    files::{check_directory, check_free, invalid, read_text, write},
+    files::{check_directory, invalid, read_text, write},
     programs,
 };
 use crate::{
     Console,
     failure::{Failure, Next},
+    new_file::check_free,
     options::Format,
     output,
 };

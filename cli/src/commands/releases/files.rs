@@ -10,7 +10,10 @@ use std::{
 use bursar_releases::{MANIFEST_BYTES_MAX, ManifestError, PublicKey};
 use bursar_wire::text;
 
-use crate::failure::{Exit, Failure, Next};
+use crate::{
+    failure::{Exit, Failure, Next},
+    new_file::exists_already,
+};
 
 /// Parses a public key, or reads it from a file.
 pub(in crate::commands) fn public_key(text: &str) -> Result<PublicKey, Failure> {
@@ -71,16 +74,6 @@ pub(super) fn check_directory(folder: &Path, next: impl Into<Next>) -> Result<()
         }
         Err(error) => Err(Failure::file("read", folder, &error)),
     }
-}
-
-/// Fails if a file exists, unless it may be replaced.
-pub(super) fn check_free(path: &Path, replaces: bool) -> Result<(), Failure> {
-    if !replaces && path.symlink_metadata().is_ok() { Err(exists_already(path)) } else { Ok(()) }
-}
-
-fn exists_already(path: &Path) -> Failure {
-    let message = format!("{} already exists.", path.display());
-    Failure::usage(message, Next::Help).with_hint("Choose another file, or replace it with --force.")
 }
 
 /// Writes a text file. An existing file is replaced only with `replaces`.

@@ -31,15 +31,32 @@ const OUTAGE_MAX: Duration = Duration::from_millis(SWITCH_MS_MAX);
 /// or a storage server that reconnects, needs less.
 const BLOCKED_MAX: Duration = Duration::from_secs(120);
 /// The codes of conditions that end by themselves.
-const TEMPORARY: [&str; 4] = [
+const TEMPORARY: [&str; 5] = [
     WaitReason::Preparing.code(),
     WaitReason::Switching.code(),
     WaitReason::MembershipChange.code(),
     WaitReason::PauseBetweenServers.code(),
+    WaitReason::Finalizing.code(),
 ];
 
+/// The result of a command, or `None` while there is more to watch.
+type WatchResult = Option<Result<(), Failure>>;
+
 /// Shows an upgrade whenever it changes. Fails if it is aborted or needs a decision.
-pub(super) async fn watch(session: &mut Session<'_>, mut upgrade: Upgrade) -> Result<(), Failure> {
+pub(super) async fn watch(session: &mut Session<'_>, upgrade: Upgrade) -> Result<(), Failure> {
+    watch_until(session, upgrade, result).await
+}
+
+/// Like [`watch`], after a request to finalize the upgrade. Succeeds only if it is finalized.
+pub(super) async fn watch_finalization(session: &mut Session<'_>, upgrade: Upgrade) -> Result<(), Failure> {
+    watch_until(session, upgrade, finalization_result).await
+}
+
+async fn watch_until(
+    session: &mut Session<'_>,
+    mut upgrade: Upgrade,
+    result: fn(&Upgrade, Duration) -> WatchResult,
+) -> Result<(), Failure> {
     let mut interrupted = pin!(interrupted());
     let mut changes = Changes::of(&session.client, &upgrade);
     let mut shown: Option<Upgrade> = None;
@@ -135,14 +152,29 @@ fn is_lasting(wait: &UpgradeWait) -> bool {
     !TEMPORARY.contains(&wait.code.as_str())
 }
 
-/// The result of the command if there is nothing more to watch. An installed upgrade that finalizes itself is not at its end.
-fn result(upgrade: &Upgrade, blocked_for: Duration) -> Option<Result<(), Failure>> {
+fn waits_for(upgrade: &Upgrade, reason: WaitReason) -> bool {
+    upgrade.waiting_on.iter().any(|wait| wait.code == reason.code())
+}
+
+fn finalization_result(upgrade: &Upgrade, blocked_for: Duration) -> WatchResult {
+    if upgrade.summary.phase == UpgradePhase::Installed && !waits_for(upgrade, WaitReason::Finalizing) {
+        return Some(Err(decision_needed(upgrade)));
+    }
+    result(upgrade, blocked_for)
+}
+
+/// An installed upgrade that finalizes itself is not at its end.
+fn result(upgrade: &Upgrade, blocked_for: Duration) -> WatchResult {
     let summary = &upgrade.summary;
     match summary.phase {
         UpgradePhase::Finalized => Some(Ok(())),
+        UpgradePhase::Installed if waits_for(upgrade, WaitReason::Finalizing) => None,
         UpgradePhase::Installed if summary.options.finalize_after_seconds.is_none() => Some(Ok(())),
-        // A paused upgrade does not finalize itself.
-        UpgradePhase::Installed => summary.paused.is_some().then(|| Err(decision_needed(upgrade))),
+        UpgradePhase::Installed => {
+            // It does not finalize itself then.
+            let needs_decision = summary.paused.is_some() || waits_for(upgrade, WaitReason::BackupMissing);
+            needs_decision.then(|| Err(decision_needed(upgrade)))
+        }
         UpgradePhase::Reverted => {
             let message = format!("Upgrade {} was aborted. All machines run version {}.", summary.id, summary.former_version);
             Some(Err(Failure::new(Exit::Failed, message, format!("bursar upgrade show {}", summary.id))))
@@ -249,6 +281,17 @@ mod tests {
         paused.waiting_on[0].remedy = "No action is needed.".into();
         let failure = decision_needed(&paused);
         assert_eq!((failure.hint, failure.details.len()), (Some("Start it.".into()), 2));
+    }
+
+    #[test]
+    fn finalization_fails_without_its_backup() {
+        let succeeds = |phase, waiting_on: &[&str]| {
+            finalization_result(&upgrade(phase, waiting_on), Duration::ZERO).map(|result| result.is_ok())
+        };
+        assert_eq!(succeeds("installed", &["finalizing"]), None);
+        assert_eq!(succeeds("installed", &["backup_missing"]), Some(false));
+        assert_eq!(succeeds("installed", &["paused", "finalization"]), Some(false));
+        assert_eq!(succeeds("finalized", &[]), Some(true));
     }
 
     #[test]

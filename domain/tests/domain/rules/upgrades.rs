@@ -1,9 +1,9 @@
 //! The commands of upgrades, the provider of the environment, and migrations.
 
 use bursar_domain::{
-    Actor, AlertId, AuthorityNodeId, Blocker, Command, Cursor, Duty, Effect, Epoch, Event, FieldFault, Grant, Level, ObjectRef,
-    Permission, Place, Rejection, ReleaseId, ReleaseKeyId, Revision, RoleId, Scope, ServerId, State, Text, TokenId, UpgradeId,
-    Version,
+    AbsolutePath, Actor, AlertId, AuthorityNodeId, Blocker, Command, Cursor, Duty, Effect, Epoch, Event, FieldFault, Grant,
+    Level, ObjectRef, Permission, Place, Rejection, ReleaseId, ReleaseKeyId, Revision, RoleId, Scope, ServerId, State, Text,
+    TokenId, UpgradeId, Version,
     alert::{self, Kind, Raised, Reason},
     authority_node::{self, CheckedFacts, Facts},
     cluster, migration,
@@ -390,6 +390,23 @@ rules! {
         let abort = of_upgrade(upgrade::Command::Abort { upgrade: UPGRADE });
         let wrong_phase = Rejection::WrongPhase { upgrade: UPGRADE, phase: Phase::Finalized };
         given.when(ADMINISTRATOR, abort).with_key("abort").refused("wrong_phase").because(wrong_phase);
+    }
+
+    fn finalization_requests_a_scheduled_backup() {
+        let directory = AbsolutePath::parse("directory", "/mnt/backups").ok();
+        let settings = cluster::backups::Settings { recipients: vec![name("age1key")], directory, ..Default::default() };
+        let given = installed().at_level(Level::FIFTH).and([cluster::Event::BackupsConfigured { settings }.into()]);
+        let requested = upgrade::Event::FinalizationRequested { upgrade: UPGRADE };
+        let given = given.when(ADMINISTRATOR, finalize()).then([requested.into()]).returns(Effect::Accepted, UPGRADE);
+        given.when(ADMINISTRATOR, finalize()).with_key("again").then([]).returns(Effect::Accepted, UPGRADE);
+    }
+
+    /// Older nodes cannot decode the check.
+    fn backup_check_needs_the_fifth_level() {
+        let accept = upgrade::Command::Accept { upgrade: UPGRADE, check: Check::Backup, reason: "a test".into() };
+        an_upgrade().when(ADMINISTRATOR, of_upgrade(accept)).refused("level_required");
+        let start = start_with(Options::default(), &[Check::FaultTolerance, Check::Backup], &[]);
+        a_release(Level::THIRD).when(ADMINISTRATOR, start).refused("level_required");
     }
 
     /// The reminder to finalize it needs no attention any more.

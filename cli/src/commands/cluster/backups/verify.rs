@@ -2,7 +2,8 @@
 
 use std::{fs::File, io::BufReader, path::PathBuf};
 
-use bursar_backup::{BackupReader, Contents, ReadError, SecretKeys, key_proof};
+use bursar_backup::{BackupReader, Contents, KeyError, ReadError, SecretKeys, key_proof, mistaken_key_file};
+use bursar_net::DiskFiles;
 use bursar_releases::ProgramMark;
 use bursar_wire::{ClientError, backups::RecordBackup, problem::code};
 use clap::Args;
@@ -102,9 +103,9 @@ impl Verify {
     }
 
     fn read(&self) -> Result<Contents, Failure> {
-        let keys: SecretKeys = read_private_text(&self.key_file)?
-            .parse()
-            .map_err(|error| Failure::usage(format!("Cannot use {}: {error}.", self.key_file.display()), Next::Help))?;
+        let unusable = |error: KeyError| Failure::usage(format!("Cannot use {}: {error}.", self.key_file.display()), Next::Help);
+        let keys = read_private_text(&self.key_file).and_then(|text| text.parse::<SecretKeys>().map_err(unusable));
+        let keys = keys.map_err(|failure| mistaken_key_file(&DiskFiles, &self.key_file).map_or(failure, unusable))?;
         let unreadable = |error| Failure { exit: Exit::Usage, ..Failure::file("read", &self.file, &error) };
         let file = BufReader::new(File::open(&self.file).map_err(unreadable)?);
         let contents = BackupReader::open(file, &keys, ProgramMark::of_this_program().level).and_then(BackupReader::finish);
