@@ -31,4 +31,4 @@ const FRAME_BYTES_MAX: usize = 4 << 20;
 /// The maximum size of an item of the base. An upgrade, for instance, grows with the fleet.
 const ITEM_BYTES_MAX: usize = 256 << 20;
 /// The approximate size of the records that are written or read at a time.
-const PAGE_BYTES: usize = 512 << 10;
+pub const PAGE_BYTES: usize = 512 << 10;

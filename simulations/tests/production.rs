@@ -1,4 +1,5 @@
 //! The production fleet in simulations that a sweep of the first seeds does not contain.
+#![allow(clippy::unwrap_used, reason = "a panic shows the failing line")]
 
 use std::fs;
 use std::process::{Command, Output};

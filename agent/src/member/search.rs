@@ -183,7 +183,7 @@ impl Search {
 
     /// The address of the last connection.
     pub(super) fn last_address(&self) -> Option<Address> {
-        self.nodes().remove(&self.last?)
+        self.targets().remove(&self.last?)
     }
 
     /// Tries this node first, because another search is connected to it.

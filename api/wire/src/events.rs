@@ -97,6 +97,10 @@ fn data(event: &Event) -> Value {
     let mut fields = content(content(noun));
     if let Value::Object(fields) = &mut fields {
         fields.retain(|name, _| !WITHHELD.contains(&name.as_str()));
+        // The hash of the enrollment key. In other events, the field is an id.
+        if matches!(event, Event::DeviceGroup(bursar_domain::device_group::Event::KeyChanged { .. })) {
+            fields.remove("key");
+        }
         for (_, value) in fields.iter_mut().filter(|(name, _)| BYTES.contains(&name.as_str())) {
             let bytes: Vec<u8> = serde_json::from_value(value.take()).expect("bytes are serialized as a list of numbers");
             *value = STANDARD.encode(bytes).into();

@@ -13,8 +13,8 @@ use super::{Part, document, json_text, nodes::Node, reason};
 use crate::output;
 
 const EVENTS_MAX: u64 = 1_000;
-/// The fields of events that are derived from a secret, by the kind of the event. They could be used to verify a guess.
-const WITHHELD: [(&str, &str); 2] = [("cluster.founded", "license_key"), ("device_group.key_changed", "key")];
+/// The public key in events that is derived from the master license key. It could be used to verify a guess.
+const WITHHELD: &str = "license_key";
 
 pub(super) async fn collect(name: &str, node: &Result<Node, String>) -> Vec<Part> {
     let part = |file: &str, description, text| Part { path: format!("{name}/{file}"), description, text };
@@ -92,7 +92,7 @@ async fn last_events(client: &Client, head: Cursor, count: u64) -> Result<Vec<Ev
 
 fn line(mut event: EventLine) -> String {
     if let Some(data) = event.data.as_object_mut() {
-        data.retain(|field, _| !WITHHELD.contains(&(event.kind.as_str(), field.as_str())));
+        data.remove(WITHHELD);
     }
     output::json_line(&event) + "\n"
 }
