@@ -8,6 +8,8 @@ use tokio::time::Instant;
 
 use crate::shim::EPOCH_SECONDS;
 
+const DAY_MICROSECONDS: i128 = 24 * 3_600 * 1_000_000;
+
 /// The wall clock of a machine. Clones refer to the same clock.
 ///
 /// Only this clock is affected by faults. Durations are measured in virtual time, which is the same on all machines.
@@ -22,6 +24,8 @@ struct Setting {
     at: Instant,
     shown_microseconds: i128,
     drift_parts_per_million: i32,
+    /// The sum of all time steps, by which the correct time is ahead of virtual time.
+    advanced_microseconds: i128,
 }
 
 impl HostClock {
@@ -33,7 +37,16 @@ impl HostClock {
     /// A correct clock, in a simulation that began at `begun`.
     pub fn since(begun: Instant) -> Self {
         let shown_microseconds = i128::from(EPOCH_SECONDS) * 1_000_000;
-        Self { setting: Arc::new(Mutex::new(Setting { at: begun, shown_microseconds, drift_parts_per_million: 0 })) }
+        let setting = Setting { at: begun, shown_microseconds, drift_parts_per_million: 0, advanced_microseconds: 0 };
+        Self { setting: Arc::new(Mutex::new(setting)) }
+    }
+
+    /// Lets days pass at once. Unlike a jump, this is no error of the clock, so a correction does not undo it.
+    pub fn advance(&self, days: u32) {
+        let by_microseconds = i128::from(days) * DAY_MICROSECONDS;
+        let mut setting = self.setting();
+        setting.shown_microseconds += by_microseconds;
+        setting.advanced_microseconds += by_microseconds;
     }
 
     /// Moves the clock forward or back.
@@ -58,7 +71,9 @@ impl HostClock {
 
     /// Corrects the clock, as a time server does.
     pub fn correct(&self, begun: Instant) {
-        *self.setting() = *Self::since(begun).setting();
+        let mut setting = self.setting();
+        let shown_microseconds = i128::from(EPOCH_SECONDS) * 1_000_000 + setting.advanced_microseconds;
+        *setting = Setting { at: begun, shown_microseconds, drift_parts_per_million: 0, ..*setting };
     }
 
     fn setting(&self) -> MutexGuard<'_, Setting> {
@@ -118,6 +133,17 @@ mod tests {
         assert_eq!(clock.now_unix_ms(), EPOCH_MS + 3_590_000 + 7_200_000);
         clock.correct(begun);
         assert_eq!(clock.now_unix_ms(), EPOCH_MS + 3 * 3_600_000);
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn correction_keeps_time_steps() {
+        let (begun, clock) = (Instant::now(), HostClock::new());
+        clock.jump(7);
+        clock.advance(2);
+        assert_eq!(clock.now_unix_ms(), EPOCH_MS + 48 * 3_600_000 + 7);
+        sleep(HOUR).await;
+        clock.correct(begun);
+        assert_eq!(clock.now_unix_ms(), EPOCH_MS + 49 * 3_600_000);
     }
 
     #[tokio::test(start_paused = true)]

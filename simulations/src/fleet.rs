@@ -2,6 +2,7 @@
 
 mod authority_nodes;
 mod backup;
+mod certificates;
 mod environment;
 mod members;
 mod programs;
@@ -92,8 +93,8 @@ pub struct Fleet {
     pub secrets: Secrets,
     internet: Internet,
     random: RandomStreams,
-    /// When the simulation began.
-    started_at: Instant,
+    /// The clock of the API clients.
+    clock: HostClock,
     shared: SharedSettings,
     /// The machine on which API clients run.
     client_host: HostId,
@@ -140,7 +141,7 @@ impl Fleet {
         let shared = SharedSettings { raft, checkpoints, fleet, tls: simulation.plan.knobs.tls, restart_after };
         let secrets = Secrets::default();
         secrets.text("the master license key", license_key.as_str(), &[]);
-        let new_machines = NewMachines::default();
+        let new_machines = NewMachines::of_release(simulation.plan.knobs.first_release);
         let (mut authority_nodes, mut storage_servers) = (Vec::new(), Vec::new());
         for planned in &simulation.plan.topology.hosts {
             for (index, process) in (0..).zip(&planned.processes) {
@@ -161,14 +162,14 @@ impl Fleet {
             }
         }
         let (client_host, internet, random) = (simulation.client_host, simulation.internet.clone(), simulation.random);
-        let (started_at, membership_change) = (simulation.started_at, AsyncMutex::default());
+        let (clock, membership_change) = (simulation.clock.clone(), AsyncMutex::default());
         Self {
             authority_nodes,
             storage_servers,
             secrets,
             internet,
             random,
-            started_at,
+            clock,
             shared,
             client_host,
             membership_change,
@@ -284,7 +285,7 @@ impl Fleet {
         let count = nodes.len();
         nodes.rotate_left(first % count);
         let trust = self.shared.tls.then(|| {
-            let clock = Arc::new(HostClock::since(self.started_at));
+            let clock = Arc::new(self.clock.clone());
             Trust::in_authorities(&credentials.ca_pem, clock).expect("a node has a valid CA certificate")
         });
         let parts = ClientParts {

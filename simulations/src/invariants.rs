@@ -4,6 +4,7 @@
 //! everything is checked.
 
 mod alarms;
+mod certificates;
 mod decisions;
 mod election_events;
 mod endings;
@@ -148,6 +149,19 @@ impl Invariants {
         self.projections.check_final(&self.journals, fleet, core)?;
         removed_servers::check_final(&self.journals, fleet, core)?;
         slots::check_final(fleet, core)
+    }
+
+    /// Checks the certificates once no fault is left, if the plan affects them.
+    pub fn check_certificates(
+        &self,
+        fleet: &Fleet,
+        simulation: &Simulation,
+        core: &BTreeSet<&str>,
+    ) -> Result<(), InvariantViolation> {
+        if !simulation.plan.affects_certificates() || core.len() < fleet.processes().count() {
+            return Ok(());
+        }
+        certificates::check_final(self.journals.state(), fleet, simulation.now())
     }
 
     /// Verifies everything stored on the nodes of the given processes.

@@ -50,6 +50,9 @@ pub struct Plan {
     pub faults: Vec<Fault>,
     /// The operations of the clients, in order of time.
     pub operations: Vec<Operation>,
+    /// When days pass at once. No seed draws them.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub time_steps: Vec<TimeStep>,
     /// Faults that persist, or begin, after all others have ended. The unaffected processes must converge and serve requests
     /// without the others. These faults end last.
     #[serde(default)]
@@ -57,6 +60,15 @@ pub struct Plan {
     /// The name of the injected bug.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub mutant: Option<String>,
+}
+
+/// The wall clocks of all machines and clients advance together. Timers are not affected.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct TimeStep {
+    /// In milliseconds since the plan began.
+    pub at_ms: u64,
+    pub days: u32,
 }
 
 /// The machines, and the distances between their sites.
@@ -124,6 +136,9 @@ pub struct Knobs {
     pub followers: u32,
     /// Whether connections use TLS, as in production, or plain text.
     pub tls: bool,
+    /// The release that all machines run at the beginning. From 1 on, the cluster has the highest feature level at once.
+    #[serde(default)]
+    pub first_release: u32,
 }
 
 /// The part of a plan that all versions share.
@@ -192,6 +207,12 @@ impl Plan {
     /// The number of faults, including the persistent ones.
     pub fn fault_count(&self) -> usize {
         self.faults.len() + self.left_broken.len()
+    }
+
+    /// Reports whether certificates may expire or be replaced.
+    pub fn affects_certificates(&self) -> bool {
+        let replaces = |operation: &Operation| matches!(operation.action, Action::RenewCertificates | Action::RotateCa);
+        !self.time_steps.is_empty() || self.operations.iter().any(replaces)
     }
 
     pub fn duration(&self) -> Duration {

@@ -133,7 +133,10 @@ impl Production {
         let probe = self.probe(simulation);
         loop {
             let found = if probe.is_finished() {
-                self.invariants().check_final(self.fleet(), core)
+                let mut invariants = self.invariants();
+                invariants
+                    .check_final(self.fleet(), core)
+                    .and_then(|()| invariants.check_certificates(self.fleet(), simulation, core))
             } else {
                 Err(InvariantViolation::new("service", "no client could create a destination and read it"))
             };

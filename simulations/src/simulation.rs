@@ -9,11 +9,13 @@ use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use async_trait::async_trait;
-use bursar_net::{TaskSet, panic_message, tasks};
+use bursar_domain::Timestamp;
+use bursar_net::{TaskSet, WallClock, panic_message, tasks};
 use futures_util::FutureExt;
 use futures_util::future::{LocalBoxFuture, try_join};
 use tokio::time::{Instant, sleep, sleep_until};
 
+use crate::clock::HostClock;
 use crate::coverage::Coverage;
 use crate::fault_log::FaultLog;
 use crate::host::Host;
@@ -21,7 +23,7 @@ use crate::invariants::InvariantViolation;
 use crate::nemesis::{self, DueFault};
 use crate::network::{HostId, Internet};
 use crate::panics;
-use crate::plan::{CLIENT_HOST, HostPlan, Operation, Plan};
+use crate::plan::{CLIENT_HOST, HostPlan, Operation, Plan, TimeStep};
 use crate::random::RandomStreams;
 use crate::runtime::simulate;
 use crate::trace::{Digest, Trace};
@@ -42,6 +44,8 @@ pub struct Simulation {
     pub hosts: BTreeMap<String, Host>,
     /// The machine of the API clients. It runs no process of the plan, and only network faults affect it.
     pub client_host: HostId,
+    /// The correct time. API clients use it.
+    pub clock: HostClock,
     /// When the simulation began.
     pub started_at: Instant,
     /// When the plan began, after the system was set up.
@@ -158,6 +162,7 @@ impl Simulation {
             fault_log: FaultLog::default(),
             hosts,
             client_host,
+            clock: HostClock::since(started_at),
             started_at,
             plan_started_at: OnceLock::new(),
         }
@@ -195,6 +200,18 @@ impl Simulation {
         self.plan_started_at.get().map_or(Duration::ZERO, Instant::elapsed)
     }
 
+    /// The correct time.
+    pub fn now(&self) -> Timestamp {
+        Timestamp(self.clock.now_unix_ms())
+    }
+
+    /// Waits for a time step, and advances all wall clocks.
+    async fn advance_clocks(self: Arc<Self>, TimeStep { at_ms, days }: TimeStep) {
+        self.until(at_ms).await;
+        self.hosts.values().map(Host::clock).chain([&self.clock]).for_each(|clock| clock.advance(days));
+        self.trace.record("world", format_args!("all clocks advance by {days} days, to {}", self.now()));
+    }
+
     /// Runs the plan, then ends all faults, and returns when all clients are done. Returns early if an invariant is violated.
     async fn run_plan(self: &Arc<Self>, system: &Arc<dyn SystemUnderTest>) -> Result<(), InvariantViolation> {
         self.plan_started_at.set(Instant::now()).expect("a plan runs once");
@@ -212,6 +229,9 @@ impl Simulation {
                     system.operate(&simulation, operation).await;
                 }
             });
+        }
+        for step in &self.plan.time_steps {
+            working.spawn(Arc::clone(self).advance_clocks(*step));
         }
         let finished = async {
             nemesis::run(self, system).await;

@@ -3,6 +3,7 @@
 //! Each client sends one request at a time. It records every response for the checks in [`crate::history`]; without a response,
 //! the outcome stays unknown. Each name is used once, so that a name identifies the write that set it.
 
+mod certificates;
 mod devices;
 mod permissions;
 mod retention;
@@ -281,6 +282,8 @@ impl Worker {
             (Action::FollowRemedies, _) => self.follow_remedies().await,
             (Action::CheckInDevice, _) => self.check_in_device(subject).await,
             (Action::SetRetention, _) => self.set_retention(subject).await,
+            (Action::RenewCertificates, _) => self.renew_certificates(subject).await,
+            (Action::RotateCa, _) => self.rotate_ca().await,
             // The object does not exist yet.
             (
                 Action::Change | Action::ChangeIfMatch | Action::ReuseKey | Action::Remove | Action::Read | Action::ReadStale,

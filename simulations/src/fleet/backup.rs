@@ -15,7 +15,7 @@ use crate::secrets::Secrets;
 /// The file that marks an initialised data directory. Storage servers use the same name.
 pub(super) const IDENTITY_FILE: &str = "identity.toml";
 const CERTIFICATE_FILE: &str = "node.crt";
-const KEY_FILE: &str = "node.key";
+pub(super) const KEY_FILE: &str = "node.key";
 const CLUSTER_KEY_FILE: &str = "cluster.key";
 /// The file that contains a node's key until it is a member.
 const JOINING_FILE: &str = "joining";

@@ -69,14 +69,12 @@ struct CurrentVersions {
     storage_server: Version,
 }
 
-impl Default for NewMachines {
-    fn default() -> Self {
-        let installed = releases::version(0);
+impl NewMachines {
+    pub(super) fn of_release(release: u32) -> Self {
+        let installed = releases::version(release);
         Self(Arc::new(Mutex::new(CurrentVersions { authority_node: installed.clone(), storage_server: installed })))
     }
-}
 
-impl NewMachines {
     /// Follows the versions of the authority. While it returns to a former version, new storage servers must run that one.
     pub(super) fn update(&self, state: &State) {
         let nodes = state.authority_nodes().iter().filter(|node| node.intent.is_present());
@@ -408,7 +406,7 @@ mod tests {
             let root = data_directory(PROCESS);
             files.create_directory(&root).unwrap();
             files.write_atomic(&root.join(IDENTITY_FILE), b"").unwrap();
-            let programs = MachinePrograms::new(PROCESS, Role::StorageServer, &NewMachines::default(), &fault_log);
+            let programs = MachinePrograms::new(PROCESS, Role::StorageServer, &NewMachines::of_release(0), &fault_log);
             Self { programs, fault_log, files, volumes: Arc::new(disks.volumes()) }
         }
 

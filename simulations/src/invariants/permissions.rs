@@ -116,6 +116,8 @@ fn permission_for(event: &Event) -> &'static str {
             "authority_node.removal_started" => "cluster.member.remove",
             "cluster.backups_configured" => "cluster.backup.configure",
             "cluster.backup_stored" | "cluster.backup_verified" => "cluster.backup.create",
+            "cluster.ca_retired" | "cluster.ca_rotated" => "cluster.certificate.rotate",
+            "cluster.certificate_renewal_requested" => "cluster.certificate.renew",
             "cluster.level_raised" => "cluster.level.raise",
             "cluster.license_key_replaced" => "cluster.license.replace",
             "cluster.provider_set" => "cluster.provider.edit",

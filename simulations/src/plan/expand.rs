@@ -69,7 +69,8 @@ pub fn expand(seed: u64, overrides: FleetOverrides) -> Plan {
     operations.extend(upgrades);
     operations.sort_by_key(|operation| (operation.at_ms, operation.client));
     let left_broken = left_broken(&mut random.stream("plan/left-broken"), &topology);
-    Plan { version: VERSION, seed, duration_ms: DURATION_MS, topology, knobs, faults, operations, left_broken, mutant: None }
+    let (duration_ms, time_steps) = (DURATION_MS, Vec::new());
+    Plan { version: VERSION, seed, duration_ms, topology, knobs, faults, operations, time_steps, left_broken, mutant: None }
 }
 
 fn topology(rng: &mut RandomStream, overrides: FleetOverrides) -> Topology {
@@ -135,6 +136,7 @@ fn knobs(rng: &mut RandomStream, distances: &Distances, tls: bool) -> Knobs {
         detection_window_ms: *rng.one_of(&[8_000, failure_detection::WINDOW_MS]),
         followers: u32::try_from(rng.within(0..=2)).expect("few"),
         tls,
+        first_release: 0,
     }
 }
 

@@ -104,6 +104,10 @@ pub enum Action {
     /// Keep events for this many seconds. If the feature level is too low, finish the last upgrade first. No seed draws it,
     /// because followers must receive every event.
     SetRetention,
+    /// Request a new certificate for this storage server, or for all machines if the number is 0. No seed draws it.
+    RenewCertificates,
+    /// Replace the certificate authority. No seed draws it.
+    RotateCa,
 }
 
 impl fmt::Display for Action {
