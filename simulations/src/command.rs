@@ -21,6 +21,7 @@ use clap::{Parser, Subcommand};
 use futures_util::stream::{self, StreamExt, TryChunksError, TryStreamExt};
 use tokio::runtime::{Builder, Runtime};
 
+use crate::emergencies::Emergencies;
 use crate::injected_bugs::{INJECT, INJECTED_BUGS, InjectedBug};
 use crate::invariants::InvariantViolation;
 use crate::plan::{FleetOverrides, Plan, PlanError};
@@ -61,6 +62,9 @@ enum Action {
         seed: u64,
         #[command(flatten)]
         overrides: FleetOverrides,
+        /// Simulate backups, a restore, a recovery and cloned directories
+        #[arg(long, conflicts_with_all = ["authority_nodes", "storage_servers"])]
+        emergencies: bool,
         /// File to write the expanded plan to
         #[arg(long, value_name = "FILE")]
         plan: Option<PathBuf>,
@@ -211,9 +215,10 @@ impl CommandError {
 /// Runs a command.
 pub fn run(arguments: Arguments, system: Arc<dyn SystemUnderTest>) -> ExitCode {
     let done = shim::fix_addresses().map_err(CommandError::AddressRandomization).and_then(|()| match arguments.command {
-        Action::Run { seed, overrides, plan, keep, mutant, options } => {
-            let planned = Plan::of_seed_as(seed, overrides).with_injected(mutant);
-            run_seed(planned, plan.as_deref(), &keep, &options, system)
+        Action::Run { seed, overrides, emergencies, plan, keep, mutant, options } => {
+            let planned =
+                if emergencies { Plan::of_seed_with_emergencies(seed, overrides.tls) } else { Plan::of_seed_as(seed, overrides) };
+            run_seed(planned.with_injected(mutant), plan.as_deref(), &keep, &options, system)
         }
         Action::Replay { plan, bug_override, options } => replay(&plan, &bug_override, &options, system),
         Action::Sweep(arguments) => child_runtime()?.block_on(sweep::run(&arguments)),
@@ -292,6 +297,7 @@ fn run_plan(
     let (file, lines) = options.trace.as_deref().map(TraceFile::create).transpose()?.unzip();
     trace_panics();
     let seed = plan.seed;
+    let system: Arc<dyn SystemUnderTest> = if plan.emergencies.is_empty() { system } else { Arc::new(Emergencies::default()) };
     let report = Report::of(seed, run_simulation(plan, system, lines), shim::processor_time());
     Ok((report, file.map_or(Ok(()), TraceFile::check)))
 }

@@ -8,6 +8,7 @@
 //! Disk operations take no virtual time. Slow disks are simulated where a program hands over blocking work, see
 //! [`crate::blocking`].
 
+mod copy;
 mod engines;
 mod files;
 mod folders;

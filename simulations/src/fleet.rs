@@ -3,6 +3,7 @@
 mod authority_nodes;
 mod backup;
 mod certificates;
+mod emergencies;
 mod environment;
 mod members;
 mod programs;

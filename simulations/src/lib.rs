@@ -28,6 +28,7 @@
 //! | module | contents |
 //! |---|---|
 //! | [`production`] | combines the modules below: read it first |
+//! | [`emergencies`] | another scenario with the same fleet: backups, restores, recoveries and cloned directories |
 //! | [`fleet`] | authority nodes and storage servers, set up with the production code |
 //! | [`releases`] | signed releases, to which the fleet is upgraded |
 //! | [`workload`], [`followers`], [`overview`] | API clients, and what they observe |
@@ -42,6 +43,7 @@ pub mod clock;
 pub mod command;
 pub mod coverage;
 pub mod disk;
+pub mod emergencies;
 pub mod entropy;
 pub mod fault_log;
 pub mod fleet;

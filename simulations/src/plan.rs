@@ -4,6 +4,7 @@
 //! independent item with its own time, and can be removed without affecting the others.
 
 mod check;
+mod emergencies;
 mod error;
 mod expand;
 mod fault;
@@ -14,6 +15,7 @@ use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 
+pub use self::emergencies::{Emergency, EmergencyKind};
 pub use self::error::PlanError;
 use self::fault::Named;
 pub use self::fault::{Fault, FaultKind, Loss, ProgramFailure};
@@ -57,6 +59,9 @@ pub struct Plan {
     /// without the others. These faults end last.
     #[serde(default)]
     pub left_broken: Vec<FaultKind>,
+    /// The emergencies, in order. A plan that has some runs in the scenario of [`crate::emergencies`].
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub emergencies: Vec<Emergency>,
     /// The name of the injected bug.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub mutant: Option<String>,

@@ -12,7 +12,7 @@ use async_trait::async_trait;
 use bursar_domain::Timestamp;
 use bursar_net::{TaskSet, WallClock, panic_message, tasks};
 use futures_util::FutureExt;
-use futures_util::future::{LocalBoxFuture, try_join};
+use futures_util::future::{LocalBoxFuture, try_join3};
 use tokio::time::{Instant, sleep, sleep_until};
 
 use crate::clock::HostClock;
@@ -75,6 +75,14 @@ pub trait SystemUnderTest: Send + Sync + 'static {
         simulation: &'a Arc<Simulation>,
         due_fault: &'a mut DueFault<'_>,
     ) -> LocalBoxFuture<'a, Result<(), InvariantViolation>>;
+
+    /// Handles the emergencies of the plan, and returns after the last one.
+    ///
+    /// # Errors
+    /// The violated invariant.
+    fn handle_emergencies<'a>(&'a self, _simulation: &'a Arc<Simulation>) -> LocalBoxFuture<'a, Result<(), InvariantViolation>> {
+        Box::pin(std::future::ready(Ok(())))
+    }
 
     /// Checks the invariants that must hold at any time.
     ///
@@ -240,11 +248,11 @@ impl Simulation {
             working.join_all().await;
             Ok(())
         };
-        let finished = try_join(finished, nemesis::repair(self, system));
+        let finished = try_join3(finished, nemesis::repair(self, system), system.handle_emergencies(self));
         tokio::select! {
             biased;
             failed = self.monitor_invariants(system) => failed,
-            finished = finished => finished.map(|((), ())| ()),
+            finished = finished => finished.map(|((), (), ())| ()),
         }
     }
 

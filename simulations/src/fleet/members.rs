@@ -154,7 +154,7 @@ impl Fleet {
     }
 
     /// Stops the process of a node and erases all its data. The new node joins once it is invited.
-    async fn erase(&self, node: &AuthorityNode) {
+    pub(super) async fn erase(&self, node: &AuthorityNode) {
         let location = &node.location;
         {
             let mut lifecycle = lock(&node.lifecycle);
@@ -191,7 +191,7 @@ impl Fleet {
         .await
     }
 
-    fn node_of(&self, process: &str) -> &AuthorityNode {
+    pub(super) fn node_of(&self, process: &str) -> &AuthorityNode {
         let found = self.authority_nodes.iter().find(|node| node.location.process == process);
         found.expect("the plan contains the authority node")
     }

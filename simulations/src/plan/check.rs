@@ -35,6 +35,7 @@ impl Plan {
         }
         self.left_broken.iter().try_for_each(|kind| self.check_fault(kind))?;
         self.check_operations()?;
+        self.check_emergencies()?;
         match &self.mutant {
             Some(name) if InjectedBug::named(name).is_none() => {
                 refuse!("unknown injected bug {name:?}: docs/simulation.md lists them")

@@ -69,8 +69,19 @@ pub fn expand(seed: u64, overrides: FleetOverrides) -> Plan {
     operations.extend(upgrades);
     operations.sort_by_key(|operation| (operation.at_ms, operation.client));
     let left_broken = left_broken(&mut random.stream("plan/left-broken"), &topology);
-    let (duration_ms, time_steps) = (DURATION_MS, Vec::new());
-    Plan { version: VERSION, seed, duration_ms, topology, knobs, faults, operations, time_steps, left_broken, mutant: None }
+    Plan {
+        version: VERSION,
+        seed,
+        duration_ms: DURATION_MS,
+        topology,
+        knobs,
+        faults,
+        operations,
+        time_steps: Vec::new(),
+        left_broken,
+        emergencies: Vec::new(),
+        mutant: None,
+    }
 }
 
 fn topology(rng: &mut RandomStream, overrides: FleetOverrides) -> Topology {

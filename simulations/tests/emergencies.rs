@@ -1,0 +1,60 @@
+//! Operators take backups, restore them, recover survivors and start copies of data directories, while faults occur.
+#![allow(clippy::unwrap_used, reason = "a panic shows the failing line")]
+
+use std::fs;
+use std::path::Path;
+use std::process::Command;
+
+/// Runs a command that must pass, and returns its output and its trace.
+fn simulate(directory: &Path, arguments: &[&str]) -> (String, String) {
+    let mut command = Command::new(env!("CARGO_BIN_EXE_bursar-simulate"));
+    let output = command.current_dir(directory).args(arguments).args(["--trace", "trace.txt"]).output().unwrap();
+    let (out, error) = (String::from_utf8_lossy(&output.stdout), String::from_utf8_lossy(&output.stderr));
+    let trace = fs::read_to_string(directory.join("trace.txt")).unwrap_or_default();
+    assert!(output.status.success(), "bursar-simulate {}\n{out}{error}\n{}", arguments.join(" "), steps(&trace));
+    (out.into_owned(), trace)
+}
+
+/// The lines with the faults, the steps of the operator, and the starts of epochs.
+fn steps(trace: &str) -> String {
+    let is_step = |line: &&str| [" check ", " fault ", " ends: ", ".epoch_started "].iter().any(|kind| line.contains(kind));
+    trace.lines().filter(is_step).collect::<Vec<_>>().join("\n")
+}
+
+/// Runs a seed that restores its backup `restores` times, and returns its output and its trace.
+fn run(directory: &Path, seed: &str, restores: usize) -> (String, String) {
+    let (out, trace) = simulate(directory, &["run", "--emergencies", "--seed", seed, "--plan", "plan.json"]);
+    for (expected, at_least) in [
+        (" cluster.backup_stored ", 1),
+        (" cluster.backup_verified ", 1),
+        (": restored from a backup\n", restores),
+        (": recovered from one node\n", 1),
+        (" alert cloned_directory ", 2),
+    ] {
+        let found = trace.matches(expected).count();
+        assert!(found >= at_least, "seed {seed} has {expected:?} {found} times, expected {at_least}\n{}", steps(&trace));
+    }
+    (out, trace)
+}
+
+#[test]
+fn restored_and_recovered_clusters_work_with_tls() {
+    run(tempfile::tempdir().unwrap().path(), "0", 1);
+}
+
+#[test]
+fn interrupted_commands_can_be_repeated() {
+    let directory = tempfile::tempdir().unwrap();
+    let (_, trace) = run(directory.path(), "1", 2);
+    assert!(trace.contains(" was interrupted\n"), "{}", steps(&trace));
+}
+
+/// The hash covers the bytes on the network, and thus the encrypted backups.
+#[test]
+fn run_with_backups_is_replayed_exactly() {
+    let directory = tempfile::tempdir().unwrap();
+    let hash = |out: &str| out.lines().next_back().unwrap().to_owned();
+    let (first, _) = run(directory.path(), "2", 1);
+    let (second, _) = simulate(directory.path(), &["replay", "plan.json"]);
+    assert_eq!(hash(&first), hash(&second));
+}
