@@ -19,8 +19,8 @@ pub(crate) const LIST_ALERTS: &str = "bursar alert list --filter kind=cloned_dir
 /// A data directory was refused as a clone, now or earlier.
 #[derive(Debug, thiserror::Error)]
 #[error(
-    "{reason}. Delete this directory, and add the machine as a new one. To keep it instead, because it has the newer data, stop \
-     the other process permanently and delete {}",
+    "{reason}. Delete this directory, and add the machine as a new one. Only a storage server can take over instead: stop the \
+     other process permanently, and delete {}",
     marker.display()
 )]
 pub struct ClonedDirectory {

@@ -18,6 +18,7 @@ mod disk_usage;
 mod fleet_projection;
 mod follow;
 mod heartbeats;
+mod jitter;
 mod level;
 mod path_inspection;
 mod path_warnings;
@@ -183,12 +184,13 @@ impl Member {
             installation: Arc::default(),
         };
         let recovery = renewal.clone().recover(reporting.certificate_refusals());
-        tasks.spawn("certificate recovery", async move { never(recovery.await) });
+        tasks.spawn("certificate recovery", recovery);
         let authority_connection = AuthorityConnection {
             certificate_checks: CertificateChecks::new(renewal, Arc::clone(&level), answers.subscribe()),
             search: reporting,
             clone_check: CloneCheck::new(
                 instance,
+                Arc::clone(&environment.entropy),
                 server.settings.advertised.primary.clone(),
                 Arc::clone(&level),
                 answers.subscribe(),

@@ -465,6 +465,7 @@ pub(crate) fn evolve(state: &mut State, event: &Event, stamp: Stamp) {
 fn put(state: &mut State, id: AuthorityNodeId, public_key: Option<Hash>, facts: &CheckedFacts, intent: Intent, stamp: Stamp) {
     advance_past(&mut state.header.next.authority_node, id.0);
     let CheckedFacts { store, peer_address, api_address, control_address, version, supported, platform } = facts.clone();
+    let certificate = Certificate::of_new_machine(state, stamp);
     state.tables.authority_nodes.put(AuthorityNode {
         id,
         store,
@@ -477,7 +478,7 @@ fn put(state: &mut State, id: AuthorityNodeId, public_key: Option<Hash>, facts: 
         supported,
         platform,
         intent,
-        certificate: None,
+        certificate,
         created: stamp,
         changed: stamp,
     });

@@ -429,6 +429,7 @@ pub(crate) fn evolve(state: &mut State, event: &Event, stamp: Stamp) {
     match event {
         Event::Added { destination, name, facts, secret, operation, .. } => {
             advance_past(&mut state.header.next.server, server.0);
+            let certificate = Certificate::of_new_machine(state, stamp);
             state.tables.servers.put(Server {
                 id: server,
                 name: name.clone(),
@@ -440,7 +441,7 @@ pub(crate) fn evolve(state: &mut State, event: &Event, stamp: Stamp) {
                 intent: Intent::Active,
                 condition: Condition::Joining { operation: *operation },
                 projection: ProjectionState::Matching,
-                certificate: None,
+                certificate,
                 created: stamp,
                 changed: stamp,
             });

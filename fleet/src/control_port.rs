@@ -29,9 +29,12 @@ impl Admission for ControlAdmission {
             return Ok(());
         }
         if hello.lane == Lane::Join {
-            let state = self.node.latest();
-            if let Some(server) = state.servers().find(&ServerGuid(hello.from_store.0)) {
+            let (state, guid) = (self.node.latest(), ServerGuid(hello.from_store.0));
+            if let Some(server) = state.servers().find(&guid) {
                 return renewal::admit_without_certificate(&state, server.id);
+            }
+            if let Some(server) = state.servers().iter().find(|row| row.has_had_identity(guid) && !row.is_predecessor(guid)) {
+                return refuse_excluded(server.id);
             }
         }
         let caller = hello.from.filter(|caller| caller.role == Role::Server);
@@ -77,11 +80,7 @@ fn admit(state: &State, id: ServerId, store: StoreId, certificate: &VerifiedIden
         let reason = format!("{id} is being replaced by another machine");
         refuse(RefusalCode::Unavailable, reason, "wait: if the replacement fails, this machine stays {id}")
     } else if !server.is_present() || (server.has_had_identity(guid) && server.facts.guid != guid) {
-        refuse(
-            RefusalCode::RemovedNode,
-            format!("{id} was removed from the fleet or replaced by another machine"),
-            "to use the machine again, initialise it as a new server with `bursar storage-server init`",
-        )
+        refuse_excluded(id)
     } else if is_same_machine(server, guid, public_key) {
         Ok(())
     } else if server.facts.public_key == public_key {
@@ -94,6 +93,14 @@ fn admit(state: &State, id: ServerId, store: StoreId, certificate: &VerifiedIden
         // The cluster certified the caller, so this node's state must be behind.
         refuse(RefusalCode::Unavailable, format!("this node's state has another machine as {id}"), TRY_ANOTHER_NODE)
     }
+}
+
+pub(crate) fn refuse_excluded(server: ServerId) -> Result<(), Refusal> {
+    refuse(
+        RefusalCode::RemovedNode,
+        format!("{server} was removed from the fleet or replaced by another machine"),
+        "to use the machine again, initialise it as a new server with `bursar storage-server init`",
+    )
 }
 
 fn is_same_machine(server: &Server, guid: ServerGuid, public_key: Hash) -> bool {

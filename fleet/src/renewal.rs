@@ -17,7 +17,7 @@ use bursar_raft::{Consistency, Node};
 use tokio::time::{Instant, timeout};
 use tracing::{debug, info};
 
-use crate::{fleet::Shared, join::CertificateStep};
+use crate::{control_port::refuse_excluded, fleet::Shared, join::CertificateStep};
 
 /// The most renewals and reports that a node handles at a time. The other servers retry.
 pub(crate) const RENEWALS_MAX: usize = 4;
@@ -59,11 +59,7 @@ pub(crate) fn admit_without_certificate(state: &State, server: ServerId) -> Resu
             reason: format!("{server} has no valid certificate"),
             remedy: format!("run `bursar cluster certificates renew --server {}`", server.0),
         }),
-        None => Err(Refusal {
-            code: RefusalCode::RemovedNode,
-            reason: format!("{server} was removed from the fleet"),
-            remedy: "to use the machine again, initialise it as a new server with `bursar storage-server init`".to_owned(),
-        }),
+        None => refuse_excluded(server),
     }
 }
 

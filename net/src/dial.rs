@@ -161,6 +161,10 @@ impl JoinDialer {
                 .connect_pinned(stream, authority)
                 .await
                 .map_err(|source| DialError::Tls { address: address.clone(), source })?;
+            if peer.member.role != Role::Authority {
+                let source = io::Error::other(format!("{} is not an authority node", peer.member));
+                return Err(DialError::Tls { address: address.clone(), source });
+            }
             let hello = Hello {
                 protocol: PROTOCOL,
                 cluster: peer.cluster.clone(),

@@ -13,7 +13,7 @@
 use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
-use tokio::time::timeout;
+use tokio::time::{Instant, timeout, timeout_at};
 use tracing::debug;
 
 use crate::{Address, Dialer, Entropy, FrameReader, FrameWriter, Hello, Lane, Link, Member, StoreId, TaskSet};
@@ -22,6 +22,9 @@ use crate::{Address, Dialer, Entropy, FrameReader, FrameWriter, Hello, Lane, Lin
 pub const CLONE_CHECK_INTERVAL: Duration = Duration::from_secs(30);
 /// Timeout of a request, including the dial. It limits how long a check delays a process.
 const ANSWER_TIMEOUT: Duration = Duration::from_secs(2);
+/// How long to wait for other nodes after the first `Unique`. A node that cannot reach the recorded address answers sooner than one
+/// that finds the other process.
+const UNIQUE_WAIT: Duration = Duration::from_millis(500);
 /// How long a caller may keep its connection.
 const SERVE_TIMEOUT: Duration = Duration::from_secs(10);
 
@@ -76,8 +79,8 @@ impl Instance {
         Self { id: InstanceId(entropy.array()), dialer }
     }
 
-    /// Asks authority nodes whether another process answers at this member's address in the ledger. The first answer counts.
-    /// After an error, this process must stop.
+    /// Asks authority nodes whether another process answers at this member's address in the ledger. One node that finds it is
+    /// enough. After an error, this process must stop.
     pub async fn check(&self, advertised: &Address, nodes: Vec<(Member, Address)>) -> Result<(), Cloned> {
         let answer = self.first_answer(nodes, None, Message::Check(self.id)).await;
         let Some(Answer { message: Message::Cloned(address), source, mut link, .. }) = answer else { return Ok(()) };
@@ -122,21 +125,21 @@ impl Instance {
         matches!(answer.message, Message::Identified(id) if id != caller).then(|| answer.address.to_string())
     }
 
-    /// Sends a request to all targets at the same time.
+    /// Sends a request to all targets at the same time, and returns the first answer other than `Unique`.
     async fn first_answer(&self, targets: Vec<(Member, Address)>, store: Option<StoreId>, request: Message) -> Option<Answer> {
         let mut calls = TaskSet::new();
         for (member, address) in targets {
             calls.spawn(call(self.dialer.clone(), member, address, store, request.clone()));
         }
-        let first = async {
-            while let Some(ended) = calls.join_next().await {
-                if let Ok(Some(answer)) = ended {
-                    return Some(answer);
-                }
+        let mut deadline = Instant::now() + ANSWER_TIMEOUT;
+        while let Ok(Some(ended)) = timeout_at(deadline, calls.join_next()).await {
+            match ended {
+                Ok(Some(Answer { message: Message::Unique, .. })) => deadline = deadline.min(Instant::now() + UNIQUE_WAIT),
+                Ok(Some(answer)) => return Some(answer),
+                Ok(None) | Err(_) => {}
             }
-            None
-        };
-        timeout(ANSWER_TIMEOUT, first).await.ok().flatten()
+        }
+        None
     }
 }
 

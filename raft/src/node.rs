@@ -337,6 +337,11 @@ impl Node {
         self.0.ledger_clock.time()
     }
 
+    /// Whether the [time](Self::time) was compared with the clocks of a quorum.
+    pub fn is_time_confirmed(&self) -> bool {
+        self.0.ledger_clock.is_confirmed()
+    }
+
     /// The current leader, as far as this node knows.
     pub fn leader(&self) -> Option<AuthorityNodeId> {
         match self.0.leadership.leader() {

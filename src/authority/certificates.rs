@@ -12,7 +12,7 @@ use bursar_domain::{
     would_change_at,
 };
 use bursar_fleet::{CertificateStep, IssueError, Issuer, submit_certificate_command};
-use bursar_net::{ActiveCredentials, AuthorityFacts, CertificateError, ClusterKey, Fingerprint, Member, SubjectName};
+use bursar_net::{ActiveCredentials, AuthorityFacts, Blocking, CertificateError, ClusterKey, Fingerprint, Member, SubjectName};
 use bursar_protocol::InstalledCertificate;
 use bursar_raft::Node;
 use tokio::time::sleep;
@@ -76,14 +76,16 @@ impl Renewal<'_> {
         }
     }
 
-    pub(super) async fn run(&self, node: &Node) -> Infallible {
+    pub(super) async fn run(&self, node: &Node, blocking: &dyn Blocking) -> Infallible {
         let mut is_new = false;
         loop {
             sleep(CHECK_INTERVAL).await;
             let state = node.latest();
             match self.next_step(&state, is_new) {
                 Some(CertificateStep::Renew) => {
-                    is_new = self.renew(&state);
+                    // After a power failure, the stored state must have the authority that signs the new certificate.
+                    let journal = node.journal().clone();
+                    is_new = matches!(blocking.run(move || journal.sync()).await, Ok(Ok(()))) && self.renew(&state);
                     if !is_new {
                         sleep(RETRY_DELAY).await;
                     }

@@ -70,6 +70,9 @@ fn start_epoch(
 ) -> Result<NewEpoch, RecoveryError> {
     let secret = with_setup_secret.then(|| generate_setup_secret(&*world.entropy));
     let (time, after) = (Timestamp(world.clock.now_unix_ms()), node.state().cursor());
+    // If the clock is behind, two restores of one backup must still get different epochs.
+    let ahead = || Epoch(after.epoch.0 + 1 + u64::from(u16::from_be_bytes(world.entropy.array())));
+    let epoch = Some(Epoch::starting_at(time)).filter(|epoch| *epoch > after.epoch).unwrap_or_else(ahead);
     let request = format!("epoch-after-{after}");
     let submission = Submission {
         actor: Actor::Founder,
@@ -77,7 +80,7 @@ fn start_epoch(
         fingerprint: Hash::of(request.as_bytes()),
         expected: None,
         planned_on: None,
-        command: command(Epoch::starting_at(time), secret.as_ref().map(|secret| Hash::of(secret.as_bytes()))).into(),
+        command: command(epoch, secret.as_ref().map(|secret| Hash::of(secret.as_bytes()))).into(),
     };
     let reply = node.apply(&Proposal { time, submission }).map_err(RecoveryError::Rejected)?;
     let setup_secret_file = secret.map(|secret| directory.write_setup_secret(&secret)).transpose()?;

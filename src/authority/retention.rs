@@ -42,7 +42,8 @@ async fn apply_policy(node: &Node, blocking: &dyn Blocking) -> Infallible {
         sleep(CHECK_INTERVAL).await;
         let state = node.latest();
         let Some(policy) = state.cluster().map(|cluster| cluster.retention) else { continue };
-        if policy.keeps_everything() {
+        // This node's own clock may be far ahead.
+        if policy.keeps_everything() || !node.is_time_confirmed() {
             continue;
         }
         let history = node.history();

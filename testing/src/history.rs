@@ -16,6 +16,7 @@ use crate::dice::Dice;
 
 mod access;
 mod backups;
+mod certificates;
 mod devices;
 mod fleet;
 mod releases;
@@ -193,6 +194,9 @@ impl History {
         }
         if state.level() >= Level::FIFTH && self.dice.chance(3) {
             return self.retention(state, administrator);
+        }
+        if state.level() >= Level::FIFTH && self.dice.chance(4) {
+            return self.certificate(state, administrator);
         }
         if state.level() >= Level::FOURTH && self.dice.chance(20) {
             return self.device(state, administrator);

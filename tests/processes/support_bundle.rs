@@ -24,6 +24,7 @@ async fn secrets(fleet: &mut Fleet, shell: &Shell, server: &StorageServer) -> Ve
     until("the setup secret is submitted", async || (!fleet.node(3).dir.join("setup-request").exists()).then_some(())).await;
     fleet.wait_until_ready(3).await;
     shell.output_of("bursar token add monitoring --service --grant Auditor --out monitoring.token");
+    shell.output_of("umask 077 && echo 'the long password of a test user' > ada.password");
     shell.output_of("bursar user add ada --grant Auditor --password-file ada.password");
     let url = &fleet.node(1).api;
     shell.output_of(&format!("BURSAR_CONFIG=$HOME/ada.toml bursar login --url {url} --user ada --password-file ada.password"));

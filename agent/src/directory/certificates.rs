@@ -12,8 +12,14 @@ impl DataDirectory {
     pub(crate) fn renew_certificate(&self, server: &Server, files: &CertificateFiles) -> Result<Credentials, AdoptionError> {
         let file: MembershipFile = self.read_toml(MEMBERSHIP_FILE)?;
         let renewed = file.check(server, &files.certificate, &files.ca_certificate)?;
-        self.write_file(CLUSTER_CERTIFICATE_FILE, &files.certificate)?;
-        self.write_file(CA_FILE, &files.ca_certificate)?;
+        let mut writes = [(CLUSTER_CERTIFICATE_FILE, &files.certificate), (CA_FILE, &files.ca_certificate)];
+        // After a restore the authority may be an older one. Then only the former certificate is valid with both files.
+        if file.check(server, &files.certificate, &self.read_text(CA_FILE)?).is_err() {
+            writes.reverse();
+        }
+        for (name, contents) in writes {
+            self.write_file(name, contents)?;
+        }
         Ok(renewed.credentials)
     }
 }

@@ -3,16 +3,17 @@
 use std::sync::Arc;
 
 use bursar_domain::Level;
-use bursar_net::{Address, CLONE_CHECK_INTERVAL, Cloned, Instance, Member};
+use bursar_net::{Address, CLONE_CHECK_INTERVAL, Cloned, Entropy, Instance, Member};
 use tokio::{
     sync::watch,
     time::{Instant, sleep_until},
 };
 
-use super::{AgreedLevel, upgrades::HeartbeatAnswer};
+use super::{AgreedLevel, jitter::with_jitter, upgrades::HeartbeatAnswer};
 
 pub(super) struct CloneCheck {
     instance: Instance,
+    entropy: Arc<dyn Entropy>,
     /// The primary address in the settings.
     advertised: Address,
     level: Arc<AgreedLevel>,
@@ -25,11 +26,12 @@ pub(super) struct CloneCheck {
 impl CloneCheck {
     pub(super) fn new(
         instance: Instance,
+        entropy: Arc<dyn Entropy>,
         advertised: Address,
         level: Arc<AgreedLevel>,
         answers: watch::Receiver<HeartbeatAnswer>,
     ) -> Self {
-        Self { instance, advertised, level, answers, due: Instant::now() }
+        Self { instance, entropy, advertised, level, answers, due: Instant::now() }
     }
 
     /// Runs `deliver` and the periodic checks at `node`. A check that is due comes first, so that the status updates of a clone
@@ -63,7 +65,7 @@ impl CloneCheck {
         if self.level.get() >= Level::FIFTH {
             self.instance.check(&self.advertised, node.into_iter().collect()).await?;
         }
-        self.due = Instant::now() + CLONE_CHECK_INTERVAL;
+        self.due = Instant::now() + with_jitter(CLONE_CHECK_INTERVAL, &*self.entropy);
         Ok(())
     }
 }

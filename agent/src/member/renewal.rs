@@ -11,7 +11,7 @@ use std::{
 };
 
 use bursar_domain::Level;
-use bursar_net::{ActiveCredentials, Address, Caller, CertificateRequest, FRAME_BYTES_MAX, JoinDialer, Role};
+use bursar_net::{ActiveCredentials, Address, Caller, CertificateRequest, DialError, FRAME_BYTES_MAX, JoinDialer, RefusalCode};
 use bursar_protocol::{
     CertificateCheck, CertificateFiles, CertificateResponse, InstalledCertificate, ServerRequest, ServerResponse,
 };
@@ -21,7 +21,7 @@ use tokio::{
 };
 use tracing::{debug, info, warn};
 
-use super::{AgreedLevel, upgrades::HeartbeatAnswer};
+use super::{AgreedLevel, MemberError, jitter::with_jitter, search::Excluded, upgrades::HeartbeatAnswer};
 use crate::{
     directory::{DataDirectory, Server},
     environment::Environment,
@@ -95,7 +95,7 @@ impl CertificateChecks {
                     back_off(&mut self.retry_delay)
                 }
             };
-            self.next_at = Instant::now() + self.renewal.with_jitter(delay);
+            self.next_at = Instant::now() + with_jitter(delay, &*self.renewal.environment.entropy);
         }
     }
 
@@ -128,15 +128,17 @@ impl CertificateChecks {
 
 impl Renewal {
     /// Requests a certificate without presenting one, whenever `refusals` has a new address of a node that has refused it.
-    pub(super) async fn recover(self, mut refusals: watch::Receiver<Option<Address>>) -> Infallible {
+    /// Returns if the server was removed or replaced.
+    pub(super) async fn recover(self, mut refusals: watch::Receiver<Option<Address>>) -> MemberError {
         let mut retry_delay = RETRY_DELAY_MIN;
         while refusals.changed().await.is_ok() {
             let Some(address) = refusals.borrow_and_update().clone() else { continue };
             match self.recover_at(&address).await {
-                Ok(()) => retry_delay = RETRY_DELAY_MIN,
+                Ok(Ok(())) => retry_delay = RETRY_DELAY_MIN,
+                Ok(Err(Excluded)) => return MemberError::Excluded,
                 Err(error) => warn!(%address, error, "certificate refused by the authority, and not renewed"),
             }
-            sleep(self.with_jitter(back_off(&mut retry_delay))).await;
+            sleep(with_jitter(back_off(&mut retry_delay), &*self.environment.entropy)).await;
             // These refusals may have been for the former certificate.
             refusals.mark_unchanged();
         }
@@ -144,7 +146,7 @@ impl Renewal {
         pending().await
     }
 
-    async fn recover_at(&self, address: &Address) -> Result<(), String> {
+    async fn recover_at(&self, address: &Address) -> Result<Result<(), Excluded>, String> {
         let dialer = JoinDialer {
             network: Arc::clone(&self.environment.network),
             connector: self.credentials.pinned_connector(),
@@ -152,10 +154,10 @@ impl Renewal {
             frame_bytes_max: FRAME_BYTES_MAX,
         };
         let authority = self.credentials.get().authority_fingerprint();
-        let mut link = dialer.dial_pinned(address, authority, TIMEOUT).await.map_err(|error| error.to_string())?;
-        if link.peer.member.role != Role::Authority {
-            return Err(format!("{} is not an authority node", link.peer.member));
-        }
+        let mut link = match dialer.dial_pinned(address, authority, TIMEOUT).await {
+            Err(DialError::Refused { refusal, .. }) if refusal.code == RefusalCode::RemovedNode => return Ok(Err(Excluded)),
+            dialled => dialled.map_err(|error| error.to_string())?,
+        };
         let check = self.check(self.request()?);
         let exchange = async {
             link.writer.send(&check).await?;
@@ -163,7 +165,7 @@ impl Renewal {
         };
         let response = timeout(TIMEOUT, exchange).await.map_err(|_elapsed| "no answer in time".to_owned())?;
         match response.map_err(|error| error.to_string())? {
-            CertificateResponse::Renewed(files) => self.install(files).await,
+            CertificateResponse::Renewed(files) => self.install(files).await.map(Ok),
             CertificateResponse::Failed { detail } => Err(detail),
             CertificateResponse::Current { .. } => Err("unexpected answer to a certificate request".to_owned()),
         }
@@ -195,12 +197,6 @@ impl Renewal {
             Ok(())
         };
         self.environment.blocking.run(install).await.map_err(|lost| lost.to_string())?
-    }
-
-    /// A random duration between half of `delay` and `delay`, so that servers do not renew at the same time.
-    fn with_jitter(&self, delay: Duration) -> Duration {
-        let half = delay.as_millis() as u64 / 2;
-        Duration::from_millis(half + u64::from_be_bytes(self.environment.entropy.array()) % (half + 1))
     }
 }
 

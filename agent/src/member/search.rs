@@ -11,6 +11,7 @@ use tokio::{
 use tracing::{debug, info, warn};
 
 use super::FleetProjection;
+use super::jitter::with_jitter;
 
 /// Timeout for dialling a node.
 const DIAL_TIMEOUT: Duration = Duration::from_secs(3);
@@ -222,7 +223,7 @@ impl Search {
             let error = self.last_error.as_deref();
             warn!(error, "no authority node reachable, continuing with the last known state");
         }
-        let (backoff, short_backoff) = (self.with_jitter(self.backoff), self.with_jitter(BACKOFF_MIN));
+        let (backoff, short_backoff) = (with_jitter(self.backoff, &*self.entropy), with_jitter(BACKOFF_MIN, &*self.entropy));
         self.backoff = (self.backoff * 2).min(self.heartbeat_interval);
         // `self` holds the sender, so `changed` cannot fail.
         if timeout(backoff, self.last_successes.changed()).await.is_ok() {
@@ -245,12 +246,6 @@ impl Search {
             }
         }
         targets
-    }
-
-    /// A random duration between half of `backoff` and `backoff`, so that servers do not retry at the same time.
-    fn with_jitter(&self, backoff: Duration) -> Duration {
-        let half = backoff.as_millis() as u64 / 2;
-        Duration::from_millis(half + self.random_below(half + 1))
     }
 
     /// A random number below `bound`.

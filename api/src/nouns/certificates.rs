@@ -61,7 +61,7 @@ async fn rotate(State(service): State<Service>, caller: Caller, mutation: Mutati
     let state = service.read_for_change(mutation.call.deadline).await?;
     caller.check_for_fleet(&state)?;
     let cluster = state.cluster().ok_or_else(|| Failure::not_founded(&state))?;
-    let command = rotation(&service, cluster).map_err(|error| Failure::unusable_ca(&*error))?;
+    let command = rotation(&service, cluster, state.time()).map_err(|error| Failure::unusable_ca(&*error))?;
     change(&service, mutation.call, command).await
 }
 
@@ -75,8 +75,14 @@ async fn retire(State(service): State<Service>, mutation: Mutation<RetireCa>) ->
 }
 
 /// Creates a certificate authority, and the command that replaces the current one with it.
-fn rotation(service: &Service, cluster: &Cluster) -> Result<Command, Box<dyn std::error::Error + Send + Sync>> {
-    let (clock, entropy, lifetime) = (&*service.clock, &*service.entropy, Duration::from_millis(CA_LIFETIME_MS));
+fn rotation(
+    service: &Service,
+    cluster: &Cluster,
+    ledger_time: Timestamp,
+) -> Result<Command, Box<dyn std::error::Error + Send + Sync>> {
+    let (clock, entropy) = (&*service.clock, &*service.entropy);
+    // This node's clock may be behind.
+    let lifetime = Duration::from_millis(CA_LIFETIME_MS + ledger_time.since_ms(Timestamp(clock.now_unix_ms())));
     let key = service.cluster_key.open(SEALED_CA_KEY, &cluster.sealed_ca_key)?;
     let current = CertificateAuthority::from_pem(&cluster.ca_certificate, &String::from_utf8_lossy(&key))?;
     let successor = CertificateAuthority::create(current.cluster(), lifetime, clock, entropy)?;

@@ -12,7 +12,6 @@ use crate::{
     api::Service,
     failure::Failure,
     mutation::Mutation,
-    mutation_handler::{MutationResult, OutcomeSource},
     resource::ReadRequest,
     response::{self, HandlerResult, Representation},
 };
@@ -37,11 +36,7 @@ async fn read(read_request: ReadRequest<ReadQuery>) -> HandlerResult {
     security(("token" = ["cluster.retention.edit"])),
     responses((status = 200, description = "The new policy.", body = Retention)))]
 async fn set(State(service): State<Service>, mutation: Mutation<SetRetention>) -> HandlerResult {
-    let MutationResult { outcome, source, state } = service.submit_or_dry_run(mutation.call, mutation.body.command()).await?;
-    match (outcome, source) {
-        (Ok(_), OutcomeSource::Decided | OutcomeSource::Repeated) => Ok(response::updated(&state, show(&state)?)),
-        (outcome, source) => service.respond(MutationResult { outcome, source, state }),
-    }
+    service.change_settings(mutation.call, mutation.body.command(), show).await
 }
 
 fn show(state: &domain::State) -> Result<Representation, Failure> {

@@ -28,7 +28,7 @@ impl Session<'_> {
         let path = format!("operations/{id}");
         let mut operation: Operation = self.read(&path).await?;
         let query = EventsQuery {
-            since: Some(operation.changed.revision.clone()),
+            since: self.client.newest_revision(),
             subject: Some(format!("operation:{id}")),
             ..EventsQuery::default()
         };

@@ -56,16 +56,18 @@ async fn report(client: &Client) -> Result<NodeReport, String> {
 async fn events(node: &Node) -> Result<String, String> {
     let head = node.status.as_ref().and_then(|status| status.revision.parse::<Cursor>().ok());
     let head = head.ok_or("the node has not reported its revision")?;
-    match timeout(node.client.timeout(), retained_events(&node.client, head)).await {
+    let floor = node.status.as_ref().and_then(|status| status.floor.as_deref()?.parse::<Cursor>().ok());
+    let retained = head.revision.0.saturating_sub(floor.map_or(0, |floor| floor.revision.0));
+    match timeout(node.client.timeout(), retained_events(&node.client, head, retained)).await {
         Ok(Ok(events)) => Ok(events.into_iter().map(line).collect()),
         Ok(Err(error)) => Err(reason(&error)),
         Err(_elapsed) => Err(format!("no complete response within {} s", node.client.timeout().as_secs())),
     }
 }
 
-/// The last events up to `head`. Requests fewer if the node no longer has them.
-async fn retained_events(client: &Client, head: Cursor) -> Result<Vec<EventLine>, ClientError> {
-    let mut count = EVENTS_MAX.min(head.revision.0);
+/// The last events up to `head`. Requests fewer if the node has deleted further ones meanwhile.
+async fn retained_events(client: &Client, head: Cursor, retained: u64) -> Result<Vec<EventLine>, ClientError> {
+    let mut count = EVENTS_MAX.min(retained);
     while count > 0 {
         match last_events(client, head, count).await {
             Err(ClientError::Problem { problem, .. }) if problem.status == 410 => count /= 2,

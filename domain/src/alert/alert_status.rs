@@ -178,10 +178,13 @@ fn upgrade_failed(state: &State, upgrade: UpgradeId) -> AlertStatus {
     }
 }
 
-/// An upgrade that finalizes itself needs no attention, unless it is paused.
+/// An upgrade that finalizes itself needs no attention, unless it is paused or waits for a backup.
 fn upgrade_installed(state: &State, upgrade: UpgradeId) -> AlertStatus {
     match state.upgrades().get(upgrade) {
-        Some(row) if row.phase == Phase::Installed && (row.options.finalize_after_ms.is_none() || row.paused.is_some()) => {
+        Some(row)
+            if row.phase == Phase::Installed
+                && (row.options.finalize_after_ms.is_none() || row.paused.is_some() || row.finalization_requested.is_some()) =>
+        {
             whole(Reason::NotFinalized, None)
         }
         _ => AlertStatus::Inactive,

@@ -162,6 +162,12 @@ impl Certificate {
         self.ca == ca && is_close(self.expires_at, expires_at) && !self.renewal_requested
     }
 
+    /// The entry for a machine that is added now. `None` before the first rotation, because nothing else is assumed then.
+    pub(crate) fn of_new_machine(state: &State, added: Stamp) -> Option<Self> {
+        let ca = state.cluster()?.certificates.ca();
+        (ca > 1).then(|| Self { ca, ..Self::recorded_or_first(None, added) })
+    }
+
     /// Until a machine reports, it is assumed to have got a certificate from the first CA when it was added.
     fn recorded_or_first(recorded: Option<Self>, created: Stamp) -> Self {
         recorded.unwrap_or(Self { ca: 1, expires_at: created.at.plus_ms(LIFETIME_MS), renewal_requested: false })

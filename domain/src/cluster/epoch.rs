@@ -7,7 +7,7 @@ use std::fmt;
 
 use serde::{Deserialize, Serialize};
 
-use super::{Event, existing_cluster};
+use super::{Event, existing_cluster, retention::Policy};
 use crate::{
     alert::{self, Kind, Reason},
     authority_node::{self, Facts},
@@ -17,6 +17,7 @@ use crate::{
     hash::Hash,
     nouns::{AuthorityNodeId, ObjectRef, ServerId},
     state::State,
+    upgrade::{self, Pause},
 };
 
 /// The number of node ids that a new epoch skips. Machines and disks may still have ids that were assigned in the lost records.
@@ -41,12 +42,16 @@ pub enum EpochCause {
 }
 
 pub(super) fn restore(draft: &mut Draft<'_>, epoch: Epoch, facts: &Facts, setup_secret: Option<Hash>) -> Outcome {
-    existing_cluster(draft.state())?;
+    let has_policy = !existing_cluster(draft.state())?.retention.keeps_everything();
     let facts = authority_node::checked_new_facts(draft.state(), facts)?;
     start(draft, epoch, EpochCause::Restore);
     let node = authority_node::next_id(draft.state());
     draft.emit(authority_node::Event::Restored { node, facts }.into());
     continue_alone(draft, node, setup_secret);
+    // The policy would delete the events of an old backup as soon as the node starts.
+    if has_policy {
+        draft.emit(Event::RetentionSet { policy: Policy::default() }.into());
+    }
     Ok(Reply::created(node))
 }
 
@@ -70,9 +75,16 @@ pub(super) fn report_loss(draft: &mut Draft<'_>, epoch: Epoch, head: Cursor, ser
 }
 
 fn start(draft: &mut Draft<'_>, proposed: Epoch, cause: EpochCause) {
-    let after = draft.state().cursor();
+    let state = draft.state();
+    let after = state.cursor();
+    let finalizing = upgrade::current(state).filter(|row| row.finalization_request(state).is_some()).map(|row| row.id);
     let epoch = proposed.max(Epoch(after.epoch.0 + 1));
     draft.emit(Event::EpochStarted { epoch, after, cause }.into());
+    // An upgrade that finalizes itself would repeat the request.
+    if let Some(upgrade) = finalizing {
+        draft.emit(upgrade::Event::Paused { upgrade, cause: Pause::Requested }.into());
+        alert::upgrade_changed(draft, upgrade);
+    }
 }
 
 fn continue_alone(draft: &mut Draft<'_>, node: AuthorityNodeId, setup_secret: Option<Hash>) {

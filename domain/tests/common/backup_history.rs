@@ -24,6 +24,12 @@ pub fn commands() -> Vec<(Actor, Command)> {
         verify_interval_seconds: Some(2),
     };
     let machine = Machine::AuthorityNode(AuthorityNodeId(2));
+    let expires_at = Timestamp(1_761_000_000_000);
+    let (ca_certificate, cross_certificate) = ("second".into(), "cross".into());
+    let rotation =
+        cluster::Command::RotateCa { replaces: 1, ca_certificate, cross_certificate, sealed_ca_key: vec![3], expires_at };
+    let report =
+        |node| cluster::Command::ReportCertificate { machine: Machine::AuthorityNode(AuthorityNodeId(node)), ca: 2, expires_at };
     let of_cluster = [
         (ADMINISTRATOR, cluster::Command::ConfigureBackups { change }),
         (SCHEDULE, cluster::Command::ReportBackupFailure { detail: "the disk is full".into() }),
@@ -37,6 +43,11 @@ pub fn commands() -> Vec<(Actor, Command)> {
         ),
         (NODE, cluster::Command::ReportClone { machine, address: "one:4283".into(), refused_address: "two:4283".into() }),
         (ADMINISTRATOR, cluster::Command::ReplaceLicenseKey { license_key: [2; 32] }),
+        (ADMINISTRATOR, cluster::Command::RenewCertificates { machine: None }),
+        (ADMINISTRATOR, rotation),
+        (NODE, report(1)),
+        (Actor::AuthorityNode(AuthorityNodeId(2)), report(2)),
+        (NODE, cluster::Command::CheckCertificates { ca_expires_at: expires_at }),
         (Actor::Founder, cluster::Command::Recover { epoch: Epoch(3), survivor: AuthorityNodeId(2), setup_secret: None }),
         (Actor::Founder, cluster::Command::Restore { epoch: Epoch(20), node: facts(3), setup_secret: Some(Hash::of(b"third")) }),
     ];

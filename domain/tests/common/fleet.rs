@@ -28,8 +28,8 @@ const PORTS: Ports = Ports { peer: 4283, transfer: 4286 };
 
 pub(super) fn servers() -> Vec<Specimen> {
     let rows = family! { "server": Server => Server, |server| server, |server| server;
-        "replacement": Server { predecessor: None, .. } => Server { former: vec![ServerGuid([1; 16])], ..server() },
         "certified": Server { certificate: Some(_), .. } => Server { certificate: Some(super::certificates::RECORDED), ..server() },
+        "replacement": Server { predecessor: None, .. } => Server { former: vec![ServerGuid([1; 16])], ..server() },
         "replacing": Server { predecessor: Some(_), .. } => Server {
             former: vec![ServerGuid([1; 16])],
             predecessor: Some(Box::new(Predecessor { facts: checked_facts(), secret: Hash([7; 32]) })),

@@ -32,6 +32,9 @@ const ANNOUNCE_DELAY: Duration = Duration::from_secs(1);
 const MEMBERSHIP_CHECK_INTERVAL: Duration = Duration::from_secs(2);
 /// Number of such checks in a row after which a node that reaches the leader, but gets no calls from it, announces itself again.
 const UNCONTACTED_CHECKS_MAX: u32 = 2;
+/// Number of checks with a leader after which the address of this process counts as right, and is not announced again. Two copies
+/// of a node would otherwise take the address from each other in turn. The first checks may show the leader of the stored vote.
+const CONTACTED_CHECKS_MIN: u32 = 10;
 
 /// Runs `work` under the name `task`. A panic stops the node, which must not continue without one of its tasks.
 pub(crate) async fn watched(task: &'static str, stop: StopSignal, work: impl Future<Output = ()>) {
@@ -182,19 +185,20 @@ pub(crate) async fn stop_when_removed(id: AuthorityNodeId, published: Arc<Publis
 /// A node that reaches the leader but gets no calls from it announces itself again. The leader may have a wrong address, and then
 /// the state of this node does not show that.
 pub(crate) async fn check_membership(node: Node, facts: Facts) {
-    let mut uncontacted_checks = 0;
+    let (mut uncontacted_checks, mut contacted_checks) = (0, 0_u32);
     loop {
         sleep(MEMBERSHIP_CHECK_INTERVAL).await;
         let status = node.status();
         let is_due = !status.voters.contains(&node.id()) || status.leader.is_none();
         let reaches_leader = is_due && node.ping_others(Instant::now() + MEMBERSHIP_CHECK_INTERVAL).await;
         uncontacted_checks = if reaches_leader && node.leader().is_none() { uncontacted_checks + 1 } else { 0 };
+        contacted_checks = contacted_checks.saturating_add(u32::from(status.leader.is_some()));
         if uncontacted_checks == UNCONTACTED_CHECKS_MAX {
             uncontacted_checks = 0;
             let address = facts.peer_address.as_str();
             tracing::warn!(address, "leader does not reach this node, check advertised.peer, listen.peer and the firewall");
             let state = node.latest();
-            if let Some(known) = state.authority_nodes().get(node.id()) {
+            if let Some(known) = state.authority_nodes().get(node.id()).filter(|_| contacted_checks < CONTACTED_CHECKS_MIN) {
                 announce_once(&node, known, &facts_at(state.level(), &facts)).await;
             }
         }

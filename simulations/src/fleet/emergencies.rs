@@ -19,7 +19,6 @@ use tokio::time::sleep;
 use super::environment::program;
 use super::{AuthorityNode, Fleet, ProcessLocation, SetUpError, error_text, lock, until};
 use crate::host::{Exit, Host};
-use crate::releases;
 use crate::simulation::Simulation;
 
 /// The delay between stopping a process and using its data.
@@ -32,11 +31,6 @@ const OUTAGE: Duration = Duration::from_millis(500);
 const BACKUP_FILE: &str = "/var/lib/authority.backup";
 
 impl Fleet {
-    /// Installs a version with the newest feature level on all machines. Must be called before the set-up.
-    pub fn use_newest_level(&self) {
-        self.new_machines.set(releases::version(1));
-    }
-
     /// Erases all nodes, and restores a backup in place of the node of `process`. Returns the state with which it starts.
     ///
     /// # Errors
@@ -133,10 +127,11 @@ impl Fleet {
     pub async fn start_copy(&self, simulation: &Simulation, process: &str) -> Result<(), String> {
         let server = self.server_id(process);
         let original = server.map_or_else(|| &self.node_of(process).location, |server| self.location_of(server));
-        let (name, root, knobs) = (self.unique_name(&format!("copy-of-{process}")), original.root(), &simulation.plan.knobs);
+        let (name, root, knobs) =
+            (unique_name(simulation, &format!("copy-of-{process}")), original.root(), &simulation.plan.knobs);
         let site = simulation.planned(original.host.name()).site;
         let host = Host::new(&name, site, knobs.disk_bytes, knobs.job_ms, &self.internet, self.random, &simulation.trace);
-        host.clock().correct(self.started_at);
+        host.clock().correct(simulation.started_at);
         original.host.disks().copy_directory(&root, host.disks());
         let is_server = server.is_some();
         let copy = program(&original.programs, self.shared.tls, move |world| {
@@ -175,7 +170,7 @@ impl Fleet {
         power_loss_at_sync: Option<u64>,
         command: impl AsyncFn(&World) -> Result<(), String>,
     ) -> Result<(), String> {
-        let (host, name) = (&location.host, self.unique_name(name));
+        let (host, name) = (&location.host, unique_name(simulation, name));
         let (sender, mut starts) = mpsc::unbounded_channel();
         let provider = program(&location.programs, self.shared.tls, move |world| {
             let (alive, ended) = oneshot::channel::<()>();
@@ -216,10 +211,10 @@ impl Fleet {
         let mut numbered = (1..).zip(&self.storage_servers);
         numbered.find(|(_, server)| server.location.process == process).map(|(id, _)| ServerId(id))
     }
+}
 
-    fn unique_name(&self, prefix: &str) -> String {
-        format!("{prefix}-{}", self.started_at.elapsed().as_millis())
-    }
+fn unique_name(simulation: &Simulation, prefix: &str) -> String {
+    format!("{prefix}-{}", simulation.started_at.elapsed().as_millis())
 }
 
 /// Starts a node after a command, and returns its state.

@@ -84,10 +84,6 @@ impl NewMachines {
         *lock(&self.0) = CurrentVersions { authority_node: lowest, storage_server };
     }
 
-    pub(super) fn set(&self, version: Version) {
-        *lock(&self.0) = CurrentVersions { authority_node: version.clone(), storage_server: version };
-    }
-
     fn version(&self, role: Role) -> Version {
         let current = lock(&self.0);
         match role {

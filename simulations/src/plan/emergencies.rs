@@ -53,8 +53,13 @@ impl Plan {
         let write =
             |subject: u32| Operation { at_ms: u64::from(subject) * WRITE_EVERY_MS, client: 0, action: Action::Create, subject };
         let operations = (1..).map(write).take_while(|operation| operation.at_ms < DURATION_MS).collect();
-        let knobs =
-            Knobs { heartbeat_ms: HEARTBEAT_MS, detection_window_ms: DETECTION_WINDOW_MS, followers: 0, ..plan.knobs.clone() };
+        let knobs = Knobs {
+            heartbeat_ms: HEARTBEAT_MS,
+            detection_window_ms: DETECTION_WINDOW_MS,
+            followers: 0,
+            first_release: 1,
+            ..plan.knobs.clone()
+        };
         Self { duration_ms: DURATION_MS, knobs, operations, left_broken: Vec::new(), emergencies: emergencies(seed), ..plan }
     }
 

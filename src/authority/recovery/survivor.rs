@@ -89,7 +89,8 @@ async fn probe_others(dialer: &Dialer, state: &State, own: AuthorityNodeId) -> V
             Ok(address) => {
                 // A restored node has another id than its predecessor.
                 let probed = dialer.dial_any_authority(&address, |_| true, Lane::Probe, PROBE_TIMEOUT).await;
-                matches!(probed, Ok(_) | Err(DialError::Refused { .. }))
+                // A node that refuses this one, or its outdated certificate, runs too.
+                probed.map_or_else(|error| matches!(error, DialError::Refused { .. }) || error.is_certificate_refused(), |_| true)
             }
             Err(_) => false,
         };

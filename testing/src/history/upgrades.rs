@@ -26,7 +26,12 @@ impl History {
         // Hardly any fleet passes all checks.
         let accept_all = self.dice.chance(90);
         let has_provider = state.cluster().is_some_and(|cluster| cluster.provider.is_some());
-        let is_accepted = |check: &Check| check.is_acceptable() && (*check != Check::SelfManaged || has_provider);
+        let has_backup = state.cluster().is_some_and(|cluster| cluster.backups.has_recent(now));
+        let is_accepted = |check: &Check| match check {
+            Check::SelfManaged => has_provider,
+            Check::Backup => !has_backup,
+            check => check.is_acceptable(),
+        };
         let accept =
             Check::ALL.iter().copied().filter(|check| accept_all && is_accepted(check) && check.level() <= state.level());
         let voting = state.authority_nodes().iter().filter(|node| node.intent == Intent::Voting);

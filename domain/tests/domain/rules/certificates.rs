@@ -11,7 +11,7 @@ use bursar_domain::{
 };
 
 use super::{
-    fleet::{FIRST, explained, raised, resolved, servers},
+    fleet::{FIRST, added, explained, raised, resolved, servers},
     notation::*,
 };
 
@@ -113,6 +113,11 @@ rules! {
         let given = waiting().and([reported(SERVER, 2, EXPIRY)]).when(LEADER, check()).with_key("check").then([retired(&[])]);
         // Its cross certificate is from the former one.
         given.returns(Effect::Changed, CLUSTER).when(ADMINISTRATOR, rotate(1)).refused("rotation_active");
+    }
+
+    fn machine_added_after_a_rotation_has_the_new_ca() {
+        let given = rotating().and([reported(NODE, 2, EXPIRY), reported(SERVER, 2, EXPIRY)]);
+        given.and(added(2)).and(admitted(2, 3)).when(LEADER, check()).then([retired(&[])]);
     }
 
     fn only_named_servers_are_left_behind() {

@@ -4,7 +4,7 @@ use bursar_domain::{
     Actor, AlertId, AuthorityNodeId, Command, Cursor, Effect, Epoch, Event, Level, ObjectRef, Rejection, Revision, ServerId,
     alert::{self, Extent, Kind, Raised, Reason, Severity},
     authority_node::{self, Facts},
-    cluster::{self, EpochCause},
+    cluster::{self, EpochCause, retention::Policy},
     operation::End,
     token,
 };
@@ -45,6 +45,14 @@ rules! {
         let restore = cluster::Command::Restore { epoch: EPOCH, node: facts(9), setup_secret: Some(secret(7)) };
         let state = given.when(Actor::Founder, restore.into()).then(events).returns(Effect::Created, node).into_state();
         assert_eq!((state.epoch(), state.next().server, state.next().store_point), (EPOCH, 10_001, 10_001));
+    }
+
+    fn restore_turns_the_retention_policy_off() {
+        let set = |policy| Event::from(cluster::Event::RetentionSet { policy });
+        let given = a_cluster().and([set(Policy { max_age_seconds: Some(60), max_bytes: None })]);
+        let restored = authority_node::Event::Restored { node: AuthorityNodeId(102), facts: checked_facts(9) };
+        let events = [epoch_started(&given, EpochCause::Restore), restored.into(), removed(1), set(Policy::default())];
+        given.when(Actor::Founder, cluster::Command::Restore { epoch: EPOCH, node: facts(9), setup_secret: None }.into()).then(events);
     }
 
     fn recovery_ends_all_changes_of_the_membership() {

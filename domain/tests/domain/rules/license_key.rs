@@ -23,7 +23,8 @@ rules! {
         let given = given.returns(Effect::Changed, ObjectRef::Cluster);
         let refused = given.when(ADMINISTRATOR, add(introduction(1))).with_key("former").refused("license_foreign");
         let state = refused.because(Rejection::LicenseForeign).into_state();
-        let current = Introduction { license_key: vec![2; 32], ..introduction(1) };
+        let mut current = Introduction { license_key: vec![2; 32], ..introduction(1) };
+        current.facts.program.supported = Level::FIFTH;
         assert!(would_change(&state, ADMINISTRATOR, &add(current)));
     }
 

@@ -174,7 +174,7 @@ fn permissions_are_enforced_for_every_command() {
     ];
     let allowed = |command: &str| match command {
         "cluster.found" | "cluster.restore" | "cluster.recover" => vec!["founder"],
-        "cluster.issue_setup_secret" | "cluster.report_lost_history" => vec!["node", "another node"],
+        "cluster.issue_setup_secret" | "cluster.report_lost_history" | "cluster.report_clone" => vec!["node", "another node"],
         "cluster.record_backup" => vec!["administrator", "backup duty"],
         "cluster.report_backup_failure" | "cluster.check_backups" => vec!["backup duty"],
         "cluster.report_certificate" => vec!["server"],

@@ -116,3 +116,15 @@ fn pause_and_new_epoch_cancel_the_finalization() {
         assert_eq!(fleet.plan(), None);
     }
 }
+
+#[test]
+fn new_epoch_stops_an_automatic_finalization() {
+    let (mut fleet, _) = Fleet::installed_with_backup(Options { finalize_after_ms: Some(0), ..Options::default() });
+    fleet.schedule_backups();
+    fleet.lead(FINALIZE);
+    let reminder = fleet.state().alerts().find(&(bursar_domain::alert::Kind::UpgradeInstalled, UPGRADE.into()));
+    assert!(awaits_backup(fleet.state()) && reminder.is_some_and(|alert| alert.is_firing()));
+    let recover = cluster::Command::Recover { epoch: Epoch(7), survivor: AuthorityNodeId(1), setup_secret: None };
+    fleet.must(Actor::Founder, recover.into());
+    assert_eq!(fleet.plan(), None);
+}
