@@ -198,7 +198,9 @@ impl History {
         if state.level() >= Level::FIFTH && self.dice.chance(4) {
             return self.certificate(state, administrator);
         }
-        if state.level() >= Level::FOURTH && self.dice.chance(20) {
+        // Otherwise upgrades of devices would rarely end.
+        let is_upgrading = state.device_groups().iter().any(|group| group.is_paused().is_some());
+        if state.level() >= Level::FOURTH && self.dice.chance(if is_upgrading { 40 } else { 20 }) {
             return self.device(state, administrator);
         }
         match self.dice.below(100) {

@@ -3,12 +3,13 @@
 use std::collections::BTreeSet;
 
 use bursar_domain::{
-    Actor, AuthorityNodeId, Command, Duty, ServerId, State,
+    Actor, AuthorityNodeId, Command, Duty, Level, ServerId, State,
     authority_node::{self, Facts, Intent},
+    cluster::{self, backups::Change},
     plan::upgrade::{Action, ObservedNodes, plan},
     release::Release,
     server::{self, Condition, ProgramFacts},
-    upgrade::{self, Check, Failure, Machine, Observed, Options, Phase, Report, Step, Upgrade},
+    upgrade::{self, BackupGate, Check, Failure, Machine, Observed, Options, Phase, Report, Step, Upgrade},
 };
 
 use super::{History, MINUTE_MS};
@@ -23,10 +24,15 @@ impl History {
         if fitting.is_empty() || !self.dice.chance(50) {
             return None;
         }
+        let has_backup = state.cluster().is_some_and(|cluster| cluster.backups.has_recent(now));
+        if state.level() >= Level::FIFTH && !has_backup && self.dice.chance(70) {
+            return Some(
+                cluster::Command::RecordBackup { cursor: state.cursor(), location: self.name(), verified: false }.into(),
+            );
+        }
         // Hardly any fleet passes all checks.
         let accept_all = self.dice.chance(90);
         let has_provider = state.cluster().is_some_and(|cluster| cluster.provider.is_some());
-        let has_backup = state.cluster().is_some_and(|cluster| cluster.backups.has_recent(now));
         let is_accepted = |check: &Check| match check {
             Check::SelfManaged => has_provider,
             Check::Backup => !has_backup,
@@ -54,6 +60,17 @@ impl History {
     /// An actor and its command on the current upgrade. Most of them bring it forward.
     pub(super) fn upgrade(&mut self, state: &State, current: &Upgrade, administrator: Actor) -> (Actor, Command) {
         let upgrade = current.id;
+        if current.phase == Phase::Installed && self.dice.chance(50) {
+            let (recipients, directory) = (Some(vec!["age1key".to_owned()]), Some("/mnt/backups".to_owned()));
+            let schedule = cluster::Command::ConfigureBackups { change: Change { recipients, directory, ..Change::default() } };
+            let verified = cluster::Command::RecordBackup { cursor: state.cursor(), location: self.name(), verified: true };
+            let command = match BackupGate::of(state, current) {
+                BackupGate::Missing => schedule.into(),
+                BackupGate::Pending | BackupGate::Stalled => verified.into(),
+                BackupGate::OnRequest | BackupGate::Passed => upgrade::Command::Finalize { upgrade }.into(),
+            };
+            return (administrator, command);
+        }
         match self.dice.below(100) {
             0..=39 => {
                 let command = match plan(state, &observed(state), 0, self.now) {

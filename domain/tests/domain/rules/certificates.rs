@@ -54,10 +54,13 @@ fn rotate(replaces: u32) -> Command {
         .into()
 }
 
-fn rotating() -> Given {
+fn rotated() -> Event {
     let (ca_certificate, cross_certificate) = ("second".into(), "cross".into());
-    let rotated = cluster::Event::CaRotated { ca_certificate, cross_certificate, sealed_ca_key: vec![3], expires_at: CA_EXPIRY };
-    a_fleet().when(ADMINISTRATOR, rotate(1)).with_key("rotate").then([rotated.into()]).returns(Effect::Changed, CLUSTER)
+    cluster::Event::CaRotated { ca_certificate, cross_certificate, sealed_ca_key: vec![3], expires_at: CA_EXPIRY }.into()
+}
+
+fn rotating() -> Given {
+    a_fleet().when(ADMINISTRATOR, rotate(1)).with_key("rotate").then([rotated()]).returns(Effect::Changed, CLUSTER)
 }
 
 fn retire(leave_behind: &[ServerId]) -> Command {
@@ -116,8 +119,8 @@ rules! {
     }
 
     fn machine_added_after_a_rotation_has_the_new_ca() {
-        let given = rotating().and([reported(NODE, 2, EXPIRY), reported(SERVER, 2, EXPIRY)]);
-        given.and(added(2)).and(admitted(2, 3)).when(LEADER, check()).then([retired(&[])]);
+        let given = servers(1).and([rotated(), reported(NODE, 2, EXPIRY), reported(SERVER, 2, EXPIRY)]);
+        given.and(added(2)).and(admitted(2, 3)).at_level(Level::FIFTH).when(LEADER, check()).then([retired(&[])]);
     }
 
     fn only_named_servers_are_left_behind() {
