@@ -78,7 +78,7 @@ async fn main() -> ExitCode {
                 if let Start::Elsewhere(code) = program::start(&world, &run, &mut signals).await {
                     return code;
                 }
-                let result = authority::run_watched(&world, &run.dir, signals.received(), |_node| readiness::notify()).await;
+                let result = authority::run_watched(&world, &run.dir, signals.received(), readiness::notify_for).await;
                 end_service(&world, &run, &mut signals, result, authority::RunError::exit_code, |error| error.advice(&run.dir))
                     .await
             }

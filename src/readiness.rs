@@ -2,8 +2,24 @@
 
 use std::env;
 
+use bursar_domain::AuthorityNodeId;
+use bursar_raft::Node;
 use sd_notify::NotifyState;
 use tracing::warn;
+
+/// Like [`notify`], for an authority node. The first node of a new cluster reports only after it has created the cluster, so that
+/// the first login works at once.
+pub fn notify_for(node: &Node) {
+    if node.id() != AuthorityNodeId(1) || node.latest().cluster().is_some() {
+        return notify();
+    }
+    let node = node.clone();
+    bursar_net::tasks::spawn(async move {
+        if node.wait_for_state(|state| state.cluster().map(drop)).await.is_some() {
+            notify();
+        }
+    });
+}
 
 /// Reports that the machine has started. Does nothing without `NOTIFY_SOCKET`.
 ///
