@@ -65,6 +65,7 @@ const ALLOWED_DEPENDENCIES: [(&str, &[&str]); 18] = [
             "bursar-domain",
             "bursar-net",
             "bursar-artifacts",
+            "bursar-backup",
             "bursar-installer",
             "bursar-storage",
             "bursar-raft",

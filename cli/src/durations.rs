@@ -28,6 +28,12 @@ pub(crate) fn parse(text: &str) -> Result<u64, String> {
     seconds(text).ok_or_else(|| "must be a number of seconds, or have a unit as in 30s, 90m, 2h, 1d".to_owned())
 }
 
+/// Like [`parse`], for a duration where seconds in place of days would lose data.
+pub(crate) fn parse_with_unit(text: &str) -> Result<u64, String> {
+    let seconds = seconds(text).filter(|_| text.ends_with(['s', 'm', 'h', 'd']));
+    seconds.ok_or_else(|| "must have a unit, as in 12h or 90d".to_owned())
+}
+
 /// Formats a duration in the largest unit that gives a whole number.
 pub(crate) fn display(seconds: u64) -> String {
     let units = [(24 * 3_600, "d"), (3_600, "h"), (60, "min")];

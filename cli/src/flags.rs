@@ -13,6 +13,8 @@ pub(crate) fn accepted_forms(pointer: &str) -> Option<&'static str> {
         "?as_of" => Some("--as-of accepts a revision (42 or 1-42), a time (2031-05-17T08:30:00Z) or an age (90m, 2h or 1d)."),
         "?filter" => Some("--filter accepts field=value, or field~value for a substring. The next command lists the fields."),
         "/expires_at" | "/expires_in_seconds" => Some("It must expire in the future, and not later than the token in use."),
+        "/max_age_seconds" => Some("--max-age accepts 1 second to 100 years, as in 90d."),
+        "/max_bytes" => Some("--max-size accepts 1 MiB to 1 PiB, as in 10GiB."),
         _ => None,
     }
 }
@@ -39,6 +41,8 @@ fn flag(pointer: &str) -> String {
         "/free_space/critical_percent" => "--free-space-critical".into(),
         "/connection_string" => "the connection string".into(),
         "/for_seconds" => "--for".into(),
+        "/max_age_seconds" => "--max-age".into(),
+        "/max_bytes" => "--max-size".into(),
         "/quota_bytes" => "--quota".into(),
         "/ids" => "the list of alerts".into(),
         "/grants" => "--grant".into(),

@@ -69,6 +69,14 @@ impl MasterLicenseKey {
         Self::of(text)
     }
 
+    /// Why this is probably not the key that the operator meant.
+    pub fn likely_mistake(&self) -> Option<&'static str> {
+        if self.text.starts_with("-----BEGIN") {
+            return Some("it is a private key or a certificate");
+        }
+        (begins_like_generated(&self.text) && !has_generated_form(&self.text)).then_some("it is an incomplete generated key")
+    }
+
     /// Parses a key as entered by an operator. White space is ignored, and so is the case of a generated key.
     pub fn parse(text: &str) -> Result<Self, LicenseKeyError> {
         let mut text = Zeroizing::new(without_white_space(text));
@@ -123,13 +131,16 @@ impl LicenseProof {
     }
 }
 
+/// Whether `text` has the prefix and the digits of a generated key, in groups that are not too long.
+fn begins_like_generated(text: &str) -> bool {
+    let is_part =
+        |group: &str| group.len() <= GROUP_DIGITS && group.bytes().all(|digit| ALPHABET.contains(&digit.to_ascii_uppercase()));
+    text.split_once('-').is_some_and(|(prefix, groups)| prefix.eq_ignore_ascii_case(PREFIX) && groups.split('-').all(is_part))
+}
+
 /// Whether `text` has the form of a generated key, in any case.
 fn has_generated_form(text: &str) -> bool {
-    let is_group =
-        |group: &str| group.len() == GROUP_DIGITS && group.bytes().all(|digit| ALPHABET.contains(&digit.to_ascii_uppercase()));
-    text.split_once('-').is_some_and(|(prefix, groups)| {
-        prefix.eq_ignore_ascii_case(PREFIX) && groups.split('-').count() == GROUPS && groups.split('-').all(is_group)
-    })
+    begins_like_generated(text) && text.split('-').skip(1).map(str::len).eq([GROUP_DIGITS; GROUPS])
 }
 
 fn attested(subject: &[u8]) -> Vec<u8> {
@@ -189,6 +200,15 @@ mod tests {
         let pasted = generated.as_str().to_lowercase().replace('-', "-\r\n");
         assert_eq!(MasterLicenseKey::parse(&pasted).unwrap().as_str(), generated.as_str());
         assert_eq!(MasterLicenseKey::parse("bursar-Chosen-by-hand").unwrap().as_str(), "bursar-Chosen-by-hand");
+    }
+
+    #[test]
+    fn truncated_keys_and_pem_files_are_likely_mistakes() {
+        let generated = MasterLicenseKey::generate(&SystemEntropy::new());
+        let is_mistake = |text: &str| MasterLicenseKey::parse(text).unwrap().likely_mistake().is_some();
+        assert!((CHARACTERS_MIN..generated.as_str().len()).all(|length| is_mistake(&generated.as_str()[..length])));
+        assert!(is_mistake("-----BEGIN PRIVATE KEY-----\nMIGH"));
+        assert!(!is_mistake(generated.as_str()) && !is_mistake("bursar-Chosen-by-hand"));
     }
 
     #[test]

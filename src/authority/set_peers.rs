@@ -25,7 +25,7 @@ pub struct SetPeers {
     #[arg(long, value_name = "DIRECTORY")]
     pub dir: PathBuf,
     /// Number and new peer address of each moved node, for instance 2=auth-2.example:4283; replaces an earlier list
-    #[arg(value_name = "NODE=ADDRESS", required = true, value_parser = parse_peer)]
+    #[arg(value_name = "NODE=ADDRESS", required = true, value_delimiter = ',', value_parser = parse_peer)]
     pub peers: Vec<PeerAddress>,
 }
 

@@ -18,8 +18,8 @@ pub(super) fn examine_node(directory: &DataDirectory, node: AuthorityNodeId, sta
             ("advertised.api", config.advertised.api.to_string(), recorded.api_address.to_string()),
             ("advertised.control", config.advertised.control.to_string(), recorded.control_address.to_string()),
         ]);
-        let remedy = "The node announces its settings after its start. If other nodes have moved too, run `bursar authority \
-                      set-peers` first";
+        let remedy = "The node announces its settings after its start. Check that they lead to the addresses in [listen]. If \
+                      other nodes have moved too, run `bursar authority set-peers` first";
         report.add(match found {
             Some(found) => Finding::warning(WHAT, format!("{found}. {remedy}")),
             None => Finding::sound(WHAT, MATCHING),

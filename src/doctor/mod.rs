@@ -39,7 +39,10 @@ const MISUSED: u8 = 2;
 pub async fn run(world: &World, options: arguments::Doctor) -> ExitCode {
     let directory = &options.dir;
     let mut report = Report::new(directory.clone(), !options.json);
-    if agent::DataDirectory::has_server_files(&*world.files, directory) {
+    if let Err(cloned) = clones::require_unmarked(&*world.files, directory) {
+        // The remedies of other findings would turn the cluster against the original.
+        report.add(Finding::bad("clone", cloned.to_string()));
+    } else if agent::DataDirectory::has_server_files(&*world.files, directory) {
         storage_server::examine(world, directory, &mut report).await;
         expiry::examine(world, directory, agent::CLUSTER_CERTIFICATE_FILE, &mut report);
     } else if DataDirectory::may_have_node(world, directory) {
@@ -47,9 +50,6 @@ pub async fn run(world: &World, options: arguments::Doctor) -> ExitCode {
         expiry::examine(world, directory, CERTIFICATE_FILE, &mut report);
     } else {
         return nothing_to_examine(world, directory);
-    }
-    if let Err(cloned) = clones::require_unmarked(&*world.files, directory) {
-        report.add(Finding::bad("clone", cloned.to_string()));
     }
     report.print();
     if report.is_healthy() { ExitCode::SUCCESS } else { ExitCode::from(UNHEALTHY) }

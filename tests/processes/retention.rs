@@ -8,6 +8,7 @@ use crate::support::{
     Fleet, Node,
     manual::Manual,
     recovery::{RECOVERY_PAGE, commands_of},
+    stderr_of,
     storage::refused,
     traffic::settled,
     until,
@@ -44,6 +45,10 @@ async fn history_expires_and_the_cluster_grows_and_is_restored() {
     shell.output_of("bursar cluster backup keygen --out backup.key > backup.pub");
     shell.output_of("bursar cluster backup --out early.backup --recipient $(cat backup.pub)");
     assert_eq!(shell.run("bursar cluster retention --max-size 1MiB").status.code(), Some(2), "it needs a confirmation");
+    for (option, cause) in [("--max-age 90", "must have a unit"), ("--max-size 10", "error: --max-size must be")] {
+        let refused = stderr_of(&shell.run(&format!("bursar cluster retention {option} --yes")));
+        assert!(refused.contains(cause), "{refused}");
+    }
 
     // The size limit keeps the newest events.
     let client = fleet.client();

@@ -82,7 +82,9 @@ fn save(key: &MasterLicenseKey, out: &Path) -> Result<(), Failure> {
 }
 
 fn parse(text: &str, source: &str) -> Result<MasterLicenseKey, Failure> {
-    MasterLicenseKey::parse(text).map_err(|error| Failure::usage(format!("{source} is not a valid key: {error}."), Next::Help))
+    let invalid = |why: &str| Failure::usage(format!("{source} is not a valid key: {why}."), Next::Help);
+    let key = MasterLicenseKey::parse(text).map_err(|error| invalid(&error.to_string()))?;
+    key.likely_mistake().map_or(Ok(key), |why| Err(invalid(why)))
 }
 
 /// Reads all of standard input, or on a terminal the lines up to an empty one: a pasted key may be wrapped.

@@ -26,7 +26,7 @@ const PATH: &str = "cluster/retention";
 )]
 pub struct RetentionCommand {
     /// Age after which events are deleted, as in 90d
-    #[arg(long, value_name = "SPAN", value_parser = durations::parse)]
+    #[arg(long, value_name = "SPAN", value_parser = durations::parse_with_unit)]
     max_age: Option<u64>,
     /// Size of the history above which the oldest events are deleted, as in 10GiB
     #[arg(long, value_name = "SIZE", value_parser = sizes::parse)]
@@ -55,11 +55,13 @@ impl RetentionCommand {
 
     /// `None` if no limit is given.
     fn question(&self) -> Option<Confirmation> {
-        let age = self.max_age.map(|age| (format!("older than {}", durations::display(age)), format!("--max-age {age}")));
+        let age = self.max_age.map(|age| (format!("older than {}", durations::display(age)), format!("--max-age {age}s")));
         let size = self.max_size.map(|size| (format!("beyond {}", sizes::display(size)), format!("--max-size {size}")));
         let (limits, options): (Vec<_>, Vec<_>) = age.into_iter().chain(size).unzip();
         let what = format!("Permanently delete events {}, now and in the future", limits.join(" or "));
-        (!limits.is_empty()).then(|| Confirmation::permanent(what, format!("bursar cluster retention {}", options.join(" "))))
+        let warning = (limits.len() == 1).then(|| "this replaces the whole policy, and removes any other limit".to_owned());
+        let command = format!("bursar cluster retention {}", options.join(" "));
+        (!limits.is_empty()).then(|| Confirmation::permanent(what, command).with_warning(warning))
     }
 }
 
