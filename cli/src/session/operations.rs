@@ -28,7 +28,7 @@ impl Session<'_> {
         let path = format!("operations/{id}");
         let mut operation: Operation = self.read(&path).await?;
         let query = EventsQuery {
-            since: self.client.newest_revision(),
+            since: Some(operation.changed.revision.clone()),
             subject: Some(format!("operation:{id}")),
             ..EventsQuery::default()
         };

@@ -22,7 +22,9 @@ impl History {
         let (actor, command) = match self.dice.below(10) {
             0 => (administrator, cluster::Command::RenewCertificates { machine: self.dice.perhaps(50, |_| machine) }),
             1..=2 => {
-                let (ca_certificate, cross_certificate, sealed_ca_key) = (self.name(), self.name(), vec![3]);
+                let (ca_certificate, cross_certificate) = (self.name(), self.name());
+                // A backup is valid only if the cluster key opens it.
+                let sealed_ca_key = state.cluster().map(|cluster| cluster.sealed_ca_key.clone()).unwrap_or_default();
                 (
                     administrator,
                     cluster::Command::RotateCa { replaces: ca, ca_certificate, cross_certificate, sealed_ca_key, expires_at },

@@ -21,10 +21,7 @@ use super::{
     plan::make_plan,
 };
 use crate::{
-    commands::{
-        events::{read_to_head, retained},
-        releases::write_file,
-    },
+    commands::{events::read_to_head, releases::write_file},
     failure::Failure,
     object::ApiObject,
     options::{ListOptions, VersionOptions},
@@ -127,11 +124,8 @@ async fn list<N: ApiObject>(session: &Session<'_>, version: &VersionOptions, fil
 }
 
 async fn events(session: &mut Session<'_>, upgrade: &UpgradeSummary) -> Result<Vec<EventLine>, Failure> {
-    // Without a quorum the floor is unknown, but the events may still be there.
-    let floor = retained(session).await.map_or(Revision::ZERO, |(floor, _)| floor);
     let started = upgrade.created.revision.parse::<Cursor>();
-    let before =
-        started.map(|Cursor { epoch, revision }| Cursor { epoch, revision: Revision(revision.0.saturating_sub(1)).max(floor) });
+    let before = started.map(|Cursor { epoch, revision }| Cursor { epoch, revision: Revision(revision.0.saturating_sub(1)) });
     let query = EventsQuery {
         since: Some(before.map_or_else(|_| upgrade.created.revision.clone(), |before| before.to_string())),
         subject: Some(format!("upgrade:{}", upgrade.id)),
