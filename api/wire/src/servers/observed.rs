@@ -23,6 +23,8 @@ pub struct ServerObserved {
     /// Cursor of the last event that the server has applied; null if not reported yet.
     pub position: Option<String>,
     /// Disk usage by store point number.
+    // The keys of a JSON object are strings.
+    #[schema(value_type = BTreeMap<String, StorePointObserved>)]
     pub store_points: BTreeMap<u64, StorePointObserved>,
     /// Number of ports of other servers and authority nodes for which the server has reported a probe result.
     pub ports_tried: u64,
