@@ -25,6 +25,7 @@ use crate::{
     authentication::{Caller, TokenRefresh},
     authority::{Authority, Consistency},
     config::Config,
+    events::RecentEvents,
     failure::Failure,
     fleet::Fleet,
     metrics::Metrics,
@@ -87,6 +88,7 @@ pub(crate) struct Shared {
     pub(crate) device_permits: Semaphore,
     /// Open event streams.
     pub(crate) streams: Arc<Quota>,
+    pub(crate) recent_events: RecentEvents,
     /// Bytes of request bodies and unread responses.
     pub(crate) buffers: Arc<Quota>,
     pub(crate) transfers: Arc<Transfers>,
@@ -127,6 +129,7 @@ impl Service {
                 caller: api.config.streams_per_caller_max,
                 guaranteed: 0,
             }),
+            recent_events: RecentEvents::default(),
             buffers: Quota::new(QuotaLimits {
                 node: api.config.buffer_bytes_max,
                 caller: api.config.buffer_bytes_per_caller_max,

@@ -2,6 +2,7 @@
 
 mod filter;
 mod format;
+mod recent;
 mod records;
 mod stream;
 
@@ -28,6 +29,7 @@ use crate::{
 };
 use filter::EventFilter;
 use format::Format;
+pub(crate) use recent::RecentEvents;
 
 /// How to resynchronize after the client's cursor is no longer retained.
 pub(crate) const GONE_HINT: &str = "Read all objects again, then follow the events from the revision of that read.";

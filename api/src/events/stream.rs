@@ -2,27 +2,30 @@
 //!
 //! A task per stream reads the journal page by page, and reads the next page only when the client has taken the previous one. So
 //! a stream uses the memory of one or two pages however slow its client is. Events that the client has not read stay in the
-//! journal.
+//! journal. Streams that follow the head share the [newest events](super::recent).
 
-use std::{sync::atomic::Ordering::Relaxed, time::Duration};
+use std::{
+    sync::{Arc, atomic::Ordering::Relaxed},
+    time::Duration,
+};
 
 use axum::{
     body::{Body, Bytes},
     http::{HeaderValue, header},
     response::Response,
 };
-use bursar_domain::{Cursor, Record, Revision};
+use bursar_domain::{Cursor, Record, Revision, State};
 use bursar_wire::{
     events::{Bookmark, EventLine, Gone, StreamItem},
     header::REVISION,
 };
 use tokio::{
     sync::{mpsc, watch},
-    time::{Instant, sleep_until, timeout},
+    time::{Instant, sleep, sleep_until, timeout},
 };
 use tracing::debug;
 
-use super::{EventFilter, Format, GONE_HINT};
+use super::{EventFilter, Format, GONE_HINT, recent::RenderedEvent};
 use crate::{
     api::Service,
     authentication::Caller,
@@ -31,6 +34,9 @@ use crate::{
     quota::{QuotaPermit, Reached},
     response::header_value,
 };
+
+/// A stream that has sent all events pauses for one millisecond for each this many open streams.
+const STREAMS_PER_MILLISECOND: usize = 10;
 
 /// Opens a stream of the events after `start`.
 pub(super) fn open(
@@ -96,6 +102,14 @@ struct Stream {
     next_bookmark: Instant,
     revisions: watch::Receiver<Revision>,
     pages: mpsc::Sender<Bytes>,
+}
+
+/// The part of a range of events that the client gets.
+struct Page {
+    bytes: Vec<u8>,
+    events: u64,
+    /// The end of the range.
+    last: Revision,
 }
 
 /// Why a stream ends.
@@ -191,24 +205,64 @@ impl Stream {
         }
     }
 
-    /// Sends the next page of the journal, which never ends within a decision.
+    /// Sends the next page, which never ends within a decision.
     async fn advance(&mut self, head: Revision) -> Result<(), End> {
-        let records = self.complete_decisions(head).await?;
-        let last = records.last().ok_or(End::Gone)?;
-        let stored = self.service.stored_records(self.with_records, self.caller, self.position.revision, last.revision);
-        let stored = stored.await.map_err(End::Refused)?;
-        let mut page = Vec::new();
-        let latest = self.service.authority.latest();
-        let is_allowed = |record: &Record| self.caller.is_allowed_at(&latest, record.place);
-        let admitted = records.iter().filter(|record| self.filter.matches(record) && is_allowed(record));
-        let line = |record| StreamItem::Event(stored.add_to(EventLine::of(&latest, record)));
-        let count = admitted.map(|record| self.format.write(&mut page, &line(record))).count();
-        if count > 0 {
-            self.send_page(page.into()).await?;
-            self.service.metrics.stream_records.fetch_add(count as u64, Relaxed);
+        let page = match self.recent_events(head).await? {
+            Some(events) => self.page_of_recent(&events),
+            None => self.page_of_journal(head).await?,
+        };
+        if page.events > 0 {
+            self.send_page(page.bytes.into()).await?;
+            self.service.metrics.stream_records.fetch_add(page.events, Relaxed);
         }
-        self.position.revision = last.revision;
+        self.position.revision = page.last;
+        // Otherwise each write would cost one system call for each stream.
+        let pause = Duration::from_millis((self.service.streams.total() / STREAMS_PER_MILLISECOND) as u64);
+        if page.last >= head && !self.ends_at_head && !pause.is_zero() {
+            sleep(pause).await;
+        }
         Ok(())
+    }
+
+    /// The next events, if this stream can share them with others.
+    async fn recent_events(&self, head: Revision) -> Result<Option<Vec<Arc<RenderedEvent>>>, End> {
+        if !self.reached_head || self.with_records {
+            return Ok(None);
+        }
+        let mut window = self.service.recent_events.window(self.format).lock().await;
+        if window.has_passed(self.position) {
+            return Ok(None);
+        }
+        let kept = window.page_after(self.position, self.service.config.stream_page_bytes);
+        if !kept.is_empty() {
+            return Ok(Some(kept));
+        }
+        let records = self.complete_decisions(head).await?;
+        Ok(Some(window.extend(self.position, records, self.format, &self.service.authority.latest())))
+    }
+
+    fn page_of_recent(&self, events: &[Arc<RenderedEvent>]) -> Page {
+        let latest = self.service.authority.latest();
+        let admitted = events.iter().filter(|event| self.admits(&latest, &event.record));
+        let lines: Vec<_> = admitted.map(|event| &event.line[..]).collect();
+        let last = events.last().map_or(self.position.revision, |event| event.record.revision);
+        Page { bytes: lines.concat(), events: lines.len() as u64, last }
+    }
+
+    async fn page_of_journal(&self, head: Revision) -> Result<Page, End> {
+        let records = self.complete_decisions(head).await?;
+        let last = records.last().ok_or(End::Gone)?.revision;
+        let stored = self.service.stored_records(self.with_records, self.caller, self.position.revision, last);
+        let stored = stored.await.map_err(End::Refused)?;
+        let (mut bytes, latest) = (Vec::new(), self.service.authority.latest());
+        let admitted = records.iter().filter(|record| self.admits(&latest, record));
+        let line = |record| StreamItem::Event(stored.add_to(EventLine::of(&latest, record)));
+        let events = admitted.map(|record| self.format.write(&mut bytes, &line(record))).count() as u64;
+        Ok(Page { bytes, events, last })
+    }
+
+    fn admits(&self, latest: &State, record: &Record) -> bool {
+        self.filter.matches(record) && self.caller.is_allowed_at(latest, record.place)
     }
 
     /// The next records: about one page, with complete decisions only.

@@ -297,6 +297,46 @@ async fn slow_client_uses_a_few_pages_and_misses_nothing() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn streams_at_the_head_share_one_read_of_the_journal() {
+    let world = World::new().await;
+    let mut readers = Vec::new();
+    for _ in 0..20 {
+        let mut reader = reader(&world, "").await;
+        assert_eq!(reader.next().await.unwrap()["item"], "bookmark");
+        readers.push(reader);
+    }
+    let head = world.authority.state().revision().0;
+    let bytes_read = || world.authority.bytes_read.load(Ordering::SeqCst);
+    let before = bytes_read();
+    world.authority.append_sites(sites(50));
+    for reader in &mut readers {
+        for expected in head + 1..=head + 50 {
+            assert_eq!(revision(&reader.event().await), expected);
+        }
+    }
+    let by_twenty = bytes_read() - before;
+    reader(&world, &format!("?since=1-{head}&follow=false")).await.rest().await;
+    assert_eq!(bytes_read() - before, 2 * by_twenty, "one export reads as much as all twenty streams");
+}
+
+#[tokio::test(start_paused = true)]
+async fn stream_that_falls_behind_the_others_misses_nothing() {
+    let world = World::with(Config { stream_write_timeout: Duration::from_secs(3_600), ..Config::default() }).await;
+    let mut readers = [reader(&world, "").await, reader(&world, "").await];
+    for reader in &mut readers {
+        assert_eq!(reader.next().await.unwrap()["item"], "bookmark");
+    }
+    let head = world.authority.state().revision().0;
+    // More than the streams share.
+    world.authority.append_sites(sites(10_000));
+    for reader in &mut readers {
+        for expected in head + 1..=head + 10_000 {
+            assert_eq!(revision(&reader.event().await), expected);
+        }
+    }
+}
+
+#[tokio::test(start_paused = true)]
 async fn stream_is_closed_after_the_write_timeout() {
     let config = Config { stream_write_timeout: Duration::from_secs(30), stream_page_bytes: 1_000, ..Config::default() };
     let world = World::with(config).await;

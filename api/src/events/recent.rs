@@ -1,0 +1,99 @@
+//! The newest events, read and rendered once for all streams that follow the head of the journal.
+
+use std::{collections::VecDeque, sync::Arc};
+
+use bursar_domain::{Cursor, Record, State};
+use bursar_wire::events::{EventLine, StreamItem};
+use tokio::sync::Mutex;
+
+use super::Format;
+
+/// The size of the lines that are kept for each format. A stream that falls further behind reads the journal.
+const KEPT_BYTES: usize = 2 << 20;
+
+/// An event as a stream sends it. The record decides which streams do.
+pub(super) struct RenderedEvent {
+    pub(super) record: Record,
+    pub(super) line: Vec<u8>,
+}
+
+#[derive(Default)]
+pub(crate) struct RecentEvents {
+    server_sent: Mutex<Window>,
+    ndjson: Mutex<Window>,
+}
+
+impl RecentEvents {
+    /// A stream keeps the lock while it extends the window, so that the others do not read the same records.
+    pub(super) const fn window(&self, format: Format) -> &Mutex<Window> {
+        match format {
+            Format::ServerSentEvents => &self.server_sent,
+            Format::Ndjson => &self.ndjson,
+        }
+    }
+}
+
+/// Consecutive events. The last one ends a decision.
+#[derive(Default)]
+pub(super) struct Window {
+    /// The position before the first event. `None` until the window is used.
+    start: Option<Cursor>,
+    events: VecDeque<Arc<RenderedEvent>>,
+    bytes: usize,
+}
+
+impl Window {
+    /// Whether the events after `position` have left the window.
+    pub(super) fn has_passed(&self, position: Cursor) -> bool {
+        self.start.is_some_and(|start| position < start)
+    }
+
+    /// The events after `position`: about `bytes_max`, and complete decisions only. Empty if the window has none.
+    pub(super) fn page_after(&self, position: Cursor, bytes_max: usize) -> Vec<Arc<RenderedEvent>> {
+        let Some(index) = self.index_after(position) else { return Vec::new() };
+        let (mut page, mut bytes) = (Vec::new(), 0);
+        for event in self.events.range(index..) {
+            page.push(Arc::clone(event));
+            bytes += event.line.len();
+            if bytes >= bytes_max && event.record.revision == event.record.decision.last() {
+                break;
+            }
+        }
+        page
+    }
+
+    /// Adds the records after `position`, which the window lacks, and returns them. `latest` provides the names of the actors.
+    pub(super) fn extend(
+        &mut self,
+        position: Cursor,
+        records: Vec<Record>,
+        format: Format,
+        latest: &State,
+    ) -> Vec<Arc<RenderedEvent>> {
+        if self.index_after(position).is_none() {
+            *self = Self { start: Some(position), ..Self::default() };
+        }
+        let render = |record: Record| {
+            let mut line = Vec::new();
+            format.write(&mut line, &StreamItem::Event(EventLine::of(latest, &record)));
+            Arc::new(RenderedEvent { record, line })
+        };
+        let added: Vec<_> = records.into_iter().map(render).collect();
+        self.bytes += added.iter().map(|event| event.line.len()).sum::<usize>();
+        self.events.extend(added.iter().cloned());
+        while self.bytes > KEPT_BYTES
+            && let Some(oldest) = self.events.pop_front()
+        {
+            self.bytes -= oldest.line.len();
+            self.start = Some(Cursor { revision: oldest.record.revision, ..position });
+        }
+        added
+    }
+
+    /// The index of the event after `position`, or the length if the window ends there.
+    fn index_after(&self, position: Cursor) -> Option<usize> {
+        let start = self.start.filter(|start| start.epoch == position.epoch)?;
+        let index = usize::try_from(position.revision.0.checked_sub(start.revision.0)?).ok()?;
+        (index <= self.events.len()).then_some(index)
+    }
+}
