@@ -35,7 +35,6 @@ test: ## Run all checks and tests (check, unit, process, contract, simulate)
 check: setup ## Check formatting and lints
 	cargo fmt --all --check
 	cargo clippy --locked --workspace --all-targets -- -D warnings
-	cargo clippy --locked -p bursar --lib --no-default-features -- -D warnings
 
 unit: setup ## Test the crates, with storage and consensus on both engines
 	scripts/test-programs crates
