@@ -1,11 +1,15 @@
 //! The cluster: settings that all authority nodes share, its backups, its certificates and its epochs.
+//!
+//! This file has the stored types, and dispatches each command and event to the module of its topic.
 
 pub mod backups;
 pub mod certificates;
 mod clones;
 mod display;
 mod epoch;
+mod levels;
 pub mod retention;
+mod setup;
 
 use std::{collections::BTreeSet, sync::Arc};
 
@@ -14,12 +18,11 @@ use serde::{Deserialize, Serialize};
 use crate::{
     access::{Place, Required},
     actor::{Actor, Duty},
-    authority_node::{self, Facts},
+    authority_node::Facts,
     cursor::{Cursor, Epoch, Revision},
-    decision::{Outcome, Reply},
+    decision::Outcome,
     draft::Draft,
     encoding::{Encoded, Kind},
-    excerpt::Excerpt,
     hash::Hash,
     ids::ClusterId,
     level::Level,
@@ -27,16 +30,16 @@ use crate::{
     nouns::{AuthorityNodeId, ObjectRef, ServerId},
     permission::Permission,
     rejection::Rejection,
-    role,
     state::{Stamp, State},
     text::Text,
     time::Timestamp,
-    upgrade::{self, Machine},
+    upgrade::Machine,
 };
-use backups::{Backup, Backups, Overdue};
-use certificates::{Certificate, Certificates, Expiring};
+use backups::{Backups, Overdue};
+use certificates::{Certificates, Expiring};
 
 pub use epoch::EpochCause;
+pub(crate) use levels::{check_level_supported, raise_level};
 
 /// Settings that all authority nodes share.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -169,7 +172,7 @@ pub enum Command {
     /// A machine reports the certificate that it uses.
     ReportCertificate {
         machine: Machine,
-        /// See [`Certificate::ca`].
+        /// See [`certificates::Certificate::ca`].
         ca: u32,
         expires_at: Timestamp,
     },
@@ -280,7 +283,7 @@ pub enum Event {
     /// A machine uses another certificate than the ledger had.
     CertificateReported {
         machine: Machine,
-        /// See [`Certificate::ca`].
+        /// See [`certificates::Certificate::ca`].
         ca: u32,
         expires_at: Timestamp,
     },
@@ -323,64 +326,18 @@ pub enum Event {
 pub(crate) fn decide(draft: &mut Draft<'_>, command: &Command) -> Outcome {
     match command {
         Command::Found { cluster, license_key, ca_certificate, sealed_ca_key, setup_secret, level, node } => {
-            if draft.state().cluster().is_some() {
-                return Err(Rejection::AlreadyFounded);
-            }
-            let node = authority_node::checked_new_facts(draft.state(), node)?;
-            let level = level.unwrap_or(Level::FIRST);
-            if node.supported < level {
-                return Err(Rejection::LevelTooLow { needed: level, supported: node.supported });
-            }
-            draft.emit(
-                Event::Founded {
-                    cluster: *cluster,
-                    license_key: license_key.clone(),
-                    ca_certificate: ca_certificate.clone(),
-                    sealed_ca_key: sealed_ca_key.clone(),
-                    setup_secret: *setup_secret,
-                }
-                .into(),
-            );
-            let first = authority_node::next_id(draft.state());
-            draft.emit(authority_node::Event::Founded { node: first, facts: node }.into());
-            if level > Level::FIRST {
-                draft.emit(Event::LevelRaised { level }.into());
-            }
-            Ok(Reply::created(first))
+            let founded = Event::Founded {
+                cluster: *cluster,
+                license_key: license_key.clone(),
+                ca_certificate: ca_certificate.clone(),
+                sealed_ca_key: sealed_ca_key.clone(),
+                setup_secret: *setup_secret,
+            };
+            setup::found(draft, founded, *level, node)
         }
-        Command::RaiseLevel { level } => {
-            let state = draft.state();
-            existing_cluster(state)?;
-            let current = state.level();
-            if *level != current.next() {
-                return Err(Rejection::LevelNotNext { asked: *level, current });
-            }
-            // Afterwards, the upgrade could not be aborted, because the former version may not support the level.
-            if let Some(active) = upgrade::current(state) {
-                return Err(Rejection::UpgradeActive { upgrade: active.id });
-            }
-            check_level_supported(state, *level)?;
-            draft.emit(Event::LevelRaised { level: *level }.into());
-            Ok(Reply::changed(ObjectRef::Cluster))
-        }
-        Command::SetProvider { provider } => {
-            let state = draft.state();
-            let current = existing_cluster(state)?.provider.clone();
-            let provider = Text::parse_at(state.level(), "provider", provider, current.as_ref())?;
-            let provider = Some(provider).filter(|provider| !provider.as_str().is_empty());
-            if provider == current {
-                return Ok(Reply::unchanged(ObjectRef::Cluster));
-            }
-            draft.emit(Event::ProviderSet { provider }.into());
-            Ok(Reply::changed(ObjectRef::Cluster))
-        }
-        Command::IssueSetupSecret { setup_secret } => {
-            if existing_cluster(draft.state())?.setup_secret == Some(*setup_secret) {
-                return Ok(Reply::unchanged(ObjectRef::Cluster));
-            }
-            draft.emit(Event::SetupSecretIssued { setup_secret: *setup_secret }.into());
-            Ok(Reply::changed(ObjectRef::Cluster))
-        }
+        Command::RaiseLevel { level } => levels::raise_by_one(draft, *level),
+        Command::SetProvider { provider } => setup::set_provider(draft, provider),
+        Command::IssueSetupSecret { setup_secret } => setup::issue_secret(draft, *setup_secret),
         Command::ConfigureBackups { change } => backups::configure(draft, change),
         Command::RecordBackup { cursor, location, verified } => backups::record(draft, *cursor, location, *verified),
         Command::ReportBackupFailure { detail } => backups::report_failure(draft, detail),
@@ -395,41 +352,12 @@ pub(crate) fn decide(draft: &mut Draft<'_>, command: &Command) -> Outcome {
         Command::RenewCertificates { machine } => certificates::request_renewal(draft, *machine),
         Command::ReportCertificate { machine, ca, expires_at } => certificates::report(draft, *machine, *ca, *expires_at),
         Command::RotateCa { replaces, ca_certificate, cross_certificate, sealed_ca_key, expires_at } => {
-            let rotated = Event::CaRotated {
-                ca_certificate: ca_certificate.clone(),
-                cross_certificate: cross_certificate.clone(),
-                sealed_ca_key: sealed_ca_key.clone(),
-                expires_at: *expires_at,
-            };
-            certificates::rotate(draft, *replaces, rotated)
+            certificates::rotate(draft, *replaces, ca_certificate, cross_certificate, sealed_ca_key, *expires_at)
         }
         Command::RetireCa { leave_behind } => certificates::retire(draft, leave_behind),
         Command::CheckCertificates { ca_expires_at } => certificates::check(draft, *ca_expires_at),
         Command::ReportClone { machine, address, refused_address } => clones::report(draft, *machine, address, refused_address),
-        Command::ReplaceLicenseKey { license_key } => {
-            if existing_cluster(draft.state())?.license_key == *license_key {
-                return Ok(Reply::unchanged(ObjectRef::Cluster));
-            }
-            draft.emit(Event::LicenseKeyReplaced { license_key: *license_key }.into());
-            Ok(Reply::changed(ObjectRef::Cluster))
-        }
-    }
-}
-
-/// Checks that all authority nodes and storage servers support a feature level, except servers that were left behind by an upgrade.
-pub(crate) fn check_level_supported(state: &State, level: Level) -> Result<(), Rejection> {
-    let nodes = state.authority_nodes().iter().filter(|node| node.intent.is_present() && node.supported < level);
-    let servers = state.servers().iter().filter(|row| row.is_present() && row.insufficient_level(state, level).is_some());
-    let nodes = nodes.map(|node| ObjectRef::from(node.id));
-    let by: Excerpt<_> = nodes.chain(servers.map(|server| server.id.into())).collect();
-    if by.is_empty() { Ok(()) } else { Err(Rejection::LevelUnsupported { asked: level, by }) }
-}
-
-/// Raises the feature level step by step. [`check_level_supported`] must have succeeded.
-pub(crate) fn raise_level(draft: &mut Draft<'_>, to: Level) {
-    while draft.state().level() < to {
-        let level = draft.state().level().next();
-        draft.emit(Event::LevelRaised { level }.into());
+        Command::ReplaceLicenseKey { license_key } => setup::replace_license_key(draft, *license_key),
     }
 }
 
@@ -458,46 +386,27 @@ pub(crate) fn evolve(state: &mut State, event: &Event, stamp: Stamp) {
         }
         Event::SetupClaimed => change(state, stamp, |cluster| cluster.setup_secret = None),
         Event::ProviderSet { provider } => change(state, stamp, |cluster| cluster.provider.clone_from(provider)),
-        Event::LevelRaised { level } => {
-            role::level_raised(state, state.level(), *level, stamp);
-            state.header.level = *level;
-            change(state, stamp, |_| {});
-        }
+        Event::LevelRaised { level } => levels::raised(state, *level, stamp),
         Event::SetupSecretIssued { setup_secret } => change(state, stamp, |cluster| cluster.setup_secret = Some(*setup_secret)),
-        Event::BackupsConfigured { settings } => change(state, stamp, |cluster| cluster.backups.configure(settings, stamp.at)),
-        Event::BackupStored { cursor, location } => {
-            note(state, |backups| backups.store(Backup { cursor: *cursor, location: location.clone(), recorded: stamp }));
-        }
-        Event::BackupVerified { cursor, location } => {
-            let verified = Backup { cursor: *cursor, location: location.clone(), recorded: stamp };
-            note(state, |backups| backups.last_verified = Some(verified));
-        }
-        Event::BackupFailed { detail } => note(state, |backups| backups.failure = Some(detail.clone())),
-        Event::BackupsChecked { overdue } => note(state, |backups| backups.overdue = *overdue),
+        Event::BackupsConfigured { settings } => backups::configured(state, settings, stamp),
+        Event::BackupStored { cursor, location } => backups::stored(state, *cursor, location, stamp),
+        Event::BackupVerified { cursor, location } => backups::verified(state, *cursor, location, stamp),
+        Event::BackupFailed { detail } => backups::failed(state, detail),
+        Event::BackupsChecked { overdue } => backups::checked(state, *overdue),
         Event::LicenseKeyReplaced { license_key } => change(state, stamp, |cluster| {
             (cluster.license_key, cluster.license_key_replaced_at) = (license_key.to_vec(), Some(stamp.at));
         }),
-        Event::RetentionSet { policy } => change(state, stamp, |cluster| cluster.retention = *policy),
-        Event::FloorRaised { floor } => state.header.floor = *floor,
-        Event::ObjectsExpired { objects } => retention::remove(state, objects),
-        Event::EpochStarted { epoch, .. } => {
-            epoch::evolve(state, *epoch);
-            // The setup secret may have been used in the lost records.
-            change(state, stamp, |cluster| (cluster.setup_secret, cluster.backups.scheduled_at) = (None, None));
+        Event::RetentionSet { policy } => retention::policy_set(state, *policy, stamp),
+        Event::FloorRaised { floor } => retention::floor_raised(state, *floor),
+        Event::ObjectsExpired { objects } => retention::objects_expired(state, objects),
+        Event::EpochStarted { epoch, .. } => epoch::started(state, *epoch, stamp),
+        Event::CertificateRenewalRequested { machine } => certificates::renewal_requested(state, *machine),
+        Event::CertificateReported { machine, ca, expires_at } => certificates::reported(state, *machine, *ca, *expires_at),
+        Event::CaRotated { ca_certificate, cross_certificate, sealed_ca_key, expires_at } => {
+            certificates::rotated(state, ca_certificate, cross_certificate, sealed_ca_key, *expires_at, stamp);
         }
-        Event::CertificateRenewalRequested { machine } => certificates::mark_for_renewal(state, *machine),
-        Event::CertificateReported { machine, ca, expires_at } => {
-            certificates::record(state, *machine, Certificate { ca: *ca, expires_at: *expires_at, renewal_requested: false });
-        }
-        Event::CaRotated { ca_certificate, cross_certificate, sealed_ca_key, expires_at } => change(state, stamp, |cluster| {
-            certificates::replace_ca(cluster, ca_certificate, cross_certificate, stamp.at);
-            cluster.sealed_ca_key.clone_from(sealed_ca_key);
-            cluster.certificates.ca_expires_at = Some(*expires_at);
-        }),
-        Event::CaRetired { .. } => change(state, stamp, |cluster| cluster.certificates.overlap_since = None),
-        Event::CertificatesChecked { ca_expires_at, expiring } => change(state, stamp, |cluster| {
-            (cluster.certificates.ca_expires_at, cluster.certificates.expiring) = (Some(*ca_expires_at), *expiring);
-        }),
+        Event::CaRetired { .. } => certificates::retired(state, stamp),
+        Event::CertificatesChecked { ca_expires_at, expiring } => certificates::checked(state, *ca_expires_at, *expiring, stamp),
     }
 }
 
@@ -505,13 +414,6 @@ fn change(state: &mut State, stamp: Stamp, change: impl FnOnce(&mut Cluster)) {
     if let Some(cluster) = state.cluster.as_mut().map(Arc::make_mut) {
         change(cluster);
         cluster.changed = stamp;
-    }
-}
-
-/// Changes the status of backups. That is no change of the settings, so it does not affect `If-Match`.
-fn note(state: &mut State, change: impl FnOnce(&mut Backups)) {
-    if let Some(cluster) = state.cluster.as_mut().map(Arc::make_mut) {
-        change(&mut cluster.backups);
     }
 }
 

@@ -1,10 +1,10 @@
 //! Backups of the ledger: their settings, and what is known about the last ones. The files themselves are outside of the cluster.
 
-use std::fmt;
+use std::{fmt, sync::Arc};
 
 use serde::{Deserialize, Serialize};
 
-use super::{Event, existing_cluster};
+use super::{Command, Event, existing_cluster};
 use crate::{
     actor::{Actor, Duty},
     alert,
@@ -14,8 +14,8 @@ use crate::{
     nouns::ObjectRef,
     path::AbsolutePath,
     rejection::{FieldFault, Rejection},
-    state::Stamp,
-    text::{Name, Text},
+    state::{Stamp, State},
+    text::{Name, Text, escape_control},
     time::Timestamp,
 };
 
@@ -135,21 +135,6 @@ impl Backups {
         let is_due = self.scheduled_at.is_none_or(|at| now >= at.plus_ms(self.settings.interval_seconds * 1_000));
         self.settings.directory.as_ref().filter(|_| is_due)
     }
-
-    pub(super) fn configure(&mut self, settings: &Settings, now: Timestamp) {
-        if (&settings.recipients, &settings.directory) != (&self.settings.recipients, &self.settings.directory) {
-            (self.scheduled_at, self.failure) = (None, None);
-        }
-        self.expected_since = self.expected_since.or(Some(now)).filter(|_| !settings.recipients.is_empty());
-        self.settings = settings.clone();
-    }
-
-    pub(super) fn store(&mut self, backup: Backup) {
-        if backup.recorded.by == Actor::Duty(Duty::Backup) {
-            (self.scheduled_at, self.failure) = (Some(backup.recorded.at), None);
-        }
-        self.last = Some(backup);
-    }
 }
 
 impl Settings {
@@ -232,6 +217,45 @@ pub(super) fn check(draft: &mut Draft<'_>) -> Outcome {
     Ok(if draft.is_empty() { Reply::unchanged(ObjectRef::Cluster) } else { Reply::changed(ObjectRef::Cluster) })
 }
 
+pub(super) fn configured(state: &mut State, settings: &Settings, stamp: Stamp) {
+    super::change(state, stamp, |cluster| {
+        let backups = &mut cluster.backups;
+        if (&settings.recipients, &settings.directory) != (&backups.settings.recipients, &backups.settings.directory) {
+            (backups.scheduled_at, backups.failure) = (None, None);
+        }
+        backups.expected_since = backups.expected_since.or(Some(stamp.at)).filter(|_| !settings.recipients.is_empty());
+        backups.settings = settings.clone();
+    });
+}
+
+pub(super) fn stored(state: &mut State, cursor: Cursor, location: &Text, recorded: Stamp) {
+    note(state, |backups| {
+        if recorded.by == Actor::Duty(Duty::Backup) {
+            (backups.scheduled_at, backups.failure) = (Some(recorded.at), None);
+        }
+        backups.last = Some(Backup { cursor, location: location.clone(), recorded });
+    });
+}
+
+pub(super) fn verified(state: &mut State, cursor: Cursor, location: &Text, recorded: Stamp) {
+    note(state, |backups| backups.last_verified = Some(Backup { cursor, location: location.clone(), recorded }));
+}
+
+pub(super) fn failed(state: &mut State, detail: &Text) {
+    note(state, |backups| backups.failure = Some(detail.clone()));
+}
+
+pub(super) fn checked(state: &mut State, overdue: Overdue) {
+    note(state, |backups| backups.overdue = overdue);
+}
+
+/// Changes the status of backups. That is no change of the settings, so it does not affect `If-Match`.
+fn note(state: &mut State, change: impl FnOnce(&mut Backups)) {
+    if let Some(cluster) = state.cluster.as_mut().map(Arc::make_mut) {
+        change(&mut cluster.backups);
+    }
+}
+
 impl fmt::Display for Settings {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let Self { recipients, directory, interval_seconds, keep, .. } = self;
@@ -253,5 +277,31 @@ impl fmt::Display for Overdue {
             (false, true) => "the verification of a backup is overdue",
             (false, false) => "backups are up to date",
         })
+    }
+}
+
+pub(super) fn describe_command(command: &Command, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+    match command {
+        Command::ConfigureBackups { .. } => f.write_str("configure backups"),
+        Command::RecordBackup { cursor, verified: false, .. } => write!(f, "record the backup at {cursor}"),
+        Command::RecordBackup { cursor, verified: true, .. } => write!(f, "record the verification of the backup at {cursor}"),
+        Command::ReportBackupFailure { .. } => f.write_str("report a failed backup"),
+        Command::CheckBackups => f.write_str("check the age of backups"),
+        _ => unreachable!("only commands about backups are dispatched here"),
+    }
+}
+
+pub(super) fn describe_event(event: &Event, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+    match event {
+        Event::BackupsConfigured { settings } => write!(f, "backups configured: {settings}"),
+        Event::BackupStored { cursor, location } => {
+            write!(f, "backup at {cursor} stored: {}", escape_control(location.as_str()))
+        }
+        Event::BackupVerified { cursor, location } => {
+            write!(f, "backup at {cursor} verified: {}", escape_control(location.as_str()))
+        }
+        Event::BackupFailed { detail } => write!(f, "scheduled backup failed: {}", escape_control(detail.as_str())),
+        Event::BackupsChecked { overdue } => write!(f, "{overdue}"),
+        _ => unreachable!("only events about backups are dispatched here"),
     }
 }

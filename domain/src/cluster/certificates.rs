@@ -7,7 +7,7 @@ use std::{collections::BTreeSet, fmt, iter, mem};
 
 use serde::{Deserialize, Serialize};
 
-use super::{Cluster, Event, existing_cluster};
+use super::{Cluster, Command, Event, change, existing_cluster};
 use crate::{
     alert,
     decision::{Outcome, Reply},
@@ -203,13 +203,26 @@ pub(super) fn report(draft: &mut Draft<'_>, machine: Machine, ca: u32, expires_a
     Ok(reply(draft))
 }
 
-/// `rotated` has a CA that the CA with the number `replaces` has cross-signed.
-pub(super) fn rotate(draft: &mut Draft<'_>, replaces: u32, rotated: Event) -> Outcome {
+/// The CA with the number `replaces` has signed the cross certificate.
+pub(super) fn rotate(
+    draft: &mut Draft<'_>,
+    replaces: u32,
+    ca_certificate: &str,
+    cross_certificate: &str,
+    sealed_ca_key: &[u8],
+    expires_at: Timestamp,
+) -> Outcome {
     let certificates = &existing_cluster(draft.state())?.certificates;
     if certificates.overlap_since.is_some() || certificates.ca() != replaces {
         return Err(Rejection::RotationActive);
     }
-    draft.emit(rotated.into());
+    let event = Event::CaRotated {
+        ca_certificate: ca_certificate.to_owned(),
+        cross_certificate: cross_certificate.to_owned(),
+        sealed_ca_key: sealed_ca_key.to_vec(),
+        expires_at,
+    };
+    draft.emit(event.into());
     Ok(reply(draft))
 }
 
@@ -256,15 +269,19 @@ fn reply(draft: &Draft<'_>) -> Reply {
 }
 
 /// Marks the certificate of a machine for renewal, or those of all machines.
-pub(super) fn mark_for_renewal(state: &mut State, only: Option<Machine>) {
+pub(super) fn renewal_requested(state: &mut State, only: Option<Machine>) {
     let marked: Vec<_> = Certificate::all(state).filter(|(machine, _)| only.is_none_or(|only| only == *machine)).collect();
     for (machine, certificate) in marked {
         record(state, machine, Certificate { renewal_requested: true, ..certificate });
     }
 }
 
+pub(super) fn reported(state: &mut State, machine: Machine, ca: u32, expires_at: Timestamp) {
+    record(state, machine, Certificate { ca, expires_at, renewal_requested: false });
+}
+
 /// That is no change of the machine's settings, so it does not affect `If-Match`.
-pub(super) fn record(state: &mut State, machine: Machine, certificate: Certificate) {
+fn record(state: &mut State, machine: Machine, certificate: Certificate) {
     match machine {
         Machine::AuthorityNode(id) => state.tables.authority_nodes.change(id, |node| node.certificate = Some(certificate)),
         Machine::Server(id) => state.tables.servers.change(id, |server| server.certificate = Some(certificate)),
@@ -272,13 +289,34 @@ pub(super) fn record(state: &mut State, machine: Machine, certificate: Certifica
 }
 
 /// Makes the current CA a former one.
-pub(super) fn replace_ca(cluster: &mut Cluster, ca_certificate: &str, cross_certificate: &str, now: Timestamp) {
-    let certificate = mem::replace(&mut cluster.ca_certificate, ca_certificate.to_owned());
-    let certificates = &mut cluster.certificates;
-    certificates.former.insert(0, FormerCa { certificate, cross_certificate: cross_certificate.to_owned() });
-    certificates.former.truncate(FORMER_CAS_MAX);
-    certificates.rotations += 1;
-    certificates.overlap_since = Some(now);
+pub(super) fn rotated(
+    state: &mut State,
+    ca_certificate: &str,
+    cross_certificate: &str,
+    sealed_ca_key: &[u8],
+    expires_at: Timestamp,
+    stamp: Stamp,
+) {
+    change(state, stamp, |cluster| {
+        let certificate = mem::replace(&mut cluster.ca_certificate, ca_certificate.to_owned());
+        cluster.sealed_ca_key = sealed_ca_key.to_vec();
+        let certificates = &mut cluster.certificates;
+        certificates.former.insert(0, FormerCa { certificate, cross_certificate: cross_certificate.to_owned() });
+        certificates.former.truncate(FORMER_CAS_MAX);
+        certificates.rotations += 1;
+        certificates.overlap_since = Some(stamp.at);
+        certificates.ca_expires_at = Some(expires_at);
+    });
+}
+
+pub(super) fn retired(state: &mut State, stamp: Stamp) {
+    change(state, stamp, |cluster| cluster.certificates.overlap_since = None);
+}
+
+pub(super) fn checked(state: &mut State, ca_expires_at: Timestamp, expiring: Expiring, stamp: Stamp) {
+    change(state, stamp, |cluster| {
+        (cluster.certificates.ca_expires_at, cluster.certificates.expiring) = (Some(ca_expires_at), expiring);
+    });
 }
 
 impl fmt::Display for Expiring {
@@ -289,5 +327,34 @@ impl fmt::Display for Expiring {
             (None, Some(_)) => "the certificate authority expires soon",
             (None, None) => "no certificate expires soon",
         })
+    }
+}
+
+pub(super) fn describe_command(command: &Command, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+    match command {
+        Command::RenewCertificates { machine: Some(machine) } => write!(f, "renew the certificate of {machine}"),
+        Command::RenewCertificates { machine: None } => f.write_str("renew all certificates"),
+        Command::ReportCertificate { machine, .. } => write!(f, "report the certificate of {machine}"),
+        Command::RotateCa { .. } => f.write_str("rotate the certificate authority"),
+        Command::RetireCa { .. } => f.write_str("retire the former certificate authority"),
+        Command::CheckCertificates { .. } => f.write_str("check the certificates"),
+        _ => unreachable!("only commands about certificates are dispatched here"),
+    }
+}
+
+pub(super) fn describe_event(event: &Event, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+    match event {
+        Event::CertificateRenewalRequested { machine: Some(machine) } => write!(f, "new certificate requested for {machine}"),
+        Event::CertificateRenewalRequested { machine: None } => f.write_str("new certificates requested for all machines"),
+        Event::CertificateReported { machine, ca, expires_at } => {
+            write!(f, "{machine} has a certificate from certificate authority {ca} until {expires_at}")
+        }
+        Event::CaRotated { expires_at, .. } => write!(f, "new certificate authority, valid until {expires_at}"),
+        Event::CaRetired { left_behind } if left_behind.is_empty() => f.write_str("former certificate authority retired"),
+        Event::CaRetired { left_behind } => {
+            write!(f, "former certificate authority retired, left behind: {}", left_behind.iter().collect::<Excerpt<_>>())
+        }
+        Event::CertificatesChecked { expiring, .. } => write!(f, "{expiring}"),
+        _ => unreachable!("only events about certificates are dispatched here"),
     }
 }

@@ -1,5 +1,7 @@
 //! Data directories that run twice. The ledger only records the alert: the refused process has stopped by then.
 
+use std::fmt;
+
 use crate::{
     alert::{self, Kind, Reason},
     decision::{Outcome, Reply},
@@ -26,4 +28,8 @@ pub(super) fn report(draft: &mut Draft<'_>, machine: Machine, address: &str, ref
     let detail = format!("the process at {} continues, the one at {} was refused", kept.as_str(), refused.as_str());
     alert::raise_incident(draft, Kind::ClonedDirectory, subject, Reason::SecondProcess, &detail);
     Ok(Reply::changed(ObjectRef::Cluster))
+}
+
+pub(super) fn describe_report(machine: Machine, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+    write!(f, "report a clone of {machine}")
 }

@@ -7,7 +7,7 @@ use std::fmt;
 
 use serde::{Deserialize, Serialize};
 
-use super::{Event, existing_cluster, retention::Policy};
+use super::{Event, change, existing_cluster, retention::Policy};
 use crate::{
     alert::{self, Kind, Reason},
     authority_node::{self, Facts},
@@ -16,7 +16,7 @@ use crate::{
     draft::Draft,
     hash::Hash,
     nouns::{AuthorityNodeId, ObjectRef, ServerId},
-    state::State,
+    state::{Stamp, State},
     upgrade::{self, Pause},
 };
 
@@ -94,7 +94,7 @@ fn continue_alone(draft: &mut Draft<'_>, node: AuthorityNodeId, setup_secret: Op
     }
 }
 
-pub(super) fn evolve(state: &mut State, epoch: Epoch) {
+pub(super) fn started(state: &mut State, epoch: Epoch, stamp: Stamp) {
     state.header.epoch = epoch;
     let next = &mut state.header.next;
     next.authority_node += SKIPPED_NODE_IDS;
@@ -105,6 +105,8 @@ pub(super) fn evolve(state: &mut State, epoch: Epoch) {
     for token in unused {
         state.tables.join_tokens.remove(token);
     }
+    // The setup secret may have been used there, too.
+    change(state, stamp, |cluster| (cluster.setup_secret, cluster.backups.scheduled_at) = (None, None));
 }
 
 impl fmt::Display for EpochCause {

@@ -7,7 +7,7 @@ use std::{collections::BTreeSet, fmt};
 
 use serde::{Deserialize, Serialize};
 
-use super::{Event, existing_cluster};
+use super::{Command, Event, change, existing_cluster};
 use crate::{
     authority_node::Intent,
     cursor::Revision,
@@ -125,7 +125,15 @@ fn is_needed_token(state: &State, token: &JoinToken) -> bool {
     token.used_by.is_none_or(is_joining)
 }
 
-pub(super) fn remove(state: &mut State, objects: &Expired) {
+pub(super) fn policy_set(state: &mut State, policy: Policy, stamp: Stamp) {
+    change(state, stamp, |cluster| cluster.retention = policy);
+}
+
+pub(super) fn floor_raised(state: &mut State, floor: Revision) {
+    state.header.floor = floor;
+}
+
+pub(super) fn objects_expired(state: &mut State, objects: &Expired) {
     objects.operations.iter().for_each(|id| state.tables.operations.remove(*id));
     objects.join_tokens.iter().for_each(|id| state.tables.join_tokens.remove(*id));
     objects.alerts.iter().for_each(|id| state.tables.alerts.remove(*id));
@@ -146,5 +154,22 @@ impl fmt::Display for Expired {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let Self { operations, join_tokens, alerts } = self;
         write!(f, "operations: {}, join tokens: {}, alerts: {}", operations.len(), join_tokens.len(), alerts.len())
+    }
+}
+
+pub(super) fn describe_command(command: &Command, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+    match command {
+        Command::SetRetention { policy } => write!(f, "set the retention policy: {policy}"),
+        Command::ApplyRetention { floor } => write!(f, "apply the retention policy up to revision {floor}"),
+        _ => unreachable!("only commands about retention are dispatched here"),
+    }
+}
+
+pub(super) fn describe_event(event: &Event, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+    match event {
+        Event::RetentionSet { policy } => write!(f, "retention policy set: {policy}"),
+        Event::FloorRaised { floor } => write!(f, "events up to revision {floor} expired"),
+        Event::ObjectsExpired { objects } => write!(f, "finished objects expired: {objects}"),
+        _ => unreachable!("only events about retention are dispatched here"),
     }
 }
