@@ -73,11 +73,21 @@ impl Service {
         &self,
         call: Call,
         command: Command,
-        show: fn(&State) -> Result<Representation, Failure>,
+        show: impl FnOnce(&State) -> Result<Representation, Failure>,
+    ) -> HandlerResult {
+        self.change_with_response(call, command, |state| Ok(response::updated(state, show(state)?))).await
+    }
+
+    /// Like [`change`](Self::change). After a success, `respond` builds the response from the new state.
+    pub(crate) async fn change_with_response(
+        &self,
+        call: Call,
+        command: Command,
+        respond: impl FnOnce(&State) -> HandlerResult,
     ) -> HandlerResult {
         let MutationResult { outcome, source, state } = self.submit_or_dry_run(call, command).await?;
         match (outcome, source) {
-            (Ok(_), OutcomeSource::Decided | OutcomeSource::Repeated) => Ok(response::updated(&state, show(&state)?)),
+            (Ok(_), OutcomeSource::Decided | OutcomeSource::Repeated) => respond(&state),
             (outcome, source) => self.respond(MutationResult { outcome, source, state }),
         }
     }

@@ -19,7 +19,6 @@ use crate::{
     authentication::Caller,
     failure::Failure,
     mutation::{Call, Mutation},
-    mutation_handler::{MutationResult, OutcomeSource},
     resource::ReadRequest,
     response::{self, HandlerResult, Representation},
     visibility::{Visibility, can_see},
@@ -98,13 +97,7 @@ fn rotation(
 
 async fn change(service: &Service, call: Call, command: Command) -> HandlerResult {
     let actor = call.actor;
-    let MutationResult { outcome, source, state } = service.submit_or_dry_run(call, command).await?;
-    match (outcome, source) {
-        (Ok(_), OutcomeSource::Decided | OutcomeSource::Repeated) => {
-            Ok(response::updated(&state, show(&state, |object| can_see(actor, object, &state))?))
-        }
-        (outcome, source) => service.respond(MutationResult { outcome, source, state }),
-    }
+    service.change_settings(call, command, |state| show(state, |object| can_see(actor, object, state))).await
 }
 
 fn show(state: &domain::State, is_visible: impl Fn(ObjectRef) -> bool) -> Result<Representation, Failure> {

@@ -7,7 +7,6 @@ use utoipa_axum::{router::OpenApiRouter, routes};
 use crate::{
     api::Service,
     mutation::Mutation,
-    mutation_handler::{MutationResult, OutcomeSource},
     response::{self, HandlerResult},
 };
 
@@ -25,10 +24,5 @@ pub(super) fn routes() -> OpenApiRouter<Service> {
     responses((status = 200, description = "The public part of the new key.", body = LicenseKey)))]
 async fn replace_license_key(State(service): State<Service>, mutation: Mutation<LicenseKey>) -> HandlerResult {
     let Mutation { call, body } = mutation;
-    let command = body.command()?;
-    let MutationResult { outcome, source, state } = service.submit_or_dry_run(call, command).await?;
-    match (outcome, source) {
-        (Ok(_), OutcomeSource::Decided | OutcomeSource::Repeated) => Ok(response::json(&state, &body)),
-        (outcome, source) => service.respond(MutationResult { outcome, source, state }),
-    }
+    service.change_with_response(call, body.command()?, |state| Ok(response::json(state, &body))).await
 }
