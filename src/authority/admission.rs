@@ -8,16 +8,17 @@ use bursar_domain::{
     authority_node::{self, AuthorityNode, Intent},
     decide,
 };
+use bursar_fleet::{IssueError, Issuer};
 use bursar_net::{
-    Address, AddressError, CertificateAuthority, CertificateError, CertificateRequest, ClusterKey, Entropy, FrameReader,
-    FrameWriter, Hello, Lane, LaneHandler, SEALED_CA_KEY, SealError, WallClock,
+    Address, AddressError, CertificateError, CertificateRequest, FrameReader, FrameWriter, Hello, Lane, LaneHandler, Member,
+    SealError, SubjectName,
 };
 use bursar_raft::{Consistency, Node, ReadError, SubmitError, net_store};
 use serde::{Deserialize, Serialize};
 use tokio::time::{Instant, timeout};
 use tracing::{info, warn};
 
-use super::{cluster_init::profile, members::Members};
+use super::members::Members;
 
 /// How long a connected machine may take to send its request.
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(5);
@@ -97,9 +98,7 @@ impl LaneHandler for Lanes {
 /// Handles join requests.
 pub(super) struct JoinHandler {
     pub node: Node,
-    pub cluster_key: ClusterKey,
-    pub clock: Arc<dyn WallClock>,
-    pub entropy: Arc<dyn Entropy>,
+    pub issuer: Issuer,
 }
 
 /// Why a machine was not admitted.
@@ -114,7 +113,7 @@ enum Refusal {
     #[error(transparent)]
     NotRead(#[from] ReadError),
     #[error("cannot unseal the certificate authority's key: {0}")]
-    Unseal(#[from] SealError),
+    Unseal(#[source] SealError),
     #[error("cannot issue the certificate: {0}")]
     Certificate(#[from] CertificateError),
     #[error("cannot issue a certificate for the API address: {0}")]
@@ -151,7 +150,7 @@ impl JoinHandler {
             return Err(Refusal::StoreMismatch);
         }
         let public_key = Hash::of(&certificate_request.public_key()?);
-        let attempt = Hash(self.entropy.array());
+        let attempt = Hash(self.issuer.entropy.array());
         let admit = authority_node::Command::Admit { secret: Hash::of(secret.as_bytes()), public_key, facts };
         let submission = Submission {
             actor: Actor::Joiner,
@@ -189,18 +188,27 @@ impl JoinHandler {
         let member = state.authority_nodes().get(node).filter(|member| joins_with_this_key(member));
         let member = member.ok_or(Refusal::NotJoining(node))?;
         let api_address: Address = member.api_address.as_str().parse()?;
-        let key = self.cluster_key.open(SEALED_CA_KEY, &cluster.sealed_ca_key)?;
-        let authority = CertificateAuthority::from_pem(&cluster.ca_certificate, &String::from_utf8_lossy(&key))?;
-        let profile = profile(cluster.id, node, api_address.host());
-        let certificate = authority.issue(request, &profile, self.clock.as_ref(), self.entropy.as_ref())?;
+        // The node adds its other hosts with its first renewal.
+        let names = [api_address.host(), "localhost"].map(SubjectName::from_host).to_vec();
+        let files = self.issuer.certify(state, Member::authority(node.0), names, request)?;
         Ok(Welcome {
             cluster: cluster.id,
             node,
-            certificate: cluster.certificate_chain(certificate.pem),
-            ca_certificate: cluster.trusted_cas().collect(),
-            cluster_key: self.cluster_key.as_bytes().to_vec(),
+            certificate: files.certificate,
+            ca_certificate: files.ca_certificate,
+            cluster_key: self.issuer.cluster_key.as_bytes().to_vec(),
             members: Members::beside(node, state),
         })
+    }
+}
+
+impl From<IssueError> for Refusal {
+    fn from(error: IssueError) -> Self {
+        match error {
+            IssueError::Sealed(error) => Self::Unseal(error),
+            IssueError::Certificate(error) => Self::Certificate(error),
+            IssueError::NotFounded => Self::Rejected(Rejection::NotFounded),
+        }
     }
 }
 

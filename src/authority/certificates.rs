@@ -45,6 +45,13 @@ pub(super) fn advertised_names(advertised: &Advertised) -> Vec<SubjectName> {
     names
 }
 
+/// Like [`advertised_names`], for a new node. An API host that no certificate can name stays, so that the node is not created.
+pub(super) fn first_names(advertised: &Advertised) -> Vec<SubjectName> {
+    let mut names = advertised_names(advertised);
+    names.extend(Some(SubjectName::from_host(advertised.api.host())).filter(|api| !api.is_certifiable()));
+    names
+}
+
 /// The renewal of this node's certificate.
 pub(super) struct Renewal<'d> {
     pub(super) me: AuthorityNodeId,

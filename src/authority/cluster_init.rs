@@ -8,11 +8,12 @@ use bursar_domain::{
 };
 use bursar_net::{
     CertificateAuthority, CertificateError, ClusterKey, Entropy, LeafProfile, MasterLicenseKey, Member, NodeKey, PeerIdentity,
-    SEALED_CA_KEY, SubjectName,
+    SEALED_CA_KEY,
 };
 
 use super::{
     AUTHORITY_LIFETIME, NODE_LIFETIME,
+    certificates::first_names,
     config::Config,
     directory::{DataDirectory, DirectoryError, NewNode},
     identity::{Identity, net_cluster, new_store},
@@ -63,7 +64,12 @@ pub fn found(founding: Founding<'_>) -> Result<InitialisedCluster, ClusterInitEr
     let authority = CertificateAuthority::create(&net_cluster(cluster), AUTHORITY_LIFETIME, clock, entropy)?;
     let cluster_key = ClusterKey::generate(entropy);
     let key = NodeKey::generate()?;
-    let certificate = authority.issue(&key.request()?, &leaf_profile(&identity, &config), clock, entropy)?;
+    let profile = LeafProfile {
+        identity: PeerIdentity { member: Member::authority(identity.node.0), cluster: net_cluster(cluster) },
+        further_names: first_names(&config.advertised),
+        lifetime: NODE_LIFETIME,
+    };
+    let certificate = authority.issue(&key.request()?, &profile, clock, entropy)?;
 
     let setup_secret = generate_setup_secret(entropy);
     let command = cluster::Command::Found {
@@ -116,19 +122,6 @@ pub(super) fn facts(program: &ProgramFacts, store: StoreId, config: &Config) -> 
         supported,
         // A cluster of a lower level does not have this field.
         platform: Some(platform).filter(|_| supported >= Level::THIRD),
-    }
-}
-
-fn leaf_profile(identity: &Identity, config: &Config) -> LeafProfile {
-    profile(identity.cluster, identity.node, config.advertised.api.host())
-}
-
-/// The certificate profile of an authority node: its identity, and the host names of its API.
-pub(super) fn profile(cluster: ClusterId, node: AuthorityNodeId, api_host: &str) -> LeafProfile {
-    LeafProfile {
-        identity: PeerIdentity { member: Member::authority(node.0), cluster: net_cluster(cluster) },
-        further_names: vec![SubjectName::from_host(api_host), SubjectName::Dns("localhost".into())],
-        lifetime: NODE_LIFETIME,
     }
 }
 

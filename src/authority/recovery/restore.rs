@@ -7,7 +7,8 @@ use std::{
 
 use bursar_backup::{BackupReader, Contents, Header, SecretKeys};
 use bursar_domain::{AuthorityNodeId, Revision, cluster};
-use bursar_net::{CertificateAuthority, Files, NodeKey, SEALED_CA_KEY};
+use bursar_fleet::IssueError;
+use bursar_net::{Files, Member, NodeKey};
 use bursar_raft::StoppedNode;
 use bursar_storage::ledger::{Applied, Recovered};
 
@@ -15,7 +16,8 @@ use super::{NewEpoch, RecoveryError, open_stores, start_epoch};
 use crate::{
     World,
     authority::{
-        cluster_init::{facts, profile},
+        certificates::{first_names, issuer},
+        cluster_init::facts,
         config::Config,
         directory::{DataDirectory, NewNode},
         identity::{Identity, new_store},
@@ -68,7 +70,6 @@ pub async fn restore(world: &World, restoring: Restoring<'_>) -> Result<Restored
         ledger.commit(&records, &Applied { revision: last.record.revision, head: last.hash, ..Applied::default() })?;
     }
     let Contents { header, cluster_key, state } = reader.finish().map_err(unusable)?;
-    let cluster = state.cluster().cloned().expect("a verified backup has a cluster");
     let has_servers = state.servers().iter().any(|server| server.is_present());
     let former_nodes = state.authority_nodes().iter().filter(|node| has_servers && node.intent.is_present());
     let expected_addresses = former_nodes.map(|node| node.control_address.to_string()).collect();
@@ -79,17 +80,19 @@ pub async fn restore(world: &World, restoring: Restoring<'_>) -> Result<Restored
     let command = |epoch, setup_secret| cluster::Command::Restore { epoch, node: facts, setup_secret };
     let started = start_epoch(world, &directory, &mut node, with_setup_secret, command)?;
     identity.node = started.node;
-    node.lead_alone(identity.node).await?;
+    let state = node.lead_alone(identity.node).await?;
 
-    let authority_key = cluster_key.open(SEALED_CA_KEY, &cluster.sealed_ca_key).expect("a verified backup has the right key");
-    let authority = CertificateAuthority::from_pem(&cluster.ca_certificate, &String::from_utf8_lossy(&authority_key))?;
-    let (key, profile) = (NodeKey::generate()?, profile(cluster.id, identity.node, config.advertised.api.host()));
-    let certificate = authority.issue(&key.request()?, &profile, &*world.clock, &*world.entropy)?;
+    let (key, member) = (NodeKey::generate()?, Member::authority(identity.node.0));
+    let issued = issuer(world, cluster_key.clone()).certify(&state, member, first_names(&config.advertised), &key.request()?);
+    let files = issued.map_err(|error| match error {
+        IssueError::Certificate(error) => error,
+        IssueError::Sealed(_) | IssueError::NotFounded => unreachable!("a verified backup has a cluster and the right key"),
+    })?;
     directory.finish_restore(&NewNode {
         identity,
         config,
-        ca_certificate: &cluster.trusted_cas().collect::<String>(),
-        certificate: &cluster.certificate_chain(certificate.pem),
+        ca_certificate: &files.ca_certificate,
+        certificate: &files.certificate,
         key: &key,
         cluster_key: &cluster_key,
     })?;
