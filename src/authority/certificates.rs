@@ -7,14 +7,17 @@ use std::{convert::Infallible, sync::Arc, time::Duration};
 
 use bursar_domain::{
     Actor, AuthorityNodeId, State, Timestamp,
-    cluster::{self, certificates::Certificate},
+    cluster::{self, Cluster, certificates::Certificate},
     upgrade::Machine,
     would_change_at,
 };
 use bursar_fleet::{CertificateStep, IssueError, Issuer, submit_certificate_command};
-use bursar_net::{ActiveCredentials, AuthorityFacts, Blocking, CertificateError, ClusterKey, Fingerprint, Member, SubjectName};
+use bursar_net::{
+    ActiveCredentials, AuthorityFacts, Blocking, CertificateError, ClusterKey, Fingerprint, JobLost, Member, SubjectName,
+};
 use bursar_protocol::InstalledCertificate;
 use bursar_raft::Node;
+use bursar_storage::StorageError;
 use tokio::time::sleep;
 use tracing::{debug, info, warn};
 
@@ -26,6 +29,8 @@ use super::{
 use crate::World;
 
 const CHECK_INTERVAL: Duration = Duration::from_secs(1);
+/// A check that found nothing to do is repeated when the state changes, or in the next minute.
+const MINUTE_MS: u64 = 60_000;
 /// The delay after a certificate could not be issued or stored.
 const RETRY_DELAY: Duration = Duration::from_secs(30);
 
@@ -53,13 +58,23 @@ pub(super) fn first_names(advertised: &Advertised) -> Vec<SubjectName> {
 }
 
 /// The renewal of this node's certificate.
-pub(super) struct Renewal<'d> {
+pub(super) struct Renewal {
     pub(super) me: AuthorityNodeId,
     /// See [`advertised_names`].
     pub(super) names: Vec<SubjectName>,
-    pub(super) directory: &'d DataDirectory,
+    pub(super) directory: Arc<DataDirectory>,
     pub(super) issuer: Issuer,
     pub(super) credentials: ActiveCredentials,
+}
+
+/// What the next step of the renewal depends on, besides the installed certificate. Comparing it needs no parsing.
+#[derive(PartialEq, Eq)]
+struct Inputs {
+    /// It also changes with the feature level.
+    cluster: Option<Arc<Cluster>>,
+    recorded: Option<Certificate>,
+    /// By this node's clock, and by the last record.
+    minutes: [u64; 2],
 }
 
 /// Why the certificate was not renewed.
@@ -71,35 +86,60 @@ enum RenewalError {
     Issue(#[from] IssueError),
     #[error(transparent)]
     Certificate(#[from] CertificateError),
+    #[error("cannot sync the journal: {0}")]
+    Journal(#[from] StorageError),
+    #[error(transparent)]
+    Lost(#[from] JobLost),
     #[error("this node was removed from the cluster")]
     Removed,
 }
 
-impl Renewal<'_> {
+impl Renewal {
     /// Renews the certificate if it is due by the stored state. After a failure the node starts with the former one.
     pub(super) fn before_start(&self, state: &State) {
         if self.next_step(state, false) == Some(CertificateStep::Renew) {
-            self.renew(state);
+            log_renewal(&self.renew(state));
         }
     }
 
-    pub(super) async fn run(&self, node: &Node, blocking: &dyn Blocking) -> Infallible {
+    pub(super) async fn run(self, node: &Node, blocking: &dyn Blocking) -> Infallible {
+        let renewal = Arc::new(self);
         let mut is_new = false;
+        let mut idle_with = None;
         loop {
             sleep(CHECK_INTERVAL).await;
             let state = node.latest();
-            match self.next_step(&state, is_new) {
+            let inputs = renewal.inputs(&state);
+            if idle_with.as_ref() == Some(&inputs) {
+                continue;
+            }
+            idle_with = None;
+            match renewal.next_step(&state, is_new) {
                 Some(CertificateStep::Renew) => {
-                    // After a power failure, the stored state must have the authority that signs the new certificate.
-                    let journal = node.journal().clone();
-                    is_new = matches!(blocking.run(move || journal.sync()).await, Ok(Ok(()))) && self.renew(&state);
+                    let (renewal, journal) = (Arc::clone(&renewal), node.journal().clone());
+                    let renewed = blocking.run(move || -> Result<Timestamp, RenewalError> {
+                        // After a power failure, the stored state must have the authority that signs the new certificate.
+                        journal.sync()?;
+                        renewal.renew(&state)
+                    });
+                    let renewed = renewed.await.unwrap_or_else(|lost| Err(lost.into()));
+                    log_renewal(&renewed);
+                    is_new = renewed.is_ok();
                     if !is_new {
                         sleep(RETRY_DELAY).await;
                     }
                 }
                 Some(CertificateStep::Report(report)) => submit(node, &state, *report).await,
-                None => is_new = false,
+                None => (is_new, idle_with) = (false, Some(inputs)),
             }
+        }
+    }
+
+    fn inputs(&self, state: &State) -> Inputs {
+        Inputs {
+            cluster: state.cluster().cloned(),
+            recorded: Certificate::of(state, Machine::AuthorityNode(self.me)),
+            minutes: [self.issuer.clock.now_unix_ms(), state.time().0].map(|unix_ms| unix_ms / MINUTE_MS),
         }
     }
 
@@ -120,18 +160,8 @@ impl Renewal<'_> {
         self.issuer.next_step(state, machine, &installed)
     }
 
-    /// Returns whether the node has a new certificate.
-    fn renew(&self, state: &State) -> bool {
-        let renewed = self.issue_and_install(state);
-        match &renewed {
-            Ok(expires_at) => info!(%expires_at, "certificate renewed"),
-            Err(error) => warn!(%error, "cannot renew the certificate, continuing with the former one"),
-        }
-        renewed.is_ok()
-    }
-
-    /// Returns the expiry of the new certificate.
-    fn issue_and_install(&self, state: &State) -> Result<Timestamp, RenewalError> {
+    /// Issues and installs a certificate, and returns its expiry. It blocks.
+    fn renew(&self, state: &State) -> Result<Timestamp, RenewalError> {
         if self.directory.was_removed()? {
             return Err(RenewalError::Removed);
         }
@@ -144,18 +174,33 @@ impl Renewal<'_> {
     }
 }
 
+fn log_renewal(renewed: &Result<Timestamp, RenewalError>) {
+    match renewed {
+        Ok(expires_at) => info!(%expires_at, "certificate renewed"),
+        Err(error) => warn!(%error, "cannot renew the certificate, continuing with the former one"),
+    }
+}
+
 /// A task of the leader: reports when certificates come close to their expiry, and when a rotation is complete.
 pub(super) async fn check_certificates(node: &Node) -> Infallible {
+    let (mut parsed_pem, mut parsed_expiry) = (String::new(), None);
+    let mut idle_at = None;
     loop {
         node.wait_for_leadership().await;
         sleep(CHECK_INTERVAL).await;
-        let state = node.latest();
-        let Some(Ok(authority)) = state.cluster().map(|cluster| AuthorityFacts::from_pem(&cluster.ca_certificate)) else {
-            continue;
-        };
-        let check = cluster::Command::CheckCertificates { ca_expires_at: Timestamp(authority.not_after_unix_s * 1_000) };
-        if would_change_at(&state, node.time().ledger, Actor::AuthorityNode(node.id()), &check.clone().into()) {
+        let (state, now) = (node.latest(), node.time().ledger);
+        let position = Some((state.cursor(), now.0 / MINUTE_MS));
+        let Some(cluster) = state.cluster().filter(|_| position != idle_at) else { continue };
+        if parsed_pem != cluster.ca_certificate {
+            parsed_pem.clone_from(&cluster.ca_certificate);
+            parsed_expiry = AuthorityFacts::from_pem(&parsed_pem).ok().map(|ca| Timestamp(ca.not_after_unix_s * 1_000));
+        }
+        let Some(ca_expires_at) = parsed_expiry else { continue };
+        let check = cluster::Command::CheckCertificates { ca_expires_at };
+        if would_change_at(&state, now, Actor::AuthorityNode(node.id()), &check.clone().into()) {
             submit(node, &state, check).await;
+        } else {
+            idle_at = position;
         }
     }
 }
