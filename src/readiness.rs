@@ -2,15 +2,14 @@
 
 use std::env;
 
-use bursar_domain::AuthorityNodeId;
 use bursar_raft::Node;
 use sd_notify::NotifyState;
 use tracing::warn;
 
-/// Like [`notify`], for an authority node. The first node of a new cluster reports only after it has created the cluster, so that
-/// the first login works at once.
-pub fn notify_for(node: &Node) {
-    if node.id() != AuthorityNodeId(1) || node.latest().cluster().is_some() {
+/// Like [`notify`], for an authority node. A node that has yet to create its cluster reports only afterwards, so that the
+/// first login works at once.
+pub fn notify_for(node: &Node, is_founding: bool) {
+    if !is_founding || node.latest().cluster().is_some() {
         return notify();
     }
     let node = node.clone();
