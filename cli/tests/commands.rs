@@ -413,6 +413,18 @@ async fn wait_follows_an_operation_to_its_end() {
 }
 
 #[tokio::test]
+async fn wait_continues_after_deleted_events() {
+    let read = "GET /api/v1/operations/4";
+    let events = |since: &str| format!("GET /api/v1/events?since={since}&subject=operation%3A4");
+    let gone = json!({ "item": "gone", "floor": "1-12", "hint": "Read the objects anew." });
+    let harness = Harness::start().await.expect(read, 200, operation("running", 5)).expect(read, 200, operation("running", 5));
+    let harness = harness.expect_problem(&events("1-5"), problem(410, "gone")).expect(read, 200, operation("running", 5));
+    let harness = harness.expect_text(&events("1-9"), 200, format!("{gone}\n")).expect(read, 200, operation("succeeded", 11));
+    let result = harness.run("operation wait 4").await;
+    assert_eq!((result.code, result.err.as_str()), (0, "operation 4 running\noperation 4 succeeded\n"));
+}
+
+#[tokio::test]
 async fn waiting_for_a_cancelled_operation_fails() {
     let read = "GET /api/v1/operations/4";
     let harness =

@@ -540,6 +540,21 @@ async fn report_contains_what_can_be_read() {
 }
 
 #[tokio::test]
+async fn report_has_the_events_after_the_floor() {
+    let events = |since: &str| format!("GET /api/v1/events?follow=false&since={since}&subject=upgrade%3A5");
+    let harness = with_upgrade(failed()).await.expect(PLAN, 200, plan(json!([])));
+    let harness = harness.expect_problem("GET /api/v1/releases/3/manifest", problem(403, "not_permitted"));
+    let harness = harness.expect("GET /api/v1/cluster/members?limit=1000", 200, page(vec![]));
+    let harness = harness.expect("GET /api/v1/alerts?filter=condition%3Dfiring&limit=1000", 200, page(vec![]));
+    let harness = harness.expect_problem(&events("1-4"), problem(410, "gone"));
+    let harness = harness.expect("GET /api/v1/status", 200, with(status("OK", json!([])), json!({ "floor": "1-6" })));
+    let harness = harness.expect_text(&events("1-6"), 200, format!("{}\n", event(7)));
+    let result = harness.expect("GET /api/v1/device-groups?limit=1000", 200, page(vec![])).run("upgrade report").await;
+    let report: Value = serde_json::from_str(&result.out).unwrap();
+    assert_eq!((&report["events"][0]["cursor"], &report["events_after"]), (&json!("1-7"), &json!("1-6")));
+}
+
+#[tokio::test]
 async fn status_mentions_an_unfinished_upgrade() {
     let status = with(status("OK", json!([])), json!({ "level": 3 }));
     let last = "GET /api/v1/upgrades?consistency=stale&limit=1&sort=-id";

@@ -208,7 +208,7 @@ async fn latest_events(
 }
 
 /// The floor, and the cursor of the latest revision.
-async fn retained(session: &Session<'_>) -> Result<(Revision, Cursor), Failure> {
+pub(super) async fn retained(session: &Session<'_>) -> Result<(Revision, Cursor), Failure> {
     let status: Status = session.client.get("status", &ReadQuery::default()).await?.json()?;
     let invalid = |_| Failure::new(Exit::Failed, format!("Invalid cluster revision “{}”.", status.revision), "bursar status");
     Ok((floor_of(&status), status.revision.parse::<Cursor>().map_err(invalid)?))

@@ -1,8 +1,11 @@
 //! Shows long-running operations and waits for them.
 
 use bursar_wire::{
+    ClientError,
     client::Answer,
+    events::StreamItem,
     operations::{Operation, OperationFailure, OperationStatus},
+    problem::code,
     query::{EventsQuery, ReadQuery},
 };
 
@@ -27,20 +30,23 @@ impl Session<'_> {
     pub async fn wait_for(&mut self, id: u64) -> Result<Operation, Failure> {
         let path = format!("operations/{id}");
         let mut operation: Operation = self.read(&path).await?;
-        let query = EventsQuery {
-            since: Some(operation.changed.revision.clone()),
-            subject: Some(format!("operation:{id}")),
-            ..EventsQuery::default()
-        };
-        let mut events = self.client.events(query);
+        let query = |since| EventsQuery { since, subject: Some(format!("operation:{id}")), ..EventsQuery::default() };
+        let mut events = self.client.events(query(Some(operation.changed.revision.clone())));
         self.console.eprintln(&progress(&operation))?;
         while operation.status == OperationStatus::Running {
             // Every item is a reason to read the operation again: an event reports a change, a bookmark confirms that none was
             // missed.
-            let Some(item) = events.next().await? else { break };
-            let newest_revision = item.cursor().map(str::to_owned);
-            let query = ReadQuery { min_revision: newest_revision, ..ReadQuery::default() };
-            let now: Operation = self.client.get(&path, &query).await?.json()?;
+            let (min_revision, is_gone) = match events.next().await {
+                Ok(Some(item)) => (item.cursor().map(str::to_owned), matches!(item, StreamItem::Gone(_))),
+                Ok(None) => break,
+                Err(ClientError::Problem { problem, .. }) if problem.code == code::GONE => (None, true),
+                Err(error) => return Err(error.into()),
+            };
+            let now: Operation = self.client.get(&path, &ReadQuery { min_revision, ..ReadQuery::default() }).await?.json()?;
+            if is_gone {
+                // The read includes the effects of the deleted events.
+                events = self.client.events(query(self.client.newest_revision()));
+            }
             if now != operation {
                 self.console.eprintln(&progress(&now))?;
             }

@@ -21,8 +21,11 @@ use super::{
     plan::make_plan,
 };
 use crate::{
-    commands::{events::read_to_head, releases::write_file},
-    failure::Failure,
+    commands::{
+        events::{read_to_head, retained},
+        releases::write_file,
+    },
+    failure::{Exit, Failure},
     object::ApiObject,
     options::{ListOptions, VersionOptions},
     output,
@@ -60,6 +63,9 @@ struct Document {
     members: Part<Vec<Member>>,
     alerts: Part<Vec<Alert>>,
     events: Part<Vec<EventLine>>,
+    /// The floor, if the retention policy has deleted the first events of the upgrade.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    events_after: Option<String>,
     device_groups: Part<Vec<DeviceGroup>>,
 }
 
@@ -82,13 +88,15 @@ impl Report {
         let version = VersionOptions { stale: self.stale, as_of: None };
         let found = find(session, &version, self.upgrade.as_deref()).await?;
         let upgrade = UpgradeReader::new(&found).read(&session.client, &version.query()).await?;
+        let mut floor = None;
         let document = Document {
             contents: CONTENTS,
             findings: findings(session, &upgrade).await.into(),
             manifest: manifest(session, &version, &upgrade.summary).await.into(),
             members: list::<Member>(session, &version, None).await.into(),
             alerts: list::<Alert>(session, &version, Some("condition=firing")).await.into(),
-            events: events(session, &upgrade.summary).await.into(),
+            events: events(session, &upgrade.summary, &mut floor).await.into(),
+            events_after: floor.map(|floor| floor.to_string()),
             device_groups: list::<DeviceGroup>(session, &version, None).await.into(),
             upgrade,
         };
@@ -123,14 +131,28 @@ async fn list<N: ApiObject>(session: &Session<'_>, version: &VersionOptions, fil
     Ok(items)
 }
 
-async fn events(session: &mut Session<'_>, upgrade: &UpgradeSummary) -> Result<Vec<EventLine>, Failure> {
-    let started = upgrade.created.revision.parse::<Cursor>();
+/// The retained events of the upgrade. Sets `floor` if earlier ones were deleted.
+async fn events(
+    session: &mut Session<'_>,
+    upgrade: &UpgradeSummary,
+    floor: &mut Option<Cursor>,
+) -> Result<Vec<EventLine>, Failure> {
+    let started = upgrade.created.revision.parse::<Cursor>().ok();
     let before = started.map(|Cursor { epoch, revision }| Cursor { epoch, revision: Revision(revision.0.saturating_sub(1)) });
-    let query = EventsQuery {
-        since: Some(before.map_or_else(|_| upgrade.created.revision.clone(), |before| before.to_string())),
+    let query = |since: Option<Cursor>| EventsQuery {
+        since: Some(since.map_or_else(|| upgrade.created.revision.clone(), |since| since.to_string())),
         subject: Some(format!("upgrade:{}", upgrade.id)),
         follow: Some(false),
         ..EventsQuery::default()
     };
-    read_to_head(session, query, usize::MAX).await
+    let failure = match read_to_head(session, query(before), usize::MAX).await {
+        Err(failure) if failure.exit == Exit::NotFound => failure,
+        read => return read,
+    };
+    let (revision, head) = retained(session).await?;
+    if before.is_none_or(|before| before.revision >= revision) {
+        return Err(failure);
+    }
+    *floor = Some(Cursor { revision, ..head });
+    read_to_head(session, query(*floor), usize::MAX).await
 }
