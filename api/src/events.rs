@@ -32,7 +32,8 @@ use format::Format;
 pub(crate) use recent::RecentEvents;
 
 /// How to resynchronize after the client's cursor is no longer retained.
-pub(crate) const GONE_HINT: &str = "Read all objects again, then follow the events from the revision of that read.";
+pub(crate) const GONE_HINT: &str =
+    "The retention policy has deleted these events. Read all objects again, then follow the events from that revision.";
 
 pub(crate) fn routes() -> OpenApiRouter<Service> {
     OpenApiRouter::new().routes(routes!(follow)).routes(routes!(read))

@@ -25,6 +25,7 @@ use crate::{CommandEnvironment, failure::Failure, new_file::NewFile, options::Op
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(10);
 const NOTICE: &str = "The bundle contains names and addresses of machines, users and devices, paths, and texts that operators have \
                       entered. It contains no passwords, tokens or secret keys. Read it before you send it.";
+const NO_QUORUM: &str = "Collected without a quorum: the files in cluster/ may be old, and lack the leader's observations.\n\n";
 
 /// `bursar support-bundle`
 #[derive(Args, Clone, Debug)]
@@ -49,6 +50,8 @@ struct Part {
 struct Contents<'p> {
     contents: Vec<Included<'p>>,
     missing: Vec<Missing<'p>>,
+    /// Whether a quorum has confirmed the objects of the cluster.
+    has_quorum: bool,
     notice: &'static str,
 }
 
@@ -81,8 +84,8 @@ impl SupportBundle {
         let out = self.out.unwrap_or_else(|| format!("{name}.tar.gz").into());
         let mut file = NewFile::create_new(&out)?;
 
-        let parts = collect(&session.client, session.timeout.unwrap_or(REQUEST_TIMEOUT)).await?;
-        let contents = Contents::of(&parts);
+        let (parts, has_quorum) = collect(&session.client, session.timeout.unwrap_or(REQUEST_TIMEOUT)).await?;
+        let contents = Contents::of(&parts, has_quorum);
         let listing = contents.text();
         let index = format!("Collected at {now} by bursar {}.\n\n{listing}\n", ProgramMark::of_this_program().version);
         let mut files = vec![("contents.txt", index.as_str())];
@@ -98,13 +101,13 @@ impl SupportBundle {
     }
 }
 
-/// Fails only if no node can be asked.
-async fn collect(client: &Client, timeout: Duration) -> Result<Vec<Part>, ClientError> {
+/// Also returns whether a quorum has answered. Fails only if no node can be asked.
+async fn collect(client: &Client, timeout: Duration) -> Result<(Vec<Part>, bool), ClientError> {
     let nodes = nodes::find(client, timeout).await?;
     let of_nodes = join_all(nodes.iter().map(|(name, node)| node_parts::collect(name, node)));
-    let (mut parts, of_nodes) = tokio::join!(cluster_parts::collect(&nodes), of_nodes);
+    let ((mut parts, has_quorum), of_nodes) = tokio::join!(cluster_parts::collect(&nodes), of_nodes);
     parts.extend(of_nodes.into_iter().flatten());
-    Ok(parts)
+    Ok((parts, has_quorum))
 }
 
 /// Reads a document with all its fields, also those that this version does not know.
@@ -126,7 +129,7 @@ fn reason(error: &ClientError) -> String {
 }
 
 impl<'p> Contents<'p> {
-    fn of(parts: &'p [Part]) -> Self {
+    fn of(parts: &'p [Part], has_quorum: bool) -> Self {
         let (mut contents, mut missing) = (Vec::new(), Vec::new());
         for Part { path, description, text } in parts {
             match text {
@@ -134,7 +137,7 @@ impl<'p> Contents<'p> {
                 Err(reason) => missing.push(Missing { path, reason }),
             }
         }
-        Self { contents, missing, notice: NOTICE }
+        Self { contents, missing, has_quorum, notice: NOTICE }
     }
 
     fn text(&self) -> String {
@@ -146,6 +149,7 @@ impl<'p> Contents<'p> {
             let rows = self.missing.iter().map(|part| vec![part.path.to_owned(), part.reason.to_owned()]);
             output::table(&["missing", "reason"], rows)
         };
-        format!("{}\n\n{}\n\n{}", included.trim_end(), missing.trim_end(), self.notice)
+        let warning = if self.has_quorum { "" } else { NO_QUORUM };
+        format!("{}\n\n{}\n\n{warning}{}", included.trim_end(), missing.trim_end(), self.notice)
     }
 }

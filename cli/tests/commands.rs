@@ -283,7 +283,7 @@ async fn dry_run_shows_events_without_a_prompt() {
     let expected = "\
 CURSOR  KIND          SUMMARY
 1-10    site.removed  site 1 removed
-outcome: removed site 1
+outcome: would remove site 1
 ";
     assert_eq!((result.code, result.out.as_str()), (0, expected));
     assert_eq!(result.err, "dry run, nothing was changed; resulting events:\n");

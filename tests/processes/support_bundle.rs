@@ -119,6 +119,7 @@ async fn bundle_has_no_secret_and_needs_no_quorum() {
     let url = &fleet.node(1).api;
     let printed = shell.output_of(&format!("bursar support-bundle --url {url} --token-file demo/token --timeout 4 -o json"));
     let written: Value = serde_json::from_str(&printed).expect("JSON");
+    assert_eq!(written["has_quorum"], false, "{printed}");
     let missing = written["missing"].as_array().expect("the missing parts");
     let [hanging, down] = &missing[..] else { panic!("{printed}") };
     assert!(hanging["path"] == "node-2/" && hanging["reason"].to_string().contains("no response within"), "{printed}");

@@ -178,7 +178,8 @@ impl Session<'_> {
         self.console.eprintln("dry run, nothing was changed; resulting events:")?;
         self.show(&dry_run, || {
             let rows = dry_run.events.iter().map(|event| vec![event.cursor.clone(), event.kind.clone(), event.summary.clone()]);
-            let mut text = format!("{}\noutcome: {}", output::table(&["cursor", "kind", "summary"], rows), dry_run.outcome);
+            let mut text =
+                format!("{}\noutcome: {}", output::table(&["cursor", "kind", "summary"], rows), predicted(&dry_run.outcome));
             if !dry_run.warnings.is_empty() {
                 text.push_str("\n\n");
                 text.push_str(&output::warnings(&dry_run.warnings).join("\n"));
@@ -186,6 +187,18 @@ impl Session<'_> {
             text
         })
     }
+}
+
+/// Describes the outcome of a dry run.
+fn predicted(Done { effect, object }: &Done) -> String {
+    let verb = match effect {
+        Effect::Created => "create",
+        Effect::Changed => "change",
+        Effect::Unchanged => "not change",
+        Effect::Removed => "remove",
+        Effect::Accepted => "start",
+    };
+    format!("would {verb} {object}")
 }
 
 /// Describes whether an edit has changed anything. `effect` says what it does.

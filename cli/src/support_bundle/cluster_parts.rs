@@ -37,10 +37,11 @@ const PROBED_SERVERS_MAX: usize = 20;
 /// How long to wait for a quorum before the lists are read without one.
 const QUORUM_TIMEOUT: Duration = Duration::from_secs(2);
 
-pub(super) async fn collect(nodes: &Nodes) -> Vec<Part> {
+/// Also returns whether a quorum has answered.
+pub(super) async fn collect(nodes: &Nodes) -> (Vec<Part>, bool) {
     let freshness =
         |node: &&Node| node.status.as_ref().map(|status| (status.stale.is_none(), status.revision.parse::<Cursor>().ok()));
-    let Some(Node { client, .. }) = nodes.values().flatten().max_by_key(freshness) else { return Vec::new() };
+    let Some(Node { client, .. }) = nodes.values().flatten().max_by_key(freshness) else { return (Vec::new(), false) };
     // Only linearizable reads have the leader's observations of storage servers.
     let has_quorum = matches!(timeout(QUORUM_TIMEOUT, client.get("cluster/level", &())).await, Ok(Ok(_)));
     let consistency = Some(if has_quorum { Consistency::Linearizable } else { Consistency::Stale });
@@ -57,7 +58,7 @@ pub(super) async fn collect(nodes: &Nodes) -> Vec<Part> {
         part("reachability", "probe results between storage servers and their neighbours", reachability),
         part("backups", "settings and status of backups", backups),
     ];
-    listed.chain(others).collect()
+    (listed.chain(others).collect(), has_quorum)
 }
 
 fn part(path: &str, description: &'static str, read: Result<Value, ClientError>) -> Part {

@@ -20,6 +20,7 @@ use crate::{
     Console,
     failure::{Exit, Failure},
     new_file::NewFile,
+    output::counted,
     session::Session,
 };
 
@@ -69,7 +70,7 @@ impl Export {
         let footer = write_events(session, status.cluster, (from, to), &mut output).await?;
         output.finish()?;
         let Footer { events, head } = footer;
-        session.console.eprintln(&format!("exported {events} events up to {to}, last hash {head}"))
+        session.console.eprintln(&format!("exported {} up to {to}, last hash {head}", counted(events, "event")))
     }
 }
 
