@@ -32,3 +32,52 @@ impl DataDirectory {
         Err(self.foreign_error(CA_FILE, found, "the authority in the ledger"))
     }
 }
+
+#[cfg(test)]
+mod tests {
+    #![allow(clippy::unwrap_used, reason = "a test may panic")]
+
+    use std::{fs, sync::Arc};
+
+    use bursar_domain::{AuthorityNodeId, StoreId};
+    use bursar_net::Member;
+    use bursar_storage::engine::MemoryEngines;
+    use bursar_testing::{CLUSTER, ClusterCa};
+
+    use super::*;
+    use crate::{
+        World,
+        authority::{Identity, NODE_LIFETIME},
+    };
+
+    #[test]
+    fn interrupted_renewal_leaves_valid_credentials() {
+        let world = World::with_engines(Arc::new(MemoryEngines::new()));
+        let (former, new) = (ClusterCa::new(Arc::clone(&world.clock)), ClusterCa::new(Arc::clone(&world.clock)));
+        let cross = former.authority.cross_sign(&new.authority, NODE_LIFETIME, &*world.clock, &*world.entropy).unwrap();
+        let (key, member) = (NodeKey::generate().unwrap(), Member::authority(1));
+        let request = key.request().unwrap();
+        // The node has missed a whole rotation, so the new `ca.crt` does not fit its former certificate.
+        let (former_pem, new_pem) = (former.authority.certificate_pem(), new.authority.certificate_pem());
+        let certificate = format!("{}{cross}{new_pem}{former_pem}", new.certify(member, &request));
+        let files = CertificateFiles { certificate, ca_certificate: new_pem.to_owned() };
+
+        for failing in [CERTIFICATE_FILE, CA_FILE] {
+            let folder = tempfile::tempdir().unwrap();
+            let directory = DataDirectory::create(&world, &folder.path().join("node")).unwrap();
+            directory.write_identity(&Identity::new(CLUSTER, StoreId([1; 16]), AuthorityNodeId(1))).unwrap();
+            directory.write_file(KEY_FILE, key.to_pem().as_bytes()).unwrap();
+            directory.write_file(CERTIFICATE_FILE, former.certify(member, &request).as_bytes()).unwrap();
+            directory.write_file(CA_FILE, former_pem.as_bytes()).unwrap();
+
+            // A directory in place of the temporary file makes the write fail.
+            let obstacle = directory.root().join(format!(".{failing}.aside"));
+            fs::create_dir(&obstacle).unwrap();
+            assert!(directory.renew_certificate(&files).is_err(), "{failing}");
+            directory.credentials().unwrap();
+
+            fs::remove_dir(&obstacle).unwrap();
+            assert!(directory.renew_certificate(&files).unwrap().descends_from(new_pem).unwrap(), "{failing}");
+        }
+    }
+}
