@@ -78,7 +78,9 @@ async fn main() -> ExitCode {
                 if let Start::Elsewhere(code) = program::start(&world, &run, &mut signals).await {
                     return code;
                 }
-                let result = authority::run_watched(&world, &run.dir, signals.received(), readiness::notify_for).await;
+                let is_founding = authority::DataDirectory::is_founding(&world, &run.dir);
+                let on_started = |node: &_| readiness::notify_for(node, is_founding);
+                let result = authority::run_watched(&world, &run.dir, signals.received(), on_started).await;
                 end_service(&world, &run, &mut signals, result, authority::RunError::exit_code, |error| error.advice(&run.dir))
                     .await
             }

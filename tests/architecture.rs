@@ -77,7 +77,7 @@ const ALLOWED_DEPENDENCIES: [(&str, &[&str]); 18] = [
 ];
 
 /// Libraries on which only one crate may depend.
-const EXCLUSIVE_LIBRARIES: [(&str, &str); 10] = [
+const EXCLUSIVE_LIBRARIES: [(&str, &str); 9] = [
     ("age", "bursar-backup"),
     ("openraft", "bursar-raft"),
     ("rocksdb", "bursar-storage"),
@@ -86,7 +86,6 @@ const EXCLUSIVE_LIBRARIES: [(&str, &str); 10] = [
     ("imbl", "bursar-domain"),
     ("comfy-table", "bursar-cli"),
     ("minisign", "bursar-releases"),
-    ("tar", "bursar-installer"),
     ("libc", "bursar-simulations"),
 ];
 

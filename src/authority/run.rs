@@ -117,7 +117,7 @@ pub async fn run_watched(
     shutdown_signal: impl Future<Output = &'static str>,
     watch: impl FnOnce(&Node),
 ) -> Result<Ended, RunError> {
-    let directory = DataDirectory::open(world, root)?;
+    let directory = Arc::new(DataDirectory::open(world, root)?);
     let identity = directory.identity()?;
     clones::require_unmarked(&*world.files, root)?;
     // An interrupted join may have left this file, which has a second copy of the key.
@@ -137,7 +137,7 @@ pub async fn run_watched(
     let renewal = Renewal {
         me: identity.node,
         names: advertised_names(&config.advertised),
-        directory: &directory,
+        directory: Arc::clone(&directory),
         issuer: issuer(world, cluster_key.clone()),
         credentials: credentials.clone(),
     };
@@ -173,12 +173,7 @@ pub async fn run_watched(
     let peer_lanes = Lanes {
         raft: node.lanes(),
         instance: fleet.instance_lane(),
-        join_handler: JoinHandler {
-            node: node.clone(),
-            cluster_key: cluster_key.clone(),
-            clock: Arc::clone(&world.clock),
-            entropy: Arc::clone(&world.entropy),
-        },
+        join_handler: JoinHandler { node: node.clone(), issuer: issuer(world, cluster_key.clone()) },
     };
     let with_files = |others| Arc::new(WithFiles { artifacts: releases.artifacts.clone(), others });
     let peer_port = PeerPort {

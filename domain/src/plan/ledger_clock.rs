@@ -324,4 +324,14 @@ mod tests {
             leader.record();
         }
     }
+
+    /// Retention deletes nothing by an unconfirmed time.
+    #[test]
+    fn time_is_unconfirmed_while_too_few_clocks_answer() {
+        let mut clock = LedgerClock::default();
+        clock.compare(0, Timestamp(ORIGIN + 365 * DAY), Comparison::TooFew, Timestamp(ORIGIN));
+        assert!(!clock.is_confirmed());
+        clock.compare(0, Timestamp(ORIGIN), Comparison::Confirmed, Timestamp(ORIGIN));
+        assert!(clock.is_confirmed());
+    }
 }

@@ -1,7 +1,7 @@
 //! Files that only the first node of a cluster has: the command that initialises the cluster, until it is committed, and for
 //! operators the setup secret and the master license key.
 
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 
 use bursar_domain::{Command, Hash, State, Submission, cluster, encoding};
 use bursar_net::{MasterLicenseKey, text::without_white_space};
@@ -10,8 +10,15 @@ use super::{
     DataDirectory, DirectoryError, FILE_BYTES_MAX, FOUNDING_FILE, LICENSE_FILE, SETUP_SECRET_FILE,
     checked::{checked, with_hash},
 };
+use crate::World;
 
 impl DataDirectory {
+    /// Whether the node of a directory may have yet to initialise its cluster.
+    pub fn is_founding(world: &World, root: &Path) -> bool {
+        // If the directory is unreadable, opening it reports the error.
+        world.files.exists(&root.join(FOUNDING_FILE)).unwrap_or(false)
+    }
+
     /// Stores the command that initialises the cluster until it is committed.
     pub fn write_founding(&self, submission: &Submission) -> Result<(), DirectoryError> {
         self.write_file(FOUNDING_FILE, &with_hash(&encoding::encode(submission)))
@@ -139,7 +146,7 @@ mod tests {
     use bursar_storage::engine::MemoryEngines;
 
     use super::{super::IDENTITY_FILE, *};
-    use crate::{World, authority::identity::Identity};
+    use crate::authority::identity::Identity;
 
     fn world() -> World {
         World::with_engines(Arc::new(MemoryEngines::new()))
