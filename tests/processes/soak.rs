@@ -1,4 +1,4 @@
-//! Long measurements of one node, for a release build: `make soak`. Environment variables set their sizes.
+//! Long measurements of one node: `make soak`. Environment variables set their sizes, and `SOAK_PROGRAM` selects the release build.
 
 use std::{
     fs,
@@ -31,12 +31,22 @@ const WRITERS: u64 = 64;
 const READERS_PER_TOKEN: u64 = 200;
 /// How long a stalled reader keeps its connection. The node closes it earlier if its buffers are full.
 const STALL: Duration = Duration::from_secs(120);
-/// What is measured, and by how much its peak may grow in addition to a quarter. The log has a write-ahead log of up to 64 MiB.
+/// What is measured, and by how much its peak may grow in addition to a tenth. The log has a write-ahead log of up to 64 MiB.
 const FIGURES: [(&str, u64); 3] = [("memory", 16 * MIB), ("ledger", 8 * MIB), ("log", 64 * MIB)];
 
 fn setting(name: &str, default: u64) -> u64 {
     std::env::var(name)
         .map_or(default, |value| value.parse().unwrap_or_else(|_| panic!("{name} must be a whole number: {value}")))
+}
+
+async fn start_node() -> Fleet {
+    let mut fleet = Fleet::single_node_never_started();
+    if let Some(program) = std::env::var_os("SOAK_PROGRAM") {
+        fleet.node_mut(1).program = program.into();
+    }
+    fleet.restart(1);
+    fleet.create_administrator().await;
+    fleet
 }
 
 /// Renames a site of its own until `total` writes were started by all writers. Each write appends one record.
@@ -104,7 +114,7 @@ fn size_of_files(directory: &Path) -> u64 {
 async fn memory_and_disk_stay_flat_under_writes_and_streams() {
     let (seconds, rate) = (setting("SOAK_SECONDS", 1_800), setting("SOAK_WRITES_PER_SECOND", 500));
     let (readers, stalled) = (setting("SOAK_READERS", 1_000), setting("SOAK_STALLED_READERS", 100));
-    let fleet = Fleet::single_node().await;
+    let fleet = start_node().await;
     let (client, node) = (fleet.client(), fleet.node(1));
     let policy = json!({ "max_bytes": setting("SOAK_HISTORY_MIB", 32) * MIB });
     client.put("cluster/retention", &policy, Change::default()).await.expect("a policy");
@@ -145,7 +155,7 @@ async fn memory_and_disk_stay_flat_under_writes_and_streams() {
     }
     for (index, (name, allowance)) in FIGURES.into_iter().enumerate() {
         let [_, middle, last] = peaks.map(|third| third[index]);
-        assert!(last <= middle + middle / 4 + allowance, "{name} grew from {middle} to {last} bytes");
+        assert!(last <= middle + middle / 10 + allowance, "{name} grew from {middle} to {last} bytes");
     }
     assert!(floor.is_some(), "the history never reached its limit: lower SOAK_HISTORY_MIB");
     assert!(opened >= readers && reached >= rate * 9 / 10, "the load was not reached");
@@ -155,7 +165,7 @@ async fn memory_and_disk_stay_flat_under_writes_and_streams() {
 #[ignore = "writes a million records: run `make soak`"]
 async fn node_with_a_long_journal_is_ready_soon_after_a_crash() {
     let (records, limit) = (setting("SOAK_RECORDS", 1_000_000), Duration::from_millis(setting("SOAK_READY_MS", 5_000)));
-    let mut fleet = Fleet::single_node().await;
+    let mut fleet = start_node().await;
     start_writers(&fleet, Duration::from_nanos(1), records).0.join_all().await;
     let revision = settled(&fleet).await;
     assert!(revision >= records, "{revision} records");
