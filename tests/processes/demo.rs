@@ -473,6 +473,9 @@ async fn manually_restarted_node_stops_with_the_demo() {
     foreground_demo
         .wait_for_output(ForegroundDemo::STDERR, &format!("authority node 2 was restarted (pid {})", again.id()))
         .await;
+    // On a busy machine, the time in which a node must stop does not suffice to finish its start, too.
+    let log = || fs::read_to_string(folder.join("again.log")).expect("the log file");
+    until("the node has started", async || log().contains("authority node started").then_some(())).await;
 
     foreground_demo.interrupt();
     assert!(foreground_demo.child.wait().expect("a child can be waited for").success());
