@@ -17,6 +17,8 @@ mod device_history;
 mod finalization_history;
 #[path = "../tests/common/free_space.rs"]
 mod free_space;
+#[path = "../tests/common/notification_history.rs"]
+mod notification_history;
 #[path = "../tests/common/release_history.rs"]
 mod release_history;
 #[path = "../tests/common/retention_history.rs"]
@@ -33,7 +35,9 @@ use std::{fs, io, path::Path};
 
 use bursar_domain::{Actor, Command, Hash, Proposal, RequestId, Submission, Timestamp};
 use bursar_testing::Ledger;
-use corpus::{BACKUPS, DEVICES, FINALIZATION, FREE_SPACE, RELEASES, RETENTION, UPGRADES, USERS, folder, joined, summary};
+use corpus::{
+    BACKUPS, DEVICES, FINALIZATION, FREE_SPACE, NOTIFICATIONS, RELEASES, RETENTION, UPGRADES, USERS, folder, joined, summary,
+};
 
 /// The time before the first command of a history.
 const BEGINNING: Timestamp = Timestamp(1_760_000_000_000);
@@ -55,6 +59,7 @@ fn main() -> io::Result<()> {
         (BACKUPS, SECOND_MS, backup_history::commands()),
         (RETENTION, HOUR_MS, retention_history::commands()),
         (FINALIZATION, SECOND_MS, finalization_history::commands()),
+        (NOTIFICATIONS, SECOND_MS, notification_history::commands()),
     ];
     for ([proposed, journal, led_to], step_ms, commands) in histories {
         if [proposed, journal, led_to].iter().all(|file| !folder.join(file).exists()) {

@@ -82,6 +82,8 @@ pub enum Duty {
     Backup,
     /// Raises the floor of the journal, and removes expired objects.
     Retention,
+    /// Enqueues and sends notifications.
+    Notification,
 }
 
 impl fmt::Display for Duty {
@@ -93,6 +95,7 @@ impl fmt::Display for Duty {
             Self::Upgrade => "upgrade",
             Self::Backup => "backup",
             Self::Retention => "retention",
+            Self::Notification => "notification",
         })
     }
 }

@@ -5,33 +5,44 @@
 //! and acknowledged. If the same problem comes back later, it is a new alert.
 
 mod alert_status;
+mod catalogue;
 mod display;
+mod flapping;
+mod mute;
 mod noun;
+mod reason;
 mod update;
 
 use serde::{Deserialize, Serialize};
 
 use crate::{
     actor::Actor,
+    alert_settings,
     decision::{Outcome, Reply},
     draft::Draft,
     encoding::{Encoded, Kind as EncodingKind},
+    level::Level,
+    notification,
     nouns::{AlertId, ObjectRef},
     rejection::{FieldFault, Rejection},
     state::{Stamp, State, advance_past},
-    store_point::OfflineReason,
     table::Row,
     text::Text,
     time::Timestamp,
 };
 
 pub use alert_status::{AlertStatus, alert_status};
+pub(crate) use catalogue::parents;
+pub use catalogue::{Check, Entry, Kind, Step};
+pub use flapping::{CALM_MS, FLAPPING_FIRINGS, Series};
+pub use mute::{MUTE_SECONDS_MAX, Mute};
+pub use reason::Reason;
 pub(crate) use update::{
-    authority_changed, backups_changed, certificates_changed, device_group_changed, raise_incident, server_changed,
-    server_changed_in, space_changed, store_point_changed, upgrade_changed,
+    authority_changed, backups_changed, certificates_changed, channel_changed, device_group_changed, raise_incident,
+    server_changed, server_changed_in, space_changed, store_point_changed, upgrade_changed,
 };
 
-/// The maximum number of alerts in one acknowledgement.
+/// The maximum number of alerts in one command.
 pub const ACKNOWLEDGED_MAX: u32 = 1_000;
 
 /// A problem that an operator should know about.
@@ -56,71 +67,19 @@ pub struct Alert {
     pub inhibited_by: Option<ObjectRef>,
     /// Cleared when the alert fires again or gets worse.
     pub acknowledgement: Option<Acknowledgement>,
+    /// Cleared when the alert gets worse, but not when the time has passed. From feature level 5 on, like the two fields below.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub mute: Option<Mute>,
+    /// The firings that led up to the last one at short intervals.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub series: Option<Series>,
+    /// When it ceased to be covered since it last fired. The delay before a notification starts again then.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub uncovered_at: Option<Timestamp>,
     /// The time at which it first fired, and the actor that caused it.
     pub created: Stamp,
     /// The time and actor of the last change.
     pub changed: Stamp,
-}
-
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
-#[serde(rename_all = "snake_case")]
-pub enum Kind {
-    StorePointOffline,
-    ServerOffline,
-    /// All servers of a destination are offline.
-    DestinationOffline,
-    /// A server runs another version than the authority nodes.
-    VersionConflict,
-    /// The projection that a server stores does not match the authority's.
-    ProjectionMismatch,
-    /// The free space of a store point's file system is below a threshold of the destination.
-    FreeSpaceLow,
-    /// An upgrade has stopped because a machine could not switch. From feature level 3 on, like the kind below.
-    UpgradeFailed,
-    /// All machines run a release, and the upgrade waits to be finalized.
-    UpgradeInstalled,
-    /// The upgrade of a device group has failed on too many devices.
-    DeviceUpgradePaused,
-    /// No backup was stored in time. From feature level 5 on, like the kinds below.
-    BackupOverdue,
-    /// No backup was verified in time.
-    BackupUnverified,
-    /// The nodes were started from older copies of their data. It fires until it is acknowledged.
-    HistoryLost,
-    /// The certificate of at least one machine expires soon.
-    CertificateExpiring,
-    /// The certificate authority expires soon.
-    CaExpiring,
-    /// A second process with a copy of a machine's data directory was refused. It fires until it is acknowledged.
-    ClonedDirectory,
-}
-
-impl Kind {
-    /// Whether its alerts record something that happened, instead of following from the state.
-    pub const fn is_incident(self) -> bool {
-        matches!(self, Self::HistoryLost | Self::ClonedDirectory)
-    }
-
-    /// The severity of alerts whose reason does not determine it.
-    pub const fn severity(self) -> Severity {
-        match self {
-            Self::StorePointOffline
-            | Self::ServerOffline
-            | Self::DestinationOffline
-            | Self::ProjectionMismatch
-            | Self::UpgradeFailed
-            | Self::BackupOverdue
-            | Self::ClonedDirectory
-            | Self::HistoryLost => Severity::Critical,
-            Self::BackupUnverified
-            | Self::CertificateExpiring
-            | Self::CaExpiring
-            | Self::VersionConflict
-            | Self::FreeSpaceLow
-            | Self::UpgradeInstalled
-            | Self::DeviceUpgradePaused => Severity::Warning,
-        }
-    }
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
@@ -130,65 +89,6 @@ pub enum Severity {
     Warning,
     /// Backups or restores fail, or data is at risk.
     Critical,
-}
-
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(rename_all = "snake_case")]
-pub enum Reason {
-    /// A store point cannot be used, for the reason that its server reported.
-    Unusable(OfflineReason),
-    /// The server of a store point does not answer.
-    ServerSilent,
-    /// A server does not answer.
-    Silent,
-    /// No server of a destination answers.
-    AllServersSilent,
-    /// The authority nodes run another version than a server.
-    VersionDiffers,
-    /// The server computed another digest of its projection than the authority.
-    DigestDiffers,
-    /// Free space is below the destination's warning threshold.
-    SpaceLow,
-    /// Free space is below the destination's critical threshold.
-    SpaceCritical,
-    /// A machine could not switch to another version.
-    MachineFailed,
-    /// The upgrade can be finalized.
-    NotFinalized,
-    /// Too many devices could not install a release.
-    DevicesFailed,
-    /// The last backup or verification is too old, or there is none.
-    Overdue,
-    /// A storage server has read records that the ledger lacks.
-    OlderCopy,
-    /// A certificate expires within 30 days.
-    ExpiresSoon,
-    /// A certificate expires within 7 days, or has expired.
-    ExpiryImminent,
-    /// Two processes of a machine ran at the same time.
-    SecondProcess,
-}
-
-impl Reason {
-    /// The severity, or `None` if it depends on the kind of the alert only.
-    pub const fn severity(self) -> Option<Severity> {
-        match self {
-            Self::SpaceLow | Self::ExpiresSoon => Some(Severity::Warning),
-            Self::SpaceCritical | Self::ExpiryImminent => Some(Severity::Critical),
-            Self::Unusable(_)
-            | Self::ServerSilent
-            | Self::Silent
-            | Self::AllServersSilent
-            | Self::VersionDiffers
-            | Self::DigestDiffers
-            | Self::MachineFailed
-            | Self::NotFinalized
-            | Self::DevicesFailed
-            | Self::Overdue
-            | Self::SecondProcess
-            | Self::OlderCopy => None,
-        }
-    }
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
@@ -222,6 +122,26 @@ impl Condition {
     }
 }
 
+/// How bad an alert is.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct Impact {
+    pub severity: Severity,
+    pub extent: Extent,
+}
+
+impl Impact {
+    /// Whether it is worse in any respect.
+    pub fn exceeds(self, other: Self) -> bool {
+        self.severity > other.severity || self.extent > other.extent
+    }
+
+    #[must_use]
+    pub fn worst(self, other: Self) -> Self {
+        Self { severity: self.severity.max(other.severity), extent: self.extent.max(other.extent) }
+    }
+}
+
 /// An acknowledgement by an operator.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
@@ -251,6 +171,10 @@ impl Alert {
         matches!(self.condition, Condition::Firing { .. })
     }
 
+    pub const fn impact(&self) -> Impact {
+        Impact { severity: self.severity, extent: self.extent }
+    }
+
     /// Whether it is unresolved or unacknowledged. At most one alert of each kind and subject is open.
     pub const fn is_open(&self) -> bool {
         self.is_firing() || self.acknowledgement.is_none()
@@ -268,6 +192,16 @@ pub enum Command {
         /// Skips alerts that are acknowledged already, whatever their note says. For requests that select alerts by a filter
         /// instead of by id.
         unnoted_only: bool,
+    },
+    /// Stop the notifications of open alerts for a time. From feature level 5 on, like the command below.
+    Mute {
+        /// At most [`ACKNOWLEDGED_MAX`].
+        alerts: Vec<AlertId>,
+        duration_seconds: u64,
+    },
+    Unmute {
+        /// At most [`ACKNOWLEDGED_MAX`].
+        alerts: Vec<AlertId>,
     },
 }
 
@@ -300,6 +234,14 @@ pub enum Event {
     Acknowledged {
         alerts: Vec<AlertId>,
         note: Text,
+    },
+    /// From feature level 5 on, like the event below.
+    Muted {
+        alerts: Vec<AlertId>,
+        until: Timestamp,
+    },
+    Unmuted {
+        alerts: Vec<AlertId>,
     },
 }
 
@@ -341,11 +283,18 @@ pub struct Explained {
     pub reason: Reason,
 }
 
+pub(crate) fn decide(draft: &mut Draft<'_>, command: &Command) -> Outcome {
+    match command {
+        Command::Acknowledge { alerts, note, unnoted_only } => acknowledge(draft, alerts, note, *unnoted_only),
+        Command::Mute { alerts, duration_seconds } => mute::mute(draft, alerts, *duration_seconds),
+        Command::Unmute { alerts } => mute::unmute(draft, alerts),
+    }
+}
+
 /// A note is never overwritten: another actor that acknowledges the same alert with another note gets an error. An
 /// acknowledgement without a note can be replaced, also by another actor. With `unnoted_only`, alerts that were acknowledged
 /// meanwhile are skipped and the others are acknowledged.
-pub(crate) fn decide(draft: &mut Draft<'_>, command: &Command) -> Outcome {
-    let Command::Acknowledge { alerts, note, unnoted_only } = command;
+fn acknowledge(draft: &mut Draft<'_>, alerts: &[AlertId], note: &str, unnoted_only: bool) -> Outcome {
     let invalid = |fault| Rejection::InvalidField { field: "alerts".into(), fault };
     let note = Text::parse_at(draft.state().level(), "note", note, None)?;
     let first = *alerts.first().ok_or_else(|| invalid(FieldFault::Empty))?;
@@ -356,7 +305,7 @@ pub(crate) fn decide(draft: &mut Draft<'_>, command: &Command) -> Outcome {
     for id in alerts {
         let alert = draft.state().alerts().get(*id).ok_or(Rejection::NotFound { object: (*id).into() })?;
         match &alert.acknowledgement {
-            Some(current) if *unnoted_only || note.as_str().is_empty() || note == current.note => {}
+            Some(current) if unnoted_only || note.as_str().is_empty() || note == current.note => {}
             Some(current) if !current.note.as_str().is_empty() => {
                 return Err(Rejection::AlreadyAcknowledged { alert: *id, by: current.by, at: current.at });
             }
@@ -383,9 +332,11 @@ pub(crate) fn evolve(state: &mut State, event: &Event, stamp: Stamp) {
             alert.condition = Condition::Resolved { since: alert.condition.since(), at: stamp.at };
         }),
         Event::Covered { alerts } => {
+            let is_recorded = state.level() >= Level::FIFTH;
             for Covered { alert, by } in alerts {
                 change(state, &[*alert], stamp, |alert| {
                     alert.inhibited_by = *by;
+                    alert.uncovered_at = (is_recorded && by.is_none()).then_some(stamp.at);
                     // Low space was known before its server went offline, so the acknowledgement is kept.
                     let is_kept = by.is_some() || alert.kind == Kind::FreeSpaceLow;
                     alert.acknowledgement = alert.acknowledgement.take().filter(|_| is_kept);
@@ -394,15 +345,21 @@ pub(crate) fn evolve(state: &mut State, event: &Event, stamp: Stamp) {
         }
         Event::Worsened { alerts } => change(state, alerts, stamp, |alert| {
             alert.extent = Extent::Whole;
-            alert.acknowledgement = None;
+            (alert.acknowledgement, alert.mute) = (None, None);
         }),
         Event::Explained { alerts } => {
             for Explained { alert, reason } in alerts {
+                let graded = state.alerts().get(*alert).filter(|_| reason.severity().is_some());
+                let severity = graded.map(|alert| alert_settings::severity(state, alert.kind, *reason));
+                let silenced = graded.filter(|alert| alert.acknowledgement.is_some() || alert.is_muted(stamp.at));
+                if let Some(before) = silenced.map(|alert| alert.severity).filter(|before| severity > Some(*before)) {
+                    notification::repeat_above(state, *alert, before);
+                }
                 change(state, &[*alert], stamp, |alert| {
                     alert.reason = *reason;
-                    let severity = reason.severity().unwrap_or(alert.severity);
+                    let severity = severity.unwrap_or(alert.severity);
                     if severity > alert.severity {
-                        alert.acknowledgement = None;
+                        (alert.acknowledgement, alert.mute) = (None, None);
                     }
                     alert.severity = severity;
                 });
@@ -411,6 +368,10 @@ pub(crate) fn evolve(state: &mut State, event: &Event, stamp: Stamp) {
         Event::Acknowledged { alerts, note } => change(state, alerts, stamp, |alert| {
             alert.acknowledgement = Some(Acknowledgement { by: stamp.by, at: stamp.at, note: note.clone() });
         }),
+        Event::Muted { alerts, until } => {
+            change(state, alerts, stamp, |alert| alert.mute = Some(Mute { by: stamp.by, until: *until }));
+        }
+        Event::Unmuted { alerts } => change(state, alerts, stamp, |alert| alert.mute = None),
     }
 }
 
@@ -419,6 +380,11 @@ fn raise(state: &mut State, raised: &Raised, stamp: Stamp) {
     let before = state.tables.alerts.get(raised.alert);
     let (occurrences, created) = before.map_or((0, stamp), |alert| (alert.occurrences, alert.created));
     let Raised { alert, kind, severity, subject, text, reason, extent, inhibited_by } = raised.clone();
+    // The extent of a covered alert says nothing about its subject.
+    let is_worse = |before: &Alert| inhibited_by.is_none() && Impact { severity, extent }.exceeds(before.impact());
+    let mute = before.filter(|before| !is_worse(before)).and_then(|before| before.mute);
+    let is_counted = state.level() >= Level::FIFTH && inhibited_by.is_none();
+    let series = before.filter(|_| is_counted).and_then(|before| before.continued_series(stamp.at));
     state.tables.alerts.put(Alert {
         id: alert,
         kind,
@@ -431,6 +397,9 @@ fn raise(state: &mut State, raised: &Raised, stamp: Stamp) {
         occurrences: occurrences.saturating_add(1),
         inhibited_by,
         acknowledgement: None,
+        mute,
+        series,
+        uncovered_at: None,
         created,
         changed: stamp,
     });

@@ -3,7 +3,9 @@
 //! The intent is recorded here. A background task changes the Raft membership accordingly and reports when that is done. A
 //! removed node keeps its row as a tombstone: neither its id nor its data directory is ever accepted again.
 
-use std::fmt;
+mod health;
+
+use std::{fmt, ops::Not};
 
 use serde::{Deserialize, Serialize};
 
@@ -63,6 +65,12 @@ pub struct AuthorityNode {
     /// `None` until it is reported or requested, from feature level 5 on. Read it with [`Certificate::of`].
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub certificate: Option<Certificate>,
+    /// Whether it has stopped responding to the leader. From feature level 5 on, like the field below.
+    #[serde(default, skip_serializing_if = "Not::not")]
+    pub offline: bool,
+    /// Whether its clock differs from those of the other machines.
+    #[serde(default, skip_serializing_if = "Not::not")]
+    pub clock_skewed: bool,
     /// The time and actor of the admission.
     pub created: Stamp,
     /// The time and actor of the last change.
@@ -188,6 +196,25 @@ pub enum Command {
     Settle {
         node: AuthorityNodeId,
     },
+    /// The leader reports that it does not respond. From feature level 5 on, like the commands below.
+    WentOffline {
+        node: AuthorityNodeId,
+    },
+    /// The leader reports that it responds again.
+    CameOnline {
+        node: AuthorityNodeId,
+    },
+    /// The leader reports whether its clock differs from those of the other machines.
+    ReportClock {
+        node: AuthorityNodeId,
+        skewed: bool,
+    },
+    /// A node reports that it has found damaged data, and continues to run.
+    ReportCorruption {
+        node: AuthorityNodeId,
+        /// Not validated yet.
+        detail: String,
+    },
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -233,6 +260,18 @@ pub enum Event {
     Removed {
         node: AuthorityNodeId,
     },
+    /// It no longer responds to the leader.
+    WentOffline {
+        node: AuthorityNodeId,
+    },
+    CameOnline {
+        node: AuthorityNodeId,
+    },
+    /// Its clock differs from those of the other machines, or agrees with them again.
+    ClockReported {
+        node: AuthorityNodeId,
+        skewed: bool,
+    },
 }
 
 pub(crate) fn decide(draft: &mut Draft<'_>, command: &Command) -> Outcome {
@@ -253,6 +292,10 @@ pub(crate) fn decide(draft: &mut Draft<'_>, command: &Command) -> Outcome {
         }
         Command::Remove { node } => remove(draft, *node),
         Command::Settle { node } => settle(draft, *node),
+        Command::WentOffline { node } => health::set_offline(draft, *node, true),
+        Command::CameOnline { node } => health::set_offline(draft, *node, false),
+        Command::ReportClock { node, skewed } => health::report_clock(draft, *node, *skewed),
+        Command::ReportCorruption { node, detail } => health::report_corruption(draft, *node, detail),
     }
 }
 
@@ -459,6 +502,9 @@ pub(crate) fn evolve(state: &mut State, event: &Event, stamp: Stamp) {
             upgrade::forget(state, Machine::AuthorityNode(*node), stamp);
             set_intent(state, *node, Intent::Removed, stamp);
         }
+        Event::WentOffline { node } => nodes.change(*node, |node| (node.offline, node.changed) = (true, stamp)),
+        Event::CameOnline { node } => nodes.change(*node, |node| (node.offline, node.changed) = (false, stamp)),
+        Event::ClockReported { node, skewed } => nodes.change(*node, |node| (node.clock_skewed, node.changed) = (*skewed, stamp)),
     }
 }
 
@@ -479,6 +525,8 @@ fn put(state: &mut State, id: AuthorityNodeId, public_key: Option<Hash>, facts: 
         platform,
         intent,
         certificate,
+        offline: false,
+        clock_skewed: false,
         created: stamp,
         changed: stamp,
     });
@@ -515,19 +563,40 @@ impl NounCommand for Command {
     fn subject(&self) -> Option<ObjectRef> {
         match self {
             Self::Admit { .. } => None,
-            Self::Announce { node, .. } | Self::Edit { node, .. } | Self::Remove { node } | Self::Settle { node } => {
-                Some((*node).into())
-            }
+            Self::Announce { node, .. }
+            | Self::Edit { node, .. }
+            | Self::Remove { node }
+            | Self::Settle { node }
+            | Self::WentOffline { node }
+            | Self::CameOnline { node }
+            | Self::ReportClock { node, .. }
+            | Self::ReportCorruption { node, .. } => Some((*node).into()),
         }
     }
 
     fn required(&self, _: &State, actor: Actor) -> Required {
         match self {
             Self::Admit { .. } => Required::Actor(actor == Actor::Joiner),
-            Self::Announce { node, .. } => Required::Actor(actor == Actor::AuthorityNode(*node)),
+            Self::Announce { node, .. } | Self::ReportCorruption { node, .. } => {
+                Required::Actor(actor == Actor::AuthorityNode(*node))
+            }
             Self::Settle { .. } => Required::Actor(actor == Actor::Duty(Duty::Membership)),
+            Self::WentOffline { .. } | Self::CameOnline { .. } | Self::ReportClock { .. } => {
+                Required::Actor(actor == Actor::Duty(Duty::FailureDetection))
+            }
             Self::Edit { .. } => Required::permission(Permission::ClusterMemberEdit, Place::FLEET),
             Self::Remove { .. } => Required::permission(Permission::ClusterMemberRemove, Place::FLEET),
+        }
+    }
+
+    fn level(&self) -> Level {
+        match self {
+            Self::Admit { .. } | Self::Announce { .. } | Self::Edit { .. } | Self::Remove { .. } | Self::Settle { .. } => {
+                Level::FIRST
+            }
+            Self::WentOffline { .. } | Self::CameOnline { .. } | Self::ReportClock { .. } | Self::ReportCorruption { .. } => {
+                Level::FIFTH
+            }
         }
     }
 }
@@ -542,6 +611,9 @@ impl NounEvent for Event {
         Joined => "authority_node.joined",
         RemovalStarted => "authority_node.removal_started",
         Removed => "authority_node.removed",
+        WentOffline => "authority_node.went_offline",
+        CameOnline => "authority_node.came_online",
+        ClockReported => "authority_node.clock_reported",
     }
 
     fn subject(&self) -> ObjectRef {
@@ -553,7 +625,10 @@ impl NounEvent for Event {
             | Self::Edited { node, .. }
             | Self::Joined { node }
             | Self::RemovalStarted { node, .. }
-            | Self::Removed { node } => (*node).into(),
+            | Self::Removed { node }
+            | Self::WentOffline { node }
+            | Self::CameOnline { node }
+            | Self::ClockReported { node, .. } => (*node).into(),
         }
     }
 
@@ -561,9 +636,13 @@ impl NounEvent for Event {
         match self {
             // Storage servers use these addresses to fail over to another node.
             Self::Restored { .. } | Self::Admitted { .. } | Self::Announced { .. } | Self::Removed { .. } => Audience::Servers,
-            Self::Founded { .. } | Self::Edited { .. } | Self::Joined { .. } | Self::RemovalStarted { .. } => {
-                Audience::Administrators
-            }
+            Self::Founded { .. }
+            | Self::Edited { .. }
+            | Self::Joined { .. }
+            | Self::RemovalStarted { .. }
+            | Self::WentOffline { .. }
+            | Self::CameOnline { .. }
+            | Self::ClockReported { .. } => Audience::Administrators,
         }
     }
 }
@@ -577,6 +656,11 @@ impl fmt::Display for Command {
             Self::Edit { node, site: None } => write!(f, "remove {node} from its site"),
             Self::Remove { node } => write!(f, "remove {node}"),
             Self::Settle { node } => write!(f, "report that the membership of {node} is settled"),
+            Self::WentOffline { node } => write!(f, "report that {node} is offline"),
+            Self::CameOnline { node } => write!(f, "report that {node} is online"),
+            Self::ReportClock { node, skewed: true } => write!(f, "report that the clock of {node} is skewed"),
+            Self::ReportClock { node, skewed: false } => write!(f, "report that the clock of {node} is correct"),
+            Self::ReportCorruption { node, .. } => write!(f, "report damaged data on {node}"),
         }
     }
 }
@@ -597,6 +681,10 @@ impl fmt::Display for Event {
             Self::Joined { node } => write!(f, "{node} is a voter"),
             Self::RemovalStarted { node, operation } => write!(f, "removal of {node} started, {operation}"),
             Self::Removed { node } => write!(f, "{node} removed"),
+            Self::WentOffline { node } => write!(f, "{node} went offline"),
+            Self::CameOnline { node } => write!(f, "{node} came online"),
+            Self::ClockReported { node, skewed: true } => write!(f, "the clock of {node} is skewed"),
+            Self::ClockReported { node, skewed: false } => write!(f, "the clock of {node} is correct"),
         }
     }
 }

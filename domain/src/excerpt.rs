@@ -36,6 +36,11 @@ impl<T> Excerpt<T> {
     pub const fn is_empty(&self) -> bool {
         self.total == 0
     }
+
+    /// Converts the listed items.
+    pub(crate) fn map<U>(self, convert: impl FnMut(T) -> U) -> Excerpt<U> {
+        Excerpt { listed: self.listed.into_iter().map(convert).collect(), total: self.total }
+    }
 }
 
 impl<T> FromIterator<T> for Excerpt<T> {

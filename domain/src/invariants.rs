@@ -7,6 +7,7 @@ use crate::{
     authority_node::Intent,
     digest::Digest,
     level::Level,
+    notification,
     nouns::{ObjectRef, UserId},
     operation::{Status, Task},
     server,
@@ -52,6 +53,9 @@ pub enum Violation {
     /// An upgrade contradicts another one, or the fleet.
     #[error("{upgrade} {problem}")]
     Upgrade { upgrade: ObjectRef, problem: &'static str },
+    /// A channel has more messages than the limits allow.
+    #[error("{channel} has too many messages in the outbox")]
+    Outbox { channel: ObjectRef },
 }
 
 /// Returns all violated invariants. Takes time proportional to the size of the state.
@@ -66,6 +70,7 @@ pub fn violations(state: &State) -> Vec<Violation> {
     store_points(state, &mut found);
     upgrades(state, &mut found);
     alerts(state, &mut found);
+    outbox(state, &mut found);
     found
 }
 
@@ -149,6 +154,12 @@ fn references(state: &State, found: &mut Vec<Violation>) {
     for (group, rollout) in state.device_groups().iter().filter_map(|group| Some((group.id, group.rollout.as_ref()?))) {
         check(group.into(), rollout.release.into());
         rollout.in_progress.keys().for_each(|device| check(group.into(), (*device).into()));
+    }
+    for channel in state.channels().iter() {
+        channel.recipients.roles.iter().for_each(|role| check(channel.id.into(), (*role).into()));
+    }
+    for notification in state.notifications().iter() {
+        check(notification.id.into(), notification.channel.into());
     }
     // The tokens of a removed user are revoked.
     let is_removed = |user: UserId| state.users().get(user).is_none_or(|user| user.removed);
@@ -272,6 +283,16 @@ fn upgrades(state: &State, found: &mut Vec<Violation>) {
     }
 }
 
+fn outbox(state: &State, found: &mut Vec<Violation>) {
+    for channel in state.channels().iter() {
+        let pending = notification::pending(state, channel.id).count();
+        let finished = notification::of_channel(state, channel.id).count() - pending;
+        if pending > notification::PENDING_MAX || finished > notification::FINISHED_MAX {
+            found.push(Violation::Outbox { channel: channel.id.into() });
+        }
+    }
+}
+
 /// An alert fires exactly while its condition is met.
 fn alerts(state: &State, found: &mut Vec<Violation>) {
     let servers = || state.servers().iter().map(|row| ObjectRef::from(row.id));
@@ -286,10 +307,16 @@ fn alerts(state: &State, found: &mut Vec<Violation>) {
     let upgrades = || state.upgrades().iter().map(|row| ObjectRef::from(row.id));
     let subjects = subjects.chain(upgrades().map(|subject| (AlertKind::UpgradeFailed, subject)));
     let subjects = subjects.chain(upgrades().map(|subject| (AlertKind::UpgradeInstalled, subject)));
+    let subjects = subjects.chain(upgrades().map(|subject| (AlertKind::UpgradeStalled, subject)));
+    let nodes = || state.authority_nodes().iter().map(|row| ObjectRef::from(row.id));
+    let subjects = subjects.chain(nodes().map(|subject| (AlertKind::AuthorityNodeDown, subject)));
+    let subjects = subjects.chain(nodes().chain(servers()).map(|subject| (AlertKind::ClockSkew, subject)));
+    let subjects = subjects.chain([(AlertKind::NoFailureTolerance, ObjectRef::Cluster)]);
     let groups = state.device_groups().iter().map(|row| ObjectRef::from(row.id));
     let subjects = subjects.chain(groups.map(|subject| (AlertKind::DeviceUpgradePaused, subject)));
     let subjects = subjects.chain([AlertKind::BackupOverdue, AlertKind::BackupUnverified].map(|kind| (kind, ObjectRef::Cluster)));
     let subjects = subjects.chain([AlertKind::CertificateExpiring, AlertKind::CaExpiring].map(|kind| (kind, ObjectRef::Cluster)));
+    let subjects = subjects.chain(state.channels().iter().map(|row| (AlertKind::ChannelFailing, ObjectRef::from(row.id))));
     // Include alerts whose subject no longer exists: they must be resolved.
     let subjects = subjects.chain(state.alerts().iter().map(|alert| (alert.kind, alert.subject)));
     for (kind, subject) in subjects {

@@ -25,8 +25,10 @@
 pub mod access;
 pub mod actor;
 pub mod alert;
+pub mod alert_settings;
 pub mod audience;
 pub mod authority_node;
+pub mod channel;
 pub mod cluster;
 pub mod cursor;
 pub mod decision;
@@ -44,6 +46,7 @@ pub mod invariants;
 pub mod join_token;
 pub mod level;
 pub mod migration;
+pub mod notification;
 mod noun;
 pub mod nouns;
 pub mod operation;
@@ -83,8 +86,9 @@ pub use hash::Hash;
 pub use ids::{ClusterId, ServerGuid, StoreId};
 pub use level::Level;
 pub use nouns::{
-    AlertId, AuthorityNodeId, Command, DestinationId, DeviceGroupId, DeviceId, Event, JoinTokenId, ObjectRef, OperationId,
-    ReleaseId, ReleaseKeyId, RoleId, ServerId, SiteId, StorePointId, TokenId, UpgradeId, UserId,
+    AlertId, AlertSettingsId, AuthorityNodeId, ChannelId, Command, DestinationId, DeviceGroupId, DeviceId, Event, JoinTokenId,
+    NotificationId, ObjectRef, OperationId, ReleaseId, ReleaseKeyId, RoleId, ServerId, SiteId, StorePointId, TokenId, UpgradeId,
+    UserId,
 };
 pub use path::AbsolutePath;
 pub use permission::Permission;

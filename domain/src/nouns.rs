@@ -382,6 +382,12 @@ pub struct Counters {
     pub device_group: u64,
     #[serde(default = "first", skip_serializing_if = "is_first")]
     pub device: u64,
+    #[serde(default = "first", skip_serializing_if = "is_first")]
+    pub channel: u64,
+    #[serde(default = "first", skip_serializing_if = "is_first")]
+    pub alert_settings: u64,
+    #[serde(default = "first", skip_serializing_if = "is_first")]
+    pub notification: u64,
 }
 
 impl Default for Counters {
@@ -403,6 +409,9 @@ impl Default for Counters {
             upgrade: first(),
             device_group: first(),
             device: first(),
+            channel: first(),
+            alert_settings: first(),
+            notification: first(),
         }
     }
 }
@@ -520,5 +529,25 @@ nouns! {
         id: DeviceId = "device",
         table: devices,
         encoding: 35,
+    }
+    channel::Channel {
+        /// The id of a notification channel.
+        id: ChannelId = "channel",
+        table: channels,
+        encoding: 36,
+    }
+    alert_settings::AlertSettings {
+        /// The id of the settings of a kind of alert, or of the general settings of notifications.
+        id: AlertSettingsId = "alert setting",
+        /// Only those that were changed: see [`crate::alert_settings::of`].
+        table: alert_settings,
+        encoding: 37,
+    }
+    notification::Notification {
+        /// The id of a message in the outbox.
+        id: NotificationId = "notification",
+        /// The outbox.
+        table: notifications,
+        encoding: 38,
     }
 }

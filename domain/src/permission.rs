@@ -51,8 +51,8 @@ macro_rules! permissions {
 }
 
 permissions! {
-    AlertAcknowledge = "alert.acknowledge", "Acknowledge alerts";
-    AlertRead = "alert.read", "See alerts";
+    AlertAcknowledge = "alert.acknowledge", "Acknowledge and mute alerts";
+    AlertRead = "alert.read", "See alerts, their settings, channels and notifications";
     ClusterBackupConfigure = "cluster.backup.configure", "Choose the keys that open backups, and schedule backups";
     ClusterBackupCreate = "cluster.backup.create", "Download encrypted backups, and record their verification";
     ClusterCertificateRenew = "cluster.certificate.renew", "Renew certificates, also expired ones";
@@ -62,6 +62,7 @@ permissions! {
     ClusterMemberEdit = "cluster.member.edit", "Change authority nodes";
     ClusterMemberInvite = "cluster.member.invite", "Invite authority nodes, and revoke invitations";
     ClusterMemberRemove = "cluster.member.remove", "Remove authority nodes";
+    ClusterNotificationEdit = "cluster.notification.edit", "Configure and test channels, and change the settings of alerts";
     ClusterProviderEdit = "cluster.provider.edit", "Name the provider that manages the environment";
     ClusterRead = "cluster.read", "See the status of the cluster, its authority nodes and invitations";
     ClusterRetentionEdit = "cluster.retention.edit", "Set the retention policy, which deletes old events";
@@ -125,6 +126,7 @@ impl Permission {
         match self {
             Self::ClusterBackupConfigure | Self::ClusterBackupCreate | Self::ClusterLicenseReplace => Level::FIFTH,
             Self::ClusterCertificateRenew | Self::ClusterCertificateRotate | Self::ClusterRetentionEdit => Level::FIFTH,
+            Self::ClusterNotificationEdit => Level::FIFTH,
             _ => Level::FIRST,
         }
     }
@@ -142,6 +144,7 @@ impl Permission {
                 | Self::ClusterMemberEdit
                 | Self::ClusterMemberInvite
                 | Self::ClusterMemberRemove
+                | Self::ClusterNotificationEdit
                 | Self::ClusterProviderEdit
                 | Self::ClusterRetentionEdit
                 | Self::DeviceEdit
@@ -285,7 +288,7 @@ mod tests {
         // Nodes of different releases decide by this list, so it is part of the third feature level. A later permission counts
         // only from its own level on.
         let count = |level| set(&["*"]).permissions_at(level).count();
-        assert_eq!([Level::THIRD, Level::FOURTH, Level::FIFTH].map(count), [60, 60, 66]);
+        assert_eq!([Level::THIRD, Level::FOURTH, Level::FIFTH].map(count), [60, 60, 67]);
         assert!(PermissionSet::parse_at(Level::FOURTH, "permissions", ["cluster.backup"]).is_err());
     }
 
@@ -297,6 +300,7 @@ mod tests {
             "cluster.level",
             "cluster.license",
             "cluster.member",
+            "cluster.notification",
             "cluster.provider",
             "cluster.retention",
             "device",

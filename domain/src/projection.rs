@@ -146,7 +146,10 @@ impl Projection {
     }
 
     fn apply_authority_node(&mut self, event: &authority_node::Event) {
-        use authority_node::Event::{Admitted, Announced, Edited, Founded, Joined, RemovalStarted, Removed, Restored};
+        use authority_node::Event::{
+            Admitted, Announced, CameOnline, ClockReported, Edited, Founded, Joined, RemovalStarted, Removed, Restored,
+            WentOffline,
+        };
         match event {
             Restored { node, facts } | Admitted { node, facts, .. } | Announced { node, facts } => {
                 let CheckedFacts { control_address, peer_address, .. } = facts;
@@ -157,6 +160,7 @@ impl Projection {
                 self.authority.remove(node);
             }
             Founded { .. } | Edited { .. } | Joined { .. } | RemovalStarted { .. } => {}
+            WentOffline { .. } | CameOnline { .. } | ClockReported { .. } => {}
         }
     }
 

@@ -353,6 +353,20 @@ pub enum FieldFault {
     /// Not a minisign public key.
     #[serde(rename = "no_public_key")]
     InvalidPublicKey,
+    /// Not an `http` or `https` URL. Written from feature level 5 on, like the variants below.
+    InvalidUrl,
+    /// Neither a host name nor an IP address.
+    InvalidHost,
+    /// Not an e-mail address that can be sent to without quoting.
+    InvalidMailbox,
+    /// The kind of the channel or alert has no such setting.
+    NotApplicable,
+    /// The receiver of a secret changes, and the secret is not given again.
+    SecretRequired,
+    /// A password would cross the network without encryption.
+    Unencrypted,
+    /// A mail channel has neither an address nor a role.
+    NoRecipient,
 }
 
 /// An object that blocks a removal, or that the caller can choose.

@@ -185,7 +185,7 @@ pub enum Command {
         /// Not validated yet.
         permissions: Option<Vec<String>>,
     },
-    /// Fails while a user or token has it.
+    /// Fails while a user or token has it, or a channel sends to it.
     Remove { role: RoleId },
 }
 
@@ -271,13 +271,16 @@ fn check_fleet_rights(state: &State, actor: Actor, permissions: &PermissionSet) 
     }
 }
 
-/// The users and tokens that have the role.
+/// The users and tokens that have the role, and the channels that send to it.
 fn holders(state: &State, role: RoleId) -> Excerpt<Blocker> {
     let has_role = |grants: &[Grant]| grants.iter().any(|grant| grant.role == role);
     let users = state.users().iter().filter(|user| has_role(&user.grants));
     let users = users.map(|user| Blocker { object: user.id.into(), name: user.name.to_string() });
     let tokens = state.tokens().iter().filter(|token| token.grants.as_deref().is_some_and(has_role));
-    users.chain(tokens.map(|token| Blocker { object: token.id.into(), name: token.name.to_string() })).collect()
+    let tokens = tokens.map(|token| Blocker { object: token.id.into(), name: token.name.to_string() });
+    let channels = state.channels().iter().filter(|channel| channel.recipients.roles.contains(&role));
+    let channels = channels.map(|channel| Blocker { object: channel.id.into(), name: channel.name.to_string() });
+    users.chain(tokens).chain(channels).collect()
 }
 
 fn unused_name(state: &State, name: &str, current: Option<&Role>) -> Result<Name, Rejection> {

@@ -12,7 +12,7 @@ mod noun;
 mod rules;
 mod stopping;
 
-use std::mem;
+use std::{mem, ops::Not};
 
 use serde::{Deserialize, Serialize};
 
@@ -60,6 +60,9 @@ pub struct Server {
     /// `None` until it is reported or requested, from feature level 5 on. Read it with [`Certificate::of`].
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub certificate: Option<Certificate>,
+    /// Whether its clock differs from those of the other machines. From feature level 5 on.
+    #[serde(default, skip_serializing_if = "Not::not")]
+    pub clock_skewed: bool,
     /// The time and actor of the creation.
     pub created: Stamp,
     /// The time and actor of the last change.
@@ -326,6 +329,8 @@ pub enum Command {
     Announce { server: ServerId, program: ProgramFacts },
     /// The server reports whether its projection matches the authority's.
     ReportProjection { server: ServerId, projection: ProjectionState },
+    /// The leader reports whether its clock differs from those of the other machines. From feature level 5 on.
+    ReportClock { server: ServerId, skewed: bool },
 }
 
 /// New values, not validated yet. `None` keeps the current value.
@@ -422,6 +427,11 @@ pub enum Event {
         server: ServerId,
         destination: DestinationId,
     },
+    /// Its clock differs from those of the other machines, or agrees with them again.
+    ClockReported {
+        server: ServerId,
+        skewed: bool,
+    },
 }
 
 pub(crate) fn evolve(state: &mut State, event: &Event, stamp: Stamp) {
@@ -442,6 +452,7 @@ pub(crate) fn evolve(state: &mut State, event: &Event, stamp: Stamp) {
                 condition: Condition::Joining { operation: *operation },
                 projection: ProjectionState::Matching,
                 certificate,
+                clock_skewed: false,
                 created: stamp,
                 changed: stamp,
             });
@@ -482,6 +493,7 @@ pub(crate) fn evolve(state: &mut State, event: &Event, stamp: Stamp) {
         }
         Event::Announced { program, .. } => change(state, server, stamp, |row| row.facts.program = program.clone()),
         Event::ProjectionReported { projection, .. } => change(state, server, stamp, |row| row.projection = *projection),
+        Event::ClockReported { skewed, .. } => change(state, server, stamp, |row| row.clock_skewed = *skewed),
         Event::Edited { name, addresses, .. } => change(state, server, stamp, |row| {
             if let Some(name) = name {
                 row.name = name.clone();

@@ -31,6 +31,8 @@ mod rules;
 mod start;
 mod turn;
 
+use std::ops::Not;
+
 use serde::{Deserialize, Serialize};
 
 use crate::{
@@ -94,6 +96,9 @@ pub struct Upgrade {
     /// The record of the request to finalize it after a backup. A pause cancels the request. From feature level 5 on.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub finalization_requested: Option<Cursor>,
+    /// Whether it has made no progress for too long. Any further change ends that. From feature level 5 on.
+    #[serde(default, skip_serializing_if = "Not::not")]
+    pub stalled: bool,
     /// The time and actor of the start.
     pub created: Stamp,
     /// The time and actor of the last change.
@@ -321,6 +326,11 @@ impl Upgrade {
         matches!(self.paused, Some(Pause::Failed(_))) && !self.has_failed_machine()
     }
 
+    /// Whether machines should be switching: it is neither paused, nor waiting to be finalized, nor finished.
+    pub const fn should_progress(&self) -> bool {
+        matches!(self.phase, Phase::Installing | Phase::Reverting) && self.paused.is_none()
+    }
+
     pub fn has_accepted(&self, check: Check) -> bool {
         self.accepted.iter().any(|accepted| accepted.check == check)
     }
@@ -395,6 +405,8 @@ pub enum Command {
     Complete { upgrade: UpgradeId },
     /// A machine reports about itself.
     Report { upgrade: UpgradeId, machine: Machine, report: Report },
+    /// The leader has seen no progress for too long. From feature level 5 on.
+    ReportStall { upgrade: UpgradeId },
 }
 
 /// What a machine reports about itself.
@@ -452,6 +464,10 @@ pub enum Event {
     FinalizationRequested {
         upgrade: UpgradeId,
     },
+    /// It has made no progress for too long.
+    Stalled {
+        upgrade: UpgradeId,
+    },
 }
 
 pub(crate) fn evolve(state: &mut State, event: &Event, stamp: Stamp) {
@@ -472,6 +488,7 @@ pub(crate) fn evolve(state: &mut State, event: &Event, stamp: Stamp) {
                 installed_at: None,
                 installed_revision: None,
                 finalization_requested: None,
+                stalled: false,
                 created: stamp,
                 changed: stamp,
             });
@@ -524,11 +541,13 @@ pub(crate) fn evolve(state: &mut State, event: &Event, stamp: Stamp) {
             let request = Cursor { epoch: state.epoch(), revision: stamp.revision };
             change(state, *upgrade, stamp, |upgrade| (upgrade.paused, upgrade.finalization_requested) = (None, Some(request)));
         }
+        Event::Stalled { upgrade } => change(state, *upgrade, stamp, |upgrade| upgrade.stalled = true),
     }
 }
 
 fn change(state: &mut State, upgrade: UpgradeId, stamp: Stamp, change: impl FnOnce(&mut Upgrade)) {
     state.tables.upgrades.change(upgrade, |upgrade| {
+        upgrade.stalled = false;
         change(upgrade);
         upgrade.changed = stamp;
     });

@@ -1,25 +1,20 @@
 //! Cloned data directories: the checks of this node, and the alert for a process that it has refused. [`Instance`] has the
 //! protocol.
 
-use std::{sync::Arc, time::Duration};
+use std::sync::Arc;
 
 use async_trait::async_trait;
-use bursar_domain::{
-    Actor, AuthorityNodeId, Command, Level, RequestId, ServerId, State, Submission, cluster, upgrade::Machine, would_change,
-};
+use bursar_domain::{AuthorityNodeId, Level, ServerId, State, cluster, upgrade::Machine};
 use bursar_net::{
     Address, CLONE_CHECK_INTERVAL, Cloned, Dialer, Entropy, FrameReader, FrameWriter, Hello, Instance, LaneHandler, Member, Role,
 };
-use bursar_raft::internal_submission;
-use tokio::time::{Instant, sleep};
+use tokio::time::sleep;
 
 use crate::{
     fleet::Shared,
+    incidents,
     member_client::{addresses, parse_address},
 };
-
-/// The refused process does not return, so its report must outlast an election.
-const REPORT_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// Checks an authority node before it takes part in Raft. Its ports must not be bound yet: the other nodes would wait for an
 /// answer from them. `advertised` is its peer address.
@@ -82,19 +77,7 @@ fn recorded_addresses(state: &State, machine: Machine) -> Vec<Address> {
 }
 
 async fn report(fleet: &Shared, machine: Machine, cloned: Cloned) {
-    let (state, actor) = (fleet.node.latest(), Actor::AuthorityNode(fleet.node.id()));
     let Cloned { address, refused_address } = cloned;
-    let command = Command::from(cluster::Command::ReportClone { machine, address, refused_address });
-    // While the alert fires, further reports do not even enter the log.
-    if !would_change(&state, actor, &command) {
-        return;
-    }
-    tracing::warn!(%machine, "cloned data directory refused");
-    let planned = internal_submission(actor, state.revision(), machine.into(), command);
-    // Other reports of this node about the same machine must not share the request id.
-    let request = RequestId::minted(&format!("clone.{}", planned.request.as_str())).expect("the prefix is visible ASCII");
-    let submission = Submission { request, planned_on: None, ..planned };
-    if let Err(error) = fleet.node.submit(submission, Instant::now() + REPORT_TIMEOUT).await {
-        tracing::warn!(%machine, %error, "cannot raise the alert for the cloned data directory");
-    }
+    let command = cluster::Command::ReportClone { machine, address, refused_address };
+    incidents::report(&fleet.node, "clone", machine.into(), command.into()).await;
 }

@@ -32,6 +32,10 @@ impl Default for FleetConfig {
 }
 
 impl FleetConfig {
+    pub(crate) fn detection_window_ms(&self) -> u64 {
+        u64::try_from(self.detection_window.as_millis()).unwrap_or(u64::MAX)
+    }
+
     /// Heartbeat interval: two heartbeats in a row may be lost within the detection window.
     pub(crate) fn heartbeat_interval(&self) -> Duration {
         (self.detection_window / 3).max(HEARTBEAT_INTERVAL_MIN)

@@ -22,6 +22,7 @@ pub(crate) async fn run(fleet: &Shared) -> Infallible {
         let tasks = LeaderTasks { fleet, observations: fleet.observations.collect() };
         tokio::select! {
             never = failure_detection::run(&tasks) => match never {},
+            never = failure_detection::monitor_health(&tasks) => match never {},
             never = join::run(&tasks) => match never {},
             never = upgrades::run(&tasks) => match never {},
             () = fleet.node.wait_for_leadership_loss(term) => {

@@ -17,8 +17,9 @@
 //! | `report_budget` | the limit on what each storage server writes to the log |
 //! | `heartbeats` | heartbeats of storage servers: forwarding to the leader, its observations, counters |
 //! | `probes` | port probes by every node, the leader's reachability matrix, latency |
-//! | `failure_detection` | detection of failed servers, and free disk space of the authority nodes |
+//! | `failure_detection` | detection of failed machines, wrong clocks and stalled upgrades; free disk space of the authority nodes |
 //! | `clones` | detection of data directories that run twice |
+//! | `incidents` | reports that raise the alerts for clones and damaged data |
 //! | `join` | inspection of a machine, its admission, its certificate |
 //! | `renewal` | renewal of the certificates of storage servers |
 //! | `upgrades` | upgrades: the leader's task, and what each machine is assigned |
@@ -38,6 +39,7 @@ mod failure_detection;
 mod feed;
 mod fleet;
 mod heartbeats;
+mod incidents;
 mod join;
 mod leader_queries;
 mod leader_rpc;
@@ -55,6 +57,7 @@ pub use config::{FleetConfig, FleetParts};
 pub use failure_detection::DataDisk;
 pub use fleet::Fleet;
 pub use heartbeats::Observations;
+pub use incidents::report_corruption;
 pub use join::{CertificateStep, IssueError, Issuer};
 pub use lost_history::{ServerPosition, server_positions};
 pub use renewal::submit_certificate_command;

@@ -49,6 +49,9 @@ pub trait Coordinator: Send + 'static {
 
     /// Reports a result. Returns after the ledger has recorded or rejected it.
     async fn report(&mut self, upgrade: UpgradeId, report: Report);
+
+    /// Reports that a file which was stored intact is damaged now. The failure of the upgrade is reported separately.
+    async fn report_damage(&mut self, _detail: String) {}
 }
 
 /// Carries out upgrades on a machine.
@@ -168,6 +171,9 @@ impl<C: Coordinator> MachineUpgrade<C> {
     async fn handle_failure(&mut self, assignment: Assignment, error: UpgradeError) -> Option<Postponed> {
         let Assignment { upgrade, version, step } = &assignment;
         warn!(%upgrade, %version, %error, "cannot switch to another version, continuing with this one");
+        if error.is_damage() {
+            self.coordinator.report_damage(format!("the stored file of version {version} does not have its hash")).await;
+        }
         if *step == AssignedStep::CatchUp {
             let is_broken = matches!(error, UpgradeError::Switch(_));
             let until = Instant::now() + if is_broken { FAILED_SWITCH_DELAY } else { CATCH_UP_DELAY };

@@ -11,6 +11,7 @@ pub(crate) mod status;
 pub(crate) mod tasks;
 
 use std::{
+    collections::BTreeMap,
     fmt,
     sync::{Arc, Mutex, PoisonError, atomic::AtomicBool},
     time::Duration,
@@ -259,7 +260,7 @@ impl Node {
         let facts = &config.facts;
         let member =
             Member { store_id: facts.store, peer_address: facts.peer_address.clone(), api_address: facts.api_address.clone() };
-        let members = std::collections::BTreeMap::from([(config.id.0, member)]);
+        let members = BTreeMap::from([(config.id.0, member)]);
         raft.initialize(members).await.map_err(|error| match error {
             RaftError::APIError(InitializeError::NotAllowed(_)) => StartError::NotEmpty,
             error => StartError::Core(error.to_string()),
@@ -340,6 +341,12 @@ impl Node {
     /// Whether the [time](Self::time) was compared with the clocks of a quorum.
     pub fn is_time_confirmed(&self) -> bool {
         self.0.ledger_clock.is_confirmed()
+    }
+
+    /// While this node leads: how far the clocks of the other voters were ahead of its own in the last comparison, in
+    /// milliseconds. Voters that did not answer are missing.
+    pub fn clocks_ahead_ms(&self) -> BTreeMap<AuthorityNodeId, i64> {
+        self.0.ledger_clock.others_ahead_ms.borrow().clone()
     }
 
     /// The current leader, as far as this node knows.

@@ -19,6 +19,8 @@ mod backups;
 mod certificates;
 mod devices;
 mod fleet;
+mod health;
+mod notifications;
 mod releases;
 mod retention;
 mod upgrades;
@@ -180,7 +182,7 @@ impl History {
             return self.access(state, administrator);
         }
         if let Some(current) = upgrade::current(state)
-            && self.dice.chance(40)
+            && self.dice.chance(if state.level() >= Level::FIFTH { 70 } else { 40 })
         {
             return self.upgrade(state, current, administrator);
         }
@@ -197,6 +199,12 @@ impl History {
         }
         if state.level() >= Level::FIFTH && self.dice.chance(4) {
             return self.certificate(state, administrator);
+        }
+        if state.level() >= Level::FIFTH && self.dice.chance(8) {
+            return self.notification(state, administrator);
+        }
+        if state.level() >= Level::FIFTH && self.dice.chance(if upgrade::current(state).is_some() { 20 } else { 4 }) {
+            return self.health(state);
         }
         // Otherwise upgrades of devices would rarely end.
         let is_upgrading = state.device_groups().iter().any(|group| group.is_paused().is_some());

@@ -1,5 +1,7 @@
 //! The conditions under which alerts fire.
 
+mod authority;
+
 use crate::{
     authority_node,
     cluster::{
@@ -12,7 +14,7 @@ use crate::{
     state::State,
     store_point::{self, OfflineReason, Shortage},
     text::Name,
-    upgrade::{self, Machine, Phase, Step},
+    upgrade::{self, Phase},
 };
 
 use super::{Extent, Kind, Reason};
@@ -39,6 +41,11 @@ pub fn alert_status(state: &State, kind: Kind, subject: ObjectRef) -> AlertStatu
         (Kind::DestinationOffline, ObjectRef::Destination(id)) => destination_offline(state, id),
         (Kind::UpgradeFailed, ObjectRef::Upgrade(id)) => upgrade_failed(state, id),
         (Kind::UpgradeInstalled, ObjectRef::Upgrade(id)) => upgrade_installed(state, id),
+        (Kind::UpgradeStalled, ObjectRef::Upgrade(id)) => upgrade_stalled(state, id),
+        (Kind::AuthorityNodeDown, ObjectRef::AuthorityNode(id)) => authority::node_down(state, id),
+        (Kind::NoFailureTolerance, ObjectRef::Cluster) => authority::no_failure_tolerance(state),
+        (Kind::ClockSkew, ObjectRef::AuthorityNode(id)) => authority::clock_skew(state, id),
+        (Kind::ClockSkew, ObjectRef::Server(id)) => of_server(state, id, clock_skew),
         (Kind::DeviceUpgradePaused, ObjectRef::DeviceGroup(id)) => device_upgrade_paused(state, id),
         (Kind::ServerOffline, ObjectRef::Server(id)) => of_server(state, id, server_offline),
         (Kind::VersionConflict, ObjectRef::Server(id)) => of_server(state, id, version_conflict),
@@ -47,6 +54,7 @@ pub fn alert_status(state: &State, kind: Kind, subject: ObjectRef) -> AlertStatu
         (Kind::BackupUnverified, ObjectRef::Cluster) => backup_overdue(state, |overdue| overdue.verification),
         (Kind::CertificateExpiring, ObjectRef::Cluster) => expiring(state, |expiring| expiring.machines),
         (Kind::CaExpiring, ObjectRef::Cluster) => expiring(state, |expiring| expiring.ca),
+        (Kind::ChannelFailing, ObjectRef::Channel(id)) => crate::channel::alert_status(state, id),
         _ if kind.is_incident() => AlertStatus::Undetermined,
         _ => AlertStatus::Inactive,
     }
@@ -147,6 +155,10 @@ fn projection_mismatch(_: &State, server: &Server) -> AlertStatus {
     }
 }
 
+fn clock_skew(_: &State, server: &Server) -> AlertStatus {
+    if server.clock_skewed { whole(Reason::ClockDiffers, maintenance(server)) } else { AlertStatus::Inactive }
+}
+
 /// Fires, with the whole subject affected.
 const fn whole(reason: Reason, inhibited_by: Option<ObjectRef>) -> AlertStatus {
     AlertStatus::Fires { reason, extent: Extent::Whole, inhibited_by }
@@ -167,7 +179,7 @@ fn maintenance(server: &Server) -> Option<ObjectRef> {
 
 /// What explains that a server is offline, and inhibits the alert: its maintenance, or an upgrade that restarts it.
 fn expected(state: &State, server: &Server) -> Option<ObjectRef> {
-    maintenance(server).or_else(|| upgrade::restarting(state, server.id))
+    maintenance(server).or_else(|| upgrade::restarting(state, upgrade::Machine::Server(server.id)))
 }
 
 /// Fires also if the upgrade was paused before the machine failed.
@@ -187,6 +199,13 @@ fn upgrade_installed(state: &State, upgrade: UpgradeId) -> AlertStatus {
         {
             whole(Reason::NotFinalized, None)
         }
+        _ => AlertStatus::Inactive,
+    }
+}
+
+fn upgrade_stalled(state: &State, upgrade: UpgradeId) -> AlertStatus {
+    match state.upgrades().get(upgrade) {
+        Some(row) if row.stalled => whole(Reason::NoProgress, None),
         _ => AlertStatus::Inactive,
     }
 }
@@ -217,57 +236,4 @@ fn expiring(state: &State, urgency: fn(Expiring) -> Option<Urgency>) -> AlertSta
 fn firing(state: &State, kind: Kind, subject: ObjectRef) -> Option<ObjectRef> {
     let alert = state.alerts().find(&(kind, subject)).filter(|alert| alert.is_firing());
     alert.map(|alert| alert.id.into())
-}
-
-/// The first machine of an upgrade that has failed, and the cause. The upgrade forgets both when it is resumed or aborted.
-fn first_failure(state: &State, subject: ObjectRef) -> Option<(String, String)> {
-    let ObjectRef::Upgrade(upgrade) = subject else { return None };
-    state.upgrades().get(upgrade)?.machines.iter().find_map(|status| {
-        let Step::Failed { failure, .. } = &status.step else { return None };
-        let machine = match status.machine {
-            Machine::AuthorityNode(node) => node.to_string(),
-            Machine::Server(server) => format!("server {}", state.servers().get(server)?.name),
-        };
-        Some((machine, failure.to_string()))
-    })
-}
-
-/// The text of an alert. It is part of the event, so all replicas must produce the same one. Changing it needs a new feature
-/// level.
-pub(super) fn text(state: &State, kind: Kind, subject: ObjectRef) -> String {
-    let name = match subject {
-        ObjectRef::StorePoint(id) => state.store_points().get(id).map(|row| row.name.to_string()),
-        ObjectRef::Server(id) => state.servers().get(id).map(|server| server.name.to_string()),
-        ObjectRef::Destination(id) => state.destinations().get(id).map(|destination| destination.name.to_string()),
-        ObjectRef::Upgrade(id) => state.upgrades().get(id).map(|upgrade| upgrade.target().to_string()),
-        ObjectRef::DeviceGroup(id) => state.device_groups().get(id).map(|group| group.name.to_string()),
-        _ => None,
-    };
-    let name = name.unwrap_or_else(|| subject.to_string());
-    match kind {
-        Kind::StorePointOffline => format!("Store point is unavailable: {name}"),
-        Kind::FreeSpaceLow => format!("Store point is running out of space: {name}"),
-        Kind::ServerOffline => format!("Server is offline: {name}"),
-        Kind::DestinationOffline => format!("Destination is offline: {name}"),
-        Kind::ProjectionMismatch => format!("Server holds another state than the authority: {name}"),
-        Kind::UpgradeFailed => {
-            let (machine, failure) = first_failure(state, subject).unwrap_or_default();
-            format!("Switch to version {name} failed on {machine}: {failure}")
-        }
-        Kind::UpgradeInstalled => format!("Upgrade waits to be finalized: version {name}"),
-        Kind::DeviceUpgradePaused => format!("Upgrade of devices is paused: {name}"),
-        Kind::BackupOverdue => "Backup of the authority is overdue".to_owned(),
-        Kind::BackupUnverified => "Verification of a backup of the authority is overdue".to_owned(),
-        Kind::CertificateExpiring => "Certificate of a machine is expiring".to_owned(),
-        Kind::CaExpiring => "Certificate authority is expiring".to_owned(),
-        Kind::HistoryLost => "Changes were lost".to_owned(),
-        Kind::ClonedDirectory => format!("Data directory of {name} runs twice"),
-        Kind::VersionConflict => {
-            let version = match subject {
-                ObjectRef::Server(id) => state.servers().get(id).map(|server| server.facts.program.version.to_string()),
-                _ => None,
-            };
-            format!("Server version is not the same as the master: {name}, version = {}", version.unwrap_or_default())
-        }
-    }
 }

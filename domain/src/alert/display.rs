@@ -2,75 +2,7 @@
 
 use std::fmt;
 
-use super::{Command, Covered, Event, Explained, Kind, Raised, Reason, Severity};
-
-impl Kind {
-    pub const fn code(self) -> &'static str {
-        match self {
-            Self::StorePointOffline => "store_point_offline",
-            Self::ServerOffline => "server_offline",
-            Self::DestinationOffline => "destination_offline",
-            Self::VersionConflict => "version_conflict",
-            Self::ProjectionMismatch => "projection_mismatch",
-            Self::FreeSpaceLow => "free_space_low",
-            Self::UpgradeFailed => "upgrade_failed",
-            Self::UpgradeInstalled => "upgrade_installed",
-            Self::DeviceUpgradePaused => "device_upgrade_paused",
-            Self::BackupOverdue => "backup_overdue",
-            Self::BackupUnverified => "backup_unverified",
-            Self::HistoryLost => "history_lost",
-            Self::CertificateExpiring => "certificate_expiring",
-            Self::CaExpiring => "ca_expiring",
-            Self::ClonedDirectory => "cloned_directory",
-        }
-    }
-}
-
-impl Reason {
-    pub const fn code(self) -> &'static str {
-        match self {
-            Self::Unusable(reason) => reason.code(),
-            Self::ServerSilent => "server_silent",
-            Self::Silent => "silent",
-            Self::AllServersSilent => "all_servers_silent",
-            Self::VersionDiffers => "version_differs",
-            Self::DigestDiffers => "digest_differs",
-            Self::SpaceLow => "space_low",
-            Self::SpaceCritical => "space_critical",
-            Self::MachineFailed => "machine_failed",
-            Self::NotFinalized => "not_finalized",
-            Self::DevicesFailed => "devices_failed",
-            Self::Overdue => "overdue",
-            Self::OlderCopy => "older_copy",
-            Self::ExpiresSoon => "expires_soon",
-            Self::ExpiryImminent => "expiry_imminent",
-            Self::SecondProcess => "second_process",
-        }
-    }
-}
-
-impl fmt::Display for Reason {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            Self::Unusable(reason) => reason.fmt(f),
-            Self::ServerSilent => f.write_str("its server does not answer"),
-            Self::Silent => f.write_str("the server does not answer"),
-            Self::AllServersSilent => f.write_str("none of its servers answers"),
-            Self::VersionDiffers => f.write_str("the authority runs another version"),
-            Self::DigestDiffers => f.write_str("the projection digests of server and authority differ"),
-            Self::SpaceLow => f.write_str("free space is below the destination's warning threshold"),
-            Self::SpaceCritical => f.write_str("free space is below the destination's critical threshold"),
-            Self::MachineFailed => f.write_str("a machine could not switch to the other version"),
-            Self::NotFinalized => f.write_str("all machines that take part run the release"),
-            Self::DevicesFailed => f.write_str("the release failed on the test device, or on too many devices"),
-            Self::Overdue => f.write_str("the last one is too old, or there is none"),
-            Self::OlderCopy => f.write_str("the authority nodes were started from older copies of their data"),
-            Self::ExpiresSoon => f.write_str("it expires within 30 days"),
-            Self::ExpiryImminent => f.write_str("it expires within 7 days, or has expired"),
-            Self::SecondProcess => f.write_str("a second process ran with a copy of the data directory"),
-        }
-    }
-}
+use super::{Command, Covered, Event, Explained, Raised, Severity};
 
 impl fmt::Display for Severity {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
@@ -88,6 +20,8 @@ impl fmt::Display for Command {
                 f.write_str("acknowledge ")?;
                 list(f, alerts)
             }
+            Self::Mute { alerts, .. } => f.write_str("mute ").and_then(|()| list(f, alerts)),
+            Self::Unmute { alerts } => f.write_str("unmute ").and_then(|()| list(f, alerts)),
         }
     }
 }
@@ -117,6 +51,8 @@ impl fmt::Display for Event {
                 f.write_str(" acknowledged")?;
                 if note.as_str().is_empty() { Ok(()) } else { write!(f, ": {}", note.as_str().escape_debug()) }
             }
+            Self::Muted { alerts, until } => list(f, alerts).and_then(|()| write!(f, " muted until {until}")),
+            Self::Unmuted { alerts } => list(f, alerts).and_then(|()| f.write_str(" unmuted")),
         }
     }
 }

@@ -5,6 +5,7 @@ use std::collections::BTreeSet;
 use crate::{
     access::{Place, Required},
     actor::Actor,
+    level::Level,
     noun::{Noun, NounCommand, NounEvent, event_kinds},
     nouns::{AlertId, ObjectRef},
     permission::Permission,
@@ -23,25 +24,33 @@ impl Noun for Alert {
     }
 }
 
+impl Command {
+    fn alerts(&self) -> &[AlertId] {
+        let (Self::Acknowledge { alerts, .. } | Self::Mute { alerts, .. } | Self::Unmute { alerts }) = self;
+        alerts
+    }
+}
+
 impl NounCommand for Command {
     /// The alert, if there is only one.
     fn subject(&self) -> Option<ObjectRef> {
-        match self {
-            Self::Acknowledge { alerts, .. } => match alerts[..] {
-                [alert] => Some(alert.into()),
-                _ => None,
-            },
+        match self.alerts() {
+            [alert] => Some((*alert).into()),
+            _ => None,
         }
     }
 
     fn required(&self, state: &State, _: Actor) -> Required {
+        // `decide` rejects a longer list.
+        let alerts = self.alerts().iter().take(ACKNOWLEDGED_MAX as usize);
+        let places: BTreeSet<_> = alerts.map(|alert| state.place_of((*alert).into())).collect();
+        Required::Permission(Permission::AlertAcknowledge, places.into_iter().collect())
+    }
+
+    fn level(&self) -> Level {
         match self {
-            Self::Acknowledge { alerts, .. } => {
-                // `decide` rejects a longer list.
-                let alerts = alerts.iter().take(ACKNOWLEDGED_MAX as usize);
-                let places: BTreeSet<_> = alerts.map(|alert| state.place_of((*alert).into())).collect();
-                Required::Permission(Permission::AlertAcknowledge, places.into_iter().collect())
-            }
+            Self::Acknowledge { .. } => Level::FIRST,
+            Self::Mute { .. } | Self::Unmute { .. } => Level::FIFTH,
         }
     }
 }
@@ -54,6 +63,8 @@ impl NounEvent for Event {
         Worsened => "alert.worsened",
         Explained => "alert.explained",
         Acknowledged => "alert.acknowledged",
+        Muted => "alert.muted",
+        Unmuted => "alert.unmuted",
     }
 
     /// The first alert in the event.
@@ -62,7 +73,11 @@ impl NounEvent for Event {
             Self::Raised { alerts } => alerts.first().map(|raised| raised.alert),
             Self::Covered { alerts } => alerts.first().map(|covered| covered.alert),
             Self::Explained { alerts } => alerts.first().map(|explained| explained.alert),
-            Self::Resolved { alerts } | Self::Worsened { alerts } | Self::Acknowledged { alerts, .. } => alerts.first().copied(),
+            Self::Resolved { alerts }
+            | Self::Worsened { alerts }
+            | Self::Acknowledged { alerts, .. }
+            | Self::Muted { alerts, .. }
+            | Self::Unmuted { alerts } => alerts.first().copied(),
         };
         first.expect("an alert event lists at least one alert").into()
     }
@@ -74,9 +89,11 @@ impl NounEvent for Event {
             Self::Raised { alerts } => Place::common(alerts.iter().map(|raised| state.place_of(raised.subject))),
             Self::Covered { alerts } => Place::common(alerts.iter().map(|covered| of(&covered.alert))),
             Self::Explained { alerts } => Place::common(alerts.iter().map(|explained| of(&explained.alert))),
-            Self::Resolved { alerts } | Self::Worsened { alerts } | Self::Acknowledged { alerts, .. } => {
-                Place::common(alerts.iter().map(of))
-            }
+            Self::Resolved { alerts }
+            | Self::Worsened { alerts }
+            | Self::Acknowledged { alerts, .. }
+            | Self::Muted { alerts, .. }
+            | Self::Unmuted { alerts } => Place::common(alerts.iter().map(of)),
         }
     }
 }

@@ -1,19 +1,21 @@
 //! Updates alerts after a decision has changed the state.
 //!
-//! Causes are updated before the alerts that they inhibit: a destination before its servers, a server before its store points.
+//! Causes are updated before the alerts that they inhibit: a destination before its servers, a server before its store points,
+//! the failure tolerance before the authority nodes.
 
 use std::collections::BTreeSet;
 
 use crate::{
+    alert_settings,
     draft::Draft,
-    nouns::{AlertId, DestinationId, DeviceGroupId, ObjectRef, ServerId, StorePointId, UpgradeId},
+    nouns::{AlertId, ChannelId, DestinationId, DeviceGroupId, ObjectRef, ServerId, StorePointId, UpgradeId},
     state::State,
     store_point,
     text::Text,
     upgrade,
 };
 
-use super::{AlertStatus, Covered, Event, Explained, Extent, Kind, Raised, Reason, alert_status, alert_status::text};
+use super::{AlertStatus, Covered, Event, Explained, Extent, Kind, Raised, Reason, alert_status, catalogue::text};
 
 /// Updates alerts after a server was added, removed or changed its status.
 pub(crate) fn server_changed(draft: &mut Draft<'_>, server: ServerId) {
@@ -27,7 +29,7 @@ pub(crate) fn server_changed_in(draft: &mut Draft<'_>, destination: DestinationI
     update(draft, &[(Kind::DestinationOffline, destination.into())]);
     let all = draft.state().servers().iter().filter(|row| row.destination == destination);
     let mut alerts: Vec<_> = all.map(|row| (Kind::ServerOffline, ObjectRef::from(row.id))).collect();
-    alerts.extend([Kind::VersionConflict, Kind::ProjectionMismatch].map(|kind| (kind, server.into())));
+    alerts.extend([Kind::VersionConflict, Kind::ProjectionMismatch, Kind::ClockSkew].map(|kind| (kind, server.into())));
     update(draft, &alerts);
     let alerts: Vec<_> =
         store_point::of_server(draft.state(), server).map(|row| (Kind::StorePointOffline, ObjectRef::from(row.id))).collect();
@@ -67,12 +69,21 @@ fn is_firing(state: &State, kind: Kind, subject: ObjectRef) -> bool {
     state.alerts().find(&(kind, subject)).is_some_and(|alert| alert.is_firing())
 }
 
-/// Updates alerts after the authority nodes or their versions changed.
+/// Updates alerts after the authority nodes, their versions or their health changed.
 pub(crate) fn authority_changed(draft: &mut Draft<'_>) {
     let alerts: Vec<_> =
         draft.state().servers().iter().map(|server| (Kind::VersionConflict, ObjectRef::from(server.id))).collect();
     update(draft, &alerts);
+    nodes_changed(draft);
     current_upgrade_changed(draft);
+}
+
+/// Updates the alerts about the health of the authority nodes.
+fn nodes_changed(draft: &mut Draft<'_>) {
+    update(draft, &[(Kind::NoFailureTolerance, ObjectRef::Cluster)]);
+    let nodes = draft.state().authority_nodes().iter().map(|node| ObjectRef::from(node.id));
+    let alerts: Vec<_> = nodes.flat_map(|node| [(Kind::AuthorityNodeDown, node), (Kind::ClockSkew, node)]).collect();
+    update(draft, &alerts);
 }
 
 /// Updates alerts after a backup or a verification became overdue, or was carried out.
@@ -91,7 +102,7 @@ pub(crate) fn raise_incident(draft: &mut Draft<'_>, kind: Kind, subject: ObjectR
     let raised = Raised {
         alert: state.alerts().find(&(kind, subject)).map_or(AlertId(state.next().alert), |open| open.id),
         kind,
-        severity: kind.severity(),
+        severity: alert_settings::severity(state, kind, reason),
         subject,
         text: format!("{}: {detail}", text(state, kind, subject)),
         reason,
@@ -110,12 +121,20 @@ fn current_upgrade_changed(draft: &mut Draft<'_>) {
 
 /// Updates the alerts of an upgrade after it or one of its machines changed.
 pub(crate) fn upgrade_changed(draft: &mut Draft<'_>, upgrade: UpgradeId) {
-    update(draft, &[(Kind::UpgradeFailed, upgrade.into()), (Kind::UpgradeInstalled, upgrade.into())]);
+    let kinds = [Kind::UpgradeFailed, Kind::UpgradeInstalled, Kind::UpgradeStalled];
+    update(draft, &kinds.map(|kind| (kind, ObjectRef::from(upgrade))));
+    // The upgrade inhibits the alerts about a node that it restarts.
+    nodes_changed(draft);
 }
 
 /// Updates the alert of a device group after its upgrade was started, paused or resumed, or after the group was removed.
 pub(crate) fn device_group_changed(draft: &mut Draft<'_>, group: DeviceGroupId) {
     update(draft, &[(Kind::DeviceUpgradePaused, group.into())]);
+}
+
+/// Updates the alert of a channel after an attempt, an edit or its removal.
+pub(crate) fn channel_changed(draft: &mut Draft<'_>, channel: ChannelId) {
+    update(draft, &[(Kind::ChannelFailing, channel.into())]);
 }
 
 /// Changes to several alerts.
@@ -191,7 +210,7 @@ impl Changes {
                 if kind != Kind::FreeSpaceLow && open.is_none() && is_caused_by_upgrade(state, inhibited_by) {
                     self.acknowledged.push(alert);
                 }
-                let (severity, text) = (reason.severity().unwrap_or(kind.severity()), text(state, kind, subject));
+                let (severity, text) = (alert_settings::severity(state, kind, reason), text(state, kind, subject));
                 self.raised.push(Raised { alert, kind, severity, subject, text, reason, extent, inhibited_by });
             }
         }

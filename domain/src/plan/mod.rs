@@ -3,6 +3,8 @@
 pub mod clock;
 pub mod failure_detection;
 pub mod free_space;
+pub mod health;
 pub mod ledger_clock;
 pub mod membership;
+pub mod notification;
 pub mod upgrade;

@@ -369,7 +369,7 @@ fn unavailable_servers<'s>(state: &'s State, upgrade: &'s Upgrade) -> impl Itera
 }
 
 /// The end of the pause after the last server that has switched.
-fn pause_end(upgrade: &Upgrade) -> Option<Timestamp> {
+pub(super) fn pause_end(upgrade: &Upgrade) -> Option<Timestamp> {
     let last = upgrade.last_switch.filter(|_| upgrade.phase != Phase::Reverting)?;
     Some(last.plus_ms(upgrade.options.pause_ms))
 }

@@ -125,6 +125,13 @@ impl fmt::Display for FieldFault {
             Self::UnknownPermission { name } => write!(f, "contains “{name}”, which is neither a permission nor a group"),
             Self::InvalidPasswordHash => f.write_str("must be an Argon2id hash"),
             Self::InvalidPublicKey => f.write_str("must be a minisign public key, which starts with RW and has 56 characters"),
+            Self::InvalidUrl => f.write_str("must be an http or https URL, without spaces, user name and fragment"),
+            Self::InvalidHost => f.write_str("must be a host name or an IP address, without a port"),
+            Self::InvalidMailbox => f.write_str("must have the form name@example.com, in ASCII and without a display name"),
+            Self::NotApplicable => f.write_str("does not apply to this kind"),
+            Self::SecretRequired => f.write_str("must be given again when the server, the user or the encryption changes"),
+            Self::Unencrypted => f.write_str("must be starttls or tls when a password is sent to another host"),
+            Self::NoRecipient => f.write_str("must not be empty unless a role is given"),
         }
     }
 }

@@ -94,6 +94,8 @@ impl fmt::Display for Command {
             Self::CameOnline { server } => write!(f, "report that {server} is online"),
             Self::Announce { server, program } => write!(f, "report that {server} runs version {}", program.version),
             Self::ReportProjection { server, projection } => write!(f, "report that {server} has {projection}"),
+            Self::ReportClock { server, skewed: true } => write!(f, "report that the clock of {server} is skewed"),
+            Self::ReportClock { server, skewed: false } => write!(f, "report that the clock of {server} is correct"),
         }
     }
 }
@@ -134,6 +136,8 @@ impl fmt::Display for Event {
             Self::Intended { server, intent } => write!(f, "{server} is now {intent}"),
             Self::Removed { server, .. } => write!(f, "{server} removed"),
             Self::Withdrawn { server, .. } => write!(f, "{server} withdrawn, its machine may join again"),
+            Self::ClockReported { server, skewed: true } => write!(f, "the clock of {server} is skewed"),
+            Self::ClockReported { server, skewed: false } => write!(f, "the clock of {server} is correct"),
         }
     }
 }

@@ -4,6 +4,7 @@ use crate::{
     access::{Place, Required},
     actor::{Actor, Duty},
     audience::Audience,
+    level::Level,
     noun::{Noun, NounCommand, NounEvent, event_kinds},
     nouns::{ObjectRef, ServerId},
     permission::Permission,
@@ -39,7 +40,8 @@ impl NounCommand for Command {
             | Self::WentOffline { server }
             | Self::CameOnline { server }
             | Self::Announce { server, .. }
-            | Self::ReportProjection { server, .. } => Some((*server).into()),
+            | Self::ReportProjection { server, .. }
+            | Self::ReportClock { server, .. } => Some((*server).into()),
         }
     }
 
@@ -47,7 +49,7 @@ impl NounCommand for Command {
         let at_server = |permission, server: &ServerId| Required::permission(permission, state.place_of((*server).into()));
         match self {
             Self::JoinSucceeded { .. } | Self::JoinFailed { .. } => Required::Actor(actor == Actor::Duty(Duty::Join)),
-            Self::WentOffline { .. } | Self::CameOnline { .. } | Self::EndMaintenance { .. } => {
+            Self::WentOffline { .. } | Self::CameOnline { .. } | Self::EndMaintenance { .. } | Self::ReportClock { .. } => {
                 Required::Actor(actor == Actor::Duty(Duty::FailureDetection))
             }
             Self::Announce { server, .. } | Self::ReportProjection { server, .. } => {
@@ -63,6 +65,10 @@ impl NounCommand for Command {
             Self::Activate { server } => at_server(Permission::ServerActivate, server),
             Self::Remove { server } => at_server(Permission::ServerRemove, server),
         }
+    }
+
+    fn level(&self) -> Level {
+        if matches!(self, Self::ReportClock { .. }) { Level::FIFTH } else { Level::FIRST }
     }
 
     fn deadline_mut(&mut self) -> Option<&mut Timestamp> {
@@ -90,6 +96,7 @@ impl NounEvent for Event {
         Intended => "server.intended",
         Removed => "server.removed",
         Withdrawn => "server.withdrawn",
+        ClockReported => "server.clock_reported",
     }
 
     fn subject(&self) -> ObjectRef {
@@ -112,7 +119,8 @@ impl NounEvent for Event {
             | Self::WentOffline { .. }
             | Self::CameOnline { .. }
             | Self::Announced { .. }
-            | Self::ProjectionReported { .. } => Audience::Administrators,
+            | Self::ProjectionReported { .. }
+            | Self::ClockReported { .. } => Audience::Administrators,
         }
     }
 }
@@ -133,7 +141,8 @@ impl Event {
             | Self::Edited { server, .. }
             | Self::Intended { server, .. }
             | Self::Removed { server, .. }
-            | Self::Withdrawn { server, .. } => *server,
+            | Self::Withdrawn { server, .. }
+            | Self::ClockReported { server, .. } => *server,
         }
     }
 }

@@ -102,6 +102,14 @@ pub(crate) fn decide(draft: &mut Draft<'_>, command: &Command) -> Outcome {
             Ok(Reply::changed(*server))
         }
         Command::ReportProjection { server, projection } => report_projection(draft, *server, *projection),
+        Command::ReportClock { server, skewed } => {
+            if online(draft.state(), *server)?.clock_skewed == *skewed {
+                return Ok(Reply::unchanged(*server));
+            }
+            draft.emit(Event::ClockReported { server: *server, skewed: *skewed }.into());
+            alert::server_changed(draft, *server);
+            Ok(Reply::changed(*server))
+        }
     }
 }
 

@@ -369,14 +369,20 @@ fn check_cluster(state: &State, is_excluded: impl Fn(Machine) -> bool, now: Time
     }
 }
 
-/// Whether an alert is critical, and concerns neither an excluded server nor servers that are offline, which have their own check.
+/// Whether an alert is critical, and concerns neither an excluded server nor machines that are offline, which have their own check.
 fn is_obstacle(state: &State, alert: &Alert, is_excluded: impl Fn(Machine) -> bool) -> bool {
     let server = match alert.subject {
         ObjectRef::Server(server) => Some(server),
         ObjectRef::StorePoint(store_point) => state.store_points().get(store_point).map(|row| row.server),
         _ => None,
     };
-    let is_about_offline = matches!(alert.kind, alert::Kind::ServerOffline | alert::Kind::DestinationOffline);
+    let is_about_offline = matches!(
+        alert.kind,
+        alert::Kind::ServerOffline
+            | alert::Kind::DestinationOffline
+            | alert::Kind::AuthorityNodeDown
+            | alert::Kind::NoFailureTolerance
+    );
     let is_critical = alert.is_firing() && alert.severity == alert::Severity::Critical && alert.inhibited_by.is_none();
     is_critical && !is_about_offline && !server.is_some_and(|server| is_excluded(Machine::Server(server)))
 }

@@ -120,6 +120,7 @@ impl fmt::Display for Command {
             Self::Report { machine, report: Report::Failed { failure, .. }, .. } => {
                 write!(f, "report about {machine}: {failure}")
             }
+            Self::ReportStall { upgrade } => write!(f, "report that {upgrade} makes no progress"),
         }
     }
 }
@@ -142,6 +143,7 @@ impl fmt::Display for Event {
             Self::Accepted { upgrade, accepted } => write!(f, "{upgrade}: {accepted}"),
             Self::Reached { upgrade, phase } => write!(f, "{upgrade} {phase}"),
             Self::FinalizationRequested { upgrade } => write!(f, "{upgrade} is finalized after a backup"),
+            Self::Stalled { upgrade } => write!(f, "{upgrade} makes no progress"),
         }
     }
 }

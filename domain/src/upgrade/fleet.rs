@@ -72,10 +72,10 @@ pub(crate) fn lowest_authority_version(state: &State) -> Option<Version> {
     present.filter_map(|node| Version::of_program(node.version.as_str())).min()
 }
 
-/// The current upgrade, if it has ordered the server to switch. The server is expected to be offline for a moment.
-pub(crate) fn restarting(state: &State, server: ServerId) -> Option<ObjectRef> {
+/// The current upgrade, if it has ordered the machine to switch. The machine is expected to be offline for a moment.
+pub(crate) fn restarting(state: &State, machine: Machine) -> Option<ObjectRef> {
     let upgrade = current(state)?;
-    let is_ordered = matches!(upgrade.step_of(Machine::Server(server)), Some(Step::Ordered | Step::Recalled));
+    let is_ordered = matches!(upgrade.step_of(machine), Some(Step::Ordered | Step::Recalled));
     is_ordered.then(|| upgrade.id.into())
 }
 

@@ -32,7 +32,8 @@ impl NounCommand for Command {
             | Self::Confirm { upgrade, .. }
             | Self::GiveUp { upgrade, .. }
             | Self::Complete { upgrade }
-            | Self::Report { upgrade, .. } => Some((*upgrade).into()),
+            | Self::Report { upgrade, .. }
+            | Self::ReportStall { upgrade } => Some((*upgrade).into()),
         }
     }
 
@@ -49,6 +50,7 @@ impl NounCommand for Command {
             Self::Order { .. } | Self::Confirm { .. } | Self::GiveUp { .. } | Self::Complete { .. } => {
                 return Required::Actor(is_duty);
             }
+            Self::ReportStall { .. } => return Required::Actor(actor == Actor::Duty(Duty::FailureDetection)),
             Self::Report { machine, .. } => {
                 return Required::Actor(match machine {
                     Machine::AuthorityNode(node) => actor == Actor::AuthorityNode(*node),
@@ -63,6 +65,7 @@ impl NounCommand for Command {
         match self {
             Self::Start { accept, .. } => accept.iter().map(|(check, _)| check.level()).fold(Level::THIRD, Ord::max),
             Self::Accept { check, .. } => check.level(),
+            Self::ReportStall { .. } => Level::FIFTH,
             _ => Level::THIRD,
         }
     }
@@ -77,6 +80,7 @@ impl NounEvent for Event {
         Accepted => "upgrade.accepted",
         Reached => "upgrade.reached",
         FinalizationRequested => "upgrade.finalization_requested",
+        Stalled => "upgrade.stalled",
     }
 
     fn subject(&self) -> ObjectRef {
@@ -87,7 +91,8 @@ impl NounEvent for Event {
             | Self::Resumed { upgrade }
             | Self::Accepted { upgrade, .. }
             | Self::Reached { upgrade, .. }
-            | Self::FinalizationRequested { upgrade } => (*upgrade).into(),
+            | Self::FinalizationRequested { upgrade }
+            | Self::Stalled { upgrade } => (*upgrade).into(),
         }
     }
 }

@@ -68,6 +68,7 @@ pub(crate) fn decide(draft: &mut Draft<'_>, command: &Command) -> Outcome {
             }
             let accepted = checked_acceptance(state, *check, reason)?;
             draft.emit(Event::Accepted { upgrade: *upgrade, accepted }.into());
+            alert::upgrade_changed(draft, *upgrade);
             Ok(Reply::changed(*upgrade))
         }
         Command::Order { upgrade, machine } => {
@@ -95,6 +96,15 @@ pub(crate) fn decide(draft: &mut Draft<'_>, command: &Command) -> Outcome {
             Ok(Reply::changed(*upgrade))
         }
         Command::Report { upgrade, machine, report } => report_of(draft, *upgrade, *machine, report),
+        Command::ReportStall { upgrade } => {
+            let found = active(draft.state(), *upgrade)?;
+            if found.stalled || !found.should_progress() {
+                return Ok(Reply::unchanged(*upgrade));
+            }
+            draft.emit(Event::Stalled { upgrade: *upgrade }.into());
+            alert::upgrade_changed(draft, *upgrade);
+            Ok(Reply::changed(*upgrade))
+        }
     }
 }
 

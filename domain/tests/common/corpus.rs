@@ -33,9 +33,12 @@ pub const RETENTION: [&str; 3] = ["retention.proposals.v1.bin", "retention.journ
 /// A history of an upgrade whose finalization waits for a backup, from [`Level::FIFTH`](bursar_domain::Level::FIFTH) on.
 pub const FINALIZATION: [&str; 3] =
     ["finalization.proposals.v1.bin", "finalization.journal.v1.bin", "finalization.journal.v1.txt"];
+/// A history of notifications, which exist from [`Level::FIFTH`](bursar_domain::Level::FIFTH) on.
+pub const NOTIFICATIONS: [&str; 3] =
+    ["notifications.proposals.v1.bin", "notifications.journal.v1.bin", "notifications.journal.v1.txt"];
 /// All histories, as (proposals, journal, summary).
-pub const HISTORIES: [[&str; 3]; 10] =
-    [MIXED, FIRST_LEVEL, FREE_SPACE, USERS, RELEASES, UPGRADES, DEVICES, BACKUPS, RETENTION, FINALIZATION];
+pub const HISTORIES: [[&str; 3]; 11] =
+    [MIXED, FIRST_LEVEL, FREE_SPACE, USERS, RELEASES, UPGRADES, DEVICES, BACKUPS, RETENTION, FINALIZATION, NOTIFICATIONS];
 
 /// The directory of the corpus.
 pub fn folder() -> PathBuf {

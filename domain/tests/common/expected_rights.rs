@@ -80,9 +80,9 @@ fn required(state: &State, client: Actor, command: &Command) -> Option<Required>
             store_point::Command::Remove { store_point } => ("storage.store_point.remove", at((*store_point).into())),
             _ => return None,
         },
-        Command::Alert(alert::Command::Acknowledge { alerts, .. }) => {
-            ("alert.acknowledge", alerts.iter().map(|alert| place_of(state, (*alert).into())).collect())
-        }
+        Command::Alert(
+            alert::Command::Acknowledge { alerts, .. } | alert::Command::Mute { alerts, .. } | alert::Command::Unmute { alerts },
+        ) => ("alert.acknowledge", alerts.iter().map(|alert| place_of(state, (*alert).into())).collect()),
         Command::Operation(operation::Command::Cancel { operation }) => {
             match state.operations().get(*operation).map(|row| row.task) {
                 Some(Task::AddAuthorityNode { .. } | Task::RemoveAuthorityNode { .. }) => ("cluster.member.remove", vec![FLEET]),
@@ -143,7 +143,8 @@ fn required(state: &State, client: Actor, command: &Command) -> Option<Required>
             | device_group::Command::Resume { .. } => ("device.upgrade", vec![FLEET]),
         },
         Command::Device(device::Command::Edit { .. } | device::Command::Remove { .. }) => ("device.edit", vec![FLEET]),
-        Command::Device(_) => return None,
+        Command::Channel(_) | Command::AlertSettings(_) => ("cluster.notification.edit", vec![FLEET]),
+        Command::Device(_) | Command::Notification(_) => return None,
         Command::Cluster(_) | Command::AuthorityNode(_) | Command::Operation(_) | Command::Token(_) | Command::User(_) => {
             return None;
         }
@@ -173,7 +174,9 @@ fn place_of(state: &State, object: ObjectRef) -> Place {
             (None, Task::JoinServer { server }) => place_of(state, server.into()),
             (None, Task::AddAuthorityNode { node } | Task::RemoveAuthorityNode { node }) => place_of(state, node.into()),
         }),
-        ObjectRef::Cluster | ObjectRef::Upgrade(_) | ObjectRef::DeviceGroup(_) | ObjectRef::Device(_) => None,
+        ObjectRef::Cluster | ObjectRef::Upgrade(_) | ObjectRef::DeviceGroup(_) | ObjectRef::Device(_) | ObjectRef::Channel(_) => {
+            None
+        }
         _ => panic!("no command needs the place of {object}"),
     };
     place.unwrap_or(FLEET)

@@ -15,6 +15,9 @@ const NODE: AuthorityNodeId = AuthorityNodeId(1);
 const UPGRADE: UpgradeId = UpgradeId(1);
 const LEADER: Actor = Actor::Duty(Duty::Upgrade);
 
+/// The number of commands up to the start of the upgrade.
+pub const UNTIL_START: usize = 7;
+
 /// The commands of the history, with their actors.
 pub fn commands() -> Vec<(Actor, Command)> {
     let facts = |version: &str| Facts {

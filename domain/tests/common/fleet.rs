@@ -28,6 +28,7 @@ const PORTS: Ports = Ports { peer: 4283, transfer: 4286 };
 
 pub(super) fn servers() -> Vec<Specimen> {
     let rows = family! { "server": Server => Server, |server| server, |server| server;
+        "skewed": Server { clock_skewed: true, .. } => Server { clock_skewed: true, ..server() },
         "certified": Server { certificate: Some(_), .. } => Server { certificate: Some(super::certificates::RECORDED), ..server() },
         "replacement": Server { predecessor: None, .. } => Server { former: vec![ServerGuid([1; 16])], ..server() },
         "replacing": Server { predecessor: Some(_), .. } => Server {
@@ -168,6 +169,9 @@ pub(super) fn low_space() -> LowSpace {
 
 pub(super) fn alerts() -> Vec<Specimen> {
     let rows = family! { "alert": Alert => Alert, |alert| alert, |alert| alert;
+        "muted": Alert { mute: Some(_), .. } => Alert { mute: Some(alert::Mute { by: Actor::Token(TOKEN), until: LATER }), ..alert() },
+        "flapping": Alert { series: Some(_), .. } => Alert { series: Some(alert::Series { since: NOW, firings: 3 }), ..alert() },
+        "uncovered": Alert { uncovered_at: Some(_), .. } => Alert { uncovered_at: Some(LATER), ..alert() },
         "unnoted": Alert { acknowledgement: None, .. } => alert(),
         "acknowledged": Alert { acknowledgement: Some(_), .. } => Alert {
             acknowledgement: Some(Acknowledgement { by: Actor::Token(TOKEN), at: LATER, note: text("seen to") }),
@@ -190,6 +194,12 @@ pub(super) fn alerts() -> Vec<Specimen> {
         "certificate_expiring": Kind::CertificateExpiring => Kind::CertificateExpiring,
         "ca_expiring": Kind::CaExpiring => Kind::CaExpiring,
         "cloned_directory": Kind::ClonedDirectory => Kind::ClonedDirectory,
+        "authority_node_down": Kind::AuthorityNodeDown => Kind::AuthorityNodeDown,
+        "no_failure_tolerance": Kind::NoFailureTolerance => Kind::NoFailureTolerance,
+        "clock_skew": Kind::ClockSkew => Kind::ClockSkew,
+        "upgrade_stalled": Kind::UpgradeStalled => Kind::UpgradeStalled,
+        "corruption_found": Kind::CorruptionFound => Kind::CorruptionFound,
+        "channel_failing": Kind::ChannelFailing => Kind::ChannelFailing,
     };
     fn with_severity(severity: Severity) -> Alert {
         Alert { severity, ..alert() }
@@ -222,6 +232,12 @@ pub(super) fn alerts() -> Vec<Specimen> {
         "expires_soon": Reason::ExpiresSoon => Reason::ExpiresSoon,
         "expiry_imminent": Reason::ExpiryImminent => Reason::ExpiryImminent,
         "second_process": Reason::SecondProcess => Reason::SecondProcess,
+        "node_silent": Reason::NodeSilent => Reason::NodeSilent,
+        "no_spare_voter": Reason::NoSpareVoter => Reason::NoSpareVoter,
+        "clock_differs": Reason::ClockDiffers => Reason::ClockDiffers,
+        "no_progress": Reason::NoProgress => Reason::NoProgress,
+        "damaged_data": Reason::DamagedData => Reason::DamagedData,
+        "delivery_failed": Reason::DeliveryFailed => Reason::DeliveryFailed,
     };
     fn with_condition(condition: alert::Condition) -> Alert {
         Alert { condition, ..alert() }
@@ -356,6 +372,7 @@ fn server() -> Server {
         condition: Condition::Online,
         projection: ProjectionState::Matching,
         certificate: None,
+        clock_skewed: false,
         created: STAMP,
         changed: STAMP,
     }
@@ -392,6 +409,9 @@ fn alert() -> Alert {
         occurrences: 3,
         inhibited_by: Some(ObjectRef::Destination(DESTINATION)),
         acknowledgement: None,
+        mute: None,
+        series: None,
+        uncovered_at: None,
         created: STAMP,
         changed: STAMP,
     }

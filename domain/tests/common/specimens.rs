@@ -7,13 +7,15 @@ use bursar_domain::{
     AbsolutePath, Actor, Audience, AuthorityNodeId, Blocker, Closing, ClusterId, Command, Cursor, DecisionSpan, DestinationId,
     Duty, Effect, Epoch, Event, ExpectedRevision, FieldFault, Hash, JoinTokenId, Level, Name, ObjectRef, OperationId, Outcome,
     Permission, Place, Record, Rejection, Reply, RequestId, Revision, ServerId, SiteId, Stamp, StoreId, StorePointId, Submission,
-    Text, Timestamp, TokenId, alert,
+    Text, Timestamp, TokenId, alert, alert_settings,
     authority_node::{self, AuthorityNode, CheckedFacts, Facts, Intent},
+    channel,
     cluster::{self, Cluster, EpochCause, backups::Backups, certificates::Certificates},
     destination::{self, Balancing, Change, DailyWindow, Destination, FreeSpaceThresholds},
     device, device_group,
     encoding::{DecodeError, decode, encode},
     join_token::{self, JoinToken},
+    notification,
     nouns::Counters,
     operation::{self, End, Operation, Reached, Status, Step, Task, Wait, WaitCode},
     release, release_key,
@@ -82,6 +84,8 @@ mod certificates;
 mod devices;
 #[path = "fleet.rs"]
 mod fleet;
+#[path = "notifications.rs"]
+mod notifications;
 #[path = "releases.rs"]
 mod releases;
 #[path = "retention.rs"]
@@ -92,6 +96,7 @@ mod upgrades;
 use access::{ACTOR, PLACE, ROLE, USER};
 use devices::{DEVICE, DEVICE_GROUP};
 use fleet::{ALERT, GUID, SERVER, STORE_POINT};
+use notifications::{CHANNEL, NOTIFICATION, SETTINGS};
 use releases::{MINISIGN_KEY, RELEASE, RELEASE_KEY, version};
 use upgrades::UPGRADE;
 
@@ -130,6 +135,7 @@ pub fn all() -> Vec<Specimen> {
         upgrades::all_options(),
         backups::epoch_causes(),
         devices::rows(),
+        notifications::rows(),
     ]
     .into_iter()
     .flatten()
@@ -207,6 +213,14 @@ pub fn commands() -> Vec<Specimen> {
             Command::AuthorityNode(authority_node::Command::Remove { node: NODE }),
         "authority_node.settle": Command::AuthorityNode(authority_node::Command::Settle { .. }) =>
             Command::AuthorityNode(authority_node::Command::Settle { node: NODE }),
+        "authority_node.went_offline": Command::AuthorityNode(authority_node::Command::WentOffline { .. }) =>
+            Command::AuthorityNode(authority_node::Command::WentOffline { node: NODE }),
+        "authority_node.came_online": Command::AuthorityNode(authority_node::Command::CameOnline { .. }) =>
+            Command::AuthorityNode(authority_node::Command::CameOnline { node: NODE }),
+        "authority_node.report_clock": Command::AuthorityNode(authority_node::Command::ReportClock { .. }) =>
+            Command::AuthorityNode(authority_node::Command::ReportClock { node: NODE, skewed: true }),
+        "authority_node.report_corruption": Command::AuthorityNode(authority_node::Command::ReportCorruption { .. }) =>
+            Command::AuthorityNode(authority_node::Command::ReportCorruption { node: NODE, detail: "a file".into() }),
         "join_token.issue": Command::JoinToken(join_token::Command::Issue { .. }) =>
             Command::JoinToken(join_token::Command::Issue { secret: Hash([3; 32]), expires_at: LATER }),
         "join_token.revoke": Command::JoinToken(join_token::Command::Revoke { .. }) =>
@@ -279,6 +293,8 @@ pub fn commands() -> Vec<Specimen> {
             Command::Server(server::Command::CameOnline { server: SERVER }),
         "server.announce": Command::Server(server::Command::Announce { .. }) =>
             Command::Server(server::Command::Announce { server: SERVER, program: fleet::facts().program }),
+        "server.report_clock": Command::Server(server::Command::ReportClock { .. }) =>
+            Command::Server(server::Command::ReportClock { server: SERVER, skewed: true }),
         "server.report_projection": Command::Server(server::Command::ReportProjection { .. }) =>
             Command::Server(server::Command::ReportProjection {
                 server: SERVER,
@@ -416,6 +432,8 @@ pub fn commands() -> Vec<Specimen> {
             Command::Upgrade(upgrade::Command::GiveUp { upgrade: UPGRADE, machine: Machine::Server(SERVER) }),
         "upgrade.complete": Command::Upgrade(upgrade::Command::Complete { .. }) =>
             Command::Upgrade(upgrade::Command::Complete { upgrade: UPGRADE }),
+        "upgrade.report_stall": Command::Upgrade(upgrade::Command::ReportStall { .. }) =>
+            Command::Upgrade(upgrade::Command::ReportStall { upgrade: UPGRADE }),
         "upgrade.report": Command::Upgrade(upgrade::Command::Report { .. }) =>
             upgrades::report_by_node(upgrade::Report::Prepared),
         "device_group.create": Command::DeviceGroup(device_group::Command::Create { .. }) =>
@@ -450,6 +468,26 @@ pub fn commands() -> Vec<Specimen> {
             }),
         "device.record_contact": Command::Device(device::Command::RecordContact { .. }) =>
             Command::Device(device::Command::RecordContact { devices: vec![DEVICE] }),
+        "alert.mute": Command::Alert(alert::Command::Mute { .. }) =>
+            Command::Alert(alert::Command::Mute { alerts: vec![ALERT], duration_seconds: 3_600 }),
+        "alert.unmute": Command::Alert(alert::Command::Unmute { .. }) =>
+            Command::Alert(alert::Command::Unmute { alerts: vec![ALERT] }),
+        "channel.create": Command::Channel(channel::Command::Create { .. }) => notifications::create(channel::Medium::Mail),
+        "channel.edit": Command::Channel(channel::Command::Edit { .. }) =>
+            Command::Channel(channel::Command::Edit { channel: CHANNEL, change: notifications::change() }),
+        "channel.remove": Command::Channel(channel::Command::Remove { .. }) =>
+            Command::Channel(channel::Command::Remove { channel: CHANNEL }),
+        "alert_settings.configure": Command::AlertSettings(alert_settings::Command::Configure { .. }) =>
+            notifications::configure(),
+        "alert_settings.configure_general": Command::AlertSettings(alert_settings::Command::ConfigureGeneral { .. }) =>
+            Command::AlertSettings(alert_settings::Command::ConfigureGeneral {
+                enabled: Some(true),
+                base_url: Some("https://a.example".into()),
+            }),
+        "notification.enqueue": Command::Notification(notification::Command::Enqueue) =>
+            Command::Notification(notification::Command::Enqueue),
+        "notification.record_attempt": Command::Notification(notification::Command::RecordAttempt { .. }) =>
+            notifications::record_attempt(),
     }
 }
 
@@ -519,6 +557,12 @@ pub fn events() -> Vec<Specimen> {
             Event::AuthorityNode(authority_node::Event::RemovalStarted { node: NODE, operation: OPERATION }),
         "authority_node.removed": Event::AuthorityNode(authority_node::Event::Removed { .. }) =>
             Event::AuthorityNode(authority_node::Event::Removed { node: NODE }),
+        "authority_node.went_offline": Event::AuthorityNode(authority_node::Event::WentOffline { .. }) =>
+            Event::AuthorityNode(authority_node::Event::WentOffline { node: NODE }),
+        "authority_node.came_online": Event::AuthorityNode(authority_node::Event::CameOnline { .. }) =>
+            Event::AuthorityNode(authority_node::Event::CameOnline { node: NODE }),
+        "authority_node.clock_reported": Event::AuthorityNode(authority_node::Event::ClockReported { .. }) =>
+            Event::AuthorityNode(authority_node::Event::ClockReported { node: NODE, skewed: true }),
         "join_token.issued": Event::JoinToken(join_token::Event::Issued { .. }) =>
             Event::JoinToken(join_token::Event::Issued { token: JOIN_TOKEN, secret: Hash([3; 32]), expires_at: LATER }),
         "join_token.used": Event::JoinToken(join_token::Event::Used { .. }) =>
@@ -588,6 +632,8 @@ pub fn events() -> Vec<Specimen> {
                 server: SERVER,
                 projection: server::ProjectionState::Mismatched,
             }),
+        "server.clock_reported": Event::Server(server::Event::ClockReported { .. }) =>
+            Event::Server(server::Event::ClockReported { server: SERVER, skewed: true }),
         "server.edited": Event::Server(server::Event::Edited { .. }) => Event::Server(server::Event::Edited {
             server: SERVER,
             destination: DESTINATION,
@@ -739,6 +785,8 @@ pub fn events() -> Vec<Specimen> {
             Event::Upgrade(upgrade::Event::Accepted { upgrade: UPGRADE, accepted: upgrades::accepted() }),
         "upgrade.reached": Event::Upgrade(upgrade::Event::Reached { .. }) =>
             Event::Upgrade(upgrade::Event::Reached { upgrade: UPGRADE, phase: upgrade::Phase::Reverting }),
+        "upgrade.stalled": Event::Upgrade(upgrade::Event::Stalled { .. }) =>
+            Event::Upgrade(upgrade::Event::Stalled { upgrade: UPGRADE }),
         "upgrade.finalization_requested": Event::Upgrade(upgrade::Event::FinalizationRequested { .. }) =>
             Event::Upgrade(upgrade::Event::FinalizationRequested { upgrade: UPGRADE }),
         "device_group.created": Event::DeviceGroup(device_group::Event::Created { .. }) => Event::DeviceGroup(devices::created()),
@@ -784,6 +832,18 @@ pub fn events() -> Vec<Specimen> {
             Event::Device(device::Event::UpgradeFailed { device: DEVICE, detail: text("no space left on device") }),
         "device.contacted": Event::Device(device::Event::Contacted { .. }) =>
             Event::Device(device::Event::Contacted { devices: vec![DEVICE] }),
+        "alert.muted": Event::Alert(alert::Event::Muted { .. }) =>
+            Event::Alert(alert::Event::Muted { alerts: vec![ALERT], until: LATER }),
+        "alert.unmuted": Event::Alert(alert::Event::Unmuted { .. }) => Event::Alert(alert::Event::Unmuted { alerts: vec![ALERT] }),
+        "channel.created": Event::Channel(channel::Event::Created { .. }) => notifications::created(),
+        "channel.edited": Event::Channel(channel::Event::Edited { .. }) => notifications::edited(),
+        "channel.removed": Event::Channel(channel::Event::Removed { .. }) =>
+            Event::Channel(channel::Event::Removed { channel: CHANNEL }),
+        "alert_settings.configured": Event::AlertSettings(alert_settings::Event::Configured { .. }) =>
+            Event::AlertSettings(alert_settings::Event::Configured { id: SETTINGS, section: notifications::section() }),
+        "notification.enqueued": Event::Notification(notification::Event::Enqueued { .. }) => notifications::enqueued(),
+        "notification.attempted": Event::Notification(notification::Event::Attempted { .. }) =>
+            notifications::attempted(notification::AttemptResult::Failed),
     }
 }
 
@@ -911,6 +971,13 @@ fn field_faults() -> Vec<Specimen> {
         "no_public_key": FieldFault::InvalidPublicKey => FieldFault::InvalidPublicKey,
         "not_in_group": FieldFault::NotInGroup { .. } => FieldFault::NotInGroup { device: DEVICE },
         "waves_not_rising": FieldFault::WavesNotRising => FieldFault::WavesNotRising,
+        "invalid_url": FieldFault::InvalidUrl => FieldFault::InvalidUrl,
+        "invalid_host": FieldFault::InvalidHost => FieldFault::InvalidHost,
+        "invalid_mailbox": FieldFault::InvalidMailbox => FieldFault::InvalidMailbox,
+        "not_applicable": FieldFault::NotApplicable => FieldFault::NotApplicable,
+        "secret_required": FieldFault::SecretRequired => FieldFault::SecretRequired,
+        "unencrypted": FieldFault::Unencrypted => FieldFault::Unencrypted,
+        "no_recipient": FieldFault::NoRecipient => FieldFault::NoRecipient,
     }
 }
 
@@ -965,6 +1032,7 @@ fn duties() -> Vec<Specimen> {
         "upgrade": Duty::Upgrade => Duty::Upgrade,
         "backup": Duty::Backup => Duty::Backup,
         "retention": Duty::Retention => Duty::Retention,
+        "notification": Duty::Notification => Duty::Notification,
     }
 }
 
@@ -993,6 +1061,9 @@ fn objects() -> Vec<Specimen> {
         "upgrade": ObjectRef::Upgrade(_) => UPGRADE.into(),
         "device_group": ObjectRef::DeviceGroup(_) => DEVICE_GROUP.into(),
         "device": ObjectRef::Device(_) => DEVICE.into(),
+        "channel": ObjectRef::Channel(_) => CHANNEL.into(),
+        "alert_settings": ObjectRef::AlertSettings(_) => SETTINGS.into(),
+        "notification": ObjectRef::Notification(_) => NOTIFICATION.into(),
     }
 }
 
@@ -1094,6 +1165,7 @@ fn authority_nodes() -> Vec<Specimen> {
         "removed": Intent::Removed => Intent::Removed,
     };
     let rows = family! { "authority_node": AuthorityNode => AuthorityNode, |node| node, |node| node;
+        "unhealthy": AuthorityNode { offline: true, .. } => AuthorityNode { offline: true, clock_skewed: true, ..authority_node() },
         "with_platform": AuthorityNode { platform: Some(_), .. } =>
             AuthorityNode { platform: Some(name("x86_64-linux")), ..authority_node() },
         "placed": AuthorityNode { site: Some(_), .. } => authority_node(),
@@ -1341,6 +1413,8 @@ fn authority_node() -> AuthorityNode {
         platform,
         intent: Intent::Voting,
         certificate: None,
+        offline: false,
+        clock_skewed: false,
         created: STAMP,
         changed: STAMP,
     }

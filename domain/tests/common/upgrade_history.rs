@@ -36,7 +36,7 @@ pub fn commands() -> Vec<(Actor, Command)> {
         (ADMINISTRATOR, add("0.2.0")),
         (ADMINISTRATOR, create_site("Dublin")),
         (ADMINISTRATOR, Command::Destination(create_destination())),
-        (ADMINISTRATOR, Command::Server(add_server())),
+        (ADMINISTRATOR, Command::Server(add_server(server_program().supported))),
         (Actor::Duty(Duty::Join), Command::Server(server::Command::JoinSucceeded { server: SERVER })),
         of_upgrade(ADMINISTRATOR, start()),
         of_upgrade(ADMINISTRATOR, upgrade::Command::Pause { upgrade: UPGRADE }),
@@ -58,7 +58,7 @@ fn facts(version: &str) -> Facts {
     Facts { version: version.into(), supported: Level::THIRD, platform: Some("x86_64-linux".into()), ..node_facts(1) }
 }
 
-fn add_server() -> server::Command {
+pub fn add_server(supported: Level) -> server::Command {
     let facts = server::Facts {
         guid: ServerGuid([1; 16]),
         primary_address: "ark.example:4288".into(),
@@ -66,7 +66,7 @@ fn add_server() -> server::Command {
         ports: Ports { peer: 4283, transfer: 4286 },
         public_key: Hash::of(b"key"),
         tls_fingerprint: Hash::of(b"certificate"),
-        program: server_program(),
+        program: server::ProgramFacts { supported, ..server_program() },
     };
     let expires_at = BEGINNING.plus_ms(3_600_000);
     let introduction = Introduction { facts, secret: Hash::of(b"string"), expires_at, license_key: LICENSE_KEY.into() };

@@ -19,6 +19,7 @@ pub(super) const UPGRADE: UpgradeId = UpgradeId(300);
 
 pub(super) fn rows() -> Vec<Specimen> {
     let rows = family! { "upgrade": Upgrade => Upgrade, |upgrade| upgrade, |upgrade| upgrade;
+        "stalled": Upgrade { stalled: true, .. } => Upgrade { stalled: true, ..upgrade() },
         "finalizing": Upgrade { finalization_requested: Some(_), .. } => Upgrade {
             installed_revision: Some(Revision(300)),
             finalization_requested: Some(Cursor { epoch: Epoch::FIRST, revision: Revision(70_000) }),
@@ -221,6 +222,7 @@ fn upgrade() -> Upgrade {
         installed_at: None,
         installed_revision: None,
         finalization_requested: None,
+        stalled: false,
         created: STAMP,
         changed: STAMP,
     }

@@ -27,6 +27,8 @@ mod access_syntax;
 mod device_syntax;
 #[path = "../common/fleet_syntax.rs"]
 mod fleet_syntax;
+#[path = "../common/notification_syntax.rs"]
+mod notification_syntax;
 #[path = "../common/release_syntax.rs"]
 mod release_syntax;
 #[path = "../common/upgrade_syntax.rs"]
@@ -278,6 +280,7 @@ impl ScriptRunner {
                 .or_else(|| release_syntax::command(&verb, arguments, self.now))
                 .or_else(|| upgrade_syntax::command(&verb, arguments))
                 .or_else(|| device_syntax::command(&verb, arguments))
+                .or_else(|| notification_syntax::command(&verb, arguments))
                 .unwrap_or_else(|| panic!("no such command: {}", verb.join(" "))),
         }
     }
@@ -350,6 +353,7 @@ impl Arguments {
             ["join", "duty"] => Actor::Duty(Duty::Join),
             ["detection", "duty"] => Actor::Duty(Duty::FailureDetection),
             ["upgrade", "duty"] => Actor::Duty(Duty::Upgrade),
+            ["notification", "duty"] => Actor::Duty(Duty::Notification),
             ["server", server] => Actor::Server(ServerId(number(server))),
             ["token", token] => Actor::Token(TokenId(number(token))),
             ["sign-in", user] => Actor::SignIn(UserId(number(user))),

@@ -2,14 +2,10 @@
 
 use std::convert::Infallible;
 
-use bursar_domain::Duty;
-use futures_util::{StreamExt, stream};
 use tokio::time::{MissedTickBehavior, interval};
 
+use super::propose_all;
 use crate::duties::LeaderTasks;
-
-/// The most proposals in flight.
-const PROPOSALS_MAX: usize = 64;
 
 /// Checks for silent and recovered servers at a fixed interval.
 pub(crate) async fn run(tasks: &LeaderTasks<'_>) -> Infallible {
@@ -25,8 +21,6 @@ pub(crate) async fn run(tasks: &LeaderTasks<'_>) -> Infallible {
             continue;
         }
         // A proposal that is not decided before the next check is planned again.
-        let proposals =
-            stream::iter(commands).map(|command| tasks.propose(Duty::FailureDetection, &state, command, check_interval));
-        proposals.buffer_unordered(PROPOSALS_MAX).collect::<()>().await;
+        propose_all(tasks, &state, commands, check_interval).await;
     }
 }

@@ -61,8 +61,7 @@ impl Observations {
 
     /// Starts collecting observations, until the returned guard is dropped. Called when this node becomes leader.
     pub(crate) fn collect(self: &Arc<Self>) -> ObservationGuard {
-        let window_ms = u64::try_from(self.config.detection_window.as_millis()).unwrap_or(u64::MAX);
-        let monitor = failure_detection::HeartbeatMonitor::new(window_ms, self.now_ms());
+        let monitor = failure_detection::HeartbeatMonitor::new(self.config.detection_window_ms(), self.now_ms());
         let (heartbeats, disks) = (BTreeMap::new(), BTreeMap::new());
         *self.current() = Some(LeaderObservations { monitor, heartbeats, reachability: ReachabilityMatrix::default(), disks });
         ObservationGuard(Arc::clone(self))
@@ -190,6 +189,14 @@ impl ObservationGuard {
             }
         }
         commands
+    }
+
+    /// How far the clocks of the servers that send heartbeats are ahead of this node's, in milliseconds.
+    pub(crate) fn clocks_ahead_ms(&self, state: &State) -> Vec<(ServerId, i64)> {
+        let current = self.0.current();
+        let Some(LeaderObservations { monitor, heartbeats, .. }) = current.as_ref() else { return Vec::new() };
+        let answering = state.servers().iter().filter(|row| monitor.is_answering(row));
+        answering.filter_map(|row| Some((row.id, heartbeats.get(&row.id)?.clock_ahead_ms))).collect()
     }
 
     /// Whether the machine that currently is `server` sent a heartbeat within the detection window.

@@ -44,7 +44,9 @@ async fn take_next_step(tasks: &LeaderTasks<'_>) {
     }
     let status = node.status();
     // Without a confirmed majority this node may have lost leadership, and may know less than the next leader.
-    let Some(observed) = status.observed_nodes().filter(|_| status.confirmed) else { return };
+    let Some(mut observed) = status.observed_nodes().filter(|_| status.confirmed) else { return };
+    // The upgrade covers the alerts of a node only until its switch is confirmed, so its return must be recorded before.
+    observed.up_to_date.retain(|id| state.authority_nodes().get(*id).is_some_and(|row| !row.offline));
     let probation_ms = tasks.fleet.config.probation.as_millis() as u64;
     match plan(&state, &observed, probation_ms, node.time().ledger) {
         Some(Action::Propose(command)) => tasks.propose(Duty::Upgrade, &state, command, PROPOSAL_TIMEOUT).await,

@@ -23,7 +23,7 @@ use bursar_protocol::{
     AuthorityRequest, AuthorityResponse, FeedItem, Follow, Heartbeat, Introduced, JoinRequest, JoinResponse, Membership,
     ProbeOutcome, ProbeReport, Probed, ServerRequest, ServerResponse, StatusUpdate,
 };
-use bursar_testing::{LICENSE_KEY, TIMEOUT, findings, server_program};
+use bursar_testing::{LICENSE_KEY, TIMEOUT, TestClock, findings, server_program};
 use bursar_wire::{ConnectionString, Secret, servers::AddServer};
 use tokio::{
     task::JoinHandle,
@@ -188,7 +188,7 @@ impl Machine {
             served.push(cluster.serve(&address, &credentials, me.clone(), Arc::new(AdmitAll), Arc::new(MemberHandler)).await);
         }
         let dialer = Arc::new(cluster.dialer(&credentials, me));
-        Joined { server: membership.server, membership, dialer, served }
+        Joined { server: membership.server, membership, dialer, clock: Arc::clone(&cluster.clock), served }
     }
 }
 
@@ -265,6 +265,7 @@ pub struct Joined {
     pub server: ServerId,
     pub membership: Membership,
     pub dialer: Arc<Dialer>,
+    pub clock: Arc<TestClock>,
     served: Vec<(ShutdownTrigger, JoinHandle<()>)>,
 }
 
@@ -308,12 +309,12 @@ impl Joined {
 
     /// Sends a heartbeat.
     pub async fn send_heartbeat(&self, node: u64) -> ServerResponse {
-        self.call(node, ServerRequest::Heartbeat { heartbeat: Box::new(heartbeat()), reported: Vec::new() }).await
+        self.call(node, ServerRequest::Heartbeat { heartbeat: Box::new(heartbeat(&self.clock)), reported: Vec::new() }).await
     }
 
     /// Sends a heartbeat with its former status updates, and gives whether the ledger differs from any of them.
     pub async fn ledger_differs(&self, node: u64, reported: Vec<StatusUpdate>) -> bool {
-        let answered = self.call(node, ServerRequest::Heartbeat { heartbeat: Box::new(heartbeat()), reported }).await;
+        let answered = self.call(node, ServerRequest::Heartbeat { heartbeat: Box::new(heartbeat(&self.clock)), reported }).await;
         let ServerResponse::HeartbeatReceived { ledger_differs, .. } = answered else { panic!("{answered:?}") };
         ledger_differs
     }
@@ -322,18 +323,21 @@ impl Joined {
     pub async fn report_probes(&self, node: u64, probe_reports: Vec<ProbeReport>) -> ServerResponse {
         self.call(
             node,
-            ServerRequest::Heartbeat { heartbeat: Box::new(Heartbeat { probe_reports, ..heartbeat() }), reported: Vec::new() },
+            ServerRequest::Heartbeat {
+                heartbeat: Box::new(Heartbeat { probe_reports, ..heartbeat(&self.clock) }),
+                reported: Vec::new(),
+            },
         )
         .await
     }
 
     /// Sends heartbeats to any node that answers, until the returned task is aborted.
     pub fn send_heartbeats(&self) -> JoinHandle<()> {
-        let dialer = Arc::clone(&self.dialer);
+        let (dialer, clock) = (Arc::clone(&self.dialer), Arc::clone(&self.clock));
         tokio::spawn(async move {
             let mut node = 1;
             loop {
-                let answered = send_heartbeat_to(&dialer, node).await;
+                let answered = send_heartbeat_to(&dialer, &clock, node).await;
                 let pause_ms = match answered {
                     Ok(ServerResponse::HeartbeatReceived { again_ms, .. }) => again_ms,
                     _ => {
@@ -358,19 +362,19 @@ impl Joined {
     }
 }
 
-async fn send_heartbeat_to(dialer: &Dialer, node: u64) -> io::Result<ServerResponse> {
+async fn send_heartbeat_to(dialer: &Dialer, clock: &TestClock, node: u64) -> io::Result<ServerResponse> {
     let call_timeout = Duration::from_secs(3);
     let link = dialer.dial(&address_of(node, 4288), Member::authority(node), None, Lane::Control, call_timeout).await;
     let link = link.map_err(io::Error::other)?;
-    let message = ServerRequest::Heartbeat { heartbeat: Box::new(heartbeat()), reported: Vec::new() };
+    let message = ServerRequest::Heartbeat { heartbeat: Box::new(heartbeat(clock)), reported: Vec::new() };
     let deadline = tokio::time::Instant::now() + call_timeout;
     Caller::new(link.reader, link.writer, 1).call(&message, deadline).await.map_err(io::Error::other)
 }
 
-pub fn heartbeat() -> Heartbeat {
+pub fn heartbeat(clock: &TestClock) -> Heartbeat {
     Heartbeat {
         version: "0.1.0".into(),
-        now: bursar_domain::Timestamp(1_900_000_000_000),
+        now: clock.now(),
         position: None,
         store_points: BTreeMap::new(),
         probe_reports: Vec::new(),

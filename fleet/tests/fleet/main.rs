@@ -8,6 +8,7 @@ mod cluster;
 mod failure_detection;
 mod feed;
 mod feed_catch_up;
+mod health;
 mod joining;
 mod machine;
 mod renewal;

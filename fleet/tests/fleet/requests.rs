@@ -160,7 +160,7 @@ async fn removed_server_is_rejected_on_an_open_connection() {
     let joined = Joined::online(&cluster, &first, 1, DESTINATION).await;
     let caller = joined.caller(1).await.unwrap();
     first.administer(Command::Server(server::Command::Remove { server: joined.server })).await;
-    let request = ServerRequest::Heartbeat { heartbeat: Box::new(heartbeat()), reported: Vec::new() };
+    let request = ServerRequest::Heartbeat { heartbeat: Box::new(heartbeat(&cluster.clock)), reported: Vec::new() };
     let refused: ServerResponse = caller.call(&request, soon()).await.unwrap();
     assert!(matches!(&refused, ServerResponse::Refused { code, .. } if code == "credential_revoked"), "{refused:?}");
     first.stop().await;

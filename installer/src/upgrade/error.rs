@@ -29,6 +29,11 @@ pub(super) enum UpgradeError {
 }
 
 impl UpgradeError {
+    /// Whether the release file was damaged after it was verified and stored.
+    pub(super) fn is_damage(&self) -> bool {
+        matches!(self, Self::Install(InstallError::ReleaseFile { source, .. }) if matches!(**source, StoreError::WrongContents(_)))
+    }
+
     /// How the machine reports this error.
     pub(super) fn failure(&self) -> Failure {
         match self {

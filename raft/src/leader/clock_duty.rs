@@ -63,6 +63,7 @@ impl ClockMonitor {
         loop {
             tick.tick().await;
             let observed = self.compare().await;
+            self.clock.others_ahead_ms.send_replace(observed.ahead_ms.clone());
             comparisons += 1;
             if comparisons >= COMPARISONS_MAX || compare(&observed) != Comparison::TooFew {
                 self.clock.release_proposals();

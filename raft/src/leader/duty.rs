@@ -61,6 +61,7 @@ pub fn internal_submission(actor: Actor, planned_on: Revision, object: ObjectRef
         Actor::Duty(Duty::Upgrade) => "upgrade",
         Actor::Duty(Duty::Backup) => "backup",
         Actor::Duty(Duty::Retention) => "retention",
+        Actor::Duty(Duty::Notification) => "notification",
         Actor::Founder
         | Actor::Token(_)
         | Actor::User { .. }

@@ -1,9 +1,12 @@
 //! The ledger clock of this node: carries out [`bursar_domain::plan::ledger_clock`].
 
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::{
+    collections::BTreeMap,
+    sync::{Arc, Mutex, MutexGuard, PoisonError},
+};
 
 use bursar_domain::{
-    LedgerTime, Timestamp,
+    AuthorityNodeId, LedgerTime, Timestamp,
     plan::{clock::Comparison, ledger_clock},
 };
 use bursar_net::WallClock;
@@ -21,6 +24,8 @@ pub(crate) struct LedgerClock {
     clock: Mutex<ledger_clock::LedgerClock>,
     /// Whether proposals can get timestamps.
     ready: watch::Sender<bool>,
+    /// The offsets of the other voters' clocks in the last comparison of this node as the leader, in milliseconds.
+    pub(crate) others_ahead_ms: watch::Sender<BTreeMap<AuthorityNodeId, i64>>,
 }
 
 /// A reading of this node's wall clock.
@@ -40,6 +45,7 @@ impl LedgerClock {
             leadership,
             clock: Mutex::default(),
             ready: watch::Sender::default(),
+            others_ahead_ms: watch::Sender::default(),
         }
     }
 

@@ -13,9 +13,11 @@ mod detection;
 mod devices;
 mod epochs;
 mod fleet;
+mod health;
 mod license_key;
 mod nodes;
 mod notation;
+mod notifications;
 mod operations;
 mod preconditions;
 mod releases;
@@ -46,8 +48,10 @@ fn every_event_and_rejection_has_a_case() {
         destinations::CASES,
         devices::CASES,
         epochs::CASES,
+        health::CASES,
         license_key::CASES,
         nodes::CASES,
+        notifications::CASES,
         operations::CASES,
         preconditions::CASES,
         releases::CASES,

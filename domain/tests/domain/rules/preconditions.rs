@@ -171,6 +171,7 @@ fn permissions_are_enforced_for_every_command() {
         ("upgrade duty", Actor::Duty(Duty::Upgrade)),
         ("backup duty", Actor::Duty(Duty::Backup)),
         ("retention duty", Actor::Duty(Duty::Retention)),
+        ("notification duty", Actor::Duty(Duty::Notification)),
     ];
     let allowed = |command: &str| match command {
         "cluster.found" | "cluster.restore" | "cluster.recover" => vec!["founder"],
@@ -180,6 +181,7 @@ fn permissions_are_enforced_for_every_command() {
         "cluster.report_certificate" => vec!["server"],
         "cluster.check_certificates" => vec!["node", "another node"],
         "cluster.apply_retention" => vec!["retention duty"],
+        "notification.enqueue" | "notification.record_attempt" => vec!["notification duty"],
         "token.issue" => vec!["founder", "administrator", "user"],
         "token.issue_to_service" => vec!["founder", "administrator"],
         "token.sign_in" => vec!["signing in"],
@@ -188,9 +190,13 @@ fn permissions_are_enforced_for_every_command() {
         }
         "user.change_password" => vec!["user"],
         "authority_node.admit" => vec!["joiner"],
-        "authority_node.announce" => vec!["node"],
+        "authority_node.announce" | "authority_node.report_corruption" => vec!["node"],
+        "authority_node.went_offline" | "authority_node.came_online" | "authority_node.report_clock" => vec!["detection duty"],
+        "server.report_clock" | "upgrade.report_stall" => vec!["detection duty"],
         "authority_node.settle" => vec!["duty"],
-        "operation.report" => vec!["duty", "join duty", "detection duty", "upgrade duty", "backup duty", "retention duty"],
+        "operation.report" => {
+            vec!["duty", "join duty", "detection duty", "upgrade duty", "backup duty", "retention duty", "notification duty"]
+        }
         "upgrade.order" | "upgrade.confirm" | "upgrade.give_up" | "upgrade.complete" => vec!["upgrade duty"],
         "upgrade.resume" | "upgrade.finalize" => vec!["administrator", "upgrade duty"],
         "upgrade.report" => vec!["node"],

@@ -119,7 +119,7 @@ fn reached(phase: Phase) -> Event {
     upgrade::Event::Reached { upgrade: UPGRADE, phase }.into()
 }
 
-fn an_upgrade() -> Given {
+pub fn an_upgrade() -> Given {
     a_release(Level::THIRD).and([started()])
 }
 

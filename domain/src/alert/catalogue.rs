@@ -1,0 +1,415 @@
+//! The catalogue: one entry for each kind of alert. The API, the command line, notifications and the manual use it.
+//!
+//! A new kind needs an entry at the end of the table, and its condition in [`alert_status`](super::alert_status()).
+
+mod placeholders;
+mod step;
+
+use serde::{Deserialize, Serialize};
+
+use super::Severity;
+
+pub(crate) use placeholders::parents;
+pub(super) use placeholders::text;
+pub use step::{Check, Step};
+
+/// The description of a kind of alert.
+#[derive(Debug)]
+pub struct Entry {
+    /// The name in the settings.
+    pub name: &'static str,
+    /// The text of an alert, with placeholders in capitals. It is part of events, so changing it needs a new feature level.
+    pub text: &'static str,
+    /// The severity of alerts whose reason does not determine it.
+    pub severity: Severity,
+    /// Whether its alerts record something that happened, instead of following from the state. They fire until they are
+    /// acknowledged.
+    pub is_incident: bool,
+    /// The default threshold in milliseconds, if the settings of the kind have one.
+    pub threshold_ms: Option<u64>,
+    pub cause: &'static str,
+    pub effects: &'static str,
+    pub remedy: &'static [Step],
+}
+
+const WARNING: Entry = Entry {
+    name: "",
+    text: "",
+    severity: Severity::Warning,
+    is_incident: false,
+    threshold_ms: None,
+    cause: "",
+    effects: "",
+    remedy: &[],
+};
+const CRITICAL: Entry = Entry { severity: Severity::Critical, ..WARNING };
+const INCIDENT: Entry = Entry { is_incident: true, ..CRITICAL };
+
+/// Generates [`Kind`] from the table. A code is the name of its variant in snake case, as in the encoding.
+macro_rules! catalogue {
+    ($($kind:ident = $code:literal => $entry:expr,)*) => {
+        /// A kind of alert. Its [`Entry`] describes it.
+        #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+        #[serde(rename_all = "snake_case")]
+        pub enum Kind {
+            $($kind,)*
+        }
+
+        impl Kind {
+            pub const ALL: &[Self] = &[$(Self::$kind,)*];
+            /// The codes of [`Self::ALL`].
+            pub const CODES: &[&str] = &[$($code,)*];
+        }
+
+        const ENTRIES: &[Entry] = &[$($entry,)*];
+    };
+}
+
+impl Kind {
+    pub const fn code(self) -> &'static str {
+        Self::CODES[self as usize]
+    }
+
+    pub fn from_code(code: &str) -> Option<Self> {
+        Self::ALL.iter().copied().find(|kind| kind.code() == code)
+    }
+
+    pub const fn entry(self) -> &'static Entry {
+        &ENTRIES[self as usize]
+    }
+
+    /// See [`Entry::is_incident`].
+    pub const fn is_incident(self) -> bool {
+        self.entry().is_incident
+    }
+
+    /// See [`Entry::severity`].
+    pub const fn severity(self) -> Severity {
+        self.entry().severity
+    }
+}
+
+const DOCTOR: &str = "bursar doctor --dir DIRECTORY";
+
+const SERVER_ONLINE: Step = Step::checked(Check::ServerOnline, "Check that the server is online. If not, bring it back first.")
+    .with("bursar server show SERVER");
+const VOTERS_RESPOND: Step =
+    Step::checked(Check::VotersRespond, "Check that all voting authority nodes respond. Start those that do not.")
+        .with("bursar status");
+
+catalogue! {
+    StorePointOffline = "store_point_offline" => Entry {
+        name: "Store point offline",
+        text: "Store point is unavailable: NAME",
+        cause: "A storage server cannot use the directory of a store point, or the server is offline.",
+        effects: "Devices whose archives are on the store point cannot back up. They cannot restore either, unless it is only \
+                  read-only.",
+        remedy: &[
+            Step::checked(Check::InboundBackup, "Check that inbound backup is enabled. If not, enable it.")
+                .with("bursar store-point edit STORE_POINT --accepting-data on"),
+            SERVER_ONLINE,
+            Step::checked(Check::DirectoryPresent, "Check that the directory is present. If not, mount its disk at the path.")
+                .with("bursar store-point show STORE_POINT"),
+            Step::checked(
+                Check::DirectoryOwn,
+                "Check that the directory belongs to this store point. If not, mount the right disk.",
+            )
+            .with("bursar store-point show STORE_POINT"),
+            Step::checked(
+                Check::DirectoryWritable,
+                "Check that the directory is writable. If not, correct its owner and mode, or mount the disk read-write.",
+            )
+            .with(DOCTOR),
+            Step::checked(
+                Check::VolumeResponds,
+                "Check that the volume responds. If not, repair the drive, RAID array or volume.",
+            )
+            .with(DOCTOR),
+            Step::checked(Check::Ended, "Confirm that the store point is online again.")
+                .with("bursar store-point show STORE_POINT"),
+        ],
+        ..CRITICAL
+    },
+    ServerOffline = "server_offline" => Entry {
+        name: "Server offline",
+        text: "Server is offline: NAME",
+        cause: "The leader receives no heartbeats from a storage server.",
+        effects: "Its store points are unavailable: devices whose archives are there can neither back up nor restore.",
+        remedy: &[
+            Step::checked(
+                Check::ServerOnline,
+                "Check that the server sends heartbeats. If not, start its machine and its service, and check it there.",
+            )
+            .with(DOCTOR),
+            Step::checked(Check::PortsOpen, "Check that its ports are reachable. If not, check the network and the firewalls.")
+                .with("bursar server reachability SERVER"),
+            Step::checked(Check::CertificateValid, "Check that its certificate is valid. If not, renew it.")
+                .with("bursar cluster certificates renew --server SERVER"),
+            Step::manual("If the machine is lost, replace it with a new one.").with("bursar server replace SERVER --file FILE"),
+        ],
+        ..CRITICAL
+    },
+    DestinationOffline = "destination_offline" => Entry {
+        name: "Destination offline",
+        text: "Destination is offline: NAME",
+        cause: "All storage servers of a destination are offline.",
+        effects: "No device can back up to the destination or restore from it.",
+        remedy: &[
+            Step::checked(
+                Check::Ended,
+                "Check that a server of the destination is online. If not, check the power and the network of its site.",
+            )
+            .with("bursar destination show DESTINATION"),
+            Step::checked(Check::ServersOnline, "Check that all its servers are online. Each one that is not has its own alert.")
+                .with("bursar alert list --filter kind=server_offline"),
+        ],
+        ..CRITICAL
+    },
+    VersionConflict = "version_conflict" => Entry {
+        name: "Server version conflict",
+        text: "Server version is not the same as the master: NAME, version = VERSION",
+        cause: "A storage server runs another version than the authority nodes.",
+        effects: "The server may lack features of the authority's version, and may keep the feature level from being raised.",
+        remedy: &[
+            SERVER_ONLINE,
+            Step::checked(
+                Check::Ended,
+                "Check that the server runs the authority's version. If not, download the installer and install it there.",
+            )
+            .with("bursar release download"),
+        ],
+        ..WARNING
+    },
+    ProjectionMismatch = "projection_mismatch" => Entry {
+        name: "Projection mismatch",
+        text: "Server holds another state than the authority: NAME",
+        cause: "The digest of the state that a storage server stores differs from the authority's.",
+        effects: "The server may act on wrong settings until it has fetched a full copy, which it does by itself.",
+        remedy: &[
+            SERVER_ONLINE,
+            Step::checked(Check::Ended, "Check that the digests match again. If not, check the server on its machine.")
+                .with(DOCTOR),
+            Step::manual("Report the mismatch to support: its cause is a bug or faulty hardware.")
+                .with("bursar support-bundle --out FILE"),
+        ],
+        ..CRITICAL
+    },
+    FreeSpaceLow = "free_space_low" => Entry {
+        name: "Free space warning and critical",
+        text: "Store point is running out of space: NAME",
+        cause: "The free space of a store point's file system is below the warning threshold of its destination. Below the \
+                critical threshold, the alert is critical.",
+        effects: "When the file system is full, backups to the store point fail. Restores still work.",
+        remedy: &[
+            Step::checked(
+                Check::FreeSpace,
+                "Check that the file system has enough free space. If not, delete data or enlarge it.",
+            )
+            .with("bursar store-point show STORE_POINT"),
+            Step::checked(
+                Check::SpaceElsewhere,
+                "Check that the destination has room for new archives. If not, add a store point on another file system.",
+            )
+            .with("bursar store-point add --server SERVER --path PATH NAME"),
+            Step::checked(Check::NoNewArchives, "Stop new archives on this store point while it lacks space.")
+                .with("bursar store-point edit STORE_POINT --accepting-new-archives off"),
+            Step::manual("If the thresholds do not suit the size of the disks, change them.")
+                .with("bursar destination edit DESTINATION --free-space-warning PERCENT --free-space-critical PERCENT"),
+        ],
+        ..WARNING
+    },
+    UpgradeFailed = "upgrade_failed" => Entry {
+        name: "Upgrade failed",
+        text: "Switch to version NAME failed on MACHINE: FAILURE",
+        cause: "A machine could not switch to another version.",
+        effects: "The upgrade has stopped. The machines run different versions until it is resumed or aborted.",
+        remedy: &[
+            Step::manual("Read why the machine failed, and remove the cause.").with("bursar upgrade show UPGRADE"),
+            Step::checked(Check::ReleaseWorks, "Check that the release works. If not, abort the upgrade and get another release.")
+                .with("bursar upgrade abort UPGRADE"),
+            Step::manual("If only one storage server is affected, you can exclude it instead.")
+                .with("bursar upgrade exclude SERVER --reason TEXT"),
+            Step::checked(Check::Ended, "Resume the upgrade, so that the machine tries again.")
+                .with("bursar upgrade resume UPGRADE"),
+        ],
+        ..CRITICAL
+    },
+    UpgradeInstalled = "upgrade_installed" => Entry {
+        name: "Upgrade not finalized",
+        text: "Upgrade waits to be finalized: version NAME",
+        cause: "All machines run the new release, and the upgrade is not finalized.",
+        effects: "Features that need the new feature level are unavailable, and no other upgrade can start.",
+        remedy: &[
+            Step::manual("Check that the fleet works with the new version.").with("bursar status"),
+            Step::checked(Check::Ended, "Finalize the upgrade. After that, the former version cannot be restored.")
+                .with("bursar upgrade finalize UPGRADE"),
+        ],
+        ..WARNING
+    },
+    DeviceUpgradePaused = "device_upgrade_paused" => Entry {
+        name: "Device upgrade paused",
+        text: "Upgrade of devices is paused: NAME",
+        cause: "A release failed on the test device of a group, or on too many of its devices.",
+        effects: "No further device of the group is upgraded.",
+        remedy: &[
+            Step::manual("Read why the devices failed, and remove the cause.").with("bursar device list --filter upgrade=failed"),
+            Step::checked(Check::Ended, "Resume the upgrade, so that the devices try again.")
+                .with("bursar device-group resume DEVICE_GROUP"),
+        ],
+        ..WARNING
+    },
+    BackupOverdue = "backup_overdue" => Entry {
+        name: "Backup overdue",
+        text: "Backup of the authority is overdue",
+        cause: "No backup of the authority was stored for two backup intervals.",
+        effects: "If all authority nodes are lost, the changes since the last backup are lost too.",
+        remedy: &[
+            Step::checked(Check::BackupsScheduled, "Check that backups are scheduled. If not, set a directory for them.")
+                .with("bursar cluster backup configure --directory DIRECTORY"),
+            Step::checked(Check::BackupSucceeded, "Check that the last scheduled backup succeeded. If not, remove the cause.")
+                .with("bursar cluster backup status"),
+            Step::checked(Check::Ended, "Check that a recent backup exists. If not, take one.")
+                .with("bursar cluster backup --out FILE"),
+        ],
+        ..CRITICAL
+    },
+    BackupUnverified = "backup_unverified" => Entry {
+        name: "Backup not verified",
+        text: "Verification of a backup of the authority is overdue",
+        cause: "No backup of the authority was verified within the verification interval.",
+        effects: "A damaged backup or a lost key would be noticed only during a restore.",
+        remedy: &[
+            Step::checked(Check::Ended, "Verify a recent backup.").with("bursar cluster backup verify FILE --key-file KEY"),
+        ],
+        ..WARNING
+    },
+    HistoryLost = "history_lost" => Entry {
+        name: "History lost",
+        text: "Changes were lost",
+        cause: "The authority nodes were started from older copies of their data.",
+        effects: "Changes after the copies were made are undone: revoked tokens and removed users may be valid again.",
+        remedy: &[
+            Step::manual("Revoke again the tokens that were revoked since.").with("bursar token list"),
+            Step::manual("Remove or disable again the users that were removed or disabled since.").with("bursar user list"),
+            Step::manual("Repeat the other lost changes."),
+        ],
+        ..INCIDENT
+    },
+    CertificateExpiring = "certificate_expiring" => Entry {
+        name: "Certificate expiring",
+        text: "Certificate of a machine is expiring",
+        cause: "The certificate of a machine expires within 30 days and was not renewed. Within 7 days, the alert is critical.",
+        effects: "A machine whose certificate has expired cannot connect to the others.",
+        remedy: &[
+            VOTERS_RESPOND,
+            Step::checked(Check::ServersOnline, "Check that all storage servers are online. Start those that are not.")
+                .with("bursar server list"),
+            Step::checked(Check::Ended, "Check that all certificates were renewed. If not, read the logs of those machines.")
+                .with("bursar cluster certificates"),
+            Step::manual("Renew the certificate of a storage server if it has expired.")
+                .with("bursar cluster certificates renew --server SERVER"),
+        ],
+        ..WARNING
+    },
+    CaExpiring = "ca_expiring" => Entry {
+        name: "Certificate authority expiring",
+        text: "Certificate authority is expiring",
+        cause: "The certificate authority of the cluster expires within 30 days. Within 7 days, the alert is critical.",
+        effects: "After it has expired, machines and clients cannot verify each other.",
+        remedy: &[
+            Step::checked(Check::Ended, "Replace the certificate authority.").with("bursar cluster certificates rotate-ca"),
+            Step::manual("Give the new certificate to the clients.").with("bursar cluster certificates ca"),
+        ],
+        ..WARNING
+    },
+    ClonedDirectory = "cloned_directory" => Entry {
+        name: "Cloned directory",
+        text: "Data directory of NAME runs twice",
+        cause: "A second process ran with a copy of a machine's data directory, and was refused.",
+        effects: "The refused process has stopped. Its directory contains the private key of the machine.",
+        remedy: &[Step::manual("On the refused machine, disable the service and delete the data directory.")],
+        ..INCIDENT
+    },
+    AuthorityNodeDown = "authority_node_down" => Entry {
+        name: "Authority node down",
+        text: "Authority node is down: NAME",
+        threshold_ms: Some(30_000),
+        cause: "An authority node has not answered the leader for longer than the threshold.",
+        effects: "The authority tolerates one failure less. Without a quorum, it accepts no changes and sends no notifications.",
+        remedy: &[
+            Step::checked(
+                Check::NodeResponds,
+                "Check that the node responds. If not, start its machine and its service, and check it there.",
+            )
+            .with(DOCTOR),
+            Step::manual("If the machine is lost, remove the node.").with("bursar cluster remove AUTHORITY_NODE"),
+            Step::manual("After a removal, invite a new node.").with("bursar cluster invite --out FILE"),
+        ],
+        ..WARNING
+    },
+    NoFailureTolerance = "no_failure_tolerance" => Entry {
+        name: "Failure tolerance zero",
+        text: "Authority cannot tolerate the failure of a node",
+        cause: "Of three or more voting nodes, so many are down that all the others are needed for the quorum.",
+        effects: "If one more node fails, the authority accepts no changes and sends no notifications.",
+        remedy: &[
+            VOTERS_RESPOND,
+            Step::manual("If the machine of a node is lost, remove the node.").with("bursar cluster remove AUTHORITY_NODE"),
+            Step::manual("After a removal, invite a new node.").with("bursar cluster invite --out FILE"),
+        ],
+        ..CRITICAL
+    },
+    ClockSkew = "clock_skew" => Entry {
+        name: "Clock skew",
+        text: "Clock is wrong: NAME",
+        threshold_ms: Some(2_000),
+        cause: "The clock of a machine differs from the median of the authority nodes by more than the threshold.",
+        effects: "Times in logs and events are wrong, and tokens or certificates may expire too early or too late.",
+        remedy: &[
+            Step::checked(Check::Ended, "Check that the clocks agree. If not, repair the time synchronisation of the machine."),
+            Step::manual("If the clock of the machine is correct, check the clocks of the authority nodes.").with("bursar status"),
+        ],
+        ..WARNING
+    },
+    UpgradeStalled = "upgrade_stalled" => Entry {
+        name: "Upgrade stalled",
+        text: "Upgrade makes no progress: version NAME",
+        threshold_ms: Some(30 * 60_000),
+        cause: "A running upgrade has made no progress for longer than the threshold.",
+        effects: "The machines may run different versions, and no other upgrade can start.",
+        remedy: &[
+            VOTERS_RESPOND,
+            Step::checked(Check::ServersOnline, "Check that all storage servers are online. Start or exclude those that are not.")
+                .with("bursar server list"),
+            Step::checked(Check::Ended, "Check that the upgrade continues. If not, read what it waits for.")
+                .with("bursar upgrade show UPGRADE"),
+            Step::manual("If it cannot continue, abort it.").with("bursar upgrade abort UPGRADE"),
+        ],
+        ..WARNING
+    },
+    CorruptionFound = "corruption_found" => Entry {
+        name: "Corruption found",
+        text: "Corruption found by NAME",
+        cause: "Stored data failed an integrity check.",
+        effects: "The damaged data cannot be used. The disk or the memory of the machine may be failing.",
+        remedy: &[
+            Step::manual("Check the data directory, the disk and the memory on the machine.").with(DOCTOR),
+            Step::manual("Take a backup of the authority.").with("bursar cluster backup --out FILE"),
+            Step::manual("Verify the backup.").with("bursar cluster backup verify FILE --key-file KEY"),
+            Step::manual("If the hardware is sound, report the damage to support.").with("bursar support-bundle --out FILE"),
+        ],
+        ..INCIDENT
+    },
+    ChannelFailing = "channel_failing" => Entry {
+        name: "Notification channel failing",
+        text: "Notifications cannot be delivered: NAME",
+        cause: "The mail server or the webhook of a channel does not accept notifications.",
+        effects: "The recipients of the channel are not notified. Pending notifications are sent when the channel recovers.",
+        remedy: &[
+            Step::manual("Send a test message, and read the answer of the server.").with("bursar channel test CHANNEL"),
+            Step::manual("Compare the address and the credentials with those of the server.").with("bursar channel show CHANNEL"),
+            Step::checked(Check::Ended, "Confirm that notifications are delivered again.").with("bursar notification list"),
+        ],
+        ..WARNING
+    },
+}

@@ -1,0 +1,92 @@
+//! Fills in the placeholders of the catalogue's texts and commands.
+
+use crate::{
+    nouns::ObjectRef,
+    state::State,
+    upgrade::{self, Machine},
+};
+
+use super::Kind;
+
+/// The text of an alert. It is part of the event, so all replicas must produce the same one. Changing it needs a new feature
+/// level.
+pub(in crate::alert) fn text(state: &State, kind: Kind, subject: ObjectRef) -> String {
+    fill(kind.entry().text, &|placeholder| match placeholder {
+        "NAME" => Some(name(state, subject).unwrap_or_else(|| subject.to_string())),
+        "VERSION" => Some(version(state, subject).unwrap_or_default()),
+        "MACHINE" => Some(first_failure(state, subject).unwrap_or_default().0),
+        "FAILURE" => Some(first_failure(state, subject).unwrap_or_default().1),
+        _ => None,
+    })
+}
+
+/// The server and the destination that `subject` belongs to, in this order.
+pub(crate) fn parents(state: &State, subject: ObjectRef) -> Vec<ObjectRef> {
+    let parent = |object: &ObjectRef| match *object {
+        ObjectRef::StorePoint(id) => state.store_points().get(id).map(|row| ObjectRef::Server(row.server)),
+        ObjectRef::Server(id) => state.servers().get(id).map(|server| ObjectRef::Destination(server.destination)),
+        _ => None,
+    };
+    std::iter::successors(Some(subject), parent).skip(1).collect()
+}
+
+/// Replaces the kind of the subject or of a parent by its id. The prefix tells it from a name of digits.
+pub(super) fn command(template: &str, subject: ObjectRef, parents: &[ObjectRef]) -> String {
+    fill(template, &|placeholder| {
+        let object = std::iter::once(&subject).chain(parents).find(|object| object.kind().eq_ignore_ascii_case(placeholder))?;
+        Some(format!("id:{}", object.number()))
+    })
+}
+
+/// Replaces the words in capitals that have a value. Values are not searched for further placeholders.
+fn fill(template: &str, value_of: &dyn Fn(&str) -> Option<String>) -> String {
+    let ends_word = |character: char| !character.is_ascii_uppercase() && character != '_';
+    let mut filled = String::new();
+    for piece in template.split_inclusive(ends_word) {
+        let (word, end) = piece.split_at(piece.find(ends_word).unwrap_or(piece.len()));
+        filled.push_str(value_of(word).as_deref().unwrap_or(word));
+        filled.push_str(end);
+    }
+    filled
+}
+
+fn name(state: &State, subject: ObjectRef) -> Option<String> {
+    match subject {
+        ObjectRef::Upgrade(id) => state.upgrades().get(id).map(|upgrade| upgrade.target().to_string()),
+        ObjectRef::AuthorityNode(_) => None,
+        _ => state.name_of(subject),
+    }
+}
+
+fn version(state: &State, subject: ObjectRef) -> Option<String> {
+    let ObjectRef::Server(server) = subject else { return None };
+    Some(state.servers().get(server)?.facts.program.version.to_string())
+}
+
+/// The first machine of an upgrade that has failed, and the cause. The upgrade forgets both when it is resumed or aborted.
+fn first_failure(state: &State, subject: ObjectRef) -> Option<(String, String)> {
+    let ObjectRef::Upgrade(upgrade) = subject else { return None };
+    state.upgrades().get(upgrade)?.machines.iter().find_map(|status| {
+        let upgrade::Step::Failed { failure, .. } = &status.step else { return None };
+        let machine = match status.machine {
+            Machine::AuthorityNode(node) => node.to_string(),
+            Machine::Server(server) => format!("server {}", state.servers().get(server)?.name),
+        };
+        Some((machine, failure.to_string()))
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn values_are_not_searched_for_placeholders() {
+        let value_of = |word: &str| match word {
+            "NAME" => Some("VERSION".to_owned()),
+            "VERSION" => Some("1".to_owned()),
+            _ => None,
+        };
+        assert_eq!(fill("Server: NAME, FILE = VERSION", &value_of), "Server: VERSION, FILE = 1");
+    }
+}

@@ -1,0 +1,86 @@
+//! Why alerts fire.
+
+use std::fmt;
+
+use serde::{Deserialize, Serialize};
+
+use crate::store_point::OfflineReason;
+
+use super::Severity;
+
+/// Generates [`Reason`] from a table of codes and texts. The reasons of unusable store points are those of [`OfflineReason`].
+macro_rules! reasons {
+    ($($reason:ident = $code:literal => $text:literal,)*) => {
+        #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+        #[serde(rename_all = "snake_case")]
+        pub enum Reason {
+            /// A store point cannot be used, for the reason that its server reported.
+            Unusable(OfflineReason),
+            $($reason,)*
+        }
+
+        impl Reason {
+            /// The codes of all reasons.
+            pub const CODES: &[&str] = &[
+                OfflineReason::ReadOnly.code(),
+                OfflineReason::Missing.code(),
+                OfflineReason::SymbolicLink.code(),
+                OfflineReason::NotADirectory.code(),
+                OfflineReason::ForeignIdentity.code(),
+                OfflineReason::IoFailing.code(),
+                $($code,)*
+            ];
+
+            pub const fn code(self) -> &'static str {
+                match self {
+                    Self::Unusable(reason) => reason.code(),
+                    $(Self::$reason => $code,)*
+                }
+            }
+        }
+
+        impl fmt::Display for Reason {
+            fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+                match self {
+                    Self::Unusable(reason) => fmt::Display::fmt(reason, f),
+                    $(Self::$reason => f.write_str($text),)*
+                }
+            }
+        }
+    };
+}
+
+reasons! {
+    ServerSilent = "server_silent" => "its server does not answer",
+    Silent = "silent" => "the server does not answer",
+    AllServersSilent = "all_servers_silent" => "none of its servers answers",
+    VersionDiffers = "version_differs" => "the authority runs another version",
+    DigestDiffers = "digest_differs" => "the projection digests of server and authority differ",
+    SpaceLow = "space_low" => "free space is below the destination's warning threshold",
+    SpaceCritical = "space_critical" => "free space is below the destination's critical threshold",
+    MachineFailed = "machine_failed" => "a machine could not switch to the other version",
+    NotFinalized = "not_finalized" => "all machines that take part run the release",
+    DevicesFailed = "devices_failed" => "the release failed on the test device, or on too many devices",
+    Overdue = "overdue" => "the last one is too old, or there is none",
+    OlderCopy = "older_copy" => "the authority nodes were started from older copies of their data",
+    ExpiresSoon = "expires_soon" => "it expires within 30 days",
+    ExpiryImminent = "expiry_imminent" => "it expires within 7 days, or has expired",
+    SecondProcess = "second_process" => "a second process ran with a copy of the data directory",
+    NodeSilent = "node_silent" => "the node does not answer the leader",
+    NoSpareVoter = "no_spare_voter" => "every voting node that answers is needed for the quorum",
+    ClockDiffers = "clock_differs" => "its clock differs from the median of the authority nodes by more than the threshold",
+    NoProgress = "no_progress" => "it has made no progress for longer than the threshold",
+    DamagedData = "damaged_data" => "stored data failed an integrity check",
+    DeliveryFailed = "delivery_failed" => "the last attempts to deliver a notification failed",
+}
+
+impl Reason {
+    /// The severity, or `None` if it depends on the kind of the alert only.
+    pub const fn severity(self) -> Option<Severity> {
+        match self {
+            Self::SpaceLow | Self::ExpiresSoon => Some(Severity::Warning),
+            Self::SpaceCritical | Self::ExpiryImminent => Some(Severity::Critical),
+            _ => None,
+        }
+    }
+}

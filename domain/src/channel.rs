@@ -1,0 +1,350 @@
+//! A channel: a mail server or a webhook that receives notifications.
+
+mod endpoint;
+mod recipients;
+
+use std::{collections::BTreeMap, fmt};
+
+use serde::{Deserialize, Serialize};
+
+use crate::{
+    access::{Place, Required},
+    actor::Actor,
+    alert::{self, AlertStatus, Extent, Impact, Reason},
+    decision::{Outcome, Reply},
+    draft::Draft,
+    encoding::{Encoded, Kind},
+    level::Level,
+    notification,
+    noun::{Noun, NounCommand, NounEvent, event_kinds},
+    nouns::{AlertId, ChannelId, ObjectRef, RoleId},
+    permission::Permission,
+    rejection::{FieldFault, Rejection},
+    state::{Stamp, State, advance_past},
+    table::Row,
+    text::{Name, Text},
+    time::Timestamp,
+};
+
+pub use endpoint::{Endpoint, Medium, SealedSecret, SealedUrl, Security, Url};
+pub use recipients::{RECIPIENTS_MAX, Recipients};
+
+/// The maximum number of channels.
+pub const CHANNELS_MAX: u32 = 20;
+/// The number of consecutive failed attempts that raises an alert.
+pub const FAILURES_ALERTED: u32 = 3;
+/// The purpose for which the passwords, secrets and URLs of channels are sealed.
+pub const SEALED_SECRET: &str = "channel secret";
+
+/// A mail server or a webhook that receives notifications.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct Channel {
+    pub id: ChannelId,
+    pub name: Name,
+    pub endpoint: Endpoint,
+    /// Empty for a webhook.
+    pub recipients: Recipients,
+    /// A disabled channel gets no new messages, and keeps its pending ones.
+    pub enabled: bool,
+    /// When it was last enabled or got other recipients. Alerts that were resolved before are not notified.
+    pub active_since: Timestamp,
+    /// `None` if the last attempt succeeded.
+    pub failure: Option<Failure>,
+    /// The last message about each alert that can still need another one.
+    pub notified: BTreeMap<AlertId, Notified>,
+    /// The time and actor of the creation.
+    pub created: Stamp,
+    /// The time and actor of the last edit. Messages and attempts do not count.
+    pub changed: Stamp,
+}
+
+/// Consecutive failed attempts.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct Failure {
+    pub attempts: u32,
+    /// The time of the first one.
+    pub since: Timestamp,
+    /// The answer to the last one.
+    pub answer: Text,
+    /// The earliest time for the next attempt.
+    pub retry_at: Timestamp,
+}
+
+/// The last message about an alert.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct Notified {
+    pub at: Timestamp,
+    /// The count of the alert at that time. 0 if the message did not arrive and must be repeated.
+    pub occurrences: u32,
+    /// The impact above which the alert counts as worsened. `None` if the alert was reported as resolved.
+    pub impact: Option<Impact>,
+}
+
+impl Channel {
+    pub fn is_failing(&self) -> bool {
+        self.failure.as_ref().is_some_and(|failure| failure.attempts >= FAILURES_ALERTED)
+    }
+}
+
+impl Encoded for Channel {
+    const KIND: Kind = Kind::Channel;
+}
+
+impl Row for Channel {
+    type Id = ChannelId;
+    type Key = String;
+    fn id(&self) -> ChannelId {
+        self.id
+    }
+    fn key(&self) -> Option<String> {
+        Some(self.name.comparison_key())
+    }
+    fn name_key(&self) -> Option<String> {
+        self.key()
+    }
+}
+
+impl Noun for Channel {
+    fn display_name(&self) -> Option<String> {
+        Some(self.name.to_string())
+    }
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case", deny_unknown_fields)]
+pub enum Command {
+    Create {
+        medium: Medium,
+        values: Box<Change>,
+    },
+    Edit {
+        channel: ChannelId,
+        change: Box<Change>,
+    },
+    /// Remove a channel with its messages, also the pending ones.
+    Remove {
+        channel: ChannelId,
+    },
+}
+
+/// New values, not validated yet. `None` keeps the current value, or selects the default.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct Change {
+    pub name: Option<String>,
+    pub enabled: Option<bool>,
+    pub host: Option<String>,
+    pub port: Option<u16>,
+    pub security: Option<Security>,
+    /// An empty text removes the user and the password.
+    pub user: Option<String>,
+    pub sealed_password: Option<SealedSecret>,
+    pub from: Option<String>,
+    pub roles: Option<Vec<RoleId>>,
+    pub addresses: Option<Vec<String>>,
+    pub url: Option<SealedUrl>,
+    pub sealed_secret: Option<SealedSecret>,
+    /// An empty text removes it.
+    pub ca_certificate: Option<String>,
+}
+
+/// What operators configure.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct Configuration {
+    pub name: Name,
+    pub endpoint: Endpoint,
+    pub recipients: Recipients,
+    pub enabled: bool,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case", deny_unknown_fields)]
+pub enum Event {
+    Created { channel: ChannelId, configuration: Box<Configuration> },
+    Edited { channel: ChannelId, configuration: Box<Configuration> },
+    Removed { channel: ChannelId },
+}
+
+impl Event {
+    /// The event without its sealed values.
+    #[must_use]
+    pub fn redacted(&self) -> Self {
+        let mut event = self.clone();
+        if let Self::Created { configuration, .. } | Self::Edited { configuration, .. } = &mut event {
+            configuration.endpoint.redact();
+        }
+        event
+    }
+}
+
+pub(crate) fn decide(draft: &mut Draft<'_>, command: &Command) -> Outcome {
+    let state = draft.state();
+    let existing = |channel: ChannelId| state.channels().get(channel).ok_or(Rejection::NotFound { object: channel.into() });
+    match command {
+        Command::Create { medium, values } => {
+            if state.channels().len() >= CHANNELS_MAX as usize {
+                return Err(invalid("channels", FieldFault::TooMany { entries_max: CHANNELS_MAX }));
+            }
+            let configuration = configured(state, *medium, None, values)?;
+            let channel = ChannelId(state.next().channel);
+            draft.emit(Event::Created { channel, configuration }.into());
+            Ok(Reply::created(channel))
+        }
+        Command::Edit { channel, change } => {
+            let current = existing(*channel)?;
+            let configuration = configured(state, current.endpoint.medium(), Some(current), change)?;
+            let Configuration { name, endpoint, recipients, enabled } = &*configuration;
+            if (name, endpoint, recipients, enabled) == (&current.name, &current.endpoint, &current.recipients, &current.enabled)
+            {
+                return Ok(Reply::unchanged(*channel));
+            }
+            draft.emit(Event::Edited { channel: *channel, configuration }.into());
+            alert::channel_changed(draft, *channel);
+            Ok(Reply::changed(*channel))
+        }
+        Command::Remove { channel } => {
+            existing(*channel)?;
+            draft.emit(Event::Removed { channel: *channel }.into());
+            alert::channel_changed(draft, *channel);
+            Ok(Reply::removed(*channel))
+        }
+    }
+}
+
+fn invalid(field: &str, fault: FieldFault) -> Rejection {
+    Rejection::InvalidField { field: field.into(), fault }
+}
+
+fn configured(
+    state: &State,
+    medium: Medium,
+    current: Option<&Channel>,
+    change: &Change,
+) -> Result<Box<Configuration>, Rejection> {
+    let current_name = current.map(|channel| &channel.name);
+    let name = change.name.as_deref().or(current_name.map(Name::as_str)).unwrap_or_default();
+    let name = Name::parse_at(state.level(), "name", name, current_name)?;
+    if let Some(holder) = state.channels().holder(state.level(), &name, current.map(|channel| channel.id), |key| key) {
+        return Err(Rejection::NameTaken { name: name.to_string(), holder: holder.id.into() });
+    }
+    let endpoint = Endpoint::changed(medium, current.map(|channel| &channel.endpoint), change)?;
+    let recipients = match medium {
+        Medium::Mail => current.map(|channel| channel.recipients.clone()).unwrap_or_default().changed(state, change)?,
+        Medium::Webhook => Recipients::default(),
+    };
+    let enabled = change.enabled.unwrap_or(current.is_none_or(|channel| channel.enabled));
+    Ok(Box::new(Configuration { name, endpoint, recipients, enabled }))
+}
+
+/// Whether the alert about a failing channel should fire.
+pub(crate) fn alert_status(state: &State, channel: ChannelId) -> AlertStatus {
+    if state.channels().get(channel).is_some_and(|channel| channel.is_failing()) {
+        AlertStatus::Fires { reason: Reason::DeliveryFailed, extent: Extent::Whole, inhibited_by: None }
+    } else {
+        AlertStatus::Inactive
+    }
+}
+
+pub(crate) fn evolve(state: &mut State, event: &Event, stamp: Stamp) {
+    match event {
+        Event::Created { channel, configuration } => {
+            advance_past(&mut state.header.next.channel, channel.0);
+            let Configuration { name, endpoint, recipients, enabled } = Configuration::clone(configuration);
+            state.tables.channels.put(Channel {
+                id: *channel,
+                name,
+                endpoint,
+                recipients,
+                enabled,
+                active_since: stamp.at,
+                failure: None,
+                notified: BTreeMap::new(),
+                created: stamp,
+                changed: stamp,
+            });
+        }
+        Event::Edited { channel, configuration } => edit(state, *channel, configuration, stamp),
+        Event::Removed { channel } => {
+            state.tables.channels.remove(*channel);
+            notification::channel_removed(state, *channel);
+        }
+    }
+}
+
+fn edit(state: &mut State, id: ChannelId, configuration: &Configuration, stamp: Stamp) {
+    let Some(before) = state.channels().get(id) else { return };
+    let (has_failed, has_other_recipients) = (before.failure.is_some(), before.recipients != configuration.recipients);
+    state.tables.channels.change(id, |channel| {
+        let Configuration { name, endpoint, recipients, enabled } = configuration.clone();
+        if !channel.enabled || has_other_recipients {
+            channel.active_since = stamp.at;
+        }
+        // The edit may have repaired the channel, so the backoff ends.
+        channel.failure = channel.failure.take().filter(|_| enabled).map(|failure| Failure { retry_at: stamp.at, ..failure });
+        (channel.name, channel.endpoint, channel.recipients, channel.enabled) = (name, endpoint, recipients, enabled);
+        channel.changed = stamp;
+    });
+    if has_failed {
+        notification::repeat_refused(state, id);
+    }
+    if has_other_recipients {
+        notification::readdress_pending(state, id, &configuration.recipients);
+    }
+}
+
+impl NounCommand for Command {
+    fn subject(&self) -> Option<ObjectRef> {
+        match self {
+            Self::Create { .. } => None,
+            Self::Edit { channel, .. } | Self::Remove { channel } => Some((*channel).into()),
+        }
+    }
+
+    fn required(&self, _: &State, _: Actor) -> Required {
+        Required::permission(Permission::ClusterNotificationEdit, Place::FLEET)
+    }
+
+    fn level(&self) -> Level {
+        Level::FIFTH
+    }
+}
+
+impl NounEvent for Event {
+    event_kinds! {
+        Created => "channel.created",
+        Edited => "channel.edited",
+        Removed => "channel.removed",
+    }
+
+    fn subject(&self) -> ObjectRef {
+        match self {
+            Self::Created { channel, .. } | Self::Edited { channel, .. } | Self::Removed { channel } => (*channel).into(),
+        }
+    }
+}
+
+impl fmt::Display for Command {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::Create { values, .. } => write!(f, "create channel “{}”", values.name.as_deref().unwrap_or_default()),
+            Self::Edit { channel, .. } => write!(f, "edit {channel}"),
+            Self::Remove { channel } => write!(f, "remove {channel}"),
+        }
+    }
+}
+
+impl fmt::Display for Event {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let (channel, verb, configuration) = match self {
+            Self::Created { channel, configuration } => (channel, "created", configuration),
+            Self::Edited { channel, configuration } => (channel, "edited", configuration),
+            Self::Removed { channel } => return write!(f, "{channel} removed"),
+        };
+        let disabled = if configuration.enabled { "" } else { ", disabled" };
+        write!(f, "{channel} “{}” {verb}, {}{disabled}", configuration.name, configuration.endpoint)
+    }
+}

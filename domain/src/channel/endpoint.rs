@@ -1,0 +1,265 @@
+//! Where a channel sends its messages, and how it authenticates.
+
+use std::{fmt, net::IpAddr};
+
+use serde::{Deserialize, Serialize};
+
+use super::{Change, invalid, recipients::parse_mailbox};
+use crate::{
+    rejection::{FieldFault, Rejection},
+    text::{Address, Email},
+};
+
+const URL_BYTES_MAX: usize = 2_000;
+const USER_CHARACTERS_MAX: u32 = 256;
+const CERTIFICATE_CHARACTERS_MAX: u32 = 16_384;
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum Medium {
+    Mail,
+    Webhook,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case", deny_unknown_fields)]
+pub enum Endpoint {
+    Mail {
+        /// A host name or an IP address, without brackets.
+        host: String,
+        port: u16,
+        security: Security,
+        /// Present if and only if the password is.
+        user: Option<String>,
+        sealed_password: Option<SealedSecret>,
+        from: Email,
+        /// The certificates to trust besides those of the system, in PEM format.
+        ca_certificate: Option<String>,
+    },
+    Webhook {
+        url: SealedUrl,
+        /// The key that signs the requests.
+        sealed_secret: SealedSecret,
+        /// The certificates to trust besides those of the system, in PEM format.
+        ca_certificate: Option<String>,
+    },
+}
+
+/// The encryption of the connection to a mail server.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum Security {
+    /// The connection is upgraded with `STARTTLS`, or fails.
+    StartTls,
+    /// TLS from the start.
+    Tls,
+    None,
+}
+
+impl Security {
+    pub const fn default_port(self) -> u16 {
+        match self {
+            Self::StartTls => 587,
+            Self::Tls => 465,
+            Self::None => 25,
+        }
+    }
+}
+
+/// A secret that is sealed with the cluster key, for the purpose [`super::SEALED_SECRET`].
+#[derive(Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(transparent)]
+pub struct SealedSecret(#[serde(with = "serde_bytes")] pub Vec<u8>);
+
+impl fmt::Debug for SealedSecret {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str("SealedSecret(…)")
+    }
+}
+
+/// The URL of a webhook. Only its origin is stored in plain text, because its path and query can contain a secret.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct SealedUrl {
+    /// The scheme, host and port.
+    pub origin: String,
+    /// The whole URL. The API has validated it.
+    pub sealed: SealedSecret,
+}
+
+/// An `http` or `https` URL in printable ASCII, without user and fragment. Its path and query can contain a secret.
+#[derive(Clone, PartialEq, Eq)]
+pub struct Url(String);
+
+impl Url {
+    /// Parses the URL in `field` of a request.
+    pub fn parse(field: &'static str, text: &str) -> Result<Self, Rejection> {
+        let error = || invalid(field, FieldFault::InvalidUrl);
+        let (scheme, rest) = text.trim().split_once("://").ok_or_else(error)?;
+        let scheme = scheme.to_ascii_lowercase();
+        let authority = rest.split(['/', '?']).next().unwrap_or_default();
+        let is_valid = matches!(scheme.as_str(), "http" | "https")
+            && text.len() <= URL_BYTES_MAX
+            && rest.bytes().all(|byte| byte.is_ascii_graphic() && !b"#\"<>\\`".contains(&byte))
+            && (Address::parse(field, authority).is_ok() || Address::parse(field, &format!("{authority}:1")).is_ok());
+        if is_valid { Ok(Self(format!("{scheme}://{rest}"))) } else { Err(error()) }
+    }
+
+    pub fn as_str(&self) -> &str {
+        &self.0
+    }
+
+    /// The scheme, host and port.
+    pub fn origin(&self) -> &str {
+        let start = self.0.find("://").map_or(0, |at| at + "://".len());
+        self.0[start..].find(['/', '?']).map_or(self.as_str(), |end| &self.0[..start + end])
+    }
+}
+
+impl fmt::Debug for Url {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "Url({}…)", self.origin())
+    }
+}
+
+impl Endpoint {
+    pub const fn medium(&self) -> Medium {
+        match self {
+            Self::Mail { .. } => Medium::Mail,
+            Self::Webhook { .. } => Medium::Webhook,
+        }
+    }
+
+    pub(super) fn redact(&mut self) {
+        match self {
+            Self::Mail { sealed_password, .. } => *sealed_password = None,
+            Self::Webhook { url, sealed_secret, .. } => {
+                url.sealed = SealedSecret::default();
+                *sealed_secret = SealedSecret::default();
+            }
+        }
+    }
+
+    /// Applies a change. A stored secret is kept only while its receiver stays the same.
+    pub(super) fn changed(medium: Medium, current: Option<&Self>, change: &Change) -> Result<Self, Rejection> {
+        let fields = [
+            ("host", Medium::Mail, change.host.is_some()),
+            ("port", Medium::Mail, change.port.is_some()),
+            ("security", Medium::Mail, change.security.is_some()),
+            ("user", Medium::Mail, change.user.is_some()),
+            ("password", Medium::Mail, change.sealed_password.is_some()),
+            ("from", Medium::Mail, change.from.is_some()),
+            ("roles", Medium::Mail, change.roles.is_some()),
+            ("addresses", Medium::Mail, change.addresses.is_some()),
+            ("url", Medium::Webhook, change.url.is_some()),
+            ("secret", Medium::Webhook, change.sealed_secret.is_some()),
+        ];
+        if let Some((field, ..)) = fields.into_iter().find(|(_, owner, is_given)| *is_given && *owner != medium) {
+            return Err(invalid(field, FieldFault::NotApplicable));
+        }
+        let ca_certificate = match (change.ca_certificate.as_deref(), current) {
+            (Some(""), _) | (None, None) => None,
+            (Some(pem), _) => Some(limited("ca_certificate", pem, CERTIFICATE_CHARACTERS_MAX)?),
+            (None, Some(Self::Mail { ca_certificate, .. } | Self::Webhook { ca_certificate, .. })) => ca_certificate.clone(),
+        };
+        match medium {
+            Medium::Mail => mail(current, change, ca_certificate),
+            Medium::Webhook => webhook(current, change, ca_certificate),
+        }
+    }
+}
+
+fn mail(current: Option<&Endpoint>, change: &Change, ca_certificate: Option<String>) -> Result<Endpoint, Rejection> {
+    let (old_host, old_port, old_security, old_user, old_password, old_from, old_certificate) = match current {
+        Some(Endpoint::Mail { host, port, security, user, sealed_password, from, ca_certificate }) => (
+            host.as_str(),
+            Some(*port),
+            *security,
+            user.as_deref(),
+            sealed_password.as_ref(),
+            from.as_str(),
+            ca_certificate.as_ref(),
+        ),
+        _ => ("", None, Security::StartTls, None, None, "", None),
+    };
+    let host = parse_host(change.host.as_deref().unwrap_or(old_host))?;
+    let security = change.security.unwrap_or(old_security);
+    // A default port follows the encryption.
+    let port = change.port.or(old_port.filter(|port| *port != old_security.default_port())).unwrap_or(security.default_port());
+    if port == 0 {
+        return Err(invalid("port", FieldFault::OutOfRange { min: 1, max: u16::MAX.into() }));
+    }
+    let from = parse_mailbox("from", change.from.as_deref().unwrap_or(old_from))?;
+    let user = change.user.as_deref().or(old_user).map(str::trim).filter(|user| !user.is_empty());
+    if user.is_some_and(|user| user.contains(char::is_control)) {
+        return Err(invalid("user", FieldFault::ControlCharacter));
+    }
+    let is_same_receiver = (host.as_str(), Some(port), security, user, ca_certificate.as_ref())
+        == (old_host, old_port, old_security, old_user, old_certificate);
+    let sealed_password = match (user, &change.sealed_password) {
+        (None, None) => None,
+        (None, Some(_)) => return Err(invalid("user", FieldFault::Empty)),
+        (Some(_), _) if security == Security::None && !is_loopback(&host) => {
+            return Err(invalid("security", FieldFault::Unencrypted));
+        }
+        (Some(_), given) => Some(secret("password", given.as_ref(), old_password, is_same_receiver)?),
+    };
+    let user = user.map(|user| limited("user", user, USER_CHARACTERS_MAX)).transpose()?;
+    Ok(Endpoint::Mail { host, port, security, user, sealed_password, from, ca_certificate })
+}
+
+fn webhook(current: Option<&Endpoint>, change: &Change, ca_certificate: Option<String>) -> Result<Endpoint, Rejection> {
+    let (old_url, old_secret, old_certificate) = match current {
+        Some(Endpoint::Webhook { url, sealed_secret, ca_certificate }) => {
+            (Some(url), Some(sealed_secret), ca_certificate.as_ref())
+        }
+        _ => (None, None, None),
+    };
+    // Sealed URLs cannot be compared, so each given URL counts as another receiver.
+    let is_same_receiver = change.url.is_none() && ca_certificate.as_ref() == old_certificate;
+    let url = secret("url", change.url.as_ref(), old_url, is_same_receiver)?;
+    let sealed_secret = secret("secret", change.sealed_secret.as_ref(), old_secret, is_same_receiver)?;
+    Ok(Endpoint::Webhook { url, sealed_secret, ca_certificate })
+}
+
+fn secret<T: Clone>(field: &str, given: Option<&T>, stored: Option<&T>, is_same_receiver: bool) -> Result<T, Rejection> {
+    match (given, stored) {
+        (Some(given), _) => Ok(given.clone()),
+        (None, Some(stored)) if is_same_receiver => Ok(stored.clone()),
+        (None, Some(_)) => Err(invalid(field, FieldFault::SecretRequired)),
+        (None, None) => Err(invalid(field, FieldFault::Empty)),
+    }
+}
+
+fn limited(field: &str, text: &str, characters_max: u32) -> Result<String, Rejection> {
+    match text.chars().nth(characters_max as usize) {
+        Some(_) => Err(invalid(field, FieldFault::TooLong { characters_max })),
+        None => Ok(text.to_owned()),
+    }
+}
+
+fn parse_host(text: &str) -> Result<String, Rejection> {
+    let text = text.trim();
+    let host = text.strip_prefix('[').and_then(|rest| rest.strip_suffix(']')).unwrap_or(text);
+    let is_name = !host.starts_with('[') && Address::parse("host", &format!("{host}:1")).is_ok();
+    if is_name || host.parse::<IpAddr>().is_ok() {
+        Ok(host.to_ascii_lowercase())
+    } else {
+        Err(invalid("host", FieldFault::InvalidHost))
+    }
+}
+
+fn is_loopback(host: &str) -> bool {
+    host == "localhost" || host.parse::<IpAddr>().is_ok_and(|address| address.is_loopback())
+}
+
+/// Shows no secret.
+impl fmt::Display for Endpoint {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::Mail { host, port, .. } if host.contains(':') => write!(f, "mail server [{host}]:{port}"),
+            Self::Mail { host, port, .. } => write!(f, "mail server {host}:{port}"),
+            Self::Webhook { url, .. } => write!(f, "webhook {}", url.origin),
+        }
+    }
+}

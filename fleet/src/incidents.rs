@@ -1,0 +1,32 @@
+//! Reports of incidents that this node has noticed. Each raises an alert.
+
+use std::time::Duration;
+
+use bursar_domain::{Actor, Command, ObjectRef, RequestId, Submission, authority_node, would_change};
+use bursar_raft::{Node, internal_submission};
+use tokio::time::Instant;
+
+/// An incident may not be noticed again, so its report must outlast an election.
+const REPORT_TIMEOUT: Duration = Duration::from_secs(60);
+
+/// Raises the alert for damaged data that this node has found, unless it fires already. `detail` says what is damaged.
+pub async fn report_corruption(node: &Node, detail: String) {
+    let command = authority_node::Command::ReportCorruption { node: node.id(), detail };
+    report(node, "corruption", node.id().into(), command.into()).await;
+}
+
+/// Submits the report of an incident. `name` keeps its request id apart from those of other reports about the same subject.
+pub(crate) async fn report(node: &Node, name: &'static str, subject: ObjectRef, command: Command) {
+    let (state, actor) = (node.latest(), Actor::AuthorityNode(node.id()));
+    // While the alert fires, further reports do not even enter the log.
+    if !would_change(&state, actor, &command) {
+        return;
+    }
+    tracing::warn!(incident = name, %subject, "incident found, raising its alert");
+    let planned = internal_submission(actor, state.revision(), subject, command);
+    let request = RequestId::minted(&format!("{name}.{}", planned.request.as_str())).expect("the prefix is visible ASCII");
+    let submission = Submission { request, planned_on: None, ..planned };
+    if let Err(error) = node.submit(submission, Instant::now() + REPORT_TIMEOUT).await {
+        tracing::warn!(incident = name, %subject, %error, "cannot raise the alert for an incident");
+    }
+}
