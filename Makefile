@@ -40,6 +40,7 @@ unit: setup ## Test the crates, with storage and consensus on both engines
 	scripts/test-programs crates
 
 process: setup ## Test the program with real processes
+	scripts/setup contract >/dev/null
 	scripts/test-programs processes
 
 contract: setup ## Validate the OpenAPI document, and test nodes against it with a generated client and generated requests
@@ -67,8 +68,9 @@ simulate: setup ## Test the simulator, then simulate one fleet per seed (SEEDS=0
 released: setup ## Build the first release, and upgrade a running fleet of it to this version
 	scripts/test-released
 
-soak: setup ## Measure memory and disk under 30 minutes of load, and a restart with a million records (SOAK_* set the sizes)
-	ulimit -n "$$(ulimit -Hn)" && cargo test --release --locked -p bursar --test processes -- --ignored --nocapture --test-threads 1 soak::
+soak: build ## Measure memory and disk under 30 minutes of load, and a restart with a million records (SOAK_* set the sizes)
+	ulimit -n "$$(ulimit -Hn)" && SOAK_PROGRAM=$${CARGO_TARGET_DIR:-target}/release/bursar \
+	    cargo test --locked -p bursar --test processes -- --ignored --nocapture --test-threads 1 soak::
 
 bench: setup ## Benchmark the program against etcd and update docs/benchmarks.md
 	scripts/bench

@@ -8,6 +8,7 @@ use bursar_net::{
     Blocking, DetachedThreads, DiskFiles, DiskVolumes, Entropy, Files, HashCost, Network, SystemClock, SystemEntropy, TcpNetwork,
     ThreadBlocking, TlsTransport, Transport, Volumes, WallClock,
 };
+use bursar_notify::{NetworkSender, Sender};
 use bursar_storage::engine::Engines;
 
 use crate::program;
@@ -30,6 +31,8 @@ pub struct World {
     pub network: Arc<dyn Network>,
     /// Encrypts connections and authenticates peers.
     pub transport: Arc<dyn Transport>,
+    /// Sends notifications to mail servers and webhook receivers.
+    pub sender: Arc<dyn Sender>,
     /// Runs blocking work that always returns: stores, and files of data directories.
     pub blocking: Arc<dyn Blocking>,
     /// Access to data directories.
@@ -68,7 +71,8 @@ impl World {
             clock: clock.clone(),
             entropy: Arc::new(SystemEntropy::new()),
             network: Arc::new(TcpNetwork),
-            transport: Arc::new(TlsTransport::new(clock)),
+            transport: Arc::new(TlsTransport::new(clock.clone())),
+            sender: Arc::new(NetworkSender { network: Arc::new(TcpNetwork), clock, blocking: Arc::new(ThreadBlocking) }),
             blocking: Arc::new(ThreadBlocking),
             files: Arc::new(DiskFiles),
             engines,

@@ -10,12 +10,13 @@ use std::{
 use serde_json::Value;
 
 /// Each crate of the workspace with the workspace crates on which it may depend.
-const ALLOWED_DEPENDENCIES: [(&str, &[&str]); 18] = [
+const ALLOWED_DEPENDENCIES: [(&str, &[&str]); 19] = [
     ("bursar-domain", &[]),
     ("bursar-net", &[]),
     ("bursar-releases", &["bursar-domain"]),
     ("bursar-protocol", &["bursar-domain", "bursar-net"]),
     ("bursar-backup", &["bursar-domain", "bursar-net"]),
+    ("bursar-notify", &["bursar-domain", "bursar-net"]),
     ("bursar-artifacts", &["bursar-domain", "bursar-net", "bursar-protocol"]),
     ("bursar-installer", &["bursar-domain", "bursar-net", "bursar-protocol", "bursar-artifacts", "bursar-releases"]),
     ("bursar-storage", &["bursar-domain", "bursar-net"]),
@@ -30,6 +31,7 @@ const ALLOWED_DEPENDENCIES: [(&str, &[&str]); 18] = [
             "bursar-net",
             "bursar-protocol",
             "bursar-backup",
+            "bursar-notify",
             "bursar-storage",
             "bursar-raft",
             "bursar-releases",
@@ -47,6 +49,7 @@ const ALLOWED_DEPENDENCIES: [(&str, &[&str]); 18] = [
             "bursar-protocol",
             "bursar-artifacts",
             "bursar-backup",
+            "bursar-notify",
             "bursar-installer",
             "bursar-storage",
             "bursar-raft",
@@ -66,6 +69,7 @@ const ALLOWED_DEPENDENCIES: [(&str, &[&str]); 18] = [
             "bursar-net",
             "bursar-artifacts",
             "bursar-backup",
+            "bursar-notify",
             "bursar-installer",
             "bursar-storage",
             "bursar-raft",
@@ -77,8 +81,9 @@ const ALLOWED_DEPENDENCIES: [(&str, &[&str]); 18] = [
 ];
 
 /// Libraries on which only one crate may depend.
-const EXCLUSIVE_LIBRARIES: [(&str, &str); 9] = [
+const EXCLUSIVE_LIBRARIES: [(&str, &str); 10] = [
     ("age", "bursar-backup"),
+    ("lettre", "bursar-notify"),
     ("openraft", "bursar-raft"),
     ("rocksdb", "bursar-storage"),
     ("axum", "bursar-api"),
@@ -178,6 +183,7 @@ fn tasks_are_started_only_by_the_tasks_module() {
         "protocol/src",
         "artifacts/src",
         "installer/src",
+        "notify/src",
         "storage/src",
         "raft/src",
         "fleet/src",

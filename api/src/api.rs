@@ -9,6 +9,7 @@ use std::{
 use axum::http::HeaderMap;
 use bursar_domain::{Cursor, Permission, Place, Rejection, Revision, State, Timestamp, server::ProgramFacts};
 use bursar_net::{Blocking, ClusterKey, Entropy, PasswordHasher, Shutdown, WallClock};
+use bursar_notify::Sender;
 use bursar_wire::{
     FieldError,
     header::{TIMEOUT_MS, TIMEOUT_MS_FORMER},
@@ -24,6 +25,7 @@ use tokio::{
 use crate::{
     authentication::{Caller, TokenRefresh},
     authority::{Authority, Consistency},
+    channel_tests::CHANNEL_TESTS_MAX,
     config::Config,
     events::RecentEvents,
     failure::Failure,
@@ -50,6 +52,8 @@ pub struct Api {
     pub fleet: Arc<dyn Fleet>,
     pub release_files: Arc<dyn ReleaseFiles>,
     pub diagnostics: Arc<dyn Diagnostics>,
+    /// Sends test messages.
+    pub sender: Arc<dyn Sender>,
     /// The running program.
     pub program: ProgramFacts,
     pub clock: Arc<dyn WallClock>,
@@ -86,6 +90,8 @@ pub(crate) struct Shared {
     pub(crate) unauthenticated_permits: Semaphore,
     /// Permits for requests of devices.
     pub(crate) device_permits: Semaphore,
+    /// Permits for test messages of channels.
+    pub(crate) channel_tests: Semaphore,
     /// Open event streams.
     pub(crate) streams: Arc<Quota>,
     pub(crate) recent_events: RecentEvents,
@@ -124,6 +130,7 @@ impl Service {
             permits: Semaphore::new(api.config.requests_max),
             unauthenticated_permits: Semaphore::new(api.config.unauthenticated_requests_max),
             device_permits: Semaphore::new(api.config.device_requests_max),
+            channel_tests: Semaphore::new(CHANNEL_TESTS_MAX),
             streams: Quota::new(QuotaLimits {
                 node: api.config.streams_max,
                 caller: api.config.streams_per_caller_max,

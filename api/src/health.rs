@@ -172,6 +172,7 @@ impl Service {
         ] {
             page.single(name, "counter", help, count);
         }
+        metrics::write_alerts(page, &state);
         write_counters(page, &self.authority.counters());
         write_fleet_counters(page, &self.fleet.counters());
         page.family("bursar_raft_peer_lag_entries", "gauge", "Replication lag of a peer in log entries.");

@@ -13,6 +13,7 @@ mod api;
 mod authentication;
 mod authority;
 mod buffers;
+mod channel_tests;
 mod config;
 mod etag;
 mod events;
@@ -51,6 +52,7 @@ pub use authority::{
     Applied, Authority, BelowFloor, Consistency, JournalError, NodeStatus, PeerStatus, RaftRole, ReadError, RequestOutcome,
     StateAtError, SubmitError, TransferError, Unavailability,
 };
+pub use channel_tests::CHANNEL_TESTS_MAX;
 pub use config::{Config, PASSWORD_HASHES_MAX, ServeLimits};
 pub use fleet::Fleet;
 pub use health::RemoteAddress;

@@ -22,6 +22,8 @@ use crate::{
 /// The filter, sort order and page of a list request.
 pub(crate) struct Selection<R: Resource> {
     filter: Option<(&'static Field<R>, Filter)>,
+    /// Whether the request has no filter.
+    is_overview: bool,
     sort: Sort,
     limit: usize,
     page_token: Option<String>,
@@ -62,19 +64,22 @@ struct SortKey {
 }
 
 impl<R: Resource> Selection<R> {
-    pub(crate) fn of(query: ListQuery) -> Result<Self, Failure> {
+    pub(crate) fn of(mut query: ListQuery) -> Result<Self, Failure> {
+        let is_overview = query.filter.is_none();
+        query.filter = query.filter.take().or(R::DEFAULT_FILTER.map(str::to_owned));
         let sort = query.sort().map(Sort::parse::<R>).transpose()?.unwrap_or_default();
         let filter = query.filter.as_deref().map(parse_condition).transpose().map_err(Failure::malformed_part)?;
         let limit = query.limit().map_err(Failure::malformed_part)?;
         let binding = format!("{sort} {}", query.filter.unwrap_or_default());
-        Ok(Self { filter, sort, limit, page_token: query.page_token, binding })
+        Ok(Self { filter, is_overview, sort, limit, page_token: query.page_token, binding })
     }
 
     /// The requested page of the visible objects, each converted by `show`.
     pub(crate) fn page<S>(&self, view: &View, show: impl Fn(&R) -> S) -> Result<Page<S>, Failure> {
         let after = self.page_token.as_deref().map(|token| self.parse_token(token, view)).transpose()?;
         let visible = view.visible();
-        let mut matching = self.ordered(R::table(view), after).filter(|row| self.matches(row) && visible.includes::<R>(row));
+        let mut matching =
+            self.ordered(R::table(view), after).filter(|row| self.matches(view, row) && visible.includes::<R>(row));
         let rows: Vec<_> = matching.by_ref().take(self.limit).collect();
         let has_more = matching.next().is_some();
         let next_page_token = rows.last().filter(|_| has_more).map(|last| self.token(view.epoch(), &self.sort_key(last)));
@@ -82,10 +87,10 @@ impl<R: Resource> Selection<R> {
         Ok(Page { items, next_page_token, revision: view.cursor().to_string() })
     }
 
-    fn matches(&self, row: &R) -> bool {
+    fn matches(&self, state: &State, row: &R) -> bool {
         let includes_removed = self.filter.as_ref().is_some_and(|(field, _)| field.name == PRESENT);
         let meets_filter = self.filter.as_ref().is_none_or(|(field, filter)| filter.matches(&(field.value)(row)));
-        meets_filter && (includes_removed || row.is_current())
+        meets_filter && (includes_removed || row.is_current()) && (!self.is_overview || row.is_in_overview(state))
     }
 
     fn ordered<'t>(&self, table: &'t Table<R>, after: Option<SortKey>) -> Box<dyn Iterator<Item = &'t Arc<R>> + 't> {

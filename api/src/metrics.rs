@@ -1,12 +1,17 @@
 //! Metrics of the API in the Prometheus text format.
 
 use std::{
+    collections::BTreeMap,
     fmt::{Display, Write},
     sync::atomic::{AtomicU64, Ordering::Relaxed},
     time::Duration,
 };
 
 use axum::http::{Method, StatusCode};
+use bursar_domain::{
+    State,
+    alert::{Alert, Kind, Severity},
+};
 
 pub(crate) const CONTENT_TYPE: &str = "text/plain; version=0.0.4; charset=utf-8";
 
@@ -89,6 +94,34 @@ impl Histogram {
         page.sample("bursar_http_request_seconds_bucket", &[("kind", kind), ("le", "+Inf")], count);
         page.sample("bursar_http_request_seconds_sum", &[("kind", kind)], seconds(self.sum_us.load(Relaxed)));
         page.sample("bursar_http_request_seconds_count", &[("kind", kind)], count);
+    }
+}
+
+/// Writes the numbers of alerts.
+pub(crate) fn write_alerts(page: &mut Page, state: &State) {
+    write_alert_counts(page, state, "bursar_alerts_firing", "Firing alerts, by kind and severity.", Alert::is_firing);
+    write_alert_counts(
+        page,
+        state,
+        "bursar_alerts_needing_attention",
+        "Firing alerts that are neither acknowledged nor covered, by kind and severity.",
+        |alert| alert.is_firing() && alert.acknowledgement.is_none() && alert.inhibited_by.is_none(),
+    );
+}
+
+/// Writes zeros too, so that a series ends only when the node is down.
+fn write_alert_counts(page: &mut Page, state: &State, name: &str, help: &str, is_counted: fn(&Alert) -> bool) {
+    let mut counts: BTreeMap<(Kind, Severity), u64> = BTreeMap::new();
+    // Only open alerts have a key.
+    for alert in state.alerts().range(..).filter(|alert| is_counted(alert)) {
+        *counts.entry((alert.kind, alert.severity)).or_default() += 1;
+    }
+    page.family(name, "gauge", help);
+    for kind in Kind::ALL {
+        for severity in [Severity::Warning, Severity::Critical] {
+            let count = counts.get(&(*kind, severity)).copied().unwrap_or_default();
+            page.sample(name, &[("kind", kind.code()), ("severity", &severity.to_string())], count);
+        }
     }
 }
 

@@ -73,7 +73,7 @@ impl Service {
         &self,
         call: Call,
         command: Command,
-        show: impl FnOnce(&State) -> Result<Representation, Failure>,
+        show: impl FnOnce(&Arc<State>) -> Result<Representation, Failure>,
     ) -> HandlerResult {
         self.change_with_response(call, command, |state| Ok(response::updated(state, show(state)?))).await
     }
@@ -83,7 +83,7 @@ impl Service {
         &self,
         call: Call,
         command: Command,
-        respond: impl FnOnce(&State) -> HandlerResult,
+        respond: impl FnOnce(&Arc<State>) -> HandlerResult,
     ) -> HandlerResult {
         let MutationResult { outcome, source, state } = self.submit_or_dry_run(call, command).await?;
         match (outcome, source) {

@@ -3,9 +3,11 @@
 //! Each kind has a file in `nouns/` that implements [`Resource`], and a line in the registry below. The cluster is not in the
 //! registry, because it has no table: [`path`] and [`show`] handle it separately.
 
+mod alert_settings;
 mod alerts;
 mod backups;
 mod certificates;
+mod channels;
 mod cluster;
 mod destinations;
 mod device_groups;
@@ -13,6 +15,7 @@ pub(crate) mod devices;
 mod license;
 mod node_disks;
 mod operations;
+mod outbox;
 mod release_keys;
 pub(crate) mod releases;
 mod retention;
@@ -41,10 +44,10 @@ macro_rules! nouns {
     ($($module:ident::$kind:ident,)*) => {
         const NOUNS: &[Noun] = &[$(Noun::of::<bursar_domain::$module::$kind>(),)*];
 
-        /// The kind of an object, or `None` for the cluster.
+        /// The kind of an object, or `None` for the cluster and its settings.
         fn noun(object: ObjectRef) -> Option<Noun> {
             match object {
-                ObjectRef::Cluster => None,
+                ObjectRef::Cluster | ObjectRef::AlertSettings(_) => None,
                 $(ObjectRef::$kind(_) => Some(Noun::of::<bursar_domain::$module::$kind>()),)*
             }
         }
@@ -68,6 +71,8 @@ nouns! {
     upgrade::Upgrade,
     device_group::DeviceGroup,
     device::Device,
+    channel::Channel,
+    notification::Notification,
 }
 
 /// A registered object kind: its implementation of [`Resource`].
@@ -110,7 +115,11 @@ fn is_row_visible<R: Resource>(visible: &Visible<'_>, number: u64) -> bool {
 /// The routes of the cluster and of all object kinds that need a token.
 pub(crate) fn routes() -> OpenApiRouter<Service> {
     let of_cluster = [cluster::routes(), backups::routes(), certificates::routes(), license::routes(), retention::routes()];
-    of_cluster.into_iter().chain(NOUNS.iter().map(|noun| (noun.routes)())).fold(OpenApiRouter::new(), OpenApiRouter::merge)
+    of_cluster
+        .into_iter()
+        .chain([alert_settings::routes()])
+        .chain(NOUNS.iter().map(|noun| (noun.routes)()))
+        .fold(OpenApiRouter::new(), OpenApiRouter::merge)
 }
 
 pub(crate) fn path(object: ObjectRef) -> String {

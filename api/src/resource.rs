@@ -65,6 +65,14 @@ pub(crate) trait Resource: Row<Id: Into<ObjectRef> + From<u64>> + 'static {
         true
     }
 
+    /// The filter of a list whose request has none.
+    const DEFAULT_FILTER: Option<&'static str> = None;
+
+    /// Whether a list whose request has no filter includes the object.
+    fn is_in_overview(&self, _: &State) -> bool {
+        true
+    }
+
     /// The id of the object that a path names.
     fn id_in_path(name: &str, _: &State) -> Option<Self::Id> {
         name.parse::<u64>().ok().map(Self::Id::from)
@@ -228,12 +236,6 @@ impl<Q: DeserializeOwned> FromRequestParts<Service> for ReadRequest<Q> {
 }
 
 impl ReadRequest<ListQuery> {
-    /// Sets a filter if the request has none.
-    pub(crate) fn filtered_by_default(mut self, filter: &str) -> Self {
-        self.query.filter.get_or_insert_with(|| filter.to_owned());
-        self
-    }
-
     /// Responds with the requested page.
     pub(crate) async fn list<R: Resource>(self) -> HandlerResult {
         self.list_as(|view: &View, row: &R| row.show(view)).await

@@ -14,7 +14,7 @@ use utoipa_axum::router::OpenApiRouter;
 use crate::{
     api::{Api, Service},
     authentication::{admit_device, admit_unauthenticated, guard},
-    events,
+    channel_tests, events,
     failure::Failure,
     health, nouns, openapi,
     parsing::abridged,
@@ -70,6 +70,7 @@ pub(crate) struct Routes {
 
 pub(crate) fn documented() -> Routes {
     let guarded = nouns::routes().merge(nouns::status::routes()).merge(events::routes()).merge(support_bundle::routes());
+    let guarded = guarded.merge(channel_tests::routes());
     let open = OpenApiRouter::new()
         .merge(nouns::tokens::open_routes())
         .merge(nouns::status::open_routes())

@@ -79,7 +79,11 @@ impl Attempt {
         let targets = match command {
             Command::Server(server::Command::Add { destination, .. }) => vec![(*destination).into()],
             Command::StorePoint(store_point::Command::Create { server, .. }) => vec![(*server).into()],
-            Command::Alert(alert::Command::Acknowledge { alerts, .. }) => alerts.iter().map(|alert| (*alert).into()).collect(),
+            Command::Alert(
+                alert::Command::Acknowledge { alerts, .. }
+                | alert::Command::Mute { alerts, .. }
+                | alert::Command::Unmute { alerts },
+            ) => alerts.iter().map(|alert| (*alert).into()).collect(),
             command => command.subject().into_iter().collect(),
         };
         Self { actor, targets }

@@ -15,6 +15,11 @@ pub(crate) fn accepted_forms(pointer: &str) -> Option<&'static str> {
         "/expires_at" | "/expires_in_seconds" => Some("It must expire in the future, and not later than the token in use."),
         "/max_age_seconds" => Some("--max-age accepts 1 second to 100 years, as in 90d."),
         "/max_bytes" => Some("--max-size accepts 1 MiB to 1 PiB, as in 10GiB."),
+        "/delay_ms" => Some("--delay accepts 0 to 30 days, as in 60s."),
+        "/reminder_ms" => Some("--reminder accepts 1 minute to 30 days, as in 4h, or 0 for never."),
+        "/threshold_ms" => {
+            Some("--threshold accepts 1 second to 30 days, for the kinds that `bursar alert settings` shows with one.")
+        }
         _ => None,
     }
 }
@@ -45,6 +50,13 @@ fn flag(pointer: &str) -> String {
         "/max_bytes" => "--max-size".into(),
         "/quota_bytes" => "--quota".into(),
         "/ids" => "the list of alerts".into(),
+        "/delay_ms" | "/reminder_ms" | "/threshold_ms" => format!("--{}", pointer[1..].trim_end_matches("_ms")),
+        "/addresses" => "--to".into(),
+        "/roles" => "--role".into(),
+        "/url" => "--webhook-url".into(),
+        "/secret" => "the secret".into(),
+        "/ca_certificate" => "--server-ca-file".into(),
+        "/channels" => "the list of channels".into(),
         "/grants" => "--grant".into(),
         "/password" | "/new_password" => "the password".into(),
         "/permissions" => "--allow or --deny".into(),

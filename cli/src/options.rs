@@ -205,7 +205,7 @@ fn parse_etag(text: &str) -> Result<String, String> {
 /// Options of lists.
 #[derive(Args, Clone, Debug, Default)]
 pub struct ListOptions {
-    /// Filter the list: field=value, or field~value for substrings; objects are given by ID or name, as in server=store-1
+    /// Filter the list: field=value, or field~value for substrings; objects are given by ID or name
     #[arg(long, value_name = "CONDITION")]
     pub filter: Option<String>,
     /// Sort field; -field sorts in descending order

@@ -508,7 +508,7 @@ async fn unacknowledged_critical_alert_makes_health_fail() {
         status
     };
     let result = Harness::start().await.expect(STATUS, 200, with_alerts("OK", 2, 1)).run("health").await;
-    let expected = "authority OK, storage has 2 critical alerts; 1 acknowledged alert still firing\n";
+    let expected = "authority OK, 2 critical alerts; 1 acknowledged alert still firing\n";
     assert_eq!((result.code, result.out.as_str()), (10, expected));
     assert_eq!(result.err, "error: 2 unacknowledged critical alerts are firing.\nnext: bursar alert list\n");
     let result = Harness::start().await.expect(STATUS, 200, with_alerts("WARN", 1, 0)).run("health").await;

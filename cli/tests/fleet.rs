@@ -39,6 +39,20 @@ fn alert(id: u64, acknowledgement: Value) -> Value {
     })
 }
 
+fn remedy() -> Value {
+    let steps = json!([
+        { "text": "Check the server.", "status": "passed", "finding": null, "command": "bursar server show id:1" },
+        { "text": "Check the directory.", "status": "failed", "finding": "it is missing", "command": "bursar doctor" },
+    ]);
+    json!({ "cause": "A disk has failed.", "effects": "Backups fail.", "steps": steps })
+}
+
+/// Expects the requests of `bursar alert show`.
+async fn showing(alert: Value) -> Harness {
+    let request = format!("GET /api/v1/alerts/{}", alert["id"]);
+    Harness::start().await.expect(&request, 200, alert).expect(&format!("{request}/remedy"), 200, remedy())
+}
+
 fn destination() -> Value {
     json!({
         "id": 3, "name": "vault", "description": "", "site": 1, "offered": true,
@@ -153,6 +167,7 @@ async fn stale_read_is_shown_with_a_notice() {
     assert_eq!((result.code, result.err), (0, notice.clone()), "{}", result.out);
 
     let harness = Harness::start().await.expect("GET /api/v1/alerts/5?consistency=stale", 200, alert(5, Value::Null));
+    let harness = harness.expect("GET /api/v1/alerts/5/remedy?consistency=stale", 200, remedy());
     let result = harness.run("alert show 5 --stale").await;
     assert!(result.code == 0 && result.err.starts_with("notice: stale data from http://"), "{result:?}");
     let unobserved = json!({ "observed": null, "observed_absent": "a stale read does not contact the server" });
@@ -778,9 +793,9 @@ ID  SEVERITY  CONDITION  SINCE                     UNTIL                     ALE
     let harness = Harness::start().await.expect("GET /api/v1/alerts?limit=1000", 200, page(vec![maintained.clone()]));
     let result = harness.run("alert list").await;
     assert!(result.out.ends_with("  maintenance of server 1 “ark”  -\n"), "{}", result.out);
-    let result = Harness::start().await.expect("GET /api/v1/alerts/8", 200, maintained).run("alert show 8").await;
+    let result = showing(maintained).await.run("alert show 8").await;
     assert!(result.out.contains("covered by    maintenance of server 1 “ark”\n"), "{}", result.out);
-    let result = Harness::start().await.expect("GET /api/v1/alerts/6", 200, alert(6, acknowledgement)).run("alert show 6").await;
+    let result = showing(alert(6, acknowledgement)).await.run("alert show 6").await;
     let expected = "\
 subject       store point 2 “shelf”
 server        server 1 “ark”
@@ -793,6 +808,57 @@ reason        its directory is missing
         "{}",
         result.out
     );
+}
+
+#[tokio::test]
+async fn alert_is_shown_with_the_checks_of_its_remedy() {
+    let result = showing(alert(5, Value::Null)).await.run("alert show 5").await;
+    let expected = "\
+effects       Backups fail.
+
+Remedy
+  passed   Check the server.
+  failed   Check the directory.
+           it is missing
+           run: bursar doctor
+";
+    assert!(result.code == 0 && result.out.ends_with(expected), "{result:?}");
+    let result = showing(alert(5, Value::Null)).await.run("alert show 5 --output json").await;
+    let shown: Value = serde_json::from_str(&result.out).unwrap();
+    assert_eq!((&shown["id"], &shown["steps"]), (&json!(5), &remedy()["steps"]));
+
+    let older = Harness::start().await.expect("GET /api/v1/alerts/5", 200, alert(5, Value::Null));
+    let result = older.expect_problem("GET /api/v1/alerts/5/remedy", problem(404, "not_found")).run("alert show 5").await;
+    assert!(result.code == 0 && result.out.contains("its directory is missing"), "{result:?}");
+    assert!(result.err.starts_with("notice: cannot check the steps of the remedy: "), "{result:?}");
+}
+
+#[tokio::test]
+async fn alert_kind_is_found_in_any_spelling() {
+    let run = async |words: &[&str]| {
+        let kinds = json!(bursar_wire::alerts::AlertKinds::all());
+        Harness::start().await.expect("GET /api/v1/alert-kinds", 200, kinds).run_words(words).await
+    };
+    assert!(run(&["alert", "kinds"]).await.out.contains("\nclock_skew  "));
+    for spelling in ["store_point_offline", "store-point-offline", "Store point offline"] {
+        let result = run(&["alert", "kinds", spelling]).await;
+        assert!(result.out.contains("Remedy\n  1. Check that inbound backup is enabled."), "{result:?}");
+    }
+    let result = run(&["alert", "kinds", "rain"]).await;
+    assert!(result.code == 4 && result.err.contains("next: bursar alert kinds"), "{result:?}");
+}
+
+#[tokio::test]
+async fn alerts_are_exported_to_a_new_file() {
+    let list = "GET /api/v1/alerts?filter=severity%3Dcritical&limit=1000";
+    let harness = Harness::start().await.expect(list, 200, page(vec![alert(5, Value::Null)]));
+    let file = harness.path("alerts.csv");
+    let command = format!("alert export --filter severity=critical --out {}", file.display());
+    let result = harness.run(&command).await;
+    assert_eq!((result.code, result.err), (0, format!("exported 1 alert to {}\n", file.display())));
+    let exported = std::fs::read_to_string(&file).unwrap();
+    assert!(exported.starts_with("id,severity,") && exported.contains("\r\n\"5\",\"critical\","), "{exported}");
+    assert_eq!(harness.run(&command).await.code, 2, "an existing file is kept");
 }
 
 #[tokio::test]
@@ -874,7 +940,7 @@ async fn filters_accept_object_names_and_switch_spellings() {
         let expected = format!(
             "\
 error: Invalid filter “subject={subject}”: the subject must be KIND:NAME, for example server:store-1.
-hint: KIND is one of server, store_point, destination, upgrade, device_group, authority_node.
+hint: KIND is one of server, store_point, destination, upgrade, device_group, authority_node, channel.
 next: bursar alert list --help
 "
         );

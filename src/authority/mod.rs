@@ -16,6 +16,7 @@ mod identity;
 mod join;
 mod joiner;
 mod members;
+mod notifications;
 pub mod recovery;
 mod releases;
 mod retention;

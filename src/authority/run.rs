@@ -25,6 +25,7 @@ use super::{
     directory::{DataDirectory, DirectoryError},
     first_start::finish_initialisation,
     identity::Identity,
+    notifications::Notifier,
     releases::{ReleaseStore, WithFiles},
     retention,
     scheduled_backups::ScheduledBackups,
@@ -223,6 +224,7 @@ pub async fn run_watched(
     info!(node = %identity.node, %peer, %api, %control, "authority node started");
 
     let backups = ScheduledBackups { world, node: &node, cluster_key: &cluster_key };
+    let notifier = Notifier { node: node.clone(), sender: Arc::clone(&world.sender), cluster_key: cluster_key.clone() };
     let ended = tokio::select! {
         by = shutdown_signal => {
             info!(by, "shutting down");
@@ -238,6 +240,7 @@ pub async fn run_watched(
         never = fleet.run_background_tasks() => match never {},
         never = releases.replicate() => match never {},
         never = backups.run() => match never {},
+        never = notifier.run() => match never {},
         never = renewal.run(&node, &*world.blocking) => match never {},
         never = check_certificates(&node) => match never {},
         never = retention::run(&node, &*world.blocking) => match never {},
@@ -381,6 +384,7 @@ fn routers(
         fleet: Arc::new(servers),
         release_files: Arc::new(releases),
         diagnostics: Arc::new(diagnostics),
+        sender: Arc::clone(&world.sender),
         program: world.program.clone(),
         clock: Arc::clone(&world.clock),
         entropy: Arc::clone(&world.entropy),

@@ -9,6 +9,7 @@ use bursar_domain::{
     cluster::{Command, backups::Settings},
     upgrade::awaits_backup,
 };
+use bursar_fleet::report_corruption;
 use bursar_net::{ClusterKey, FileError, Files, JobLost};
 use bursar_raft::{Node, internal_submission};
 use tokio::time::{Instant, sleep};
@@ -93,6 +94,9 @@ impl ScheduledBackups<'_> {
                 Err(error) => {
                     warn!(%directory, %error, "scheduled backup failed");
                     self.submit(node.into(), Command::ReportBackupFailure { detail: format!("{node}: {error}") }).await;
+                    if matches!(error, BackupError::Verification(ReadError::Damaged { .. } | ReadError::NotABackup)) {
+                        report_corruption(self.node, format!("a new backup in {directory} failed its verification")).await;
+                    }
                     false
                 }
             };

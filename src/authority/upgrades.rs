@@ -9,7 +9,7 @@ use bursar_domain::{
     server::ProgramFacts,
     upgrade::{self, Machine, Report},
 };
-use bursar_fleet::{assignment, missing_release, signed_release};
+use bursar_fleet::{assignment, missing_release, report_corruption, signed_release};
 use bursar_installer::{Coordinator, MachineUpgrade, Programs};
 use bursar_protocol::{Assignment, SignedRelease};
 use bursar_raft::{Consistency, Node, internal_submission};
@@ -123,6 +123,10 @@ impl Coordinator for LedgerCoordinator {
 
     fn transfer_error(&self) -> String {
         self.transfer_error.clone()
+    }
+
+    async fn report_damage(&mut self, detail: String) {
+        report_corruption(&self.node, detail).await;
     }
 
     async fn report(&mut self, upgrade: UpgradeId, report: Report) {

@@ -46,7 +46,7 @@ def wait_until_ready(url, process, log):
 
 @pytest.fixture(scope="session")
 def single_node(tmp_path_factory):
-    """A cluster of one authority node without storage servers, so that it never connects to an address from a request."""
+    """A cluster of one authority node without storage servers and channels, so that it never connects to an address from a request."""
     folder = tmp_path_factory.mktemp("node")
     data, log = folder / "data", folder / "log"
     peer, api, control = (f"127.0.0.1:{port}" for port in free_ports(3))

@@ -39,6 +39,11 @@ def without_default_responses(document):
 
 SCHEMA = schemathesis.openapi.from_dict(without_default_responses(DOCUMENT))
 
+# A node connects to the host of a channel, so generated requests must never create or change one.
+CHANNELS = "/api/v1/channels"
+assert "post" in DOCUMENT["paths"][CHANNELS], "the exclusion must name the path that creates channels"
+GENERATED = SCHEMA.exclude(path_regex=f"^{CHANNELS}", method=["POST", "PUT", "PATCH"])
+
 
 def test_document_is_valid():
     openapi_spec_validator.validate(DOCUMENT)
@@ -57,7 +62,7 @@ def replace_unsafe_values(case):
     case.headers.pop("x-bursar-patience-ms", None)
 
 
-@SCHEMA.parametrize()
+@GENERATED.parametrize()
 @hypothesis.settings(max_examples=EXAMPLES_PER_OPERATION, derandomize=True, database=None, deadline=None)
 def test_generated_requests_get_declared_responses(case, single_node):
     replace_unsafe_values(case)
@@ -89,6 +94,9 @@ def test_reads_of_a_fleet_get_declared_responses(fleet, query):
         taken = {name: value for name, value in query.items() if name in declared}
         if "recipients" in declared:
             taken["recipients"] = BACKUP_RECIPIENT
+        if "{kind}" in path:
+            assert get(fleet, path, kind="store_point_offline", query=taken).status_code == 200, path
+            continue
         if "{id}" not in path:
             assert get(fleet, path, query=taken).status_code == 200, path
             continue

@@ -4,8 +4,10 @@ use std::{sync::Arc, time::Duration};
 
 use bursar_wire::{
     ClientError,
+    alerts::{Alert, AlertCondition},
     client::{Change, Client, ClientConfig},
     destinations::{Destination, EditDestination},
+    query::ListQuery,
 };
 use tokio::{
     task::JoinSet,
@@ -14,6 +16,7 @@ use tokio::{
 
 use crate::support::{
     Fleet, stale,
+    storage::set_node_down_threshold,
     traffic::{RetryPolicy, Traffic},
     until,
 };
@@ -82,6 +85,10 @@ async fn resumed_leader_serves_no_stale_reads() {
             described.expect("the others take writes");
         }
     }
+    let of_others = fleet.client_of(&others);
+    set_node_down_threshold(&of_others, 1_000).await;
+    until_node_alert(&of_others, paused, true).await;
+    set_node_down_threshold(&of_others, 30_000).await;
     while Instant::now() < resumes_at || queued.len() < QUEUED_READS {
         queued.spawn(read());
         sleep(QUEUE_EVERY).await;
@@ -110,10 +117,22 @@ async fn resumed_leader_serves_no_stale_reads() {
         fleet.status_of(paused).await.filter(|status| status.leader.is_some_and(|leader| leader != paused))
     })
     .await;
+    until_node_alert(&of_others, paused, false).await;
     let history = traffic.end(&fleet).await;
     println!("{} writes, {} reads", history.writes.len(), history.reads.len());
     history.assert_valid();
     fleet.stop_and_examine();
+}
+
+/// Waits until the alert that a node is down fires, or is resolved.
+async fn until_node_alert(client: &Client, node: u64, is_firing: bool) {
+    let query = ListQuery { filter: Some("kind=authority_node_down".into()), ..ListQuery::default() };
+    until("the alert follows the paused node", async || {
+        let alerts: Vec<Alert> = client.page("alerts", &query).await.ok()?.items;
+        let alert = alerts.iter().find(|alert| alert.subject.id == node)?;
+        (matches!(alert.condition, AlertCondition::Resolved { .. }) != is_firing).then_some(())
+    })
+    .await;
 }
 
 /// Changes the description of the destination that the demo creates.

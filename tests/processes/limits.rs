@@ -6,8 +6,8 @@ use bursar::{
     authority::{CONTROL_CONNECTIONS_MAX, CONTROL_CONNECTIONS_PER_ADDRESS_MAX},
     logging,
 };
-use bursar_api::{Config, PASSWORD_HASHES_MAX, ServeLimits};
-use bursar_domain::{device::DEVICES_MAX, token};
+use bursar_api::{CHANNEL_TESTS_MAX, Config, PASSWORD_HASHES_MAX, ServeLimits};
+use bursar_domain::{channel, device::DEVICES_MAX, notification, plan, token};
 use bursar_fleet::{REPORT_BURST, REPORT_UNIT_BYTES, REPORTS_PER_SECOND};
 use bursar_net::ConnectionLimits;
 use bursar_wire::{client::Change, page::PAGE_ITEMS_MAX};
@@ -65,6 +65,7 @@ fn table_of_limits_matches_the_code() {
         ("of these, for one caller", api.buffer_bytes_per_caller_max),
         ("for one caller while the node's limit is reached", api.buffer_bytes_guaranteed),
         ("objects in a page of a list", PAGE_ITEMS_MAX as usize),
+        ("alerts in an export by the API", bursar_wire::alerts::EXPORTED_MAX),
         ("event streams", api.streams_max),
         ("of these, for one caller", api.streams_per_caller_max),
         ("past states, being built or in use", api.past_versions_max),
@@ -75,12 +76,19 @@ fn table_of_limits_matches_the_code() {
         ("status updates of one storage server without a pause", REPORT_BURST as usize),
         ("further status updates per second", REPORTS_PER_SECOND as usize),
         ("size that counts as one status update", REPORT_UNIT_BYTES),
+        ("concurrent test messages of channels", CHANNEL_TESTS_MAX),
+        ("time for an attempt to send a notification", seconds(bursar_notify::ATTEMPT_TIMEOUT)),
         ("log lines kept for support bundles", logging::RECENT_BYTES_MAX),
         ("one of these lines", logging::LINE_BYTES_MAX),
         ("objects of each kind in the cluster", api.objects_per_kind_max),
         ("devices in the cluster", DEVICES_MAX as usize),
         ("tokens of a user", token::TOKENS_MAX as usize),
         ("sessions of a user", token::SESSIONS_MAX),
+        ("channels in the cluster", channel::CHANNELS_MAX as usize),
+        ("recipients of a message", channel::RECIPIENTS_MAX as usize),
+        ("new messages of a channel per minute", plan::notification::MESSAGES_PER_MINUTE),
+        ("pending messages of a channel", notification::PENDING_MAX),
+        ("finished messages of a channel", notification::FINISHED_MAX),
     ];
     let (_, text) = sections(PAGE).into_iter().find(|(heading, _)| *heading == "Limits").unwrap();
     let rows = text.lines().filter(|line| line.starts_with('|')).skip(2);

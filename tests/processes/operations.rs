@@ -1,4 +1,4 @@
-//! Runs the commands of the operations manual: add storage, handle an offline store point, replace a storage server.
+//! Runs the commands of the operations manual: add storage, handle alerts, replace a storage server.
 
 use std::fs;
 
@@ -14,6 +14,8 @@ use crate::support::{
 
 const ADD_STORAGE: &str = include_str!("../../docs/operations/add-storage.md");
 const STORE_POINT_OFFLINE: &str = include_str!("../../docs/operations/store-point-offline.md");
+const FREE_SPACE: &str = include_str!("../../docs/operations/free-space.md");
+const ALERTS: &str = include_str!("../../docs/alerts.md");
 const REPLACE_A_STORAGE_SERVER: &str = include_str!("../../docs/operations/replace-a-storage-server.md");
 /// The data directory of a storage server in the manual.
 const DATA: &str = "/var/lib/bursar-storage";
@@ -56,7 +58,15 @@ async fn storage_pages_work_as_written() {
     operator.run_page(STORE_POINT_OFFLINE).await;
     let server = operator.last_output_of("bursar server show");
     assert!(server.contains("online") && server.contains("offline: its directory is missing"), "{server}");
-    let alert = operator.last_output_of("bursar alert show");
+    let shown: Vec<_> = operator.printed.iter().filter(|(command, _)| command.starts_with("bursar alert show")).collect();
+    let [(_, alert), (_, repaired)] = shown.as_slice() else { panic!("the page must show the alert twice: {shown:?}") };
+    for step in ["passed   Check that the server is online", "failed   Check that the directory is present"] {
+        assert!(alert.contains(step), "{step}: {alert}");
+    }
+    assert!(
+        repaired.contains("passed   Confirm that the store point is online") && !repaired.contains("  failed "),
+        "{repaired}"
+    );
     for printed in ["its directory is missing", "server 1 “store-1”", &made.display().to_string()] {
         assert!(alert.contains(printed), "{printed}: {alert}");
     }
@@ -83,6 +93,10 @@ async fn storage_pages_work_as_written() {
     let examined = doctor(&first);
     let [problem] = examined.problems()[..] else { panic!("the replacement must be the only problem: {examined:?}") };
     assert!(problem.detail.contains("replaced by another machine") && problem.what == "authority", "{problem:?}");
+
+    operator.run_page(FREE_SPACE).await;
+    operator.run_page(ALERTS).await;
+    assert!(operator.last_output_of("bursar alert export").contains("Store point is unavailable: Disk 1"));
 }
 
 impl Operator {

@@ -31,7 +31,7 @@ use crate::support::{
 const AT_A_SITE: [&str; 7] = ["alerts", "destinations", "events", "operations", "servers", "sites", "store-points"];
 /// The collections of the whole fleet whose objects can be read at any scope. Clients of all sites connect to all authority nodes,
 /// and the machines of all sites take part in upgrades.
-const READ_ANYWHERE: [&str; 4] = ["cluster/members", "release-keys", "releases", "upgrades"];
+const READ_ANYWHERE: [&str; 5] = ["alert-settings", "cluster/members", "release-keys", "releases", "upgrades"];
 
 /// The version of a release that no machine can install, so its upgrade ends before a machine restarts.
 const RELEASE: &str = "9.0.0";
@@ -191,7 +191,9 @@ impl Route {
             // A dry run of an inspection contacts no machine.
             "POST servers/inspect" => (permission, RequiredScope::Anywhere),
             // The body names the site or its alert.
-            "POST destinations" | "POST alerts/acknowledge" => (permission, RequiredScope::Site),
+            "POST destinations" | "POST alerts/acknowledge" | "POST alerts/mute" | "POST alerts/unmute" => {
+                (permission, RequiredScope::Site)
+            }
             _ => match self.collection() {
                 Some(collection) if AT_A_SITE.contains(&collection) => (permission, RequiredScope::Site),
                 Some(collection) if self.method == "GET" && READ_ANYWHERE.contains(&collection) => {
@@ -216,7 +218,9 @@ impl Route {
             "POST sites" | "POST users" | "POST device-groups" => json!({ "name": "new" }),
             "POST roles" => json!({ "name": "new", "copy_of": numbers["roles"] }),
             "POST destinations" => json!({ "name": "new", "site": numbers["sites"] }),
-            "POST alerts/acknowledge" => json!({ "ids": [numbers["alerts"]] }),
+            "POST notifications/test" => json!({ "channel": numbers["channels"] }),
+            "POST alerts/mute" => json!({ "ids": [numbers["alerts"]], "for_seconds": 60 }),
+            "POST alerts/acknowledge" | "POST alerts/unmute" => json!({ "ids": [numbers["alerts"]] }),
             "POST servers/{id}/maintenance" => json!({ "for_seconds": 60 }),
             // The empty name is rejected before the server inspects the path.
             "POST servers/{id}/store-points" => json!({ "name": "", "path": "/" }),
@@ -293,8 +297,11 @@ impl Objects {
         let manifest = client.get(&format!("releases/{}/manifest", release.id), &()).await.expect("the manifest");
         let role = create(fleet, "roles", &json!({ "name": "copy", "copy_of": 1 })).await;
         let device_group = create(fleet, "device-groups", &json!({ "name": "laptops" })).await;
+        let (channel, message) = disabled_channel_with_message(fleet).await;
         let numbers = BTreeMap::from([
             ("alerts", alert),
+            ("channels", channel),
+            ("notifications/messages", message),
             ("cluster/invitations", create(fleet, "cluster/members", &json!({})).await),
             ("cluster/members", 1),
             ("destinations", destination),
@@ -325,6 +332,9 @@ impl Objects {
     /// The path of a request about one of the objects.
     fn path(&self, route: &Route) -> String {
         let Some(collection) = route.collection() else { return route.path.clone() };
+        if route.path.ends_with("/{kind}") {
+            return format!("{collection}/store_point_offline");
+        }
         let number = self.numbers.get(collection).unwrap_or_else(|| panic!("the test has no object for {route}"));
         let (_, rest) = route.path.split_once('}').expect("the name of a parameter ends");
         format!("{collection}/{number}{}", rest.replace("{name}", &self.file))
@@ -359,6 +369,23 @@ fn includes(group: &str, permission: &str) -> bool {
 async fn create(fleet: &Fleet, path: &str, body: &impl Serialize) -> u64 {
     let created = fleet.client().post(path, body, Change::default()).await.unwrap_or_else(|error| panic!("{path}: {error}"));
     created.json::<Value>().expect("JSON")["id"].as_u64().expect("an object has a number")
+}
+
+/// Creates a channel, waits for a message about the missing disk, and disables the channel. Returns both numbers.
+async fn disabled_channel_with_message(fleet: &Fleet) -> (u64, u64) {
+    let (client, listener) = (fleet.client(), std::net::TcpListener::bind("127.0.0.1:0").expect("a port"));
+    let url = format!("http://{}/", listener.local_addr().expect("an address"));
+    // The port stays reserved until the process ends, so that the node cannot reach another program there.
+    std::mem::forget(listener);
+    let channel = create(fleet, "channels", &json!({ "name": "pager", "url": url, "secret": "s".repeat(32) })).await;
+    client.put("alert-settings/store_point_offline", &json!({ "delay_ms": 0 }), Change::default()).await.expect("no delay");
+    let message = until("a message is enqueued", async || {
+        let messages = client.page::<Value>("notifications/messages", &ListQuery::default()).await.ok()?;
+        messages.items.first()?["id"].as_u64()
+    })
+    .await;
+    client.patch(&format!("channels/{channel}"), &json!({ "enabled": false }), Change::default()).await.expect("it is disabled");
+    (channel, message)
 }
 
 /// Enrolls a device in a group, and returns its number.

@@ -11,6 +11,7 @@ use crate::support::{
     disturbance::{Disturbance, LeaderTerm, retry_disturbed},
     durable::write,
     history::revision_of,
+    storage::set_node_down_threshold,
     traffic::{journal_of, settled},
     until, write_ahead,
 };
@@ -93,6 +94,8 @@ impl LaggingCluster {
             fleet.restart(id);
         }
         let client = fleet.client();
+        // An alert about the stopped follower would add revisions.
+        set_node_down_threshold(&client, 3_600_000).await;
         for number in 0..DESTINATIONS {
             let destination = CreateDestination {
                 name: format!("large {number}"),

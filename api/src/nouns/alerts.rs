@@ -1,11 +1,17 @@
 //! Alerts.
 
+mod checks;
+mod export;
+mod kinds;
+mod remedy;
+
 use std::sync::Arc;
 
 use axum::extract::State;
 use bursar_domain::{
     self as domain, Actor, AlertId, Effect, FieldFault, ObjectRef as DomainRef, Permission, Rejection, Reply, Rights,
-    alert::Alert, table::Table,
+    alert::{Alert, Kind, Reason},
+    table::Table,
 };
 use bursar_wire::{
     FieldError,
@@ -39,54 +45,8 @@ impl Resource for Alert {
 
     const FIELDS: &'static [Field<Self>] = &[
         Field::number("id", |alert| alert.id.0.to_string()),
-        Field::one_of(
-            "kind",
-            &[
-                "store_point_offline",
-                "server_offline",
-                "destination_offline",
-                "version_conflict",
-                "projection_mismatch",
-                "free_space_low",
-                "upgrade_failed",
-                "upgrade_installed",
-                "device_upgrade_paused",
-                "backup_overdue",
-                "backup_unverified",
-                "history_lost",
-                "certificate_expiring",
-                "ca_expiring",
-                "cloned_directory",
-            ],
-            |alert| alert.kind.code().to_owned(),
-        ),
-        Field::one_of(
-            "reason",
-            &[
-                "read_only",
-                "missing",
-                "symbolic_link",
-                "not_a_directory",
-                "foreign_identity",
-                "io_failing",
-                "server_silent",
-                "silent",
-                "all_servers_silent",
-                "version_differs",
-                "digest_differs",
-                "space_low",
-                "space_critical",
-                "machine_failed",
-                "not_finalized",
-                "devices_failed",
-                "overdue",
-                "older_copy",
-                "expires_soon",
-                "expiry_imminent",
-                "second_process",
-            ],
-            |alert| alert.reason.code().to_owned(),
-        ),
+        Field::one_of("kind", Kind::CODES, |alert| alert.kind.code().to_owned()),
+        Field::one_of("reason", Reason::CODES, |alert| alert.reason.code().to_owned()),
         Field::one_of("severity", &["critical", "warning"], |alert| alert.severity.to_string()),
         Field::one_of("condition", &["firing", "resolved"], |alert| {
             alerts::AlertCondition::from(alert.condition).as_str().to_owned()
@@ -101,7 +61,19 @@ impl Resource for Alert {
     ];
 
     fn routes() -> OpenApiRouter<Service> {
-        OpenApiRouter::new().routes(routes!(list)).routes(routes!(read)).routes(routes!(acknowledge))
+        OpenApiRouter::new()
+            .routes(routes!(list))
+            .routes(routes!(read))
+            .routes(routes!(acknowledge))
+            .merge(kinds::routes())
+            .merge(remedy::routes())
+            .merge(export::routes())
+    }
+
+    const DEFAULT_FILTER: Option<&'static str> = Some(DEFAULT_FILTER);
+
+    fn is_in_overview(&self, state: &domain::State) -> bool {
+        domain::alert_settings::of(state, self.kind).overview
     }
 
     fn table(state: &domain::State) -> &Table<Self> {
@@ -113,22 +85,24 @@ impl Resource for Alert {
     }
 }
 
+/// The description of the list, with the codes of the catalogue.
+fn list_description() -> String {
+    format!(
+        "Supported `filter` fields: `id`, `kind` (`{}`), `reason` (`{}`), `severity` (`critical` or `warning`), `condition` \
+         (`firing` or `resolved`), `open` and `acknowledged` (`true` or `false`), `subject` (for instance `server:3`) and \
+         `text`. The default is `{DEFAULT_FILTER}`. Supported `sort` field: `id`.",
+        Kind::CODES.join("`, `"),
+        Reason::CODES.join("`, `"),
+    )
+}
+
 /// List alerts. By default only open ones; a `filter` selects from all alerts, including closed ones.
-///
-/// Supported `filter` fields: `id`, `kind` (`store_point_offline`, `server_offline`, `destination_offline`, `version_conflict`,
-/// `projection_mismatch`, `free_space_low`, `upgrade_failed`, `upgrade_installed`, `device_upgrade_paused`, `backup_overdue`,
-/// `backup_unverified`, `history_lost`, `certificate_expiring`, `ca_expiring` or `cloned_directory`),
-/// `reason` (`read_only`, `missing`, `symbolic_link`, `not_a_directory`,
-/// `foreign_identity`, `io_failing`, `server_silent`, `silent`, `all_servers_silent`, `version_differs`, `digest_differs`,
-/// `space_low`, `space_critical`, `machine_failed`, `not_finalized`, `devices_failed`, `overdue`, `older_copy`,
-/// `expires_soon`, `expiry_imminent` or `second_process`), `severity`
-/// (`critical` or `warning`), `condition` (`firing` or `resolved`), `open` and `acknowledged` (`true` or `false`), `subject` (for
-/// instance `server:3`) and `text`. The default is `open=true`. Supported `sort` field: `id`.
 #[utoipa::path(get, path = "/api/v1/alerts", tag = "alerts", operation_id = "list_alerts", params(ListQuery),
+    description = list_description(),
     security(("token" = ["alert.read"])),
     responses((status = 200, description = "A page of alerts.", body = Page<alerts::Alert>)))]
 async fn list(read_request: ReadRequest<ListQuery>) -> HandlerResult {
-    read_request.filtered_by_default(DEFAULT_FILTER).list::<Alert>().await
+    read_request.list::<Alert>().await
 }
 
 /// Get an alert.

@@ -64,7 +64,7 @@ async fn configure(State(service): State<Service>, mutation: Mutation<ConfigureB
         let recipients = parse_recipients("/recipients", given.iter().map(String::as_str))?;
         *given = recipients.iter().map(ToString::to_string).collect();
     }
-    service.change_settings(call, body.command()?, show).await
+    service.change_settings(call, body.command()?, |state| show(state)).await
 }
 
 /// Record that a downloaded backup was stored, or that a backup was verified.
@@ -86,7 +86,7 @@ async fn record(State(service): State<Service>, caller: Caller, mutation: Mutati
         None => {}
     }
     let command = cluster::Command::RecordBackup { cursor, location, verified: verified_head.is_some() };
-    service.change_settings(call, command.into(), show).await
+    service.change_settings(call, command.into(), |state| show(state)).await
 }
 
 /// Download a new backup.

@@ -341,7 +341,7 @@ async fn read_provider(read_request: ReadRequest<ReadQuery>) -> HandlerResult {
     security(("token" = ["cluster.provider.edit"])),
     responses((status = 200, description = "The new provider.", body = Provider)))]
 async fn set_provider(State(service): State<Service>, mutation: Mutation<SetProvider>) -> HandlerResult {
-    service.change_settings(mutation.call, mutation.body.command()?, provider).await
+    service.change_settings(mutation.call, mutation.body.command()?, |state| provider(state)).await
 }
 
 fn provider(state: &domain::State) -> Result<Representation, Failure> {

@@ -36,7 +36,7 @@ async fn read(read_request: ReadRequest<ReadQuery>) -> HandlerResult {
     security(("token" = ["cluster.retention.edit"])),
     responses((status = 200, description = "The new policy.", body = Retention)))]
 async fn set(State(service): State<Service>, mutation: Mutation<SetRetention>) -> HandlerResult {
-    service.change_settings(mutation.call, mutation.body.command(), show).await
+    service.change_settings(mutation.call, mutation.body.command(), |state| show(state)).await
 }
 
 fn show(state: &domain::State) -> Result<Representation, Failure> {

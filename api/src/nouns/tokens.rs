@@ -57,6 +57,8 @@ impl Resource for Token {
         self.id == caller.token || (self.user.is_some() && self.user == caller.user)
     }
 
+    const DEFAULT_FILTER: Option<&'static str> = Some(WITHOUT_SESSIONS);
+
     fn routes() -> OpenApiRouter<Service> {
         session::routes().routes(routes!(list)).routes(routes!(read, revoke)).routes(routes!(whoami))
     }
@@ -82,7 +84,7 @@ const WITHOUT_SESSIONS: &str = "session=false";
     security(("token" = ["own"])),
     responses((status = 200, description = "A page of tokens.", body = Page<tokens::Token>)))]
 async fn list(read_request: ReadRequest<ListQuery>) -> HandlerResult {
-    read_request.filtered_by_default(WITHOUT_SESSIONS).list::<Token>().await
+    read_request.list::<Token>().await
 }
 
 /// Issue a token.

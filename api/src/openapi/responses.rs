@@ -130,12 +130,14 @@ pub(super) fn describe_dry_run(operation: &mut Operation) {
 const JSON: &str = "application/json";
 
 /// The paths of the cluster's settings.
-const SETTINGS: [&str; 5] = [
+const SETTINGS: [&str; 7] = [
+    "/api/v1/alert-settings/{kind}",
     "/api/v1/cluster/backups",
     "/api/v1/cluster/certificates",
     "/api/v1/cluster/level",
     "/api/v1/cluster/provider",
     "/api/v1/cluster/retention",
+    "/api/v1/notifications",
 ];
 
 /// Whether a GET request to the path returns a single object, or settings of the cluster.

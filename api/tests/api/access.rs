@@ -22,7 +22,11 @@ async fn every_route_except_the_open_ones_requires_a_token() {
     for (path, item) in document["paths"].as_object().unwrap() {
         for (method, operation) in item.as_object().unwrap() {
             let route = format!("{} {path}", method.to_uppercase());
-            let uri = path.replace("{id}", "1").replace("{revision}", "1").replace("{name}", "file");
+            let uri = path
+                .replace("{id}", "1")
+                .replace("{revision}", "1")
+                .replace("{name}", "file")
+                .replace("{kind}", "server_offline");
             let request = world.request(route.split_once(' ').unwrap().0.parse().unwrap(), &uri);
             let answer = if method == "get" { request } else { request.body(&json!({ "name": "x" })) }.send().await;
             assert!(!matches!(answer.status.as_u16(), 404 | 405), "{route} is documented but does not exist");

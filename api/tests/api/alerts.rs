@@ -43,7 +43,7 @@ async fn low_space_alert_has_figures_and_a_remedy() {
     );
     assert_eq!((&first["free_bytes"], &first["total_bytes"]), (&json!(99), &json!(1_000)));
     assert_eq!((&first["server"]["name"], &first["path"]), (&json!("ark"), &json!("/srv/shelf/CrashPlanArchive_m1x1")));
-    assert!(first["remedy"].as_str().unwrap().contains("bursar store-point edit 1 "), "{first}");
+    assert!(first["remedy"].as_str().unwrap().contains("bursar store-point edit id:1 "), "{first}");
     assert_eq!(second["inhibited_by"]["id"], first["id"], "only one alert per file system needs attention");
     measure(10);
     let counts = world.get("/api/v1/status").send().await.json()["counts"].clone();

@@ -79,6 +79,7 @@ async fn world_of_everything() -> World {
     let ark = world.server(vault, "ark");
     world.store_point(ark, "shelf");
     world.mark_offline(ark);
+    crate::notifications::enqueue_message(&world).await;
     assert_eq!(world.post("/api/v1/cluster/members", &json!({})).send().await.status, StatusCode::CREATED);
     assert_eq!(world.post("/api/v1/users", &json!({ "name": "ada" })).send().await.status, StatusCode::CREATED);
     let role = json!({ "name": "Night watch", "copy_of": 4 });
@@ -100,6 +101,8 @@ async fn conditional_read_detects_changes_of_other_objects() {
     let mut changed_routes = BTreeSet::new();
     // The name of a server's destination, alerts, and the summary of a destination.
     world.patch("/api/v1/servers/1", &json!({ "name": "boat" })).send().await;
+    // The name of a message's channel.
+    world.patch("/api/v1/channels/1", &json!({ "name": "siren" })).send().await;
     changed_routes.extend(read_again(&world, &mut cache).await);
     world.server(1, "chest");
     let changed_by_server = read_again(&world, &mut cache).await;

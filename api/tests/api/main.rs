@@ -3,9 +3,12 @@
 #![allow(clippy::unwrap_used, reason = "test code")]
 
 mod access;
+mod alert_exports;
+mod alert_remedies;
 mod alerts;
 mod backups;
 mod changes;
+mod channel_tests;
 mod devices;
 mod document;
 mod entity_tags;
@@ -13,6 +16,7 @@ mod export;
 mod ledger_time;
 mod limits;
 mod listener;
+mod notifications;
 mod past;
 mod permissions;
 mod reads;

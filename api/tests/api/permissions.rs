@@ -149,6 +149,21 @@ async fn filter_acknowledges_only_alerts_of_the_own_site() {
 }
 
 #[tokio::test]
+async fn export_and_remedy_show_only_alerts_of_the_own_site() {
+    let (world, operator) = two_sites().await;
+    for server in [1, 2] {
+        world.mark_offline(server.into());
+    }
+    let export = String::from_utf8(get(&world, &operator, "/api/v1/alerts/export").send().await.body.to_vec()).unwrap();
+    assert!(export.contains("offline: ark") && !export.contains("bee"), "{export}");
+    let own = listed(&world, &operator, "/api/v1/alerts").await;
+    for alert in listed(&world, &world.token, "/api/v1/alerts").await {
+        let status = get(&world, &operator, &format!("/api/v1/alerts/{alert}/remedy")).send().await.status;
+        assert_eq!(status, if own.contains(&alert) { StatusCode::OK } else { StatusCode::NOT_FOUND });
+    }
+}
+
+#[tokio::test]
 async fn stream_contains_only_events_of_the_own_site() {
     let (world, operator) = two_sites().await;
     let follow = get(&world, &operator, "/api/v1/events?since=1-0&follow=false").header("accept", "application/x-ndjson");

@@ -1,9 +1,12 @@
 //! Alerts: problems that need the attention of an operator.
 
+mod export;
+mod kinds;
+mod remedy;
+
 use bursar_domain::{
-    AlertId, Command, ObjectRef, ServerId, State, StorePointId,
+    AlertId, Command, ObjectRef, ServerId, State,
     alert::{self, Extent},
-    plan::upgrade::{WaitReason, failure_remedy},
     store_point::LowSpace,
 };
 use serde::{Deserialize, Serialize};
@@ -15,14 +18,16 @@ use crate::{
     times::rfc3339,
 };
 
+pub use export::{AlertExportQuery, EXPORTED_MAX, csv};
+pub use kinds::{AlertKind, AlertKinds, RemedyStep};
+pub use remedy::{AlertRemedy, CheckedStep, CheckedStepStatus};
+
 /// A problem that needs the attention of an operator. An alert is open until it is both resolved and acknowledged.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 pub struct Alert {
     /// Number of the alert.
     pub id: u64,
-    /// Kind of problem: `store_point_offline`, `server_offline`, `destination_offline`, `version_conflict`,
-    /// `projection_mismatch`, `free_space_low`, `upgrade_failed`, `upgrade_installed`, `device_upgrade_paused`,
-    /// `backup_overdue`, `backup_unverified`, `history_lost`, `certificate_expiring`, `ca_expiring` or `cloned_directory`.
+    /// Kind of problem, for example `store_point_offline`. `GET /api/v1/alert-kinds` lists all kinds.
     pub kind: String,
     /// Severity of the alert.
     pub severity: AlertSeverity,
@@ -30,11 +35,7 @@ pub struct Alert {
     pub subject: NamedObject,
     /// Description of the problem in one line, with the name that the object had when the alert fired.
     pub text: String,
-    /// Stable code of the current or last cause. Store points: `read_only`, `missing`, `symbolic_link`, `not_a_directory`,
-    /// `foreign_identity`, `io_failing`, `server_silent`, `space_low` or `space_critical`. Servers: `silent`, `version_differs`
-    /// or `digest_differs`. Destinations: `all_servers_silent`. Upgrades: `machine_failed` or `not_finalized`. Device
-    /// groups: `devices_failed`. The cluster: `overdue`, `older_copy`, `expires_soon` or `expiry_imminent`.
-    /// Cloned servers and nodes: `second_process`.
+    /// Stable code of the current or last cause, for example `missing`. The description of the list of alerts names all codes.
     pub reason: String,
     /// Description of the cause.
     pub detail: String,
@@ -51,7 +52,8 @@ pub struct Alert {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schema(nullable = false)]
     pub total_bytes: Option<u64>,
-    /// How to fix the problem. Absent if there is no specific advice.
+    /// How to fix the problem, one step per line. Present only while the alert is firing. The remedy of the alert has the same
+    /// steps with the results of their checks.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schema(nullable = false)]
     pub remedy: Option<String>,
@@ -66,6 +68,10 @@ pub struct Alert {
     pub inhibited_by: Option<NamedObject>,
     /// Acknowledgement since the alert last fired or got worse; null if there is none.
     pub acknowledgement: Option<Acknowledgement>,
+    /// End of the mute, RFC 3339 in UTC. It can be in the past. Absent if the alert is not muted.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schema(nullable = false)]
+    pub muted_until: Option<String>,
     /// Whether the alert is open: firing or not acknowledged.
     pub open: bool,
     /// When the alert first fired, and the actor whose change or report caused it.
@@ -173,7 +179,7 @@ impl Alert {
             path,
             free_bytes: space.map(|space| space.free_bytes),
             total_bytes: space.map(|space| space.total_bytes),
-            remedy: remedy(state, alert),
+            remedy: alert.is_firing().then(|| remedy_text(state, alert)),
             extent: match alert.extent {
                 Extent::Partial => AlertExtent::Partial,
                 Extent::Whole => AlertExtent::Whole,
@@ -182,6 +188,7 @@ impl Alert {
             occurrences: alert.occurrences,
             inhibited_by: alert.inhibited_by.map(|by| NamedObject::of(state, by)),
             acknowledgement: alert.acknowledgement.as_ref().map(acknowledgement),
+            muted_until: alert.mute.filter(|_| alert.is_muted(state.time())).map(|mute| rfc3339(mute.until)),
             open: alert.is_open(),
             created: Stamp::of(state, alert.created),
             changed: Stamp::of(state, alert.changed),
@@ -198,37 +205,12 @@ fn low_space(state: &State, alert: &alert::Alert) -> Option<LowSpace> {
     }
 }
 
-fn remedy(state: &State, alert: &alert::Alert) -> Option<String> {
-    match (alert.kind, alert.subject) {
-        (alert::Kind::FreeSpaceLow, ObjectRef::StorePoint(StorePointId(id))) => Some(format!(
-            "Free space on that file system. Or add a store point on another file system, and stop new archives on this one: \
-             `bursar store-point edit {id} --accepting-new-archives off`. The thresholds are set with `bursar destination edit`."
-        )),
-        (alert::Kind::UpgradeFailed, ObjectRef::Upgrade(id)) if alert.is_firing() => {
-            Some(failure_remedy(state.upgrades().get(id)?).into())
-        }
-        (alert::Kind::UpgradeInstalled, _) if alert.is_firing() => Some(WaitReason::Finalization.remedy().into()),
-        (alert::Kind::BackupOverdue, _) if alert.is_firing() => Some(
-            "`bursar cluster backup status` shows why a scheduled backup failed. Or take one with `bursar cluster backup --out FILE`."
-                .into(),
-        ),
-        (alert::Kind::BackupUnverified, _) if alert.is_firing() => {
-            Some("Verify a recent backup with `bursar cluster backup verify FILE --key-file KEY`.".into())
-        }
-        (alert::Kind::CertificateExpiring, _) if alert.is_firing() => Some(
-            "`bursar cluster certificates` shows the machines. Start them, or read their logs. A storage server whose certificate \
-             has expired needs `bursar cluster certificates renew --server SERVER`."
-                .into(),
-        ),
-        (alert::Kind::CaExpiring, _) if alert.is_firing() => Some("Replace it with `bursar cluster certificates rotate-ca`.".into()),
-        (alert::Kind::ClonedDirectory, _) if alert.is_firing() => {
-            Some("The refused process has stopped. Disable its service and delete its data directory. Then acknowledge this alert.".into())
-        }
-        (alert::Kind::HistoryLost, _) if alert.is_firing() => {
-            Some("Repeat the lost changes, above all revoked tokens and removed users. Then acknowledge this alert.".into())
-        }
-        _ => None,
-    }
+fn remedy_text(state: &State, alert: &alert::Alert) -> String {
+    let line = |step: &alert::Step| match step.command_for(state, alert.subject) {
+        Some(command) => format!("{} `{command}`", step.text),
+        None => step.text.to_owned(),
+    };
+    alert.kind.entry().remedy.iter().map(line).collect::<Vec<_>>().join("\n")
 }
 
 /// The server of the subject, and its directory there.

@@ -93,7 +93,11 @@ const BYTES: [&str; 1] = ["license_key"];
 
 /// The fields of the event itself. Its kind is shown in `kind`.
 fn data(event: &Event) -> Value {
-    let noun = serde_json::to_value(event).expect("events serialize to JSON");
+    let noun = match event {
+        Event::Channel(event) => serde_json::to_value(Event::Channel(event.redacted())),
+        _ => serde_json::to_value(event),
+    };
+    let noun = noun.expect("events serialize to JSON");
     let mut fields = content(content(noun));
     if let Value::Object(fields) = &mut fields {
         fields.retain(|name, _| !WITHHELD.contains(&name.as_str()));

@@ -1,5 +1,10 @@
 //! `bursar alert`
 
+mod export;
+mod kinds;
+mod settings;
+mod show;
+
 use bursar_wire::alerts::{AcknowledgeAlerts, Acknowledged, Acknowledgement, Alert, AlertCondition};
 use clap::Subcommand;
 
@@ -14,16 +19,14 @@ use crate::{
 };
 
 /// The filter fields, as listed in the help.
-const FILTER_FIELDS: &str = "Filter fields: id, kind (store_point_offline, server_offline, destination_offline, \
-                             version_conflict, projection_mismatch, free_space_low, upgrade_failed, upgrade_installed, \
-                             device_upgrade_paused, backup_overdue, backup_unverified, history_lost, \
-                             certificate_expiring, ca_expiring or cloned_directory), \
+const FILTER_FIELDS: &str = "Filter fields: id, kind (see bursar alert kinds), \
                              reason (as in the JSON output, for instance missing), severity (critical or warning), condition \
                              (firing or resolved), open and acknowledged (on or off), subject (for instance server:3 or \
                              server:store-1), text";
 
 /// The kinds of objects that alerts are about.
-pub(crate) const SUBJECTS: [&str; 6] = ["server", "store_point", "destination", "upgrade", "device_group", "authority_node"];
+pub(crate) const SUBJECTS: [&str; 7] =
+    ["server", "store_point", "destination", "upgrade", "device_group", "authority_node", "channel"];
 
 /// Commands for alerts.
 #[derive(Subcommand, Clone, Debug)]
@@ -36,7 +39,7 @@ pub enum AlertCommand {
         )
     )]
     List(ListOptions),
-    /// Show an alert
+    /// Show an alert, and check the steps of its remedy
     Show {
         /// ID of the alert
         alert: String,
@@ -58,13 +61,23 @@ pub enum AlertCommand {
         #[command(flatten)]
         options: EditOptions,
     },
+    /// List the kinds of alerts, or show the cause, effects and remedy of one
+    Kinds(kinds::Kinds),
+    /// Export alerts as CSV; without --filter, the same ones as in the list
+    #[command(after_help = format!("{FILTER_FIELDS}\n\nSort field: id"))]
+    Export(export::Export),
+    #[command(flatten)]
+    Settings(settings::SettingsCommand),
 }
 
 impl AlertCommand {
     pub(crate) async fn run(self, session: &mut Session<'_>) -> Result<(), Failure> {
         match self {
             Self::List(options) => session.show_list::<Alert>(&options).await.map(drop),
-            Self::Show { alert, version } => session.show_found::<Alert>(&version, &alert).await,
+            Self::Show { alert, version } => show::run(session, &version, &alert).await,
+            Self::Kinds(kinds) => kinds.run(session).await,
+            Self::Export(export) => export.run(session).await,
+            Self::Settings(command) => command.run(session).await,
             Self::Acknowledge { alerts, filter, note, options } => {
                 let filter = session.condition::<Alert>(&VersionOptions::default(), filter).await?;
                 let ids = filter.is_none().then_some(alerts);
@@ -153,7 +166,7 @@ impl ApiObject for Alert {
         vec![
             self.id.to_string(),
             self.severity.as_str().into(),
-            self.condition.as_str().into(),
+            format!("{}{}", self.condition.as_str(), if self.muted_until.is_some() { ", muted" } else { "" }),
             since.into(),
             or_dash(until),
             self.text.clone(),
@@ -192,6 +205,7 @@ impl ApiObject for Alert {
                 details.push(("note", acknowledgement.note.clone()));
             }
         }
+        details.extend(self.muted_until.iter().map(|until| ("muted until", until.clone())));
         details.extend(self.remedy.iter().map(|remedy| ("remedy", remedy.clone())));
         details.push(("first fired", stamped(&self.created)));
         details.push(("changed", stamped(&self.changed)));

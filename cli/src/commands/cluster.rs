@@ -226,7 +226,7 @@ async fn raise_level(session: &mut Session<'_>, level: Option<u16>, options: &Co
 /// Finds a member by ID or by one of its addresses.
 async fn find_member(session: &Session<'_>, reference: &str) -> Result<Member, Failure> {
     let (members, _) = session.list::<Member>(&ListOptions::default()).await?;
-    let number = reference.parse().ok();
+    let number = reference.strip_prefix("id:").unwrap_or(reference).parse().ok();
     let is_match = |member: &Member| {
         let addressed = member.api_address == reference || member.peer_address == reference;
         // The address of a former member may be in use by another one.

@@ -1,12 +1,14 @@
 //! The command groups for API objects, one file each.
 
 pub(crate) mod alerts;
+pub(crate) mod channels;
 pub(crate) mod cluster;
 pub(crate) mod destinations;
 pub(crate) mod device_groups;
 pub(crate) mod devices;
 pub(crate) mod events;
 pub(crate) mod grants;
+pub(crate) mod notifications;
 pub(crate) mod operations;
 pub(crate) mod release_keys;
 pub(crate) mod releases;
@@ -22,10 +24,12 @@ use std::{fmt::Display, str::FromStr};
 
 use bursar_wire::{
     alerts::Alert,
+    channels::Channel,
     cluster::{Invitation, Member},
     destinations::Destination,
     device_groups::DeviceGroup,
     devices::Device,
+    notifications::Notification,
     objects::{NamedObject, ObjectRef, Stamp},
     operations::Operation,
     release_keys::ReleaseKey,
@@ -114,8 +118,12 @@ command_groups! {
     Server(servers::ServerCommand) for [Server],
     /// Manage store points, the archive directories on storage servers
     StorePoint(store_points::StorePointCommand) for [StorePoint],
-    /// List and acknowledge alerts
+    /// List, acknowledge, mute and configure alerts
     Alert(alerts::AlertCommand) for [Alert],
+    /// Manage channels: the mail servers and webhooks that receive notifications
+    Channel(channels::ChannelCommand) for [Channel],
+    /// List and configure notifications of alerts
+    Notification(notifications::NotificationCommand) for [Notification],
     /// Track long-running operations
     Operation(operations::OperationCommand) for [Operation],
     /// List, watch, export and verify events

@@ -108,7 +108,7 @@ fn summary(status: &Status, console: &Console) -> String {
         (0, warning) => Some(console.styled(Style::Warn, &counted(warning, "warning"))),
         (critical, _) => Some(console.styled(Style::Bad, &counted(critical, "critical alert"))),
     };
-    let mut summary = alerts_text.map_or_else(|| grade.clone(), |alerts| format!("authority {grade}, storage has {alerts}"));
+    let mut summary = alerts_text.map_or_else(|| grade.clone(), |alerts| format!("authority {grade}, {alerts}"));
     if acknowledged > 0 {
         summary.push_str(&format!("; {} still firing", counted(acknowledged, "acknowledged alert")));
     }
@@ -336,11 +336,11 @@ mod tests {
         (status.counts.alerts_open, status.counts.alerts_critical, status.counts.alerts_warning) = (4, 3, 1);
         assert_eq!(storage(&status), "2 servers, 1 offline; 3 store points, 2 offline");
         assert_eq!(alerts(&status.counts), "3 critical, 1 warning: bursar alert list");
-        assert_eq!(summary(&status, &console(false)), "authority OK, storage has 3 critical alerts");
+        assert_eq!(summary(&status, &console(false)), "authority OK, 3 critical alerts");
         let styled = summary(&status, &console(true));
         assert!(styled.contains("\x1b[31m3 critical alerts\x1b[0m"), "{styled:?}");
         status.counts.alerts_critical = 0;
-        assert_eq!(summary(&status, &console(false)), "authority OK, storage has 1 warning");
+        assert_eq!(summary(&status, &console(false)), "authority OK, 1 warning");
     }
 
     #[test]
@@ -351,7 +351,7 @@ mod tests {
         (status.counts.alerts_acknowledged, status.counts.alerts_over) = (2, 2);
         let expected = "2 critical, 2 acknowledged, 2 resolved but not acknowledged: bursar alert list";
         assert_eq!(alerts(&status.counts), expected);
-        let expected = "authority OK, storage has 2 critical alerts; 2 acknowledged alerts still firing";
+        let expected = "authority OK, 2 critical alerts; 2 acknowledged alerts still firing";
         assert_eq!(summary(&status, &console(false)), expected);
         (status.counts.alerts_critical, status.counts.alerts_acknowledged) = (0, 1);
         assert_eq!(alerts(&status.counts), "1 acknowledged, 2 resolved but not acknowledged: bursar alert list");

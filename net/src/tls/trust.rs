@@ -1,12 +1,12 @@
-//! The certificate authorities that an API client trusts.
+//! The certificate authorities that a client trusts: of the API, or of a server outside the cluster.
 
 use std::{fmt, io, sync::Arc};
 
 use rustls::{
-    ClientConfig, InvalidMessage, RootCertStore,
+    ClientConfig, InvalidMessage, RootCertStore, SupportedProtocolVersion,
     crypto::ring,
     pki_types::{CertificateDer, ServerName, pem::PemObject},
-    version::TLS13,
+    version::{TLS12, TLS13},
 };
 use tokio_rustls::TlsConnector;
 
@@ -16,9 +16,13 @@ use crate::{
     text::{self, TextError},
 };
 
-/// A TLS 1.3 client that trusts only the given certificate authorities.
+/// A TLS client with the certificate authorities that it trusts.
 #[derive(Clone)]
-pub struct Trust(TlsConnector);
+pub struct Trust {
+    connector: TlsConnector,
+    /// What to do if the server answers without TLS.
+    plaintext_remedy: &'static str,
+}
 
 /// Why a file with trusted certificates cannot be used.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
@@ -33,43 +37,58 @@ pub enum TrustError {
 }
 
 impl Trust {
-    /// Trusts the authorities whose certificates are in `pem`. `clock` is used to check their validity.
+    /// Trusts only the authorities whose certificates are in `pem`, with TLS 1.3. `clock` is used to check their validity.
     pub fn in_authorities(pem: &[u8], clock: Arc<dyn WallClock>) -> Result<Self, TrustError> {
-        let unusable = |detail: String| TrustError::Unusable { detail };
-        let pem = text::decode(pem)?;
-        let mut roots = RootCertStore::empty();
-        for certificate in CertificateDer::pem_slice_iter(pem.as_bytes()) {
-            let certificate = certificate.map_err(|error| unusable(error.to_string()))?;
-            roots.add(certificate).map_err(|error| unusable(error.to_string()))?;
-        }
-        if roots.is_empty() {
-            return Err(TrustError::Empty);
-        }
-        let mut config = ClientConfig::builder_with_details(Arc::new(ring::default_provider()), Arc::new(CertificateTime(clock)))
-            .with_protocol_versions(&[&TLS13])
-            .expect("the provider speaks TLS 1.3")
-            .with_root_certificates(roots)
-            .with_no_client_auth();
+        let mut config = client(roots(pem)?, &[&TLS13], clock);
         config.alpn_protocols = vec![b"http/1.1".to_vec()];
-        Ok(Self(TlsConnector::from(Arc::new(config))))
+        Ok(Self { connector: Arc::new(config).into(), plaintext_remedy: "check the port, or use http:// in the URL" })
+    }
+
+    /// Trusts the authorities of the operating system and those in `pem`, with TLS 1.2 or 1.3, for servers outside the cluster.
+    /// It reads files, so it blocks.
+    pub fn in_system_and(pem: Option<&[u8]>, clock: Arc<dyn WallClock>) -> Result<Self, TrustError> {
+        let mut roots = pem.map_or_else(|| Ok(RootCertStore::empty()), roots)?;
+        // Unreadable certificates of the system are skipped. If one of them is needed, the handshake reports an unknown issuer.
+        roots.add_parsable_certificates(rustls_native_certs::load_native_certs().certs);
+        let config = client(roots, &[&TLS13, &TLS12], clock);
+        Ok(Self { connector: Arc::new(config).into(), plaintext_remedy: "check the port and the protocol" })
     }
 
     /// Performs the TLS handshake with `address` on a new connection.
     pub async fn secure(&self, address: &Address, stream: BoxedStream) -> io::Result<BoxedStream> {
         let name = ServerName::try_from(address.host().to_owned()).map_err(io::Error::other)?;
-        Ok(Box::new(self.0.connect(name, stream).await.map_err(explain)?))
+        Ok(Box::new(self.connector.connect(name, stream).await.map_err(|error| self.explain(error))?))
+    }
+
+    /// Explains the error that occurs if the server answers without TLS.
+    fn explain(&self, error: io::Error) -> io::Error {
+        let cause = error.get_ref().and_then(|cause| cause.downcast_ref::<rustls::Error>());
+        match cause {
+            Some(rustls::Error::InvalidMessage(InvalidMessage::InvalidContentType)) => {
+                io::Error::new(error.kind(), format!("the server does not use TLS on this port: {}", self.plaintext_remedy))
+            }
+            _ => error,
+        }
     }
 }
 
-/// Explains the error that occurs if the server answers without TLS.
-fn explain(error: io::Error) -> io::Error {
-    let cause = error.get_ref().and_then(|cause| cause.downcast_ref::<rustls::Error>());
-    match cause {
-        Some(rustls::Error::InvalidMessage(InvalidMessage::InvalidContentType)) => {
-            io::Error::new(error.kind(), "the server does not use TLS on this port: check the port, or use http:// in the URL")
-        }
-        _ => error,
+fn roots(pem: &[u8]) -> Result<RootCertStore, TrustError> {
+    let unusable = |detail: String| TrustError::Unusable { detail };
+    let pem = text::decode(pem)?;
+    let mut roots = RootCertStore::empty();
+    for certificate in CertificateDer::pem_slice_iter(pem.as_bytes()) {
+        let certificate = certificate.map_err(|error| unusable(error.to_string()))?;
+        roots.add(certificate).map_err(|error| unusable(error.to_string()))?;
     }
+    if roots.is_empty() { Err(TrustError::Empty) } else { Ok(roots) }
+}
+
+fn client(roots: RootCertStore, versions: &[&'static SupportedProtocolVersion], clock: Arc<dyn WallClock>) -> ClientConfig {
+    ClientConfig::builder_with_details(Arc::new(ring::default_provider()), Arc::new(CertificateTime(clock)))
+        .with_protocol_versions(versions)
+        .expect("the provider supports these versions")
+        .with_root_certificates(roots)
+        .with_no_client_auth()
 }
 
 impl fmt::Debug for Trust {

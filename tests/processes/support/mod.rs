@@ -15,6 +15,7 @@ pub mod ownership;
 pub mod pages;
 pub mod pause;
 pub mod program;
+pub mod receivers;
 pub mod recovery;
 pub mod shell;
 pub mod shim;

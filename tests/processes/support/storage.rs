@@ -9,7 +9,7 @@ use std::{
 use bursar_wire::{
     Secret,
     alerts::Alert,
-    client::{Change, ClientError, Failure},
+    client::{Change, Client, ClientError, Failure},
     operations::{Operation, OperationStatus},
     query::{ListQuery, ReadQuery},
     servers::{AddServer, Server, ServerCondition, ServerDetails, ServerObserved},
@@ -241,6 +241,12 @@ pub async fn until_offline(fleet: &Fleet, id: u64, expected: &str) {
 /// The open alerts: those that are not both resolved and acknowledged.
 pub async fn open_alerts(fleet: &Fleet) -> Vec<Alert> {
     alerts(fleet, None).await
+}
+
+/// Sets how long an authority node must be unreachable before its alert fires.
+pub async fn set_node_down_threshold(client: &Client, threshold_ms: u64) {
+    let settings = serde_json::json!({ "threshold_ms": threshold_ms });
+    client.put("alert-settings/authority_node_down", &settings, Change::default()).await.expect("the threshold is set");
 }
 
 /// The alerts that match a filter.

@@ -5,6 +5,7 @@ pub mod devices;
 mod diagnostics;
 pub mod fleet;
 pub mod releases;
+mod sender;
 pub mod stream;
 pub mod upgrades;
 
@@ -97,6 +98,7 @@ impl World {
             fleet: fleet.clone(),
             release_files: release_files.clone(),
             diagnostics: Arc::new(diagnostics::FixedDiagnostics),
+            sender: Arc::new(sender::FixedSender),
             program: program(),
             clock: clock.clone(),
             entropy: entropy.clone(),

@@ -1,0 +1,235 @@
+//! The checks of remedies.
+//!
+//! The caller may only have the permission to read the alert. So findings describe its subject, and only count other objects.
+
+use std::collections::BTreeSet;
+
+use bursar_domain::{
+    AuthorityNodeId, ObjectRef, State, Timestamp,
+    alert::{Alert, Check},
+    authority_node,
+    cluster::{backups::Backups, certificates::Certificate},
+    destination,
+    server::{self, Server},
+    store_point::{self, OfflineReason, StorePoint},
+    upgrade::Machine,
+};
+use bursar_wire::{
+    alerts::CheckedStepStatus::{self, Failed, Passed, Unknown},
+    servers::{PathState, PortProbes, ServerObservations, ServerObserved},
+};
+
+const SERVER_REMOVED: &str = "the server was removed";
+const NO_CLUSTER: &str = "the cluster does not exist yet";
+
+/// What the leader observes, or why that is not known.
+pub(super) struct Observations {
+    pub(super) servers: Result<ServerObservations, String>,
+    /// The probes of the alert's server.
+    pub(super) probes: Result<PortProbes, String>,
+    /// The voters that respond.
+    pub(super) responding: Result<BTreeSet<AuthorityNodeId>, String>,
+}
+
+impl Observations {
+    pub(super) fn absent(reason: &str) -> Self {
+        Self { servers: Err(reason.into()), probes: Err(reason.into()), responding: Err(reason.into()) }
+    }
+}
+
+/// Whether a check has passed and what it found, or why it cannot be carried out.
+type CheckResult = Result<(bool, Option<String>), String>;
+
+pub(super) struct Checker<'c> {
+    pub(super) state: &'c State,
+    pub(super) alert: &'c Alert,
+    pub(super) observations: &'c Observations,
+    pub(super) now: Timestamp,
+}
+
+impl Checker<'_> {
+    /// The status and the finding.
+    pub(super) fn run(&self, check: Check) -> (CheckedStepStatus, Option<String>) {
+        let result = match check {
+            Check::Ended => Ok(self.ended()),
+            Check::InboundBackup => self.store_point().map(|row| (row.flags.accepting_data, None)),
+            Check::DirectoryPresent | Check::DirectoryOwn | Check::DirectoryWritable | Check::VolumeResponds => {
+                self.directory(check)
+            }
+            Check::FreeSpace => self.free_space(),
+            Check::SpaceElsewhere => self.space_elsewhere(),
+            Check::NoNewArchives => {
+                self.store_point().map(|row| (row.low_space.is_none() || !row.flags.accepting_new_archives, None))
+            }
+            Check::ServerOnline => self.server_online(),
+            Check::PortsOpen => self.ports_open(),
+            Check::CertificateValid => self.certificate_valid(),
+            Check::ServersOnline => self.servers_online(),
+            Check::NodeResponds => self.node_responds(),
+            Check::VotersRespond => self.voters_respond(),
+            Check::ReleaseWorks => self.release_works(),
+            Check::BackupsScheduled => self.backups().map(|backups| (backups.settings.directory.is_some(), None)),
+            Check::BackupSucceeded => self.backup_succeeded(),
+        };
+        match result {
+            Ok((true, finding)) => (Passed, finding),
+            Ok((false, finding)) => (Failed, finding),
+            Err(reason) => (Unknown, Some(reason)),
+        }
+    }
+
+    /// The problem of a closed alert may have come back as a new alert.
+    fn ended(&self) -> (bool, Option<String>) {
+        let firing = self.state.alerts().find(&(self.alert.kind, self.alert.subject)).filter(|alert| alert.is_firing());
+        (firing.is_none(), firing.map(|alert| alert.reason.to_string()))
+    }
+
+    /// A server opens the directory, verifies its identity and writes to it. It reports only the first failure.
+    fn directory(&self, check: Check) -> CheckResult {
+        let reason = match self.store_point()?.condition {
+            store_point::Condition::Online => return Ok((true, None)),
+            store_point::Condition::Offline(reason) => reason,
+            store_point::Condition::Creating | store_point::Condition::Failed(_) | store_point::Condition::Unknown => {
+                return Err("there is no current report of its server".into());
+            }
+        };
+        let (failed, passed): (Check, &[Check]) = match reason {
+            OfflineReason::IoFailing => (Check::VolumeResponds, &[]),
+            OfflineReason::Missing | OfflineReason::SymbolicLink | OfflineReason::NotADirectory => (Check::DirectoryPresent, &[]),
+            OfflineReason::ForeignIdentity => (Check::DirectoryOwn, &[Check::DirectoryPresent, Check::VolumeResponds]),
+            OfflineReason::ReadOnly => {
+                (Check::DirectoryWritable, &[Check::DirectoryPresent, Check::DirectoryOwn, Check::VolumeResponds])
+            }
+        };
+        if check == failed {
+            Ok((false, Some(reason.to_string())))
+        } else if passed.contains(&check) {
+            Ok((true, None))
+        } else {
+            Err("cannot be checked until the failed step passes".into())
+        }
+    }
+
+    fn free_space(&self) -> CheckResult {
+        let row = self.store_point()?;
+        if !matches!(row.condition, store_point::Condition::Online | store_point::Condition::Offline(OfflineReason::ReadOnly)) {
+            return Err("the store point is offline".into());
+        }
+        let space = self.observed(self.server()?).and_then(|observed| observed.store_points.get(&row.id.0));
+        let percent = space.and_then(|space| (u128::from(space.free_bytes) * 100).checked_div(u128::from(space.total_bytes)));
+        Ok((row.low_space.is_none(), percent.map(|percent| format!("{percent} % of the file system is free"))))
+    }
+
+    fn space_elsewhere(&self) -> CheckResult {
+        let servers = destination::servers(self.state, self.server()?.destination);
+        let store_points = servers.flat_map(|server| store_point::of_server(self.state, server.id));
+        let count =
+            store_points.filter(|row| row.is_accepting() && row.flags.accepting_new_archives && row.low_space.is_none()).count();
+        Ok((count > 0, Some(format!("store points with enough space that accept new archives: {count}"))))
+    }
+
+    fn server_online(&self) -> CheckResult {
+        let server = self.server()?;
+        if matches!(server.condition, server::Condition::Joining { .. }) {
+            return Err("the server is joining".into());
+        }
+        let heartbeat = self.observed(server).map(|observed| format!("last heartbeat {} s ago", observed.heard_ms_ago / 1_000));
+        Ok((server.condition == server::Condition::Online, heartbeat))
+    }
+
+    fn ports_open(&self) -> CheckResult {
+        let server = ObjectRef::Server(self.server()?.id);
+        let probes = self.observations.probes.as_ref().map_err(String::clone)?;
+        let states = || probes.found.iter().filter(|probe| probe.of == server).map(|probe| probe.found.state);
+        let failed = states().filter(|state| state.is_blocked()).count();
+        match failed + states().filter(|state| *state == PathState::Reached).count() {
+            0 => Err("the leader has no probe results".into()),
+            probed => Ok((failed == 0, Some(format!("failed probes: {failed} of {probed}")))),
+        }
+    }
+
+    fn certificate_valid(&self) -> CheckResult {
+        let certificate = Certificate::of(self.state, Machine::Server(self.server()?.id)).ok_or(SERVER_REMOVED)?;
+        let certificates = &self.state.cluster().ok_or(NO_CLUSTER)?.certificates;
+        let oldest_trusted = certificates.ca() - u32::from(certificates.overlap_since.is_some());
+        if certificate.ca < oldest_trusted {
+            return Ok((false, Some("its certificate authority was retired".into())));
+        }
+        Ok((certificate.expires_at > self.now, Some(format!("valid until {}", certificate.expires_at))))
+    }
+
+    fn servers_online(&self) -> CheckResult {
+        let is_included = |server: &Server| match self.alert.subject {
+            ObjectRef::Destination(destination) => server.destination == destination,
+            _ => true,
+        };
+        let servers = || self.state.servers().iter().filter(|server| server.is_present() && is_included(server));
+        let offline = servers().filter(|server| server.condition == server::Condition::Offline).count();
+        Ok((offline == 0, Some(format!("offline servers: {offline} of {}", servers().count()))))
+    }
+
+    fn node_responds(&self) -> CheckResult {
+        let node = self.voters().into_iter().find(|node| ObjectRef::AuthorityNode(*node) == self.alert.subject);
+        let node = node.ok_or("the node is not a voter")?;
+        Ok((self.responding()?.contains(&node), None))
+    }
+
+    fn voters_respond(&self) -> CheckResult {
+        let voters = self.voters();
+        let responding = voters.intersection(self.responding()?).count();
+        Ok((responding == voters.len(), Some(format!("responding voters: {responding} of {}", voters.len()))))
+    }
+
+    fn release_works(&self) -> CheckResult {
+        let upgrade = match self.alert.subject {
+            ObjectRef::Upgrade(id) => self.state.upgrades().get(id).filter(|upgrade| upgrade.phase.is_active()),
+            _ => None,
+        };
+        let is_broken = upgrade.ok_or("the upgrade has ended")?.has_broken_release();
+        Ok((!is_broken, is_broken.then(|| "the release failed its verification or its self-test on a machine".to_owned())))
+    }
+
+    fn backup_succeeded(&self) -> CheckResult {
+        let backups = self.backups()?;
+        match (&backups.failure, backups.scheduled_at) {
+            (Some(_), _) => Ok((false, None)),
+            (None, Some(at)) => Ok((true, Some(format!("taken at {at}")))),
+            (None, None) => Err("no scheduled backup was taken with the current settings".into()),
+        }
+    }
+
+    fn store_point(&self) -> Result<&StorePoint, String> {
+        let row = match self.alert.subject {
+            ObjectRef::StorePoint(id) => self.state.store_points().get(id).filter(|row| row.is_present()),
+            _ => None,
+        };
+        row.map(|row| &**row).ok_or_else(|| "the store point was removed".to_owned())
+    }
+
+    /// The subject, or its server.
+    fn server(&self) -> Result<&Server, String> {
+        let id = match self.alert.subject {
+            ObjectRef::Server(id) => id,
+            _ => self.store_point()?.server,
+        };
+        let server = self.state.servers().get(id).filter(|server| server.is_present());
+        server.map(|server| &**server).ok_or_else(|| SERVER_REMOVED.to_owned())
+    }
+
+    fn observed(&self, server: &Server) -> Option<&ServerObserved> {
+        self.observations.servers.as_ref().ok()?.by_server.get(&server.id.0)
+    }
+
+    fn voters(&self) -> BTreeSet<AuthorityNodeId> {
+        let nodes = self.state.authority_nodes().iter();
+        nodes.filter(|node| node.intent == authority_node::Intent::Voting).map(|node| node.id).collect()
+    }
+
+    fn responding(&self) -> Result<&BTreeSet<AuthorityNodeId>, String> {
+        self.observations.responding.as_ref().map_err(String::clone)
+    }
+
+    fn backups(&self) -> Result<&Backups, String> {
+        Ok(&self.state.cluster().ok_or(NO_CLUSTER)?.backups)
+    }
+}

@@ -1,0 +1,83 @@
+//! The remedy of an alert, with live checks.
+
+use axum::extract::State;
+use bursar_domain::{
+    AlertId, ObjectRef,
+    alert::{Alert, Check, Step},
+};
+use bursar_wire::{
+    alerts::{AlertRemedy, CheckedStep, CheckedStepStatus},
+    query::{Consistency, ReadQuery},
+};
+use tokio::time::Instant;
+use utoipa_axum::{router::OpenApiRouter, routes};
+
+use super::checks::{Checker, Observations};
+use crate::{
+    api::{OBSERVATION_TIMEOUT, Service},
+    authentication::Caller,
+    parameters::{Id, Parameters},
+    response::{self, HandlerResult},
+};
+
+pub(super) fn routes() -> OpenApiRouter<Service> {
+    OpenApiRouter::new().routes(routes!(read))
+}
+
+/// Get the remedy of an alert, and check its steps.
+///
+/// The checks show the situation at the time of the request, also for a resolved alert. They use the ledger and the leader's
+/// observations, and change nothing. A check that needs observations is `unknown` if the leader does not answer within two
+/// seconds, and in stale reads and reads of a past state.
+#[utoipa::path(get, path = "/api/v1/alerts/{id}/remedy", tag = "alerts", operation_id = "read_alert_remedy",
+    params(("id" = u64, Path), ReadQuery),
+    security(("token" = ["alert.read"])),
+    responses((status = 200, description = "The steps with their results.", body = AlertRemedy)))]
+async fn read(
+    State(service): State<Service>,
+    Id(id): Id,
+    caller: Caller,
+    Parameters(query): Parameters<ReadQuery>,
+) -> HandlerResult {
+    let view = service.read(caller, &query).await?;
+    let alert = view.existing::<Alert>(AlertId(id))?;
+    let observations = if query.as_of.is_some() || query.consistency == Some(Consistency::Stale) {
+        Observations::absent("only a linearizable read of the current state asks the leader")
+    } else {
+        observe(&service, alert, caller.deadline.min(Instant::now() + OBSERVATION_TIMEOUT)).await
+    };
+    let checker = Checker { state: &view, alert, observations: &observations, now: view.ledger_time().clock };
+    let checked = |step: &Step| {
+        let (status, finding) = step.check.map_or((CheckedStepStatus::Manual, None), |check| checker.run(check));
+        CheckedStep { text: step.text.into(), status, finding, command: step.command_for(&view, alert.subject) }
+    };
+    let entry = alert.kind.entry();
+    let steps = entry.remedy.iter().map(checked).chain([acknowledgement(alert)]).collect();
+    Ok(response::json(&view, &AlertRemedy { cause: entry.cause.into(), effects: entry.effects.into(), steps }))
+}
+
+/// Asks the leader only for what the checks of the alert need.
+async fn observe(service: &Service, alert: &Alert, deadline: Instant) -> Observations {
+    let needs = |check: Check| alert.kind.entry().remedy.iter().any(|step| step.check == Some(check));
+    let mut observations = Observations::absent("the leader was not asked");
+    if needs(Check::ServerOnline) || needs(Check::FreeSpace) {
+        observations.servers = service.fleet.observations(deadline).await.map_err(|error| error.to_string());
+    }
+    if let (true, ObjectRef::Server(server)) = (needs(Check::PortsOpen), alert.subject) {
+        observations.probes = service.fleet.port_probes(server, deadline).await.map_err(|error| error.to_string());
+    }
+    if needs(Check::NodeResponds) || needs(Check::VotersRespond) {
+        observations.responding = service.authority.responding_nodes(deadline).await.map_err(|error| error.to_string());
+    }
+    observations
+}
+
+/// The last step of every remedy.
+fn acknowledgement(alert: &Alert) -> CheckedStep {
+    CheckedStep {
+        text: "Acknowledge the alert.".into(),
+        status: if alert.acknowledgement.is_some() { CheckedStepStatus::Passed } else { CheckedStepStatus::Manual },
+        finding: None,
+        command: Some(format!("bursar alert acknowledge {}", alert.id.0)),
+    }
+}

@@ -1,0 +1,117 @@
+//! `bursar alert kinds`
+
+use bursar_domain::text::comparison_key;
+use bursar_wire::alerts::{AlertKind, AlertKinds};
+use clap::Args;
+
+use crate::{
+    durations,
+    failure::{Exit, Failure},
+    options::VersionOptions,
+    output,
+    session::Session,
+};
+
+/// `bursar alert kinds`
+#[derive(Args, Clone, Debug)]
+pub struct Kinds {
+    /// Code or name of a kind to show, for instance store_point_offline [default: list all kinds]
+    kind: Option<String>,
+    #[command(flatten)]
+    version: VersionOptions,
+}
+
+impl Kinds {
+    pub(super) async fn run(self, session: &mut Session<'_>) -> Result<(), Failure> {
+        let kinds: AlertKinds = session.client.get("alert-kinds", &self.version.query()).await?.json()?;
+        let Some(wanted) = &self.kind else {
+            let rows = kinds.items.iter().map(row);
+            return session.show_table(&kinds.items, &["kind", "name", "severity", "alert"], rows, &["alert", "name"]);
+        };
+        let key = spelling_key(wanted);
+        let found = kinds.items.iter().find(|kind| spelling_key(&kind.kind) == key || spelling_key(&kind.name) == key);
+        let missing = || Failure::new(Exit::NotFound, format!("Not found: kind of alert “{wanted}”."), "bursar alert kinds");
+        let kind = found.ok_or_else(missing)?;
+        session.show(kind, || details(kind))
+    }
+}
+
+/// `bursar alert show` prints the code with blanks, and flags are written with hyphens.
+pub(super) fn spelling_key(kind: &str) -> String {
+    comparison_key(&kind.trim().replace(['_', '-'], " "))
+}
+
+fn row(kind: &AlertKind) -> Vec<String> {
+    vec![kind.kind.clone(), kind.name.clone(), kind.severity.as_str().into(), kind.text.clone()]
+}
+
+fn details(kind: &AlertKind) -> String {
+    let mut details = vec![
+        ("kind", kind.kind.clone()),
+        ("name", kind.name.clone()),
+        ("alert", kind.text.clone()),
+        ("severity", kind.severity.as_str().into()),
+    ];
+    details.extend(kind.threshold_ms.map(|threshold_ms| ("threshold", durations::display(threshold_ms / 1_000))));
+    details.push(("ends", ending(kind).into()));
+    details.push(("cause", kind.cause.clone()));
+    details.push(("effects", kind.effects.clone()));
+    let mut lines = vec![output::details(details), "\nRemedy".to_owned()];
+    for (index, step) in kind.remedy.iter().enumerate() {
+        lines.push(format!("  {}. {}", index + 1, step.text));
+        lines.extend(step.command.iter().map(|command| format!("     run: {command}")));
+    }
+    lines.join("\n")
+}
+
+fn ending(kind: &AlertKind) -> &'static str {
+    if kind.incident { "when it is acknowledged" } else { "with its cause" }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::path::Path;
+
+    use snapbox::{Data, assert_data_eq};
+
+    use super::*;
+
+    const BEGIN: &str =
+        "<!-- Generated from domain/src/alert/catalogue.rs: SNAPSHOTS=overwrite cargo test -p bursar-cli alert_kinds -->\n";
+    const END: &str = "<!-- End of the generated sections -->\n";
+
+    fn overview_row(kind: &AlertKind) -> String {
+        let anchor = kind.name.to_lowercase().replace(' ', "-");
+        format!("| [{}](#{anchor}) | `{}` | {} |", kind.name, kind.kind, kind.severity.as_str())
+    }
+
+    fn section(kind: &AlertKind) -> Vec<String> {
+        let mut lines = vec![
+            format!("\n### {}\n", kind.name),
+            format!("- **Text:** {}", kind.text),
+            format!("- **Cause:** {}", kind.cause),
+            format!("- **Effects:** {}", kind.effects),
+        ];
+        lines.extend(kind.threshold_ms.map(|ms| format!("- **Default threshold:** {}", durations::display(ms / 1_000))));
+        lines.push(format!("- **Ends:** {}\n\n| step | checked | command |\n|---|---|---|", ending(kind)));
+        for step in &kind.remedy {
+            let command = step.command.as_ref().map(|command| format!("`{command}`")).unwrap_or_default();
+            lines.push(format!("| {} | {} | {command} |", step.text, if step.checked { "yes" } else { "no" }));
+        }
+        lines
+    }
+
+    #[test]
+    fn manual_describes_all_alert_kinds() {
+        let kinds = AlertKinds::all().items;
+        let mut lines = vec!["| name | kind | default severity |\n|---|---|---|".to_owned()];
+        lines.extend(kinds.iter().map(overview_row));
+        lines.extend(kinds.iter().flat_map(section));
+        let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("../docs/alerts.md");
+        let page = Data::read_from(&path, None).raw();
+        let text = page.to_string();
+        let (before, rest) = text.split_once(BEGIN).expect("the page has generated sections");
+        let (_, after) = rest.split_once(END).expect("the generated sections end");
+        assert_data_eq!(format!("{before}{BEGIN}{}\n{END}{after}", lines.join("\n")), page);
+    }
+}

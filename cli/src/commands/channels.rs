@@ -1,0 +1,291 @@
+//! `bursar channel`
+
+mod test_message;
+
+use std::{
+    fs,
+    path::{Path, PathBuf},
+};
+
+use bursar_wire::{
+    Secret,
+    channels::{Channel, ChannelValues, MailSecurity},
+    roles::Role,
+    text,
+};
+use clap::{Args, Subcommand};
+
+use super::{on_or_off, stamped, switch_parser};
+use crate::{
+    config::{read_password, read_private_text, read_secret},
+    failure::{Failure, Next},
+    object::ApiObject,
+    options::{ChangeOptions, ConfirmedOptions, EditOptions, ListOptions, VersionOptions},
+    output::{counted, or_dash},
+    session::{Confirmation, Session},
+};
+
+const EXAMPLES: &str = "Examples:\n  \
+    bursar channel add mail --host smtp.example.com --user bursar --password-file smtp.password \\\n    \
+    --from bursar@example.com --to ops@example.com --role \"Site operator\"\n  \
+    bursar channel add pager --webhook-url https://pager.example.com/bursar --secret-file pager.secret";
+
+/// Commands for channels.
+#[derive(Subcommand, Clone, Debug)]
+pub enum ChannelCommand {
+    /// List all channels
+    #[command(after_help = "Filter fields: id, name, enabled (on or off)\n\nSort fields: id, name")]
+    List(ListOptions),
+    /// Show a channel
+    Show {
+        /// ID or name of the channel
+        channel: String,
+        #[command(flatten)]
+        version: VersionOptions,
+    },
+    /// Add a mail server or a webhook
+    #[command(after_help = EXAMPLES)]
+    Add {
+        /// Name of the channel; must be unique
+        name: String,
+        #[command(flatten)]
+        values: Box<ChannelOptions>,
+        #[command(flatten)]
+        options: ChangeOptions,
+    },
+    /// Change a channel, and retry its pending messages at once
+    #[command(after_help = "--to and --role replace their whole list; an empty text clears it. The password or secret must be \
+                            given again when the server, the user or the encryption changes.")]
+    Edit {
+        /// ID or name of the channel
+        channel: String,
+        /// New name
+        #[arg(long)]
+        name: Option<String>,
+        #[command(flatten)]
+        values: Box<ChannelOptions>,
+        #[command(flatten)]
+        options: EditOptions,
+    },
+    /// Send a test message, and show the answer of the server
+    Test(test_message::TestOptions),
+    /// Remove a channel with its pending messages
+    Remove {
+        /// ID or name of the channel
+        channel: String,
+        #[command(flatten)]
+        options: ConfirmedOptions,
+    },
+}
+
+#[derive(Args, Clone, Debug)]
+pub struct ChannelOptions {
+    /// Host name or IP address of the mail server
+    #[arg(long)]
+    host: Option<String>,
+    /// Port of the mail server [default: 587 for starttls, 465 for tls, 25 for none]
+    #[arg(long)]
+    port: Option<u16>,
+    /// Encryption of the connection to the mail server [default: starttls]
+    #[arg(long, value_name = "starttls|tls|none", value_parser = parse_security)]
+    security: Option<MailSecurity>,
+    /// User name at the mail server; an empty text removes it, and the password
+    #[arg(long = "user", value_name = "NAME")]
+    mail_user: Option<String>,
+    /// Password file for the mail server, readable only by its owner
+    #[arg(long, value_name = "FILE")]
+    password_file: Option<PathBuf>,
+    /// Address of the sender
+    #[arg(long, value_name = "ADDRESS")]
+    from: Option<String>,
+    /// Address that gets all alerts; repeatable
+    #[arg(long, value_name = "ADDRESS", value_delimiter = ',')]
+    to: Vec<String>,
+    /// ID or name of a role whose users get the alerts within their scope; repeatable
+    #[arg(long)]
+    role: Vec<String>,
+    /// URL of the webhook
+    #[arg(long, value_name = "URL", conflicts_with = "host")]
+    webhook_url: Option<String>,
+    /// File with the URL of the webhook, for a URL that contains a secret; readable only by its owner
+    #[arg(long, value_name = "FILE", conflicts_with_all = ["host", "webhook_url"])]
+    webhook_url_file: Option<PathBuf>,
+    /// File with the secret that signs the requests to the webhook, readable only by its owner
+    #[arg(long, value_name = "FILE")]
+    secret_file: Option<PathBuf>,
+    /// Certificate authority of the mail server or webhook, a PEM file [default: only those of the system]
+    #[arg(long, value_name = "FILE")]
+    server_ca_file: Option<PathBuf>,
+    /// Trust only the certificate authorities of the system
+    #[arg(long, conflicts_with = "server_ca_file")]
+    no_server_ca: bool,
+    /// Whether the channel gets messages [default: on]
+    #[arg(long, value_name = "on|off", value_parser = switch_parser())]
+    enabled: Option<bool>,
+}
+
+fn parse_security(text: &str) -> Result<MailSecurity, &'static str> {
+    let mut all = [MailSecurity::Starttls, MailSecurity::Tls, MailSecurity::None].into_iter();
+    all.find(|security| security.as_str().eq_ignore_ascii_case(text)).ok_or("must be starttls, tls or none")
+}
+
+impl ChannelCommand {
+    pub(crate) async fn run(self, session: &mut Session<'_>) -> Result<(), Failure> {
+        match self {
+            Self::List(options) => session.show_list::<Channel>(&options).await.map(drop),
+            Self::Show { channel, version } => session.show_found::<Channel>(&version, &channel).await,
+            Self::Add { name, values, options } => {
+                let request = values.request(session, Some(name)).await?;
+                if let Some(missing) = missing_option(&request) {
+                    return Err(Failure::usage(missing, Next::Help));
+                }
+                session.create::<Channel>(Channel::PATH, &request, &options).await
+            }
+            Self::Edit { channel, name, values, options } => {
+                let request = values.request(session, name).await?;
+                session.edit::<Channel>(&channel, &request, &options).await
+            }
+            Self::Test(options) => options.run(session).await,
+            Self::Remove { channel, options } => {
+                let channel: Channel = session.find(&channel).await?;
+                let warning =
+                    (channel.pending > 0).then(|| format!("this discards {}", counted(channel.pending, "pending message")));
+                let (what, command) =
+                    (format!("Remove {}", channel.described()), format!("bursar channel remove {}", channel.id));
+                session.remove_found(&channel, Confirmation::new(what, command).with_warning(warning), &options).await
+            }
+        }
+    }
+}
+
+impl ChannelOptions {
+    async fn request(self, session: &Session<'_>, name: Option<String>) -> Result<ChannelValues, Failure> {
+        let mut roles = Vec::new();
+        for role in self.role.iter().filter(|role| !role.is_empty()) {
+            roles.push(session.find::<Role>(role).await?.id);
+        }
+        let addresses = self.to.iter().filter(|address| !address.trim().is_empty()).cloned().collect();
+        let url_in_file = self.webhook_url_file.as_deref().map(read_secret).transpose()?;
+        let certificates = self.server_ca_file.as_deref().map(read_certificates).transpose()?;
+        Ok(ChannelValues {
+            name,
+            enabled: self.enabled,
+            host: self.host,
+            port: self.port,
+            security: self.security,
+            user: self.mail_user,
+            password: self.password_file.as_deref().map(read_password).transpose()?,
+            from: self.from,
+            roles: (!self.role.is_empty()).then_some(roles),
+            addresses: (!self.to.is_empty()).then_some(addresses),
+            url: self.webhook_url.map(Secret::new).or(url_in_file),
+            secret: self.secret_file.as_deref().map(read_signing_secret).transpose()?,
+            ca_certificate: certificates.or(self.no_server_ca.then(String::new)),
+        })
+    }
+}
+
+fn missing_option(new: &ChannelValues) -> Option<&'static str> {
+    match (&new.host, &new.url) {
+        (None, None) => Some("Set --host for a mail server, or --webhook-url for a webhook."),
+        (None, Some(_)) if new.secret.is_none() => Some("A webhook needs --secret-file."),
+        (Some(_), _) if new.from.is_none() => Some("A mail server needs --from."),
+        (Some(_), _) if new.user.is_some() && new.password.is_none() => Some("--user needs --password-file."),
+        _ => None,
+    }
+}
+
+/// White space is removed from secrets, which would change a phrase.
+fn read_signing_secret(path: &Path) -> Result<Secret, Failure> {
+    let secret = read_secret(path)?;
+    if !secret.expose().starts_with("whsec_") && read_private_text(path)?.lines().any(|line| line.trim().contains(' ')) {
+        return Err(Failure::usage(format!("The secret in {} must not contain spaces.", path.display()), Next::Help));
+    }
+    Ok(secret)
+}
+
+fn read_certificates(path: &Path) -> Result<String, Failure> {
+    let bytes = fs::read(path).map_err(|error| Failure::file("read", path, &error))?;
+    match text::decode(&bytes) {
+        Ok(pem) if pem.contains("BEGIN CERTIFICATE") => Ok(pem.into_owned()),
+        _ => Err(Failure::usage(format!("{} contains no certificate in PEM format.", path.display()), Next::Help)),
+    }
+}
+
+fn server(channel: &Channel) -> String {
+    match &channel.mail {
+        Some(mail) if mail.host.contains(':') => format!("[{}]:{}", mail.host, mail.port),
+        Some(mail) => format!("{}:{}", mail.host, mail.port),
+        None => or_dash(channel.webhook_origin.as_ref()),
+    }
+}
+
+const fn kind(channel: &Channel) -> &'static str {
+    if channel.mail.is_some() { "mail" } else { "webhook" }
+}
+
+impl ApiObject for Channel {
+    const NOUN: &'static str = "channel";
+    const PATH: &'static str = "channels";
+    const LIST: &'static str = "bursar channel list";
+    const SHOW: Option<&'static str> = Some("bursar channel show");
+    const HEADING: &'static [&'static str] = &["id", "name", "kind", "server", "enabled", "pending", "last error"];
+    const NAME_FIELD: Option<&'static str> = Some("name");
+    const SWITCH_FIELDS: &'static [&'static str] = &["enabled"];
+    const OPTIONAL_COLUMNS: &'static [&'static str] = &["server", "kind", "last error"];
+
+    fn id(&self) -> u64 {
+        self.id
+    }
+
+    fn name(&self) -> &str {
+        &self.name
+    }
+
+    fn etag(&self) -> Option<&str> {
+        Some(&self.etag)
+    }
+
+    fn row(&self) -> Vec<String> {
+        vec![
+            self.id.to_string(),
+            self.name.clone(),
+            kind(self).into(),
+            server(self),
+            on_or_off(self.enabled).into(),
+            self.pending.to_string(),
+            or_dash(self.failure.as_ref().map(|failure| &failure.answer)),
+        ]
+    }
+
+    fn details(&self) -> Vec<(&'static str, String)> {
+        let joined = |items: &[String]| or_dash((!items.is_empty()).then(|| items.join(", ")));
+        let mut details =
+            vec![("id", self.id.to_string()), ("name", self.name.clone()), ("kind", kind(self).into()), ("server", server(self))];
+        if let Some(mail) = &self.mail {
+            let roles: Vec<_> = mail.roles.iter().map(ToString::to_string).collect();
+            details.extend([
+                ("security", mail.security.as_str().to_owned()),
+                ("user", or_dash(mail.user.as_ref())),
+                ("from", mail.from.clone()),
+                ("to", joined(&mail.addresses)),
+                ("roles", joined(&roles)),
+            ]);
+        }
+        let trusted = if self.ca_certificate.is_some() { "those of the system, and its own" } else { "those of the system" };
+        details.extend([
+            ("certificate authorities", trusted.to_owned()),
+            ("enabled", on_or_off(self.enabled).to_owned()),
+            ("pending messages", self.pending.to_string()),
+        ]);
+        if let Some(failure) = &self.failure {
+            details.extend([
+                ("failed attempts", format!("{} since {}", failure.attempts, failure.since)),
+                ("last error", failure.answer.clone()),
+                ("next attempt", failure.retry_at.clone()),
+            ]);
+        }
+        details.extend([("created", stamped(&self.created)), ("changed", stamped(&self.changed)), ("etag", self.etag.clone())]);
+        details
+    }
+}

@@ -1,0 +1,24 @@
+//! Reduces untrusted text to one line.
+
+/// `text` without control characters, direction marks and repeated white space, truncated to `chars_max` characters.
+pub(crate) fn one_line(text: &str, chars_max: usize) -> String {
+    let is_separator = |character: char| {
+        character.is_whitespace()
+            || character.is_control()
+            || matches!(character, '\u{200e}' | '\u{200f}' | '\u{202a}'..='\u{202e}' | '\u{2066}'..='\u{2069}')
+    };
+    let line = text.split(is_separator).filter(|word| !word.is_empty()).collect::<Vec<_>>().join(" ");
+    if line.chars().count() <= chars_max { line } else { line.chars().take(chars_max - 1).chain(['…']).collect() }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn controls_are_removed_and_long_text_is_truncated() {
+        assert_eq!(one_line(" a\r\nBcc: b\u{1b}[2J\u{202e}c ", 20), "a Bcc: b [2J c");
+        assert_eq!(one_line("ääää", 4), "ääää");
+        assert_eq!(one_line("äääää", 4), "äää…");
+    }
+}

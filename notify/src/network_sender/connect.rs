@@ -1,0 +1,83 @@
+//! Connections to servers outside the cluster.
+
+use std::{
+    net::{IpAddr, SocketAddr},
+    sync::Arc,
+    time::Duration,
+};
+
+use bursar_net::{Address, BoxedStream, Trust};
+use tokio::{net::lookup_host, time::timeout};
+
+use super::{NetworkSender, quote};
+use crate::{Message, SendError};
+
+/// Timeout for each address of a host, so that a dead address leaves time for the next one.
+const CONNECT_TIMEOUT: Duration = Duration::from_secs(5);
+
+pub(super) const TLS_REMEDY: &str = "Check that the server's certificate is valid for this host name. For a private certificate \
+                                     authority, set the channel's CA certificate";
+
+/// Resolves the host once and connects to the result, so that DNS cannot change the address after it was checked.
+pub(super) async fn connect(sender: &NetworkSender, server: &Address) -> Result<BoxedStream, SendError> {
+    let resolved = lookup_host((server.host(), server.port())).await.map_err(|error| {
+        SendError::Retry(format!("cannot resolve {}: {error}. Check the host name, and DNS on every node", server.host()))
+    })?;
+    let allowed: Vec<SocketAddr> = resolved.filter(|address| is_allowed(address.ip())).collect();
+    let mut cause = "link-local, multicast and unspecified addresses are not allowed".to_owned();
+    for address in allowed {
+        match timeout(CONNECT_TIMEOUT, sender.network.connect(&Address::from(address))).await {
+            Ok(Ok(stream)) => return Ok(stream),
+            Ok(Err(error)) => cause = error.to_string(),
+            Err(_elapsed) => cause = format!("no answer within {} s", CONNECT_TIMEOUT.as_secs()),
+        }
+    }
+    Err(SendError::Retry(format!("cannot connect to {server}: {cause}. Check the host, the port, and that the server runs")))
+}
+
+/// Like [`connect`], with TLS from the start.
+pub(super) async fn connect_with_tls(
+    sender: &NetworkSender,
+    server: &Address,
+    message: &Message,
+) -> Result<BoxedStream, SendError> {
+    let (pem, clock) = (message.ca_certificate.clone(), Arc::clone(&sender.clock));
+    let loaded = sender.blocking.run(move || Trust::in_system_and(pem.as_deref().map(str::as_bytes), clock)).await;
+    let trust = loaded.map_err(unusable_authorities)?.map_err(unusable_authorities)?;
+    let stream = connect(sender, server).await?;
+    trust.secure(server, stream).await.map_err(|error| {
+        let failure = format!("TLS handshake with {server} failed: {}", quote(&error.to_string()));
+        SendError::Retry(if failure.contains("certificate") { format!("{failure}. {TLS_REMEDY}") } else { failure })
+    })
+}
+
+pub(super) fn unusable_authorities(error: impl ToString) -> SendError {
+    let cause = quote(&error.to_string());
+    SendError::Retry(format!("cannot load the certificate authorities: {cause}. Check the channel's CA certificate"))
+}
+
+/// Link-local addresses include the metadata services of cloud providers. Private and loopback addresses are allowed: most mail
+/// relays and receivers have one.
+fn is_allowed(address: IpAddr) -> bool {
+    match address.to_canonical() {
+        IpAddr::V4(ip) => !(ip.is_link_local() || ip.is_multicast() || ip.is_broadcast() || ip.octets()[0] == 0),
+        IpAddr::V6(ip) => !(ip.is_unicast_link_local() || ip.is_multicast() || ip.is_unspecified()),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_routable_unicast_addresses_are_allowed() {
+        for refused in
+            ["169.254.7.7", "::ffff:169.254.7.7", "fe80::1", "224.0.0.1", "ff02::1", "255.255.255.255", "0.0.0.0", "::"]
+        {
+            assert!(!is_allowed(refused.parse().unwrap()), "{refused}");
+        }
+        for allowed in ["127.0.0.1", "::1", "10.0.0.7", "fd00::7", "192.0.2.1", "2001:db8::1"] {
+            assert!(is_allowed(allowed.parse().unwrap()), "{allowed}");
+        }
+    }
+}

@@ -1,0 +1,61 @@
+//! The body of webhooks. Receivers depend on it: fields can be added, but not changed.
+
+use bursar_domain::{
+    State,
+    alert::Condition,
+    excerpt::Excerpt,
+    notification::{AlertSnapshot, Content},
+};
+use serde_json::{Value, json};
+
+use super::{cluster_id, link};
+
+/// Without `content`, it is a test message.
+pub(super) fn body(state: &State, key: &str, content: Option<&Content>) -> Value {
+    let cluster = cluster_id(state);
+    let Some(content) = content else { return json!({ "type": "test", "id": key, "cluster": cluster, "data": {} }) };
+    let (cause, entry) = (&content.cause, content.cause.kind.entry());
+    let remedy: Vec<Value> = entry
+        .remedy
+        .iter()
+        .map(|step| json!({ "text": step.text, "command": step.command_with(cause.subject, &content.parents) }))
+        .collect();
+    json!({
+        "type": format!("alert.{}", content.topic.code()),
+        "id": key,
+        "cluster": cluster,
+        "data": {
+            "alert": alert(content, cause),
+            "cause": entry.cause,
+            "effects": entry.effects,
+            "remedy": remedy,
+            "covered": alerts(content, &content.covered),
+            "others": alerts(content, &content.others),
+        },
+    })
+}
+
+fn alerts(content: &Content, excerpt: &Excerpt<AlertSnapshot>) -> Value {
+    let items: Vec<Value> = excerpt.listed().iter().map(|listed| alert(content, listed)).collect();
+    json!({ "total": excerpt.total(), "items": items })
+}
+
+/// The fields have the names and forms of those in the API.
+fn alert(content: &Content, alert: &AlertSnapshot) -> Value {
+    let condition = match alert.condition {
+        Condition::Firing { since } => json!({ "state": "firing", "since": since.to_string() }),
+        Condition::Resolved { since, at } => json!({ "state": "resolved", "since": since.to_string(), "at": at.to_string() }),
+    };
+    json!({
+        "id": alert.id.0,
+        "kind": alert.kind.code(),
+        "severity": alert.severity.to_string(),
+        "subject": { "kind": alert.subject.kind(), "id": alert.subject.number(), "name": alert.subject_name },
+        "text": alert.text,
+        "reason": alert.reason.code(),
+        "detail": alert.reason.to_string(),
+        "condition": condition,
+        "occurrences": alert.occurrences,
+        "url": link(content, alert.id),
+    })
+}

@@ -1,0 +1,112 @@
+//! A task of the leader: fills the outbox, sends its messages, and records each attempt.
+
+use std::{collections::BTreeSet, convert::Infallible, sync::Arc, time::Duration};
+
+use bursar_domain::{
+    Actor, ChannelId, Duty, ObjectRef, RequestId, State,
+    notification::{AttemptResult, Command},
+    plan::notification as plan,
+};
+use bursar_net::{ClusterKey, TaskSet};
+use bursar_notify::{SendError, Sender, render::Renderer};
+use bursar_raft::{Consistency, Node, internal_submission};
+use tokio::time::{Instant, sleep};
+use tracing::{debug, info, warn};
+
+const CHECK_INTERVAL: Duration = Duration::from_secs(1);
+const LEDGER_TIMEOUT: Duration = Duration::from_secs(10);
+
+#[derive(Clone)]
+pub(super) struct Notifier {
+    pub(super) node: Node,
+    pub(super) sender: Arc<dyn Sender>,
+    pub(super) cluster_key: ClusterKey,
+}
+
+impl Notifier {
+    /// Losing the leadership cancels running attempts. The next leader repeats them.
+    pub(super) async fn run(&self) -> Infallible {
+        loop {
+            let term = self.node.wait_for_leadership().await;
+            tokio::select! {
+                biased;
+                () = self.node.wait_for_leadership_loss(term) => {}
+                never = self.lead() => match never {},
+            }
+        }
+    }
+
+    async fn lead(&self) -> Infallible {
+        // One task for each channel with work, so that a slow server delays only its own messages.
+        let mut tasks: TaskSet<ChannelId> = TaskSet::new();
+        let mut busy = BTreeSet::new();
+        loop {
+            sleep(CHECK_INTERVAL).await;
+            let due = plan::enqueue(&self.node.latest(), self.node.time().ledger);
+            if let Some(command) = due {
+                self.submit(ObjectRef::Cluster, command).await;
+            }
+            while let Some(ended) = tasks.try_join_next() {
+                busy.remove(&ended.expect("the task of a channel neither panics nor is aborted"));
+            }
+            let state = self.node.latest();
+            for (channel, _) in plan::sendable(&state, self.node.time().ledger) {
+                if busy.insert(channel.id) {
+                    tasks.spawn(self.clone().drain(channel.id));
+                }
+            }
+        }
+    }
+
+    /// Sends the messages of a channel until none is due.
+    async fn drain(self, id: ChannelId) -> ChannelId {
+        while let Some(state) = self.confirmed_state().await {
+            let due = plan::sendable(&state, self.node.time().ledger).find(|(channel, _)| channel.id == id);
+            let Some((channel, notification)) = due.map(|(channel, row)| (Arc::clone(channel), Arc::clone(row))) else { break };
+            let message =
+                Renderer { state: &state, channel: &channel, cluster_key: &self.cluster_key }.notification(&notification);
+            // An attempt can take long, and would keep an old version of the state in memory.
+            drop(state);
+            let outcome = match message {
+                Ok(message) => self.sender.send(&message).await,
+                Err(error) => Err(error),
+            };
+            bursar_net::point!("notification.sent");
+            let (result, answer) = match outcome {
+                Ok(answer) => (AttemptResult::Delivered, answer),
+                Err(SendError::Retry(answer)) => (AttemptResult::Failed, answer),
+                Err(SendError::Refused(answer)) => (AttemptResult::Refused, answer),
+            };
+            if result == AttemptResult::Delivered {
+                info!(channel = id.0, notification = notification.id.0, %answer, "notification delivered");
+            } else {
+                warn!(channel = id.0, notification = notification.id.0, ?result, %answer, "notification not delivered");
+            }
+            // Only the record is retried: without it, the message would be sent again.
+            while !self.submit(notification.id.into(), notification.record_attempt(result, &answer)).await {
+                sleep(CHECK_INTERVAL).await;
+            }
+        }
+        id
+    }
+
+    /// The state with all recorded attempts, if a quorum confirms that this node still leads.
+    async fn confirmed_state(&self) -> Option<Arc<State>> {
+        let state = self.node.read(Consistency::Linearizable, None, Instant::now() + LEDGER_TIMEOUT).await.ok()?;
+        // The read also succeeds on a follower.
+        (self.node.leader() == Some(self.node.id())).then_some(state)
+    }
+
+    /// Returns whether the command was applied.
+    async fn submit(&self, object: ObjectRef, command: Command) -> bool {
+        let planned_on = self.node.latest().revision();
+        let mut submission = internal_submission(Actor::Duty(Duty::Notification), planned_on, object, command.into());
+        // Messages become due as time passes, also without a new revision. Both commands are idempotent by themselves.
+        let request = format!("{}.{}", submission.request, self.node.time().ledger.0);
+        submission.request = RequestId::minted(&request).expect("names and numbers are visible ASCII");
+        let decided = self.node.submit_as_leader(&submission, Instant::now() + LEDGER_TIMEOUT).await;
+        let outcome = decided.map(|applied| applied.outcome);
+        debug!(command = %submission.command, ?outcome, "notification command submitted");
+        matches!(outcome, Ok(Ok(_)))
+    }
+}

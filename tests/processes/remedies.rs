@@ -1,0 +1,60 @@
+//! The commands in the remedies of all kinds of alerts, run against a fleet with the references that `alert show` fills in.
+
+use std::collections::BTreeSet;
+
+use bursar_domain::alert::Kind;
+
+use crate::support::{Fleet, manual::Manual, receivers::WebhookReceiver, stderr_of, storage::StorageServer};
+
+/// Commands that need a situation which this fleet is not in, and how they say so. The tests of upgrades and replaced
+/// servers run them in that situation.
+const NOT_APPLICABLE: &[(&str, &str)] = &[
+    ("bursar upgrade exclude", "No upgrade is in progress"),
+    ("bursar upgrade", "Not found: upgrade"),
+    ("bursar release download", "release"),
+    ("bursar server replace", "connection string"),
+];
+
+#[tokio::test(flavor = "multi_thread")]
+async fn commands_of_all_remedies_run() {
+    let fleet = Fleet::start();
+    fleet.create_destination().await;
+    let server = StorageServer::join_with_store_point(&fleet, "store").await;
+    let (_receiver, address) = WebhookReceiver::start().await;
+    let Manual { shell, .. } = Manual::of(&fleet, &[]);
+    shell.output_of(&format!(
+        "set -e; umask 077; echo key > secret; mkdir path
+         bursar channel add hook --webhook-url http://{address} --secret-file secret
+         bursar device-group add laptops
+         bursar cluster backup configure --recipient \"$(bursar cluster backup keygen --out backup.key)\"
+         bursar cluster backup --out taken"
+    ));
+
+    let steps = Kind::ALL.iter().flat_map(|kind| kind.entry().remedy);
+    let commands: BTreeSet<_> = steps.filter_map(|step| step.command).collect();
+    let mut failures = Vec::new();
+    for (number, command) in commands.into_iter().enumerate() {
+        let words = command.split(' ').map(|word| match word {
+            "FILE" if command.contains("--out") => format!("out-{number}"),
+            "FILE" if command.contains("verify") => "taken".into(),
+            "FILE" => "secret".into(),
+            "KEY" => "backup.key".into(),
+            "DIRECTORY" => server.dir.display().to_string(),
+            "PATH" => "$PWD/path".into(),
+            "PERCENT" => "7".into(),
+            "NAME" | "TEXT" => "new".into(),
+            _ if word.starts_with(char::is_uppercase) => "id:1".into(),
+            _ => word.into(),
+        });
+        let mut line = words.collect::<Vec<_>>().join(" ").replace("--free-space-warning 7", "--free-space-warning 9");
+        if !line.contains("--out") && shell.output_of(&format!("{line} --help")).contains("--dry-run") {
+            line.push_str(" --dry-run");
+        }
+        let output = shell.run(&line);
+        let reason = NOT_APPLICABLE.iter().find(|(start, _)| command.starts_with(start)).map(|(_, reason)| reason);
+        if !reason.map_or(output.status.success(), |reason| stderr_of(&output).contains(reason)) {
+            failures.push(format!("{line}: {}\n{}", output.status, stderr_of(&output)));
+        }
+    }
+    assert!(failures.is_empty(), "{}", failures.join("\n"));
+}
