@@ -65,6 +65,9 @@ enum Action {
         /// Simulate backups, a restore, a recovery and cloned directories
         #[arg(long, conflicts_with_all = ["authority_nodes", "storage_servers"])]
         emergencies: bool,
+        /// Add notification channels that fail, and an operator who changes the settings of alerts
+        #[arg(long, conflicts_with = "emergencies")]
+        notifications: bool,
         /// File to write the expanded plan to
         #[arg(long, value_name = "FILE")]
         plan: Option<PathBuf>,
@@ -215,9 +218,14 @@ impl CommandError {
 /// Runs a command.
 pub fn run(arguments: Arguments, system: Arc<dyn SystemUnderTest>) -> ExitCode {
     let done = shim::fix_addresses().map_err(CommandError::AddressRandomization).and_then(|()| match arguments.command {
-        Action::Run { seed, overrides, emergencies, plan, keep, mutant, options } => {
-            let planned =
-                if emergencies { Plan::of_seed_with_emergencies(seed, overrides.tls) } else { Plan::of_seed_as(seed, overrides) };
+        Action::Run { seed, overrides, emergencies, notifications, plan, keep, mutant, options } => {
+            let planned = if emergencies {
+                Plan::of_seed_with_emergencies(seed, overrides.tls)
+            } else if notifications {
+                Plan::of_seed_with_notifications(seed, overrides)
+            } else {
+                Plan::of_seed_as(seed, overrides)
+            };
             run_seed(planned.with_injected(mutant), plan.as_deref(), &keep, &options, system)
         }
         Action::Replay { plan, bug_override, options } => replay(&plan, &bug_override, &options, system),

@@ -39,6 +39,11 @@ impl FaultLog {
         self.faults().iter().any(|fault| is_recent(fault.until) && matches(&fault.kind))
     }
 
+    /// The faults that are in effect, oldest first.
+    pub fn active(&self) -> Vec<FaultKind> {
+        self.faults().iter().filter(|fault| fault.until.is_none()).map(|fault| fault.kind.clone()).collect()
+    }
+
     fn faults(&self) -> MutexGuard<'_, Vec<LoggedFault>> {
         // No panic can separate changes that belong together.
         self.faults.lock().unwrap_or_else(PoisonError::into_inner)

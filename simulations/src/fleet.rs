@@ -37,6 +37,7 @@ use crate::host::Host;
 use crate::network::{HostId, Internet};
 use crate::plan::{Plan, Role};
 use crate::random::RandomStreams;
+use crate::receivers::Receivers;
 use crate::secrets::Secrets;
 use crate::simulation::Simulation;
 use programs::{MachinePrograms, NewMachines};
@@ -82,6 +83,8 @@ pub struct ProcessLocation {
     index: u16,
     /// The versions that it can run.
     programs: MachinePrograms,
+    /// Where its notifications go.
+    receivers: Receivers,
 }
 
 /// The processes of a plan.
@@ -92,6 +95,8 @@ pub struct Fleet {
     pub storage_servers: Vec<StorageServer>,
     /// All secrets that must not leak.
     pub secrets: Secrets,
+    /// The mail server and the webhook.
+    pub receivers: Receivers,
     internet: Internet,
     random: RandomStreams,
     /// The clock of the API clients.
@@ -142,13 +147,14 @@ impl Fleet {
         let shared = SharedSettings { raft, checkpoints, fleet, tls: simulation.plan.knobs.tls, restart_after };
         let secrets = Secrets::default();
         secrets.text("the master license key", license_key.as_str(), &[]);
+        let receivers = Receivers::new(simulation.random.stream("receivers"), &simulation.fault_log, &simulation.trace, &secrets);
         let new_machines = NewMachines::of_release(simulation.plan.knobs.first_release);
         let (mut authority_nodes, mut storage_servers) = (Vec::new(), Vec::new());
         for planned in &simulation.plan.topology.hosts {
             for (index, process) in (0..).zip(&planned.processes) {
                 let (name, host) = (process.name.clone(), simulation.host(&planned.name).clone());
                 let programs = MachinePrograms::new(&name, process.role, &new_machines, &simulation.fault_log);
-                let location = ProcessLocation { process: name, host, index, programs };
+                let location = ProcessLocation { process: name, host, index, programs, receivers: receivers.clone() };
                 match process.role {
                     Role::Authority => {
                         let founds = authority_nodes.is_empty();
@@ -168,6 +174,7 @@ impl Fleet {
             authority_nodes,
             storage_servers,
             secrets,
+            receivers,
             internet,
             random,
             clock,

@@ -92,6 +92,9 @@ impl FaultContext for InjectedFaults<'_> {
             // These do not affect servers: other nodes remain, or there was no leader yet.
             FaultKind::LostCopy { .. } | FaultKind::RetiredNode { .. } | FaultKind::LateNode { .. } => false,
             FaultKind::ClockJump { .. } | FaultKind::ClockDrift { .. } => false,
+            FaultKind::TroubledChannel { .. } => false,
+            // A new leader waits for a whole detection window.
+            FaultKind::KillLeader => false,
             // A single voter stays leader while it is isolated. Otherwise a reachable node takes over.
             FaultKind::IsolateLeader => self.may_have_one_voter(),
             FaultKind::PowerLoss { host: affected }

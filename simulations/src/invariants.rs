@@ -14,6 +14,7 @@ mod leaders;
 mod leaks;
 mod maintenance;
 mod mount_points;
+mod notifications;
 mod open_alerts;
 mod permissions;
 mod preconditions;
@@ -44,6 +45,7 @@ pub use epochs::Epochs;
 pub use journals::Journals;
 pub use leaders::Leaders;
 pub use maintenance::Maintenance;
+pub use notifications::Notifications;
 pub use open_alerts::OpenAlerts;
 pub use permissions::Permissions;
 pub use preconditions::Preconditions;
@@ -97,6 +99,7 @@ pub struct Invariants {
     endings: Endings,
     alarms: Alarms,
     open_alerts: OpenAlerts,
+    notifications: Notifications,
     maintenance: Maintenance,
     preconditions: Preconditions,
     refusals: Refusals,
@@ -131,6 +134,7 @@ impl Invariants {
         if let Some(overview) = observers.overview {
             self.open_alerts.check_new(&self.journals, overview)?;
         }
+        fleet.receivers.with_attempts(|attempts| self.notifications.check_new(&self.journals, attempts))?;
         self.preconditions.check_new(&self.journals, observers.claims)?;
         self.refusals.check_new(&self.journals, observers.claims)?;
         leaks::check_new(&fleet.secrets)
@@ -164,6 +168,13 @@ impl Invariants {
             return Ok(());
         }
         certificates::check_final(self.journals.state(), fleet, simulation.now())
+    }
+
+    /// Checks that no notification is due or pending, after a time with working channels.
+    pub fn check_notifications(&self, fleet: &Fleet, simulation: &Simulation) -> Result<(), InvariantViolation> {
+        fleet
+            .receivers
+            .with_attempts(|attempts| self.notifications.check_final(self.journals.state(), attempts, simulation.now()))
     }
 
     /// Verifies everything stored on the nodes of the given processes.

@@ -31,6 +31,7 @@
 //! | [`emergencies`] | another scenario with the same fleet: backups, restores, recoveries and cloned directories |
 //! | [`fleet`] | authority nodes and storage servers, set up with the production code |
 //! | [`releases`] | signed releases, to which the fleet is upgraded |
+//! | [`receivers`] | the mail server and the webhook that get notifications |
 //! | [`workload`], [`followers`], [`overview`] | API clients, and what they observe |
 //! | [`secrets`] | finds leaked secrets |
 //! | [`journal_tracer`] | copies the journal of the fleet to the trace |
@@ -64,6 +65,7 @@ pub mod plan;
 pub mod points;
 pub mod production;
 pub mod random;
+pub mod receivers;
 pub mod releases;
 pub mod report;
 pub mod runtime;

@@ -19,7 +19,7 @@ use crate::disk::DiskFault;
 use crate::host::Host;
 use crate::invariants::InvariantViolation;
 use crate::network::{HostId, Impairment};
-use crate::plan::{Fault, FaultKind};
+use crate::plan::{Fault, FaultKind, Role};
 use crate::points::Crash;
 use crate::random::CERTAIN;
 use crate::simulation::{CHECK_INTERVAL, Simulation, SystemUnderTest};
@@ -172,6 +172,14 @@ fn inject<'w>(
             host.kill(process);
             undo_with(move || host.revive(process))
         }
+        FaultKind::KillLeader => {
+            let leader = system.leader(simulation)?;
+            let mut nodes = simulation.plan.processes(Role::Authority);
+            let (planned, node) = nodes.find(|(host, _)| simulation.host_id(&host.name) == leader)?;
+            let host = simulation.host(&planned.name);
+            host.kill(&node.name);
+            undo_with(move || host.revive(&node.name))
+        }
         FaultKind::Pause { process } => {
             let host = simulation.host_of(process);
             let paused = host.pause(process)?;
@@ -239,8 +247,8 @@ fn inject<'w>(
             let swapped = disks.swap(Path::new(one), Path::new(other))?;
             undo_with(move || disks.revert_swap(&swapped))
         }
-        // The programs of the machine look it up in the fault log.
-        FaultKind::BrokenProgram { .. } => undo_with(|| ()),
+        // The programs of the machine, and the receivers, look it up in the fault log.
+        FaultKind::BrokenProgram { .. } | FaultKind::TroubledChannel { .. } => undo_with(|| ()),
     }
 }
 

@@ -13,9 +13,14 @@ pub const FILE_WRITE: &str = "file.write";
 const OF_STORAGE_SERVERS: usize = 7;
 /// The number of points that processes of each role pass only during upgrades. They are in the middle of the list.
 const IN_UPGRADES: usize = 2;
+/// The number of points that authority nodes pass only if there are notification channels. They are at the beginning of the list.
+const WITH_CHANNELS: usize = 1;
+/// The point between an attempt to send a notification and its record.
+pub const NOTIFICATION_SENT: &str = "notification.sent";
 
 /// All points: first those of authority nodes, then those of storage servers. No process passes both.
-pub const POINTS: [&str; 26] = [
+pub const POINTS: [&str; 27] = [
+    NOTIFICATION_SENT,
     "log.written",
     "log.synced",
     "log.purge",
@@ -58,7 +63,7 @@ pub fn passed_by(role: Role) -> &'static [&'static str] {
 pub fn divided_by_upgrades(role: Role) -> (&'static [&'static str], &'static [&'static str]) {
     let points = passed_by(role);
     match role {
-        Role::Authority => points.split_at(points.len() - IN_UPGRADES),
+        Role::Authority => points[WITH_CHANNELS..].split_at(points.len() - WITH_CHANNELS - IN_UPGRADES),
         Role::StorageServer => {
             let (in_upgrades, others) = points.split_at(IN_UPGRADES);
             (others, in_upgrades)

@@ -1,5 +1,6 @@
 //! The production fleet in a simulation: sets it up, operates it, and checks it.
 
+mod notifications;
 mod upgrades;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -242,12 +243,14 @@ impl SystemUnderTest for Production {
         } else {
             self.pause_upgrade(simulation).await?;
         }
+        self.wait_for_notifications(simulation).await?;
         self.wait_for_convergence(simulation, core).await?;
         simulation.trace.record("check", format_args!("{} processes have converged", core.len()));
         if is_complete {
             // The fleet must stay converged, and must raise no false alarm while there are no faults.
             let window = Duration::from_millis(self.fleet().detection_window_ms());
             self.check_during(simulation, window + STABLE_FOR).await?;
+            self.wait_for_notifications(simulation).await?;
             self.wait_for_convergence(simulation, core).await?;
         }
         self.invariants().verify(self.fleet(), core)

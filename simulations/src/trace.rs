@@ -180,11 +180,11 @@ impl<'l> Line<'l> {
         Some(Self { at, kind, text })
     }
 
-    /// Reports whether a line is relevant to a reader. Packets, calls, passed points, faults without effect and debug lines are
-    /// not, nor is a disk that had no unsynced changes to lose.
+    /// Reports whether a line is relevant to a reader. Packets, calls, passed points, faults without effect, the contents of
+    /// notifications and debug lines are not, nor is a disk that had no unsynced changes to lose.
     pub fn is_relevant(&self) -> bool {
         match self.kind {
-            "net" | "call" | "point" | "missed" => false,
+            "net" | "call" | "point" | "missed" | "message" => false,
             "disk" => !self.text.ends_with(" kept 0 of 0"),
             "log" => self.logged().is_some_and(|logged| logged.level != "DEBUG"),
             _ => true,

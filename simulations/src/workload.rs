@@ -5,6 +5,7 @@
 
 mod certificates;
 mod devices;
+mod notifications;
 mod permissions;
 mod retention;
 mod upgrades;
@@ -284,6 +285,16 @@ impl Worker {
             (Action::SetRetention, _) => self.set_retention(subject).await,
             (Action::RenewCertificates, _) => self.renew_certificates(subject).await,
             (Action::RotateCa, _) => self.rotate_ca().await,
+            (Action::AddChannel, _) => self.add_channel(subject).await,
+            (Action::DisableChannel, _) => self.enable_channel(subject, false).await,
+            (Action::EnableChannel, _) => self.enable_channel(subject, true).await,
+            (Action::RemoveChannel, _) => self.remove_channel(subject).await,
+            (Action::SetAlertDelay, _) => self.set_alert_delay(subject).await,
+            (Action::SetNodeThreshold, _) => self.set_node_threshold(subject).await,
+            (Action::RouteAlerts, _) => self.route_alerts(subject).await,
+            (Action::MuteAlert, _) => self.mute_alert(subject).await,
+            (Action::UnmuteAlert, _) => self.unmute_alert(subject).await,
+            (Action::ReadOutbox, _) => self.read_outbox().await,
             // The object does not exist yet.
             (
                 Action::Change | Action::ChangeIfMatch | Action::ReuseKey | Action::Remove | Action::Read | Action::ReadStale,

@@ -12,6 +12,7 @@ use bursar_simulations::call_faults::CallTrouble;
 use bursar_simulations::disk::DiskOperation;
 use bursar_simulations::plan::{CLIENT_HOST, Fault, FaultKind, Loss, Plan, ProgramFailure, Role};
 use bursar_simulations::points::Crash;
+use bursar_simulations::receivers::{ChannelTrouble, Receiver};
 use bursar_simulations::simulation::{Outcome, run};
 use bursar_simulations::trace::Line;
 use bursar_simulations::variants;
@@ -157,6 +158,7 @@ fn kinds(plan: &Plan) -> Vec<(FaultKind, EffectCheck)> {
             text("call", format!("{} Lost", process())),
         ),
         (FaultKind::Kill { process: process() }, ended("log", answered.clone())),
+        (FaultKind::KillLeader, ended("log", answered.clone())),
         (FaultKind::KillAtWrite { process: process(), nth: 2 }, has(format!("{} ends at file.write", process()))),
         (FaultKind::LostCopy { process: process(), loss: Loss::Everything }, ended("log", answered.clone())),
         (FaultKind::RetiredNode { process: process() }, ended("log", answered.clone())),
@@ -164,6 +166,11 @@ fn kinds(plan: &Plan) -> Vec<(FaultKind, EffectCheck)> {
         (FaultKind::LateNode { process: process() }, has("LateNode".to_owned())),
         // It affects only processes that run another version.
         (FaultKind::BrokenProgram { process: process(), failure: ProgramFailure::Start }, has("BrokenProgram".to_owned())),
+        // It affects only processes that send notifications.
+        (
+            FaultKind::TroubledChannel { receiver: Receiver::Mail, trouble: ChannelTrouble::Down, per_mille: 1_000 },
+            has("TroubledChannel".to_owned()),
+        ),
         (FaultKind::Pause { process: process() }, ended("log", answered.clone())),
         (FaultKind::Partition { hosts: [host()].into() }, cut(between(0, 0..desk_id))),
         (FaultKind::Partition { hosts: [client_host()].into() }, cut(between(desk_id, 0..desk_id))),

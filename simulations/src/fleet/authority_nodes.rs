@@ -143,7 +143,7 @@ impl AuthorityNode {
         let (tls, license_key, root) = (shared.tls, Arc::clone(license_key), location.root());
         let (process, secrets, disks) = (location.process.clone(), secrets.clone(), location.host.disks().clone());
         let (invitation, lifecycle) = (Arc::clone(&self.invitation), Arc::clone(&self.lifecycle));
-        program(&location.programs, tls, move |world| {
+        program(location, tls, move |world| {
             let (config, license_key, root) = (config.clone(), Arc::clone(&license_key), root.clone());
             let (process, secrets, disks) = (process.clone(), secrets.clone(), disks.clone());
             let (invitation, lifecycle) = (Arc::clone(&invitation), Arc::clone(&lifecycle));

@@ -134,7 +134,7 @@ impl Fleet {
         host.clock().correct(simulation.started_at);
         original.host.disks().copy_directory(&root, host.disks());
         let is_server = server.is_some();
-        let copy = program(&original.programs, self.shared.tls, move |world| {
+        let copy = program(original, self.shared.tls, move |world| {
             let root = root.clone();
             async move {
                 if is_server {
@@ -172,7 +172,7 @@ impl Fleet {
     ) -> Result<(), String> {
         let (host, name) = (&location.host, unique_name(simulation, name));
         let (sender, mut starts) = mpsc::unbounded_channel();
-        let provider = program(&location.programs, self.shared.tls, move |world| {
+        let provider = program(location, self.shared.tls, move |world| {
             let (alive, ended) = oneshot::channel::<()>();
             // The receiver exists until the process is disabled.
             let _ = sender.send((world, ended));

@@ -5,25 +5,27 @@ use std::sync::Arc;
 use bursar::World;
 use bursar_net::{HashCost, TlsTransport, Transport};
 
-use super::programs::{MachinePrograms, RunningProgram};
+use super::ProcessLocation;
+use super::programs::RunningProgram;
 use crate::host::{ProcessEnvironment, Program};
 use crate::plaintext::Plaintext;
+use crate::receivers::Receivers;
 
 /// Wraps the main function of a production program.
-pub(super) fn program<F>(programs: &MachinePrograms, tls: bool, run: impl Fn(World) -> F + Send + Sync + 'static) -> Program
+pub(super) fn program<F>(location: &ProcessLocation, tls: bool, run: impl Fn(World) -> F + Send + Sync + 'static) -> Program
 where
     F: Future<Output = Result<(), String>> + Send + 'static,
 {
-    let programs = programs.clone();
+    let (programs, receivers) = (location.programs.clone(), location.receivers.clone());
     Arc::new(move |environment: ProcessEnvironment| {
         let program = programs.start(&environment.files, &environment.volumes);
-        let running = run(world_of(environment, &program, tls));
+        let running = run(world_of(environment, &program, &receivers, tls));
         Box::pin(program.supervise(running))
     })
 }
 
 /// Converts the environment of a simulated process to that of the production code.
-fn world_of(environment: ProcessEnvironment, program: &RunningProgram, tls: bool) -> World {
+fn world_of(environment: ProcessEnvironment, program: &RunningProgram, receivers: &Receivers, tls: bool) -> World {
     let ProcessEnvironment { network, clock, entropy, blocking, detached, files, volumes, engines } = environment;
     let transport: Arc<dyn Transport> = if tls { Arc::new(TlsTransport::new(Arc::clone(&clock))) } else { Arc::new(Plaintext) };
     let password_cost = HashCost::LOWEST;
@@ -34,6 +36,7 @@ fn world_of(environment: ProcessEnvironment, program: &RunningProgram, tls: bool
         entropy,
         network,
         transport,
+        sender: Arc::new(receivers.clone()),
         blocking,
         files,
         engines,

@@ -90,7 +90,7 @@ impl StorageServer {
             (Arc::clone(license_key), Arc::clone(&self.connection_details), location.root());
         let (process, secrets, disks) = (location.process.clone(), secrets.clone(), location.host.disks().clone());
         let is_removed = Arc::clone(&self.is_removed);
-        program(&location.programs, tls, move |environment| {
+        program(location, tls, move |environment| {
             let (settings, license_key) = (settings.clone(), Arc::clone(&license_key));
             let (process, secrets, disks) = (process.clone(), secrets.clone(), disks.clone());
             let (connection_details, root, is_removed) = (Arc::clone(&connection_details), root.clone(), Arc::clone(&is_removed));

@@ -120,7 +120,10 @@ pub(super) fn object_at(state: &State, object: ObjectRef) -> Option<ReturnedObje
         ObjectRef::ReleaseKey(id) => state.release_keys().get(id).map(|row| &row.name),
         ObjectRef::DeviceGroup(id) => state.device_groups().get(id).map(|row| &row.name),
         ObjectRef::Device(id) => state.devices().get(id).map(|row| &row.name),
+        ObjectRef::Channel(id) => state.channels().get(id).map(|row| &row.name),
         ObjectRef::Cluster
+        | ObjectRef::AlertSettings(_)
+        | ObjectRef::Notification(_)
         | ObjectRef::AuthorityNode(_)
         | ObjectRef::JoinToken(_)
         | ObjectRef::Operation(_)

@@ -111,7 +111,8 @@ fn permission_for(event: &Event) -> &'static str {
         },
         Event::Upgrade(upgrade::Event::Reached { phase: upgrade::Phase::Finalized, .. }) => "upgrade.finalize",
         _ => match event.kind() {
-            "alert.acknowledged" => "alert.acknowledge",
+            "alert.acknowledged" | "alert.muted" | "alert.unmuted" => "alert.acknowledge",
+            "alert_settings.configured" | "channel.created" | "channel.edited" | "channel.removed" => "cluster.notification.edit",
             "authority_node.edited" => "cluster.member.edit",
             "authority_node.removal_started" => "cluster.member.remove",
             "cluster.backups_configured" => "cluster.backup.configure",
@@ -166,7 +167,9 @@ fn objects_of(event: &Event) -> Vec<ObjectRef> {
         }
         Event::Server(server::Event::Added { destination, .. }) => vec![(*destination).into()],
         Event::StorePoint(store_point::Event::Created { server, .. }) => vec![(*server).into()],
-        Event::Alert(alert::Event::Acknowledged { alerts, .. }) => alerts.iter().map(|alert| (*alert).into()).collect(),
+        Event::Alert(
+            alert::Event::Acknowledged { alerts, .. } | alert::Event::Muted { alerts, .. } | alert::Event::Unmuted { alerts },
+        ) => alerts.iter().map(|alert| (*alert).into()).collect(),
         _ => vec![event.subject()],
     }
 }

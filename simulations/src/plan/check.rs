@@ -158,7 +158,9 @@ impl Plan {
             FaultKind::SlowLink { bytes_per_second: 0, .. } => {
                 refuse!("bytes_per_second is 0: use a partition, or at least 1: {kind:?}")
             }
-            FaultKind::TroubledCalls { per_mille: 1_001.., .. } => refuse!("per_mille is more than 1000: {kind:?}"),
+            FaultKind::TroubledCalls { per_mille: 1_001.., .. } | FaultKind::TroubledChannel { per_mille: 1_001.., .. } => {
+                refuse!("per_mille is more than 1000: {kind:?}")
+            }
             FaultKind::Partition { hosts } if hosts.is_empty() => refuse!("a partition has no machines: {kind:?}"),
             FaultKind::OneWay { from: one, to: other }
             | FaultKind::LeaderReachesOne { reached: one, away: other }
@@ -222,7 +224,10 @@ impl Plan {
             match kind {
                 _ if kind.is_repaired_by_operators() => return refused("operators repair it"),
                 FaultKind::PowerLossEverywhere => return refused("it affects all machines"),
-                FaultKind::IsolateLeader | FaultKind::LeaderReachesOne { .. } => return refused("it depends on who is leader"),
+                FaultKind::IsolateLeader | FaultKind::LeaderReachesOne { .. } | FaultKind::KillLeader => {
+                    return refused("it depends on who is leader");
+                }
+                FaultKind::TroubledChannel { .. } => return refused("notifications must arrive after the recovery"),
                 FaultKind::Reset { .. } | FaultKind::ClockJump { .. } => return refused("it has no duration"),
                 _ => {}
             }

@@ -3,6 +3,7 @@
 //! Each seed draws its own fleet, which kinds of faults occur at all, and how often. A run with few kinds of faults explores them
 //! more deeply than a run with all of them (swarm testing; Groce and others 2012).
 
+mod notifications;
 mod upgrades;
 
 use std::collections::BTreeSet;
@@ -636,7 +637,9 @@ mod tests {
     fn seeds_cover_all_faults_together_but_not_alone() {
         let plans: Vec<Plan> = (0..100).map(Plan::of_seed).collect();
         let kinds_of = |plan: &Plan| -> BTreeSet<String> { plan.faults.iter().map(|fault| kind_name(&fault.kind)).collect() };
-        let all: BTreeSet<String> = plans.iter().flat_map(kinds_of).collect();
+        let notifying: Vec<Plan> =
+            (0..20).map(|seed| Plan::of_seed_with_notifications(seed, FleetOverrides::default())).collect();
+        let all: BTreeSet<String> = plans.iter().chain(&notifying).flat_map(kinds_of).collect();
         let expected: BTreeSet<String> = variants::of::<FaultKind>().iter().map(|kind| (*kind).to_owned()).collect();
         assert_eq!(all, expected);
         let affects_clients = |kind: &FaultKind| kind.names().hosts.contains(&CLIENT_HOST);

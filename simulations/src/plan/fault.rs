@@ -7,6 +7,7 @@ use serde::{Deserialize, Serialize};
 use crate::call_faults::CallTrouble;
 use crate::disk::DiskOperation;
 use crate::points::Crash;
+use crate::receivers::{ChannelTrouble, Receiver};
 
 /// A planned fault.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -92,6 +93,10 @@ pub enum FaultKind {
     SwappedDisks { host: String, one: String, other: String },
     /// Other versions do not work on the machine of a process, which therefore continues with its own.
     BrokenProgram { process: String, failure: ProgramFailure },
+    /// The current leader is killed, and restarted at the end.
+    KillLeader,
+    /// Some attempts to send a notification to a receiver fail, with a probability in parts per thousand.
+    TroubledChannel { receiver: Receiver, trouble: ChannelTrouble, per_mille: u32 },
 }
 
 /// How another version fails.
@@ -147,7 +152,10 @@ impl FaultKind {
 
     pub(super) fn names(&self) -> Named<'_> {
         match self {
-            FaultKind::PowerLossEverywhere | FaultKind::IsolateLeader => Named::default(),
+            FaultKind::PowerLossEverywhere
+            | FaultKind::IsolateLeader
+            | FaultKind::KillLeader
+            | FaultKind::TroubledChannel { .. } => Named::default(),
             FaultKind::Kill { process }
             | FaultKind::KillAtWrite { process, .. }
             | FaultKind::Pause { process }

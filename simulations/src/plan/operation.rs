@@ -108,6 +108,26 @@ pub enum Action {
     RenewCertificates,
     /// Replace the certificate authority. No seed draws it.
     RotateCa,
+    /// Add this channel: 0 sends mail, and 1 is a webhook. Only plans with notifications draw it, and the actions below.
+    AddChannel,
+    /// Disable this channel.
+    DisableChannel,
+    /// Enable this channel.
+    EnableChannel,
+    /// Remove this channel with its pending messages.
+    RemoveChannel,
+    /// Send notifications about the kinds of alerts that faults cause after this many seconds.
+    SetAlertDelay,
+    /// Report an authority node as down after this many seconds.
+    SetNodeThreshold,
+    /// Send the alerts about offline store points only to this channel, or to both if the number is higher.
+    RouteAlerts,
+    /// Mute this alert for a short time.
+    MuteAlert,
+    /// End the mute of this alert.
+    UnmuteAlert,
+    /// List the channels and their messages.
+    ReadOutbox,
 }
 
 impl fmt::Display for Action {

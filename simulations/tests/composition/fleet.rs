@@ -16,6 +16,7 @@ use bursar::{
 use bursar_agent::Settings;
 use bursar_installer::FixedProgram;
 use bursar_net::{Address, DiskFiles, DiskVolumes, HashCost, SystemEntropy};
+use bursar_notify::NetworkSender;
 use bursar_simulations::plaintext::Plaintext;
 use bursar_storage::engine::MemoryEngines;
 use bursar_testing::{MemoryNetwork, TaskBlocking, TestClock, until};
@@ -227,13 +228,15 @@ pub async fn wait_for_all_tasks() {
 
 /// An environment on one thread, with full connectivity. Files are in a temporary directory, and stores in memory.
 fn world() -> World {
+    let (clock, network) = (Arc::new(TestClock::paused()), Arc::new(MemoryNetwork::default()));
     World {
         program: program::facts(),
         installer: Arc::new(FixedProgram),
-        clock: Arc::new(TestClock::paused()),
+        clock: clock.clone(),
         entropy: Arc::new(SystemEntropy::new()),
-        network: Arc::new(MemoryNetwork::default()),
+        network: network.clone(),
         transport: Arc::new(Plaintext),
+        sender: Arc::new(NetworkSender { network, clock, blocking: Arc::new(TaskBlocking) }),
         blocking: Arc::new(TaskBlocking),
         files: Arc::new(DiskFiles),
         engines: Arc::new(MemoryEngines::new()),

@@ -1,0 +1,114 @@
+//! `notifications-arrive`: a due notification is delivered at least once, always with the same content, and the ledger records a
+//! delivery or a refusal only if it has happened.
+//!
+//! Which alerts are due is computed without the planner of the production code, and without the notes that it keeps in channels.
+//! Reminders, and the messages about alerts that flap or worsen, are checked only once they are in the outbox.
+
+use std::collections::BTreeMap;
+
+use bursar_domain::alert::{Alert, Condition, Kind};
+use bursar_domain::channel::Channel;
+use bursar_domain::notification::{self, AttemptResult, Status, Topic};
+use bursar_domain::{AlertId, ChannelId, Event, NotificationId, ObjectRef, Record, State, Timestamp, alert_settings};
+
+use super::{InvariantViolation, Journals, broken};
+use crate::receivers::Attempts;
+
+const NAME: &str = "notifications-arrive";
+
+/// The messages according to the journal.
+#[derive(Debug, Default)]
+pub struct Notifications {
+    /// The number of records checked so far.
+    checked: usize,
+    keys: BTreeMap<NotificationId, String>,
+    /// The time and the topic of the last message about each alert.
+    last_messages: BTreeMap<(ChannelId, AlertId), (Timestamp, Topic)>,
+}
+
+impl Notifications {
+    pub(super) fn check_new(&mut self, journals: &Journals, attempts: &Attempts) -> Result<(), InvariantViolation> {
+        if let Some(conflict) = &attempts.conflict {
+            return Err(broken(NAME, conflict));
+        }
+        for sealed in &journals.records()[self.checked..] {
+            self.check_record(&sealed.record, attempts).map_err(|detail| broken(NAME, detail))?;
+        }
+        self.checked = journals.records().len();
+        Ok(())
+    }
+
+    fn check_record(&mut self, record: &Record, attempts: &Attempts) -> Result<(), String> {
+        let Event::Notification(event) = &record.event else { return Ok(()) };
+        let revision = record.revision;
+        match event {
+            notification::Event::Enqueued { notification, key, message } => {
+                if self.keys.values().any(|used| used == key) {
+                    return Err(format!("revision {revision} uses the key {key} for a second message"));
+                }
+                self.keys.insert(*notification, key.clone());
+                for alert in &message.alerts {
+                    self.last_messages.insert((message.channel, *alert), (record.time, message.content.topic));
+                }
+            }
+            notification::Event::Attempted { notification, result, .. } => {
+                let key = self.keys.get(notification).ok_or_else(|| format!("{notification} was never enqueued"))?;
+                let is_true = match result {
+                    AttemptResult::Delivered => attempts.arrived.contains(key),
+                    AttemptResult::Refused => attempts.refused.contains(key),
+                    AttemptResult::Failed => true,
+                };
+                if !is_true {
+                    return Err(format!("revision {revision} records “{event}”, but no receiver gave this answer to {key}"));
+                }
+            }
+        }
+        Ok(())
+    }
+
+    /// Checks a fleet that had a leader and working channels for some time. `now` is the correct time.
+    pub(super) fn check_final(&self, state: &State, attempts: &Attempts, now: Timestamp) -> Result<(), InvariantViolation> {
+        if let Some(key) = attempts.contents.keys().find(|sent| !self.keys.values().any(|key| key == *sent)) {
+            return Err(broken(NAME, format!("a message with the key {key} was sent, but never enqueued")));
+        }
+        for channel in state.channels().iter().filter(|channel| channel.enabled && alert_settings::general(state).enabled) {
+            if let Some(row) = state.notifications().iter().find(|row| row.channel == channel.id && row.status == Status::Pending)
+            {
+                let (attempts, failure) = (row.attempts, &channel.failure);
+                let detail = format!("{} of {} is pending after {attempts} attempts, failure: {failure:?}", row.id, channel.id);
+                return Err(broken(NAME, detail));
+            }
+            if let Some(alert) = state.alerts().iter().find(|alert| self.is_due(state, channel, alert, now)) {
+                let last = self.last_messages.get(&(channel.id, alert.id));
+                return Err(broken(NAME, format!("{} has no message about {alert:?}, its last one is {last:?}", channel.id)));
+            }
+        }
+        Ok(())
+    }
+
+    /// Reports whether a channel certainly needs another message about an alert.
+    fn is_due(&self, state: &State, channel: &Channel, alert: &Alert, now: Timestamp) -> bool {
+        let settings = alert_settings::of(state, alert.kind);
+        let is_about_channel = alert.kind == Kind::ChannelFailing && alert.subject == ObjectRef::from(channel.id);
+        if is_about_channel || !settings.notifies(channel.endpoint.medium()) {
+            return false;
+        }
+        let since = alert.condition.since().max(alert.uncovered_at.unwrap_or_default());
+        match self.last_messages.get(&(channel.id, alert.id)) {
+            Some((at, Topic::Resolved)) if *at >= since => return false,
+            Some((_, Topic::Resolved)) | None => {}
+            // The channel knows that the alert fires, and must learn of its end. That of a series is reported much later.
+            Some(_) => return !alert.is_firing() && alert.series.is_none(),
+        }
+        let configured_at = state.alert_settings().iter().map(|row| row.changed.at).fold(channel.changed.at, Timestamp::max);
+        let until = match alert.condition {
+            Condition::Firing { .. } => now,
+            Condition::Resolved { at, .. } if at > configured_at => at,
+            // Other settings may have applied.
+            Condition::Resolved { .. } => return false,
+        };
+        let is_silenced =
+            alert.inhibited_by.is_some() || alert.acknowledgement.is_some() || alert.mute.is_some_and(|mute| mute.until > until);
+        !is_silenced && until.since_ms(since) >= settings.delay_ms
+    }
+}

@@ -1,0 +1,101 @@
+//! Plans with notification channels, their faults, and an operator who changes the settings of alerts.
+
+use super::{DURATION_MS, FAULTS_FROM_MS, FAULTS_UNTIL_MS, any_node_host, random_times};
+use crate::plan::{Action, Fault, FaultKind, FleetOverrides, Operation, Plan, Topology, UPGRADE_OPERATOR};
+use crate::points::{Crash, NOTIFICATION_SENT};
+use crate::random::{CERTAIN, RandomStream, RandomStreams};
+use crate::receivers::{ChannelTrouble, Receiver};
+
+/// Operators mute the alerts up to this number. Some do not exist.
+const MUTED_ALERTS: u64 = 8;
+/// The longest delay before a notification, and the highest threshold for nodes that are down, in seconds. With the defaults,
+/// no fault would last long enough.
+const DELAY_S_MAX: u64 = 5;
+
+impl Plan {
+    /// Like [`of_seed_as`](Self::of_seed_as), at the highest feature level and with notifications in place of an upgrade.
+    pub fn of_seed_with_notifications(seed: u64, overrides: FleetOverrides) -> Self {
+        let (mut plan, random) = (Self::of_seed_as(seed, overrides), RandomStreams::of_seed(seed));
+        plan.knobs.first_release = 1;
+        let client = plan.knobs.clients + UPGRADE_OPERATOR;
+        // An acknowledged alert needs no notification, so the last check would find nothing to miss.
+        let hides_alerts =
+            |operation: &Operation| operation.action == Action::AcknowledgeAlerts && operation.at_ms > DURATION_MS / 2;
+        plan.operations.retain(|operation| operation.client != client && !hides_alerts(operation));
+        plan.operations.extend(operations(&mut random.stream("plan/notifications"), client));
+        plan.operations.sort_by_key(|operation| (operation.at_ms, operation.client));
+        plan.faults.extend(faults(&mut random.stream("plan/faults/notifications"), &plan.topology));
+        plan.faults.sort_by(|one, other| (one.at_ms, &one.kind).cmp(&(other.at_ms, &other.kind)));
+        plan
+    }
+}
+
+/// Both channels exist from the beginning. At the end they exist again, and are enabled.
+fn operations(rng: &mut RandomStream, client: u32) -> Vec<Operation> {
+    /// Each with the range of its subject.
+    const ACTIONS: [(Action, u64, u64); 12] = [
+        (Action::MuteAlert, 1, MUTED_ALERTS),
+        (Action::MuteAlert, 1, MUTED_ALERTS),
+        (Action::UnmuteAlert, 1, MUTED_ALERTS),
+        (Action::SetAlertDelay, 0, DELAY_S_MAX),
+        (Action::RouteAlerts, 0, 2),
+        (Action::ReadOutbox, 0, 0),
+        (Action::DisableChannel, 0, 1),
+        (Action::EnableChannel, 0, 1),
+        (Action::EnableChannel, 0, 1),
+        (Action::RemoveChannel, 0, 1),
+        (Action::AddChannel, 0, 1),
+        (Action::AddChannel, 0, 1),
+    ];
+    let operation =
+        |at_ms, action, subject: u64| Operation { at_ms, client, action, subject: u32::try_from(subject).expect("few") };
+    let mut operations = vec![
+        operation(0, Action::AddChannel, 0),
+        operation(0, Action::AddChannel, 1),
+        operation(0, Action::SetAlertDelay, rng.within(0..=DELAY_S_MAX)),
+        operation(0, Action::SetNodeThreshold, rng.within(1..=DELAY_S_MAX)),
+    ];
+    for at_ms in random_times(rng, FAULTS_FROM_MS..FAULTS_UNTIL_MS, 1_000..=4_000) {
+        let (action, first, last) = *rng.one_of(&ACTIONS);
+        operations.push(operation(at_ms, action, rng.within(first..=last)));
+    }
+    for action in [Action::AddChannel, Action::EnableChannel] {
+        operations.extend([0, 1].map(|channel| operation(DURATION_MS - 1, action, channel)));
+    }
+    operations
+}
+
+/// Both receivers fail in all ways, and the leader is killed, also between an attempt and its record.
+fn faults(rng: &mut RandomStream, fleet: &Topology) -> Vec<Fault> {
+    const TROUBLES: [ChannelTrouble; 5] =
+        [ChannelTrouble::Lost, ChannelTrouble::Unanswered, ChannelTrouble::Slow, ChannelTrouble::Refused, ChannelTrouble::Down];
+    let mut faults = Vec::new();
+    for at_ms in random_times(rng, FAULTS_FROM_MS..FAULTS_UNTIL_MS, 2_000..=8_000) {
+        let (receiver, trouble) = (*rng.one_of(&[Receiver::Mail, Receiver::Webhook]), *rng.one_of(&TROUBLES));
+        let kind = FaultKind::TroubledChannel { receiver, trouble, per_mille: *rng.one_of(&[300, 700, 1_000]) };
+        faults.push(Fault { at_ms, for_ms: rng.within(1_000..=30_000), kind });
+    }
+    for at_ms in random_times(rng, FAULTS_FROM_MS..FAULTS_UNTIL_MS, 5_000..=20_000) {
+        let kind = if rng.happens(CERTAIN / 2) {
+            FaultKind::KillLeader
+        } else {
+            let (host, crash) = (any_node_host(rng, fleet), *rng.one_of(&[Crash::Exit, Crash::PowerLoss]));
+            FaultKind::CrashAtPoint { host, point: NOTIFICATION_SENT.to_owned(), nth: rng.within(1..=3), crash }
+        };
+        faults.push(Fault { at_ms, for_ms: rng.within(100..=10_000), kind });
+    }
+    faults
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn plans_with_notifications_are_valid() {
+        for seed in 0..20 {
+            let plan = Plan::of_seed_with_notifications(seed, FleetOverrides::default());
+            assert_eq!(Plan::from_json(&plan.to_json()).unwrap(), plan);
+        }
+    }
+}

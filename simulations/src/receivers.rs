@@ -1,0 +1,158 @@
+//! The mail server and the webhook of a simulation: the [`Sender`] of all processes, with its faults and what has arrived.
+//!
+//! Messages do not cross the simulated network, so a leader that is cut off from the fleet can still send them.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::time::Duration;
+
+use async_trait::async_trait;
+use bursar_notify::{Mail, Message, Payload, SendError, Sender, Webhook};
+use serde::{Deserialize, Serialize};
+use tokio::time::sleep;
+
+use crate::fault_log::FaultLog;
+use crate::plan::FaultKind;
+use crate::random::{CERTAIN, RandomStream};
+use crate::secrets::Secrets;
+use crate::trace::Trace;
+
+/// The secrets without which the receivers accept no message.
+pub const MAIL_PASSWORD: &str = "Qm7xVt2LpZ9cRw4HnK8sYd3F";
+pub const WEBHOOK_URL: &str = "https://webhook.invalid/Xc4hWn8EyB2rKd6UgA1vTm5S";
+pub const WEBHOOK_SECRET: &str = "Jb5uGe1TqX6aMz0WvC7oNf2RiD9kLs4P";
+/// The time that a message takes to its receiver, and an answer back.
+const LATENCY: Duration = Duration::from_millis(20);
+/// The time after which a sender stops waiting for an answer.
+const TIMEOUT: Duration = Duration::from_secs(10);
+
+/// A server that gets notifications.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum Receiver {
+    Mail,
+    Webhook,
+}
+
+/// A kind of fault for an attempt to send a message.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case", deny_unknown_fields)]
+pub enum ChannelTrouble {
+    /// The message is lost.
+    Lost,
+    /// The message arrives, but the answer is lost.
+    Unanswered,
+    /// The message arrives, and the answer takes up to the timeout of the sender.
+    Slow,
+    /// The receiver refuses the message for good.
+    Refused,
+    /// The receiver accepts no connection.
+    Down,
+}
+
+/// The receivers of a simulation. Clones refer to the same simulation.
+#[derive(Clone)]
+pub struct Receivers {
+    fault_log: FaultLog,
+    trace: Trace,
+    secrets: Secrets,
+    state: Arc<Mutex<State>>,
+}
+
+struct State {
+    rng: RandomStream,
+    attempts: Attempts,
+}
+
+/// What the receivers have observed.
+#[derive(Debug, Default)]
+pub struct Attempts {
+    /// The content of the first attempt, by key.
+    pub contents: BTreeMap<String, String>,
+    /// The keys of the messages that have arrived.
+    pub arrived: BTreeSet<String>,
+    /// The keys of the messages that were refused for good.
+    pub refused: BTreeSet<String>,
+    /// The first attempt whose content differs from an earlier one with its key.
+    pub conflict: Option<String>,
+}
+
+impl Receivers {
+    pub fn new(rng: RandomStream, fault_log: &FaultLog, trace: &Trace, secrets: &Secrets) -> Self {
+        secrets.text("the password of the mail channel", MAIL_PASSWORD, &[]);
+        secrets.text("the URL of the webhook", WEBHOOK_URL, &[]);
+        secrets.text("the secret of the webhook", WEBHOOK_SECRET, &[]);
+        let state = Arc::new(Mutex::new(State { rng, attempts: Attempts::default() }));
+        Self { fault_log: fault_log.clone(), trace: trace.clone(), secrets: secrets.clone(), state }
+    }
+
+    /// Calls `read` with the attempts so far.
+    pub fn with_attempts<T>(&self, read: impl FnOnce(&Attempts) -> T) -> T {
+        read(&self.state().attempts)
+    }
+
+    /// Draws the fault of an attempt, if it has one.
+    fn next_trouble(&self, to: Receiver) -> Option<ChannelTrouble> {
+        self.fault_log.active().into_iter().find_map(|fault| match fault {
+            FaultKind::TroubledChannel { receiver, trouble, per_mille } if receiver == to => {
+                self.state().rng.happens(per_mille * (CERTAIN / 1_000)).then_some(trouble)
+            }
+            _ => None,
+        })
+    }
+
+    /// Records an attempt that has reached the time of its arrival. The trace has the content of each message that arrives.
+    fn record(&self, receiver: Receiver, key: &str, content: &str, trouble: Option<ChannelTrouble>) {
+        self.secrets.check_for_leaks("a notification", content.as_bytes());
+        let has_arrived = matches!(trouble, None | Some(ChannelTrouble::Unanswered | ChannelTrouble::Slow));
+        let attempts = &mut self.state().attempts;
+        let first = attempts.contents.entry(key.to_owned()).or_insert_with(|| content.to_owned());
+        if first.as_str() != content && attempts.conflict.is_none() {
+            attempts.conflict = Some(format!("the key {key} was sent with {first:?}, and later with {content:?}"));
+        }
+        if let Some(trouble) = trouble {
+            self.trace.record("channel", format_args!("{receiver:?} {key} {trouble:?}"));
+        }
+        if has_arrived {
+            attempts.arrived.insert(key.to_owned());
+            self.trace.record("channel", format_args!("{receiver:?} {key} arrived"));
+            self.trace.record("message", format_args!("{receiver:?} {key} {content}"));
+        } else if trouble == Some(ChannelTrouble::Refused) {
+            attempts.refused.insert(key.to_owned());
+        }
+    }
+
+    fn state(&self) -> MutexGuard<'_, State> {
+        self.state.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+#[async_trait]
+impl Sender for Receivers {
+    async fn send(&self, message: &Message) -> Result<String, SendError> {
+        let (receiver, is_authentic, content) = match &message.payload {
+            Payload::Mail(Mail { login, to, subject, text, html, .. }) => {
+                let is_authentic = login.as_ref().is_some_and(|(_, password)| password.expose() == MAIL_PASSWORD);
+                (Receiver::Mail, is_authentic, format!("{}\n{subject}\n{text}\n{html}", to.join(", ")))
+            }
+            Payload::Webhook(Webhook { url, secret, body }) => {
+                (Receiver::Webhook, url.expose() == WEBHOOK_URL && secret.expose() == WEBHOOK_SECRET, body.clone())
+            }
+        };
+        sleep(LATENCY).await;
+        if !is_authentic {
+            return Err(SendError::Retry("authentication failed".to_owned()));
+        }
+        let trouble = self.next_trouble(receiver);
+        self.record(receiver, &message.key, &content, trouble);
+        let (answered_after, answer) = match trouble {
+            None => (LATENCY, Ok("accepted".to_owned())),
+            Some(ChannelTrouble::Slow) => (TIMEOUT * self.state().rng.within(1..=9) as u32 / 10, Ok("accepted".to_owned())),
+            Some(ChannelTrouble::Lost | ChannelTrouble::Unanswered) => (TIMEOUT, Err(SendError::Retry("timed out".to_owned()))),
+            Some(ChannelTrouble::Refused) => (LATENCY, Err(SendError::Refused("message refused".to_owned()))),
+            Some(ChannelTrouble::Down) => (LATENCY, Err(SendError::Retry("connection refused".to_owned()))),
+        };
+        sleep(answered_after).await;
+        answer
+    }
+}
