@@ -1,0 +1,47 @@
+# Alerting rules for Bursar. They expect one scrape job for each cluster, whose name starts with "bursar", with all authority nodes.
+groups:
+  - name: bursar
+    rules:
+      # Every node reports the same alerts. A node without a leader is left out, because its state may be old.
+      - alert: BursarAlert
+        expr: max by (job, kind, severity) (bursar_alerts_needing_attention and on (job, instance) bursar_raft_leader > 0) > 0
+        for: 1m
+        annotations:
+          summary: "{{ $value }} {{ $labels.severity }} alerts of the kind {{ $labels.kind }} need attention"
+          description: "Run `bursar alert list --filter kind={{ $labels.kind }}`. `bursar alert show ID` checks the remedy."
+
+      # Bursar cannot report the following problems itself: without a leader, it raises no alerts and sends no notifications.
+      - alert: BursarNoLeader
+        expr: max by (job) (bursar_raft_is_leader) == 0
+        for: 1m
+        labels:
+          severity: critical
+        annotations:
+          summary: "No authority node of {{ $labels.job }} is the leader"
+          description: "The authority accepts no changes. Run `bursar status`, and start the nodes that it names."
+
+      - alert: BursarClusterUnreachable
+        expr: max by (job) (up{job=~"bursar.*"}) == 0
+        for: 1m
+        labels:
+          severity: critical
+        annotations:
+          summary: "No authority node of {{ $labels.job }} can be scraped"
+          description: "Run `bursar status`. If the nodes answer, check the token and the certificate authority of the scrape job."
+
+      - alert: BursarNodeUnreachable
+        expr: up{job=~"bursar.*"} == 0 and on (job) max by (job) (up) == 1
+        for: 5m
+        labels:
+          severity: warning
+        annotations:
+          summary: "Authority node {{ $labels.instance }} cannot be scraped"
+          description: "Run `bursar doctor --dir DIRECTORY` on its machine."
+
+      - alert: BursarFrequentElections
+        expr: sum by (job) (increase(bursar_raft_elections_won_total[15m])) > 3
+        labels:
+          severity: warning
+        annotations:
+          summary: "The leader of {{ $labels.job }} has changed more than three times in 15 minutes"
+          description: "Check the network between the authority nodes, and the latency of their disks."
