@@ -10,17 +10,18 @@ use std::{
 use serde_json::Value;
 
 /// Each crate of the workspace with the workspace crates on which it may depend.
-const ALLOWED_DEPENDENCIES: [(&str, &[&str]); 19] = [
-    ("bursar-domain", &[]),
-    ("bursar-net", &[]),
+const ALLOWED_DEPENDENCIES: [(&str, &[&str]); 20] = [
+    ("bursar-msgpack", &[]),
+    ("bursar-domain", &["bursar-msgpack"]),
+    ("bursar-net", &["bursar-msgpack"]),
     ("bursar-releases", &["bursar-domain"]),
     ("bursar-protocol", &["bursar-domain", "bursar-net"]),
     ("bursar-backup", &["bursar-domain", "bursar-net"]),
     ("bursar-notify", &["bursar-domain", "bursar-net"]),
     ("bursar-artifacts", &["bursar-domain", "bursar-net", "bursar-protocol"]),
     ("bursar-installer", &["bursar-domain", "bursar-net", "bursar-protocol", "bursar-artifacts", "bursar-releases"]),
-    ("bursar-storage", &["bursar-domain", "bursar-net"]),
-    ("bursar-raft", &["bursar-domain", "bursar-net", "bursar-storage"]),
+    ("bursar-storage", &["bursar-msgpack", "bursar-domain", "bursar-net"]),
+    ("bursar-raft", &["bursar-msgpack", "bursar-domain", "bursar-net", "bursar-storage"]),
     ("bursar-testing", &["bursar-domain", "bursar-net", "bursar-storage", "bursar-raft"]),
     ("bursar-fleet", &["bursar-domain", "bursar-net", "bursar-protocol", "bursar-raft", "bursar-wire"]),
     ("bursar-wire", &["bursar-domain", "bursar-net", "bursar-protocol"]),
@@ -81,7 +82,8 @@ const ALLOWED_DEPENDENCIES: [(&str, &[&str]); 19] = [
 ];
 
 /// Libraries on which only one crate may depend.
-const EXCLUSIVE_LIBRARIES: [(&str, &str); 10] = [
+const EXCLUSIVE_LIBRARIES: [(&str, &str); 11] = [
+    ("rmp-serde", "bursar-msgpack"),
     ("age", "bursar-backup"),
     ("lettre", "bursar-notify"),
     ("openraft", "bursar-raft"),

@@ -9,8 +9,6 @@
 //! the cluster has reached the feature level that introduces them. Unknown fields and versions are errors, so that an older
 //! program stops instead of misreading data. Checksums are added by the storage and transport layers.
 
-use std::io;
-
 use serde::{Serialize, de::DeserializeOwned};
 
 use crate::hash::Hash;
@@ -66,36 +64,25 @@ pub fn decode<T: Encoded>(bytes: &[u8]) -> Result<T, DecodeError> {
     if *version == 0 {
         return Err(malformed("invalid version 0".into()));
     }
-    let mut rest = payload;
-    let value = T::deserialize(&mut rmp_serde::Deserializer::new(&mut rest)).map_err(|error| malformed(error.to_string()))?;
-    if rest.is_empty() { Ok(value) } else { Err(malformed(format!("{} trailing bytes", rest.len()))) }
+    bursar_msgpack::decode(payload).map_err(|error| malformed(error.to_string()))
 }
 
 /// Hashes the MessagePack encoding of `value`.
 pub(crate) fn hash_of(value: &impl Serialize) -> Hash {
-    let mut hasher = blake3::Hasher::new();
-    write(&mut hasher, value);
-    Hash(*hasher.finalize().as_bytes())
+    Hash(*blake3::hash(&payload_of(value)).as_bytes())
 }
 
 /// The length of the MessagePack encoding of `value`.
 pub(crate) fn encoded_len(value: &impl Serialize) -> usize {
-    struct Length(usize);
-    impl io::Write for Length {
-        fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
-            self.0 += bytes.len();
-            Ok(bytes.len())
-        }
-        fn flush(&mut self) -> io::Result<()> {
-            Ok(())
-        }
-    }
-    let mut length = Length(0);
-    write(&mut length, value);
-    length.0
+    payload_of(value).len()
 }
 
-fn write(to: &mut impl io::Write, value: &impl Serialize) {
-    let mut serializer = rmp_serde::Serializer::new(to).with_struct_map();
-    value.serialize(&mut serializer).expect("encoding into memory cannot fail");
+fn payload_of(value: &impl Serialize) -> Vec<u8> {
+    let mut bytes = Vec::with_capacity(USUAL_BYTES);
+    write(&mut bytes, value);
+    bytes
+}
+
+fn write(bytes: &mut Vec<u8>, value: &impl Serialize) {
+    bursar_msgpack::encode_into(bytes, value).expect("the domain's types can be encoded");
 }

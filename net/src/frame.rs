@@ -36,8 +36,8 @@ const ROOM_BYTES_MIN: usize = 4 * 1024;
 /// Maximum number of buffers in one vectored write.
 const SLICES_MAX: usize = 64;
 
-/// Maximum nesting depth of a payload.
-const DEPTH_MAX: usize = 128;
+/// The initial capacity of the buffer for an encoded message.
+const MESSAGE_BYTES_USUAL: usize = 128;
 
 /// Why a frame could not be sent or received. The connection is unusable afterwards, except after [`FrameError::TooLarge`] from a
 /// writer.
@@ -75,21 +75,22 @@ impl From<io::Error> for FrameError {
     }
 }
 
+impl From<bursar_msgpack::Error> for FrameError {
+    fn from(error: bursar_msgpack::Error) -> Self {
+        FrameError::Malformed { reason: error.to_string() }
+    }
+}
+
 /// Encodes `message` as MessagePack with named fields.
 pub fn encode<T: Serialize + ?Sized>(message: &T) -> Result<Bytes, FrameError> {
-    rmp_serde::to_vec_named(message).map(Bytes::from).map_err(|error| FrameError::Malformed { reason: error.to_string() })
+    let mut bytes = Vec::with_capacity(MESSAGE_BYTES_USUAL);
+    bursar_msgpack::encode_into(&mut bytes, message)?;
+    Ok(bytes.into())
 }
 
 /// Decodes one MessagePack value and fails if bytes follow it.
 pub fn decode<T: DeserializeOwned>(payload: &[u8]) -> Result<T, FrameError> {
-    let mut decoder = rmp_serde::Deserializer::new(io::Cursor::new(payload));
-    decoder.set_max_depth(DEPTH_MAX);
-    let message = T::deserialize(&mut decoder).map_err(|error| FrameError::Malformed { reason: error.to_string() })?;
-    let left_over = payload.len() as u64 - decoder.position();
-    if left_over > 0 {
-        return Err(FrameError::Malformed { reason: format!("{left_over} bytes follow the message") });
-    }
-    Ok(message)
+    Ok(bursar_msgpack::decode(payload)?)
 }
 
 /// Splits a stream into a frame reader and a frame writer.

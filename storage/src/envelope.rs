@@ -124,7 +124,7 @@ pub fn open(kind: Kind, supported_version: u8, frame: &[u8]) -> Result<(u8, &[u8
 pub fn pack<T: Serialize>(kind: Kind, version: u8, value: &T) -> Bytes {
     let mut frame = Vec::with_capacity(USUAL_BYTES);
     frame.extend_from_slice(&[kind as u8, version, 0, 0, 0, 0]);
-    rmp_serde::encode::write_named(&mut frame, value).expect("encoding into memory cannot fail");
+    bursar_msgpack::encode_into(&mut frame, value).expect("encoding into memory cannot fail");
     close(frame)
 }
 
@@ -134,14 +134,7 @@ pub fn pack<T: Serialize>(kind: Kind, version: u8, value: &T) -> Bytes {
 /// Like [`open`], and if the payload is not exactly one value of the type.
 pub fn unpack<'a, T: Deserialize<'a>>(kind: Kind, supported_version: u8, frame: &'a [u8]) -> Result<T, OpenError> {
     let (_, payload) = open(kind, supported_version, frame)?;
-    let mut decoder = rmp_serde::Deserializer::from_read_ref(payload);
-    let malformed = |detail: String| OpenError::Malformed { detail };
-    let value = T::deserialize(&mut decoder).map_err(|error| malformed(error.to_string()))?;
-    // The decoder does not return its position, but reading another value fails with an I/O error only at the end.
-    match bool::deserialize(&mut decoder) {
-        Err(rmp_serde::decode::Error::InvalidMarkerRead(_)) => Ok(value),
-        _ => Err(malformed("trailing bytes".into())),
-    }
+    bursar_msgpack::decode(payload).map_err(|error| OpenError::Malformed { detail: error.to_string() })
 }
 
 /// Inserts the checksum into an otherwise complete frame.

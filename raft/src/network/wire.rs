@@ -24,8 +24,6 @@ use tokio::time::Instant;
 const VERSION: u8 = 1;
 /// Initial buffer size, enough for most messages. Growing the buffer step by step would cost more than the encoding.
 const INITIAL_BYTES: usize = 768;
-/// Maximum nesting depth of a message.
-const DEPTH_MAX: usize = 64;
 
 /// Why a message cannot be decoded.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
@@ -40,7 +38,7 @@ pub(crate) enum WireError {
 pub(crate) fn encode<T: Serialize>(message: &T) -> Bytes {
     let mut bytes = Vec::with_capacity(INITIAL_BYTES);
     bytes.push(VERSION);
-    rmp_serde::encode::write_named(&mut bytes, message).expect("a message can be encoded");
+    bursar_msgpack::encode_into(&mut bytes, message).expect("a message can be encoded");
     bytes.into()
 }
 
@@ -51,14 +49,7 @@ pub(crate) fn decode<'b, T: Deserialize<'b>>(bytes: &'b [u8]) -> Result<T, WireE
     if *version != VERSION {
         return Err(WireError::UnknownVersion { found: *version });
     }
-    let mut decoder = rmp_serde::Deserializer::from_read_ref(payload);
-    decoder.set_max_depth(DEPTH_MAX);
-    let message = T::deserialize(&mut decoder).map_err(|error| malformed(error.to_string()))?;
-    // The decoder does not report its position. It reports a missing marker only at the end of the input.
-    match bool::deserialize(&mut decoder) {
-        Err(rmp_serde::decode::Error::InvalidMarkerRead(_)) => Ok(message),
-        _ => Err(malformed("the message has trailing bytes".into())),
-    }
+    bursar_msgpack::decode(payload).map_err(|error| malformed(error.to_string()))
 }
 
 /// Milliseconds until `deadline`. Nodes send durations, because their clocks have no common start.

@@ -68,7 +68,7 @@ pub enum Sender {
 /// Encodes a message, preceded by the protocol version.
 pub fn message(request: &impl Serialize) -> Bytes {
     let mut bytes = vec![1];
-    rmp_serde::encode::write_named(&mut bytes, request).unwrap();
+    bursar_msgpack::encode_into(&mut bytes, request).unwrap();
     bytes.into()
 }
 
