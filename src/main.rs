@@ -22,7 +22,8 @@ use bursar_domain::text::escape_control_in_lines;
 use clap::{CommandFactory, error::ErrorKind};
 use rustix::fs::Mode;
 
-/// Writes make many small allocations: under write load, 23 % of a node's CPU samples were in glibc's allocator.
+/// Writes make many small allocations: under write load, 23 % of a node's CPU samples were in glibc's allocator. It also
+/// replaces `malloc` for RocksDB, whose memtables and cache blocks would fragment glibc's arenas of many threads.
 #[global_allocator]
 static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 
