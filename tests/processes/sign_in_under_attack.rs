@@ -25,6 +25,7 @@ use tokio::{
 
 use crate::support::{
     Fleet,
+    storage::suppress_node_down_alerts,
     traffic::{journal_of, settled},
     until, within_timeout,
 };
@@ -45,6 +46,7 @@ const LOG_ENTRIES_MAX: u64 = 100;
 #[tokio::test(flavor = "multi_thread")]
 async fn user_signs_in_after_ten_thousand_wrong_passwords() {
     let mut fleet = Fleet::start();
+    suppress_node_down_alerts(&fleet).await;
     let user = CreateUser {
         name: USER.into(),
         email: None,
