@@ -3,17 +3,16 @@
 //! The intent is recorded here. A background task changes the Raft membership accordingly and reports when that is done. A
 //! removed node keeps its row as a tombstone: neither its id nor its data directory is ever accepted again.
 
+mod display;
 mod health;
+mod noun;
 
-use std::{fmt, ops::Not};
+use std::ops::Not;
 
 use serde::{Deserialize, Serialize};
 
 use crate::{
-    access::{Place, Required},
-    actor::{Actor, Duty},
     alert,
-    audience::Audience,
     cluster::{certificates::Certificate, existing_cluster},
     decision::{Outcome, Reply},
     draft::Draft,
@@ -22,10 +21,8 @@ use crate::{
     ids::StoreId,
     join_token,
     level::Level,
-    noun::{Noun, NounCommand, NounEvent, event_kinds},
-    nouns::{AuthorityNodeId, ObjectRef, OperationId, SiteId},
+    nouns::{AuthorityNodeId, OperationId, SiteId},
     operation::{self, Status},
-    permission::Permission,
     projection::NodeAddresses,
     rejection::{FieldFault, Rejection},
     site,
@@ -113,16 +110,6 @@ impl Row for AuthorityNode {
     }
     fn key(&self) -> Option<StoreId> {
         Some(self.store)
-    }
-}
-
-impl Noun for AuthorityNode {
-    fn display_name(&self) -> Option<String> {
-        Some(self.peer_address.to_string())
-    }
-
-    fn place(&self, _: &State) -> Place {
-        self.site.map_or(Place::FLEET, Place::of_site)
     }
 }
 
@@ -555,136 +542,6 @@ impl AuthorityNode {
             version: self.version.clone(),
             supported: self.supported,
             platform: self.platform.clone(),
-        }
-    }
-}
-
-impl NounCommand for Command {
-    fn subject(&self) -> Option<ObjectRef> {
-        match self {
-            Self::Admit { .. } => None,
-            Self::Announce { node, .. }
-            | Self::Edit { node, .. }
-            | Self::Remove { node }
-            | Self::Settle { node }
-            | Self::WentOffline { node }
-            | Self::CameOnline { node }
-            | Self::ReportClock { node, .. }
-            | Self::ReportCorruption { node, .. } => Some((*node).into()),
-        }
-    }
-
-    fn required(&self, _: &State, actor: Actor) -> Required {
-        match self {
-            Self::Admit { .. } => Required::Actor(actor == Actor::Joiner),
-            Self::Announce { node, .. } | Self::ReportCorruption { node, .. } => {
-                Required::Actor(actor == Actor::AuthorityNode(*node))
-            }
-            Self::Settle { .. } => Required::Actor(actor == Actor::Duty(Duty::Membership)),
-            Self::WentOffline { .. } | Self::CameOnline { .. } | Self::ReportClock { .. } => {
-                Required::Actor(actor == Actor::Duty(Duty::FailureDetection))
-            }
-            Self::Edit { .. } => Required::permission(Permission::ClusterMemberEdit, Place::FLEET),
-            Self::Remove { .. } => Required::permission(Permission::ClusterMemberRemove, Place::FLEET),
-        }
-    }
-
-    fn level(&self) -> Level {
-        match self {
-            Self::Admit { .. } | Self::Announce { .. } | Self::Edit { .. } | Self::Remove { .. } | Self::Settle { .. } => {
-                Level::FIRST
-            }
-            Self::WentOffline { .. } | Self::CameOnline { .. } | Self::ReportClock { .. } | Self::ReportCorruption { .. } => {
-                Level::FIFTH
-            }
-        }
-    }
-}
-
-impl NounEvent for Event {
-    event_kinds! {
-        Founded => "authority_node.founded",
-        Restored => "authority_node.restored",
-        Admitted => "authority_node.admitted",
-        Announced => "authority_node.announced",
-        Edited => "authority_node.edited",
-        Joined => "authority_node.joined",
-        RemovalStarted => "authority_node.removal_started",
-        Removed => "authority_node.removed",
-        WentOffline => "authority_node.went_offline",
-        CameOnline => "authority_node.came_online",
-        ClockReported => "authority_node.clock_reported",
-    }
-
-    fn subject(&self) -> ObjectRef {
-        match self {
-            Self::Founded { node, .. }
-            | Self::Restored { node, .. }
-            | Self::Admitted { node, .. }
-            | Self::Announced { node, .. }
-            | Self::Edited { node, .. }
-            | Self::Joined { node }
-            | Self::RemovalStarted { node, .. }
-            | Self::Removed { node }
-            | Self::WentOffline { node }
-            | Self::CameOnline { node }
-            | Self::ClockReported { node, .. } => (*node).into(),
-        }
-    }
-
-    fn audience(&self) -> Audience {
-        match self {
-            // Storage servers use these addresses to fail over to another node.
-            Self::Restored { .. } | Self::Admitted { .. } | Self::Announced { .. } | Self::Removed { .. } => Audience::Servers,
-            Self::Founded { .. }
-            | Self::Edited { .. }
-            | Self::Joined { .. }
-            | Self::RemovalStarted { .. }
-            | Self::WentOffline { .. }
-            | Self::CameOnline { .. }
-            | Self::ClockReported { .. } => Audience::Administrators,
-        }
-    }
-}
-
-impl fmt::Display for Command {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            Self::Admit { facts, .. } => write!(f, "admit an authority node at {}", facts.peer_address),
-            Self::Announce { node, facts } => write!(f, "announce {node} at {}", facts.peer_address),
-            Self::Edit { node, site: Some(site) } => write!(f, "move {node} to {site}"),
-            Self::Edit { node, site: None } => write!(f, "remove {node} from its site"),
-            Self::Remove { node } => write!(f, "remove {node}"),
-            Self::Settle { node } => write!(f, "report that the membership of {node} is settled"),
-            Self::WentOffline { node } => write!(f, "report that {node} is offline"),
-            Self::CameOnline { node } => write!(f, "report that {node} is online"),
-            Self::ReportClock { node, skewed: true } => write!(f, "report that the clock of {node} is skewed"),
-            Self::ReportClock { node, skewed: false } => write!(f, "report that the clock of {node} is correct"),
-            Self::ReportCorruption { node, .. } => write!(f, "report damaged data on {node}"),
-        }
-    }
-}
-
-impl fmt::Display for Event {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            Self::Founded { node, facts } => write!(f, "{node} created the cluster at {}", facts.peer_address),
-            Self::Restored { node, facts } => write!(f, "{node} restored the cluster at {}", facts.peer_address),
-            Self::Admitted { node, facts, operation, .. } => {
-                write!(f, "{node} admitted at {} by {operation}", facts.peer_address)
-            }
-            Self::Announced { node, facts } => {
-                write!(f, "{node} runs version {} at {}", facts.version, facts.peer_address)
-            }
-            Self::Edited { node, site: Some(site) } => write!(f, "{node} moved to {site}"),
-            Self::Edited { node, site: None } => write!(f, "{node} removed from its site"),
-            Self::Joined { node } => write!(f, "{node} is a voter"),
-            Self::RemovalStarted { node, operation } => write!(f, "removal of {node} started, {operation}"),
-            Self::Removed { node } => write!(f, "{node} removed"),
-            Self::WentOffline { node } => write!(f, "{node} went offline"),
-            Self::CameOnline { node } => write!(f, "{node} came online"),
-            Self::ClockReported { node, skewed: true } => write!(f, "the clock of {node} is skewed"),
-            Self::ClockReported { node, skewed: false } => write!(f, "the clock of {node} is correct"),
         }
     }
 }

@@ -1,0 +1,47 @@
+//! The texts of the commands and events of authority nodes.
+
+use std::fmt;
+
+use super::{Command, Event};
+
+impl fmt::Display for Command {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::Admit { facts, .. } => write!(f, "admit an authority node at {}", facts.peer_address),
+            Self::Announce { node, facts } => write!(f, "announce {node} at {}", facts.peer_address),
+            Self::Edit { node, site: Some(site) } => write!(f, "move {node} to {site}"),
+            Self::Edit { node, site: None } => write!(f, "remove {node} from its site"),
+            Self::Remove { node } => write!(f, "remove {node}"),
+            Self::Settle { node } => write!(f, "report that the membership of {node} is settled"),
+            Self::WentOffline { node } => write!(f, "report that {node} is offline"),
+            Self::CameOnline { node } => write!(f, "report that {node} is online"),
+            Self::ReportClock { node, skewed: true } => write!(f, "report that the clock of {node} is skewed"),
+            Self::ReportClock { node, skewed: false } => write!(f, "report that the clock of {node} is correct"),
+            Self::ReportCorruption { node, .. } => write!(f, "report damaged data on {node}"),
+        }
+    }
+}
+
+impl fmt::Display for Event {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::Founded { node, facts } => write!(f, "{node} created the cluster at {}", facts.peer_address),
+            Self::Restored { node, facts } => write!(f, "{node} restored the cluster at {}", facts.peer_address),
+            Self::Admitted { node, facts, operation, .. } => {
+                write!(f, "{node} admitted at {} by {operation}", facts.peer_address)
+            }
+            Self::Announced { node, facts } => {
+                write!(f, "{node} runs version {} at {}", facts.version, facts.peer_address)
+            }
+            Self::Edited { node, site: Some(site) } => write!(f, "{node} moved to {site}"),
+            Self::Edited { node, site: None } => write!(f, "{node} removed from its site"),
+            Self::Joined { node } => write!(f, "{node} is a voter"),
+            Self::RemovalStarted { node, operation } => write!(f, "removal of {node} started, {operation}"),
+            Self::Removed { node } => write!(f, "{node} removed"),
+            Self::WentOffline { node } => write!(f, "{node} went offline"),
+            Self::CameOnline { node } => write!(f, "{node} came online"),
+            Self::ClockReported { node, skewed: true } => write!(f, "the clock of {node} is skewed"),
+            Self::ClockReported { node, skewed: false } => write!(f, "the clock of {node} is correct"),
+        }
+    }
+}
