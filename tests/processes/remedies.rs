@@ -2,7 +2,9 @@
 
 use std::collections::BTreeSet;
 
-use bursar_domain::alert::Kind;
+use bursar_domain::{
+    AuthorityNodeId, ChannelId, DestinationId, DeviceGroupId, ObjectRef, ServerId, StorePointId, UpgradeId, alert::Kind,
+};
 
 use crate::support::{Fleet, manual::Manual, receivers::WebhookReceiver, stderr_of, storage::StorageServer};
 
@@ -11,7 +13,7 @@ use crate::support::{Fleet, manual::Manual, receivers::WebhookReceiver, stderr_o
 const NOT_APPLICABLE: &[(&str, &str)] = &[
     ("bursar upgrade exclude", "No upgrade is in progress"),
     ("bursar upgrade", "Not found: upgrade"),
-    ("bursar release download", "release"),
+    ("bursar release download", "Not found: release"),
     ("bursar server replace", "connection string"),
 ];
 
@@ -30,8 +32,18 @@ async fn commands_of_all_remedies_run() {
          bursar cluster backup --out taken"
     ));
 
+    // Each placeholder gets the first object of its kind, as if that were the subject of the alert or one of its parents.
+    let objects: [ObjectRef; 7] = [
+        AuthorityNodeId(1).into(),
+        ChannelId(1).into(),
+        DestinationId(1).into(),
+        DeviceGroupId(1).into(),
+        ServerId(1).into(),
+        StorePointId(1).into(),
+        UpgradeId(1).into(),
+    ];
     let steps = Kind::ALL.iter().flat_map(|kind| kind.entry().remedy);
-    let commands: BTreeSet<_> = steps.filter_map(|step| step.command).collect();
+    let commands: BTreeSet<_> = steps.filter_map(|step| step.command_with(ObjectRef::Cluster, &objects)).collect();
     let mut failures = Vec::new();
     for (number, command) in commands.into_iter().enumerate() {
         let words = command.split(' ').map(|word| match word {
@@ -43,7 +55,6 @@ async fn commands_of_all_remedies_run() {
             "PATH" => "$PWD/path".into(),
             "PERCENT" => "7".into(),
             "NAME" | "TEXT" => "new".into(),
-            _ if word.starts_with(char::is_uppercase) => "id:1".into(),
             _ => word.into(),
         });
         let mut line = words.collect::<Vec<_>>().join(" ").replace("--free-space-warning 7", "--free-space-warning 9");
