@@ -2,7 +2,10 @@
 
 use std::collections::BTreeSet;
 
-use axum::{extract::State, http::Uri};
+use axum::{
+    extract::{FromRequestParts, Path, State},
+    http::request::Parts,
+};
 use bursar_domain::{self as domain, AlertId, Command, Cursor, Revision, alert::Kind};
 use bursar_wire::{
     alert_settings::{AlertSettings, AlertSettingsList, ConfigureAlerts, MuteAlerts, MutedAlerts, UnmuteAlerts},
@@ -16,7 +19,6 @@ use crate::{
     api::Service,
     failure::Failure,
     mutation::{Call, Mutation},
-    mutation_handler::{MutationResult, OutcomeSource},
     parsing::abridged,
     resource::ReadRequest,
     response::{self, HandlerResult, Representation},
@@ -46,8 +48,7 @@ async fn list(read_request: ReadRequest<ReadQuery>) -> HandlerResult {
     params(("kind" = String, Path, example = "store_point_offline"), ReadQuery),
     security(("token" = ["alert.read"])),
     responses((status = 200, description = "The settings.", body = AlertSettings)))]
-async fn read(uri: Uri, read_request: ReadRequest<ReadQuery>) -> HandlerResult {
-    let kind = kind_in(&uri)?;
+async fn read(KindInPath(kind): KindInPath, read_request: ReadRequest<ReadQuery>) -> HandlerResult {
     read_request.shown(|view| Ok(show(view, Some(kind)))).await
 }
 
@@ -56,8 +57,11 @@ async fn read(uri: Uri, read_request: ReadRequest<ReadQuery>) -> HandlerResult {
     params(("kind" = String, Path, example = "store_point_offline")), request_body = ConfigureAlerts,
     security(("token" = ["cluster.notification.edit"])),
     responses((status = 200, description = "The new settings.", body = AlertSettings)))]
-async fn configure(State(service): State<Service>, uri: Uri, mutation: Mutation<ConfigureAlerts>) -> HandlerResult {
-    let kind = kind_in(&uri)?;
+async fn configure(
+    State(service): State<Service>,
+    KindInPath(kind): KindInPath,
+    mutation: Mutation<ConfigureAlerts>,
+) -> HandlerResult {
     service.change_settings(mutation.call, mutation.body.command(kind), |state| Ok(show(state, Some(kind)))).await
 }
 
@@ -81,8 +85,8 @@ async fn configure_general(State(service): State<Service>, mutation: Mutation<Co
 
 /// Mute alerts.
 ///
-/// A muted alert notifies nobody until the time has passed or the alert gets worse. If it was notified before, its resolution is
-/// still notified.
+/// A muted alert sends no notifications until the time has passed or the alert gets worse. If it was notified before, its
+/// resolution is still notified.
 #[utoipa::path(post, path = "/api/v1/alerts/mute", tag = "alerts", operation_id = "mute_alerts", request_body = MuteAlerts,
     security(("token" = ["alert.acknowledge"])),
     responses((status = 200, description = "The updated alerts.", body = MutedAlerts)))]
@@ -99,18 +103,27 @@ async fn unmute(State(service): State<Service>, mutation: Mutation<UnmuteAlerts>
 }
 
 async fn change_alerts(service: &Service, call: Call, command: Command, ids: &[u64]) -> HandlerResult {
-    let MutationResult { outcome, source, state } = service.submit_or_dry_run(call, command).await?;
-    if outcome.is_err() || matches!(source, OutcomeSource::Predicted { .. }) {
-        return service.respond(MutationResult { outcome, source, state });
-    }
     let ids: BTreeSet<_> = ids.iter().copied().map(AlertId).collect();
-    let alerts = ids.into_iter().filter_map(|id| state.alerts().get(id)).map(|alert| Alert::of(&state, alert)).collect();
-    Ok(response::json(&state, &MutedAlerts { alerts }))
+    service
+        .change_with_response(call, command, |state| {
+            let alerts = ids.into_iter().filter_map(|id| state.alerts().get(id)).map(|alert| Alert::of(state, alert)).collect();
+            Ok(response::json(state, &MutedAlerts { alerts }))
+        })
+        .await
 }
 
-fn kind_in(uri: &Uri) -> Result<Kind, Failure> {
-    let unknown = || Failure::no_such_path(&abridged(uri.path())).hint("See /api/v1/alert-settings for all kinds of alerts.");
-    uri.path().rsplit('/').next().and_then(Kind::from_code).ok_or_else(unknown)
+/// The kind of alert in a path.
+struct KindInPath(Kind);
+
+impl<S: Send + Sync> FromRequestParts<S> for KindInPath {
+    type Rejection = Failure;
+
+    async fn from_request_parts(parts: &mut Parts, state: &S) -> Result<Self, Failure> {
+        let code = Path::<String>::from_request_parts(parts, state).await.ok();
+        let unknown =
+            || Failure::no_such_path(&abridged(parts.uri.path())).hint("See /api/v1/alert-settings for all kinds of alerts.");
+        code.and_then(|Path(code)| Kind::from_code(&code)).map(Self).ok_or_else(unknown)
+    }
 }
 
 /// The settings of a kind, or the general ones.

@@ -100,7 +100,7 @@ impl ConfigureAlerts {
     }
 }
 
-/// Alerts that notify nobody for a time.
+/// Alerts that send no notifications for a time.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
 pub struct MuteAlerts {

@@ -1,4 +1,4 @@
-//! Muting: an alert notifies nobody until a time limit, or until it worsens.
+//! Muting: an alert sends no notifications until a time limit, or until it worsens.
 
 use serde::{Deserialize, Serialize};
 

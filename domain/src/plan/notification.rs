@@ -27,11 +27,6 @@ const ALERTS_MAX: usize = 10_000;
 /// Longer than any chain of alerts that cover each other.
 const COVERS_MAX: usize = 8;
 
-/// Whether any channel can get messages. If not, the other functions find nothing.
-pub fn is_active(state: &State) -> bool {
-    active_channels(state).next().is_some()
-}
-
 /// The command that fills the outbox, if a message is due. The cost grows with the number of open alerts.
 pub fn enqueue(state: &State, now: Timestamp) -> Option<Command> {
     active_channels(state).any(|channel| !batches(state, channel, now).is_empty()).then_some(Command::Enqueue)

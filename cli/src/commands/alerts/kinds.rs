@@ -28,17 +28,18 @@ impl Kinds {
             let rows = kinds.items.iter().map(row);
             return session.show_table(&kinds.items, &["kind", "name", "severity", "alert"], rows, &["alert", "name"]);
         };
-        let key = spelling_key(wanted);
-        let found = kinds.items.iter().find(|kind| spelling_key(&kind.kind) == key || spelling_key(&kind.name) == key);
         let missing = || Failure::new(Exit::NotFound, format!("Not found: kind of alert “{wanted}”."), "bursar alert kinds");
-        let kind = found.ok_or_else(missing)?;
+        let kind = find_kind(&kinds.items, wanted).ok_or_else(missing)?;
         session.show(kind, || details(kind))
     }
 }
 
-/// `bursar alert show` prints the code with blanks, and flags are written with hyphens.
-pub(super) fn spelling_key(kind: &str) -> String {
-    comparison_key(&kind.trim().replace(['_', '-'], " "))
+/// Finds a kind by its code or name, in any spelling: `bursar alert show` prints the code with blanks, and flags are written with
+/// hyphens.
+pub(super) fn find_kind<'k>(kinds: &'k [AlertKind], wanted: &str) -> Option<&'k AlertKind> {
+    let key = |text: &str| comparison_key(&text.trim().replace(['_', '-'], " "));
+    let wanted = key(wanted);
+    kinds.iter().find(|kind| key(&kind.kind) == wanted || key(&kind.name) == wanted)
 }
 
 fn row(kind: &AlertKind) -> Vec<String> {

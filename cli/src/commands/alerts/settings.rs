@@ -1,14 +1,13 @@
 //! `bursar alert settings`, `configure`, `mute` and `unmute`
 
-use bursar_domain::alert::Kind;
 use bursar_wire::{
     alert_settings::{AlertSettings, AlertSettingsList, ConfigureAlerts, MuteAlerts, MutedAlerts, UnmuteAlerts},
-    alerts::{Alert, AlertSeverity},
+    alerts::{Alert, AlertKinds, AlertSeverity},
     client::Answer,
 };
 use clap::Subcommand;
 
-use super::kinds::spelling_key;
+use super::kinds::find_kind;
 use crate::{
     commands::{on_or_off, parse_whole_number, switch_parser},
     durations,
@@ -86,9 +85,8 @@ pub enum SettingsCommand {
 
 /// Returns the code of a kind. Like `bursar alert kinds`, it also accepts the name, and other spellings.
 fn parse_kind(text: &str) -> Result<String, &'static str> {
-    let key = spelling_key(text);
-    let found = Kind::ALL.iter().find(|kind| spelling_key(kind.code()) == key || spelling_key(kind.entry().name) == key);
-    found.map(|kind| kind.code().to_owned()).ok_or("must be a kind that `bursar alert kinds` lists")
+    let kinds = AlertKinds::all().items;
+    find_kind(&kinds, text).map(|kind| kind.kind.clone()).ok_or("must be a kind that `bursar alert kinds` lists")
 }
 
 fn parse_severity(text: &str) -> Result<AlertSeverity, &'static str> {

@@ -251,7 +251,7 @@ impl Scenario {
 }
 
 #[test]
-fn short_failure_notifies_nobody() {
+fn short_failure_sends_no_notifications() {
     let mut scenario = Scenario::with_webhook(1);
     scenario.report(1, MISSING);
     assert_eq!(scenario.topics_after(MINUTE_MS - 1), []);
@@ -276,7 +276,7 @@ fn server_with_twenty_store_points_gives_one_message() {
 }
 
 #[test]
-fn maintenance_notifies_nobody() {
+fn maintenance_sends_no_notifications() {
     let mut scenario = Scenario::with_webhook(1);
     let lasting = server::MaintenancePeriod::Until(START.plus_ms(2 * HOUR_MS));
     scenario.run(ADMINISTRATOR, server::Command::Maintain { server: FIRST, lasting, reason: "disks".into() }.into());
