@@ -6,7 +6,7 @@ use bursar_domain::Timestamp;
 
 use crate::commands::parse_whole_number;
 
-/// Parses a duration to seconds. Without a unit, it is in seconds.
+/// Parses a duration to seconds. Without a unit, it is in seconds. `M` is not a unit, because it could mean months.
 pub(crate) fn seconds(text: &str) -> Option<u64> {
     if let Ok(seconds) = parse_whole_number(text) {
         return Some(seconds);
@@ -14,10 +14,10 @@ pub(crate) fn seconds(text: &str) -> Option<u64> {
     let digits = text.find(|character: char| !character.is_ascii_digit()).unwrap_or(text.len());
     let (number, unit) = text.split_at(digits);
     let unit_seconds = match unit {
-        "s" => 1,
+        "s" | "S" => 1,
         "m" => 60,
-        "h" => 3_600,
-        "d" => 24 * 3_600,
+        "h" | "H" => 3_600,
+        "d" | "D" => 24 * 3_600,
         _ => return None,
     };
     number.parse::<u64>().ok()?.checked_mul(unit_seconds)
@@ -30,8 +30,11 @@ pub(crate) fn parse(text: &str) -> Result<u64, String> {
 
 /// Like [`parse`], for a duration where seconds in place of days would lose data.
 pub(crate) fn parse_with_unit(text: &str) -> Result<u64, String> {
-    let seconds = seconds(text).filter(|_| text.ends_with(['s', 'm', 'h', 'd']));
-    seconds.ok_or_else(|| "must have a unit, as in 12h or 90d".to_owned())
+    seconds_with_unit(text).ok_or_else(|| "must have a unit, as in 12h or 90d".to_owned())
+}
+
+fn seconds_with_unit(text: &str) -> Option<u64> {
+    seconds(text).filter(|_| text.ends_with(char::is_alphabetic))
 }
 
 /// Formats a duration in the largest unit that gives a whole number.
@@ -54,8 +57,7 @@ pub(crate) fn estimate(seconds: u64) -> String {
 /// Converts a value of `--as-of` for the API. An age such as `2h` or `2h ago` becomes a time; a plain number is a revision.
 pub(crate) fn parse_as_of(text: &str) -> Result<String, String> {
     let span = text.strip_suffix(" ago").unwrap_or(text);
-    let has_unit = span.ends_with(['s', 'm', 'h', 'd']);
-    let Some(seconds) = seconds(span).filter(|_| has_unit) else { return Ok(text.to_owned()) };
+    let Some(seconds) = seconds_with_unit(span) else { return Ok(text.to_owned()) };
     let now = SystemTime::now().duration_since(UNIX_EPOCH).map_err(|_| "the system clock is before 1970")?;
     let now_ms = u64::try_from(now.as_millis()).map_err(|error| error.to_string())?;
     let then_ms = seconds.checked_mul(1_000).and_then(|ago_ms| now_ms.checked_sub(ago_ms));
@@ -71,9 +73,14 @@ mod tests {
         for (text, expected) in [("90", 90), ("90s", 90), ("90m", 5_400), ("2h", 7_200), ("1d", 86_400), ("5.0", 5)] {
             assert_eq!(seconds(text), Some(expected), "{text}");
         }
-        for wrong in ["", "h", "2w", "-1h", "1h30m", "18446744073709551615d", "2ä"] {
+        for wrong in ["", "h", "2w", "2M", "-1h", "1h30m", "18446744073709551615d", "2ä"] {
             assert_eq!(seconds(wrong), None, "{wrong}");
         }
+    }
+
+    #[test]
+    fn units_in_capitals_are_accepted() {
+        assert_eq!(["30S", "2H", "1D"].map(seconds_with_unit), [Some(30), Some(7_200), Some(86_400)]);
     }
 
     #[test]

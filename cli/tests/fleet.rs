@@ -707,7 +707,7 @@ async fn store_point_is_created_and_edited() {
 
     let harness = Harness::start().await.expect(SHELF, 200, page(vec![store_point(online.clone())]));
     let harness = harness.expect("PATCH /api/v1/store-points/2", 200, store_point(online));
-    let result = harness.run("store-point edit shelf --accepting-data on --balancing off --quota unlimited").await;
+    let result = harness.run("store-point edit shelf --accepting-data on --balancing OFF --quota unlimited").await;
     assert_eq!(
         harness.requests()[1]["body"],
         json!({ "accepting_data": true, "balancing": false, "quota_bytes": null }),

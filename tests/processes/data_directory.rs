@@ -23,7 +23,9 @@ use crate::support::{
     ownership::{give_to_service, not_of_service, snapshot},
     program::{Diagnosis, bursar, doctor},
     single_node::run_init,
-    stderr_of, until,
+    stderr_of,
+    storage::suppress_node_down_alerts,
+    until,
 };
 
 const NODE: u64 = 1;
@@ -411,6 +413,7 @@ async fn missing_store_is_not_created_again() {
 #[tokio::test]
 async fn doctor_examines_running_and_stopped_nodes() {
     let mut fleet = Fleet::start();
+    suppress_node_down_alerts(&fleet).await;
     let client = fleet.client();
     for number in 0..50 {
         write(&client, format!("site {number}")).await;

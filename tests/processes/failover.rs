@@ -5,7 +5,7 @@ use bursar_wire::servers::ServerCondition;
 
 use crate::support::{
     Fleet,
-    storage::{StorageServer, open_alerts},
+    storage::{StorageServer, open_alerts, suppress_node_down_alerts},
     traffic::{Traffic, settled},
 };
 
@@ -16,6 +16,7 @@ const PROGRESS: u64 = 15;
 #[tokio::test(flavor = "multi_thread")]
 async fn killed_nodes_lose_and_duplicate_no_writes() {
     let mut fleet = Fleet::start();
+    suppress_node_down_alerts(&fleet).await;
     let server = StorageServer::join_with_store_point(&fleet, "store").await;
     let traffic = Traffic::of(&fleet);
     traffic.progress(PROGRESS).await;

@@ -16,7 +16,7 @@ use crate::support::{
     receivers::{MailServer, ReceivedWebhook, WebhookReceiver},
     shell::Shell,
     stderr_of,
-    storage::{StorageServer, open_alerts},
+    storage::{StorageServer, open_alerts, suppress_node_down_alerts},
     until,
 };
 
@@ -80,6 +80,7 @@ async fn offline_store_point_is_notified_despite_failures() {
     // Otherwise the nodes would connect to the hosts of the page.
     assert!(REPLACEMENTS.iter().all(|(written, _)| PAGE.contains(written)), "the page has changed");
     let mut fleet = Fleet::start();
+    suppress_node_down_alerts(&fleet).await;
     let mut mail_server = MailServer::create(fleet.folder());
     mail_server.start().await;
     let (receiver, address) = WebhookReceiver::start().await;

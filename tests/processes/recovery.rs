@@ -14,7 +14,7 @@ use crate::support::{
     recovery::{RECOVERY_PAGE, commands_of, take_backup},
     shell::Shell,
     site, stderr_of,
-    storage::{StorageServer, alerts, refused, until_offline, until_store_point},
+    storage::{StorageServer, alerts, refused, suppress_node_down_alerts, until_offline, until_store_point},
     traffic::{RetryPolicy, Traffic, settled},
     until,
 };
@@ -134,6 +134,7 @@ async fn start_from_older_copies_is_noticed() {
     let _lock = TEST_LOCK.lock().await;
     let (mut fleet, server) = fleet_with_storage().await;
     let copy = |fleet: &Fleet, id| fleet.node(id).dir.with_extension("copy");
+    suppress_node_down_alerts(&fleet).await;
     fleet.stop(3);
     copy_folder(&fleet.node(3).dir, &copy(&fleet, 3));
     add_site(&fleet, "in the newer copies").await;

@@ -11,7 +11,7 @@ use crate::support::{
     disturbance::{Disturbance, LeaderTerm, retry_disturbed},
     durable::write,
     history::revision_of,
-    storage::set_node_down_threshold,
+    storage::suppress_node_down_alerts,
     traffic::{journal_of, settled},
     until, write_ahead,
 };
@@ -94,8 +94,7 @@ impl LaggingCluster {
             fleet.restart(id);
         }
         let client = fleet.client();
-        // An alert about the stopped follower would add revisions.
-        set_node_down_threshold(&client, 3_600_000).await;
+        suppress_node_down_alerts(&fleet).await;
         for number in 0..DESTINATIONS {
             let destination = CreateDestination {
                 name: format!("large {number}"),

@@ -20,7 +20,7 @@ pub(crate) mod tokens;
 pub(crate) mod upgrades;
 pub(crate) mod users;
 
-use std::{fmt::Display, str::FromStr};
+use std::{ffi::OsStr, fmt::Display, str::FromStr};
 
 use bursar_wire::{
     alerts::Alert,
@@ -184,18 +184,37 @@ pub(crate) fn parse_reason(text: &str) -> Result<String, String> {
 
 /// Parses any spelling of a switch.
 pub(crate) fn parse_switch(text: &str) -> Option<bool> {
-    match text {
+    match text.to_ascii_lowercase().as_str() {
         "on" | "true" | "yes" => Some(true),
         "off" | "false" | "no" => Some(false),
         _ => None,
     }
 }
 
-/// A value parser for switches. The help shows only the spellings `on` and `off`.
+/// A value parser for switches, in any case. The help shows only the spellings `on` and `off`.
 pub(crate) fn switch_parser() -> impl TypedValueParser<Value = bool> {
     let on = PossibleValue::new("on").aliases(["true", "yes"]);
     let off = PossibleValue::new("off").aliases(["false", "no"]);
-    PossibleValuesParser::new([on, off]).map(|text| parse_switch(&text).expect("it is one of the possible values"))
+    SwitchParser(PossibleValuesParser::new([on, off]))
+}
+
+/// With clap's parser alone, each option would have to set `ignore_case`.
+#[derive(Clone)]
+struct SwitchParser(PossibleValuesParser);
+
+impl TypedValueParser for SwitchParser {
+    type Value = bool;
+
+    fn parse_ref(&self, command: &clap::Command, option: Option<&clap::Arg>, value: &OsStr) -> Result<bool, clap::Error> {
+        match value.to_str().and_then(parse_switch) {
+            Some(is_on) => Ok(is_on),
+            None => Err(self.0.parse_ref(command, option, value).expect_err("all possible values are spellings of a switch")),
+        }
+    }
+
+    fn possible_values(&self) -> Option<Box<dyn Iterator<Item = PossibleValue> + '_>> {
+        self.0.possible_values()
+    }
 }
 
 pub(crate) const fn on_or_off(value: bool) -> &'static str {

@@ -249,6 +249,12 @@ pub async fn set_node_down_threshold(client: &Client, threshold_ms: u64) {
     client.put("alert-settings/authority_node_down", &settings, Change::default()).await.expect("the threshold is set");
 }
 
+/// Keeps the leader from recording that an authority node is down, which it does after 30 s by default. For tests that stop a
+/// node, and then depend on exact revisions, events, alerts or notifications.
+pub async fn suppress_node_down_alerts(fleet: &Fleet) {
+    set_node_down_threshold(&fleet.client(), 24 * 3_600_000).await;
+}
+
 /// The alerts that match a filter.
 pub async fn alerts(fleet: &Fleet, filter: Option<&str>) -> Vec<Alert> {
     let query = ListQuery { filter: filter.map(str::to_owned), ..ListQuery::default() };

@@ -9,10 +9,11 @@ use std::{
 };
 
 use bursar_wire::{
+    alerts::{Alert, AlertCondition},
     client::{Answer, Change, Client, ClientConfig, ClientError},
     destinations::{CreateDestination, Destination, EditDestination},
     events::StreamItem,
-    query::EventsQuery,
+    query::{Consistency, EventsQuery, ListQuery},
 };
 use tokio::{
     sync::watch,
@@ -319,9 +320,15 @@ fn shown(answer: &Answer) -> u64 {
     answer.revision.as_deref().map(revision_of).expect("every response has a revision")
 }
 
-/// Waits until all running nodes have the same revision, and returns it.
+/// Waits until all running nodes have the same revision, and returns it. If a node is back from a long outage, this includes the
+/// events that resolve its alert: the leader appends them up to a second after the node has caught up.
 pub async fn settled(fleet: &Fleet) -> u64 {
-    until("all nodes have the same revision", async || {
+    until("all nodes are online and have the same revision", async || {
+        for id in fleet.running() {
+            if has_alert_for_running_node(fleet, id).await? {
+                return None;
+            }
+        }
         let mut revisions = Vec::new();
         for id in fleet.running() {
             revisions.push(revision_of(&fleet.status_of(id).await?.revision));
@@ -330,6 +337,18 @@ pub async fn settled(fleet: &Fleet) -> u64 {
         revisions.iter().all(|revision| *revision == newest).then_some(newest)
     })
     .await
+}
+
+/// Whether the local state of a node has a running node as down. `None` if the node does not answer.
+async fn has_alert_for_running_node(fleet: &Fleet, id: u64) -> Option<bool> {
+    let query = ListQuery {
+        filter: Some("kind=authority_node_down".into()),
+        consistency: Some(Consistency::Stale),
+        ..ListQuery::default()
+    };
+    let alerts: Vec<Alert> = fleet.short_timeout_client(id).page("alerts", &query).await.ok()?.items;
+    let mut firing = alerts.iter().filter(|alert| !matches!(alert.condition, AlertCondition::Resolved { .. }));
+    Some(firing.any(|alert| fleet.running().contains(&alert.subject.id)))
 }
 
 /// Reads the whole journal of a node.
