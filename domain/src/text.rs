@@ -85,7 +85,9 @@ impl Text {
     pub fn parse(field: &'static str, text: &str) -> Result<Self, Rejection> {
         let fault = if longer_than(text, TEXT_CHARACTERS_MAX) {
             FieldFault::TooLong { characters_max: TEXT_CHARACTERS_MAX }
-        } else if text.chars().any(|character| character.is_control() && !matches!(character, '\n' | '\t')) {
+        } else if !is_printable_ascii(text)
+            && text.chars().any(|character| character.is_control() && !matches!(character, '\n' | '\t'))
+        {
             FieldFault::ControlCharacter
         } else {
             return Ok(Self(text.to_owned()));
@@ -223,7 +225,12 @@ const fn is_bidi_control(character: char) -> bool {
 
 /// Stops counting at the limit, so that a text of many megabytes is rejected without reading all of it.
 fn longer_than(text: &str, characters_max: u32) -> bool {
-    text.chars().nth(characters_max as usize).is_some()
+    text.len() > characters_max as usize && text.chars().nth(characters_max as usize).is_some()
+}
+
+/// Much faster than decoding the characters: a loop without an early exit is compiled to vector instructions.
+fn is_printable_ascii(text: &str) -> bool {
+    text.bytes().fold(true, |printable, byte| printable & matches!(byte, b' '..=b'~'))
 }
 
 #[cfg(test)]

@@ -57,6 +57,9 @@ pub(crate) fn fault_in_name(text: &str) -> Option<FieldFault> {
 /// Returns the first invalid character of a longer text. Direction marks are valid: Arabic and Hebrew texts need them next to
 /// numbers and punctuation, and they do not reorder other letters.
 pub(crate) fn fault_in_text(text: &str) -> Option<FieldFault> {
+    if text.is_ascii() {
+        return None;
+    }
     let found = text.chars().find(|character| changes_direction(*character));
     found.map(|character| FieldFault::DirectionCharacter { code_point: character.into() })
 }
