@@ -209,12 +209,13 @@ impl RequestTable {
     }
 
     fn put(&mut self, stored: StoredRequest) {
+        let key = key(stored.actor, &stored.request);
         // A new request replaces an expired one with the same id.
-        if let Some(former) = self.table.find(&key(stored.actor, &stored.request)) {
+        if let Some(former) = self.table.find(&key) {
             self.evict(former.revision);
         }
         self.by_actor.entry(stored.actor).or_default().insert(stored.revision);
-        self.table.put(stored);
+        self.table.put_with_key(stored, key);
     }
 
     fn evict_expired(&mut self, now: Timestamp) {

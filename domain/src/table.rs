@@ -122,7 +122,7 @@ impl<R: Row> Table<R> {
     pub fn recomputed(&self) -> (Digest, Indexes<R>) {
         let mut fresh = Self::default();
         for row in self.iter() {
-            fresh.put_shared(Arc::clone(row));
+            fresh.put_shared(Arc::clone(row), row.key());
         }
         (fresh.digest, Indexes { by_key: fresh.by_key, by_name: fresh.by_name })
     }
@@ -134,7 +134,13 @@ impl<R: Row> Table<R> {
 
     /// Inserts or replaces a row.
     pub(crate) fn put(&mut self, row: R) {
-        self.put_shared(Arc::new(row));
+        let key = row.key();
+        self.put_shared(Arc::new(row), key);
+    }
+
+    /// Like [`Table::put`], for a caller that has computed the row's [`Row::key`] already.
+    pub(crate) fn put_with_key(&mut self, row: R, key: R::Key) {
+        self.put_shared(Arc::new(row), Some(key));
     }
 
     /// Changes the row with this id, if it exists.
@@ -158,8 +164,8 @@ impl<R: Row> Table<R> {
         }
     }
 
-    fn put_shared(&mut self, row: Arc<R>) {
-        let (id, key, name_key, hash) = (row.id(), row.key(), row.name_key(), row_hash(&*row));
+    fn put_shared(&mut self, row: Arc<R>, key: Option<R::Key>) {
+        let (id, name_key, hash) = (row.id(), row.name_key(), row_hash(&*row));
         self.digest.add(hash);
         let former = self.rows.insert(id, Entry { row, hash });
         let (former_key, former_name_key) = former.map_or((None, None), |former| {
