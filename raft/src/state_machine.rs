@@ -10,7 +10,7 @@ pub(crate) mod published;
 pub(crate) mod snapshot;
 
 use std::{
-    io,
+    io, mem,
     panic::{AssertUnwindSafe, catch_unwind},
     sync::Arc,
 };
@@ -77,13 +77,14 @@ impl StateMachine {
     }
 
     /// Writes a batch to the ledger, publishes the new state, then sends the answers.
-    fn commit(&mut self, batch: Batch<'_>) -> Result<(), StopReason> {
+    fn commit(&mut self, mut batch: Batch<'_>) -> Result<(), StopReason> {
         catch_unwind(AssertUnwindSafe(|| self.ledger.commit(&batch.records, &batch.applied)))
             .map_err(|panic| batch.broken(panic_message(panic.as_ref())))?
             .map_err(StopReason::Storage)?;
         bursar_net::point!("ledger.committed");
-        self.state = batch.state.clone();
-        self.applied = batch.applied.clone();
+        // The former state is freed with the batch, after the answers are sent.
+        mem::swap(&mut self.state, &mut batch.state);
+        mem::swap(&mut self.applied, &mut batch.applied);
         self.publish();
         batch.answer();
         Ok(())
@@ -121,7 +122,7 @@ impl RaftStateMachine<TypeConfig> for StateMachine {
         S: Stream<Item = io::Result<EntryResponder<TypeConfig>>> + Unpin + OptionalSend,
     {
         let (mut entries, meter) = (entries.fuse(), self.meter());
-        loop {
+        while !entries.is_done() {
             let mut batch = Batch::new(&self.state, &self.applied, &meter);
             while !batch.is_full()
                 && let Some((entry, responder)) = entries.try_next().await?
@@ -136,6 +137,7 @@ impl RaftStateMachine<TypeConfig> for StateMachine {
             self.commit(batch).map_err(|reason| self.stopped(reason))?;
             tokio::task::yield_now().await;
         }
+        Ok(())
     }
 
     async fn try_create_snapshot_builder(&mut self, force: bool) -> Option<SnapshotBuilder> {
