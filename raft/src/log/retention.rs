@@ -9,7 +9,7 @@
 use std::time::Duration;
 
 use openraft::async_runtime::watch::WatchReceiver;
-use tokio::time::timeout;
+use tokio::time::{Instant, sleep_until, timeout};
 
 use crate::{
     node::status::responding_peers,
@@ -22,6 +22,8 @@ const LAG_MAX: u64 = 100_000;
 const RESPONSE_AGE_MAX: Duration = Duration::from_secs(5);
 /// How often a leader checks whether a node has stopped responding.
 const CHECK_INTERVAL: Duration = Duration::from_secs(1);
+/// Minimum time between two checks, because the metrics change several times for each write.
+const CHECK_INTERVAL_MIN: Duration = Duration::from_millis(50);
 
 /// Purges the log behind checkpoints, except for the last `kept` entries that a checkpoint covers and the entries that recently
 /// responding nodes lack. Returns when the core stops.
@@ -29,6 +31,7 @@ pub(crate) async fn purge(raft: Raft, kept: u64) {
     let mut metrics = raft.metrics();
     let mut requested = None;
     loop {
+        let next_check = Instant::now() + CHECK_INTERVAL_MIN;
         let due = {
             let metrics = metrics.borrow_and_update();
             let lacking = responding_peers(&metrics, RESPONSE_AGE_MAX).map(|peer| peer.matched);
@@ -46,6 +49,7 @@ pub(crate) async fn purge(raft: Raft, kept: u64) {
         if let Ok(Err(_gone)) = timeout(CHECK_INTERVAL, metrics.changed()).await {
             return;
         }
+        sleep_until(next_check).await;
     }
 }
 

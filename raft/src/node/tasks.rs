@@ -23,7 +23,6 @@ use crate::{
     types::{Applied, Raft},
 };
 
-const FOREVER: Duration = Duration::from_secs(365 * 24 * 3_600);
 /// Timeout of one announcement.
 const ANNOUNCE_TIMEOUT: Duration = Duration::from_secs(10);
 /// Delay between two announcements.
@@ -45,11 +44,13 @@ pub(crate) async fn watched(task: &'static str, stop: StopSignal, work: impl Fut
 
 /// Stops the node when the Raft core has stopped. For a storage failure the reason is already recorded.
 pub(crate) async fn watch_core(leadership: Leadership, stop: StopSignal) {
-    let failure = |metrics: &crate::types::Metrics| metrics.running_state.clone().err();
-    let detail = match leadership.until(Instant::now() + FOREVER, failure).await {
-        Some(Fatal::Stopped) => "it stopped".to_owned(),
-        Some(fatal) => fatal.to_string(),
-        None => "its metrics are closed".to_owned(),
+    // The core closes this channel after it has published its last metrics. Watching those would wake this task for each write.
+    let mut roles = leadership.roles();
+    while roles.changed().await.is_ok() {}
+    let detail = match leadership.metrics().running_state {
+        Err(Fatal::Stopped) => "it stopped".to_owned(),
+        Err(fatal) => fatal.to_string(),
+        Ok(()) => "its metrics are closed".to_owned(),
     };
     stop.stop(StopReason::CoreDied { detail });
 }
