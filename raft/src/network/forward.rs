@@ -219,6 +219,7 @@ pub(crate) struct ForwardServer {
 impl ForwardServer {
     /// Answers one request from node `caller`.
     pub(crate) async fn answer(&self, caller: u64, request: Bytes) -> Bytes {
+        // Rare requests are boxed, because their large futures would otherwise be copied for each submission.
         let answer = match wire::decode::<ForwardRequest<'_>>(&request) {
             Ok(ForwardRequest::Submit { remaining_ms, submission }) => {
                 let submission = request.slice_ref(&submission);
@@ -227,14 +228,14 @@ impl ForwardServer {
             Ok(ForwardRequest::ReadIndex { remaining_ms }) => self.read_index(wire::deadline_in(remaining_ms)).await,
             Ok(ForwardRequest::WallClock) => ForwardResponse::WallClock { unix_ms: self.wall_clock.now_unix_ms() },
             Ok(ForwardRequest::TransferLeadership { to, remaining_ms }) => {
-                self.transfer(to, wire::deadline_in(remaining_ms)).await
+                Box::pin(self.transfer(to, wire::deadline_in(remaining_ms))).await
             }
             Ok(ForwardRequest::Relay { remaining_ms, message }) => {
                 let message = request.slice_ref(&message);
-                self.relay(message, wire::deadline_in(remaining_ms)).await
+                Box::pin(self.relay(message, wire::deadline_in(remaining_ms))).await
             }
             Ok(ForwardRequest::CheckRemoval { node, remaining_ms }) => {
-                match self.check_removal_as_leader(node, wire::deadline_in(remaining_ms)).await {
+                match Box::pin(self.check_removal_as_leader(node, wire::deadline_in(remaining_ms))).await {
                     Ok(None) => ForwardResponse::Removable,
                     Ok(Some(MissingQuorum { voters, silent })) => ForwardResponse::TooFewVoters { voters, silent },
                     Err(RelayError::NoQuorum) => ForwardResponse::NoQuorum,
@@ -242,7 +243,7 @@ impl ForwardServer {
                 }
             }
             Ok(ForwardRequest::RespondingNodes { remaining_ms }) => {
-                match self.responding_nodes_as_leader(wire::deadline_in(remaining_ms)).await {
+                match Box::pin(self.responding_nodes_as_leader(wire::deadline_in(remaining_ms))).await {
                     Ok(nodes) => ForwardResponse::Responding { nodes },
                     Err(RelayError::NoQuorum) => ForwardResponse::NoQuorum,
                     Err(_) => self.not_leader(),

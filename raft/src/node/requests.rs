@@ -2,7 +2,7 @@
 //!
 //! Each request finds the leader, retries until its deadline, and reports the last cause of failure.
 
-use std::{collections::BTreeSet, sync::Arc};
+use std::{collections::BTreeSet, pin::pin, sync::Arc};
 
 use bursar_domain::{AuthorityNodeId, Revision, State, Submission, encoding::encode, plan::membership::MissingQuorum};
 use bytes::Bytes;
@@ -49,7 +49,9 @@ impl Node {
             return Err(SubmitError::Stopped { fate: RequestOutcome::NotDone });
         }
         let stopped_meanwhile = SubmitError::Stopped { fate: RequestOutcome::Unknown };
-        let applied = self.unless_stopped(self.submit_with_retries(&submission, deadline)).await.ok_or(stopped_meanwhile)??;
+        // Passed by value, this large future would be stored twice in the caller's.
+        let submitting = pin!(self.submit_with_retries(&submission, deadline));
+        let applied = self.unless_stopped(submitting).await.ok_or(stopped_meanwhile)??;
         let _in_time = timeout_at(deadline, self.0.published.wait_for_revision(applied.revision)).await;
         Ok(applied)
     }
