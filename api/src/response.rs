@@ -15,6 +15,9 @@ use serde::Serialize;
 
 use crate::{etag, failure::Failure, nouns, resource::View};
 
+/// The initial capacity for a response body. It fits most objects.
+const USUAL_BYTES: usize = 1 << 10;
+
 /// The result of a handler.
 pub(crate) type HandlerResult = Result<Response, Failure>;
 
@@ -87,7 +90,9 @@ pub(crate) fn no_content(state: &State) -> Response {
 }
 
 pub(crate) fn encode(value: &impl Serialize) -> Vec<u8> {
-    serde_json::to_vec(value).expect("responses serialize to JSON")
+    let mut bytes = Vec::with_capacity(USUAL_BYTES);
+    serde_json::to_writer(&mut bytes, value).expect("responses serialize to JSON");
+    bytes
 }
 
 pub(crate) fn header_value(cursor: Cursor) -> HeaderValue {
