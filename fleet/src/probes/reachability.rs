@@ -184,7 +184,8 @@ impl ReachabilityMatrix {
 
     /// Whether authority nodes reach the server's control port, and all of these only at its secondary address.
     pub(crate) fn is_reached_at_secondary_only(&self, server: ServerId) -> bool {
-        let nodes = self.by.iter().filter(|(by, _)| matches!(by, MemberId::AuthorityNode(_)));
+        // Authority nodes sort before servers.
+        let nodes = self.by.iter().take_while(|(by, _)| matches!(by, MemberId::AuthorityNode(_)));
         let results = nodes.filter_map(|(_, results)| results.get(&(MemberId::Server(server), PortRole::Control)));
         let mut reached = results.filter(|stored| stored.outcome.is_reached()).peekable();
         reached.peek().is_some() && reached.all(|stored| stored.at_secondary)
