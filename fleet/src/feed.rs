@@ -3,29 +3,28 @@
 //! The next page is read only after the previous one was sent. A slow server therefore costs at most one page of memory, and the
 //! records that it has not received stay in the journal. Each message ends at the end of a decision.
 
+mod journal_reader;
+mod pace;
+
 use std::{
     convert::Infallible,
     sync::{Arc, atomic::Ordering::Relaxed},
     time::Duration,
 };
 
-use bursar_domain::{
-    Cursor, Hash, Projection, Reader, Record, Revision, ServerGuid, ServerId, State, encoding::decode, projection::SCHEMA,
-};
+use bursar_domain::{Cursor, Hash, Projection, Reader, Revision, ServerGuid, ServerId, State, projection::SCHEMA};
 use bursar_net::{FrameReader, FrameWriter};
 use bursar_protocol::{FeedItem, Follow};
 use bursar_raft::{Consistency, Node};
-use bytes::Bytes;
-use serde_bytes::ByteBuf;
 use tokio::{
     sync::watch,
     time::{Instant, sleep_until, timeout},
 };
 
+pub(crate) use self::journal_reader::JournalReader;
+use self::{journal_reader::Page, pace::Pace};
 use crate::{fleet::Shared, heartbeats::Meter, upgrades::reason_without_events};
 
-/// Approximate size of a journal page.
-const PAGE_BYTES: usize = 64 << 10;
 /// How long a server may take to send its start position.
 const START_TIMEOUT: Duration = Duration::from_secs(5);
 /// The largest frame accepted from a server.
@@ -34,10 +33,6 @@ const FOLLOW_BYTES_MAX: usize = 4 << 10;
 const WRITE_TIMEOUT: Duration = Duration::from_secs(30);
 /// How long this node may take to catch up with the server's position.
 const CATCH_UP_TIMEOUT: Duration = Duration::from_secs(5);
-/// How often the head is sent when there are no new records.
-const HEAD_INTERVAL: Duration = Duration::from_secs(5);
-/// How often the position is sent while all new records concern other servers.
-const POSITION_INTERVAL: Duration = Duration::from_secs(1);
 
 /// Serves a feed to `server`, which is the machine `guid`, until it disconnects or is excluded.
 pub(crate) async fn serve(fleet: &Arc<Shared>, server: ServerId, guid: ServerGuid, mut reader: FrameReader, writer: FrameWriter) {
@@ -58,6 +53,7 @@ pub(crate) async fn serve(fleet: &Arc<Shared>, server: ServerId, guid: ServerGui
         sent: Revision::ZERO,
         sent_at: Instant::now(),
         head_at: Instant::now(),
+        read_at: Instant::now(),
         digest: None,
         writer,
     };
@@ -81,6 +77,8 @@ struct Feed<'f> {
     sent_at: Instant,
     /// When the next head is due.
     head_at: Instant,
+    /// Until when new records do not wake the feed.
+    read_at: Instant,
     /// Digest of the server's projection at `position`. Reset when a record that concerns the server is sent.
     digest: Option<Hash>,
     revisions: watch::Receiver<Revision>,
@@ -183,46 +181,18 @@ impl Feed<'_> {
         let state = self.current_state()?;
         let destination = state.servers().get(self.server).ok_or(End::Excluded)?.destination;
         let reader = Reader::Server { server: self.server, destination };
-        let (records, last) = self.read_decisions(head).await?;
-        let concerning = records.into_iter().filter(|(record, _)| record.audience.includes(reader));
-        let records: Vec<ByteBuf> = concerning.map(|(_, bytes)| ByteBuf::from(bytes.to_vec())).collect();
+        let page = self.fleet.journal.page(self.node(), self.position, head, reader).await;
+        let Page { records, last } = page.map_err(|detail| End::Broken(format!("cannot read the journal: {detail}")))?;
+        self.read_at = Instant::now() + self.pace().read_interval;
         self.position.revision = last;
         if !records.is_empty() {
             self.digest = None;
             self.meter().feed_records.fetch_add(records.len() as u64, Relaxed);
             self.send_item(&FeedItem::Records { records, upto: self.position }).await?;
-        } else if self.sent_at.elapsed() >= POSITION_INTERVAL {
+        } else if self.sent_at.elapsed() >= self.pace().position_interval {
             self.send_position().await?;
         }
         Ok(())
-    }
-
-    /// The next records, about a page and only whole decisions, with the revision of the last one.
-    async fn read_decisions(&mut self, head: Revision) -> Result<(Vec<(Record, Bytes)>, Revision), End> {
-        let broken = |detail: String| End::Broken(format!("cannot read the journal: {detail}"));
-        let mut records: Vec<(Record, Bytes)> = Vec::new();
-        let mut after = self.position.revision;
-        loop {
-            let more = self.node().records(after, head, PAGE_BYTES).await.map_err(|error| broken(error.to_string()))?;
-            if more.first().is_none_or(|first| first.revision != after.next()) {
-                return Err(broken(format!("revision {} is missing", after.next())));
-            }
-            for stored in more {
-                let record: Record = decode(&stored.bytes).map_err(|error| broken(error.to_string()))?;
-                records.push((record, stored.bytes));
-            }
-            let last = &records.last().expect("records were added").0;
-            after = last.revision;
-            let last_decision = last.decision;
-            if after == last_decision.last() {
-                return Ok((records, after));
-            }
-            let complete = records.iter().take_while(|(record, _)| record.decision != last_decision).count();
-            if complete > 0 {
-                records.truncate(complete);
-                return Ok((records, Revision(last_decision.first.0 - 1)));
-            }
-        }
     }
 
     /// Sends the head, with the digest of the projection that the server should have there.
@@ -230,7 +200,7 @@ impl Feed<'_> {
         if self.digest.is_none() {
             self.digest = Some(Projection::of(state, self.server).ok_or(End::Excluded)?.digest());
         }
-        self.head_at = Instant::now() + HEAD_INTERVAL;
+        self.head_at = Instant::now() + self.pace().head_interval;
         let digest = self.digest.filter(|_| self.has_same_schema);
         self.send_item(&FeedItem::Head { cursor: self.position, digest }).await
     }
@@ -242,9 +212,11 @@ impl Feed<'_> {
     /// Waits for new records, or until the position or the head is due.
     async fn wait(&mut self) -> Result<(), End> {
         let is_behind = self.sent < self.position.revision;
-        let position_at = self.sent_at + POSITION_INTERVAL;
+        let position_at = self.sent_at + self.pace().position_interval;
         tokio::select! {
-            changed = self.revisions.changed() => changed.map_err(|_| End::Broken("the node is shutting down".to_owned())),
+            changed = wait_for_records(&mut self.revisions, self.read_at) => {
+                changed.map_err(|_| End::Broken("the node is shutting down".to_owned()))
+            }
             () = sleep_until(position_at), if is_behind => self.send_position().await,
             () = sleep_until(self.head_at), if self.head_at > Instant::now() => Ok(()),
         }
@@ -268,4 +240,16 @@ impl Feed<'_> {
     fn meter(&self) -> &Meter {
         &self.fleet.meter
     }
+
+    fn pace(&self) -> Pace {
+        Pace::of(self.meter().feeds_open.load(Relaxed))
+    }
+}
+
+/// Waits for a new revision, and at least until `earliest`.
+async fn wait_for_records(revisions: &mut watch::Receiver<Revision>, earliest: Instant) -> Result<(), watch::error::RecvError> {
+    if Instant::now() < earliest {
+        sleep_until(earliest).await;
+    }
+    revisions.changed().await
 }

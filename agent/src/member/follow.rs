@@ -23,7 +23,7 @@ use super::{
 };
 use crate::projection_file::ProjectionFile;
 
-/// Timeout for the next item. Authority nodes send the end of their journal every five seconds.
+/// Timeout for the next item. Authority nodes send the end of their journal every five to ten seconds.
 const ITEM_TIMEOUT: Duration = Duration::from_secs(20);
 /// Maximum number of items per save.
 const BATCH_ITEMS_MAX: usize = 64;

@@ -13,7 +13,7 @@ pub(crate) struct Meter {
     pub(crate) heartbeats_relayed: AtomicU64,
     pub(crate) heartbeats_unanswered: AtomicU64,
     pub(crate) status_updates_recorded: AtomicU64,
-    feeds_open: AtomicU64,
+    pub(crate) feeds_open: AtomicU64,
     feeds_opened: AtomicU64,
     pub(crate) feed_records: AtomicU64,
     pub(crate) feed_readers_too_slow: AtomicU64,
