@@ -3,7 +3,7 @@
 
 use std::{convert::Infallible, sync::Arc, time::Duration};
 
-use bursar_domain::{Projection, projection::NodeAddresses};
+use bursar_domain::{Projection, ServerId, projection::NodeAddresses};
 use bursar_net::{Address, Dialer, Lane, Member, StoreId};
 use bursar_protocol::{MemberId, PortRole, ProbeOutcome, Probed};
 use tokio::{
@@ -25,6 +25,9 @@ use crate::{
 const INTERVAL_MIN: Duration = Duration::from_secs(10);
 /// Pause per port: the more ports there are, the less often each is probed, and the less often this server is probed.
 pub(super) const INTERVAL_PER_PORT: Duration = Duration::from_millis(200);
+/// Pause per server of the fleet, and its limit: all servers probe the same authority nodes, and each probe is a TLS handshake.
+const INTERVAL_PER_SERVER: Duration = Duration::from_millis(100);
+const FLEET_INTERVAL_MAX: Duration = Duration::from_secs(60);
 /// Minimum pause between two runs, even if new ports appear.
 const PAUSE_MIN: Duration = Duration::from_secs(1);
 
@@ -59,7 +62,7 @@ impl Probes {
             let due = targets.into_iter().filter(|target| is_round || !self.probe_results.has(target.port));
             run_concurrently(due.map(|target| target.probe(self.dialer.clone(), Arc::clone(&self.probe_results)))).await;
             if is_round {
-                next_round = Instant::now() + interval(ports);
+                next_round = Instant::now() + interval(ports).max(fleet_interval(fleet.server));
             }
             sleep(PAUSE_MIN).await;
             let targets_changed =
@@ -94,6 +97,11 @@ fn interval(ports: usize) -> Duration {
     INTERVAL_PER_PORT.saturating_mul(u32::try_from(ports).unwrap_or(u32::MAX)).max(INTERVAL_MIN)
 }
 
+/// The projection has only the server's own destination. Ids are sequential, so the server's id estimates the size of the fleet.
+fn fleet_interval(server: ServerId) -> Duration {
+    INTERVAL_PER_SERVER.saturating_mul(u32::try_from(server.0).unwrap_or(u32::MAX)).min(FLEET_INTERVAL_MAX)
+}
+
 fn have_same_targets(one: &Projection, other: &Projection) -> bool {
     one.authority == other.authority && one.peers == other.peers
 }
@@ -123,5 +131,10 @@ mod tests {
     #[test]
     fn probe_interval_grows_with_the_number_of_ports() {
         assert_eq!([0, 9, 50, 300, 30_000].map(|ports| interval(ports).as_secs()), [10, 10, 10, 60, 6_000]);
+    }
+
+    #[test]
+    fn probe_interval_grows_with_the_fleet_up_to_a_limit() {
+        assert_eq!([100, 300, 2_000].map(|id| fleet_interval(ServerId(id)).as_secs()), [10, 30, 60]);
     }
 }
