@@ -4,6 +4,7 @@
 
 use std::{
     env, fs,
+    ops::Range,
     path::Path,
     sync::{Arc, LazyLock},
     thread,
@@ -40,6 +41,8 @@ static SERVERS: LazyLock<usize> = LazyLock::new(|| {
 const OPEN_FILES: usize = 1_024;
 /// The number of servers that are added at the same time. On a busy machine, more would exceed the timeout of a request.
 const CONCURRENT_JOINS: usize = 5;
+/// The number of added servers that may still be joining. The node admits a limited number at a time.
+const PENDING_JOINS_MAX: usize = 100;
 /// The time within which each [`SERVERS_DEFAULT`] servers must have an event.
 /// An idle machine needs a small part of it.
 const DELAY_MAX: Duration = Duration::from_secs(5);
@@ -50,6 +53,8 @@ const ATTEMPTS_MAX: usize = 5;
 const MEMORY_MAX: u64 = 512 << 10;
 /// The lifetime of an invitation, in seconds.
 const LONG_LIFETIME: u64 = 3_600;
+const SERVERS_HEARD: &str = "bursar_fleet_servers_heard";
+const FEEDS_OPEN: &str = "bursar_fleet_feeds_open";
 
 /// Storage servers in this process. Dropping it stops them.
 struct Servers {
@@ -74,10 +79,21 @@ impl Servers {
         Self { all, strings, tasks: JoinSet::new() }
     }
 
-    /// Starts all servers.
-    fn start(&mut self) {
-        for (directory, server) in &self.all {
+    /// Starts the servers with these numbers.
+    fn start(&mut self, numbers: Range<usize>) {
+        for (directory, server) in &self.all[numbers] {
             self.tasks.spawn(run_server(Arc::clone(directory), Arc::clone(server)));
+        }
+    }
+
+    /// Starts all servers after they have joined, and waits until they are connected. They start in groups, because they share the
+    /// processors with the node: thousands of concurrent TLS handshakes would all exceed their timeout.
+    async fn reconnect(&mut self, fleet: &Fleet) {
+        for first in (0..*SERVERS).step_by(SERVERS_DEFAULT) {
+            let started = (first + SERVERS_DEFAULT).min(*SERVERS);
+            self.start(first..started);
+            wait_for_count(fleet, SERVERS_HEARD, started).await;
+            wait_for_count(fleet, FEEDS_OPEN, started).await;
         }
     }
 
@@ -169,13 +185,20 @@ async fn add_all(fleet: &Fleet, servers: &Servers) {
             });
         }
         adding.join_all().await;
+        wait_for_count(fleet, SERVERS_HEARD, (number * CONCURRENT_JOINS).saturating_sub(PENDING_JOINS_MAX)).await;
     }
-    // Wait in steps, because the timeout of `until` is too short for all servers at once.
-    for expected in (CONCURRENT_JOINS..*SERVERS).step_by(CONCURRENT_JOINS).chain([*SERVERS]) {
-        let have_joined = async || (fleet.find_metric(1, "bursar_fleet_servers_heard").await? >= expected as u64).then_some(());
-        until(&format!("{expected} have joined"), have_joined).await;
-    }
+    wait_for_count(fleet, SERVERS_HEARD, *SERVERS).await;
     until("all servers are online", async || (count_online(fleet).await? == *SERVERS).then_some(())).await;
+}
+
+/// Waits until a metric has reached `expected`. The timeout starts again whenever the metric has a new maximum.
+async fn wait_for_count(fleet: &Fleet, metric: &str, expected: usize) {
+    let mut reached = 0_u64;
+    while reached < expected as u64 {
+        let what = format!("{metric} rises from {reached} to {expected}");
+        let has_risen = async move || fleet.find_metric(1, metric).await.filter(|count| *count > reached);
+        reached = until(&what, has_risen).await;
+    }
 }
 
 async fn count_online(fleet: &Fleet) -> Option<usize> {
@@ -248,7 +271,7 @@ async fn events_reach_many_servers_in_time() {
     let license = fs::read_to_string(fleet.node(1).dir.join("license.key")).expect("the license key");
     let license = MasterLicenseKey::parse(&license).expect("a license key");
     let mut servers = Servers::init_all(fleet.folder(), &license);
-    servers.start();
+    servers.start(0..*SERVERS);
     let started = Instant::now();
     add_all(&fleet, &servers).await;
     println!("{} servers are online after {:.2?}", *SERVERS, started.elapsed());
@@ -258,12 +281,12 @@ async fn events_reach_many_servers_in_time() {
     drop(node);
     let node = start_node(&fleet).await;
     let memory_without_servers = memory_of(node.pid(), "VmRSS");
-    servers.start();
+    servers.reconnect(&fleet).await;
     let (_, revision) = cause_event(&fleet, "first").await;
     servers.wait_for_revision(revision).await;
     let are_connected = async || {
-        let feeds = fleet.find_metric(1, "bursar_fleet_feeds_open").await?;
-        let heard = fleet.find_metric(1, "bursar_fleet_servers_heard").await?;
+        let feeds = fleet.find_metric(1, FEEDS_OPEN).await?;
+        let heard = fleet.find_metric(1, SERVERS_HEARD).await?;
         (feeds.min(heard) >= *SERVERS as u64).then_some(())
     };
     until("all servers are connected", are_connected).await;
