@@ -1,7 +1,7 @@
 //! Decoding arbitrary bytes must return a value or an error. It must never panic, and its use of memory must be limited by the
 //! size of the input.
 
-use std::{env, fmt::Debug, process::Command};
+use std::{env, fmt::Debug, process::Command, sync::LazyLock};
 
 use bursar_domain::{
     Projection, Proposal, Record, Sealed, State, Submission,
@@ -26,7 +26,10 @@ use bursar_domain::{
 };
 use proptest::{collection::vec, prelude::*, sample::Index};
 
-use crate::specimens;
+use crate::specimens::{self, Specimen};
+
+/// Built once, because that takes far longer than a test case.
+static SPECIMENS: LazyLock<Vec<Specimen>> = LazyLock::new(specimens::all);
 
 fn config() -> ProptestConfig {
     ProptestConfig { cases: 4_000, failure_persistence: None, ..ProptestConfig::default() }
@@ -122,8 +125,7 @@ proptest! {
 
     #[test]
     fn damaged_bytes_do_not_panic(specimen: Index, damages in vec(damage(), 1..5)) {
-        let specimens = specimens::all();
-        let mut bytes = specimens[specimen.index(specimens.len())].bytes.clone();
+        let mut bytes = SPECIMENS[specimen.index(SPECIMENS.len())].bytes.clone();
         for damage in damages {
             damage.apply(&mut bytes);
         }

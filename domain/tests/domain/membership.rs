@@ -72,8 +72,12 @@ impl ModelCluster {
         self.requests += 1;
         let request = RequestId::parse(&self.requests.to_string()).expect("visible ASCII");
         let submission = Submission { actor, request, fingerprint: Hash::ZERO, expected: None, planned_on, command };
+        let records = self.ledger.journal.len();
         self.ledger.put(&Proposal { time: Timestamp(1_000), submission });
-        assert_eq!(invariants::violations(self.state()), []);
+        // Only a record changes the state, and the check reads all of it.
+        if self.ledger.journal.len() > records {
+            assert_eq!(invariants::violations(self.state()), []);
+        }
     }
 
     /// An operator adds a node, removes one, or cancels an operation.

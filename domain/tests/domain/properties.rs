@@ -61,8 +61,12 @@ proptest! {
         for _ in 0..length {
             let proposal = history.next(&ledger.state);
             let before = (ledger.state.digest(), ledger.state.cursor());
+            let records = ledger.journal.len();
             let decision = ledger.put(&proposal);
-            prop_assert_eq!(invariants::violations(&ledger.state), vec![], "after {}", proposal.submission.command);
+            // Only a record changes the state, and the check reads all of it.
+            if records == 0 || ledger.journal.len() > records {
+                prop_assert_eq!(invariants::violations(&ledger.state), vec![], "after {}", proposal.submission.command);
+            }
             prop_assert_eq!(ledger.state.revision(), Revision(ledger.journal.len() as u64));
             if decision.events.is_empty() {
                 prop_assert_eq!((ledger.state.digest(), ledger.state.cursor()), before);
@@ -103,15 +107,19 @@ proptest! {
     fn replicas_make_identical_decisions(seed: u64, length in 1..LENGTH_MAX) {
         let mut ledger = Ledger::default();
         let mut history = History::new(seed);
+        let mut replica = imported(&ledger.state);
         for _ in 0..length {
             let proposal = history.next(&ledger.state);
-            let replica = imported(&ledger.state);
             let decision = decide(&ledger.state, &proposal);
             prop_assert_eq!(&decide(&ledger.state, &proposal), &decision);
             prop_assert_eq!(&decide(&replica, &proposal), &decision);
             let bytes = |state| seal(state, &proposal, &decision).into_iter().map(|sealed| sealed.bytes).collect::<Vec<_>>();
             prop_assert_eq!(bytes(&ledger.state), bytes(&replica));
+            let records = ledger.journal.len();
             ledger.put(&proposal);
+            if ledger.journal.len() > records {
+                replica = imported(&ledger.state);
+            }
         }
     }
 

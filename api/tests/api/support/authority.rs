@@ -148,7 +148,8 @@ impl MemoryAuthority {
     fn decide(&self, submission: Submission) -> Applied {
         let decision = self.ledger.lock().unwrap().put(&Proposal { time: self.clock.now(), submission });
         if self.lagging.lock().unwrap().is_none() {
-            self.revisions.send_replace(self.state().revision());
+            let revision = self.ledger.lock().unwrap().state.revision();
+            self.revisions.send_replace(revision);
         }
         Applied { outcome: decision.outcome, revision: decision.revision, repeated: decision.repeated }
     }
