@@ -55,4 +55,4 @@ pub use network::MemoryNetwork;
 #[cfg(feature = "raft")]
 pub use node::{Disk, admit, found, init_logging, submit, until_state, until_voting};
 #[cfg(feature = "net")]
-pub use wait::{TIMEOUT, until};
+pub use wait::{TIMEOUT, until, until_with_backoff};

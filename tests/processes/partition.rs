@@ -61,7 +61,7 @@ impl<'n> ClusterUnderLoad<'n> {
 
     /// Asserts that a node without a quorum refuses requests in time.
     async fn assert_requests_refused(&mut self, node: u64, name: &str) {
-        let RefusedRequests { requests, .. } = assert_requests_refused(&self.fleet, node, name).await;
+        let RefusedRequests { requests, .. } = self.traffic.throttled(assert_requests_refused(&self.fleet, node, name)).await;
         self.refused.extend(requests);
     }
 

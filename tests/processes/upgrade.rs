@@ -30,7 +30,9 @@ const WRITE_WITHIN: Duration = Duration::from_secs(1 + 9);
 async fn fleet_upgrades_while_clients_write() {
     let busy = BusyFleet::start().await;
     let monitor = OutageMonitor::start(&busy.fleet);
-    let upgrade = busy.fleet.start_upgrade(NEXT, &StartOptions::default(), &[]).await;
+    let upgrade = busy.start_upgrade().await;
+    // The machines switch under the full load.
+    busy.fleet.until_phase(upgrade, UpgradePhase::Installed).await;
     busy.finalize(upgrade).await;
     let down = monitor.most();
     assert!(down <= 1, "{down} authority nodes were down at the same time");
@@ -40,12 +42,12 @@ async fn fleet_upgrades_while_clients_write() {
 #[tokio::test(flavor = "multi_thread")]
 async fn upgrade_survives_a_killed_leader_at_each_step() {
     let mut busy = BusyFleet::start().await;
-    let upgrade = busy.fleet.start_upgrade(NEXT, &StartOptions::default(), &[]).await;
+    let upgrade = busy.start_upgrade().await;
     let (nodes, machines) = (busy.fleet.ids().len(), busy.fleet.ids().len() + busy.servers.len());
     let mut killed_after = Vec::new();
     // While the machines prepare, and after each of them.
     for done in 0..=machines {
-        killed_after.push(busy.fleet.until_done(upgrade, done).await);
+        killed_after.push(busy.traffic.throttled(busy.fleet.until_done(upgrade, done)).await);
         busy.fleet.crash_leader().await;
         busy.traffic.progress(PROGRESS).await;
     }
@@ -85,10 +87,14 @@ impl BusyFleet {
         Self { traffic, servers, fleet }
     }
 
+    async fn start_upgrade(&self) -> u64 {
+        self.traffic.throttled(self.fleet.start_upgrade(NEXT, &StartOptions::default(), &[])).await
+    }
+
     /// Finalizes the upgrade when it is installed. Only that raises the feature level.
     async fn finalize(&self, upgrade: u64) {
         let fleet = &self.fleet;
-        fleet.until_phase(upgrade, UpgradePhase::Installed).await;
+        self.traffic.throttled(fleet.until_phase(upgrade, UpgradePhase::Installed)).await;
         fleet.assert_all_run(NEXT).await;
         assert_eq!(fleet.level().await, FORMER_LEVEL);
         fleet.change_upgrade(upgrade, "finalize").await;

@@ -56,6 +56,8 @@ pub const BURSAR: &str = env!("CARGO_BIN_EXE_bursar");
 pub const TIMEOUT: Duration = Duration::from_secs(60);
 /// The interval at which a condition is checked.
 const POLL_INTERVAL: Duration = Duration::from_millis(20);
+/// The interval at which the effect of a signal is checked.
+const SIGNAL_POLL_INTERVAL: Duration = Duration::from_millis(1);
 /// The timeout for a node's status. A paused node does not answer, so a long timeout would slow the tests down.
 const STATUS_TIMEOUT: Duration = Duration::from_millis(500);
 
@@ -388,7 +390,7 @@ impl Node {
         if self.process.take().is_none() {
             // Not a child of this test, so there is no exit status to wait for.
             while self.pid != 0 && is_alive(self.pid) {
-                std::thread::yield_now();
+                std::thread::sleep(SIGNAL_POLL_INTERVAL);
             }
         }
         self.pid = 0;
@@ -524,7 +526,7 @@ fn run_demo_of(program: &Path, folder: &Path, storage_servers: u64) -> DemoOutpu
 
 /// Repeats `poll` until it returns a value. Panics after the timeout.
 pub async fn until<T>(what: &str, poll: impl AsyncFnMut() -> Option<T>) -> T {
-    bursar_testing::until(TIMEOUT, what, poll).await
+    bursar_testing::until_with_backoff(TIMEOUT, what, poll).await
 }
 
 /// Awaits a future. Panics after the timeout.

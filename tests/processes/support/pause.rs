@@ -7,7 +7,7 @@ use std::{
 
 use rustix::process::Signal;
 
-use super::Fleet;
+use super::{Fleet, SIGNAL_POLL_INTERVAL};
 
 impl Fleet {
     /// Pauses a node and waits until all its threads have stopped. Until the kernel has delivered the signal, the node continues
@@ -17,7 +17,7 @@ impl Fleet {
         node.signal(Signal::STOP);
         let threads = PathBuf::from(format!("/proc/{}/task", node.pid()));
         while !threads_of(&threads).iter().all(|thread| is_stopped(thread)) {
-            std::thread::yield_now();
+            std::thread::sleep(SIGNAL_POLL_INTERVAL);
         }
     }
 

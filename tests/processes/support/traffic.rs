@@ -18,7 +18,7 @@ use bursar_wire::{
 use tokio::{
     sync::watch,
     task::JoinSet,
-    time::{Instant, sleep},
+    time::{Instant, sleep, timeout},
 };
 
 use super::{
@@ -33,6 +33,8 @@ const CHANGES_PER_DESTINATION: u32 = 20;
 const RETRY_DELAY: Duration = Duration::from_millis(50);
 /// The delay between two requests of a client, so that the nodes get processor time as well.
 const REQUEST_INTERVAL: Duration = Duration::from_millis(5);
+/// The additional delay between two requests during [`Traffic::throttled`].
+const THROTTLE_DELAY: Duration = Duration::from_millis(200);
 /// The timeout of a writer that does not retry.
 const SHORT_TIMEOUT: Duration = Duration::from_millis(400);
 
@@ -52,6 +54,7 @@ pub struct Record {
     began: Instant,
     history: Mutex<History>,
     acknowledged: watch::Sender<u64>,
+    throttled: watch::Sender<bool>,
     /// The number of the next request.
     requests: AtomicU64,
     /// Transient errors that clients received.
@@ -74,6 +77,7 @@ impl Traffic {
             began: Instant::now(),
             history: Mutex::default(),
             acknowledged: watch::Sender::new(0),
+            throttled: watch::Sender::new(false),
             requests: AtomicU64::new(0),
             failures: Mutex::default(),
         });
@@ -118,7 +122,11 @@ impl Traffic {
         let (record, running) = (Arc::clone(&self.record), self.running.subscribe());
         self.clients.spawn(async move {
             while *running.borrow() {
-                sleep(if record.read(&client).await { REQUEST_INTERVAL } else { RETRY_DELAY }).await;
+                if record.read(&client).await {
+                    record.pace().await;
+                } else {
+                    sleep(RETRY_DELAY).await;
+                }
             }
         });
     }
@@ -136,6 +144,15 @@ impl Traffic {
         within_timeout("writes are acknowledged", acknowledged.wait_for(|count| *count >= enough))
             .await
             .expect("the sender exists");
+    }
+
+    /// Lets each client send only a few requests per second during a long wait. At full speed they use all processors, and slow
+    /// down what the test waits for.
+    pub async fn throttled<T>(&self, wait: impl Future<Output = T>) -> T {
+        self.record.throttled.send_replace(true);
+        let result = wait.await;
+        self.record.throttled.send_replace(false);
+        result
     }
 
     /// The longest time without an acknowledged write since a moment.
@@ -234,6 +251,16 @@ impl Record {
         }
     }
 
+    /// Waits until a client may send its next request.
+    async fn pace(&self) {
+        sleep(REQUEST_INTERVAL).await;
+        let mut throttled = self.throttled.subscribe();
+        if *throttled.borrow_and_update() {
+            // The delay ends early when the full load resumes.
+            let _ = timeout(THROTTLE_DELAY, throttled.changed()).await;
+        }
+    }
+
     /// Records an error, which must be transient.
     fn failed(&self, what: &str, error: &ClientError) {
         let is_transient = match error {
@@ -273,7 +300,7 @@ async fn write_to_one_destination(record: &Record, client: &Client, retry_policy
         if record.write(retry_policy, running, edit).await.is_none() {
             return;
         }
-        sleep(REQUEST_INTERVAL).await;
+        record.pace().await;
     }
 }
 

@@ -165,7 +165,7 @@ impl Fleet {
     pub async fn until_upgrade<T>(&self, id: u64, what: &str, find: impl Fn(&Upgrade) -> Option<T>) -> T {
         let client = self.client();
         let path = format!("upgrades/{id}");
-        bursar_testing::until(PHASE_TIMEOUT, what, async || {
+        bursar_testing::until_with_backoff(PHASE_TIMEOUT, what, async || {
             // The only authority node of a cluster does not answer while it switches.
             find(&client.get(&path, &ReadQuery::default()).await.ok()?.json::<Upgrade>().ok()?)
         })
