@@ -6,10 +6,10 @@ use bursar_domain::{AuthorityNodeId, Projection, State};
 use super::report::{Finding, Report};
 use crate::authority::DataDirectory;
 
-const WHAT: &str = "addresses";
+const CHECK: &str = "addresses";
 const MATCHING: &str = "the settings match the ledger";
 
-/// Checks the addresses of a stopped node, and those that it has for moved nodes.
+/// Checks the addresses of a stopped node, and its overrides from `set-peers`.
 pub(super) fn examine_node(directory: &DataDirectory, node: AuthorityNodeId, state: &State, report: &mut Report) {
     // Invalid settings have their own finding.
     if let (Ok(config), Some(recorded)) = (directory.config(), state.authority_nodes().get(node)) {
@@ -18,16 +18,16 @@ pub(super) fn examine_node(directory: &DataDirectory, node: AuthorityNodeId, sta
             ("advertised.api", config.advertised.api.to_string(), recorded.api_address.to_string()),
             ("advertised.control", config.advertised.control.to_string(), recorded.control_address.to_string()),
         ]);
-        let remedy = "The node announces its settings after its start. Check that they lead to the addresses in [listen]. If \
-                      other nodes have moved too, run `bursar authority set-peers` first";
+        let remedy = "The node announces the new addresses when it starts. Check that the advertised addresses reach those in \
+                      [listen]. If other nodes have moved too, run `bursar authority set-peers` first";
         report.add(match found {
-            Some(found) => Finding::warning(WHAT, format!("{found}. {remedy}")),
-            None => Finding::sound(WHAT, MATCHING),
+            Some(found) => Finding::warning(CHECK, format!("{found}. {remedy}")),
+            None => Finding::passed(CHECK, MATCHING),
         });
     }
     let overrides = match directory.address_overrides() {
         Ok(overrides) => overrides,
-        Err(error) => return report.add(Finding::bad("moved nodes", error.to_string())),
+        Err(error) => return report.add(Finding::failed("moved nodes", error.to_string())),
     };
     let pending = overrides.iter().filter(|moved| moved.applies_in(state));
     let pending: Vec<_> = pending.map(|moved| format!("{} at {}", moved.node, moved.address)).collect();
@@ -38,14 +38,16 @@ pub(super) fn examine_node(directory: &DataDirectory, node: AuthorityNodeId, sta
 }
 
 /// Checks the addresses of a storage server against its copy of the fleet's state.
-pub(super) fn server_finding(settings: &Settings, known: &Projection) -> Finding {
+pub(super) fn server_finding(settings: &Settings, projection: &Projection) -> Finding {
     let Settings { listen, advertised, .. } = settings;
-    let recorded = &known.addresses;
+    let recorded = &projection.addresses;
     let or_none = |address: Option<String>| address.unwrap_or_else(|| "none".to_owned());
     let secondary = or_none(advertised.secondary.as_ref().map(ToString::to_string));
     let recorded_secondary = or_none(recorded.secondary.as_ref().map(ToString::to_string));
-    let edit =
-        format!("bursar server edit {} --primary-address {} --secondary-address {secondary}", known.server.0, advertised.primary);
+    let edit = format!(
+        "bursar server edit {} --primary-address {} --secondary-address {secondary}",
+        projection.server.0, advertised.primary
+    );
     let addresses = mismatches([
         ("advertised.primary", advertised.primary.to_string(), recorded.primary.to_string()),
         ("advertised.secondary", secondary, recorded_secondary),
@@ -58,7 +60,7 @@ pub(super) fn server_finding(settings: &Settings, known: &Projection) -> Finding
         addresses.map(|found| format!("{found}. Other machines use the ledger. Correct bursar.toml, or run `{edit}`"));
     let ports = ports.map(|found| format!("{found}. These ports are fixed when a server joins: correct bursar.toml"));
     let details: Vec<_> = addresses.into_iter().chain(ports).collect();
-    if details.is_empty() { Finding::sound(WHAT, MATCHING) } else { Finding::warning(WHAT, details.join("; ")) }
+    if details.is_empty() { Finding::passed(CHECK, MATCHING) } else { Finding::warning(CHECK, details.join("; ")) }
 }
 
 /// Describes the settings whose values differ from the ledger. Each entry has the name, the value, and the value in the ledger.

@@ -28,19 +28,19 @@ pub fn examine(world: &World, directory: &Path, certificate_file: &str, report: 
 
 fn machine(member: Member, expires_at: Timestamp, now: Timestamp) -> Finding {
     let remedy = match member.role {
-        Role::Authority => "Start the node: it renews its certificate by itself. If it runs, read its log".to_owned(),
+        Role::Authority => "Start the node: it renews its certificate by itself. If it is running, read its log".to_owned(),
         Role::Server => format!("Run `bursar cluster certificates renew --server {}`, and start the server", member.id),
     };
     finding("certificate expiry", expires_at, now, &remedy)
 }
 
-fn finding(what: &'static str, expires_at: Timestamp, now: Timestamp, remedy: &str) -> Finding {
+fn finding(check: &'static str, expires_at: Timestamp, now: Timestamp, remedy: &str) -> Finding {
     if expires_at <= now {
-        Finding::bad(what, format!("expired at {expires_at}. {remedy}"))
+        Finding::failed(check, format!("expired at {expires_at}. {remedy}"))
     } else if Urgency::of(expires_at, now).is_some() {
-        Finding::warning(what, format!("expires at {expires_at}. {remedy}"))
+        Finding::warning(check, format!("expires at {expires_at}. {remedy}"))
     } else {
-        Finding::sound(what, format!("valid until {expires_at}"))
+        Finding::passed(check, format!("valid until {expires_at}"))
     }
 }
 
@@ -52,8 +52,8 @@ mod tests {
     fn certificate_is_a_warning_for_its_last_30_days() {
         let day = |number: u64| Timestamp(number * 24 * 3_600_000);
         let on = |today| machine(Member::server(7), day(100), day(today));
-        assert!(on(69).is_sound() && !on(69).is_warning());
-        assert!(on(70).is_sound() && on(70).is_warning());
-        assert!(!on(100).is_sound() && on(100).detail().contains("renew --server 7`"));
+        assert!(on(69).has_passed() && !on(69).is_warning());
+        assert!(on(70).has_passed() && on(70).is_warning());
+        assert!(!on(100).has_passed() && on(100).detail().contains("renew --server 7`"));
     }
 }

@@ -14,14 +14,20 @@ pub struct Report {
     healthy: bool,
     findings: Vec<Finding>,
     #[serde(skip)]
-    verbose: bool,
+    is_text: bool,
+    /// The kind of machine, if its process is not running.
+    #[serde(skip)]
+    stopped: Option<&'static str>,
 }
 
 /// The result of one check.
 #[derive(Serialize)]
 pub struct Finding {
-    what: &'static str,
-    sound: bool,
+    /// The name of the check. Scripts depend on it, so it must not change: see [`Finding::title`].
+    #[serde(rename = "what")]
+    check: &'static str,
+    #[serde(rename = "sound")]
+    passed: bool,
     /// Whether the finding needs attention although the check passed.
     warning: bool,
     detail: String,
@@ -29,23 +35,23 @@ pub struct Finding {
 
 impl Finding {
     /// The check passed.
-    pub fn sound(what: &'static str, detail: impl Into<String>) -> Self {
-        Self { what, sound: true, warning: false, detail: detail.into() }
+    pub fn passed(check: &'static str, detail: impl Into<String>) -> Self {
+        Self { check, passed: true, warning: false, detail: detail.into() }
     }
 
     /// The check passed, but something else does not work; `detail` describes what to check.
-    pub fn warning(what: &'static str, detail: impl Into<String>) -> Self {
-        Self { what, sound: true, warning: true, detail: detail.into() }
+    pub fn warning(check: &'static str, detail: impl Into<String>) -> Self {
+        Self { check, passed: true, warning: true, detail: detail.into() }
     }
 
     /// The check failed; `detail` describes what to do.
-    pub fn bad(what: &'static str, detail: impl Into<String>) -> Self {
-        Self { what, sound: false, warning: false, detail: detail.into() }
+    pub fn failed(check: &'static str, detail: impl Into<String>) -> Self {
+        Self { check, passed: false, warning: false, detail: detail.into() }
     }
 
     #[cfg(test)]
-    pub const fn is_sound(&self) -> bool {
-        self.sound
+    pub const fn has_passed(&self) -> bool {
+        self.passed
     }
 
     #[cfg(test)]
@@ -58,33 +64,44 @@ impl Finding {
         &self.detail
     }
 
-    /// The label of its line.
+    /// The name of the check in the text output. It replaces released names that are hard to understand.
+    fn title(&self) -> &'static str {
+        match self.check {
+            "directories made" => "created directories",
+            "fleet as it knows it" => "fleet state",
+            "founding" => "initialisation",
+            "secrets kept here" => "local secrets",
+            check => check,
+        }
+    }
+
+    /// The status at the start of its line.
     const fn label(&self) -> &'static str {
         match self {
-            Self { sound: false, .. } => "BAD",
+            Self { passed: false, .. } => "BAD",
             Self { warning: true, .. } => "WARN",
             Self { .. } => "ok",
         }
     }
 
     /// Converts the result of a check.
-    pub fn from_result<E: std::fmt::Display>(what: &'static str, examined: Result<String, E>) -> Self {
-        match examined {
-            Ok(detail) => Self::sound(what, detail),
-            Err(error) => Self::bad(what, error.to_string()),
+    pub fn from_result<E: std::fmt::Display>(check: &'static str, result: Result<String, E>) -> Self {
+        match result {
+            Ok(detail) => Self::passed(check, detail),
+            Err(error) => Self::failed(check, error.to_string()),
         }
     }
 }
 
 impl Report {
-    pub fn new(directory: PathBuf, verbose: bool) -> Self {
-        Self { directory, healthy: true, findings: Vec::new(), verbose }
+    pub fn new(directory: PathBuf, is_text: bool) -> Self {
+        Self { directory, healthy: true, findings: Vec::new(), is_text, stopped: None }
     }
 
     pub fn add(&mut self, finding: Finding) {
-        self.healthy &= finding.sound;
-        if self.verbose {
-            println!("{:4}  {:20} {}", finding.label(), finding.what, escape_control_in_lines(&finding.detail));
+        self.healthy &= finding.passed;
+        if self.is_text {
+            println!("{:4}  {:20} {}", finding.label(), finding.title(), escape_control_in_lines(&finding.detail));
         }
         self.findings.push(finding);
     }
@@ -97,6 +114,11 @@ impl Report {
         }
     }
 
+    /// Records that the process is not running. This is not a failure: some checks need a stopped machine.
+    pub fn set_stopped(&mut self, machine: &'static str) {
+        self.stopped = Some(machine);
+    }
+
     /// Whether no check failed.
     pub const fn is_healthy(&self) -> bool {
         self.healthy
@@ -104,18 +126,51 @@ impl Report {
 
     /// Prints the summary, or the whole report as one JSON document.
     pub fn print(&self) {
-        if !self.verbose {
-            println!("{}", serde_json::to_string_pretty(self).expect("a report can be written as JSON"));
-        } else if self.healthy && self.findings.iter().any(|finding| finding.warning) {
-            let directory = self.directory.display();
-            println!(
-                "{directory} is healthy as far as can be checked from here. Lines marked WARN show what does not work or is \
-                 unknown."
-            );
-        } else if self.healthy {
-            println!("{} is healthy.", self.directory.display());
+        if self.is_text {
+            println!("{}", self.summary());
         } else {
-            println!("{} is NOT healthy. Lines marked BAD say what to do.", self.directory.display());
+            println!("{}", serde_json::to_string_pretty(self).expect("a report can be written as JSON"));
         }
+    }
+
+    fn summary(&self) -> String {
+        let directory = self.directory.display();
+        let stopped = self.stopped.map_or_else(String::new, |machine| {
+            let conjunction = if self.healthy { "but" } else { "and" };
+            format!(", {conjunction} the {machine} is not running")
+        });
+        if !self.healthy {
+            format!("{directory} is NOT healthy{stopped}. Lines marked BAD say what to do.")
+        } else if self.findings.iter().any(|finding| finding.warning) {
+            format!("{directory} has no errors{stopped}. Lines marked WARN need attention, or could not be checked.")
+        } else {
+            format!("{directory} is healthy{stopped}.")
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn summary_says_that_a_node_is_not_running() {
+        let mut report = Report::new("/srv/node".into(), false);
+        assert_eq!(report.summary(), "/srv/node is healthy.");
+        report.set_stopped("authority node");
+        assert!(report.is_healthy());
+        assert_eq!(report.summary(), "/srv/node is healthy, but the authority node is not running.");
+        report.add(Finding::warning("addresses", "differ"));
+        assert!(report.summary().starts_with("/srv/node has no errors, but the authority node is not running. "));
+        report.add(Finding::failed("log", "damaged"));
+        assert!(report.summary().starts_with("/srv/node is NOT healthy, and the authority node is not running. "));
+    }
+
+    #[test]
+    fn json_keeps_the_released_names() {
+        let finding = Finding::passed("founding", "not pending");
+        assert_eq!(finding.title(), "initialisation");
+        let expected = serde_json::json!({ "what": "founding", "sound": true, "warning": false, "detail": "not pending" });
+        assert_eq!(serde_json::to_value(&finding).expect("a finding can be written as JSON"), expected);
     }
 }

@@ -28,25 +28,25 @@ pub fn examine(directory: &DataDirectory, report: &mut Report) {
     report.add(Finding::from_result("other members", directory.has_members_file().map(describe_members_source)));
     match identity {
         Ok(identity) => examine_stores(directory, &identity, report),
-        Err(_) => report.add(Finding::bad("data", "not checked, because that needs the identity. Repair the identity first")),
+        Err(_) => report.add(Finding::failed("data", "not checked, because that needs the identity. Repair the identity first")),
     }
 }
 
 fn examine_stores(directory: &DataDirectory, identity: &Identity, report: &mut Report) {
-    if let Err(gone) = authority::check_stores_exist(directory, identity) {
-        return report.add(Finding::bad("data", gone.to_string()));
+    if let Err(missing) = authority::check_stores_exist(directory, identity) {
+        return report.add(Finding::failed("data", missing.to_string()));
     }
     let log = authority::open_log(directory, identity, ThreadBlocking.worker("doctor"), LOG_CACHE_BYTES);
     report.add(Finding::from_result("log", log.as_ref().map(raft_log)));
     let ledger = authority::open_ledger(directory, identity);
     let (ledger, recovered) = match ledger {
         Ok(opened) => opened,
-        Err(error) => return report.add(Finding::bad("history", error.to_string())),
+        Err(error) => return report.add(Finding::failed("history", error.to_string())),
     };
     let behind = log.as_ref().map_or(0, |log| entries_behind(log, &ledger));
     report.add(Finding::from_result("history", history(&ledger, behind)));
     if let Ok(log) = log {
-        report.add(Finding::sound("next start", next_start(&ledger, behind)));
+        report.add(Finding::passed("next start", next_start(&ledger, behind)));
         report.add(Finding::from_result("log and history", compare_stores(directory, &log, &recovered)));
     }
     report.add(Finding::from_result("cluster files", cluster_files(directory, &recovered.state)));
@@ -60,10 +60,10 @@ fn examine_stores(directory: &DataDirectory, identity: &Identity, report: &mut R
     match directory.former_license_key(&recovered.state) {
         Ok(None) => {}
         Ok(Some(file)) => {
-            let detail = format!("the master license key was replaced, and {} is of no use any more. Delete it", file.display());
+            let detail = format!("the master license key was replaced, and {} is obsolete. Delete it", file.display());
             report.add(Finding::warning("license key", detail));
         }
-        Err(error) => report.add(Finding::bad("license key", error.to_string())),
+        Err(error) => report.add(Finding::failed("license key", error.to_string())),
     }
     report.add(membership(directory, identity.node, &recovered.state));
     super::addresses::examine_node(directory, identity.node, &recovered.state, report);
@@ -71,9 +71,9 @@ fn examine_stores(directory: &DataDirectory, identity: &Identity, report: &mut R
 
 fn describe_members_source(has_members_file: bool) -> String {
     let source = if has_members_file {
-        "known from its journal, and from the data it received when it joined"
+        "read from the journal, and from the member list that the node received when it joined"
     } else {
-        "known from its journal"
+        "read from the journal"
     };
     source.to_owned()
 }
@@ -107,7 +107,7 @@ fn history(ledger: &Ledger, behind: u64) -> Result<String, StorageError> {
         }
     })?;
     if verified.revision.0 == 0 {
-        return Ok(no_record(behind));
+        return Ok(describe_empty_journal(behind));
     }
     let from =
         Some(ledger.floor().0).filter(|floor| *floor > 0).map(|floor| format!(" after revision {floor}")).unwrap_or_default();
@@ -118,7 +118,7 @@ fn history(ledger: &Ledger, behind: u64) -> Result<String, StorageError> {
 }
 
 /// Describes an empty journal. It is normal after a node was killed early, and no data is lost.
-fn no_record(behind: u64) -> String {
+fn describe_empty_journal(behind: u64) -> String {
     match behind {
         0 => "no records yet".to_owned(),
         behind => format!(
@@ -140,12 +140,12 @@ fn next_start(ledger: &Ledger, behind: u64) -> String {
     }
 }
 
-/// Whether the node is still a member, by its marker file and its own journal. A removal may have reached neither.
+/// Whether the node is still a member, according to its marker file and its own journal. Both may lack a recent removal.
 fn membership(directory: &DataDirectory, node: AuthorityNodeId, state: &State) -> Finding {
     let examined = directory.was_removed().and_then(|was_removed| Ok((was_removed, directory.license_key()?)));
     let (was_removed, license_key) = match examined {
         Ok(examined) => examined,
-        Err(error) => return Finding::bad("membership", error.to_string()),
+        Err(error) => return Finding::failed("membership", error.to_string()),
     };
     // Other nodes have no copy of the key.
     let license_key = license_key.filter(|_| !matches!(directory.former_license_key(state), Ok(Some(_))));
@@ -157,7 +157,7 @@ fn membership(directory: &DataDirectory, node: AuthorityNodeId, state: &State) -
     });
     let removed = || {
         let delete = "Delete this directory; to use the machine again, join with a new one";
-        Finding::bad("membership", format!("this node was removed from the cluster. {copy_key}{delete}"))
+        Finding::failed("membership", format!("this node was removed from the cluster. {copy_key}{delete}"))
     };
     match state.authority_nodes().get(node).map(|node| node.intent) {
         Some(Intent::Removed) => removed(),
@@ -165,12 +165,12 @@ fn membership(directory: &DataDirectory, node: AuthorityNodeId, state: &State) -
         _ if was_removed => removed(),
         Some(Intent::Leaving { .. }) => {
             let delete = "Delete this directory once `bursar cluster members` no longer lists it";
-            Finding::bad("membership", format!("the cluster is removing this node. {copy_key}{delete}"))
+            Finding::failed("membership", format!("the cluster is removing this node. {copy_key}{delete}"))
         }
         Some(Intent::Joining { .. } | Intent::Voting) => {
-            Finding::sound("membership", "the node is a member, as far as its files show")
+            Finding::passed("membership", "the node is a member, according to its local files")
         }
-        None => Finding::sound("membership", "the journal does not mention this node yet"),
+        None => Finding::passed("membership", "the journal has no record of this node yet"),
     }
 }
 
@@ -180,9 +180,9 @@ fn compare_stores(directory: &DataDirectory, log: &RaftLog, recovered: &Recovere
 
 fn describe_founding(founding: Option<&Submission>) -> &'static str {
     if founding.is_some() {
-        "the next start initialises the cluster, unless that is done already"
+        "pending: the next start initialises the cluster, unless it is already initialised"
     } else {
-        "no initialisation is pending"
+        "not pending"
     }
 }
 

@@ -1,4 +1,4 @@
-//! Checks of a storage server, running or stopped: its files, store points, ports, and membership by the authority.
+//! Checks of a storage server, running or stopped: its files, store points, ports, and its membership according to the authority.
 
 mod authority_responses;
 
@@ -30,38 +30,41 @@ const DISK_TIMEOUT: Duration = Duration::from_secs(5);
 const PORT_TIMEOUT: Duration = Duration::from_secs(3);
 
 /// Reported if a server has files, but no identity.
-const LOST_IDENTITY: &str = "identity.toml is missing, but other files of a storage server exist. If `bursar storage-server \
-                             init` was interrupted, run it again; otherwise restore the file from a backup";
+const IDENTITY_MISSING: &str = "identity.toml is missing, but other files of a storage server exist. If `bursar \
+                                storage-server init` was interrupted, run it again; otherwise restore the file from a backup";
 
 /// Checks the server without changing anything.
 pub async fn examine(world: &World, root: &Path, report: &mut Report) {
     let directory = match DataDirectory::open(Arc::clone(&world.files), root) {
         Ok(directory) => directory,
-        Err(DirectoryError::NotInitialised(_)) => return report.add(Finding::bad("identity", LOST_IDENTITY)),
-        Err(error) => return report.add(Finding::bad("data directory", error.to_string())),
+        Err(DirectoryError::NotInitialised(_)) => return report.add(Finding::failed("identity", IDENTITY_MISSING)),
+        Err(error) => return report.add(Finding::failed("data directory", error.to_string())),
     };
     // Held until the end, so that the server cannot be started during the check.
     let lock = directory.lock_unchanged();
-    let runs = match &lock {
+    let is_running = match &lock {
         Ok(_held) => false,
         Err(DirectoryError::File(FileError::Locked { .. })) => true,
-        Err(error) => return report.add(Finding::bad("data directory", error.to_string())),
+        Err(error) => return report.add(Finding::failed("data directory", error.to_string())),
     };
-    let held = if runs { "in use by the running server" } else { "no server is running" };
-    report.add(Finding::sound("data directory", format!("accessible only by its owner, {held}")));
+    if !is_running {
+        report.set_stopped("storage server");
+    }
+    let usage = if is_running { "in use by the running server" } else { "no server is running" };
+    report.add(Finding::passed("data directory", format!("accessible only by its owner, {usage}")));
     report.add_root_owned(world, root);
     let settings = directory.settings();
     report.add(Finding::from_result("settings", settings.as_ref().map(describe_settings)));
     let server = directory.server();
     report.add(Finding::from_result("identity", server.as_ref().map(describe_server)));
     match server {
-        Ok(server) => examine_files(world, &directory, &server, runs, report).await,
+        Ok(server) => examine_files(world, &directory, &server, is_running, report).await,
         Err(_) => {
-            report.add(Finding::bad("other files", "not checked, because that needs the identity. Repair the identity first"))
+            report.add(Finding::failed("other files", "not checked, because that needs the identity. Repair the identity first"))
         }
     }
     if let Ok(settings) = settings {
-        examine_ports(world, &settings.listen, runs, report).await;
+        examine_ports(world, &settings.listen, is_running, report).await;
     }
 }
 
@@ -74,7 +77,7 @@ fn describe_server(server: &Server) -> String {
     format!("storage server {}; key, certificate and license proof match", server.identity.guid)
 }
 
-async fn examine_files(world: &World, directory: &DataDirectory, server: &Server, runs: bool, report: &mut Report) {
+async fn examine_files(world: &World, directory: &DataDirectory, server: &Server, is_running: bool, report: &mut Report) {
     let membership = directory.membership(server);
     let is_unjoined = matches!(membership, Ok(None));
     report.add(Finding::from_result("membership", membership.as_ref().map(|found| describe_membership(found.as_ref()))));
@@ -89,42 +92,42 @@ async fn examine_files(world: &World, directory: &DataDirectory, server: &Server
         ));
     }
     let saved = directory.projection_file(server).load().map_err(|error| error.to_string());
-    let known = saved.and_then(known);
-    report.add(Finding::from_result("fleet as it knows it", known.as_ref().map(|known| describe_projection(known.as_ref()))));
+    let decoded = saved.and_then(decode_projection);
+    report.add(Finding::from_result("fleet as it knows it", decoded.as_ref().map(|found| describe_projection(found.as_ref()))));
     let created = directory.created_store_point_ids(server);
     report.add(Finding::from_result("directories made", created.as_ref().map(describe_created)));
     let Ok(Some(membership)) = membership else { return };
-    let known = known.ok().flatten().map(|(projection, _)| projection);
-    if let Some(projection) = &known {
+    let projection = decoded.ok().flatten().map(|(projection, _)| projection);
+    if let Some(projection) = &projection {
         report.add(super::addresses::server_finding(&server.settings, projection));
         examine_store_points(world, &membership, &projection.store_points, &created.unwrap_or_default(), report).await;
     }
-    let nodes = known.map(|projection| control_addresses(&projection)).filter(|nodes| !nodes.is_empty());
+    let nodes = projection.map(|projection| control_addresses(&projection)).filter(|nodes| !nodes.is_empty());
     let nodes = nodes.unwrap_or_else(|| membership.authority.clone());
     report.add(match directory.was_excluded() {
         Ok(was_excluded) => {
             let responses = AuthorityResponses::query(world, &membership, &nodes, &server.settings.authority.addresses).await;
-            responses.finding(membership.server, was_excluded, runs, directory.root())
+            responses.finding(membership.server, was_excluded, is_running, directory.root())
         }
-        Err(error) => Finding::bad("authority", error.to_string()),
+        Err(error) => Finding::failed("authority", error.to_string()),
     });
 }
 
 /// Control addresses of the authority nodes that can be parsed for dialing.
-fn control_addresses(known: &Projection) -> BTreeMap<AuthorityNodeId, Address> {
-    known.authority.iter().filter_map(|(node, listens)| Some((*node, listens.control.as_str().parse().ok()?))).collect()
+fn control_addresses(projection: &Projection) -> BTreeMap<AuthorityNodeId, Address> {
+    projection.authority.iter().filter_map(|(node, listens)| Some((*node, listens.control.as_str().parse().ok()?))).collect()
 }
 
 fn describe_membership(membership: Option<&Membership>) -> String {
     match membership {
         Some(membership) => format!("{} of cluster {}", membership.server, membership.cluster),
-        None => "not a member of a cluster yet, as far as its files show".to_owned(),
+        None => "not a member of a cluster yet, according to its local files".to_owned(),
     }
 }
 
 /// The server's copy of the fleet state, with its position. `None` for another schema, which is not an error: the server fetches
 /// it again.
-fn known(saved: Option<Saved>) -> Result<Option<(Projection, String)>, String> {
+fn decode_projection(saved: Option<Saved>) -> Result<Option<(Projection, String)>, String> {
     let Some(Saved { position, schema, projection }) = saved else { return Ok(None) };
     if schema != u32::from(SCHEMA) {
         return Ok(None);
@@ -133,11 +136,11 @@ fn known(saved: Option<Saved>) -> Result<Option<(Projection, String)>, String> {
     Ok(Some((projection, position.to_string())))
 }
 
-fn describe_projection(known: Option<&(Projection, String)>) -> String {
-    match known {
+fn describe_projection(decoded: Option<&(Projection, String)>) -> String {
+    match decoded {
         Some((projection, position)) => {
             let (server, store_points) = (projection.server, projection.store_points.len());
-            format!("{server} with store points: {store_points}, as of event {position} (projection)")
+            format!("local copy for {server}, as of event {position}; store points: {store_points}")
         }
         None => "none yet; the server fetches it from the authority".to_owned(),
     }
@@ -148,7 +151,7 @@ fn describe_created(created: &BTreeSet<StorePointId>) -> String {
         return "none yet (made.toml)".to_owned();
     }
     let created: Vec<_> = created.iter().map(|store_point| store_point.0.to_string()).collect();
-    format!("those of store points {} (made.toml)", created.join(", "))
+    format!("for store points {} (made.toml)", created.join(", "))
 }
 
 async fn examine_store_points(
@@ -164,13 +167,13 @@ async fn examine_store_points(
         let is_created = store_point.making == DirectoryStatus::Done || created.contains(id);
         report.add(match store_point.making {
             DirectoryStatus::Failed => {
-                Finding::bad("store point", format!("{description} could not be created. Remove it and create another one"))
+                Finding::failed("store point", format!("{description} could not be created. Remove it and create another one"))
             }
-            _ if !is_created => Finding::sound("store point", format!("{description} is not created yet")),
+            _ if !is_created => Finding::passed("store point", format!("{description} is not created yet")),
             _ => match check_store_point(world, membership, *id, store_point).await {
-                Ok(()) => Finding::sound("store point", format!("{description} exists")),
+                Ok(()) => Finding::passed("store point", format!("{description} exists")),
                 Err(why) => {
-                    Finding::bad("store point", format!("{description} {why}. Check the disk, array or volume, and mount it"))
+                    Finding::failed("store point", format!("{description} {why}. Check the disk, array or volume, and mount it"))
                 }
             },
         });
@@ -199,35 +202,39 @@ async fn check_store_point(
         Ok(Ok(Err(reason @ (OfflineReason::ReadOnly | OfflineReason::IoFailing)))) => {
             Err(format!("cannot be checked ({reason})"))
         }
-        Ok(Err(lost)) => Err(format!("could not be checked ({lost})")),
-        Err(_elapsed) => Err("does not answer".to_owned()),
+        Ok(Err(error)) => Err(format!("could not be checked ({error})")),
+        Err(_elapsed) => Err("does not respond".to_owned()),
     }
 }
 
-async fn examine_ports(world: &World, listen: &Listen, runs: bool, report: &mut Report) {
-    for (what, address) in [("peer port", &listen.peer), ("transfer port", &listen.transfer), ("control port", &listen.control)] {
-        report.add(if runs {
-            served_port(&*world.network, what, address).await
+async fn examine_ports(world: &World, listen: &Listen, is_running: bool, report: &mut Report) {
+    for (check, address) in [("peer port", &listen.peer), ("transfer port", &listen.transfer), ("control port", &listen.control)]
+    {
+        report.add(if is_running {
+            check_port_in_use(&*world.network, check, address).await
         } else {
-            vacant_port(&*world.network, what, address).await
+            check_port_free(&*world.network, check, address).await
         });
     }
 }
 
 /// Checks a port of a running server. It only connects, because binding could take the port from a server that is starting.
-async fn served_port(network: &dyn Network, what: &'static str, address: &Address) -> Finding {
+async fn check_port_in_use(network: &dyn Network, check: &'static str, address: &Address) -> Finding {
     match timeout(PORT_TIMEOUT, network.connect(&local_address(address))).await {
-        Ok(Ok(_connection)) => Finding::sound(what, format!("{address} is in use by the running server, as expected")),
+        Ok(Ok(_connection)) => Finding::passed(check, format!("{address} is in use by the running server, as expected")),
         Ok(Err(error)) if error.kind() == io::ErrorKind::ConnectionRefused => {
             let remedy = "if it was just started, check again in a moment; otherwise read its log";
-            Finding::bad(what, format!("the server is running, but nothing listens on {address}: {remedy}"))
+            Finding::failed(check, format!("the server is running, but nothing listens on {address}: {remedy}"))
         }
         Ok(Err(error)) => {
-            Finding::bad(what, format!("the server is running, but {address} is unreachable ({error}): read its log"))
+            Finding::failed(check, format!("the server is running, but {address} is unreachable ({error}): read its log"))
         }
         Err(_elapsed) => {
             let timeout_s = PORT_TIMEOUT.as_secs();
-            Finding::bad(what, format!("the server is running, but {address} does not answer within {timeout_s} s: read its log"))
+            Finding::failed(
+                check,
+                format!("the server is running, but {address} does not answer within {timeout_s} s: read its log"),
+            )
         }
     }
 }
@@ -241,14 +248,14 @@ fn local_address(address: &Address) -> Address {
 
 /// Checks that a port of a stopped server is free, by binding it briefly. The server cannot start meanwhile, because its
 /// directory is locked.
-async fn vacant_port(network: &dyn Network, what: &'static str, address: &Address) -> Finding {
+async fn check_port_free(network: &dyn Network, check: &'static str, address: &Address) -> Finding {
     match network.bind(address).await {
-        Ok(_listener) => Finding::sound(what, format!("{address} is free")),
+        Ok(_listener) => Finding::passed(check, format!("{address} is free")),
         Err(error) if error.kind() == io::ErrorKind::AddrInUse => {
             let remedy = "stop it, or set another port in bursar.toml";
-            Finding::bad(what, format!("{address} is in use by another program: {remedy}"))
+            Finding::failed(check, format!("{address} is in use by another program: {remedy}"))
         }
-        Err(error) => Finding::bad(what, format!("cannot listen on {address} ({error}): correct the address in bursar.toml")),
+        Err(error) => Finding::failed(check, format!("cannot listen on {address} ({error}): correct the address in bursar.toml")),
     }
 }
 
@@ -262,10 +269,10 @@ mod tests {
     use super::*;
 
     /// A network that fails the test if a port is bound.
-    struct CallsOnly;
+    struct ConnectOnly;
 
     #[async_trait]
-    impl Network for CallsOnly {
+    impl Network for ConnectOnly {
         async fn connect(&self, address: &Address) -> io::Result<BoxedStream> {
             TcpNetwork.connect(address).await
         }
@@ -279,14 +286,14 @@ mod tests {
     async fn ports_of_a_starting_server_are_not_bound() {
         let listener = TcpListener::bind("0.0.0.0:0").expect("a free port");
         let address = Address::from(listener.local_addr().expect("the listener has an address"));
-        let served = async || served_port(&CallsOnly, "peer port", &address).await;
-        let there = served().await;
-        assert!(there.is_sound() && there.detail().contains("is in use by the running server"), "{}", there.detail());
+        let check = async || check_port_in_use(&ConnectOnly, "peer port", &address).await;
+        let in_use = check().await;
+        assert!(in_use.has_passed() && in_use.detail().contains("is in use by the running server"), "{}", in_use.detail());
         drop(listener);
-        let missing = served().await;
+        let missing = check().await;
         let detail = missing.detail();
         assert!(
-            !missing.is_sound() && detail.contains("nothing listens") && detail.contains("check again in a moment"),
+            !missing.has_passed() && detail.contains("nothing listens") && detail.contains("check again in a moment"),
             "{detail}"
         );
     }

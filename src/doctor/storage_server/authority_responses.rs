@@ -60,12 +60,12 @@ impl AuthorityResponses {
     }
 
     /// Summarises the responses. `was_excluded` is whether the server recorded its removal when it last ran.
-    pub fn finding(&self, server: ServerId, was_excluded: bool, runs: bool, root: &Path) -> Finding {
-        const WHAT: &str = "authority";
+    pub fn finding(&self, server: ServerId, was_excluded: bool, is_running: bool, root: &Path) -> Finding {
+        const CHECK: &str = "authority";
         let (number, root) = (server.0, quoted_path(root));
         let excluded = |source: &str| {
-            Finding::bad(
-                WHAT,
+            Finding::failed(
+                CHECK,
                 format!(
                     "{source} that {server} was removed or replaced by another machine. The archives stay on its disks. This data \
                      directory is not needed any more and may be deleted. To use the machine again, initialise a new server \
@@ -79,28 +79,28 @@ impl AuthorityResponses {
         }
         if !self.admitting.is_empty() {
             let admitting = self.admitting.join(", ");
-            let next = if runs {
+            let next = if is_running {
                 format!("run `bursar server show {number}` to see whether its heartbeats arrive")
             } else {
                 format!("the server is not running; start it with `bursar storage-server run --dir {root}`")
             };
-            return Finding::sound(WHAT, format!("{server} is admitted by {admitting}; {next}"));
+            return Finding::passed(CHECK, format!("{server} is admitted by {admitting}; {next}"));
         }
         if was_excluded {
             return excluded("no authority node answers, but in its last run the server was notified");
         }
-        let running_note = if runs {
-            " The server continues with its last known state; its log says since when it is disconnected."
+        let running_note = if is_running {
+            " The server continues with its last known state; its log shows when it was disconnected."
         } else {
             ""
         };
         let undecided = self.undecided.join(", ");
         Finding::warning(
-            WHAT,
+            CHECK,
             format!(
                 "no authority node admits the server: {undecided}.{running_note} Whether {server} is still a member cannot be \
-                 determined here: run `bursar server show {number}` where you administer the fleet. Check that the nodes run \
-                 and that this machine reaches them. If they have moved, set authority.addresses in bursar.toml"
+                 determined here: run `bursar server show {number}` on a machine where you are logged in. Check that the \
+                 nodes run and that this machine reaches them. If they have moved, set authority.addresses in bursar.toml"
             ),
         )
     }
@@ -123,22 +123,22 @@ mod tests {
         Err(DialError::Refused { address: address(), refusal })
     }
 
-    fn silent() -> Result<(), DialError> {
+    fn unreachable() -> Result<(), DialError> {
         Err(DialError::Unreachable { address: address(), source: io::ErrorKind::ConnectionRefused.into() })
     }
 
-    fn finding(results: Vec<Result<(), DialError>>, was_excluded: bool, runs: bool) -> Finding {
+    fn finding(results: Vec<Result<(), DialError>>, was_excluded: bool, is_running: bool) -> Finding {
         let mut responses = AuthorityResponses::default();
         for (number, result) in (1..).zip(results) {
             responses.record(format!("authority node {number}"), result);
         }
-        responses.finding(ServerId(3), was_excluded, runs, Path::new("/srv/store"))
+        responses.finding(ServerId(3), was_excluded, is_running, Path::new("/srv/store"))
     }
 
     #[test]
     fn server_is_unhealthy_if_any_node_rejects_it_as_removed() {
         let found = finding(vec![Ok(()), refused(RefusalCode::RemovedNode)], false, true);
-        assert!(!found.is_sound());
+        assert!(!found.has_passed());
         let detail = found.detail();
         assert!(detail.starts_with("authority node 2 reports that server 3 was removed or replaced by another"), "{detail}");
         assert!(detail.contains("archives stay on its disks") && detail.contains("`bursar storage-server init`"), "{detail}");
@@ -146,29 +146,29 @@ mod tests {
 
     #[test]
     fn recorded_removal_counts_until_a_node_admits_the_server() {
-        assert!(!finding(vec![silent(), silent()], true, false).is_sound());
-        assert!(finding(vec![silent(), Ok(())], true, true).is_sound());
+        assert!(!finding(vec![unreachable(), unreachable()], true, false).has_passed());
+        assert!(finding(vec![unreachable(), Ok(())], true, true).has_passed());
     }
 
     #[test]
     fn unknown_membership_is_a_warning_with_reasons() {
-        for runs in [false, true] {
-            let found = finding(vec![silent(), refused(RefusalCode::Unavailable)], false, runs);
-            assert!(found.is_sound() && found.is_warning(), "{}", found.detail());
+        for is_running in [false, true] {
+            let found = finding(vec![unreachable(), refused(RefusalCode::Unavailable)], false, is_running);
+            assert!(found.has_passed() && found.is_warning(), "{}", found.detail());
             let detail = found.detail();
             assert!(detail.contains("authority node 1 (") && detail.contains("the server is being replaced"), "{detail}");
             assert!(
                 detail.contains("Whether server 3 is still a member cannot be determined here: run `bursar server show 3`"),
                 "{detail}"
             );
-            assert_eq!(detail.contains("continues with its last known state"), runs, "{detail}");
+            assert_eq!(detail.contains("continues with its last known state"), is_running, "{detail}");
         }
     }
 
     #[test]
     fn admission_does_not_imply_heartbeats() {
-        let running = finding(vec![Ok(()), silent()], false, true);
-        assert!(running.is_sound() && !running.is_warning());
+        let running = finding(vec![Ok(()), unreachable()], false, true);
+        assert!(running.has_passed() && !running.is_warning());
         assert!(running.detail().contains("admitted by authority node 1; run `bursar server show 3`"), "{}", running.detail());
         let stopped = finding(vec![Ok(())], false, false);
         assert!(stopped.detail().ends_with("start it with `bursar storage-server run --dir /srv/store`"), "{}", stopped.detail());
