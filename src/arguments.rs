@@ -204,7 +204,7 @@ pub struct Recover {
     /// Dry run: show the revision of the node and what may be missing, change nothing
     #[arg(long)]
     pub dry_run: bool,
-    /// Confirm that all other nodes are removed for good, and that changes may be lost
+    /// Confirm that all other nodes are permanently removed, and that changes may be lost
     #[arg(short, long)]
     pub yes: bool,
     /// Recover although a storage server knows a later epoch, because that cluster is lost too

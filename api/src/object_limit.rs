@@ -52,7 +52,7 @@ fn full_kind(state: &State, command: &Command, max: usize) -> Option<&'static st
     is_full.then_some(kind)
 }
 
-/// Whether a table has `max` rows that count. Rows that cannot be removed do not, or the limit could be reached for good.
+/// Whether a table has `max` rows that count. Rows that cannot be removed do not, or the limit could be reached permanently.
 fn has<R: Row>(table: &Table<R>, max: usize, counts: impl Fn(&R) -> bool) -> bool {
     table.len() >= max && table.iter().filter(|row| counts(row)).count() >= max
 }

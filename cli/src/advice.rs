@@ -94,7 +94,7 @@ impl Advice {
                 let stale = if invocation.has_stale { ", or read with --stale from a single node" } else { "" };
                 format!(
                     "Start the unreachable members{stale}. With --timeout SECONDS, the command waits for a quorum. If they are \
-                     lost for good, see `bursar authority recover --help`."
+                     permanently lost, see `bursar authority recover --help`."
                 )
             }
             Self::Retry { allows_stale: true, .. } if invocation.has_stale => {

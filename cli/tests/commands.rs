@@ -441,8 +441,8 @@ async fn events_are_listed_up_to_the_latest_revision() {
     let result = Harness::start().await.expect_text(target, 200, stream).run("event list --since 1-4 --kind site").await;
     let expected = "\
 CURSOR  TIME                      ACTOR            EVENT
-1-5     2031-05-17T08:30:00.000Z  membership duty  site 1 “West” created
-1-6     2031-05-17T08:30:00.000Z  membership duty  site 1 “West” created
+1-5     2031-05-17T08:30:00.000Z  membership task  site 1 “West” created
+1-6     2031-05-17T08:30:00.000Z  membership task  site 1 “West” created
 ";
     assert_eq!((result.code, result.out.as_str(), result.err.as_str()), (0, expected, ""));
 }

@@ -69,7 +69,7 @@ pub struct Notification {
 pub enum Status {
     Pending,
     Delivered,
-    /// The server has refused it for good.
+    /// The server has refused it permanently.
     Refused,
 }
 

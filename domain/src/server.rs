@@ -98,7 +98,7 @@ pub enum Intent {
     Maintenance { until: Timestamp, reason: Text },
     /// Moves its archives to other store points.
     Draining,
-    /// Removed for good.
+    /// Removed permanently.
     Removed,
 }
 

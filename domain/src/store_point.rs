@@ -86,7 +86,7 @@ pub enum Intent {
     Active,
     /// Moves its archives to other store points.
     Draining,
-    /// Removed for good.
+    /// Removed permanently.
     Retired,
 }
 

@@ -44,7 +44,7 @@ pub enum ChannelTrouble {
     Unanswered,
     /// The message arrives, and the answer takes up to the timeout of the sender.
     Slow,
-    /// The receiver refuses the message for good.
+    /// The receiver refuses the message permanently.
     Refused,
     /// The receiver accepts no connection.
     Down,
@@ -71,7 +71,7 @@ pub struct Attempts {
     pub contents: BTreeMap<String, String>,
     /// The keys of the messages that have arrived.
     pub arrived: BTreeSet<String>,
-    /// The keys of the messages that were refused for good.
+    /// The keys of the messages that were refused permanently.
     pub refused: BTreeSet<String>,
     /// The first attempt whose content differs from an earlier one with its key.
     pub conflict: Option<String>,

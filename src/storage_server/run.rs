@@ -116,7 +116,7 @@ async fn serve(
         let environment = world.agent_environment(Arc::clone(programs));
         let (directory, server) = (Arc::clone(directory), Arc::clone(server));
         let membership = directory.membership(&server)?;
-        // Bind the ports first: an unreachable server is of no use to the fleet.
+        // Bind the ports first: the fleet cannot use an unreachable server.
         let listened = Ports::bind(&*world.network, &server.settings.listen).await;
         let ports = listened.map_err(|source| RunError::Listen {
             source,

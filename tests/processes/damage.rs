@@ -53,7 +53,7 @@ const BEFORE_THE_FIRST_START: [(&str, Reporting); 4] = [
     ("license.key", Reporting::Warning),
     ("lock", Reporting::None),
 ];
-/// Files from the first start until there is an administrator; some stay for good.
+/// Files from the first start until there is an administrator; some stay permanently.
 const BEFORE_THE_FIRST_ADMINISTRATOR: [(&str, Reporting); 3] =
     [("setup-secret", Reporting::Warning), ("license.key", Reporting::Warning), ("lock", Reporting::None)];
 /// Files of a node that joined and was not started yet.

@@ -318,7 +318,7 @@ fn doctor_examines_a_server_that_has_not_joined() {
     for (what, expected) in [
         ("data directory", "no server is running"),
         ("identity", "license proof match"),
-        ("membership", "not a member of a cluster yet, as far as its files show"),
+        ("membership", "not a member of a cluster yet, according to its local files"),
         ("connection string", "valid until"),
         ("fleet as it knows it", "none yet; the server fetches it from the authority"),
         ("directories made", "none yet"),

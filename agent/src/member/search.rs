@@ -49,7 +49,7 @@ pub(super) struct Search {
     preferred: Option<AuthorityNodeId>,
     /// Number of failed attempts since the last success.
     failed_attempts: usize,
-    /// Why the last node was not reached, has refused the connection, or was of no use.
+    /// Why the last node was not reached, has refused the connection, or was unusable.
     last_error: Option<String>,
     backoff: Duration,
     /// The heartbeat interval, at most [`BACKOFF_MAX`]. It limits the backoff.
@@ -164,7 +164,7 @@ impl Search {
         self.certificate_refusals.subscribe()
     }
 
-    /// Records why the last connection was of no use.
+    /// Records why the last connection was unusable.
     pub(super) fn record_error(&mut self, error: String) {
         self.last_error = Some(error);
     }

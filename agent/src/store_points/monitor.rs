@@ -55,7 +55,7 @@ pub(super) struct StorePointMonitor {
 /// Why the directory was not created.
 #[derive(Debug, thiserror::Error)]
 enum CreationError {
-    /// The creation failed for good.
+    /// The creation failed permanently.
     #[error("{0:?}")]
     Failed(CreationFailure),
     /// The record of created store points could not be read or written, so nothing was created.

@@ -108,7 +108,7 @@ impl From<domain::Actor> for Actor {
 
 impl fmt::Display for Actor {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let kind = self.kind.replace('_', " ");
+        let kind = if self.kind == "duty" { "task".to_owned() } else { self.kind.replace('_', " ") };
         match (&self.id, &self.name) {
             (Some(id), None) => write!(f, "{kind} {id}"),
             (Some(id), Some(name)) => write!(f, "{kind} {id} “{name}”"),

@@ -5,7 +5,7 @@ mod kinds;
 mod settings;
 mod show;
 
-use bursar_wire::alerts::{AcknowledgeAlerts, Acknowledged, Acknowledgement, Alert, AlertCondition};
+use bursar_wire::alerts::{AcknowledgeAlerts, Acknowledged, Acknowledgement, Alert, AlertCondition, AlertExtent};
 use clap::Subcommand;
 
 use super::{parse_whole_number, stamped, suppressing_object};
@@ -132,6 +132,13 @@ fn firing_period(condition: &AlertCondition) -> (&str, Option<&str>) {
     }
 }
 
+const fn impact(extent: AlertExtent) -> &'static str {
+    match extent {
+        AlertExtent::Partial => "partly affected",
+        AlertExtent::Whole => "fully affected",
+    }
+}
+
 /// The reason of the alert, with sizes if free space is low.
 fn reason(alert: &Alert) -> String {
     match (alert.free_bytes, alert.total_bytes) {
@@ -191,7 +198,7 @@ impl ApiObject for Alert {
             ("server", or_dash(self.server.as_ref())),
             ("path", or_dash(self.path.as_ref())),
             ("reason", reason(self)),
-            ("affected", self.extent.as_str().into()),
+            ("impact", impact(self.extent).into()),
             ("condition", self.condition.as_str().into()),
             ("since", since.into()),
             ("until", or_dash(until)),

@@ -88,10 +88,10 @@ pub struct DestinationSettings {
     /// Maximum number of archives to move at once
     #[arg(long, value_name = "COUNT", value_parser = parse_concurrency, allow_negative_numbers = true)]
     concurrency: Option<u16>,
-    /// Threshold for low free space in percent of a store point's size; informational, triggers no alert
+    /// Free space of a store point's file system, in percent, below which a warning alert fires
     #[arg(long, value_name = "PERCENT", value_parser = parse_warning, allow_negative_numbers = true)]
     free_space_warning: Option<u8>,
-    /// Threshold for critically low free space in percent of a store point's size; informational, triggers no alert
+    /// Free space of a store point's file system, in percent, below which a critical alert fires
     #[arg(long, value_name = "PERCENT", value_parser = parse_critical, allow_negative_numbers = true)]
     free_space_critical: Option<u8>,
 }

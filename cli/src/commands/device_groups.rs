@@ -116,7 +116,7 @@ pub struct UpgradeRuleOptions {
     /// Whether devices are upgraded automatically after the authority [default: off]
     #[arg(long, value_name = "on|off", value_parser = switch_parser())]
     automatic: Option<bool>,
-    /// Rising percentages of the devices that the waves reach, the last one 100 [default: 10,50,100]
+    /// Cumulative percentage of the devices in each wave; the last one must be 100 [default: 10,50,100]
     #[arg(long, value_name = "PERCENTAGES", value_delimiter = ',')]
     waves: Option<Vec<u8>>,
     /// Minimum duration of a wave, for instance 12h [default: 1d]

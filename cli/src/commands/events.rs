@@ -57,7 +57,7 @@ pub enum EventCommand {
     },
     /// Export events with their hash chain to a file
     Export(Export),
-    /// Verify the hash chain of an export, without a connection: exit code 1 if it was altered, 2 if it is no export
+    /// Verify the hash chain of an export, without a connection: exit code 1 if it was altered, 2 if it is not an export
     Verify(Verify),
 }
 

@@ -48,7 +48,7 @@ pub enum UpgradeCommand {
     #[command(after_help = "Filter fields: id, release (ID or version), version, phase (installing, installed, finalized, \
                       reverting or reverted), paused (on or off)\n\nSort field: id")]
     List(ListOptions),
-    /// Pause an upgrade: no further machine switches
+    /// Pause an upgrade: no more machines switch to the other version
     Pause {
         /// ID or version of the upgrade [default: the current one]
         upgrade: Option<String>,

@@ -396,7 +396,7 @@ catalogue! {
             Step::manual("Check the data directory, the disk and the memory on the machine.").with(DOCTOR),
             Step::manual("Take a backup of the authority.").with("bursar cluster backup --out FILE"),
             Step::manual("Verify the backup.").with("bursar cluster backup verify FILE --key-file KEY"),
-            Step::manual("If the hardware is sound, report the damage to support.").with("bursar support-bundle --out FILE"),
+            Step::manual("If the hardware is healthy, report the damage to support.").with("bursar support-bundle --out FILE"),
         ],
         ..INCIDENT
     },

@@ -16,7 +16,7 @@ pub struct AddressOverride {
 }
 
 impl AddressOverride {
-    /// Whether the override is still needed. It ends for good with the next change to its node, so it cannot hide a later move.
+    /// Whether the override is still needed. The next change to its node ends it, so it cannot hide a later move.
     pub fn applies_in(&self, state: &State) -> bool {
         // After a start, the state may be older than the log.
         state.revision() < self.set_at

@@ -48,10 +48,10 @@ pub enum RecoveryError {
     OtherNodeRuns(AuthorityNodeId),
     #[error(
         "{server} has read up to {reached}, so the cluster was restored or recovered without this node. Nothing was changed. If \
-         that cluster is lost for good, add --force"
+         that cluster is permanently lost, add --force"
     )]
     LaterEpoch { server: ServerId, reached: Cursor },
-    #[error("nothing was changed: a recovery removes all other nodes for good, so it needs --yes")]
+    #[error("nothing was changed: a recovery permanently removes all other nodes, so it needs --yes")]
     Unconfirmed { with_setup_secret: bool },
     #[error(
         "a new setup secret needs feature level 5, but the cluster is at {0}. The only other way is a recovery with \

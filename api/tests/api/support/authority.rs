@@ -115,7 +115,7 @@ impl MemoryAuthority {
         *self.lagging.lock().unwrap() = Some(self.state());
     }
 
-    /// Freezes the visible state for good. The node still learns the outcome of its submissions.
+    /// Freezes the visible state permanently. The node still learns the outcome of its submissions.
     pub fn stop_applying(&self) {
         self.lag();
         self.applying_stopped.store(true, Ordering::SeqCst);

@@ -66,7 +66,7 @@ fn details(kind: &AlertKind) -> String {
 }
 
 fn ending(kind: &AlertKind) -> &'static str {
-    if kind.incident { "when it is acknowledged" } else { "with its cause" }
+    if kind.incident { "when it is acknowledged" } else { "when its cause is gone" }
 }
 
 #[cfg(test)]

@@ -47,7 +47,7 @@ pub enum SettingsCommand {
         /// Severity of new alerts
         #[arg(long, value_name = "warning|critical", value_parser = parse_severity)]
         severity: Option<AlertSeverity>,
-        /// Time for which an alert fires before it is notified, as in 60s
+        /// Delay between the start of an alert and its first notification, as in 60s
         #[arg(long, value_name = "SPAN", value_parser = parse_ms)]
         delay: Option<u64>,
         /// Time between reminders of an unacknowledged critical alert, as in 4h; 0 for never
@@ -73,7 +73,7 @@ pub enum SettingsCommand {
         #[command(flatten)]
         options: ChangeOptions,
     },
-    /// End the mute of alerts
+    /// Unmute alerts
     Unmute {
         /// IDs of the alerts
         #[arg(required = true, value_name = "ALERT", value_parser = parse_whole_number::<u64>)]

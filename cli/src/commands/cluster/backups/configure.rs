@@ -25,7 +25,7 @@ pub(super) struct Configure {
     /// Time without a verification after which an alert fires; 0 for no alert [initially: 30d]
     #[arg(long, value_name = "SPAN", value_parser = durations::parse, group = "settings")]
     verify_every: Option<u64>,
-    /// End the scheduled backups; backups are still expected
+    /// End the scheduled backups; an alert still fires if a backup is overdue
     #[arg(long, conflicts_with = "directory", group = "settings")]
     no_schedule: bool,
     /// End the scheduled backups, remove all recipients, and expect no backups
