@@ -226,7 +226,7 @@ pub fn run(arguments: Arguments, system: Arc<dyn SystemUnderTest>) -> ExitCode {
             } else {
                 Plan::of_seed_as(seed, overrides)
             };
-            run_seed(planned.with_injected(mutant), plan.as_deref(), &keep, &options, system)
+            run_seed(planned.with_injected(mutant), plan.as_deref(), &keep, &options, |plan| run_plan(plan, &options, system))
         }
         Action::Replay { plan, bug_override, options } => replay(&plan, &bug_override, &options, system),
         Action::Sweep(arguments) => child_runtime()?.block_on(sweep::run(&arguments)),
@@ -248,19 +248,21 @@ pub fn run(arguments: Arguments, system: Arc<dyn SystemUnderTest>) -> ExitCode {
     }
 }
 
+/// Runs a plan with `simulate`, and saves it if it fails. `simulate` is a parameter so that no unit test refers to the fleet:
+/// the program of the unit tests would have to compile all of it again.
 fn run_seed(
     plan: Plan,
     plan_file: Option<&Path>,
     directory: &Path,
     options: &RunOptions,
-    system: Arc<dyn SystemUnderTest>,
+    simulate: impl FnOnce(Plan) -> Result<(Report, Result<(), CommandError>), CommandError>,
 ) -> Result<bool, CommandError> {
     enter_program_for(&plan)?;
     if let Some(path) = plan_file {
         fs::write(path, plan.to_json()).map_err(CommandError::writing("the plan", path))?;
     }
     let failed_plans = if options.json { None } else { Some(failed_plans(directory)?) };
-    let (report, traced) = run_plan(plan.clone(), options, system)?;
+    let (report, traced) = simulate(plan.clone())?;
     if report.failure.is_some()
         && let Some(failed_plans) = failed_plans
     {
@@ -440,18 +442,16 @@ fn parse_seeds(text: &str) -> Result<Range<u64>, String> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::production::Production;
 
     #[test]
     fn failed_run_saves_its_plan() {
         let directory = tempfile::tempdir().unwrap();
         let file = directory.path().join("seed-7.json");
-        let mut plan = Plan::of_seed(7).without_items();
-        // The arrival time of any packet overflows.
-        plan.topology.distances.jitter_ms = u64::MAX;
+        let plan = Plan::of_seed(7).without_items();
         let run = || {
             let options = RunOptions { trace: None, json: false };
-            run_seed(plan.clone(), None, directory.path(), &options, Arc::new(Production::new()))
+            let report = Report::of_failure(7, InvariantViolation::new("no-panic", "a task panicked"));
+            run_seed(plan.clone(), None, directory.path(), &options, |_| Ok((report, Ok(()))))
         };
         assert!(matches!(run(), Ok(false)));
         assert_eq!(read_plan(&file).unwrap(), plan);
