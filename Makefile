@@ -54,8 +54,9 @@ SWEEP ?= --budget 200 --at-least 50
 SIMULATE = $${CARGO_TARGET_DIR:-target}/simulation/bursar-simulate
 SIMULATOR_TESTS = $(patsubst simulations/tests/%.rs,--test %,$(wildcard simulations/tests/*.rs)) --test composition
 
-# All in one command: the selected packages decide the features, and other features would mean a second build.
-TEST_SIMULATOR = cargo test --profile simulation --locked -p bursar-simulations -p bursar-net -p bursar-raft --lib $(SIMULATOR_TESTS)
+# All in one command: the selected packages decide the features, and other features would mean a second build. The unit
+# tests of bursar-raft include those of its feature `simulation`.
+TEST_SIMULATOR = cargo test --profile simulation --locked -p bursar-simulations -p bursar-raft --lib $(SIMULATOR_TESTS)
 
 simulator: setup ## Build the simulator and its tests
 	nice $(TEST_SIMULATOR) --no-run
