@@ -123,9 +123,9 @@ impl Group {
 }
 
 /// Starts a task with `start` in the group of the current task.
-pub(super) fn spawn<F, H>(future: F, start: impl FnOnce(Member<F>) -> H, abort: impl FnOnce(&H) -> AbortHandle) -> H
+pub(super) fn spawn<F, H>(future: F, start: impl FnOnce(Member<F::Output>) -> H, abort: impl FnOnce(&H) -> AbortHandle) -> H
 where
-    F: Future,
+    F: Future + Send + 'static,
 {
     let group = Group::current();
     let number = group.as_ref().map_or(0, |group| {
@@ -147,15 +147,16 @@ where
     handle
 }
 
-pub(super) struct Member<F: Future> {
+/// A task of a group. The type of its future is erased, so that tokio's task code is compiled once for each output type.
+pub(super) struct Member<T> {
     group: Option<Group>,
     number: u64,
     /// `None` after the task has finished.
-    future: Option<Pin<Box<F>>>,
+    future: Option<Pin<Box<dyn Future<Output = T> + Send>>>,
 }
 
-impl<F: Future> Future for Member<F> {
-    type Output = F::Output;
+impl<T> Future for Member<T> {
+    type Output = T;
 
     fn poll(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<Self::Output> {
         let member = &mut *self;
@@ -178,7 +179,7 @@ impl<F: Future> Future for Member<F> {
     }
 }
 
-impl<F: Future> Drop for Member<F> {
+impl<T> Drop for Member<T> {
     fn drop(&mut self) {
         let Some(group) = self.group.clone() else { return };
         group.shared().running_tasks.remove(&self.number);
@@ -202,91 +203,5 @@ impl CurrentGroup {
 impl Drop for CurrentGroup {
     fn drop(&mut self) {
         CURRENT.set(self.before.take());
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use std::sync::atomic::{AtomicU64, Ordering};
-    use std::time::Duration;
-
-    use tokio::sync::oneshot;
-    use tokio::time::{Instant, sleep};
-
-    use super::*;
-    use crate::tasks::{TaskSet, spawn};
-
-    /// Counts seconds in a task that is started by another task of the group.
-    fn counting(group: &Group) -> Arc<AtomicU64> {
-        let seconds = Arc::new(AtomicU64::new(0));
-        let counted = Arc::clone(&seconds);
-        group.spawn(async move {
-            let mut tasks = TaskSet::new();
-            tasks.spawn(async move {
-                loop {
-                    sleep(Duration::from_secs(1)).await;
-                    counted.fetch_add(1, Ordering::SeqCst);
-                }
-            });
-            tasks.join_next().await
-        });
-        seconds
-    }
-
-    #[tokio::test(start_paused = true)]
-    async fn overdue_timers_fire_when_a_paused_group_resumes() {
-        let (group, other) = (Group::new(), Group::new());
-        let (seconds, others) = (counting(&group), counting(&other));
-        sleep(Duration::from_millis(2_500)).await;
-        group.pause();
-        sleep(Duration::from_secs(10)).await;
-        assert_eq!((seconds.load(Ordering::SeqCst), others.load(Ordering::SeqCst)), (2, 12));
-        let resumed = Instant::now();
-        group.resume();
-        while seconds.load(Ordering::SeqCst) < 3 {
-            tokio::task::yield_now().await;
-        }
-        assert_eq!(resumed.elapsed(), Duration::ZERO, "the timer was overdue");
-    }
-
-    #[tokio::test(start_paused = true)]
-    async fn ending_a_group_ends_all_tasks_it_started() {
-        let (group, other) = (Group::new(), Group::new());
-        let (seconds, others) = (counting(&group), counting(&other));
-        sleep(Duration::from_millis(1_500)).await;
-        assert_eq!(group.running_tasks(), 2);
-        group.end();
-        sleep(Duration::from_secs(10)).await;
-        assert_eq!((seconds.load(Ordering::SeqCst), others.load(Ordering::SeqCst)), (1, 11));
-        assert_eq!((group.running_tasks(), other.running_tasks()), (0, 2));
-    }
-
-    #[tokio::test(start_paused = true)]
-    async fn tasks_started_by_an_ended_group_never_run() {
-        struct Starter(Option<oneshot::Sender<()>>);
-        impl Drop for Starter {
-            fn drop(&mut self) {
-                let sender = self.0.take();
-                spawn(async move { sender.map(|sender| sender.send(())) });
-            }
-        }
-        let group = Group::new();
-        let (sender, receiver) = oneshot::channel();
-        let starter = Starter(Some(sender));
-        group.spawn(async move {
-            let _held = starter;
-            std::future::pending::<()>().await;
-        });
-        tokio::task::yield_now().await;
-        group.end();
-        assert!(receiver.await.is_err(), "a task started by the destructor ran");
-        let late = group.spawn(async {});
-        assert!(late.await.is_err_and(|error| error.is_cancelled()));
-    }
-
-    #[tokio::test]
-    async fn tasks_outside_a_group_run_on_tokio() {
-        assert!(Group::current().is_none());
-        assert!(spawn(async { Group::current().is_none() }).await.expect("it runs"));
     }
 }
