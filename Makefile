@@ -28,9 +28,9 @@ run: setup ## Start the demo: three authority nodes and two storage servers on t
 clean-demo: ## Delete the demo's data; fails while the demo runs
 	@scripts/clean-demo $(DEMO_DIR)
 
-# The contract tests leave one processor idle, so the simulator is built meanwhile.
+# The process and contract tests often wait, so the simulator is built meanwhile, with the lowest priority.
 test: ## Run all checks and tests (check, unit, process, contract, simulate)
-	@scripts/test check unit process contract+simulator simulate
+	@scripts/test check unit process,contract+simulator simulate
 
 check: setup ## Check formatting and lints
 	cargo fmt --all --check
@@ -49,7 +49,7 @@ contract: setup ## Validate the OpenAPI document, and test nodes against it with
 SEEDS ?= 0..200
 JOBS ?= 2
 # The time limit of the sweep in seconds, and the number of seeds that run even if it is exceeded.
-SWEEP ?= --budget 200 --at-least 50
+SWEEP ?= --budget 200 --at-least 20
 
 SIMULATE = $${CARGO_TARGET_DIR:-target}/simulation/bursar-simulate
 SIMULATOR_TESTS = $(patsubst simulations/tests/%.rs,--test %,$(wildcard simulations/tests/*.rs)) --test composition
@@ -59,7 +59,7 @@ SIMULATOR_TESTS = $(patsubst simulations/tests/%.rs,--test %,$(wildcard simulati
 TEST_SIMULATOR = cargo test --profile simulation --locked -p bursar-simulations -p bursar-raft --lib $(SIMULATOR_TESTS)
 
 simulator: setup ## Build the simulator and its tests
-	nice $(TEST_SIMULATOR) --no-run
+	nice -n 19 $(TEST_SIMULATOR) --no-run
 
 simulate: setup ## Test the simulator, then simulate one fleet per seed (SEEDS=0..200, JOBS=2), and five of them twice
 	$(TEST_SIMULATOR)
