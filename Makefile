@@ -64,7 +64,7 @@ simulator: setup ## Build the simulator and its tests
 simulate: setup ## Test the simulator, then simulate one fleet per seed (SEEDS=0..200, JOBS=2), and five of them twice
 	$(TEST_SIMULATOR)
 	$(SIMULATE) sweep --seeds $(SEEDS) --jobs $(JOBS) --all $(SWEEP)
-	$(SIMULATE) meta --seeds 0..5 --jobs $(JOBS)
+	$(SIMULATE) check-determinism --seeds 0..5 --jobs $(JOBS)
 
 released: setup ## Build the first release, and upgrade a running fleet of it to this version
 	scripts/test-released

@@ -100,7 +100,7 @@ impl Node {
         StopReason::check_level(recovered.state.level(), config.supported).map_err(StartError::Outdated)?;
         let core_config = Arc::new(config.openraft(dialer.me.cluster.to_string(), dialer.frame_bytes_max)?);
         let vote = log.vote().unwrap_or_default();
-        bursar_net::point!("vote.found", vote.term, vote.leader, u64::from(vote.committed));
+        bursar_net::point!("vote.loaded", vote.term, vote.leader, u64::from(vote.committed));
         startup_repair::checkpoint_if_log_is_behind(&log, &ledger, &recovered, &blocking).await?;
         let state_machine = StateMachine::new(ledger.clone(), recovered, config.supported, Arc::clone(&blocking), stop.clone());
         let (published, meter) = (state_machine.published(), state_machine.meter());

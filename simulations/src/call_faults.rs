@@ -13,7 +13,7 @@ use crate::random::RandomStream;
 /// A kind of fault for calls.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case", deny_unknown_fields)]
-pub enum CallTrouble {
+pub enum CallFaultEffect {
     /// The request is lost.
     Lost,
     /// The request is processed, but the response is lost.
@@ -40,7 +40,7 @@ struct State {
     rng: RandomStream,
     next: u64,
     /// The active faults, each with its probability in parts per million.
-    active: BTreeMap<u64, (CallTrouble, u32)>,
+    active: BTreeMap<u64, (CallFaultEffect, u32)>,
 }
 
 /// Identifies an active fault.
@@ -52,12 +52,12 @@ impl CallFaults {
         Self { state: Arc::new(Mutex::new(State { rng, next: 0, active: BTreeMap::new() })) }
     }
 
-    /// Applies `trouble` to calls with the given probability in parts per million, until [`end`](Self::end).
-    pub fn inject(&self, trouble: CallTrouble, probability: u32) -> CallFaultId {
+    /// Applies `effect` to calls with the given probability in parts per million, until [`end`](Self::end).
+    pub fn inject(&self, effect: CallFaultEffect, probability: u32) -> CallFaultId {
         let mut state = self.state();
         let number = state.next;
         state.next += 1;
-        state.active.insert(number, (trouble, probability));
+        state.active.insert(number, (effect, probability));
         CallFaultId(number)
     }
 
@@ -72,9 +72,9 @@ impl CallFaults {
     /// Draws the outcome of the next call.
     pub fn next_outcome(&self) -> CallOutcome {
         let State { rng, active, .. } = &mut *self.state();
-        for (trouble, probability) in active.values() {
+        for (effect, probability) in active.values() {
             if rng.happens(*probability) {
-                return trouble.outcome(rng);
+                return effect.outcome(rng);
             }
         }
         CallOutcome::Carried
@@ -86,7 +86,7 @@ impl CallFaults {
     }
 }
 
-impl CallTrouble {
+impl CallFaultEffect {
     fn outcome(self, rng: &mut RandomStream) -> CallOutcome {
         let mut drawn = |within_ms| Duration::from_millis(rng.within(0..=within_ms));
         match self {
@@ -114,14 +114,14 @@ mod tests {
         let call_faults = CallFaults::new(RandomStreams::of_seed(7).stream("calls"));
         assert_eq!(call_faults.next_outcome(), CallOutcome::Carried);
         let (some, all) =
-            (call_faults.inject(CallTrouble::Lost, CERTAIN / 4), call_faults.inject(CallTrouble::Unanswered, CERTAIN));
+            (call_faults.inject(CallFaultEffect::Lost, CERTAIN / 4), call_faults.inject(CallFaultEffect::Unanswered, CERTAIN));
         let lost = (0..1_000).filter(|_| call_faults.next_outcome() == CallOutcome::Lost).count();
         assert!((200..300).contains(&lost), "{lost} of 1,000");
         call_faults.end(some);
         assert_eq!(call_faults.next_outcome(), CallOutcome::Unanswered);
         call_faults.end(all);
         assert_eq!(call_faults.next_outcome(), CallOutcome::Carried);
-        let _ = call_faults.inject(CallTrouble::Late { within_ms: 10 }, CERTAIN);
+        let _ = call_faults.inject(CallFaultEffect::Late { within_ms: 10 }, CERTAIN);
         assert!(matches!(call_faults.next_outcome(), CallOutcome::Late { by } if by <= Duration::from_millis(10)));
         call_faults.end_all();
         assert_eq!(call_faults.next_outcome(), CallOutcome::Carried);

@@ -35,8 +35,8 @@ use trace_file::TraceFile;
 
 /// The default directory for plans that failed.
 const FAILED_PLANS_DIR: &str = "simulation-failures";
-/// The time limit for each run of `meta`, in real seconds.
-const META_LIMIT_SECONDS: u64 = 900;
+/// The time limit for each run of `check-determinism`, in real seconds.
+const DETERMINISM_LIMIT_SECONDS: u64 = 900;
 const EXIT_CODES: &str = "\
 Exit codes:
   0  success
@@ -75,8 +75,8 @@ enum Action {
         #[arg(long, value_name = "DIR", default_value = FAILED_PLANS_DIR)]
         keep: PathBuf,
         /// Bug to inject, which the run should find
-        #[arg(long, value_name = "NAME", value_parser = parse_injected_bug)]
-        mutant: Option<InjectedBug>,
+        #[arg(long, alias = "mutant", value_name = "NAME", value_parser = parse_injected_bug)]
+        bug: Option<InjectedBug>,
         #[command(flatten)]
         options: RunOptions,
     },
@@ -99,9 +99,11 @@ enum Action {
         trace: PathBuf,
     },
     /// Inject one bug after the other, and run seeds until each is found
-    Mutants(bug_search::Arguments),
+    #[command(alias = "mutants")]
+    InjectBugs(bug_search::Arguments),
     /// Run each seed twice, in two processes, and compare all events
-    Meta(Seeds),
+    #[command(alias = "meta")]
+    CheckDeterminism(Seeds),
 }
 
 /// The seeds to run, each in its own process.
@@ -136,28 +138,28 @@ struct RunOptions {
 #[derive(Debug, clap::Args)]
 struct BugOverride {
     /// Bug to inject instead of the one in the plan
-    #[arg(long, value_name = "NAME", value_parser = parse_injected_bug)]
-    mutant: Option<InjectedBug>,
+    #[arg(long, alias = "mutant", value_name = "NAME", value_parser = parse_injected_bug)]
+    bug: Option<InjectedBug>,
     /// Inject no bug, even if the plan has one
-    #[arg(long, conflicts_with = "mutant")]
-    sound: bool,
+    #[arg(long, alias = "sound", conflicts_with = "bug")]
+    no_bug: bool,
 }
 
 impl BugOverride {
     fn apply_to(&self, plan: Plan) -> Plan {
         match self {
-            Self { sound: true, .. } => plan.with_injected(None),
-            Self { mutant: Some(mutant), .. } => plan.with_injected(Some(*mutant)),
-            Self { mutant: None, .. } => plan,
+            Self { no_bug: true, .. } => plan.with_injected(None),
+            Self { bug: Some(bug), .. } => plan.with_injected(Some(*bug)),
+            Self { bug: None, .. } => plan,
         }
     }
 
     /// The same options, for the command that replays the plan.
     fn replay_options(&self) -> String {
         match self {
-            Self { sound: true, .. } => " --sound".to_owned(),
-            Self { mutant: Some(mutant), .. } => format!(" --mutant {}", mutant.name),
-            Self { mutant: None, .. } => String::new(),
+            Self { no_bug: true, .. } => " --no-bug".to_owned(),
+            Self { bug: Some(bug), .. } => format!(" --bug {}", bug.name),
+            Self { bug: None, .. } => String::new(),
         }
     }
 }
@@ -190,7 +192,7 @@ enum CommandError {
     BuildFailed,
     #[error("seed {seed}: {failure}. Only successful runs can be compared. Run bursar-simulate run --seed {seed} for details")]
     RunFailed { seed: u64, failure: InvariantViolation },
-    #[error("seed {seed} timed out after {META_LIMIT_SECONDS} s of real time")]
+    #[error("seed {seed} timed out after {DETERMINISM_LIMIT_SECONDS} s of real time")]
     TimedOut { seed: u64 },
     #[error("seed {seed}: two runs differ. Compare the traces of bursar-simulate run --seed {seed} --trace FILE")]
     RunsDiffer { seed: u64 },
@@ -218,7 +220,7 @@ impl CommandError {
 /// Runs a command.
 pub fn run(arguments: Arguments, system: Arc<dyn SystemUnderTest>) -> ExitCode {
     let done = shim::fix_addresses().map_err(CommandError::AddressRandomization).and_then(|()| match arguments.command {
-        Action::Run { seed, overrides, emergencies, notifications, plan, keep, mutant, options } => {
+        Action::Run { seed, overrides, emergencies, notifications, plan, keep, bug, options } => {
             let planned = if emergencies {
                 Plan::of_seed_with_emergencies(seed, overrides.tls)
             } else if notifications {
@@ -226,14 +228,14 @@ pub fn run(arguments: Arguments, system: Arc<dyn SystemUnderTest>) -> ExitCode {
             } else {
                 Plan::of_seed_as(seed, overrides)
             };
-            run_seed(planned.with_injected(mutant), plan.as_deref(), &keep, &options, |plan| run_plan(plan, &options, system))
+            run_seed(planned.with_injected(bug), plan.as_deref(), &keep, &options, |plan| run_plan(plan, &options, system))
         }
         Action::Replay { plan, bug_override, options } => replay(&plan, &bug_override, &options, system),
         Action::Sweep(arguments) => child_runtime()?.block_on(sweep::run(&arguments)),
         Action::Shrink(arguments) => shrinking::run(&arguments, &child_runtime()?).map(|()| true),
         Action::Timeline { trace } => timeline(&trace).map(|()| true),
-        Action::Mutants(arguments) => child_runtime()?.block_on(bug_search::run(&arguments)),
-        Action::Meta(seeds) => child_runtime()?.block_on(meta(&seeds)).map(|()| true),
+        Action::InjectBugs(arguments) => child_runtime()?.block_on(bug_search::run(&arguments)),
+        Action::CheckDeterminism(seeds) => child_runtime()?.block_on(check_determinism(&seeds)).map(|()| true),
     });
     match done {
         Ok(true) => ExitCode::SUCCESS,
@@ -279,8 +281,8 @@ fn replay(
 ) -> Result<bool, CommandError> {
     let plan = bug_override.apply_to(read_plan(path)?);
     enter_program_for(&plan)?;
-    if let (false, None, Some(injected)) = (options.json, bug_override.mutant, &plan.mutant) {
-        warn(format_args!("the plan injects the bug {injected}. Use --sound to replay without it\n"));
+    if let (false, None, Some(injected)) = (options.json, bug_override.bug, &plan.injected_bug) {
+        warn(format_args!("the plan injects the bug {injected}. Use --no-bug to replay without it\n"));
     }
     let (report, traced) = run_plan(plan.clone(), options, system)?;
     if report.failure.is_some() && !options.json {
@@ -292,7 +294,7 @@ fn replay(
 
 /// Continues in the program with the injected bugs if the plan has one and this program does not.
 fn enter_program_for(plan: &Plan) -> Result<(), CommandError> {
-    if plan.mutant.is_some() { patched_program::enter() } else { Ok(()) }
+    if plan.injected_bug.is_some() { patched_program::enter() } else { Ok(()) }
 }
 
 /// Runs a plan in this process. Also returns whether the requested trace was written.
@@ -301,8 +303,8 @@ fn run_plan(
     options: &RunOptions,
     system: Arc<dyn SystemUnderTest>,
 ) -> Result<(Report, Result<(), CommandError>), CommandError> {
-    if let (Some(mutant), Some(inject)) = (plan.injected(), INJECT) {
-        inject(mutant.name);
+    if let (Some(bug), Some(inject)) = (plan.injected(), INJECT) {
+        inject(bug.name);
     }
     let (file, lines) = options.trace.as_deref().map(TraceFile::create).transpose()?.unzip();
     trace_panics();
@@ -381,8 +383,8 @@ fn print_result(
     }
 }
 
-async fn meta(chosen: &Seeds) -> Result<(), CommandError> {
-    let child_runner = ChildRunner::new(META_LIMIT_SECONDS)?;
+async fn check_determinism(chosen: &Seeds) -> Result<(), CommandError> {
+    let child_runner = ChildRunner::new(DETERMINISM_LIMIT_SECONDS)?;
     let runs = stream::iter(chosen.seeds.clone().flat_map(|seed| [seed, seed])).map(|seed| child_runner.run_seed(seed, None));
     let mut pairs = pin!(runs.buffered(chosen.parallel_runs()).try_chunks(2));
     while let Some(pair) = pairs.next().await {
@@ -459,6 +461,20 @@ mod tests {
         fs::remove_file(&file).unwrap();
         fs::create_dir(&file).unwrap();
         assert!(matches!(run(), Ok(false)));
+    }
+
+    #[test]
+    fn former_commands_and_options_are_accepted() {
+        let parse = |line: &str| format!("{:?}", Arguments::try_parse_from(line.split(' ')).unwrap());
+        for (former, current) in [
+            ("simulate mutants --seeds 0..1", "simulate inject-bugs --seeds 0..1"),
+            ("simulate meta --seeds 0..1", "simulate check-determinism --seeds 0..1"),
+            ("simulate run --seed 1 --mutant vote-not-kept", "simulate run --seed 1 --bug vote-not-persisted"),
+            ("simulate replay plan.json --mutant votes-twice", "simulate replay plan.json --bug votes-twice"),
+            ("simulate replay plan.json --sound", "simulate replay plan.json --no-bug"),
+        ] {
+            assert_eq!(parse(former), parse(current));
+        }
     }
 
     #[test]

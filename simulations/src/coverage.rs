@@ -12,7 +12,7 @@ use std::fmt;
 use bursar_domain::{Event, Rejection, alert};
 use serde::{Deserialize, Serialize};
 
-use crate::call_faults::CallTrouble;
+use crate::call_faults::CallFaultEffect;
 use crate::disk::DiskOperation;
 use crate::plan::{Action, FaultKind, Loss, ProgramFailure};
 use crate::points::POINTS;
@@ -38,7 +38,7 @@ const STAGES: [(&str, &str); 8] = [
     ("membership_changes", "changing the membership"),
     ("checkpoint_written", "wrote a checkpoint"),
     ("snapshot_installed", "installed a snapshot"),
-    ("snapshot_broken_off", "snapshot transfer interrupted"),
+    ("snapshot_interrupted", "snapshot transfer interrupted"),
     ("unfinished_install_removed", "deleting records of an unfinished install"),
     ("unused_checkpoint_removed", "deleting an unused checkpoint"),
 ];
@@ -91,7 +91,7 @@ impl Coverage {
             }
             "host" => {
                 if let (_machine, _process, "ends", "at", point) = (word(), word(), word(), word(), word()) {
-                    self.count(format!("struck.{point}"));
+                    self.count(format!("crash_at.{point}"));
                 }
             }
             "point" => {
@@ -186,19 +186,19 @@ fn all_items() -> BTreeSet<String> {
     let named =
         |kind: &'static str, names: &[&'static str]| names.iter().map(|name| format!("{kind}.{name}")).collect::<Vec<_>>();
     let operations = variants::of::<Action>()
-        .iter()
+        .into_iter()
         .flat_map(|action| OperationOutcome::SENT.map(|ended| format!("operation.{action}.{ended}")));
     [
-        named("fault", variants::of::<FaultKind>()),
-        named("loss", variants::of::<Loss>()),
-        named("disk_operation", variants::of::<DiskOperation>()),
-        named("program_failure", variants::of::<ProgramFailure>()),
-        named("call", variants::of::<CallTrouble>()),
+        named("fault", &variants::of::<FaultKind>()),
+        named("loss", &variants::of::<Loss>()),
+        named("disk_operation", &variants::of::<DiskOperation>()),
+        named("program_failure", &variants::of::<ProgramFailure>()),
+        named("call", &variants::of::<CallFaultEffect>()),
         named("event", &Event::kinds().collect::<Vec<_>>()),
-        named("alert", variants::of::<alert::Kind>()),
+        named("alert", &variants::of::<alert::Kind>()),
         named("problem", Rejection::CODES),
         named("point", &POINTS),
-        named("struck", &POINTS),
+        named("crash_at", &POINTS),
         named("stage", &STAGES.map(|(stage, _)| stage)),
         operations.collect(),
     ]
@@ -244,8 +244,8 @@ mod tests {
             ("fault", "FailingDisk { host: \"a3\", path: \"/\", operation: Sync } for 3685 ms"),
             ("fault", "IsolateLeader for 9986 ms"),
             ("fault", "IsolateLeader for 12 ms"),
-            ("fault", "LostCopy { process: \"authority-1\", loss: AllButKeys } for 7 ms"),
-            ("fault", "LostCopy { process: \"authority-1\", loss: Bit { place: 1, bit: 2 } } for 7 ms"),
+            ("fault", "NodeDataLoss { process: \"authority-1\", loss: AllButKeys } for 7 ms"),
+            ("fault", "NodeDataLoss { process: \"authority-1\", loss: Bit { place: 1, bit: 2 } } for 7 ms"),
             ("missed", "Kill { process: \"authority-1\" } for 7 ms"),
             ("fault", "all faults ended"),
             ("call", "a1 authority-1 Lost"),
@@ -270,11 +270,12 @@ mod tests {
                 ("alert.server_offline", 1),
                 ("call.late", 1),
                 ("call.lost", 1),
+                ("crash_at.log.synced", 1),
                 ("disk_operation.sync", 1),
                 ("event.server.went_offline", 1),
                 ("fault.failing_disk", 1),
                 ("fault.isolate_leader", 2),
-                ("fault.lost_copy", 2),
+                ("fault.node_data_loss", 2),
                 ("loss.all_but_keys", 1),
                 ("loss.bit", 1),
                 ("operation.change.refused", 1),
@@ -284,7 +285,6 @@ mod tests {
                 ("problem.not_found", 1),
                 ("search.unknown", 1),
                 ("stage.checkpoint_written", 1),
-                ("struck.log.synced", 1),
             ]
         );
         assert_eq!(coverage.undecided_searches(), 1);

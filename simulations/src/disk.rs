@@ -209,7 +209,7 @@ impl Disks {
         machine.volume(file.volume).flip_bit(file.inode, bit)
     }
 
-    /// Deletes a directory of the system disk for good, regardless of disk faults: an operator erased it, or its disk was
+    /// Deletes a directory of the system disk permanently, regardless of disk faults: an operator erased it, or its disk was
     /// lost. No program may have any of it open.
     pub fn erase(&self, directory: &Path) {
         self.erase_stores(directory);

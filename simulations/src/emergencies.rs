@@ -43,7 +43,7 @@ impl Emergencies {
     async fn set_up(&self, simulation: &Simulation) -> Result<(), InvariantViolation> {
         let license_key = Arc::new(MasterLicenseKey::parse("BURSAR-SIMULATED-FLEET").expect("it is long enough"));
         let fleet = self.fleet.get_or_init(|| Fleet::install(simulation, &license_key));
-        let credentials = fleet.set_up(&simulation.plan).await.map_err(|error| InvariantViolation::new("set-up", error))?;
+        let credentials = fleet.set_up(&simulation.plan).await.map_err(|error| InvariantViolation::new("setup", error))?;
         let operator = Operator::set_up(fleet, fleet.client("operator", &credentials, 0)).await?;
         self.operator.get_or_init(|| operator);
         Ok(())

@@ -52,7 +52,7 @@ const API_PORT: u16 = 4285;
 const TRANSFER_PORT: u16 = 4286;
 const CONTROL_PORT: u16 = 4288;
 const PORT_STEP: u16 = 10;
-/// The timeout for each step of the set-up, during which no faults occur.
+/// The timeout for each step of the setup, during which no faults occur.
 const STEP_TIMEOUT: Duration = Duration::from_secs(120);
 /// The polling interval.
 const POLL_INTERVAL: Duration = Duration::from_millis(200);
@@ -61,7 +61,7 @@ const CERTIFICATE_BYTES_MAX: usize = 1 << 16;
 /// The code of the error for a new machine whose version differs from that of the authority.
 const VERSION_DIFFERS: &str = "version_differs";
 
-/// Why the set-up of the fleet failed, although no fault was injected.
+/// Why the setup of the fleet failed, although no fault was injected.
 #[derive(Debug, thiserror::Error)]
 pub enum SetUpError {
     #[error("error while {0}: {1}")]

@@ -16,36 +16,36 @@ pub struct InjectedBug {
 /// All bugs of the patch.
 pub const INJECTED_BUGS: &[InjectedBug] = &[
     bug("no-sync-before-acknowledgement", "acknowledged entries are durable"),
-    bug("vote-not-kept", "a node remembers its vote"),
+    bug("vote-not-persisted", "a node remembers its vote"),
     bug("votes-twice", "a node grants one vote per term"),
     bug("log-before-vote", "a vote is durable before later log entries"),
-    bug("applied-apart-from-records", "records and the applied position are written atomically"),
+    bug("non-atomic-apply", "records and the applied position are written atomically"),
     bug("purge-before-sync", "entries are purged from the log only once the journal is durable"),
-    bug("snapshot-with-hole", "a snapshot contains every record"),
-    bug("requests-forgotten", "a request is executed once"),
+    bug("snapshot-with-gap", "a snapshot contains every record"),
+    bug("duplicate-request-executed", "a request is executed once"),
     bug("wall-clock-in-decide", "decisions do not depend on the clocks of the nodes"),
     bug("map-order-in-event", "decisions are identical on all nodes"),
     bug("unconfirmed-reads", "only the current leader answers reads"),
-    bug("ungated-reads", "a read includes all earlier commits"),
+    bug("read-before-apply", "a read includes all earlier commits"),
     bug("stream-skips-at-floor", "an event stream has no gaps"),
-    bug("half-a-decision", "a node publishes whole decisions only"),
-    bug("commit-amid-batch", "a storage server saves only positions that it has reached"),
-    bug("detector-without-grace", "a new leader reports no server as offline before the detection window has passed"),
-    bug("detector-blind-to-gaps", "a leader that was paused does not report servers as offline because of the pause"),
-    bug("laggard-promoted", "a node becomes a voter only after it has caught up"),
+    bug("partial-decision-published", "a node publishes whole decisions only"),
+    bug("position-ahead-of-projection", "a storage server saves only positions that it has reached"),
+    bug("no-grace-period-after-election", "a new leader reports no server as offline before the detection window has passed"),
+    bug("leader-pause-ignored", "a leader that was paused does not report servers as offline because of the pause"),
+    bug("lagging-node-promoted", "a node becomes a voter only after it has caught up"),
     bug("wiped-node-accepted", "a node that has lost its data is rejected"),
-    bug("leader-restored", "a restarted node leads only after an election"),
+    bug("leader-without-election", "a restarted node leads only after an election"),
     bug("reused-key-accepted", "an idempotency key identifies one request"),
-    bug("stale-reading-accepted", "If-Match rejects a change of an object that has changed meanwhile"),
-    bug("lost-permission-accepted", "a command is applied only if its actor still has the permission"),
+    bug("stale-etag-accepted", "If-Match rejects a change of an object that has changed meanwhile"),
+    bug("revoked-permission-accepted", "a command is applied only if its actor still has the permission"),
     bug("removed-store-point-kept", "a storage server follows the removal of its store points"),
     bug("removed-peer-kept", "a storage server follows the removal of its peers"),
-    bug("removed-server-goes-on", "a removed storage server stops"),
-    bug("acknowledged-one-by-one", "a rejected request changes nothing"),
-    bug("vanished-directory-made-again", "the directory of a store point is created once"),
-    bug("abandoned-slot-kept", "the slot of a proposal is released once its outcome is known"),
+    bug("removed-server-keeps-running", "a removed storage server stops"),
+    bug("partial-acknowledgement", "a rejected request changes nothing"),
+    bug("missing-directory-recreated", "the directory of a store point is created once"),
+    bug("abandoned-slot-leaked", "the slot of a proposal is released once its outcome is known"),
     bug("position-before-projection", "a storage server saves its projection and its position atomically"),
-    bug("second-node-ordered", "one authority node at a time switches to another version"),
+    bug("two-nodes-upgraded-at-once", "one authority node at a time switches to another version"),
     bug("servers-before-authority", "storage servers are upgraded after the authority nodes"),
     bug("waiting-period-ignored", "an upgrade starts only after the waiting period of the last one"),
 ];
@@ -55,8 +55,9 @@ const fn bug(name: &'static str, breaks: &'static str) -> InjectedBug {
 }
 
 impl InjectedBug {
-    /// Finds a bug by its name.
+    /// Finds a bug by its name, or by a former one.
     pub fn named(name: &str) -> Option<Self> {
+        let name = crate::former_names::current_bug_name(name);
         INJECTED_BUGS.iter().copied().find(|bug| bug.name == name)
     }
 }

@@ -1,6 +1,6 @@
 //! Decides which observations the injected faults explain, so that they are not failures of the fleet.
 
-use crate::call_faults::CallTrouble;
+use crate::call_faults::CallFaultEffect;
 use crate::fault_log::FaultLog;
 use crate::invariants::FaultContext;
 use crate::plan::{FaultKind, Plan, Role};
@@ -55,11 +55,11 @@ impl<'w> InjectedFaults<'w> {
 
     /// Reports whether such calls can keep heartbeats from the leader for a whole detection window. Repeated calls arrive in
     /// time.
-    fn can_silence(&self, trouble: CallTrouble) -> bool {
-        match trouble {
-            CallTrouble::Lost | CallTrouble::Unanswered => true,
-            CallTrouble::Repeated { .. } => false,
-            CallTrouble::Late { within_ms } => CALLS_OF_A_HEARTBEAT * within_ms > self.plan.knobs.detection_window_ms,
+    fn can_silence(&self, effect: CallFaultEffect) -> bool {
+        match effect {
+            CallFaultEffect::Lost | CallFaultEffect::Unanswered => true,
+            CallFaultEffect::Repeated { .. } => false,
+            CallFaultEffect::Late { within_ms } => CALLS_OF_A_HEARTBEAT * within_ms > self.plan.knobs.detection_window_ms,
         }
     }
 }
@@ -69,7 +69,7 @@ impl FaultContext for InjectedFaults<'_> {
         let host = self.host_of(process);
         self.fault_log.occurred(within_ms, |kind| match kind {
             // The leader, for instance, is separated from all servers except perhaps one.
-            FaultKind::PowerLossEverywhere | FaultKind::LeaderReachesOne { .. } => true,
+            FaultKind::PowerLossEverywhere | FaultKind::PartiallyIsolateLeader { .. } => true,
             FaultKind::Kill { process: killed }
             | FaultKind::KillAtWrite { process: killed, .. }
             | FaultKind::Pause { process: killed }
@@ -86,13 +86,13 @@ impl FaultContext for InjectedFaults<'_> {
             FaultKind::Reset { one, other } => {
                 (one == host || other == host) && self.is_on_path(host, one) && self.is_on_path(host, other)
             }
-            FaultKind::TroubledCalls { host: affected_host, trouble, .. } => {
-                self.is_on_path(host, affected_host) && self.can_silence(*trouble)
+            FaultKind::FaultyCalls { host: affected_host, effect, .. } => {
+                self.is_on_path(host, affected_host) && self.can_silence(*effect)
             }
             // These do not affect servers: other nodes remain, or there was no leader yet.
-            FaultKind::LostCopy { .. } | FaultKind::RetiredNode { .. } | FaultKind::LateNode { .. } => false,
+            FaultKind::NodeDataLoss { .. } | FaultKind::RetiredNode { .. } | FaultKind::LateNode { .. } => false,
             FaultKind::ClockJump { .. } | FaultKind::ClockDrift { .. } => false,
-            FaultKind::TroubledChannel { .. } => false,
+            FaultKind::FaultyChannel { .. } => false,
             // A new leader waits for a whole detection window.
             FaultKind::KillLeader => false,
             // A single voter stays leader while it is isolated. Otherwise a reachable node takes over.
@@ -118,7 +118,9 @@ impl FaultContext for InjectedFaults<'_> {
             FaultKind::FullDisk { host: affected, path }
             | FaultKind::ReadOnlyDisk { host: affected, path }
             | FaultKind::FailingDisk { host: affected, path, .. } => affected == host && path == SYSTEM_DISK,
-            FaultKind::LostCopy { process: affected, .. } | FaultKind::RetiredNode { process: affected } => affected == process,
+            FaultKind::NodeDataLoss { process: affected, .. } | FaultKind::RetiredNode { process: affected } => {
+                affected == process
+            }
             _ => false,
         })
     }
@@ -203,17 +205,17 @@ mod tests {
 
     #[tokio::test(start_paused = true)]
     async fn lost_or_very_late_calls_silence_a_server() {
-        let troubled_calls = |host: &str, trouble| FaultKind::TroubledCalls { host: name(host), trouble, per_mille: 1 };
-        for (trouble, is_silenced) in [
-            (CallTrouble::Lost, true),
-            (CallTrouble::Unanswered, true),
-            (CallTrouble::Late { within_ms: 60_000 }, true),
-            (CallTrouble::Late { within_ms: 2_000 }, false),
-            (CallTrouble::Repeated { within_ms: 60_000 }, false),
+        let faulty_calls = |host: &str, effect| FaultKind::FaultyCalls { host: name(host), effect, per_mille: 1 };
+        for (effect, is_silenced) in [
+            (CallFaultEffect::Lost, true),
+            (CallFaultEffect::Unanswered, true),
+            (CallFaultEffect::Late { within_ms: 60_000 }, true),
+            (CallFaultEffect::Late { within_ms: 2_000 }, false),
+            (CallFaultEffect::Repeated { within_ms: 60_000 }, false),
         ] {
-            assert_eq!(is_silenced_by(troubled_calls("s1", trouble)), is_silenced, "{trouble:?}");
-            assert_eq!(is_silenced_by(troubled_calls("a2", trouble)), is_silenced, "{trouble:?}");
-            assert!(!is_silenced_by(troubled_calls("s2", trouble)), "{trouble:?}");
+            assert_eq!(is_silenced_by(faulty_calls("s1", effect)), is_silenced, "{effect:?}");
+            assert_eq!(is_silenced_by(faulty_calls("a2", effect)), is_silenced, "{effect:?}");
+            assert!(!is_silenced_by(faulty_calls("s2", effect)), "{effect:?}");
         }
     }
 
@@ -266,7 +268,7 @@ mod tests {
             FaultKind::Pause { process: name("storage-1") },
             FaultKind::PowerLoss { host: name("s1") },
             FaultKind::PowerLossEverywhere,
-            FaultKind::LeaderReachesOne { reached: name("a1"), away: name("a2") },
+            FaultKind::PartiallyIsolateLeader { reached: name("a1"), away: name("a2") },
         ] {
             assert!(is_silenced_by(kind.clone()), "{kind:?}");
         }

@@ -22,7 +22,7 @@ mod projections;
 mod promotions;
 mod refusals;
 mod removed_servers;
-mod second_lives;
+mod reused_ids;
 mod slots;
 mod streams;
 mod terms;
@@ -52,7 +52,7 @@ pub use preconditions::Preconditions;
 pub use projections::Projections;
 pub use promotions::Promotions;
 pub use refusals::Refusals;
-pub use second_lives::SecondLives;
+pub use reused_ids::ReusedIds;
 pub use streams::Streams;
 pub use terms::Terms;
 pub use upgrades::{UnfinishedUpgrade, Upgrades};
@@ -103,7 +103,7 @@ pub struct Invariants {
     maintenance: Maintenance,
     preconditions: Preconditions,
     refusals: Refusals,
-    second_lives: SecondLives,
+    reused_ids: ReusedIds,
     projections: Projections,
     upgrades: Upgrades,
 }
@@ -126,7 +126,7 @@ impl Invariants {
         self.permissions.check_new(&self.journals)?;
         self.upgrades.check_new(&self.journals, fleet)?;
         self.promotions.check_new(fleet)?;
-        self.second_lives.check_new(fleet)?;
+        self.reused_ids.check_new(fleet)?;
         self.streams.check_new(&self.journals, observers.followers)?;
         self.endings.check_new(fleet, fault_context)?;
         self.alarms.check_new(&self.journals, fleet, fault_context)?;

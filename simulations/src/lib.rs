@@ -21,6 +21,7 @@
 //! | [`command`], [`report`] | the `bursar-simulate` command and its reports |
 //! | [`shrink`] | reduces a failing plan |
 //! | [`injected_bugs`] | bugs that the invariants must detect |
+//! | `former_names` | names from version 0.1.0 that plans and commands may still use |
 //!
 //! [`simulation::SystemUnderTest`] is the system under test: the programs, the operations of the clients, and the invariants. The
 //! production fleet implements it:
@@ -49,6 +50,7 @@ pub mod entropy;
 pub mod fault_log;
 pub mod fleet;
 pub mod followers;
+mod former_names;
 pub mod history;
 pub mod host;
 pub mod injected_bugs;

@@ -154,7 +154,7 @@ fn inject<'w>(
     stopped_process: String,
 ) -> Option<Undo<'w>> {
     match kind {
-        FaultKind::LostCopy { .. }
+        FaultKind::NodeDataLoss { .. }
         | FaultKind::RetiredNode { .. }
         | FaultKind::LostServer { .. }
         | FaultKind::LateNode { .. } => unreachable!("operators repair these"),
@@ -196,7 +196,7 @@ fn inject<'w>(
             let leader = system.leader(simulation)?;
             impaired(simulation, between(simulation, &[leader]), Impairment::Cut)
         }
-        FaultKind::LeaderReachesOne { reached, away } => {
+        FaultKind::PartiallyIsolateLeader { reached, away } => {
             let (leader, reached, away) = (system.leader(simulation)?, simulation.host_id(reached), simulation.host_id(away));
             if [reached, away].contains(&leader) {
                 return None;
@@ -225,9 +225,9 @@ fn inject<'w>(
             clock.drift_by(*ppm);
             undo_with(move || clock.drift_by(-ppm))
         }
-        FaultKind::TroubledCalls { host, trouble, per_mille } => {
+        FaultKind::FaultyCalls { host, effect, per_mille } => {
             let call_faults = simulation.host(host).call_faults();
-            let id = call_faults.inject(*trouble, per_mille * (CERTAIN / 1_000));
+            let id = call_faults.inject(*effect, per_mille * (CERTAIN / 1_000));
             undo_with(move || call_faults.end(id))
         }
         FaultKind::SlowDisk { host, within_ms } => {
@@ -248,7 +248,7 @@ fn inject<'w>(
             undo_with(move || disks.revert_swap(&swapped))
         }
         // The programs of the machine, and the receivers, look it up in the fault log.
-        FaultKind::BrokenProgram { .. } | FaultKind::TroubledChannel { .. } => undo_with(|| ()),
+        FaultKind::BrokenProgram { .. } | FaultKind::FaultyChannel { .. } => undo_with(|| ()),
     }
 }
 

@@ -25,7 +25,8 @@ use crate::network::Distances;
 
 /// The format version of plans.
 const VERSION: u32 = 1;
-/// The machine of the API clients. It is not part of the topology, but network faults can refer to it.
+/// The machine of the API clients. It is not part of the topology, but network faults can refer to it. Saved plans contain
+/// the name.
 pub const CLIENT_HOST: &str = "desk";
 /// The number of the client that administers users and roles, counted from the operator of storage servers.
 const ADMINISTRATOR: u32 = 1;
@@ -63,8 +64,8 @@ pub struct Plan {
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub emergencies: Vec<Emergency>,
     /// The name of the injected bug.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub mutant: Option<String>,
+    #[serde(default, skip_serializing_if = "Option::is_none", alias = "mutant")]
+    pub injected_bug: Option<String>,
 }
 
 /// The wall clocks of all machines and clients advance together. Timers are not affected.
@@ -201,12 +202,12 @@ impl Plan {
 
     /// Returns the plan with this injected bug, or with none.
     #[must_use]
-    pub fn with_injected(self, mutant: Option<InjectedBug>) -> Self {
-        Self { mutant: mutant.map(|mutant| mutant.name.to_owned()), ..self }
+    pub fn with_injected(self, bug: Option<InjectedBug>) -> Self {
+        Self { injected_bug: bug.map(|bug| bug.name.to_owned()), ..self }
     }
 
     pub fn injected(&self) -> Option<InjectedBug> {
-        self.mutant.as_deref().and_then(InjectedBug::named)
+        self.injected_bug.as_deref().and_then(InjectedBug::named)
     }
 
     /// The number of faults, including the persistent ones.

@@ -75,7 +75,7 @@ impl Production {
 
     async fn set_up(&self, simulation: &Simulation) -> Result<(), InvariantViolation> {
         let fleet = self.fleet.get_or_init(|| Fleet::install(simulation, &self.license_key));
-        let credentials = fleet.set_up(&simulation.plan).await.map_err(|error| InvariantViolation::new("set-up", error))?;
+        let credentials = fleet.set_up(&simulation.plan).await.map_err(|error| InvariantViolation::new("setup", error))?;
         self.workload.get_or_init(|| Workload::new(simulation.started_at, credentials.token_id, fleet.secrets.clone()));
         self.followers.get_or_init(|| {
             let client = |number| fleet.client(&format!("follower-{number}"), &credentials, number as usize);
@@ -92,7 +92,7 @@ impl Production {
         let Fault { for_ms, kind, .. } = due_fault.fault;
         let (fleet, duration) = (self.fleet(), Duration::from_millis(*for_ms));
         let repaired = match kind {
-            FaultKind::LostCopy { process, loss } => {
+            FaultKind::NodeDataLoss { process, loss } => {
                 return fleet.lose_data(simulation, &self.operator(process), process, *loss, duration, due_fault).await;
             }
             FaultKind::RetiredNode { process } => {

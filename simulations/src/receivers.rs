@@ -37,7 +37,7 @@ pub enum Receiver {
 /// A kind of fault for an attempt to send a message.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case", deny_unknown_fields)]
-pub enum ChannelTrouble {
+pub enum ChannelFaultEffect {
     /// The message is lost.
     Lost,
     /// The message arrives, but the answer is lost.
@@ -92,32 +92,32 @@ impl Receivers {
     }
 
     /// Draws the fault of an attempt, if it has one.
-    fn next_trouble(&self, to: Receiver) -> Option<ChannelTrouble> {
+    fn next_effect(&self, to: Receiver) -> Option<ChannelFaultEffect> {
         self.fault_log.active().into_iter().find_map(|fault| match fault {
-            FaultKind::TroubledChannel { receiver, trouble, per_mille } if receiver == to => {
-                self.state().rng.happens(per_mille * (CERTAIN / 1_000)).then_some(trouble)
+            FaultKind::FaultyChannel { receiver, effect, per_mille } if receiver == to => {
+                self.state().rng.happens(per_mille * (CERTAIN / 1_000)).then_some(effect)
             }
             _ => None,
         })
     }
 
     /// Records an attempt that has reached the time of its arrival. The trace has the content of each message that arrives.
-    fn record(&self, receiver: Receiver, key: &str, content: &str, trouble: Option<ChannelTrouble>) {
+    fn record(&self, receiver: Receiver, key: &str, content: &str, effect: Option<ChannelFaultEffect>) {
         self.secrets.check_for_leaks("a notification", content.as_bytes());
-        let has_arrived = matches!(trouble, None | Some(ChannelTrouble::Unanswered | ChannelTrouble::Slow));
+        let has_arrived = matches!(effect, None | Some(ChannelFaultEffect::Unanswered | ChannelFaultEffect::Slow));
         let attempts = &mut self.state().attempts;
         let first = attempts.contents.entry(key.to_owned()).or_insert_with(|| content.to_owned());
         if first.as_str() != content && attempts.conflict.is_none() {
             attempts.conflict = Some(format!("the key {key} was sent with {first:?}, and later with {content:?}"));
         }
-        if let Some(trouble) = trouble {
-            self.trace.record("channel", format_args!("{receiver:?} {key} {trouble:?}"));
+        if let Some(effect) = effect {
+            self.trace.record("channel", format_args!("{receiver:?} {key} {effect:?}"));
         }
         if has_arrived {
             attempts.arrived.insert(key.to_owned());
             self.trace.record("channel", format_args!("{receiver:?} {key} arrived"));
             self.trace.record("message", format_args!("{receiver:?} {key} {content}"));
-        } else if trouble == Some(ChannelTrouble::Refused) {
+        } else if effect == Some(ChannelFaultEffect::Refused) {
             attempts.refused.insert(key.to_owned());
         }
     }
@@ -143,14 +143,16 @@ impl Sender for Receivers {
         if !is_authentic {
             return Err(SendError::Retry("authentication failed".to_owned()));
         }
-        let trouble = self.next_trouble(receiver);
-        self.record(receiver, &message.key, &content, trouble);
-        let (answered_after, answer) = match trouble {
+        let effect = self.next_effect(receiver);
+        self.record(receiver, &message.key, &content, effect);
+        let (answered_after, answer) = match effect {
             None => (LATENCY, Ok("accepted".to_owned())),
-            Some(ChannelTrouble::Slow) => (TIMEOUT * self.state().rng.within(1..=9) as u32 / 10, Ok("accepted".to_owned())),
-            Some(ChannelTrouble::Lost | ChannelTrouble::Unanswered) => (TIMEOUT, Err(SendError::Retry("timed out".to_owned()))),
-            Some(ChannelTrouble::Refused) => (LATENCY, Err(SendError::Refused("message refused".to_owned()))),
-            Some(ChannelTrouble::Down) => (LATENCY, Err(SendError::Retry("connection refused".to_owned()))),
+            Some(ChannelFaultEffect::Slow) => (TIMEOUT * self.state().rng.within(1..=9) as u32 / 10, Ok("accepted".to_owned())),
+            Some(ChannelFaultEffect::Lost | ChannelFaultEffect::Unanswered) => {
+                (TIMEOUT, Err(SendError::Retry("timed out".to_owned())))
+            }
+            Some(ChannelFaultEffect::Refused) => (LATENCY, Err(SendError::Refused("message refused".to_owned()))),
+            Some(ChannelFaultEffect::Down) => (LATENCY, Err(SendError::Retry("connection refused".to_owned()))),
         };
         sleep(answered_after).await;
         answer

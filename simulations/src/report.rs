@@ -15,7 +15,7 @@ use crate::simulation::Outcome;
 /// The maximum length of each event in a failure report.
 const EVENT_CHARACTERS_MAX: usize = 200;
 /// The invariant for runs that exceeded their time limit.
-const ENDS_IN_TIME: &str = "ends-in-time";
+const TIME_LIMIT_INVARIANT: &str = "time-limit";
 
 /// The result of a run.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -69,12 +69,12 @@ impl Report {
     /// The report of a run that exceeded its time limit.
     pub fn timed_out(seed: u64, limit: Duration) -> Self {
         let detail = format!("timed out after {} s of real time", limit.as_secs());
-        Self::of_failure(seed, InvariantViolation::new(ENDS_IN_TIME, detail))
+        Self::of_failure(seed, InvariantViolation::new(TIME_LIMIT_INVARIANT, detail))
     }
 
     /// Reports whether the run exceeded its time limit. It may have been slow, or may never have ended.
     pub fn is_timed_out(&self) -> bool {
-        self.failure.as_ref().is_some_and(|broken| broken.invariant == ENDS_IN_TIME)
+        self.failure.as_ref().is_some_and(|broken| broken.invariant == TIME_LIMIT_INVARIANT)
     }
 
     /// Describes the failure as text.
@@ -108,7 +108,7 @@ impl FailedPlans {
     /// # Errors
     /// If the file cannot be written.
     pub fn save(&self, plan: &Plan) -> io::Result<PathBuf> {
-        let injected = plan.mutant.as_ref().map(|name| format!("-{name}")).unwrap_or_default();
+        let injected = plan.injected_bug.as_ref().map(|name| format!("-{name}")).unwrap_or_default();
         let file = self.directory.join(format!("seed-{}{injected}.json", plan.seed));
         fs::write(&file, plan.to_json())?;
         Ok(file)
@@ -179,11 +179,11 @@ mod tests {
             events: 1_234,
             virtual_ms: 20_045,
             recent: vec!["20.000000 host a2 loses its power".into(), "20.045000 host a2 has power again".into()],
-            ..Report::of_failure(7, InvariantViolation::new("one-history", "revision 3 is this\nand that"))
+            ..Report::of_failure(7, InvariantViolation::new("identical-journals", "revision 3 is this\nand that"))
         };
         assert_eq!(
             report.describe_failure().to_string(),
-            "seed 7 FAILED: one-history\n    revision 3 is this\n    and that\n\
+            "seed 7 FAILED: identical-journals\n    revision 3 is this\n    and that\n\
              at 20.045 s of virtual time, after 1234 events. Last relevant events:\n    \
              20.000000 host a2 loses its power\n    20.045000 host a2 has power again\n"
         );
@@ -209,14 +209,14 @@ mod tests {
         let file = failed_plans.save(&plan).unwrap();
         assert!(file.ends_with("failures/seed-7.json"), "{}", file.display());
         assert_eq!(Plan::from_json(&fs::read_to_string(&file).unwrap()).unwrap(), plan);
-        let injected = failed_plans.save(&plan.with_injected(InjectedBug::named("vote-not-kept"))).unwrap();
-        assert!(injected.ends_with("failures/seed-7-vote-not-kept.json"), "{}", injected.display());
+        let injected = failed_plans.save(&plan.with_injected(InjectedBug::named("vote-not-persisted"))).unwrap();
+        assert!(injected.ends_with("failures/seed-7-vote-not-persisted.json"), "{}", injected.display());
         FailedPlans::at(&file).expect_err("it is a file");
     }
 
     #[test]
     fn report_survives_a_json_round_trip() {
-        let report = Report::of_failure(7, InvariantViolation::new("one-history", "revision 3"));
+        let report = Report::of_failure(7, InvariantViolation::new("identical-journals", "revision 3"));
         assert_eq!(serde_json::from_str::<Report>(&serde_json::to_string(&report).unwrap()).unwrap(), report);
     }
 }

@@ -2,7 +2,7 @@
 //!
 //! A secret text is identified by its longest part without special characters. Secret bytes are identified by their raw form and
 //! by the usual textual forms of bytes ([`forms`]). A private key is identified by the lines of its PEM form and by the bytes of
-//! its number. Any occurrence outside of the files that may contain the secret is a leak.
+//! its scalar. Any occurrence outside of the files that may contain the secret is a leak.
 
 mod forms;
 
@@ -16,9 +16,9 @@ use base64::engine::general_purpose::STANDARD;
 
 /// Shorter patterns could occur by chance.
 const PATTERN_BYTES_MIN: usize = 16;
-/// The bytes before the number in a private key (RFC 5915): version 1, and the length 32.
-const NUMBER_PREFIX: [u8; 5] = [0x02, 0x01, 0x01, 0x04, 0x20];
-const NUMBER_BYTES: usize = 32;
+/// The bytes before the scalar in a private key (RFC 5915): version 1, and the length 32.
+const SCALAR_PREFIX: [u8; 5] = [0x02, 0x01, 0x01, 0x04, 0x20];
+const SCALAR_BYTES: usize = 32;
 
 /// The secrets of a simulation. Clones refer to the same simulation.
 #[derive(Clone, Default)]
@@ -73,9 +73,9 @@ impl Secrets {
     pub fn private_key(&self, what: impl fmt::Display, pem: &str, allowed_files: &[PathBuf]) {
         let lines: Vec<&str> = pem.lines().map(str::trim).filter(|line| !line.is_empty() && !line.starts_with("-----")).collect();
         let der = STANDARD.decode(lines.concat()).expect("the inner lines of a PEM are base64");
-        let before = der.windows(NUMBER_PREFIX.len()).position(|found| found == NUMBER_PREFIX);
-        let number = &der[before.expect("a private key has its number") + NUMBER_PREFIX.len()..][..NUMBER_BYTES];
-        let mut patterns = forms::of(number);
+        let before = der.windows(SCALAR_PREFIX.len()).position(|found| found == SCALAR_PREFIX);
+        let scalar = &der[before.expect("a private key has a scalar") + SCALAR_PREFIX.len()..][..SCALAR_BYTES];
+        let mut patterns = forms::of(scalar);
         // The last line belongs to the public key.
         patterns.extend(lines[..lines.len() - 1].iter().map(|line| line.as_bytes().to_vec()));
         self.known().add(&what, patterns, allowed_files);

@@ -59,7 +59,7 @@ pub trait SystemUnderTest: Send + Sync + 'static {
     /// returns.
     ///
     /// # Errors
-    /// If the set-up failed.
+    /// If the setup failed.
     fn prepare<'a>(&'a self, simulation: &'a Arc<Simulation>) -> LocalBoxFuture<'a, Result<(), InvariantViolation>>;
 
     /// Carries out an operation, and returns when it has ended. The operations of one client are carried out one after another.

@@ -133,7 +133,7 @@ fn other_event(line: &Line<'_>, column_map: &ColumnMap<'_>) -> Option<Event> {
     }
 }
 
-/// Formats the result of a run. A trace has `Ok(())`, or `Err(InvariantViolation { invariant: "one-history", detail: "revision 3 …" })`.
+/// Formats the result of a run. A trace has `Ok(())`, or `Err(InvariantViolation { invariant: "identical-journals", detail: "revision 3 …" })`.
 fn format_result(result: &str) -> String {
     let broken = result.strip_prefix("Err(InvariantViolation { invariant: \"").and_then(|rest| rest.strip_suffix("\" })"));
     match broken.and_then(|broken| broken.split_once("\", detail: \"")) {
@@ -290,10 +290,12 @@ mod tests {
     #[test]
     fn result_is_shown_in_full() {
         assert_eq!(format_result("Ok(())"), "all invariants hold");
-        let broken: Result<(), InvariantViolation> = Err(InvariantViolation::new("one-history", "it is \"this\"\nand \\ that"));
-        let words = "one-history violated: it is \"this\" and \\ that";
+        let broken: Result<(), InvariantViolation> =
+            Err(InvariantViolation::new("identical-journals", "it is \"this\"\nand \\ that"));
+        let words = "identical-journals violated: it is \"this\" and \\ that";
         assert_eq!(format_result(&format!("{broken:?}")), words);
-        let long: Result<(), InvariantViolation> = Err(InvariantViolation::new("one-history", "word ".repeat(200) + "end"));
+        let long: Result<(), InvariantViolation> =
+            Err(InvariantViolation::new("identical-journals", "word ".repeat(200) + "end"));
         let text = Timeline::of(&format!("1.000000 world result {long:?}\n")).to_string();
         assert!(text.trim_end().ends_with("end"), "{text}");
     }

@@ -5,13 +5,15 @@
 use serde::de::{self, Deserialize, Deserializer, Visitor};
 use serde::forward_to_deserialize_any;
 
-/// Returns the names of all variants.
+use crate::former_names;
+
+/// Returns the names of all variants, without aliases.
 ///
 /// # Panics
 /// If the type is not an enum that is deserialized by variant names.
-pub fn of<T: for<'de> Deserialize<'de>>() -> &'static [&'static str] {
+pub fn of<T: for<'de> Deserialize<'de>>() -> Vec<&'static str> {
     match T::deserialize(NameCollector) {
-        Err(Names(Some(names))) => names,
+        Err(Names(Some(names))) => names.iter().copied().filter(|name| !former_names::FAULTS.contains(name)).collect(),
         Ok(_) | Err(Names(None)) => panic!("{} is not an enum with named variants", std::any::type_name::<T>()),
     }
 }

@@ -144,7 +144,7 @@ fn reported(machine: &str, ca: u32) -> String {
 struct Run {
     /// It stays for inspection, and so does the plan beside it.
     trace_file: PathBuf,
-    /// The relevant lines of the trace, without the set-up.
+    /// The relevant lines of the trace, without the setup.
     lines: Vec<String>,
 }
 

@@ -1,5 +1,5 @@
 //! Two processes that run the same seed behave identically, and two seeds differ.
-#![allow(clippy::unwrap_used, reason = "a test fails where it stands")]
+#![allow(clippy::unwrap_used, reason = "a panic shows the failing line")]
 
 mod support;
 

@@ -1,4 +1,4 @@
-//! The patch with the injected bugs. `bursar-simulate mutants` builds and runs them.
+//! The patch with the injected bugs. `bursar-simulate inject-bugs` builds and runs them.
 
 use std::collections::BTreeSet;
 use std::path::Path;

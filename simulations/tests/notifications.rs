@@ -10,7 +10,7 @@ use std::time::Duration;
 use bursar_simulations::network::Distances;
 use bursar_simulations::plan::{Action, Fault, FaultKind, FleetOverrides, Knobs, Operation, Plan};
 use bursar_simulations::points::{Crash, NOTIFICATION_SENT};
-use bursar_simulations::receivers::{ChannelTrouble, Receiver};
+use bursar_simulations::receivers::{ChannelFaultEffect, Receiver};
 use bursar_simulations::trace::Line;
 
 const RECEIVERS: [Receiver; 2] = [Receiver::Mail, Receiver::Webhook];
@@ -52,7 +52,7 @@ fn failed_server_causes_one_message_with_its_store_points() {
 /// Two problems begin and end during the outage, and the only node restarts.
 #[test]
 fn mail_outage_of_ten_minutes_loses_nothing() {
-    let outage = FaultKind::TroubledChannel { receiver: Receiver::Mail, trouble: ChannelTrouble::Down, per_mille: 1_000 };
+    let outage = FaultKind::FaultyChannel { receiver: Receiver::Mail, effect: ChannelFaultEffect::Down, per_mille: 1_000 };
     let faults = vec![
         fault(2, 602, outage),
         fault(10, 100, kill("storage-1")),
@@ -92,7 +92,7 @@ fn flapping_store_point_has_one_alert_with_a_count() {
     assert!(last.contains(&format!("\"occurrences\":{FAILURES}")), "the count is missing: {last}");
 }
 
-/// The founder still leads when the first message is sent. That of the other channel may be under way, too.
+/// The first node is still the leader when the first message is sent. The message of the other channel may be in flight, too.
 #[test]
 fn crash_before_the_record_repeats_the_message_once() {
     let crash =
@@ -122,14 +122,14 @@ fn crash_before_the_record_repeats_the_message_once() {
 #[test]
 fn random_plans_deliver_over_lossy_channels() {
     let overrides = FleetOverrides { authority_nodes: Some(3), storage_servers: Some(3), tls: Some(false) };
-    let (mut arrived, mut troubled) = (0, 0);
+    let (mut arrived, mut faulty) = (0, 0);
     for seed in 0..4 {
         let run = Run::of(&format!("seed-{seed}"), &Plan::of_seed_with_notifications(seed, overrides));
         let arrivals = run.texts("channel", " arrived").len();
         arrived += arrivals;
-        troubled += run.texts("channel", "").len() - arrivals;
+        faulty += run.texts("channel", "").len() - arrivals;
     }
-    assert!(arrived > 0 && troubled > 0, "{arrived} messages arrived, and {troubled} attempts had a fault");
+    assert!(arrived > 0 && faulty > 0, "{arrived} messages arrived, and {faulty} attempts had a fault");
 }
 
 /// Nodes on a1 and following, and two servers with one disk each on s1. Channel 1 sends mail, and channel 2 is the webhook.

@@ -1,5 +1,5 @@
 //! Runs plans with each kind of fault.
-#![allow(clippy::unwrap_used, reason = "a test fails where it stands")]
+#![allow(clippy::unwrap_used, reason = "a panic shows the failing line")]
 
 mod support;
 
@@ -8,11 +8,11 @@ use std::io::Write;
 use std::ops::{Range, RangeInclusive};
 use std::sync::{Arc, Mutex};
 
-use bursar_simulations::call_faults::CallTrouble;
+use bursar_simulations::call_faults::CallFaultEffect;
 use bursar_simulations::disk::DiskOperation;
 use bursar_simulations::plan::{CLIENT_HOST, Fault, FaultKind, Loss, Plan, ProgramFailure, Role};
 use bursar_simulations::points::Crash;
-use bursar_simulations::receivers::{ChannelTrouble, Receiver};
+use bursar_simulations::receivers::{ChannelFaultEffect, Receiver};
 use bursar_simulations::simulation::{Outcome, run};
 use bursar_simulations::trace::Line;
 use bursar_simulations::variants;
@@ -154,13 +154,13 @@ fn kinds(plan: &Plan) -> Vec<(FaultKind, EffectCheck)> {
         (FaultKind::PowerLossAtSync { host: host(), nth: 2 }, no_power()),
         (crash, has(format!("{} ends at log.synced", process()))),
         (
-            FaultKind::TroubledCalls { host: host(), trouble: CallTrouble::Lost, per_mille: 1_000 },
+            FaultKind::FaultyCalls { host: host(), effect: CallFaultEffect::Lost, per_mille: 1_000 },
             text("call", format!("{} Lost", process())),
         ),
         (FaultKind::Kill { process: process() }, ended("log", answered.clone())),
         (FaultKind::KillLeader, ended("log", answered.clone())),
         (FaultKind::KillAtWrite { process: process(), nth: 2 }, has(format!("{} ends at file.write", process()))),
-        (FaultKind::LostCopy { process: process(), loss: Loss::Everything }, ended("log", answered.clone())),
+        (FaultKind::NodeDataLoss { process: process(), loss: Loss::Everything }, ended("log", answered.clone())),
         (FaultKind::RetiredNode { process: process() }, ended("log", answered.clone())),
         (FaultKind::LostServer { process: process() }, ended("log", answered.clone())),
         (FaultKind::LateNode { process: process() }, has("LateNode".to_owned())),
@@ -168,8 +168,8 @@ fn kinds(plan: &Plan) -> Vec<(FaultKind, EffectCheck)> {
         (FaultKind::BrokenProgram { process: process(), failure: ProgramFailure::Start }, has("BrokenProgram".to_owned())),
         // It affects only processes that send notifications.
         (
-            FaultKind::TroubledChannel { receiver: Receiver::Mail, trouble: ChannelTrouble::Down, per_mille: 1_000 },
-            has("TroubledChannel".to_owned()),
+            FaultKind::FaultyChannel { receiver: Receiver::Mail, effect: ChannelFaultEffect::Down, per_mille: 1_000 },
+            has("FaultyChannel".to_owned()),
         ),
         (FaultKind::Pause { process: process() }, ended("log", answered.clone())),
         (FaultKind::Partition { hosts: [host()].into() }, cut(between(0, 0..desk_id))),
@@ -177,7 +177,7 @@ fn kinds(plan: &Plan) -> Vec<(FaultKind, EffectCheck)> {
         (FaultKind::OneWay { from: host(), to: second.clone() }, cut(vec!["h0>h1 ".to_owned()])),
         (FaultKind::OneWay { from: host(), to: client_host() }, cut(vec![format!("h0>h{desk_id} ")])),
         (FaultKind::IsolateLeader, cut(between(0, 0..desk_id))),
-        (FaultKind::LeaderReachesOne { reached: second.clone(), away: storage() }, cut(between(0, 2..desk_id))),
+        (FaultKind::PartiallyIsolateLeader { reached: second.clone(), away: storage() }, cut(between(0, 2..desk_id))),
         (slow(host(), second), slows("net", "h0>h1 ".to_owned())),
         (slow(client_host(), host()), text("operation", "Err(Elapsed".to_owned())),
         (FaultKind::ClockJump { host: host(), by_ms: -60_000 }, moved(-60_050..=-59_950)),

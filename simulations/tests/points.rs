@@ -1,5 +1,5 @@
 //! The crash points of the production code match those that the simulation knows.
-#![allow(clippy::unwrap_used, reason = "a test fails where it stands")]
+#![allow(clippy::unwrap_used, reason = "a panic shows the failing line")]
 
 use std::collections::BTreeMap;
 use std::fs;

@@ -1,6 +1,6 @@
 //! Replays plans that once failed. `regressions/NAME.json` was saved or shrunk by `bursar-simulate`, or written for a known bug,
 //! so that it fails without the fix.
-#![allow(clippy::unwrap_used, reason = "a test fails where it stands")]
+#![allow(clippy::unwrap_used, reason = "a panic shows the failing line")]
 
 use std::collections::BTreeSet;
 use std::fs;

@@ -1,5 +1,5 @@
 //! The command line of `bursar-simulate`: its reports and exit codes.
-#![allow(clippy::unwrap_used, reason = "a test fails where it stands")]
+#![allow(clippy::unwrap_used, reason = "a panic shows the failing line")]
 
 use std::fs;
 use std::io::Read;
@@ -130,8 +130,8 @@ fn options_override_fleet_size_and_tls() {
 }
 
 #[test]
-fn meta_compares_two_runs_of_each_seed() {
-    let compared = simulate(&["meta", "--seeds", "31..33", "--jobs", "2"]);
+fn determinism_check_compares_two_runs_of_each_seed() {
+    let compared = simulate(&["check-determinism", "--seeds", "31..33", "--jobs", "2"]);
     assert!(compared.succeeded, "{}", compared.error);
     compared.has("seed 31: two runs are identical, ").has("seed 32: two runs are identical, ");
 }
@@ -165,29 +165,29 @@ fn sweep_with_coverage_fails_if_items_are_missed() {
 #[test]
 #[ignore = "builds the program with the injected bugs, which takes minutes"]
 fn injected_bug_is_found_and_replayed() {
-    const BUG: &str = "requests-forgotten";
+    const BUG: &str = "duplicate-request-executed";
     let directory = tempfile::tempdir().unwrap();
     let keep = ["--keep", text(directory.path())];
-    let searched = simulate(&[&["mutants", "--seeds", "31..33", "--jobs", "2", "--only", BUG], &keep[..]].concat());
+    let searched = simulate(&[&["inject-bugs", "--seeds", "31..33", "--jobs", "2", "--only", BUG], &keep[..]].concat());
     assert!(searched.succeeded, "{}", searched.error);
     searched
         .has("| injected bug | what it breaks | found by | in seed | seeds | simulated time |\n|---|---|---|--:|--:|--:|\n")
-        .has(&format!("| `{BUG}` | a request is executed once | one-history | {SEED} | 1 | "));
+        .has(&format!("| `{BUG}` | a request is executed once | identical-journals | {SEED} | 1 | "));
     let plan = directory.path().join(format!("seed-{SEED}-{BUG}.json"));
     searched.has(&format!("replay: bursar-simulate replay {}\n", plan.display()));
     let replayed = simulate(&["replay", text(&plan)]);
     assert_eq!(replayed.code, Some(1));
     replayed
-        .has(&format!("the plan injects the bug {BUG}. Use --sound to replay without it\n"))
-        .has(&format!("seed {SEED} FAILED: one-history\n"));
-    let sound = simulate(&["replay", text(&plan), "--sound"]);
-    assert!(sound.succeeded, "{}", sound.error);
+        .has(&format!("the plan injects the bug {BUG}. Use --no-bug to replay without it\n"))
+        .has(&format!("seed {SEED} FAILED: identical-journals\n"));
+    let without_bug = simulate(&["replay", text(&plan), "--no-bug"]);
+    assert!(without_bug.succeeded, "{}", without_bug.error);
 }
 
 #[test]
 fn unusable_plan_directory_is_rejected_before_the_run() {
     let file = tempfile::NamedTempFile::new().unwrap();
-    for command in [&["run", "--seed", SEED][..], &["sweep", "--seeds", "31..32"], &["mutants", "--seeds", "31..32"]] {
+    for command in [&["run", "--seed", SEED][..], &["sweep", "--seeds", "31..32"], &["inject-bugs", "--seeds", "31..32"]] {
         let refused = simulate(&[command, &["--keep", text(file.path())]].concat());
         assert_eq!((refused.code, refused.out.as_str()), (Some(2), ""));
         refused.has("error: cannot save plans in ").has(": not a directory. ");
@@ -211,7 +211,7 @@ fn closed_output_is_not_an_error() {
     let directory = tempfile::tempdir().unwrap();
     // The second command still has output to write when the pipe is closed, the first one has not.
     for (command, code) in
-        [(&["run", "--seed", SEED, "--keep", text(directory.path())][..], 0), (&["meta", "--seeds", "31..33"], 2)]
+        [(&["run", "--seed", SEED, "--keep", text(directory.path())][..], 0), (&["check-determinism", "--seeds", "31..33"], 2)]
     {
         let mut simulate = Command::new(env!("CARGO_BIN_EXE_bursar-simulate"));
         simulate.args(command).stdout(Stdio::piped()).stderr(Stdio::piped());

@@ -140,7 +140,7 @@ fn write_node(
     let Welcome { cluster, node, certificate, ca_certificate, cluster_key, members } = welcome;
     directory.delete_founding_leftovers()?;
     directory.write_members(&members)?;
-    bursar_net::point!("join.welcomed");
+    bursar_net::point!("join.accepted");
     directory.write(&NewNode {
         identity: Identity::new(cluster, joiner.store, node),
         config,

@@ -39,7 +39,7 @@ pub(super) fn prepare(volumes: &dyn Volumes, location: &StorePointLocation, id: 
         Err(error) if error.kind() == io::ErrorKind::NotFound => {
             remove_temporary(&*outer, location)?;
             create_temporary(&*outer, location, id).map_err(write_failure)?;
-            bursar_net::point!("store-point.aside");
+            bursar_net::point!("store-point.prepared");
             Ok(Prepared { outer, is_temporary: true })
         }
         Err(error) => Err(write_failure(error)),
@@ -52,7 +52,7 @@ impl Prepared {
         if self.is_temporary {
             self.outer.rename_new(&temporary_name(location), &location.directory).map_err(write_failure)?;
         }
-        bursar_net::point!("store-point.named");
+        bursar_net::point!("store-point.renamed");
         self.outer.sync().map_err(write_failure)
     }
 }

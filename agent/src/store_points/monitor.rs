@@ -149,7 +149,7 @@ impl StorePointMonitor {
         let id = self.entropy.array();
         let prepared = self.on_store_point_disk(move |volumes, location| prepare(volumes, location, id)).await?;
         self.on_own_disk(move |created| created.record(store_point)).await?;
-        bursar_net::point!("store-point.noted");
+        bursar_net::point!("store-point.recorded");
         self.on_store_point_disk(move |_, location| prepared.rename(location)).await
     }
 

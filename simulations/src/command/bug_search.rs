@@ -1,4 +1,4 @@
-//! The `mutants` command: injects one bug after the other, and runs seeds until each is found.
+//! The `inject-bugs` command: injects one bug after the other, and runs seeds until each is found.
 
 use std::path::PathBuf;
 
@@ -105,9 +105,9 @@ mod tests {
     fn table_row_names_the_violated_invariant() {
         let found =
             SearchResult { found: Some(Finding { invariant: "one-leader".into(), seed: 9 }), seeds: 3, virtual_ms: 185_400 };
-        let bug = InjectedBug { name: "vote-not-kept", breaks: "a node remembers its vote" };
+        let bug = InjectedBug { name: "vote-not-persisted", breaks: "a node remembers its vote" };
         let row = found.row(bug);
-        assert_eq!(row, "| `vote-not-kept` | a node remembers its vote | one-leader | 9 | 3 | 3 min 5 s |");
+        assert_eq!(row, "| `vote-not-persisted` | a node remembers its vote | one-leader | 9 | 3 | 3 min 5 s |");
         let missed = SearchResult { found: None, ..found };
         assert!(missed.row(bug).contains("| **nothing** | – | 3 |"));
     }

@@ -35,7 +35,7 @@ impl ChildRunner {
         let mut command = Command::new(&self.program);
         command.args(["run", "--json", "--seed", &seed.to_string()]);
         if let Some(bug) = bug {
-            command.args(["--mutant", bug.name]);
+            command.args(["--bug", bug.name]);
         }
         self.run(seed, command).await
     }
@@ -91,6 +91,6 @@ mod tests {
     #[tokio::test]
     async fn process_that_exceeds_its_limit_is_killed() {
         let hung = failure_of("while :; do :; done", 1).await;
-        assert_eq!(hung, InvariantViolation::new("ends-in-time", "timed out after 1 s of real time"));
+        assert_eq!(hung, InvariantViolation::new("time-limit", "timed out after 1 s of real time"));
     }
 }

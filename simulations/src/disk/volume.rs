@@ -261,7 +261,7 @@ impl Volume {
         Ok(())
     }
 
-    /// Deletes an entry with everything below it for good, regardless of disk faults. Does nothing if there is no such entry.
+    /// Deletes an entry with everything below it permanently, regardless of disk faults. Does nothing if there is no such entry.
     pub fn erase(&mut self, path: &Path) {
         let (Some(parent), Some(name)) = (path.parent(), path.file_name()) else { return };
         let directory = parent.iter().try_fold(Self::ROOT, |inode, name| self.entries(inode).ok()?.get(name).copied());

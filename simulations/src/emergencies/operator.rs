@@ -39,7 +39,7 @@ impl Operator {
         fleet.secrets.text("the key of the backups", key_file.lines().next_back().expect("the key is the last line"), &[]);
         for node in &fleet.authority_nodes {
             let created = node.location.host.disks().files(1).create_directory(Path::new(SCHEDULE_DIRECTORY));
-            created.map_err(|error| InvariantViolation::new("set-up", error))?;
+            created.map_err(|error| InvariantViolation::new("setup", error))?;
         }
         let settings = ConfigureBackups {
             recipients: Some(vec![recipient.to_string()]),
@@ -49,7 +49,7 @@ impl Operator {
             verify_interval_seconds: None,
         };
         let configured = client.patch(BACKUPS, &settings, Change::default()).await;
-        configured.map_err(|error| InvariantViolation::new("set-up", format_args!("cannot configure backups: {error}")))?;
+        configured.map_err(|error| InvariantViolation::new("setup", format_args!("cannot configure backups: {error}")))?;
         Ok(Self { client, keys: key_file.parse().expect("a generated key is valid") })
     }
 

@@ -65,7 +65,7 @@ impl AuthorityNode {
     }
 
     /// The running node and the number of its start, if it runs under its old id with new stores.
-    pub fn second_life(&self) -> Option<(u32, Node)> {
+    pub fn with_reused_id(&self) -> Option<(u32, Node)> {
         self.running_if(|lost| lost == Some(Loss::AllButKeys))
     }
 

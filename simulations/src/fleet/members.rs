@@ -77,7 +77,7 @@ impl Fleet {
         if simulation.elapsed() >= simulation.plan.duration() || node.id() == 0 {
             return Ok(());
         }
-        let active_fault = simulation.fault_log.begin(&FaultKind::LostCopy { process: process.to_owned(), loss });
+        let active_fault = simulation.fault_log.begin(&FaultKind::NodeDataLoss { process: process.to_owned(), loss });
         lock(&node.lifecycle).lost = Some(loss);
         host.disable(process);
         sleep(STOP_DELAY).await;
@@ -112,11 +112,11 @@ impl Fleet {
         self.erase(node).await;
         // The next node has lost nothing, and must not end by itself.
         drop(active_fault);
-        // The flipped bit may never be read. And other nodes check all the time how they handle a node that has only its keys.
+        // The flipped bit may never be read. A node that has only its keys may start: `ReusedIds` checks that it is rejected.
         let may_start = matches!(loss, Loss::Bit { .. } | Loss::AllButKeys);
         if lock(&node.lifecycle).starts > starts && !may_start {
             return Err(InvariantViolation::new(
-                "no-second-life",
+                "no-node-id-reuse",
                 format_args!("{process} lost {lost}, and continued as node {}", node.id()),
             ));
         }

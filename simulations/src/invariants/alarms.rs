@@ -1,4 +1,4 @@
-//! `no-false-alarm` and `no-projection-goes-astray`: a server is reported offline only because of its own silence, not because of
+//! `no-false-alarm` and `no-projection-mismatch`: a server is reported offline only because of its own silence, not because of
 //! a change of leader or a pause of the authority. A server with a working disk has the correct projection. A store point with a
 //! working disk is never reported as unusable, whatever happens to other disks.
 
@@ -93,7 +93,7 @@ fn check_projection(process: &str, revision: Revision, fault_context: &dyn Fault
     if fault_context.lost_disk_or_data(process) {
         return Ok(());
     }
-    Err(broken("no-projection-goes-astray", format!("revision {revision} reports a wrong projection on {process}")))
+    Err(broken("no-projection-mismatch", format!("revision {revision} reports a wrong projection on {process}")))
 }
 
 #[cfg(test)]

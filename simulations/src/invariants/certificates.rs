@@ -1,4 +1,4 @@
-//! `certificates-current`: after recovery, each machine has a valid certificate from the current certificate authority (CA), and
+//! `certificates-valid`: after recovery, each machine has a valid certificate from the current certificate authority (CA), and
 //! trusts no other CA. The ledger knows these certificates, and the former CA is retired.
 
 use bursar_domain::cluster::Cluster;
@@ -9,7 +9,7 @@ use bursar_net::{Credentials, Fingerprint};
 use super::{InvariantViolation, broken};
 use crate::fleet::Fleet;
 
-const NAME: &str = "certificates-current";
+const NAME: &str = "certificates-valid";
 
 /// Checks a fleet without faults. `now` is the correct time.
 pub(super) fn check_final(state: &State, fleet: &Fleet, now: Timestamp) -> Result<(), InvariantViolation> {

@@ -1,4 +1,4 @@
-//! `whole-decisions`: all events of a decision become visible together.
+//! `atomic-decisions`: all events of a decision become visible together.
 
 use std::collections::BTreeSet;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -9,7 +9,7 @@ use bursar_net::tasks;
 use super::{InvariantViolation, Journals, broken};
 use crate::fleet::Fleet;
 
-const NAME: &str = "whole-decisions";
+const NAME: &str = "atomic-decisions";
 
 /// The revisions that nodes have shown and that are not checked yet, in order.
 #[derive(Debug, Default)]

@@ -58,7 +58,7 @@ impl ElectionEventKind {
     /// Parses the numbers reported at a code point. Returns `None` for other code points.
     fn of((point, numbers): PointReport) -> Option<Self> {
         match (point, &numbers[..]) {
-            ("vote.found", &[term, candidate, committed]) => {
+            ("vote.loaded", &[term, candidate, committed]) => {
                 Some(Self::Found(Vote { term, candidate, committed: committed != 0 }))
             }
             ("vote.durable", &[term, candidate, committed]) => {
@@ -84,7 +84,7 @@ mod tests {
     #[test]
     fn numbers_are_parsed_by_code_point() {
         let vote = Vote { term: 4, candidate: 2, committed: true };
-        assert_eq!(ElectionEventKind::of(("vote.found", vec![4, 2, 1])), Some(ElectionEventKind::Found(vote)));
+        assert_eq!(ElectionEventKind::of(("vote.loaded", vec![4, 2, 1])), Some(ElectionEventKind::Found(vote)));
         assert_eq!(
             ElectionEventKind::of(("vote.durable", vec![4, 2, 0])),
             Some(ElectionEventKind::Durable(Vote { committed: false, ..vote }))

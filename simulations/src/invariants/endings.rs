@@ -1,4 +1,4 @@
-//! `no-process-ends-by-itself`: a process ends only if its disk has failed, it has lost its data, or it continues with another
+//! `no-unexpected-exit`: a process ends only if its disk has failed, it has lost its data, or it continues with another
 //! version.
 
 use std::collections::BTreeMap;
@@ -32,7 +32,7 @@ impl Endings {
                 Exit::Panicked(_) => false,
             };
             if !is_expected {
-                return Err(broken("no-process-ends-by-itself", format!("{process} ended: {end:?}")));
+                return Err(broken("no-unexpected-exit", format!("{process} ended: {end:?}")));
             }
         }
         *checked = ends.len();

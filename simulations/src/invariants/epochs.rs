@@ -1,6 +1,6 @@
 //! The invariants of a cluster that loses the end of its history.
 //!
-//! `one-record-per-cursor`: one revision of an epoch names one record, on all nodes, in all their lives, and in backups. As in the
+//! `one-record-per-cursor`: one revision of an epoch names one record, on all nodes, across all restarts and restores, and in backups. As in the
 //! API, all records of a node have its current epoch.
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -38,7 +38,7 @@ impl Epochs {
         }
         for (host, process) in fleet.processes() {
             if let Some(exit) = host.exits(process).pop() {
-                return Err(broken("no-process-ends-by-itself", format!("{process} ended: {exit:?}")));
+                return Err(broken("no-unexpected-exit", format!("{process} ended: {exit:?}")));
             }
         }
         Ok(())
@@ -95,12 +95,12 @@ impl Epochs {
     /// Checks a node that has started in epoch `started`: this is later than `former`, and has the history up to the record `kept`.
     pub fn check_start(&self, started: Epoch, former: Epoch, kept: Cursor, hash: Hash) -> Result<(), InvariantViolation> {
         if started <= former {
-            return Err(broken("epochs-rise", format!("epoch {started} follows epoch {former}")));
+            return Err(broken("epochs-increase", format!("epoch {started} follows epoch {former}")));
         }
         let cursor = Cursor { epoch: started, ..kept };
         match self.hashes.get(&cursor) {
             Some((found, _)) if *found == hash => Ok(()),
-            found => Err(broken("history-continues", format!("{cursor} must be {kept} with the hash {hash}, but is {found:?}"))),
+            found => Err(broken("history-preserved", format!("{cursor} must be {kept} with the hash {hash}, but is {found:?}"))),
         }
     }
 
@@ -162,8 +162,8 @@ mod tests {
         let violated =
             |former, kept, hash| epochs.check_start(Epoch(5), Epoch(former), kept, hash).err().map(|broken| broken.invariant);
         assert_eq!(violated(1, cursor(1, 7), hash), None);
-        assert_eq!(violated(5, cursor(1, 7), hash).as_deref(), Some("epochs-rise"));
-        assert_eq!(violated(1, cursor(1, 8), hash).as_deref(), Some("history-continues"));
-        assert_eq!(violated(1, cursor(1, 7), Hash::of(b"other")).as_deref(), Some("history-continues"));
+        assert_eq!(violated(5, cursor(1, 7), hash).as_deref(), Some("epochs-increase"));
+        assert_eq!(violated(1, cursor(1, 8), hash).as_deref(), Some("history-preserved"));
+        assert_eq!(violated(1, cursor(1, 7), Hash::of(b"other")).as_deref(), Some("history-preserved"));
     }
 }

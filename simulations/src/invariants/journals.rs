@@ -1,4 +1,4 @@
-//! `one-history`: all nodes have the same journal, without gaps, and the state that results from it. After a bit flip a node may
+//! `identical-journals`: all nodes have the same journal, without gaps, and the state that results from it. After a bit flip a node may
 //! fail to read a record, but must not read a different one.
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -9,7 +9,7 @@ use bursar_storage::ledger::Ledger;
 use super::{InvariantViolation, broken};
 use crate::fleet::Fleet;
 
-const NAME: &str = "one-history";
+const NAME: &str = "identical-journals";
 /// The number of bytes to compare at a time.
 const PAGE_BYTES: usize = 1 << 20;
 
@@ -194,7 +194,7 @@ impl Journals {
 /// Checks the invariants of a state, and recomputes its digest.
 fn check_state(state: &State) -> Result<(), InvariantViolation> {
     match invariants::violations(state).first() {
-        Some(violation) => Err(broken("sound-state", violation)),
+        Some(violation) => Err(broken("valid-state", violation)),
         None => Ok(()),
     }
 }

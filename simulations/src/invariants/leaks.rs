@@ -1,4 +1,4 @@
-//! `no-secret-in-clear`: secrets occur only in the files that may contain them: not in log lines, in other files or stores on any
+//! `no-secret-leak`: secrets occur only in the files that may contain them: not in log lines, in other files or stores on any
 //! disk, or in API responses, except those that issue a secret.
 
 use std::path::Path;
@@ -7,7 +7,7 @@ use super::{InvariantViolation, broken};
 use crate::disk::Disks;
 use crate::secrets::{Found, Secrets};
 
-const NAME: &str = "no-secret-in-clear";
+const NAME: &str = "no-secret-leak";
 
 /// Checks the API responses so far.
 pub(super) fn check_new(secrets: &Secrets) -> Result<(), InvariantViolation> {

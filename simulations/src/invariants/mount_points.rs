@@ -1,11 +1,11 @@
-//! `mount-points-stay-bare`: while a disk is missing, no store point directory is created in its bare mount point.
+//! `no-write-to-unmounted-disk`: while a disk is missing, no store point directory is created in its bare mount point.
 
 use std::path::{Path, PathBuf};
 
 use super::{InvariantViolation, broken};
 use crate::simulation::Simulation;
 
-const NAME: &str = "mount-points-stay-bare";
+const NAME: &str = "no-write-to-unmounted-disk";
 /// A part of the names of all store point directories, including temporary ones.
 const STORE_POINT: &str = "CrashPlanArchive_";
 

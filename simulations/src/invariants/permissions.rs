@@ -1,4 +1,4 @@
-//! `permissions-hold`: no command is applied for an actor who lacked the permission at that revision.
+//! `permissions-enforced`: no command is applied for an actor who lacked the permission at that revision.
 //!
 //! A command takes effect in the state before its first record. In that state, the actor's token must exist, its user must be
 //! active, and a role of the actor must include the permission for the object. This is computed from the journal, independently
@@ -13,7 +13,7 @@ use bursar_domain::{
 
 use super::{InvariantViolation, Journals, broken};
 
-const NAME: &str = "permissions-hold";
+const NAME: &str = "permissions-enforced";
 /// In a role, it includes all permissions.
 const ALL: &str = "*";
 

@@ -1,4 +1,4 @@
-//! `if-match-holds`: a change with `If-Match` is made only if the object still has the given version.
+//! `if-match-enforced`: a change with `If-Match` is made only if the object still has the given version.
 
 use std::collections::BTreeMap;
 
@@ -7,7 +7,7 @@ use bursar_domain::{ObjectRef, Record, RequestId, Revision};
 use super::{InvariantViolation, Journals, broken};
 use crate::workload::Claim;
 
-const NAME: &str = "if-match-holds";
+const NAME: &str = "if-match-enforced";
 
 /// The last change of each object, and the versions that requests expect.
 #[derive(Debug, Default)]

@@ -1,4 +1,4 @@
-//! `no-laggard-votes`: a node becomes a voter only after it has caught up. The quorum would otherwise depend on a node that lags
+//! `no-early-promotion`: a node becomes a voter only after it has caught up. The quorum would otherwise depend on a node that lags
 //! behind.
 
 use std::collections::BTreeSet;
@@ -33,7 +33,7 @@ impl Promotions {
             let (own, leaders) = (node.status().last_log.unwrap_or(0), leader.last_log.unwrap_or(0));
             if is_behind(own, leaders) {
                 return Err(broken(
-                    "no-laggard-votes",
+                    "no-early-promotion",
                     format!("node {voter} became a voter at entry {own}, leader {leader} is at {leaders}", leader = leader.id),
                 ));
             }

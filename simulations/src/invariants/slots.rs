@@ -1,11 +1,11 @@
-//! `slots-are-free`: without pending requests, no submission holds a slot of an authority node, even if its caller gave up early.
+//! `no-slot-leak`: without pending requests, no submission holds a slot of an authority node, even if its caller gave up early.
 
 use std::collections::BTreeSet;
 
 use super::{InvariantViolation, broken};
 use crate::fleet::Fleet;
 
-const NAME: &str = "slots-are-free";
+const NAME: &str = "no-slot-leak";
 
 /// Checks the nodes of the given processes. A submission that is still in progress is gone at a later check.
 pub(super) fn check_final(fleet: &Fleet, core: &BTreeSet<&str>) -> Result<(), InvariantViolation> {

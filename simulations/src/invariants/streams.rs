@@ -1,4 +1,4 @@
-//! `whole-streams`: the event stream has no gaps and no duplicates, and bookmarks never separate the events of one decision.
+//! `complete-streams`: the event stream has no gaps and no duplicates, and bookmarks never separate the events of one decision.
 
 use std::collections::VecDeque;
 
@@ -7,7 +7,7 @@ use bursar_domain::Revision;
 use super::{InvariantViolation, Journals, broken};
 use crate::followers::{FollowedItem, Follower};
 
-const NAME: &str = "whole-streams";
+const NAME: &str = "complete-streams";
 
 /// The progress of each follower.
 #[derive(Debug, Default)]

@@ -1,4 +1,4 @@
-//! `no-leader-restored`: a node does not stay leader over a restart. It starts as a follower and must be elected again (Ongaro
+//! `no-leader-after-restart`: a node does not stay leader over a restart. It starts as a follower and must be elected again (Ongaro
 //! and Ousterhout 2014, section 5.2), because its quorum may have elected another leader meanwhile.
 
 use std::collections::BTreeMap;
@@ -73,7 +73,7 @@ impl Led {
 }
 
 fn violation(process: &str, detail: &str) -> InvariantViolation {
-    broken("no-leader-restored", format!("{process} {detail}"))
+    broken("no-leader-after-restart", format!("{process} {detail}"))
 }
 
 #[cfg(test)]

@@ -1,5 +1,5 @@
-//! Upgrades keep the fleet working: `authority-first` and `one-node-switches`. `waiting-period-holds`: a new upgrade starts only
-//! after the work that follows the last one, unless an administrator has accepted that it may last. `devices-last`: devices are
+//! Upgrades keep the fleet working: `authority-upgraded-first` and `one-node-upgrades-at-a-time`. `waiting-period-enforced`: a new upgrade starts only
+//! after the work that follows the last one, unless an administrator has accepted that it may last. `devices-upgraded-last`: devices are
 //! upgraded only to what all authority nodes run.
 
 use bursar_domain::plan::upgrade::{ObservedNodes, waits};
@@ -45,7 +45,7 @@ impl Upgrades {
                 let is_accepted = accepted.iter().any(|accepted| accepted.check == Check::WaitingPeriod);
                 if at < self.waiting_until && !is_accepted {
                     let detail = format!("{upgrade} started at {at}, but the waiting period lasts until {}", self.waiting_until);
-                    return Err(broken("waiting-period-holds", detail));
+                    return Err(broken("waiting-period-enforced", detail));
                 }
             }
             _ => {}
@@ -59,9 +59,10 @@ impl Upgrades {
 fn check_offer(state: &State, device: DeviceId, release: ReleaseId) -> Result<(), InvariantViolation> {
     let (offered, lowest) = (state.releases().get(release).map(|release| &release.version), lowest_authority_version(state));
     match offered.zip(lowest) {
-        Some((offered, lowest)) if *offered > lowest => {
-            Err(broken("devices-last", format!("{device} was offered version {offered}, but an authority node runs {lowest}")))
-        }
+        Some((offered, lowest)) if *offered > lowest => Err(broken(
+            "devices-upgraded-last",
+            format!("{device} was offered version {offered}, but an authority node runs {lowest}"),
+        )),
         _ => Ok(()),
     }
 }
@@ -79,7 +80,10 @@ fn check_versions(state: &State) -> Result<(), InvariantViolation> {
     match newer.find(|row| upgrade::missed_upgrade(state, row.id).is_none()) {
         Some(row) => {
             let running = &row.facts.program.version;
-            Err(broken("authority-first", format!("{} runs version {running}, but an authority node runs {lowest}", row.id)))
+            Err(broken(
+                "authority-upgraded-first",
+                format!("{} runs version {running}, but an authority node runs {lowest}", row.id),
+            ))
         }
         None => Ok(()),
     }
@@ -94,7 +98,7 @@ fn check_switching(state: &State, fleet: &Fleet) -> Result<(), InvariantViolatio
     let switching: Vec<&str> = switching.map(|node| node.location.process.as_str()).collect();
     if ordered > 1 || switching.len() > 1 {
         let detail = format!("{ordered} authority nodes were ordered to switch, and {switching:?} have ended");
-        return Err(broken("one-node-switches", detail));
+        return Err(broken("one-node-upgrades-at-a-time", detail));
     }
     Ok(())
 }
@@ -147,7 +151,7 @@ mod tests {
         };
         assert_eq!(check(&[Check::DiskSpace, Check::WaitingPeriod], 6_999), Ok(()));
         assert_eq!(check(&[], 7_000), Ok(()));
-        assert_eq!(check(&[Check::DiskSpace], 6_999).unwrap_err().invariant, "waiting-period-holds");
+        assert_eq!(check(&[Check::DiskSpace], 6_999).unwrap_err().invariant, "waiting-period-enforced");
     }
 
     #[test]

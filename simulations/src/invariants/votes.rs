@@ -1,4 +1,4 @@
-//! `no-vote-forgotten`: a node starts with its latest durable vote or a later one, and never reverts one (Ongaro and Ousterhout
+//! `durable-votes`: a node starts with its latest durable vote or a later one, and never reverts one (Ongaro and Ousterhout
 //! 2014, figure 2: `currentTerm` and `votedFor` are persistent). Otherwise it could vote twice in a term.
 
 use std::collections::BTreeMap;
@@ -24,7 +24,7 @@ impl Votes {
             let durable = self.durable.entry(process.clone()).or_default();
             let mut own = election_events.iter().filter(|event| event.process == *process);
             own.try_for_each(|event| record(durable, event.kind))
-                .map_err(|detail| broken("no-vote-forgotten", format!("{process} (node {}) {detail}", member.id())))?;
+                .map_err(|detail| broken("durable-votes", format!("{process} (node {}) {detail}", member.id())))?;
         }
         Ok(())
     }

@@ -12,7 +12,7 @@ use crate::points::POINTS;
 /// The minimum of `fleet.detection_window_ms` in an authority node, in milliseconds.
 const DETECTION_WINDOW_MS_MIN: u64 = 3_000;
 /// The minimum number of authority nodes for a lost copy. With fewer, no other copy may exist.
-const COPIES_MIN: usize = 3;
+const NODES_FOR_DATA_LOSS_MIN: usize = 3;
 /// The site is one byte of the IP address of a machine.
 const SITES_MAX: usize = 256;
 
@@ -36,7 +36,7 @@ impl Plan {
         self.left_broken.iter().try_for_each(|kind| self.check_fault(kind))?;
         self.check_operations()?;
         self.check_emergencies()?;
-        match &self.mutant {
+        match &self.injected_bug {
             Some(name) if InjectedBug::named(name).is_none() => {
                 refuse!("unknown injected bug {name:?}: docs/simulation.md lists them")
             }
@@ -158,12 +158,12 @@ impl Plan {
             FaultKind::SlowLink { bytes_per_second: 0, .. } => {
                 refuse!("bytes_per_second is 0: use a partition, or at least 1: {kind:?}")
             }
-            FaultKind::TroubledCalls { per_mille: 1_001.., .. } | FaultKind::TroubledChannel { per_mille: 1_001.., .. } => {
+            FaultKind::FaultyCalls { per_mille: 1_001.., .. } | FaultKind::FaultyChannel { per_mille: 1_001.., .. } => {
                 refuse!("per_mille is more than 1000: {kind:?}")
             }
             FaultKind::Partition { hosts } if hosts.is_empty() => refuse!("a partition has no machines: {kind:?}"),
             FaultKind::OneWay { from: one, to: other }
-            | FaultKind::LeaderReachesOne { reached: one, away: other }
+            | FaultKind::PartiallyIsolateLeader { reached: one, away: other }
             | FaultKind::Reset { one, other }
             | FaultKind::SlowLink { one, other, .. }
             | FaultKind::SwappedDisks { one, other, .. }
@@ -171,7 +171,7 @@ impl Plan {
             {
                 refuse!("{one:?} is used twice, but the names must differ: {kind:?}")
             }
-            FaultKind::LostCopy { process, .. } | FaultKind::RetiredNode { process } | FaultKind::LateNode { process }
+            FaultKind::NodeDataLoss { process, .. } | FaultKind::RetiredNode { process } | FaultKind::LateNode { process }
                 if !has_role(process, Role::Authority) =>
             {
                 refuse!("{process:?} is not an authority node: {kind:?}")
@@ -184,13 +184,13 @@ impl Plan {
             {
                 refuse!("{process:?} founds the cluster and cannot join late: choose another node")
             }
-            FaultKind::LostCopy { process, .. } if self.copies() < COPIES_MIN => {
+            FaultKind::NodeDataLoss { process, .. } if self.initial_nodes() < NODES_FOR_DATA_LOSS_MIN => {
                 refuse!(
-                    "{process:?} cannot lose its copy: there are {} initial authority nodes, and {COPIES_MIN} are required",
-                    self.copies()
+                    "{process:?} cannot lose its data: there are {} initial authority nodes, and {NODES_FOR_DATA_LOSS_MIN} are required",
+                    self.initial_nodes()
                 )
             }
-            FaultKind::RetiredNode { process } if self.copies() < 2 => {
+            FaultKind::RetiredNode { process } if self.initial_nodes() < 2 => {
                 refuse!("{process:?} cannot leave: it is the only initial authority node")
             }
             _ => Ok(()),
@@ -198,7 +198,7 @@ impl Plan {
     }
 
     /// The number of authority nodes that do not join late.
-    fn copies(&self) -> usize {
+    fn initial_nodes(&self) -> usize {
         let joins_late = |process: &str| {
             self.faults.iter().any(|fault| matches!(&fault.kind, FaultKind::LateNode { process: late } if late == process))
         };
@@ -224,10 +224,10 @@ impl Plan {
             match kind {
                 _ if kind.is_repaired_by_operators() => return refused("operators repair it"),
                 FaultKind::PowerLossEverywhere => return refused("it affects all machines"),
-                FaultKind::IsolateLeader | FaultKind::LeaderReachesOne { .. } | FaultKind::KillLeader => {
+                FaultKind::IsolateLeader | FaultKind::PartiallyIsolateLeader { .. } | FaultKind::KillLeader => {
                     return refused("it depends on who is leader");
                 }
-                FaultKind::TroubledChannel { .. } => return refused("notifications must arrive after the recovery"),
+                FaultKind::FaultyChannel { .. } => return refused("notifications must arrive after the recovery"),
                 FaultKind::Reset { .. } | FaultKind::ClockJump { .. } => return refused("it has no duration"),
                 _ => {}
             }

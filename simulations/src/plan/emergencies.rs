@@ -120,7 +120,7 @@ const fn accompanies_emergencies(kind: &FaultKind) -> bool {
             | FaultKind::OneWay { .. }
             | FaultKind::IsolateLeader
             | FaultKind::Reset { .. }
-            | FaultKind::TroubledCalls { .. }
+            | FaultKind::FaultyCalls { .. }
     )
 }
 

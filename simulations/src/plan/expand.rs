@@ -15,7 +15,7 @@ use super::{
     ADMINISTRATOR, Action, CLIENT_HOST, Fault, FaultKind, FleetOverrides, HostPlan, Knobs, Loss, Operation, Plan, ProcessPlan,
     Role, Topology, VERSION,
 };
-use crate::call_faults::CallTrouble;
+use crate::call_faults::CallFaultEffect;
 use crate::disk::DiskOperation;
 use crate::network::Distances;
 use crate::points::{Crash, divided_by_upgrades};
@@ -81,7 +81,7 @@ pub fn expand(seed: u64, overrides: FleetOverrides) -> Plan {
         time_steps: Vec::new(),
         left_broken,
         emergencies: Vec::new(),
-        mutant: None,
+        injected_bug: None,
     }
 }
 
@@ -180,7 +180,7 @@ const KINDS: [(&str, u64, DrawFault); 30] = [
             2 => Loss::AllButKeys,
             _ => Loss::Bit { place: rng.next_u64() >> 32, bit: rng.next_u64() >> 32 },
         };
-        Some(FaultKind::LostCopy { process: (*rng.one_of(&nodes)).clone(), loss })
+        Some(FaultKind::NodeDataLoss { process: (*rng.one_of(&nodes)).clone(), loss })
     }),
     ("retired-node", 10_000, |rng, fleet| {
         // The only node cannot leave.
@@ -212,7 +212,7 @@ const KINDS: [(&str, u64, DrawFault); 30] = [
         let mut nodes: Vec<&HostPlan> = fleet.hosts.iter().filter(is_node).collect();
         rng.shuffle(&mut nodes);
         let [reached, away, _, ..] = &nodes[..] else { return None };
-        Some(FaultKind::LeaderReachesOne { reached: reached.name.clone(), away: away.name.clone() })
+        Some(FaultKind::PartiallyIsolateLeader { reached: reached.name.clone(), away: away.name.clone() })
     }),
     ("reset", 0, |rng, fleet| two_hosts(rng, fleet).map(|(one, other)| FaultKind::Reset { one, other })),
     ("slow-link", 20_000, |rng, fleet| {
@@ -237,13 +237,13 @@ const KINDS: [(&str, u64, DrawFault); 30] = [
         Some(FaultKind::SlowLink { one, other, added_ms: rng.within(10..=2_000), bytes_per_second })
     }),
     ("troubled-calls", 15_000, |rng, fleet| {
-        let trouble = match rng.below(4) {
-            0 => CallTrouble::Lost,
-            1 => CallTrouble::Unanswered,
-            2 => CallTrouble::Repeated { within_ms: rng.within(0..=2_000) },
-            _ => CallTrouble::Late { within_ms: rng.within(10..=2_000) },
+        let effect = match rng.below(4) {
+            0 => CallFaultEffect::Lost,
+            1 => CallFaultEffect::Unanswered,
+            2 => CallFaultEffect::Repeated { within_ms: rng.within(0..=2_000) },
+            _ => CallFaultEffect::Late { within_ms: rng.within(10..=2_000) },
         };
-        Some(FaultKind::TroubledCalls { host: any_host(rng, fleet), trouble, per_mille: *rng.one_of(&[20, 100, 300]) })
+        Some(FaultKind::FaultyCalls { host: any_host(rng, fleet), effect, per_mille: *rng.one_of(&[20, 100, 300]) })
     }),
     ("clock-jump", 0, |rng, fleet| {
         let by_ms = i64::try_from(rng.within(0..=240_000)).expect("small") - 120_000;
@@ -284,6 +284,7 @@ const KINDS: [(&str, u64, DrawFault); 30] = [
 fn faults(random: &RandomStreams, fleet: &Topology) -> Vec<Fault> {
     let mut faults = Vec::new();
     for (name, for_ms_max, draw_fault) in KINDS {
+        // Changing a name would change the faults of every seed.
         let mut rng = random.stream(&format!("plan/faults/{name}"));
         if !rng.happens(CERTAIN / 3) {
             continue;

@@ -4,10 +4,11 @@ use std::collections::BTreeSet;
 
 use serde::{Deserialize, Serialize};
 
-use crate::call_faults::CallTrouble;
+use crate::call_faults::CallFaultEffect;
 use crate::disk::DiskOperation;
+use crate::former_names;
 use crate::points::Crash;
-use crate::receivers::{ChannelTrouble, Receiver};
+use crate::receivers::{ChannelFaultEffect, Receiver};
 
 /// A planned fault.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -40,7 +41,13 @@ pub enum FaultKind {
     PowerLossAtSync { host: String, nth: u64 },
     /// A process stops, or its machine loses power, when processes of the machine pass a named code point for the nth time.
     /// Nothing happens if they do not.
-    CrashAtPoint { host: String, point: String, nth: u64, crash: Crash },
+    CrashAtPoint {
+        host: String,
+        #[serde(deserialize_with = "former_names::deserialize_point")]
+        point: String,
+        nth: u64,
+        crash: Crash,
+    },
     /// A process is killed, and restarted at the end.
     Kill { process: String },
     /// A process is killed before the nth file that it writes, and restarted at the end. Nothing happens if it does not write
@@ -48,7 +55,8 @@ pub enum FaultKind {
     KillAtWrite { process: String, nth: u64 },
     /// An authority node loses data. At the end it is removed from the cluster, and joins again with an empty directory and a new
     /// id.
-    LostCopy { process: String, loss: Loss },
+    #[serde(alias = "lost_copy")]
+    NodeDataLoss { process: String, loss: Loss },
     /// An intact authority node is removed from the cluster. At the end it joins again with an empty directory and a new id.
     RetiredNode { process: String },
     /// A storage server loses its data about the fleet. At the end another machine replaces it, with the same disks.
@@ -66,13 +74,19 @@ pub enum FaultKind {
     IsolateLeader,
     /// The machine of the current leader is cut off from all others except `reached`, and `away` from all others. Of five nodes,
     /// the three that are still connected then need the vote of the one that the leader reaches.
-    LeaderReachesOne { reached: String, away: String },
+    PartiallyIsolateLeader { reached: String, away: String },
     /// All connections between two machines are reset.
     Reset { one: String, other: String },
     /// The link between two machines has a higher latency and a limited throughput.
     SlowLink { one: String, other: String, added_ms: u64, bytes_per_second: u64 },
     /// Some calls by the processes of a machine fail, with a probability in parts per thousand.
-    TroubledCalls { host: String, trouble: CallTrouble, per_mille: u32 },
+    #[serde(alias = "troubled_calls")]
+    FaultyCalls {
+        host: String,
+        #[serde(alias = "trouble")]
+        effect: CallFaultEffect,
+        per_mille: u32,
+    },
     /// A clock jumps forward or back.
     ClockJump { host: String, by_ms: i64 },
     /// A clock runs too fast or too slow.
@@ -96,7 +110,7 @@ pub enum FaultKind {
     /// The current leader is killed, and restarted at the end.
     KillLeader,
     /// Some attempts to send a notification to a receiver fail, with a probability in parts per thousand.
-    TroubledChannel { receiver: Receiver, trouble: ChannelTrouble, per_mille: u32 },
+    FaultyChannel { receiver: Receiver, effect: ChannelFaultEffect, per_mille: u32 },
 }
 
 /// How another version fails.
@@ -142,7 +156,7 @@ pub(super) struct Named<'a> {
 impl FaultKind {
     /// Reports whether operators repair the fault. It then lasts until they have.
     pub const fn is_repaired_by_operators(&self) -> bool {
-        matches!(self, Self::LostCopy { .. } | Self::RetiredNode { .. } | Self::LostServer { .. } | Self::LateNode { .. })
+        matches!(self, Self::NodeDataLoss { .. } | Self::RetiredNode { .. } | Self::LostServer { .. } | Self::LateNode { .. })
     }
 
     /// Reports whether the fault affects links, and no machine.
@@ -155,24 +169,24 @@ impl FaultKind {
             FaultKind::PowerLossEverywhere
             | FaultKind::IsolateLeader
             | FaultKind::KillLeader
-            | FaultKind::TroubledChannel { .. } => Named::default(),
+            | FaultKind::FaultyChannel { .. } => Named::default(),
             FaultKind::Kill { process }
             | FaultKind::KillAtWrite { process, .. }
             | FaultKind::Pause { process }
-            | FaultKind::LostCopy { process, .. }
+            | FaultKind::NodeDataLoss { process, .. }
             | FaultKind::RetiredNode { process }
             | FaultKind::LostServer { process }
             | FaultKind::LateNode { process }
             | FaultKind::BrokenProgram { process, .. } => Named { process: Some(process), ..Named::default() },
             FaultKind::Partition { hosts } => Named { hosts: hosts.iter().map(String::as_str).collect(), ..Named::default() },
             FaultKind::OneWay { from: one, to: other }
-            | FaultKind::LeaderReachesOne { reached: one, away: other }
+            | FaultKind::PartiallyIsolateLeader { reached: one, away: other }
             | FaultKind::Reset { one, other }
             | FaultKind::SlowLink { one, other, .. } => Named { hosts: vec![one, other], ..Named::default() },
             FaultKind::CrashAtPoint { host, point, .. } => Named { hosts: vec![host], point: Some(point), ..Named::default() },
             FaultKind::PowerLoss { host }
             | FaultKind::PowerLossAtSync { host, .. }
-            | FaultKind::TroubledCalls { host, .. }
+            | FaultKind::FaultyCalls { host, .. }
             | FaultKind::ClockJump { host, .. }
             | FaultKind::ClockDrift { host, .. }
             | FaultKind::SlowDisk { host, .. }

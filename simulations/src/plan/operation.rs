@@ -124,7 +124,7 @@ pub enum Action {
     RouteAlerts,
     /// Mute this alert for a short time.
     MuteAlert,
-    /// End the mute of this alert.
+    /// Unmute this alert.
     UnmuteAlert,
     /// List the channels and their messages.
     ReadOutbox,

@@ -1,4 +1,4 @@
-//! Upgrades after the last fault of a plan: operators finish them. `upgrades-end`: this succeeds, and until then each upgrade names
+//! Upgrades after the last fault of a plan: operators finish them. `upgrades-complete`: this succeeds, and until then each upgrade names
 //! what it waits for.
 
 use std::time::Duration;
@@ -12,7 +12,7 @@ use crate::invariants::{InvariantViolation, UnfinishedUpgrade};
 use crate::plan::{Action, Operation, UPGRADE_OPERATOR};
 use crate::simulation::Simulation;
 
-const UPGRADES_END: &str = "upgrades-end";
+const UPGRADES_END: &str = "upgrades-complete";
 /// The time limit for finishing an upgrade. It covers a restart of each authority node, and two rounds of storage servers.
 const FINISHED_WITHIN: Duration = Duration::from_secs(300);
 /// How long an upgrade may wait for nothing that it names, while the leader takes the next step.

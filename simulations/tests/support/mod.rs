@@ -40,7 +40,7 @@ impl Callers {
     /// Erases the directory of a process, and restarts it later. Nodes that join late run from the beginning.
     async fn repair_fault(&self, simulation: &Simulation, due_fault: &mut DueFault<'_>) {
         match &due_fault.fault.kind {
-            FaultKind::LostCopy { process, .. } | FaultKind::RetiredNode { process } | FaultKind::LostServer { process } => {
+            FaultKind::NodeDataLoss { process, .. } | FaultKind::RetiredNode { process } | FaultKind::LostServer { process } => {
                 let host = simulation.host_of(process);
                 host.disable(process);
                 host.disks().erase(&directory_of(process));

@@ -91,7 +91,7 @@ pub(super) fn write(shared: &Arc<Shared>, state: &State, applied: &Applied) -> R
         shared.engine.write(&batch)?;
         shared.generations.supersede(&guard, Arc::clone(&manifest));
     }
-    bursar_net::point!("checkpoint.pointed");
+    bursar_net::point!("checkpoint.activated");
     shared.engine.sync()?;
     shared.delete_unused()?;
     Ok(Checkpoint::new(shared, guard, &manifest))

@@ -228,7 +228,7 @@ impl Installer {
             layout::put_base(&mut batch, guard.generation());
         }
         engine.write(&batch)?;
-        bursar_net::point!("install.pointed");
+        bursar_net::point!("install.activated");
         engine.sync()?;
         bursar_net::point!("install.durable");
         let manifest = Arc::new(self.manifest.clone());

@@ -61,7 +61,7 @@ fn zero_is_rejected_where_a_run_would_not_end() {
 fn faults_must_match_the_role_and_the_duration() {
     let server = plan_without_faults().processes(Role::StorageServer).next().expect("there is one").1.name.clone();
     let (node, first) = (|| "authority-2".to_owned(), || "authority-1".to_owned());
-    let lost = |process| FaultKind::LostCopy { process, loss: Loss::Stores };
+    let lost = |process| FaultKind::NodeDataLoss { process, loss: Loss::Stores };
     assert_refusal(&refused(with(1, lost(server.clone()))), "is not an authority node");
     assert_refusal(&refused(with(1, FaultKind::LateNode { process: server.clone() })), "is not an authority node");
     assert_refusal(&refused(with(1, FaultKind::RetiredNode { process: server.clone() })), "is not an authority node");
@@ -96,10 +96,10 @@ fn clients_and_injected_bugs_must_exist() {
         &refused(|plan| plan.operations.push(operation(plan.knobs.clients + UPGRADE_OPERATOR + 1))),
         "an operation has client ",
     );
-    assert_refusal(&refused(|plan| plan.mutant = Some("none".into())), "unknown injected bug \"none\"");
+    assert_refusal(&refused(|plan| plan.injected_bug = Some("none".into())), "unknown injected bug \"none\"");
     let mut plan = plan_without_faults();
     plan.operations.push(operation(plan.knobs.clients + UPGRADE_OPERATOR));
-    plan.mutant = Some("vote-not-kept".into());
+    plan.injected_bug = Some("vote-not-persisted".into());
     assert_eq!(Plan::from_json(&plan.to_json()).unwrap(), plan);
 }
 
@@ -122,7 +122,7 @@ fn invalid_persistent_faults_are_rejected() {
         FaultKind::LateNode { process: "authority-2".into() },
         FaultKind::PowerLossEverywhere,
         FaultKind::IsolateLeader,
-        FaultKind::LeaderReachesOne { reached: "a1".into(), away: "a2".into() },
+        FaultKind::PartiallyIsolateLeader { reached: "a1".into(), away: "a2".into() },
         FaultKind::ClockJump { host: "a1".into(), by_ms: 1 },
     ] {
         let refused = read(vec![kind.clone()]).unwrap_err();

@@ -4,7 +4,7 @@ use super::{DURATION_MS, FAULTS_FROM_MS, FAULTS_UNTIL_MS, any_node_host, random_
 use crate::plan::{Action, Fault, FaultKind, FleetOverrides, Operation, Plan, Topology, UPGRADE_OPERATOR};
 use crate::points::{Crash, NOTIFICATION_SENT};
 use crate::random::{CERTAIN, RandomStream, RandomStreams};
-use crate::receivers::{ChannelTrouble, Receiver};
+use crate::receivers::{ChannelFaultEffect, Receiver};
 
 /// Operators mute the alerts up to this number. Some do not exist.
 const MUTED_ALERTS: u64 = 8;
@@ -67,12 +67,17 @@ fn operations(rng: &mut RandomStream, client: u32) -> Vec<Operation> {
 
 /// Both receivers fail in all ways, and the leader is killed, also between an attempt and its record.
 fn faults(rng: &mut RandomStream, fleet: &Topology) -> Vec<Fault> {
-    const TROUBLES: [ChannelTrouble; 5] =
-        [ChannelTrouble::Lost, ChannelTrouble::Unanswered, ChannelTrouble::Slow, ChannelTrouble::Refused, ChannelTrouble::Down];
+    const EFFECTS: [ChannelFaultEffect; 5] = [
+        ChannelFaultEffect::Lost,
+        ChannelFaultEffect::Unanswered,
+        ChannelFaultEffect::Slow,
+        ChannelFaultEffect::Refused,
+        ChannelFaultEffect::Down,
+    ];
     let mut faults = Vec::new();
     for at_ms in random_times(rng, FAULTS_FROM_MS..FAULTS_UNTIL_MS, 2_000..=8_000) {
-        let (receiver, trouble) = (*rng.one_of(&[Receiver::Mail, Receiver::Webhook]), *rng.one_of(&TROUBLES));
-        let kind = FaultKind::TroubledChannel { receiver, trouble, per_mille: *rng.one_of(&[300, 700, 1_000]) };
+        let (receiver, effect) = (*rng.one_of(&[Receiver::Mail, Receiver::Webhook]), *rng.one_of(&EFFECTS));
+        let kind = FaultKind::FaultyChannel { receiver, effect, per_mille: *rng.one_of(&[300, 700, 1_000]) };
         faults.push(Fault { at_ms, for_ms: rng.within(1_000..=30_000), kind });
     }
     for at_ms in random_times(rng, FAULTS_FROM_MS..FAULTS_UNTIL_MS, 5_000..=20_000) {

@@ -1,4 +1,4 @@
-//! `no-second-life`: a node that restarts under its old id with new stores is rejected by all others. It has forgotten its votes,
+//! `no-node-id-reuse`: a node that restarts under its old id with new stores is rejected by all others. It has forgotten its votes,
 //! so it must not connect to the others, receive log entries, or vote.
 //!
 //! A node that does not know yet that the id was assigned accepts it. That is correct, because its certificate is valid.
@@ -8,11 +8,11 @@ use std::collections::BTreeMap;
 use super::{InvariantViolation, broken};
 use crate::fleet::Fleet;
 
-const NAME: &str = "no-second-life";
+const NAME: &str = "no-node-id-reuse";
 
 /// What each node knew at the last check.
 #[derive(Debug, Default)]
-pub struct SecondLives {
+pub struct ReusedIds {
     others: BTreeMap<String, Other>,
     /// The number of connections by process and start.
     connections: BTreeMap<(String, u32), u64>,
@@ -20,7 +20,7 @@ pub struct SecondLives {
 
 /// A node that runs under its old id with new stores.
 #[derive(Clone, Debug)]
-struct SecondLife {
+struct NodeWithReusedId {
     process: String,
     start: u32,
     id: u64,
@@ -38,16 +38,16 @@ struct Other {
     next_number: u64,
 }
 
-impl SecondLives {
+impl ReusedIds {
     pub(super) fn check_new(&mut self, fleet: &Fleet) -> Result<(), InvariantViolation> {
         let running = fleet.authority_nodes.iter().filter_map(|member| Some((member, member.running()?)));
         let others = running.map(|(member, (start, node))| {
             (member.location.process.clone(), Other { start, next_number: node.latest().next().authority_node })
         });
-        let second_lives = fleet.authority_nodes.iter().filter_map(|member| Some((member, member.second_life()?)));
-        let second_lives = second_lives.map(|(member, (start, node))| {
+        let reused_ids = fleet.authority_nodes.iter().filter_map(|member| Some((member, member.with_reused_id()?)));
+        let reused_ids = reused_ids.map(|(member, (start, node))| {
             let status = node.status();
-            SecondLife {
+            NodeWithReusedId {
                 process: member.location.process.clone(),
                 start,
                 id: status.id.0,
@@ -56,11 +56,11 @@ impl SecondLives {
                 term: status.term,
             }
         });
-        self.check(second_lives.collect(), others.collect())
+        self.check(reused_ids.collect(), others.collect())
     }
 
-    fn check(&mut self, second_lives: Vec<SecondLife>, others: BTreeMap<String, Other>) -> Result<(), InvariantViolation> {
-        for SecondLife { process, start, id, connections, last_log, term } in second_lives {
+    fn check(&mut self, reused_ids: Vec<NodeWithReusedId>, others: BTreeMap<String, Other>) -> Result<(), InvariantViolation> {
+        for NodeWithReusedId { process, start, id, connections, last_log, term } in reused_ids {
             let violation =
                 |what: String| Err(broken(NAME, format!("{process} lost its stores, and under its old id {id} {what}")));
             if let Some(entry) = last_log {
@@ -90,29 +90,29 @@ impl SecondLives {
 mod tests {
     use super::*;
 
-    fn second_life() -> SecondLife {
-        SecondLife { process: "authority-3".into(), start: 2, id: 3, connections: 0, last_log: None, term: 0 }
+    fn with_reused_id() -> NodeWithReusedId {
+        NodeWithReusedId { process: "authority-3".into(), start: 2, id: 3, connections: 0, last_log: None, term: 0 }
     }
 
     fn others(start: u32, next_number: u64) -> BTreeMap<String, Other> {
         [("authority-1".to_owned(), Other { start, next_number })].into()
     }
 
-    fn after_one_check(others: BTreeMap<String, Other>) -> SecondLives {
-        let mut second_lives = SecondLives::default();
-        second_lives.check(vec![second_life()], others).unwrap();
-        second_lives
+    fn after_one_check(others: BTreeMap<String, Other>) -> ReusedIds {
+        let mut reused_ids = ReusedIds::default();
+        reused_ids.check(vec![with_reused_id()], others).unwrap();
+        reused_ids
     }
 
     #[test]
     fn rejected_node_passes() {
-        let mut second_lives = after_one_check(others(1, 4));
-        assert_eq!(second_lives.check(vec![second_life()], others(1, 4)), Ok(()));
+        let mut reused_ids = after_one_check(others(1, 4));
+        assert_eq!(reused_ids.check(vec![with_reused_id()], others(1, 4)), Ok(()));
     }
 
     #[test]
     fn node_accepted_by_an_informed_node_is_reported() {
-        let accepted = || vec![SecondLife { connections: 1, ..second_life() }];
+        let accepted = || vec![NodeWithReusedId { connections: 1, ..with_reused_id() }];
         let broken = after_one_check(others(1, 4)).check(accepted(), others(1, 4)).unwrap_err();
         assert_eq!(broken.invariant, NAME);
         assert!(broken.detail.ends_with("was accepted by another node"), "{broken}");
@@ -125,10 +125,10 @@ mod tests {
     #[test]
     fn node_that_receives_entries_or_votes_is_reported() {
         for (node, expected) in [
-            (SecondLife { last_log: Some(7), ..second_life() }, "received the log up to entry 7"),
-            (SecondLife { term: 2, ..second_life() }, "takes part in term 2"),
+            (NodeWithReusedId { last_log: Some(7), ..with_reused_id() }, "received the log up to entry 7"),
+            (NodeWithReusedId { term: 2, ..with_reused_id() }, "takes part in term 2"),
         ] {
-            let broken = SecondLives::default().check(vec![node], others(1, 3)).unwrap_err();
+            let broken = ReusedIds::default().check(vec![node], others(1, 3)).unwrap_err();
             assert!(broken.detail.ends_with(expected), "{broken}");
         }
     }
