@@ -75,7 +75,7 @@ pub fn openapi() -> OpenApi {
         }
     }
     for (routes, reading) in
-        [(&mut guarded, OperationKind::Read), (&mut open, OperationKind::OpenRead), (&mut health, OperationKind::Health)]
+        [(&mut guarded, OperationKind::Read), (&mut open, OperationKind::PublicRead), (&mut health, OperationKind::Health)]
     {
         for (changes, operation) in routes.paths.paths.values_mut().flat_map(operations) {
             let kind = match changes {

@@ -8,7 +8,7 @@ use bursar_net::{FileError, FrameError, JobLost};
 /// Why an artifact could not be read or written.
 #[derive(Debug, thiserror::Error)]
 pub enum StoreError {
-    /// The part does not continue the stored bytes.
+    /// The offset of the part is not the number of stored bytes.
     #[error("the part starts at byte {offset}, but {stored_bytes} bytes of {sha256} are stored. Continue there")]
     WrongOffset { sha256: Hash, offset: u64, stored_bytes: u64 },
     /// Another writer is storing a part.
@@ -19,7 +19,7 @@ pub enum StoreError {
     WrongContents(Hash),
     /// The disk would be too full afterwards.
     #[error(
-        "{} needs {} MB for a file, but only {} MB are free beside a reserve of {} MB. Free some space",
+        "{} needs {} MB for a file, but only {} MB are free in addition to a reserve of {} MB. Free some space",
         directory.display(), needed_bytes.div_ceil(1_000_000), free_bytes / 1_000_000, reserved_bytes / 1_000_000
     )]
     NoSpace {
@@ -42,7 +42,7 @@ pub enum StoreError {
 pub enum TransferError {
     #[error(transparent)]
     Connection(#[from] FrameError),
-    #[error("the peer did not continue within {} s", .0.as_secs())]
+    #[error("the peer made no progress for {} s", .0.as_secs())]
     Timeout(Duration),
     /// The artifact could not be read or written on this machine.
     #[error(transparent)]

@@ -56,7 +56,7 @@ impl ArtifactStore {
         Ok(self.read_part(artifact.sha256, offset, bytes_max).await?.into())
     }
 
-    /// Verifies a complete artifact again, because the disk may have damaged it since. It is deleted then.
+    /// Verifies a complete artifact again, because the disk may have damaged it since. A damaged artifact is deleted.
     pub async fn verify(&self, artifact: &Artifact) -> Result<(), StoreError> {
         let sha256 = artifact.sha256;
         let change = self.begin_change(sha256).await;

@@ -2,7 +2,7 @@
 
 use std::fmt::Write;
 
-use bursar_domain::text::{acts_on_terminal, escape_control, escape_control_in_lines};
+use bursar_domain::text::{escape_control, escape_control_in_lines, is_terminal_control};
 use bursar_wire::page::Warning;
 use comfy_table::{Cell, Table, presets::NOTHING};
 use serde::Serialize;
@@ -184,7 +184,7 @@ const SERIALISES: &str = "answers have text keys and finite numbers";
 fn with_escapes(json: &str) -> String {
     let mut escaped = String::with_capacity(json.len());
     for character in json.chars() {
-        if character != '\n' && acts_on_terminal(character) {
+        if character != '\n' && is_terminal_control(character) {
             write!(escaped, "\\u{:04x}", u32::from(character)).expect("writing to a String cannot fail");
         } else {
             escaped.push(character);

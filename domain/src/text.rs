@@ -97,7 +97,7 @@ impl Text {
 
     /// The beginning of a program's output, in one line. It cannot be rejected, because that would hide the failure that it explains.
     pub(crate) fn of_output(output: &str, characters_max: usize) -> Self {
-        let printable = output.chars().map(|character| if acts_on_terminal(character) { ' ' } else { character });
+        let printable = output.chars().map(|character| if is_terminal_control(character) { ' ' } else { character });
         Self(printable.take(characters_max.min(TEXT_CHARACTERS_MAX as usize)).collect::<String>().trim().to_owned())
     }
 
@@ -134,7 +134,7 @@ impl Email {
     /// Parses the address in `field` of a request.
     pub fn parse(field: &'static str, text: &str) -> Result<Self, Rejection> {
         let is_part =
-            |part: &str| !part.is_empty() && !part.chars().any(|character| is_blank(character) || acts_on_terminal(character));
+            |part: &str| !part.is_empty() && !part.chars().any(|character| is_blank(character) || is_terminal_control(character));
         let is_address = text.rsplit_once('@').is_some_and(|(mailbox, domain)| is_part(mailbox) && is_part(domain));
         if text.is_empty() || (is_address && text.len() <= EMAIL_BYTES_MAX) {
             return Ok(Self(text.to_owned()));
@@ -202,12 +202,12 @@ pub fn escape_control_in_lines(text: &str) -> Cow<'_, str> {
 }
 
 /// Whether the character is a control character or reorders the surrounding text.
-pub fn acts_on_terminal(character: char) -> bool {
+pub fn is_terminal_control(character: char) -> bool {
     character.is_control() || is_bidi_control(character)
 }
 
 fn escape(text: &str, is_kept: fn(char) -> bool) -> Cow<'_, str> {
-    let acts = |character: char| acts_on_terminal(character) && !is_kept(character);
+    let acts = |character: char| is_terminal_control(character) && !is_kept(character);
     if !text.chars().any(acts) {
         return Cow::Borrowed(text);
     }

@@ -16,7 +16,7 @@ use tracing::warn;
 pub const REPORT_BURST: u32 = 4_096;
 /// The rate at which a server can continue after a burst.
 pub const REPORTS_PER_SECOND: u32 = 5;
-/// An update counts once for each started unit of this size.
+/// The cost of an update is its size in these units, rounded up.
 pub const REPORT_UNIT_BYTES: usize = 1 << 10;
 
 /// The time in which the budget grows by one update.

@@ -117,7 +117,7 @@ impl ProgramDirectory {
     /// Makes a written version an installed one.
     pub(crate) fn complete(&self, version: &Version) -> Result<(), FileError> {
         self.files.rename(&self.incomplete(version), &version.to_string())?;
-        self.files.give_to_owner(&self.programs());
+        self.files.inherit_owner(&self.programs());
         Ok(())
     }
 

@@ -29,7 +29,7 @@ pub enum InstallError {
     RunningProgram { program: PathBuf, source: io::Error },
     /// The disk would be too full afterwards.
     #[error(
-        "{} has no space for version {version}: only {} MB are free beside a reserve of {} MB. Free some space",
+        "{} has no space for version {version}: only {} MB are free in addition to a reserve of {} MB. Free some space",
         directory.display(), free_bytes / 1_000_000, reserved_bytes / 1_000_000
     )]
     NoSpace {

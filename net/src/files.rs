@@ -84,7 +84,7 @@ pub trait Files: Send + Sync + 'static {
 
     /// If this process runs as root, gives `path` and its contents to the owner of its directory. Files written by this trait
     /// already have that owner; this is for files that other libraries write, such as storage engines.
-    fn give_to_owner(&self, _path: &Path) {}
+    fn inherit_owner(&self, _path: &Path) {}
 
     /// Fails if this process runs as root and another user owns the file at `path`: that user could make root run any program. A
     /// missing file has no owner.

@@ -1,11 +1,11 @@
 //! Reduces untrusted text to one line.
 
-use bursar_domain::text::acts_on_terminal;
+use bursar_domain::text::is_terminal_control;
 
 /// `text` without control characters, direction marks and repeated white space, truncated to `chars_max` characters.
 pub(crate) fn one_line(text: &str, chars_max: usize) -> String {
     let is_separator = |character: char| {
-        character.is_whitespace() || acts_on_terminal(character) || matches!(character, '\u{200e}' | '\u{200f}')
+        character.is_whitespace() || is_terminal_control(character) || matches!(character, '\u{200e}' | '\u{200f}')
     };
     let line = text.split(is_separator).filter(|word| !word.is_empty()).collect::<Vec<_>>().join(" ");
     if line.chars().count() <= chars_max { line } else { line.chars().take(chars_max - 1).chain(['…']).collect() }

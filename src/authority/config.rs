@@ -219,11 +219,11 @@ mod tests {
     #[test]
     fn advertised_addresses_must_be_dialable() {
         let everywhere = ["0.0.0.0:4283", "0.0.0.0:4285", "0.0.0.0:4288"];
-        let sound = ["a.example:4283", "[fe80::1]:4285", "a.example:4288"];
-        assert_eq!(config(everywhere, sound).check(), Ok(()));
+        let valid = ["a.example:4283", "[fe80::1]:4285", "a.example:4288"];
+        assert_eq!(config(everywhere, valid).check(), Ok(()));
         for undialable in ["0.0.0.0:4281", "[::]:4281", "[::ffff:0.0.0.0]:4281", "a.example:0"] {
-            for index in 0..sound.len() {
-                let mut advertised = sound;
+            for index in 0..valid.len() {
+                let mut advertised = valid;
                 advertised[index] = undialable;
                 assert_eq!(
                     config(everywhere, advertised).check(),
@@ -256,16 +256,16 @@ mod tests {
         for advertised in [[one, one, third], [one, third, one], [third, one, one]] {
             assert_eq!(config(apart, advertised).check(), port_conflict(one), "{advertised:?}");
         }
-        for sound in [["10.0.0.1:443", "10.0.0.2:443", "10.0.0.3:443"], ["127.0.0.1:0"; 3]] {
-            assert_eq!(config(sound, apart).check(), Ok(()), "{sound:?}");
+        for valid in [["10.0.0.1:443", "10.0.0.2:443", "10.0.0.3:443"], ["127.0.0.1:0"; 3]] {
+            assert_eq!(config(valid, apart).check(), Ok(()), "{valid:?}");
         }
     }
 
     #[test]
     fn checkpoint_interval_must_not_be_zero() {
         let ports = ["a.example:1", "a.example:2", "a.example:3"];
-        let sound = config(ports, ports);
-        let with = |every, log_kept| Config { checkpoints: Checkpoints { every, log_kept }, ..sound.clone() }.check();
+        let valid = config(ports, ports);
+        let with = |every, log_kept| Config { checkpoints: Checkpoints { every, log_kept }, ..valid.clone() }.check();
         assert_eq!(with(1, 0), Ok(()));
         assert_eq!(with(0, 10), Err(ConfigFault::ZeroCheckpointInterval));
     }

@@ -390,7 +390,7 @@ struct Writer {
 
 impl Drop for Writer {
     fn drop(&mut self) {
-        STORES.iter().for_each(|store| self.files.give_to_owner(&self.root.join(store)));
+        STORES.iter().for_each(|store| self.files.inherit_owner(&self.root.join(store)));
     }
 }
 

@@ -102,7 +102,7 @@ impl Process {
         let log = instance.log();
         let system = |action| move |source| DemoError::System { action, source };
         let output: File = OpenOptions::new().create(true).append(true).open(&log).map_err(system("open a log file"))?;
-        DiskFiles.give_to_owner(&log);
+        DiskFiles.inherit_owner(&log);
         let log_start = output.metadata().map_err(system("examine a log file"))?.len();
         let errors = output.try_clone().map_err(system("open a log file"))?;
         let program = std::env::current_exe().map_err(system("find this program"))?;

@@ -70,7 +70,7 @@ async fn clones_are_refused_and_restarts_are_not() {
         assert!(messages.contains("error: the data directory runs twice: the process at 127.0.0.1:"), "{messages}");
         assert!(run_refused(role, copy).contains("an earlier start was refused as a clone"));
     }
-    assert!(!doctor(&node_copy).of("clone").sound);
+    assert!(!doctor(&node_copy).of("clone").passed);
     let raised = until("both alerts fire", async || Some(alerts(&fleet, FILTER).await).filter(|raised| raised.len() == 2)).await;
     let of_node = format!("authority node {leader} runs twice: the process at {} continues", fleet.node(leader).peer);
     for text in [of_node.as_str(), "store-1 runs twice"] {

@@ -492,7 +492,7 @@ async fn doctor_reports_why_a_running_node_is_not_ready() {
     let reason = until("the node has lost its quorum", async || {
         let diagnosis = doctor(&dir);
         let ready = diagnosis.of("ready");
-        (!ready.sound && ready.detail.contains("No quorum has recently confirmed that the node is up to date."))
+        (!ready.passed && ready.detail.contains("No quorum has recently confirmed that the node is up to date."))
             .then(|| ready.detail.clone())
     })
     .await;

@@ -64,7 +64,7 @@ fn released_fleet_starts_with_all_its_data() {
     ip(&["-n", &network.router(), "link", "set", "lo", "up"]);
     network.run(async || {
         let mut released = Released::unpack(FIRST_RELEASE);
-        if !released.diagnosis(AUTHORITY[0]).of(CERTIFICATE).sound {
+        if !released.diagnosis(AUTHORITY[0]).of(CERTIFICATE).passed {
             // Certificates are valid for two years, so this is no fault of the program.
             eprintln!("SKIPPED: the certificates of the released data have expired");
             return;

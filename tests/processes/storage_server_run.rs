@@ -89,7 +89,7 @@ impl LaneHandler for RefuseAll {
 }
 
 /// Runs the doctor without blocking the authority, which runs in this process and may have to answer it.
-async fn examined(machine: &Machine) -> Diagnosis {
+async fn run_doctor(machine: &Machine) -> Diagnosis {
     let dir = machine.dir();
     tokio::task::spawn_blocking(move || doctor(&dir)).await.expect("the doctor does not panic")
 }
@@ -148,21 +148,24 @@ async fn server_is_adopted_runs_alone_and_exits_when_removed() {
         dialer.dial(machine.control(), Member::server(SERVER.0), guid, Lane::Probe, TIMEOUT).await.ok()
     })
     .await;
-    let open = examined(&machine).await.of("authority").clone();
-    assert!(open.sound && open.warning && open.detail.contains("server 7 is still a member cannot be determined"), "{open:?}");
+    let undecided = run_doctor(&machine).await.of("authority").clone();
+    assert!(
+        undecided.passed && undecided.warning && undecided.detail.contains("server 7 is still a member cannot be determined"),
+        "{undecided:?}"
+    );
 
     let listener = TcpNetwork.bind(&authority).await.expect("a free port");
     let (refusing, _serving) = ca.serve(listener, &credentials, node, Arc::new(RefuseAll), Arc::new(RefuseAll));
     assert_eq!(run.ended().await.code(), Some(4), "{}", run.messages());
     assert!(run.messages().contains("bursar storage-server init"), "{}", run.messages());
     // The doctor queries the authority. If no node answers, it reports the refusal that the server recorded in its last run.
-    let answered = examined(&machine).await.of("authority").clone();
-    assert!(!answered.sound && answered.detail.starts_with("authority node 1 at "), "{answered:?}");
+    let answered = run_doctor(&machine).await.of("authority").clone();
+    assert!(!answered.passed && answered.detail.starts_with("authority node 1 at "), "{answered:?}");
     refusing.request();
     until("the authority has stopped listening", async || TcpNetwork.connect(&authority).await.err()).await;
-    let unanswered = examined(&machine).await.of("authority").clone();
+    let unanswered = run_doctor(&machine).await.of("authority").clone();
     assert!(
-        !unanswered.sound && unanswered.detail.starts_with("no authority node answers, but in its last run"),
+        !unanswered.passed && unanswered.detail.starts_with("no authority node answers, but in its last run"),
         "{unanswered:?}"
     );
     for finding in [&answered, &unanswered] {

@@ -242,11 +242,11 @@ fn files_of_another_server_are_detected() {
 fn changed_digit_in_the_identity_is_detected() {
     let (_folder, root, _) = new_server();
     let path = root.join(IDENTITY_FILE);
-    let sound = fs::read_to_string(&path).unwrap();
+    let intact = fs::read_to_string(&path).unwrap();
     for field in ["guid", "certificate", "public_key", "signature"] {
-        let at = sound.find(&format!("{field} = \"")).unwrap() + field.len() + 4;
-        let digit = if &sound[at..=at] == "0" { "1" } else { "0" };
-        let mut changed = sound.clone();
+        let at = intact.find(&format!("{field} = \"")).unwrap() + field.len() + 4;
+        let digit = if &intact[at..=at] == "0" { "1" } else { "0" };
+        let mut changed = intact.clone();
         changed.replace_range(at..=at, digit);
         fs::write(&path, changed).unwrap();
         assert!(matches!(open(&root).server(), Err(DirectoryError::Mismatch { .. })), "{field}");
@@ -332,18 +332,18 @@ fn damaged_or_foreign_membership_is_refused() {
         assert!(message.contains(MEMBERSHIP_FILE) && message.contains("restore it from a backup"), "{what}: {message}");
     };
     let path = root.join(MEMBERSHIP_FILE);
-    let sound = fs::read_to_string(&path).unwrap();
+    let intact = fs::read_to_string(&path).unwrap();
     for (field, quotes) in [("guid", 1), ("cluster", 1), ("ca_fingerprint", 1), ("server", 0)] {
-        let at = sound.find(&format!("{field} = ")).unwrap() + field.len() + 3 + quotes;
-        let digit = if &sound[at..=at] == "0" { "1" } else { "0" };
-        let mut changed = sound.clone();
+        let at = intact.find(&format!("{field} = ")).unwrap() + field.len() + 3 + quotes;
+        let digit = if &intact[at..=at] == "0" { "1" } else { "0" };
+        let mut changed = intact.clone();
         changed.replace_range(at..=at, digit);
         fs::write(&path, changed).unwrap();
         is_reported(field);
     }
-    fs::write(&path, &sound[..sound.find("[[").unwrap()]).unwrap();
+    fs::write(&path, &intact[..intact.find("[[").unwrap()]).unwrap();
     is_reported("a membership without an authority");
-    fs::write(&path, &sound).unwrap();
+    fs::write(&path, &intact).unwrap();
 
     let (_other_folder, other_root, others_issued) = new_server();
     let other = open(&other_root);

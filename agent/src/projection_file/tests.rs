@@ -37,22 +37,22 @@ fn flipped_bit_and_truncation_are_reported_as_damage() {
     let folder = tempfile::tempdir().unwrap();
     let file = file(&folder, DiskFiles);
     file.save(saved(40)).unwrap();
-    let sound = fs::read(file.path()).unwrap();
+    let intact = fs::read(file.path()).unwrap();
     let is_damaged = |bytes: &[u8]| {
         fs::write(file.path(), bytes).unwrap();
         let refused = file.load().unwrap_err();
         assert!(refused.to_string().contains("remove it and start the server"), "{refused}");
         matches!(refused, ProjectionFileError::Damaged { .. })
     };
-    for bit in 0..sound.len() * 8 {
-        let mut flipped = sound.clone();
+    for bit in 0..intact.len() * 8 {
+        let mut flipped = intact.clone();
         flipped[bit / 8] ^= 1 << (bit % 8);
         assert!(is_damaged(&flipped), "bit {bit}");
     }
-    for length in 0..sound.len() {
-        assert!(is_damaged(&sound[..length]), "cut to {length} bytes");
+    for length in 0..intact.len() {
+        assert!(is_damaged(&intact[..length]), "cut to {length} bytes");
     }
-    assert!(is_damaged(&[sound.as_slice(), &[0]].concat()), "an extra byte at the end");
+    assert!(is_damaged(&[intact.as_slice(), &[0]].concat()), "an extra byte at the end");
 }
 
 #[test]

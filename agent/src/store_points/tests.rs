@@ -176,8 +176,8 @@ fn creation_that_cannot_be_recorded_is_repeated() {
         let broken = record_in(record_folder.path(), Arc::new(FaultyFiles::crashing_at(0, crash_point)), StoreId([2; 16]));
         try_to_create(&DiskVolumes, &location, ID, &broken).unwrap_err();
         assert!(!folder.path().join(&location.directory).exists());
-        let sound = record_in(record_folder.path(), Arc::new(DiskFiles), StoreId([2; 16]));
-        create_with_record(&DiskVolumes, &location, ID, &sound).unwrap();
+        let intact = record_in(record_folder.path(), Arc::new(DiskFiles), StoreId([2; 16]));
+        create_with_record(&DiskVolumes, &location, ID, &intact).unwrap();
         assert_eq!(report(&DiskVolumes, &location), Report::Online);
     }
 }
@@ -259,8 +259,8 @@ fn check_distinguishes_missing_and_failing_disks() {
     assert_eq!(report(&unreadable, &location), offline(OfflineReason::IoFailing));
 
     let directory = folder.path().join(&location.directory);
-    let sound = fs::read_to_string(directory.join(IDENTITY_FILE)).unwrap();
-    for damaged in [sound.replace("server = 7", "server = 8"), sound.replace("format", "fromat"), String::new()] {
+    let intact = fs::read_to_string(directory.join(IDENTITY_FILE)).unwrap();
+    for damaged in [intact.replace("server = 7", "server = 8"), intact.replace("format", "fromat"), String::new()] {
         fs::write(directory.join(IDENTITY_FILE), damaged).unwrap();
         assert_eq!(report(&DiskVolumes, &location), offline(OfflineReason::ForeignIdentity));
         assert_eq!(names(&directory), [IDENTITY_FILE], "a directory without a valid identity is not written to");

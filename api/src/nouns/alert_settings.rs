@@ -94,7 +94,7 @@ async fn mute(State(service): State<Service>, mutation: Mutation<MuteAlerts>) ->
     change_alerts(&service, mutation.call, mutation.body.command(), &mutation.body.ids).await
 }
 
-/// End the mute of alerts.
+/// Unmute alerts.
 #[utoipa::path(post, path = "/api/v1/alerts/unmute", tag = "alerts", operation_id = "unmute_alerts", request_body = UnmuteAlerts,
     security(("token" = ["alert.acknowledge"])),
     responses((status = 200, description = "The updated alerts.", body = MutedAlerts)))]

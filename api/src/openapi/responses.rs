@@ -35,7 +35,7 @@ const CHANGES_ONLY: [u16; 7] = [408, 412, 413, 415, 422, 429, 504];
 const LEDGER_ONLY: [u16; 5] = [410, 412, 415, 429, 504];
 
 /// The status codes of reads without a token.
-const OPEN_READS: [u16; 1] = [503];
+const PUBLIC_READS: [u16; 1] = [503];
 
 /// Determines which error responses an operation can have.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -46,7 +46,7 @@ pub(super) enum OperationKind {
     /// A read that needs a token.
     Read,
     /// A read that needs no token.
-    OpenRead,
+    PublicRead,
     /// A health check, which declares its own error responses.
     Health,
 }
@@ -57,7 +57,7 @@ impl OperationKind {
             Self::Change => true,
             Self::Upload => !LEDGER_ONLY.contains(&status),
             Self::Read => !CHANGES_ONLY.contains(&status),
-            Self::OpenRead => OPEN_READS.contains(&status),
+            Self::PublicRead => PUBLIC_READS.contains(&status),
             Self::Health => false,
         }
     }

@@ -106,7 +106,7 @@ pub enum NotificationStatus {
     Pending,
     /// The server has accepted the message.
     Delivered,
-    /// The server has refused the message for good.
+    /// The server has refused the message permanently.
     Refused,
 }
 

@@ -64,7 +64,8 @@ pub struct Actor {
     /// Number of the token, user, authority node or server.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub id: Option<u64>,
-    /// Name of the duty. For other actors their current name, absent if they have none or no longer exist.
+    /// Current name of the actor; for the kind `duty`, the name of the background task. Absent if the actor has no name or no
+    /// longer exists.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub name: Option<String>,
     /// Number of the token or session that a user made the request with.

@@ -189,7 +189,7 @@ pub fn failure_remedy(upgrade: &Upgrade) -> &'static str {
 pub fn plan(state: &State, observed: &ObservedNodes, probation_ms: u64, now: Timestamp) -> Option<Action> {
     let upgrade = current(state)?;
     let id = upgrade.id;
-    if let Some(command) = concluded(state, upgrade, observed, probation_ms.min(PROBATION_MS_MAX), now) {
+    if let Some(command) = switch_end_command(state, upgrade, observed, probation_ms.min(PROBATION_MS_MAX), now) {
         return Some(propose(command));
     }
     if upgrade.has_recovered() {
@@ -224,8 +224,8 @@ fn finalization(upgrade: &Upgrade) -> Option<Timestamp> {
     upgrade.options.finalize_after_ms.zip(upgrade.installed_at).map(|(after_ms, at)| at.plus_ms(after_ms))
 }
 
-/// The end of a switch: the machine works, or has taken too long.
-fn concluded(
+/// The command that ends a switch, if a machine works or has taken too long.
+fn switch_end_command(
     state: &State,
     upgrade: &Upgrade,
     observed: &ObservedNodes,
@@ -233,19 +233,19 @@ fn concluded(
     now: Timestamp,
 ) -> Option<upgrade::Command> {
     let open = upgrade.machines.iter().filter(|status| status.step.is_open() && can_switch(state, status.machine));
-    let mut conclusions = open.filter_map(|status| {
+    let mut commands = open.filter_map(|status| {
         let (id, machine) = (upgrade.id, status.machine);
         let works = match machine {
             Machine::AuthorityNode(node) => observed.up_to_date.contains(&node),
             Machine::Server(server) => state.servers().get(server).is_some_and(|row| row.condition == Condition::Online),
         };
         let is_overdue = now.since_ms(status.since) > SWITCH_MS_MAX;
-        let is_certain = match status.step {
-            // It may still be about to switch, unless it has done so already.
+        let is_stable = match status.step {
+            // The order was withdrawn, but the machine may still switch, unless it runs the new version already.
             Step::Recalled => is_overdue || runs(state, machine, &upgrade.to),
             _ => running_since(state, machine).is_some_and(|since| now.since_ms(since) >= probation_ms),
         };
-        if works && is_certain && upgrade.confirmed_step(state, machine).is_some() {
+        if works && is_stable && upgrade.confirmed_step(state, machine).is_some() {
             Some(upgrade::Command::Confirm { upgrade: id, machine })
         } else if is_overdue && !matches!(status.step, Step::Failed { .. }) {
             Some(upgrade::Command::GiveUp { upgrade: id, machine })
@@ -253,7 +253,7 @@ fn concluded(
             None
         }
     });
-    conclusions.next()
+    commands.next()
 }
 
 /// Since when a machine has run without an interruption that the ledger knows. Every change of its row counts as one.
@@ -338,7 +338,7 @@ fn ready_servers<'t>(turn: &'t Turn<'_>) -> impl Iterator<Item = &'t Server> {
 
 /// Whether a server must not stop, because its destination depends on it.
 fn is_needed(turn: &Turn<'_>, redundancy: &Redundancy<'_>, server: &Server) -> bool {
-    // An accepted interruption is no reason to cause one by switching in parallel.
+    // Even if an interruption was accepted, do not cause one by switching servers in parallel.
     let is_accepted = turn.upgrade.has_accepted(Check::OkToStop) && turn.switching_in(server.destination) == 0;
     !is_accepted && redundancy.stop_effect(server).is_avoidable_outage()
 }
@@ -453,7 +453,7 @@ fn wait_for(turn: &Turn<'_>, observed: Option<&ObservedNodes>, machine: Machine)
     match machine {
         _ if !turn.includes(machine) => None,
         _ if !can_switch(state, machine) => wait(WaitReason::MembershipChange, None),
-        // `waits` reports it together with the nodes that need nothing.
+        // `waits` reports it together with the unready nodes that need not switch.
         Machine::AuthorityNode(_) => None,
         Machine::Server(_) => wait(WaitReason::ServerOffline, None),
     }

@@ -40,7 +40,7 @@ pub(crate) async fn contact(fleet: &Shared, string: &ConnectionString, deadline:
     Err(contact_error(&failures))
 }
 
-/// Reports another identity only if no address could still belong to the machine itself.
+/// Reports an identity mismatch only if all addresses have one: an unreachable address may still belong to the right machine.
 fn contact_error(failures: &[ContactFailure]) -> ContactError {
     let is_another = |failure: &ContactFailure| matches!(failure, ContactFailure::AnotherIdentity { .. });
     if !failures.is_empty() && failures.iter().all(is_another) {
@@ -50,7 +50,7 @@ fn contact_error(failures: &[ContactFailure]) -> ContactError {
     ContactError::Unreachable { detail: details.join("; ") }
 }
 
-/// Contacts the machine at one of its addresses, and has it probe the addresses in `probe`.
+/// Contacts the machine at one of its addresses, and asks it to probe the addresses in `probe`.
 pub(super) async fn contact_address(
     fleet: &Shared,
     string: &ConnectionString,
@@ -71,7 +71,7 @@ pub(super) async fn contact_address(
     AddressContact { address: address.clone(), latency, response }
 }
 
-/// The machine's addresses by its connection string, the primary first.
+/// The addresses in a connection string, the primary first.
 pub(super) fn addresses_of(string: &ConnectionString) -> Vec<Address> {
     [Some(&string.primary_address), string.secondary_address.as_ref()].into_iter().flatten().cloned().collect()
 }

@@ -65,7 +65,7 @@ impl Files for DiskFiles {
             self.create_directory(parent)?;
         }
         DirBuilder::new().mode(DIRECTORY_MODE).create(directory).map_err(failed("create", directory))?;
-        ownership::give_directory(directory);
+        ownership::chown_directory(directory);
         sync_directory_of(directory).inspect_err(|_| {
             // Best effort: the disk is failing.
             let _ = fs::remove_dir(directory);
@@ -110,7 +110,7 @@ impl Files for DiskFiles {
         let file = OpenOptions::new().write(true).open(path).map_err(failed("open", path))?;
         let length = file.metadata().map_err(failed("examine", path))?.len();
         if length < offset {
-            let detail = format!("it has {length} bytes, fewer than the {offset} before the new ones");
+            let detail = format!("it has {length} bytes, but the write starts at byte {offset}");
             return Err(failed("append to", path)(io::Error::new(io::ErrorKind::UnexpectedEof, detail)));
         }
         let written = file.set_len(offset).and_then(|()| file.write_all_at(contents, offset)).and_then(|()| file.sync_all());
@@ -136,7 +136,7 @@ impl Files for DiskFiles {
             .mode(FILE_MODE)
             .open(path)
             .map_err(failed("open", path))?;
-        ownership::give_file(&file, path);
+        ownership::chown_file(&file, path);
         try_lock(&file, path)?;
         file.set_len(0).and_then(|()| writeln!(file, "{}", std::process::id())).map_err(failed("write", path))?;
         Ok(FileLock::new(file))
@@ -151,8 +151,8 @@ impl Files for DiskFiles {
         Ok(Some(FileLock::new(file)))
     }
 
-    fn give_to_owner(&self, path: &Path) {
-        ownership::give_tree(path);
+    fn inherit_owner(&self, path: &Path) {
+        ownership::chown_tree(path);
     }
 
     fn require_trusted(&self, path: &Path) -> Result<(), FileError> {
@@ -204,7 +204,7 @@ fn read_bounded(file: File, path: &Path, bytes_max: usize) -> Result<Vec<u8>, Fi
 /// Creates the file with `O_EXCL`, so that a planted link or a looser mode cannot survive.
 fn write_new(path: &Path, contents: &[u8]) -> Result<(), FileError> {
     let mut file = OpenOptions::new().write(true).create_new(true).mode(FILE_MODE).open(path).map_err(failed("create", path))?;
-    ownership::give_file(&file, path);
+    ownership::chown_file(&file, path);
     file.write_all(contents).map_err(failed("write", path))?;
     file.sync_all().map_err(failed("sync", path))
 }
@@ -341,7 +341,7 @@ mod tests {
     }
 
     #[test]
-    fn failed_write_keeps_the_old_file_and_leaves_no_rest() {
+    fn failed_write_keeps_the_old_file_and_no_temporary_file() {
         let directory = TempDir::new().unwrap();
         let occupied = directory.path().join("occupied");
         DiskFiles.create_directory(&occupied.join("inside")).unwrap();
@@ -365,7 +365,7 @@ mod tests {
         DiskFiles.append(&path, 3, b"de").unwrap();
         assert_eq!(DiskFiles.size(&path).unwrap(), Some(5));
         let beyond = DiskFiles.append(&path, 6, b"g").unwrap_err().to_string();
-        assert!(beyond.contains("it has 5 bytes, fewer than the 6 before the new ones"), "{beyond}");
+        assert!(beyond.contains("it has 5 bytes, but the write starts at byte 6"), "{beyond}");
         for (offset, bytes_max, read) in [(0, 9, "abcde"), (1, 3, "bcd"), (5, 3, ""), (9, 3, "")] {
             assert_eq!(DiskFiles.read_at(&path, offset, bytes_max).unwrap(), read.as_bytes());
         }

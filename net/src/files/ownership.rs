@@ -37,7 +37,7 @@ impl Owner {
 
     /// The owner that a new entry in the parent directory of `path` should get, or `None` if this process need not or cannot
     /// change it.
-    fn to_give(path: &Path) -> Option<Self> {
+    fn to_inherit(path: &Path) -> Option<Self> {
         let owner = Self::of(&fs::metadata(parent_of(path).unwrap_or(Path::new("."))).ok()?);
         (rustix::process::geteuid().is_root() && owner.user != 0).then_some(owner)
     }
@@ -65,8 +65,8 @@ fn name_of(file: &str, id: u32) -> String {
 
 /// Changes the owner of a file that this process created, or found owned by root, to the owner of its directory. If the system
 /// refuses that, as in some containers, the file stays with root and the command still succeeds.
-pub(super) fn give_file(file: &File, path: &Path) {
-    if let Some(owner) = Owner::to_give(path)
+pub(super) fn chown_file(file: &File, path: &Path) {
+    if let Some(owner) = Owner::to_inherit(path)
         && is_root_owned_with_one_link(file, path)
         && let Err(error) = fchown(file, Some(owner.user), Some(owner.group))
     {
@@ -80,20 +80,20 @@ fn is_root_owned_with_one_link(file: &File, path: &Path) -> bool {
     opened.uid() == 0 && opened.nlink() == 1 && (opened.dev(), opened.ino()) == (at_path.dev(), at_path.ino())
 }
 
-/// Like [`give_file`], for a directory.
-pub(super) fn give_directory(path: &Path) {
-    if let Some(owner) = Owner::to_give(path)
+/// Like [`chown_file`], for a directory.
+pub(super) fn chown_directory(path: &Path) {
+    if let Some(owner) = Owner::to_inherit(path)
         && let Err(error) = lchown(path, Some(owner.user), Some(owner.group))
     {
         warn_still_root_owned(path, &error);
     }
 }
 
-/// Like [`give_file`], for a file, or a directory with all its contents.
-pub(super) fn give_tree(path: &Path) {
-    let (Some(owner), Some(name)) = (Owner::to_give(path), path.file_name()) else { return };
+/// Like [`chown_file`], for a file, or a directory with all its contents.
+pub(super) fn chown_tree(path: &Path) {
+    let (Some(owner), Some(name)) = (Owner::to_inherit(path), path.file_name()) else { return };
     let given = File::open(parent_of(path).unwrap_or(Path::new(".")))
-        .and_then(|directory| Ok(give_entry(directory.as_fd(), name, owner)?));
+        .and_then(|directory| Ok(chown_entry(directory.as_fd(), name, owner)?));
     if let Err(error) = given {
         warn_still_root_owned(path, &error);
     }
@@ -104,7 +104,7 @@ fn warn_still_root_owned(path: &Path, error: &io::Error) {
 }
 
 /// Does not follow links and skips files with several hard links: the directory's owner may have planted them.
-fn give_entry<Name: Arg + Copy>(directory: BorrowedFd<'_>, name: Name, owner: Owner) -> Result<(), Errno> {
+fn chown_entry<Name: Arg + Copy>(directory: BorrowedFd<'_>, name: Name, owner: Owner) -> Result<(), Errno> {
     let stat = match statat(directory, name, AtFlags::SYMLINK_NOFOLLOW) {
         // A running storage engine removes files at any time.
         Err(Errno::NOENT) => return Ok(()),
@@ -123,7 +123,7 @@ fn give_entry<Name: Arg + Copy>(directory: BorrowedFd<'_>, name: Name, owner: Ow
     for entry in Dir::read_from(&inner)? {
         let entry = entry?;
         if entry.file_name() != c"." && entry.file_name() != c".." {
-            give_entry(inner.as_fd(), entry.file_name(), owner)?;
+            chown_entry(inner.as_fd(), entry.file_name(), owner)?;
         }
     }
     Ok(())
@@ -266,7 +266,7 @@ mod tests {
         fs::hard_link(at("elsewhere"), at("store/linked")).unwrap();
         fs::write(at("old-lock"), "1").unwrap();
         assert!(DiskFiles.find_root_owned(folder.path()).is_some());
-        DiskFiles.give_to_owner(&at("store"));
+        DiskFiles.inherit_owner(&at("store"));
         drop(DiskFiles.lock(&at("old-lock")).unwrap());
         for name in ["store", "store/inner", "store/inner/table", "old-lock"] {
             assert_eq!(owner(&at(name)), service, "{name}");

@@ -17,8 +17,8 @@ pub struct NodeKey {
 
 impl NodeKey {
     pub fn generate() -> Result<Self, CertificateError> {
-        let pair =
-            KeyPair::generate_for(&PKCS_ECDSA_P256_SHA256).map_err(|error| CertificateError::unusable("make a key", error))?;
+        let pair = KeyPair::generate_for(&PKCS_ECDSA_P256_SHA256)
+            .map_err(|error| CertificateError::unusable("generate a key", error))?;
         Ok(Self { pair })
     }
 
@@ -37,7 +37,7 @@ impl NodeKey {
     pub fn request(&self) -> Result<CertificateRequest, CertificateError> {
         let request = CertificateParams::default()
             .serialize_request(&self.pair)
-            .map_err(|error| CertificateError::unusable("make a certificate request", error))?;
+            .map_err(|error| CertificateError::unusable("create a certificate request", error))?;
         Ok(CertificateRequest { der: request.der().to_vec() })
     }
 
@@ -97,8 +97,8 @@ mod tests {
     fn requests_for_a_key_have_the_same_public_key() {
         let (key, other) = (NodeKey::generate().unwrap(), NodeKey::generate().unwrap());
         let again = NodeKey::from_pem(&key.to_pem()).unwrap();
-        let named = |key: &NodeKey| key.request().unwrap().public_key().unwrap();
-        assert_eq!(named(&key), named(&again));
-        assert_ne!(named(&key), named(&other));
+        let requested_key = |key: &NodeKey| key.request().unwrap().public_key().unwrap();
+        assert_eq!(requested_key(&key), requested_key(&again));
+        assert_ne!(requested_key(&key), requested_key(&other));
     }
 }

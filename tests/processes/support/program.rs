@@ -36,7 +36,8 @@ pub struct Diagnosis {
 #[derive(Clone, Debug, Deserialize)]
 pub struct Finding {
     pub what: String,
-    pub sound: bool,
+    #[serde(rename = "sound")]
+    pub passed: bool,
     pub warning: bool,
     pub detail: String,
 }
@@ -102,7 +103,7 @@ impl Diagnosis {
 
     /// All findings with a problem.
     pub fn problems(&self) -> Vec<&Finding> {
-        self.findings.iter().filter(|finding| !finding.sound).collect()
+        self.findings.iter().filter(|finding| !finding.passed).collect()
     }
 }
 

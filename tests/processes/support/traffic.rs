@@ -209,7 +209,7 @@ impl Record {
         let invoked = self.now();
         match client.get("sites/1", &()).await {
             Ok(answer) => {
-                let read = Read { invoked, answered: self.now(), shown: shown(&answer) };
+                let read = Read { invoked, answered: self.now(), shown: response_revision(&answer) };
                 self.history.lock().expect("no thread panics while it holds the lock").reads.push(read);
                 true
             }
@@ -236,7 +236,7 @@ impl Record {
                 Ok(answer) => {
                     let revision = answer.etag.as_deref().map(revision_of).expect("a destination has an entity tag");
                     let at = self.now();
-                    write.acknowledgement = Some(Acknowledgement { at, revision, shown: shown(&answer) });
+                    write.acknowledgement = Some(Acknowledgement { at, revision, shown: response_revision(&answer) });
                     self.history.lock().expect("no thread panics while it holds the lock").writes.push(write);
                     self.acknowledged.send_modify(|count| *count += 1);
                     return Some(answer);
@@ -286,8 +286,8 @@ async fn write_to_one_destination(record: &Record, client: &Client, retry_policy
             CreateDestination { name: marker.clone(), description: marker, site: Some(1), ..CreateDestination::default() };
         async move { client.post("destinations", &destination, change).await }
     };
-    let Some(made) = record.write(retry_policy, running, create).await else { return };
-    let path = format!("destinations/{}", made.json::<Destination>().expect("a destination").id);
+    let Some(created) = record.write(retry_policy, running, create).await else { return };
+    let path = format!("destinations/{}", created.json::<Destination>().expect("a destination").id);
     for _ in 0..CHANGES_PER_DESTINATION {
         if !*running.borrow() {
             return;
@@ -343,7 +343,7 @@ fn first_revision(next: &Result<Option<StreamItem>, ClientError>) -> u64 {
     }
 }
 
-fn shown(answer: &Answer) -> u64 {
+fn response_revision(answer: &Answer) -> u64 {
     answer.revision.as_deref().map(revision_of).expect("every response has a revision")
 }
 
@@ -366,7 +366,7 @@ pub async fn settled(fleet: &Fleet) -> u64 {
     .await
 }
 
-/// Whether the local state of a node has a running node as down. `None` if the node does not answer.
+/// Whether the local state of a node reports a running node as down. `None` if the node does not answer.
 async fn has_alert_for_running_node(fleet: &Fleet, id: u64) -> Option<bool> {
     let query = ListQuery {
         filter: Some("kind=authority_node_down".into()),
