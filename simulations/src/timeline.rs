@@ -133,7 +133,8 @@ fn other_event(line: &Line<'_>, column_map: &ColumnMap<'_>) -> Option<Event> {
     }
 }
 
-/// Formats the result of a run. A trace has `Ok(())`, or `Err(InvariantViolation { invariant: "identical-journals", detail: "revision 3 …" })`.
+/// Formats the result of a run. A trace has `Ok(())`, or
+/// `Err(InvariantViolation { invariant: "identical-journals", detail: "revision 3 …" })`.
 fn format_result(result: &str) -> String {
     let broken = result.strip_prefix("Err(InvariantViolation { invariant: \"").and_then(|rest| rest.strip_suffix("\" })"));
     match broken.and_then(|broken| broken.split_once("\", detail: \"")) {

@@ -1,7 +1,7 @@
 //! The invariants of a cluster that loses the end of its history.
 //!
-//! `one-record-per-cursor`: one revision of an epoch names one record, on all nodes, across all restarts and restores, and in backups. As in the
-//! API, all records of a node have its current epoch.
+//! `one-record-per-cursor`: one revision of an epoch names one record, on all nodes, across all restarts and restores, and in
+//! backups. As in the API, all records of a node have its current epoch.
 
 use std::collections::{BTreeMap, BTreeSet};
 

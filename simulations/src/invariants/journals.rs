@@ -1,5 +1,5 @@
-//! `identical-journals`: all nodes have the same journal, without gaps, and the state that results from it. After a bit flip a node may
-//! fail to read a record, but must not read a different one.
+//! `identical-journals`: all nodes have the same journal, without gaps, and the state that results from it. After a bit flip a
+//! node may fail to read a record, but must not read a different one.
 
 use std::collections::{BTreeMap, BTreeSet};
 

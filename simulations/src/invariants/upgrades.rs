@@ -1,6 +1,6 @@
-//! Upgrades keep the fleet working: `authority-upgraded-first` and `one-node-upgrades-at-a-time`. `waiting-period-enforced`: a new upgrade starts only
-//! after the work that follows the last one, unless an administrator has accepted that it may last. `devices-upgraded-last`: devices are
-//! upgraded only to what all authority nodes run.
+//! Upgrades keep the fleet working: `authority-upgraded-first` and `one-node-upgrades-at-a-time`. `waiting-period-enforced`: a
+//! new upgrade starts only after the work that follows the last one, unless an administrator has accepted that it may last.
+//! `devices-upgraded-last`: devices are upgraded only to what all authority nodes run.
 
 use bursar_domain::plan::upgrade::{ObservedNodes, waits};
 use bursar_domain::upgrade::{self, Check, Event as UpgradeEvent, Phase};

@@ -12,7 +12,7 @@ use crate::points::POINTS;
 /// The minimum of `fleet.detection_window_ms` in an authority node, in milliseconds.
 const DETECTION_WINDOW_MS_MIN: u64 = 3_000;
 /// The minimum number of authority nodes for a lost copy. With fewer, no other copy may exist.
-const NODES_FOR_DATA_LOSS_MIN: usize = 3;
+const NODES_MIN: usize = 3;
 /// The site is one byte of the IP address of a machine.
 const SITES_MAX: usize = 256;
 
@@ -184,9 +184,9 @@ impl Plan {
             {
                 refuse!("{process:?} founds the cluster and cannot join late: choose another node")
             }
-            FaultKind::NodeDataLoss { process, .. } if self.initial_nodes() < NODES_FOR_DATA_LOSS_MIN => {
+            FaultKind::NodeDataLoss { process, .. } if self.initial_nodes() < NODES_MIN => {
                 refuse!(
-                    "{process:?} cannot lose its data: there are {} initial authority nodes, and {NODES_FOR_DATA_LOSS_MIN} are required",
+                    "{process:?} cannot lose its data: there are {} initial authority nodes, and {NODES_MIN} are required",
                     self.initial_nodes()
                 )
             }

@@ -1,5 +1,5 @@
-//! Upgrades after the last fault of a plan: operators finish them. `upgrades-complete`: this succeeds, and until then each upgrade names
-//! what it waits for.
+//! Upgrades after the last fault of a plan: operators finish them. `upgrades-complete`: this succeeds, and until then each
+//! upgrade names what it waits for.
 
 use std::time::Duration;
 
