@@ -77,7 +77,7 @@ struct Feed<'f> {
     sent_at: Instant,
     /// When the next head is due.
     head_at: Instant,
-    /// Until when new records do not wake the feed.
+    /// When new records may be read again. A feed that catches up does not pause.
     read_at: Instant,
     /// Digest of the server's projection at `position`. Reset when a record that concerns the server is sent.
     digest: Option<Hash>,
@@ -126,6 +126,8 @@ impl Feed<'_> {
             let state = self.current_state()?;
             if self.position.epoch != state.epoch() || self.position.revision < self.node().journal().floor() {
                 self.send_projection().await?;
+            } else if self.position.revision < head && Instant::now() < self.read_at {
+                sleep_until(self.read_at).await;
             } else if self.position.revision < head {
                 self.advance(head).await?;
             } else if Instant::now() >= self.head_at && self.position == state.cursor() {
@@ -183,7 +185,9 @@ impl Feed<'_> {
         let reader = Reader::Server { server: self.server, destination };
         let page = self.fleet.journal.page(self.node(), self.position, head, reader).await;
         let Page { records, last } = page.map_err(|detail| End::Broken(format!("cannot read the journal: {detail}")))?;
-        self.read_at = Instant::now() + self.pace().read_interval;
+        if last == head {
+            self.read_at = Instant::now() + self.pace().read_interval;
+        }
         self.position.revision = last;
         if !records.is_empty() {
             self.digest = None;
@@ -214,9 +218,7 @@ impl Feed<'_> {
         let is_behind = self.sent < self.position.revision;
         let position_at = self.sent_at + self.pace().position_interval;
         tokio::select! {
-            changed = wait_for_records(&mut self.revisions, self.read_at) => {
-                changed.map_err(|_| End::Broken("the node is shutting down".to_owned()))
-            }
+            changed = self.revisions.changed() => changed.map_err(|_| End::Broken("the node is shutting down".to_owned())),
             () = sleep_until(position_at), if is_behind => self.send_position().await,
             () = sleep_until(self.head_at), if self.head_at > Instant::now() => Ok(()),
         }
@@ -244,12 +246,4 @@ impl Feed<'_> {
     fn pace(&self) -> Pace {
         Pace::of(self.meter().feeds_open.load(Relaxed))
     }
-}
-
-/// Waits for a new revision, and at least until `earliest`.
-async fn wait_for_records(revisions: &mut watch::Receiver<Revision>, earliest: Instant) -> Result<(), watch::error::RecvError> {
-    if Instant::now() < earliest {
-        sleep_until(earliest).await;
-    }
-    revisions.changed().await
 }

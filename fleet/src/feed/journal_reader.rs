@@ -31,14 +31,14 @@ impl JournalReader {
     /// The page for `reader` that follows `after` and ends at `head` at the latest. `after` must be before `head`.
     pub(super) async fn page(&self, node: &Node, after: Cursor, head: Revision, reader: Reader) -> Result<Page, String> {
         let mut cache = self.cache.lock().await;
-        if !cache.entries.contains_key(&Cursor { revision: after.revision.next(), ..after }) {
-            for entry in read_decisions(node, after.revision, head).await? {
-                cache.insert(Cursor { revision: entry.revision, ..after }, entry);
-            }
+        if cache.last_evicted.is_some_and(|evicted| after < evicted) {
+            // These records would be evicted again at once, and reading them must not delay the other feeds.
+            drop(cache);
+            return Cache::default().read_page(node, after, head, reader).await;
         }
-        let page = cache.page(after, head, reader);
+        let page = cache.read_page(node, after, head, reader).await;
         cache.evict_oldest(CACHE_BYTES_MAX);
-        Ok(page)
+        page
     }
 }
 
@@ -47,6 +47,7 @@ impl JournalReader {
 struct Cache {
     entries: BTreeMap<Cursor, Entry>,
     bytes: usize,
+    last_evicted: Option<Cursor>,
 }
 
 struct Entry {
@@ -57,6 +58,16 @@ struct Entry {
 }
 
 impl Cache {
+    /// Like [`Cache::page`], but reads the journal if the first record is missing.
+    async fn read_page(&mut self, node: &Node, after: Cursor, head: Revision, reader: Reader) -> Result<Page, String> {
+        if !self.entries.contains_key(&Cursor { revision: after.revision.next(), ..after }) {
+            for entry in read_decisions(node, after.revision, head).await? {
+                self.insert(Cursor { revision: entry.revision, ..after }, entry);
+            }
+        }
+        Ok(self.page(after, head, reader))
+    }
+
     fn insert(&mut self, position: Cursor, entry: Entry) {
         self.bytes += entry.bytes.len();
         if let Some(replaced) = self.entries.insert(position, entry) {
@@ -66,9 +77,10 @@ impl Cache {
 
     fn evict_oldest(&mut self, bytes_max: usize) {
         while self.bytes > bytes_max
-            && let Some((_, oldest)) = self.entries.pop_first()
+            && let Some((position, oldest)) = self.entries.pop_first()
         {
             self.bytes -= oldest.bytes.len();
+            self.last_evicted = Some(position);
         }
     }
 
@@ -145,5 +157,6 @@ mod tests {
 
         cache.evict_oldest(4 * PAGE_BYTES);
         assert_eq!(cache.entries.keys().copied().collect::<Vec<_>>(), [3, 4, 7, 8].map(at));
+        assert_eq!(cache.last_evicted, Some(at(2)));
     }
 }
