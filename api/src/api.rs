@@ -27,7 +27,7 @@ use crate::{
     authority::{Authority, Consistency},
     channel_tests::CHANNEL_TESTS_MAX,
     config::Config,
-    events::RecentEvents,
+    events::{JOURNAL_PAGES_MAX, RecentEvents},
     failure::Failure,
     fleet::Fleet,
     metrics::Metrics,
@@ -95,6 +95,8 @@ pub(crate) struct Shared {
     /// Open event streams.
     pub(crate) streams: Arc<Quota>,
     pub(crate) recent_events: RecentEvents,
+    /// Pages that streams read from the journal and render at the same time.
+    pub(crate) journal_pages: Semaphore,
     /// Bytes of request bodies and unread responses.
     pub(crate) buffers: Arc<Quota>,
     pub(crate) transfers: Arc<Transfers>,
@@ -137,6 +139,7 @@ impl Service {
                 guaranteed: 0,
             }),
             recent_events: RecentEvents::default(),
+            journal_pages: Semaphore::new(JOURNAL_PAGES_MAX),
             buffers: Quota::new(QuotaLimits {
                 node: api.config.buffer_bytes_max,
                 caller: api.config.buffer_bytes_per_caller_max,

@@ -30,6 +30,7 @@ use crate::{
 use filter::EventFilter;
 use format::Format;
 pub(crate) use recent::RecentEvents;
+pub(crate) use stream::JOURNAL_PAGES_MAX;
 
 /// How to resynchronize after the client's cursor is no longer retained.
 pub(crate) const GONE_HINT: &str =

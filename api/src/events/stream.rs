@@ -37,6 +37,9 @@ use crate::{
 
 /// A stream that has sent all events pauses for one millisecond for each this many open streams.
 const STREAMS_PER_MILLISECOND: usize = 10;
+/// The number of pages that streams read from the journal at the same time. If hundreds of streams fall behind, each would
+/// otherwise occupy a thread, and hold its records in three forms while it waits for a processor.
+pub(crate) const JOURNAL_PAGES_MAX: usize = 4;
 
 /// Opens a stream of the events after `start`.
 pub(super) fn open(
@@ -157,6 +160,7 @@ impl Stream {
             let head = *self.revisions.borrow_and_update();
             self.check_epoch()?;
             if self.position.revision < head {
+                self.wait_for_client().await?;
                 self.advance(head).await?;
             } else if self.ends_at_head {
                 self.bookmark().await?;
@@ -251,6 +255,7 @@ impl Stream {
     }
 
     async fn page_of_journal(&self, head: Revision) -> Result<Page, End> {
+        let _permit = self.service.journal_pages.acquire().await.map_err(|_| End::Shutdown)?;
         let records = self.complete_decisions(head).await?;
         let last = records.last().ok_or(End::Gone)?.revision;
         let stored = self.service.stored_records(self.with_records, self.caller, self.position.revision, last);
@@ -312,14 +317,20 @@ impl Stream {
     }
 
     async fn send_page(&mut self, page: Bytes) -> Result<(), End> {
-        let write_timeout = self.service.config.stream_write_timeout;
-        let sent = tokio::select! {
-            sent = timeout(write_timeout, self.pages.send(page)) => sent,
+        self.wait_for_client().await?;
+        self.next_bookmark = Instant::now() + self.service.config.bookmark_interval;
+        // The stream is the only sender, so the channel still has room.
+        self.pages.try_send(page).map_err(|_| End::ClientDisconnected)
+    }
+
+    /// Waits until the connection has taken the previous page.
+    async fn wait_for_client(&self) -> Result<(), End> {
+        let reserved = tokio::select! {
+            reserved = timeout(self.service.config.stream_write_timeout, self.pages.reserve()) => reserved,
             () = self.service.shutdown.requested() => return Err(End::Shutdown),
         };
-        self.next_bookmark = Instant::now() + self.service.config.bookmark_interval;
-        match sent {
-            Ok(Ok(())) => Ok(()),
+        match reserved {
+            Ok(Ok(_room)) => Ok(()),
             Ok(Err(_)) => Err(End::ClientDisconnected),
             Err(_) => Err(End::WriteTimeout),
         }

@@ -297,6 +297,18 @@ async fn slow_client_uses_a_few_pages_and_misses_nothing() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn next_page_is_read_only_when_the_client_has_room() {
+    let world = World::with(Config { stream_page_bytes: 10_000, ..Config::default() }).await;
+    world.authority.append_sites(sites(500));
+    let before = world.authority.bytes_read.load(Ordering::SeqCst);
+    let _reader = reader(&world, "?since=1-0").await;
+    // Paused time advances when the stream has nothing more to do.
+    tokio::time::sleep(Duration::from_secs(1)).await;
+    let read = world.authority.bytes_read.load(Ordering::SeqCst) - before;
+    assert!((5_000..15_000).contains(&read), "{read} bytes were read from the journal");
+}
+
+#[tokio::test(start_paused = true)]
 async fn streams_at_the_head_share_one_read_of_the_journal() {
     let world = World::new().await;
     let mut readers = Vec::new();
