@@ -30,10 +30,11 @@ pub async fn restore_command(world: &World, arguments: &Restore) -> Result<(), R
     let Restored { backup, started, expected_addresses } = restore(world, restoring).await?;
     println!("Cluster {} restored from its backup of {}. All later changes are lost.", backup.cluster, backup.taken_at);
     println!("Make sure that no former node runs: a majority of them would continue as a second cluster.");
+    println!("The retention policy is off. If the cluster had one, set it again with `bursar cluster retention`.");
     if !expected_addresses.is_empty() && !expected_addresses.contains(&control_address) {
         eprintln!(
             "warning: storage servers look for the authority at {}, not at {control_address}. They find this node only if one of \
-             these addresses leads to it, or if you add it to authority.addresses in their bursar.toml.",
+             these addresses leads to it (see --control-address), or if you add it to authority.addresses in their bursar.toml.",
             expected_addresses.join(", ")
         );
     }
@@ -67,7 +68,9 @@ pub fn new_setup_secret_command(world: &World, dir: &Path) -> Result<(), Recover
 fn print_next_steps(world: &World, dir: &Path, started: &NewEpoch) -> Result<(), RecoveryError> {
     let NewEpoch { node, after, epoch, setup_secret_file } = started;
     println!("Epoch {epoch} begins after revision {after}, with {node} as the only member.");
-    println!("Tokens, users and passwords that were revoked, removed or changed in lost events are valid again: repeat that.");
+    println!(
+        "Tokens, users and passwords that were revoked, removed or changed in lost events are valid again. Repeat those changes."
+    );
     println!("Next, start the node. Then add two nodes with `bursar cluster invite`, and take a new backup:");
     print_start(world, dir, setup_secret_file.as_deref())
 }

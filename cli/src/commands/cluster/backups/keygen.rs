@@ -28,7 +28,9 @@ impl Keygen {
         let mut file = NewFile::create(&self.out, false)?;
         file.write(key_file.as_bytes())?;
         file.finish()?;
-        console.eprintln(&format!("secret key saved in {shown}: keep it apart from the cluster, no backup opens without it"))?;
+        console.eprintln(&format!(
+            "secret key saved in {shown}. Store it outside the cluster: backups cannot be restored without it"
+        ))?;
         match format {
             Format::Json => {
                 console.line(&output::json(&json!({ "recipient": recipient.to_string(), "file": shown.to_string() })))
