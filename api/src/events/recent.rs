@@ -1,15 +1,17 @@
 //! The newest events, read and rendered once for all streams that follow the head of the journal.
 
-use std::{collections::VecDeque, sync::Arc};
+use std::{collections::VecDeque, sync::Arc, time::Duration};
 
 use bursar_domain::{Cursor, Record, State};
 use bursar_wire::events::{EventLine, StreamItem};
-use tokio::sync::Mutex;
+use tokio::{sync::Mutex, time::Instant};
 
 use super::Format;
 
 /// The size of the lines that are kept for each format. A stream that falls further behind reads the journal.
 const KEPT_BYTES: usize = 2 << 20;
+/// How long after its last extension a window is assumed to have streams that still need it.
+const IN_USE_FOR: Duration = Duration::from_secs(1);
 
 /// An event as a stream sends it. The record decides which streams do.
 pub(super) struct RenderedEvent {
@@ -40,12 +42,16 @@ pub(super) struct Window {
     start: Option<Cursor>,
     events: VecDeque<Arc<RenderedEvent>>,
     bytes: usize,
+    extended_at: Option<Instant>,
 }
 
 impl Window {
-    /// Whether the events after `position` have left the window.
-    pub(super) fn has_passed(&self, position: Cursor) -> bool {
-        self.start.is_some_and(|start| position < start)
+    /// Whether a stream at `position` can use the window. One that is behind it cannot. One that is ahead, such as a new stream,
+    /// would move the window away from all others, so it must wait until they have caught up or are gone.
+    pub(super) fn serves(&self, position: Cursor) -> bool {
+        let is_behind = self.start.is_some_and(|start| position < start);
+        let is_in_use = self.extended_at.is_some_and(|at| at.elapsed() < IN_USE_FOR);
+        !is_behind && (self.index_after(position).is_some() || !is_in_use)
     }
 
     /// The events after `position`: about `bytes_max`, and complete decisions only. Empty if the window has none.
@@ -73,6 +79,7 @@ impl Window {
         if self.index_after(position).is_none() {
             *self = Self { start: Some(position), ..Self::default() };
         }
+        self.extended_at = Some(Instant::now());
         let render = |record: Record| {
             let mut line = Vec::new();
             format.write(&mut line, &StreamItem::Event(EventLine::of(latest, &record)));

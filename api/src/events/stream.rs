@@ -234,7 +234,7 @@ impl Stream {
             return Ok(None);
         }
         let mut window = self.service.recent_events.window(self.format).lock().await;
-        if window.has_passed(self.position) {
+        if !window.serves(self.position) {
             return Ok(None);
         }
         let kept = window.page_after(self.position, self.service.config.stream_page_bytes);

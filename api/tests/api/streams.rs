@@ -332,6 +332,34 @@ async fn streams_at_the_head_share_one_read_of_the_journal() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn new_stream_does_not_take_shared_events_from_others() {
+    let world = World::new().await;
+    let (mut fast, mut slow) = (reader(&world, "").await, reader(&world, "").await);
+    assert_eq!(fast.next().await.unwrap()["item"], "bookmark");
+    let bytes_read = || world.authority.bytes_read.load(Ordering::SeqCst);
+    let before = bytes_read();
+    world.authority.append_sites(sites(50));
+    for _ in 0..50 {
+        fast.event().await;
+    }
+    let shared_bytes = bytes_read() - before;
+    drop(fast);
+
+    // A new stream starts beyond the shared events.
+    world.authority.append_sites(std::iter::once("unshared".to_owned()));
+    let mut new = reader(&world, "").await;
+    assert_eq!(new.next().await.unwrap()["item"], "bookmark");
+    world.authority.append_sites(std::iter::once("last".to_owned()));
+    let last = revision(&new.event().await);
+
+    let before = bytes_read();
+    for expected in last - 51..=last {
+        assert_eq!(revision(&slow.event().await), expected);
+    }
+    assert!(bytes_read() - before < shared_bytes / 2, "the slow stream has read the shared events again");
+}
+
+#[tokio::test(start_paused = true)]
 async fn stream_that_falls_behind_the_others_misses_nothing() {
     let world = World::with(Config { stream_write_timeout: Duration::from_secs(3_600), ..Config::default() }).await;
     let mut readers = [reader(&world, "").await, reader(&world, "").await];
