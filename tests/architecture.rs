@@ -10,7 +10,7 @@ use std::{
 use serde_json::Value;
 
 /// Each crate of the workspace with the workspace crates on which it may depend.
-const ALLOWED_DEPENDENCIES: [(&str, &[&str]); 20] = [
+const ALLOWED_DEPENDENCIES: [(&str, &[&str]); 21] = [
     ("bursar-msgpack", &[]),
     ("bursar-domain", &["bursar-msgpack"]),
     ("bursar-net", &["bursar-msgpack"]),
@@ -42,6 +42,7 @@ const ALLOWED_DEPENDENCIES: [(&str, &[&str]); 20] = [
     ("bursar-agent", &["bursar-domain", "bursar-net", "bursar-protocol", "bursar-artifacts", "bursar-installer", "bursar-wire"]),
     ("bursar-device", &["bursar-domain", "bursar-net", "bursar-releases", "bursar-wire"]),
     ("bursar-cli", &["bursar-backup", "bursar-device", "bursar-domain", "bursar-net", "bursar-releases", "bursar-wire"]),
+    ("bursar-console", &["bursar-domain", "bursar-net", "bursar-wire"]),
     (
         "bursar",
         &[
@@ -59,6 +60,7 @@ const ALLOWED_DEPENDENCIES: [(&str, &[&str]); 20] = [
             "bursar-wire",
             "bursar-api",
             "bursar-cli",
+            "bursar-console",
             "bursar-agent",
         ],
     ),
@@ -82,7 +84,7 @@ const ALLOWED_DEPENDENCIES: [(&str, &[&str]); 20] = [
 ];
 
 /// Libraries on which only one crate may depend.
-const EXCLUSIVE_LIBRARIES: [(&str, &str); 11] = [
+const EXCLUSIVE_LIBRARIES: [(&str, &str); 12] = [
     ("rmp-serde", "bursar-msgpack"),
     ("age", "bursar-backup"),
     ("lettre", "bursar-notify"),
@@ -92,6 +94,7 @@ const EXCLUSIVE_LIBRARIES: [(&str, &str); 11] = [
     ("rustls", "bursar-net"),
     ("imbl", "bursar-domain"),
     ("comfy-table", "bursar-cli"),
+    ("maud", "bursar-console"),
     ("minisign", "bursar-releases"),
     ("libc", "bursar-simulations"),
 ];
@@ -192,6 +195,7 @@ fn tasks_are_started_only_by_the_tasks_module() {
         "agent/src",
         "api/src",
         "api/wire/src",
+        "console/src",
         "src",
     ];
     let violations: Vec<String> = folders

@@ -9,6 +9,7 @@ use axum::{
     response::{IntoResponse, Response},
 };
 use bursar_domain::{Actor, Hash, ObjectRef, Permission, Place, Rejection, Rights, State, Timestamp, TokenId, UserId};
+use bursar_wire::cookie;
 use tokio::{
     sync::Mutex,
     time::{Instant, sleep_until, timeout_at},
@@ -198,7 +199,7 @@ impl Service {
 
 /// The hash of the secret in the `Authorization` header, or in the session cookie of a browser.
 fn secret_hash(headers: &HeaderMap) -> Result<Hash, Failure> {
-    if let Some(secret) = session::cookie_secret(headers) {
+    if let Some(secret) = cookie::secret(headers) {
         return Ok(Hash::of(secret.as_bytes()));
     }
     let value = headers.get(header::AUTHORIZATION).ok_or_else(no_credential)?;

@@ -58,6 +58,6 @@ pub use fleet::Fleet;
 pub use health::RemoteAddress;
 pub use openapi::openapi;
 pub use release_files::{ReleaseFileError, ReleaseFiles};
-pub use router::{Routers, router, routers};
+pub use router::{Routers, router, routers, with_console};
 pub use serve::serve;
 pub use support_bundle::Diagnostics;

@@ -11,7 +11,7 @@ use std::{
 use axum::{
     Extension,
     extract::{Request, State},
-    http::{HeaderMap, HeaderName, HeaderValue, Method, header, uri::Authority},
+    http::{HeaderMap, Method, header},
 };
 use bursar_domain::{
     self as domain, Actor, Command, Hash, Level, Rejection, RequestId, Submission, TokenId, UserId,
@@ -22,7 +22,7 @@ use bursar_domain::{
 };
 use bursar_net::tasks;
 use bursar_wire::{
-    Password, Secret,
+    Password, cookie,
     objects::NamedObject,
     session::{ChangePassword, SignIn, StartedSession},
     tokens,
@@ -44,10 +44,6 @@ use crate::{
     secrets,
     sign_in_delays::{Client, ClientNetwork, SignInDelays},
 };
-
-/// The name of the session cookie. Browsers accept this prefix only for cookies of the host itself over TLS.
-const COOKIE: &str = "__Host-bursar";
-const COOKIE_ATTRIBUTES: &str = "Path=/; Secure; HttpOnly; SameSite=Strict";
 
 /// The part of the service that only sessions need.
 #[derive(Default)]
@@ -118,7 +114,7 @@ async fn sign_in(State(service): State<Service>, request: Request) -> HandlerRes
     let token = state.tokens().get(TokenId(reply.object.number()));
     let token = token.ok_or_else(|| Failure::removed_since(reply.object, &state))?;
     let view = View::current(Arc::clone(&state), &service);
-    let set_cookie = cookie.then(|| set_cookie(&secret));
+    let set_cookie = cookie.then(|| cookie::with_secret(&secret));
     let started = StartedSession {
         token: token.id.0,
         user: NamedObject::of(&state, user.into()),
@@ -143,11 +139,10 @@ async fn sign_out(State(service): State<Service>, caller: Caller, headers: Heade
     if state.tokens().get(caller.token).is_some_and(|token| token.session.is_none()) {
         return Err(Failure::not_a_session(caller.token));
     }
-    let deletes_cookie = cookie_secret(&headers).is_some() && !call.dry_run;
+    let deletes_cookie = cookie::secret(&headers).is_some() && !call.dry_run;
     let mut response = service.change(call, tokens::revoke(caller.token)).await?;
     if deletes_cookie {
-        let expired = format!("{COOKIE}=; Max-Age=0; {COOKIE_ATTRIBUTES}");
-        response.headers_mut().insert(header::SET_COOKIE, HeaderValue::try_from(expired).expect("visible ASCII"));
+        response.headers_mut().insert(header::SET_COOKIE, cookie::expired());
     }
     Ok(response)
 }
@@ -198,48 +193,13 @@ async fn change_password(
     Ok(response::no_content(&mutation_result.state))
 }
 
-/// The secret in the session cookie, if it authenticates the request. An `Authorization` header takes precedence.
-pub(crate) fn cookie_secret(headers: &HeaderMap) -> Option<&str> {
-    if headers.contains_key(header::AUTHORIZATION) {
-        return None;
-    }
-    let values = headers.get_all(header::COOKIE).iter().filter_map(|value| value.to_str().ok());
-    let mut cookies = values.flat_map(|value| value.split(';')).filter_map(|cookie| cookie.trim().split_once('='));
-    cookies.find(|(name, _)| *name == COOKIE).map(|(_, secret)| secret)
-}
-
 /// Rejects changes that another website sends with the session cookie. Other requests pass.
 pub(crate) fn check_origin(method: &Method, headers: &HeaderMap) -> Result<(), Failure> {
-    if [Method::GET, Method::HEAD].contains(method) || cookie_secret(headers).is_none() {
+    let is_read = [Method::GET, Method::HEAD].contains(method);
+    if is_read || cookie::secret(headers).is_none() || cookie::is_same_origin(headers) {
         return Ok(());
     }
-    let text = |name: HeaderName| headers.get(name).and_then(|value| value.to_str().ok());
-    match (text(header::ORIGIN), text(header::HOST)) {
-        (Some(origin), Some(host)) if is_same_origin(origin, host) => Ok(()),
-        _ => Err(Failure::foreign_origin()),
-    }
-}
-
-/// Whether the origin is the host itself, with TLS, or without TLS on the client's own machine.
-fn is_same_origin(origin: &str, host: &str) -> bool {
-    match origin.split_once("://") {
-        Some(("https", origin)) => origin.eq_ignore_ascii_case(host),
-        Some(("http", origin)) => origin.eq_ignore_ascii_case(host) && is_loopback(host),
-        _ => false,
-    }
-}
-
-fn is_loopback(host: &str) -> bool {
-    let Ok(authority) = host.parse::<Authority>() else { return false };
-    let name = authority.host().trim_start_matches('[').trim_end_matches(']');
-    name.eq_ignore_ascii_case("localhost") || name.parse::<IpAddr>().is_ok_and(|address| address.is_loopback())
-}
-
-fn set_cookie(secret: &Secret) -> HeaderValue {
-    let cookie = format!("{COOKIE}={}; {COOKIE_ATTRIBUTES}", secret.expose());
-    let mut cookie = HeaderValue::try_from(cookie).expect("secrets are visible ASCII");
-    cookie.set_sensitive(true);
-    cookie
+    Err(Failure::foreign_origin())
 }
 
 /// The client's address. Requests without one, which do not come from the listener, share an unspecified address.
@@ -391,6 +351,8 @@ fn has_session(state: &domain::State, user: UserId, network: ClientNetwork, now:
 
 #[cfg(test)]
 mod tests {
+    use axum::http::HeaderValue;
+
     use super::*;
 
     fn headers(pairs: &[(&'static str, &'static str)]) -> HeaderMap {
@@ -403,7 +365,7 @@ mod tests {
 
     #[test]
     fn secret_is_read_from_the_session_cookie() {
-        let secret = |pairs: &[(&'static str, &'static str)]| cookie_secret(&headers(pairs)).map(str::to_owned);
+        let secret = |pairs: &[(&'static str, &'static str)]| cookie::secret(&headers(pairs)).map(str::to_owned);
         assert_eq!(secret(&[("cookie", "theme=dark; __Host-bursar=s3cret; x=y")]).as_deref(), Some("s3cret"));
         assert_eq!(secret(&[("cookie", "theme=dark"), ("cookie", "__Host-bursar=s3cret")]).as_deref(), Some("s3cret"));
         assert_eq!(secret(&[("cookie", "bursar=s3cret; x__Host-bursar=s3cret")]), None);

@@ -10,7 +10,6 @@ mod complete;
 mod conditions;
 mod config;
 mod console;
-mod durations;
 mod environment;
 mod exit;
 mod failure;
@@ -25,7 +24,6 @@ mod password;
 mod secret_output;
 mod session;
 mod settings;
-mod sizes;
 mod status;
 mod support_bundle;
 

@@ -1,20 +1,22 @@
 //! Options shared by several commands.
 
-use std::path::PathBuf;
+use std::{
+    path::PathBuf,
+    time::{SystemTime, UNIX_EPOCH},
+};
 
-use bursar_domain::Cursor;
+use bursar_domain::{Cursor, Timestamp};
 use bursar_net::shell::{quoted, quoted_path};
 use bursar_wire::{
     client::Change,
+    durations,
+    numbers::parse_whole_number,
     query::{Consistency, ListQuery, ReadQuery},
 };
 use clap::{ArgMatches, Args, FromArgMatches, Subcommand, ValueEnum};
 use serde::{Deserialize, Serialize};
 
-use crate::{
-    commands::{parse_whole_number, switch_parser},
-    durations,
-};
+use crate::commands::switch_parser;
 
 /// Connection and output options.
 #[derive(Args, Clone, Debug, Default)]
@@ -225,7 +227,7 @@ pub struct VersionOptions {
     #[arg(long, conflicts_with = "as_of")]
     pub stale: bool,
     /// Historical version to show: a revision (number or cursor), a time (RFC 3339), or an age such as 2h
-    #[arg(long, value_name = "REVISION|TIME", value_parser = durations::parse_as_of)]
+    #[arg(long, value_name = "REVISION|TIME", value_parser = parse_as_of)]
     pub as_of: Option<String>,
 }
 
@@ -257,4 +259,29 @@ pub(crate) fn parse_timeout(text: &str) -> Result<u64, String> {
 /// Parses a limit of at least one.
 pub(crate) fn parse_limit(text: &str) -> Result<usize, String> {
     parse_whole_number(text).ok().filter(|limit| *limit > 0).ok_or_else(|| "must be a whole number of at least 1".to_owned())
+}
+
+/// Converts a value of `--as-of` for the API. An age such as `2h` or `2h ago` becomes a time; a plain number is a revision.
+pub(crate) fn parse_as_of(text: &str) -> Result<String, String> {
+    let span = text.strip_suffix(" ago").unwrap_or(text);
+    let Some(seconds) = durations::seconds_with_unit(span) else { return Ok(text.to_owned()) };
+    let now = SystemTime::now().duration_since(UNIX_EPOCH).map_err(|_| "the system clock is before 1970")?;
+    let now_ms = u64::try_from(now.as_millis()).map_err(|error| error.to_string())?;
+    let then_ms = seconds.checked_mul(1_000).and_then(|ago_ms| now_ms.checked_sub(ago_ms));
+    then_ms.map(|then_ms| Timestamp(then_ms).to_string()).ok_or_else(|| "is before 1970".to_owned())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn as_of_converts_only_ages() {
+        for kept in ["42", "1-42", "2031-05-17T08:30:00Z", "yesterday"] {
+            assert_eq!(parse_as_of(kept).as_deref(), Ok(kept));
+        }
+        let (one, two) = (parse_as_of("1h").unwrap(), parse_as_of("2h ago").unwrap());
+        assert!(two < one && one.ends_with('Z') && one.len() == two.len(), "{two} {one}");
+        assert!(parse_as_of("999999d").is_err());
+    }
 }

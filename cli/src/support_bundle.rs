@@ -13,13 +13,13 @@ use std::{path::PathBuf, time::Duration};
 use bursar_domain::Timestamp;
 use bursar_net::{SystemClock, WallClock};
 use bursar_releases::ProgramMark;
-use bursar_wire::{Client, ClientError, query::ReadQuery};
+use bursar_wire::{Client, ClientError, query::ReadQuery, sizes};
 use clap::Args;
 use futures_util::future::join_all;
 use serde::Serialize;
 use serde_json::Value;
 
-use crate::{CommandEnvironment, failure::Failure, new_file::NewFile, options::Options, output, session::Session, sizes};
+use crate::{CommandEnvironment, failure::Failure, new_file::NewFile, options::Options, output, session::Session};
 
 /// The timeout of each request without `--timeout`.
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(10);

@@ -4,6 +4,7 @@ use std::{io, path::Path, sync::Arc, time::Duration};
 
 use bursar_api::{Api, Routers, ServeLimits};
 use bursar_artifacts::ArtifactStore;
+use bursar_console::Console;
 use bursar_domain::{Rejection, server::ProgramFacts};
 use bursar_fleet::{DataDisk, Fleet, FleetConfig, FleetParts, Observations, check_for_clone};
 use bursar_installer::UpgradeSettings;
@@ -379,7 +380,7 @@ fn routers(
     diagnostics: NodeDiagnostics,
     shutdown: Shutdown,
 ) -> Routers {
-    bursar_api::routers(Api {
+    let Routers { api, devices } = bursar_api::routers(Api {
         authority: Arc::new(node),
         fleet: Arc::new(servers),
         release_files: Arc::new(releases),
@@ -393,7 +394,9 @@ fn routers(
         cluster_key: cluster_key.clone(),
         shutdown,
         config: bursar_api::Config::default(),
-    })
+    });
+    let console = Console::new(api.clone(), Arc::clone(&world.clock), Arc::clone(&world.entropy));
+    Routers { api: bursar_api::with_console(api, move |request| console.clone().respond(request)), devices }
 }
 
 fn node_config(program: &ProgramFacts, identity: &Identity, config: &Config) -> NodeConfig {

@@ -179,7 +179,10 @@ async fn whoami(State(service): State<Service>, caller: Caller, Parameters(query
     let token = state.tokens().get(caller.token).ok_or_else(|| Failure::not_found(object, &state))?;
     let user = token.user.and_then(|user| state.users().get(user)).map(|user| User::of(&state, user));
     let token = token.show(&View::current(Arc::clone(&state), &service));
-    Ok(response::json(&state, &WhoAmI { actor: caller.actor().into(), token, user }))
+    let rights = caller.rights(&state);
+    let held = Permission::ALL.iter().filter(|permission| rights.allows_somewhere(**permission));
+    let permissions = held.map(|permission| permission.name().to_owned()).collect();
+    Ok(response::json(&state, &WhoAmI { actor: caller.actor().into(), token, user, permissions }))
 }
 
 impl Service {

@@ -138,6 +138,9 @@ pub struct WhoAmI {
     /// The user that the token belongs to; absent if it belongs to a service.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub user: Option<User>,
+    /// Permissions that the caller has for the fleet, or at any site or destination.
+    #[serde(default)]
+    pub permissions: Vec<String>,
 }
 
 pub fn revoke(token: TokenId) -> Command {

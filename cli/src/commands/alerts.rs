@@ -5,17 +5,20 @@ mod kinds;
 mod settings;
 mod show;
 
-use bursar_wire::alerts::{AcknowledgeAlerts, Acknowledged, Acknowledgement, Alert, AlertCondition, AlertExtent};
+use bursar_wire::{
+    alerts::{AcknowledgeAlerts, Acknowledged, Acknowledgement, Alert, AlertCondition, AlertExtent},
+    numbers::parse_whole_number,
+    sizes,
+};
 use clap::Subcommand;
 
-use super::{parse_whole_number, stamped, suppressing_object};
+use super::{stamped, suppressing_object};
 use crate::{
     failure::Failure,
     object::ApiObject,
     options::{EditOptions, ListOptions, VersionOptions},
     output::or_dash,
     session::Session,
-    sizes,
 };
 
 /// The filter fields, as listed in the help.

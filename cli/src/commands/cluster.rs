@@ -12,13 +12,14 @@ use bursar_wire::{
         AgreedLevel, EditMember, Invitation, InviteMember, IssuedInvitation, Leadership, Member, MemberIntent, RaiseLevel,
         TransferLeadership,
     },
+    durations,
+    numbers::parse_whole_number,
     sites::Site,
 };
 use clap::Subcommand;
 
-use super::{parse_whole_number, stamped};
+use super::stamped;
 use crate::{
-    durations,
     failure::{Exit, Failure},
     object::ApiObject,
     options::{ChangeOptions, ConfirmedOptions, EditOptions, ListOptions, SecretOptions},

@@ -3,6 +3,7 @@
 use bursar_wire::{
     destinations::{CreateDestination, Destination, EditBalancing, EditDestination, EditFreeSpace, Window},
     sites::Site,
+    sizes::{self, SizeError, SizeLimit},
 };
 use clap::{Args, Subcommand};
 
@@ -12,7 +13,6 @@ use crate::{
     object::ApiObject,
     options::{ChangeOptions, ConfirmedOptions, EditOptions, ListOptions, VersionOptions},
     session::Session,
-    sizes::{self, SizeError, SizeLimit},
 };
 
 /// Commands for destinations.

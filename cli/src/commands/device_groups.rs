@@ -13,6 +13,7 @@ use bursar_wire::{
         CreateDeviceGroup, DeviceGroup, EditDeviceGroup, EditUpgradeRules, GroupUpgrade, SetEnrollmentKey, UpgradeDevices,
     },
     devices::Device,
+    durations,
     query::ListQuery,
     release_keys::ReleaseKey,
 };
@@ -20,7 +21,6 @@ use clap::{Args, Subcommand};
 
 use super::{on_or_off, parse_in_range, releases::find_release, stamped, switch_parser, yes_or_no};
 use crate::{
-    durations,
     failure::{Exit, Failure},
     object::ApiObject,
     options::{ChangeOptions, ConfirmedOptions, EditOptions, ListOptions, SecretOptions, VersionOptions},

@@ -30,6 +30,7 @@ use bursar_wire::{
     device_groups::DeviceGroup,
     devices::Device,
     notifications::Notification,
+    numbers::parse_whole_number,
     objects::{NamedObject, ObjectRef, Stamp},
     operations::Operation,
     release_keys::ReleaseKey,
@@ -156,12 +157,6 @@ pub(crate) fn object_kind(name: &str) -> Option<&'static ObjectKind> {
 /// The kind of API objects that a command line argument refers to.
 pub(crate) fn kind_of_argument(argument: &str) -> Option<&'static ObjectKind> {
     KINDS.iter().find(|kind| kind.arguments.contains(&argument))
-}
-
-/// Parses a whole number. A zero fraction is accepted, as in 5.0.
-pub(crate) fn parse_whole_number<T: FromStr>(text: &str) -> Result<T, String> {
-    let digits = text.split_once('.').filter(|(_, fraction)| fraction.bytes().all(|digit| digit == b'0') && !fraction.is_empty());
-    digits.map_or(text, |(digits, _)| digits).parse().map_err(|_| "must be a whole number".to_owned())
 }
 
 /// Parses a whole number within bounds.

@@ -6,13 +6,13 @@ mod views;
 
 use bursar_wire::{
     destinations::Destination,
+    durations,
     servers::{EditServer, MaintainServer, OkToStop, Reachability, Server, ServerCondition, ServerDetails, ServerIntent},
 };
 use clap::{ArgGroup, Subcommand};
 
 use super::stamped;
 use crate::{
-    durations,
     failure::{Exit, Failure},
     object::ApiObject,
     options::{ChangeOptions, ConfirmedOptions, EditOptions, ListOptions, VersionOptions},

@@ -2,6 +2,7 @@
 
 use bursar_wire::{
     servers::{Server, StorePointObserved},
+    sizes::{self, SizeLimit},
     store_points::{CreateStorePoint, CreatedStorePoint, EditStorePoint, StorePoint, StorePointCondition, StorePointDetails},
 };
 use clap::{Args, Subcommand};
@@ -13,7 +14,6 @@ use crate::{
     options::{ChangeOptions, ConfirmedOptions, EditOptions, ListOptions, VersionOptions},
     output::{self, or_dash},
     session::{Confirmation, Session},
-    sizes::{self, SizeLimit},
 };
 
 /// Commands for store points.

@@ -13,6 +13,7 @@ use bursar_wire::{
     Client,
     client::Answer,
     cluster::AgreedLevel,
+    durations,
     releases::Release,
     servers::Server,
     upgrades::{AcceptCheck, ExcludeServer, Upgrade, UpgradePhase, UpgradeSummary},
@@ -21,7 +22,6 @@ use clap::Subcommand;
 
 use super::{parse_reason, stamped, yes_or_no};
 use crate::{
-    durations,
     failure::Failure,
     object::ApiObject,
     options::{ConfirmedOptions, EditOptions, ListOptions},

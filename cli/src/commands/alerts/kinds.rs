@@ -1,11 +1,13 @@
 //! `bursar alert kinds`
 
 use bursar_domain::text::comparison_key;
-use bursar_wire::alerts::{AlertKind, AlertKinds};
+use bursar_wire::{
+    alerts::{AlertKind, AlertKinds},
+    durations,
+};
 use clap::Args;
 
 use crate::{
-    durations,
     failure::{Exit, Failure},
     options::VersionOptions,
     output,

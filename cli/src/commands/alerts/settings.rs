@@ -4,13 +4,14 @@ use bursar_wire::{
     alert_settings::{AlertSettings, AlertSettingsList, ConfigureAlerts, MuteAlerts, MutedAlerts, UnmuteAlerts},
     alerts::{Alert, AlertKinds, AlertSeverity},
     client::Answer,
+    durations,
+    numbers::parse_whole_number,
 };
 use clap::Subcommand;
 
 use super::kinds::find_kind;
 use crate::{
-    commands::{on_or_off, parse_whole_number, switch_parser},
-    durations,
+    commands::{on_or_off, switch_parser},
     failure::{Failure, Next},
     object::ApiObject,
     options::ChangeOptions,

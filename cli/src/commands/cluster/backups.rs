@@ -11,7 +11,9 @@ use bursar_wire::{
     ClientError,
     backups::{BackupQuery, Backups, RecordBackup, RecordedBackup},
     client::Change,
+    durations,
     query::Consistency,
+    sizes,
 };
 use clap::{Args, Subcommand};
 use serde::Serialize;
@@ -19,13 +21,11 @@ use serde::Serialize;
 use crate::{
     CommandEnvironment,
     commands::stamped,
-    durations,
     failure::{Exit, Failure, Next},
     new_file::NewFile,
     options::Options,
     output,
     session::{NeededNodes, Session},
-    sizes,
 };
 
 /// The path of backups in the API.

@@ -2,18 +2,17 @@
 
 use bursar_domain::Cursor;
 use bursar_wire::{
-    Client,
+    Client, durations,
     retention::{Retention, SetRetention},
+    sizes,
 };
 use clap::Args;
 
 use crate::{
-    durations,
     failure::Failure,
     options::ConfirmedOptions,
     output,
     session::{Confirmation, Session},
-    sizes,
 };
 
 /// The path of the policy in the API.

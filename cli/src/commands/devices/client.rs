@@ -9,12 +9,12 @@ use std::{
 use bursar_device::{DeviceClient, DeviceError, Enrollment, Installer, NewDevice, Outcome, enroll, is_refused};
 use bursar_domain::Version;
 use bursar_net::{DiskFiles, SystemEntropy};
-use bursar_wire::{ClientError, devices::App};
+use bursar_wire::{ClientError, devices::App, durations};
 use clap::Args;
 use tokio::time::sleep;
 
 use crate::{
-    Console, durations,
+    Console,
     failure::{Exit, Failure, Next},
     options::Format,
     output,

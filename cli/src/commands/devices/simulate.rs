@@ -5,14 +5,16 @@ use std::{collections::BTreeMap, time::Duration};
 use bursar_device::{Fleet, Simulated, SimulatedEnd};
 use bursar_domain::{device::DEVICES_MAX, device_group::Change};
 use bursar_net::SystemEntropy;
-use bursar_wire::device_groups::{CreateDeviceGroup, EditUpgradeRules};
+use bursar_wire::{
+    device_groups::{CreateDeviceGroup, EditUpgradeRules},
+    durations,
+};
 use clap::Args;
 use serde::Serialize;
 
 use crate::{
     Console,
     commands::{device_groups::UpgradeRuleOptions, parse_in_range},
-    durations,
     failure::{Failure, Next},
     options::Format,
     output,

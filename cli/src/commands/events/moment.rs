@@ -2,13 +2,14 @@
 
 use bursar_domain::{Cursor, Epoch, Revision};
 use bursar_wire::{
+    durations,
     query::{ListQuery, ReadQuery},
     status::Status,
     times::timestamp,
 };
 
 use super::export::invalid;
-use crate::{durations, failure::Failure, session::Session};
+use crate::{failure::Failure, session::Session};
 
 /// A point in the history.
 #[derive(Clone, Debug)]
@@ -28,7 +29,7 @@ pub(super) fn parse_moment(text: &str) -> Result<Moment, String> {
     if let Ok(cursor) = text.parse() {
         return Ok(Moment::Cursor(cursor));
     }
-    let time = durations::parse_as_of(text)?;
+    let time = crate::options::parse_as_of(text)?;
     match timestamp("", &time) {
         Ok(_) => Ok(Moment::Time(time)),
         Err(_) => Err("must be a cursor such as 1-42, an RFC 3339 time, or an age such as 2h".to_owned()),

@@ -3,11 +3,11 @@
 use std::fmt;
 
 use bursar_releases::ReleaseFile;
+use bursar_wire::sizes;
 
 use crate::{
     Console,
     failure::{Exit, Failure},
-    sizes,
 };
 
 /// The size of a part. At one megabit per second, it still arrives before an attempt of the client times out.

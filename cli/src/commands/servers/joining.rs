@@ -11,6 +11,7 @@ use bursar_wire::{
     Client, ConnectionString, ConnectionStringError, Secret,
     connection_string::TEXT_BYTES_MAX,
     destinations::Destination,
+    durations,
     servers::{AddServer, InspectServer, Inspection, MAINTENANCE_SECONDS_MAX, ReplaceServer, Server},
     text::{self, TextError},
 };
@@ -18,7 +19,7 @@ use clap::Args;
 
 use super::views;
 use crate::{
-    Console, durations,
+    Console,
     failure::{Exit, Failure, Next},
     object::ApiObject,
     options::{ChangeOptions, ConfirmedOptions},

@@ -2,6 +2,7 @@
 
 use bursar_wire::{
     servers::{Server, ServerCondition, ServerDetails},
+    sizes,
     store_points::OfflineStorePoint,
 };
 
@@ -9,7 +10,6 @@ use crate::{
     commands::store_points,
     object::ObservedObject,
     output::{UNKNOWN, ago, or_dash},
-    sizes,
 };
 
 impl ObservedObject for ServerDetails {

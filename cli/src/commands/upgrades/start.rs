@@ -3,7 +3,8 @@
 use bursar_domain::upgrade::Check;
 use bursar_net::shell::quoted;
 use bursar_wire::{
-    Client,
+    Client, durations,
+    numbers::parse_whole_number,
     servers::Server,
     upgrades::{AcceptCheck, ExcludeServer, Plan, StartOptions, StartUpgrade, Upgrade},
 };
@@ -16,8 +17,7 @@ use super::{
     watch::watch,
 };
 use crate::{
-    commands::{parse_whole_number, releases::find_release},
-    durations,
+    commands::releases::find_release,
     failure::{Exit, Failure},
     object::ApiObject,
     options::{ChangeOptions, ConfirmedOptions, EditOptions, VersionOptions},

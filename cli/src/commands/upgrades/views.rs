@@ -1,11 +1,11 @@
 //! Text output of upgrades.
 
-use bursar_wire::upgrades::{
-    MachineStep, TierProgress, Upgrade, UpgradeAction, UpgradeMachine, UpgradePause, UpgradeSummary, UpgradeWait,
+use bursar_wire::{
+    durations,
+    upgrades::{MachineStep, TierProgress, Upgrade, UpgradeAction, UpgradeMachine, UpgradePause, UpgradeSummary, UpgradeWait},
 };
 
 use crate::{
-    durations,
     object::ApiObject,
     output::{self, or_dash},
 };

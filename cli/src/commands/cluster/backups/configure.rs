@@ -1,10 +1,10 @@
 //! `bursar cluster backup configure`
 
-use bursar_wire::backups::ConfigureBackups;
+use bursar_wire::{backups::ConfigureBackups, durations, numbers::parse_whole_number};
 use clap::{ArgGroup, Args};
 
 use super::{PATH, parse_recipients, show};
-use crate::{commands::parse_whole_number, durations, failure::Failure, options::EditOptions, session::Session};
+use crate::{failure::Failure, options::EditOptions, session::Session};
 
 /// `bursar cluster backup configure`
 #[derive(Args, Clone, Debug)]

@@ -1,13 +1,9 @@
-//! Durations on the command line: `90m`, `2h`, `1d`, or a number of seconds.
+//! Durations as people write them: `90m`, `2h`, `1d`, or a number of seconds.
 
-use std::time::{SystemTime, UNIX_EPOCH};
-
-use bursar_domain::Timestamp;
-
-use crate::commands::parse_whole_number;
+use crate::numbers::parse_whole_number;
 
 /// Parses a duration to seconds. Without a unit, it is in seconds. `M` is not a unit, because it could mean months.
-pub(crate) fn seconds(text: &str) -> Option<u64> {
+pub fn seconds(text: &str) -> Option<u64> {
     if let Ok(seconds) = parse_whole_number(text) {
         return Some(seconds);
     }
@@ -23,45 +19,36 @@ pub(crate) fn seconds(text: &str) -> Option<u64> {
     number.parse::<u64>().ok()?.checked_mul(unit_seconds)
 }
 
-/// Like [`seconds`], as a value parser of clap.
-pub(crate) fn parse(text: &str) -> Result<u64, String> {
+/// Like [`seconds`], with an error message.
+pub fn parse(text: &str) -> Result<u64, String> {
     seconds(text).ok_or_else(|| "must be a number of seconds, or have a unit as in 30s, 90m, 2h, 1d".to_owned())
 }
 
 /// Like [`parse`], for a duration where seconds in place of days would lose data.
-pub(crate) fn parse_with_unit(text: &str) -> Result<u64, String> {
+pub fn parse_with_unit(text: &str) -> Result<u64, String> {
     seconds_with_unit(text).ok_or_else(|| "must have a unit, as in 12h or 90d".to_owned())
 }
 
-fn seconds_with_unit(text: &str) -> Option<u64> {
+/// Like [`seconds`], but requires a unit.
+pub fn seconds_with_unit(text: &str) -> Option<u64> {
     seconds(text).filter(|_| text.ends_with(char::is_alphabetic))
 }
 
 /// Formats a duration in the largest unit that gives a whole number.
-pub(crate) fn display(seconds: u64) -> String {
+pub fn display(seconds: u64) -> String {
     let units = [(24 * 3_600, "d"), (3_600, "h"), (60, "min")];
     let unit = units.into_iter().find(|(unit_seconds, _)| seconds >= *unit_seconds && seconds.is_multiple_of(*unit_seconds));
     unit.map_or_else(|| format!("{seconds} s"), |(unit_seconds, unit)| format!("{} {unit}", seconds / unit_seconds))
 }
 
 /// Formats an estimated duration, rounded up.
-pub(crate) fn estimate(seconds: u64) -> String {
+pub fn estimate(seconds: u64) -> String {
     match seconds {
         0..=90 => format!("{seconds} s"),
         91..=5_400 => format!("{} min", seconds.div_ceil(60)),
         5_401..=172_800 => format!("{} h", seconds.div_ceil(3_600)),
         _ => format!("{} d", seconds.div_ceil(86_400)),
     }
-}
-
-/// Converts a value of `--as-of` for the API. An age such as `2h` or `2h ago` becomes a time; a plain number is a revision.
-pub(crate) fn parse_as_of(text: &str) -> Result<String, String> {
-    let span = text.strip_suffix(" ago").unwrap_or(text);
-    let Some(seconds) = seconds_with_unit(span) else { return Ok(text.to_owned()) };
-    let now = SystemTime::now().duration_since(UNIX_EPOCH).map_err(|_| "the system clock is before 1970")?;
-    let now_ms = u64::try_from(now.as_millis()).map_err(|error| error.to_string())?;
-    let then_ms = seconds.checked_mul(1_000).and_then(|ago_ms| now_ms.checked_sub(ago_ms));
-    then_ms.map(|then_ms| Timestamp(then_ms).to_string()).ok_or_else(|| "is before 1970".to_owned())
 }
 
 #[cfg(test)]
@@ -97,15 +84,5 @@ mod tests {
         for (seconds, expected) in [(90, "90 s"), (91, "2 min"), (5_400, "90 min"), (5_401, "2 h"), (200_000, "3 d")] {
             assert_eq!(estimate(seconds), expected);
         }
-    }
-
-    #[test]
-    fn as_of_converts_only_ages() {
-        for kept in ["42", "1-42", "2031-05-17T08:30:00Z", "yesterday"] {
-            assert_eq!(parse_as_of(kept).as_deref(), Ok(kept));
-        }
-        let (one, two) = (parse_as_of("1h").unwrap(), parse_as_of("2h ago").unwrap());
-        assert!(two < one && one.ends_with('Z') && one.len() == two.len(), "{two} {one}");
-        assert!(parse_as_of("999999d").is_err());
     }
 }

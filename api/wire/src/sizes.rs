@@ -1,4 +1,4 @@
-//! Sizes on the command line, for instance `500GB` or `2TiB`. The API uses bytes.
+//! Sizes as people write them, for instance `500GB` or `2TiB`. The API uses bytes.
 
 use std::str::FromStr;
 
@@ -41,7 +41,7 @@ fn unit_names() -> String {
 
 /// Parses a size: a number, optionally with a fraction, and a unit in upper or lower case. Without a unit it is in bytes.
 /// Fractions of a byte are dropped.
-pub(crate) fn parse(text: &str) -> Result<u64, SizeError> {
+pub fn parse(text: &str) -> Result<u64, SizeError> {
     let digits = text.find(|character: char| !character.is_ascii_digit() && character != '.').unwrap_or(text.len());
     let (number, unit) = text.split_at(digits);
     let unit = unit.trim_start();
@@ -66,7 +66,7 @@ const FRACTION_DIGITS_MAX: usize = 18;
 
 /// Formats a size. Uses the unit that gives a whole number, as the size was probably entered in it; else one decimal place,
 /// rounded down.
-pub(crate) fn display(bytes: u64) -> String {
+pub fn display(bytes: u64) -> String {
     const EXACT_MAX: u64 = 9_999;
     let is_exact = |size: u64| bytes.is_multiple_of(size) && (1..=EXACT_MAX).contains(&(bytes / size));
     if bytes == 0 {
@@ -94,7 +94,7 @@ impl FromStr for SizeLimit {
     }
 }
 
-pub(crate) fn display_limit(bytes: Option<u64>) -> String {
+pub fn display_limit(bytes: Option<u64>) -> String {
     bytes.map_or_else(|| UNLIMITED.to_owned(), display)
 }
 

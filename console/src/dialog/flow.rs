@@ -1,0 +1,130 @@
+//! Responds to the requests of a dialog: open it, preview the change, make it.
+
+use bursar_domain::{Hash, hash::hex};
+use bursar_wire::Fate;
+use hyper::StatusCode;
+use maud::{Markup, html};
+use serde_json::Value;
+
+use super::{
+    Change, Dialog, Outcome, Preview, effects,
+    form::{self, Form},
+    input::{self, Input},
+};
+use crate::{
+    context::Context,
+    error::{Error, Result},
+    response::{self, Response},
+    routes::{Action, object_url},
+    url::Parameters,
+    view::frame,
+};
+
+/// The part of an HTTP request that only dialogs need.
+pub(crate) struct Exchange {
+    /// `None` if the dialog is being opened.
+    pub(crate) form: Option<Parameters>,
+    /// A new idempotency key.
+    pub(crate) key: String,
+    /// The script gets only the dialog, other clients a whole page.
+    pub(crate) is_script: bool,
+}
+
+pub(crate) async fn respond(context: &Context, action: &'static Action, exchange: Exchange) -> Result<Response> {
+    let show = |title: &str, content: Markup| {
+        response::html(StatusCode::OK, if exchange.is_script { content } else { frame::around(context, title, &content) })
+    };
+    let dialog = build(context, action).await?;
+    let submitted = exchange.form.as_ref();
+    let mut inputs = Input::all(&dialog, submitted);
+    let mut change = input::change(&dialog, &mut inputs);
+    let is_valid = inputs.iter().all(|input| input.error.is_none());
+    let adjusted = dialog.adjust.as_ref().filter(|_| is_valid).map_or(Ok(()), |adjust| adjust(&mut change));
+    let conflict = conflict(&inputs);
+    let hidden = |name: &str| submitted.and_then(|form| form.get(name));
+    // A change over that of another user needs a form that has shown it.
+    let applies =
+        hidden(form::STEP) == Some(form::APPLY) && conflict.as_deref().is_none_or(|shown| hidden(form::SEEN) == Some(shown));
+    let (mut key, mut preview) = (exchange.key.as_str(), None);
+
+    let error = match adjusted {
+        Err(error) => Some(error),
+        Ok(()) if !is_valid => None,
+        Ok(()) if applies => {
+            let submitted_key = hidden(form::KEY).unwrap_or(key);
+            match change.apply(context, submitted_key).await {
+                Ok(response) => return finish(context, &dialog, response, exchange.is_script, show),
+                Err(error) => {
+                    // With the same key, a second attempt cannot make the change twice.
+                    if error.fate == Some(Fate::Unknown) {
+                        key = submitted_key;
+                    }
+                    Some(error)
+                }
+            }
+        }
+        Ok(()) => match build_preview(context, &dialog, &change).await {
+            Ok(built) => {
+                preview = built;
+                None
+            }
+            Err(error) => Some(error),
+        },
+    };
+    // An input that the user has not reached yet is no error.
+    for input in inputs.iter_mut().filter(|input| !applies && input.is_missing() && !input.is_changed()) {
+        input.error = None;
+    }
+    let problem = error.filter(|error| !explain_at_field(error, &mut inputs));
+    let command = Some(action.command()).filter(|name| !name.is_empty()).map(|name| change.command.text(name));
+    let form = Form { context, action, dialog: &dialog, inputs, conflict, problem, preview, command, key };
+    Ok(show(&dialog.title, form.render()))
+}
+
+async fn build(context: &Context, action: &Action) -> Result<Dialog> {
+    context.require(action.permission)?;
+    if !context.has_quorum {
+        return Err(Error::not_possible("The cluster has no quorum, so the console is read-only. Nothing was sent."));
+    }
+    (action.build)(context).await
+}
+
+async fn build_preview(context: &Context, dialog: &Dialog, change: &Change) -> Result<Option<Markup>> {
+    Ok(match dialog.preview {
+        Preview::DryRun => Some(effects(context, &change.dry_run(context).await?)),
+        Preview::Custom(build) => Some(build(context, change).await?),
+        Preview::None => None,
+    })
+}
+
+/// A digest of the values that have changed since the dialog was opened, if there are any.
+fn conflict(inputs: &[Input<'_>]) -> Option<String> {
+    let outdated = inputs.iter().filter(|input| input.is_outdated());
+    let values: Vec<_> = outdated.map(|input| (&input.field.pointer, input.field.initial_text())).collect();
+    (!values.is_empty()).then(|| hex::encode(&Hash::of(format!("{values:?}").as_bytes()).0[..8]))
+}
+
+/// Shows a refusal at the input that has caused it. Returns `false` if there is none.
+fn explain_at_field(error: &Error, inputs: &mut [Input<'_>]) -> bool {
+    let cause = inputs.iter_mut().find_map(|input| Some((input.field.refusal(error)?, input)));
+    cause.map(|(message, input)| input.error = Some(message)).is_some()
+}
+
+fn finish(
+    context: &Context,
+    dialog: &Dialog,
+    body: Value,
+    is_script: bool,
+    show: impl Fn(&str, Markup) -> Response,
+) -> Result<Response> {
+    let next = match &dialog.outcome {
+        Outcome::Stay => None,
+        Outcome::Go(url) => Some(url.clone()),
+        Outcome::Open(kind) => body["id"].as_u64().and_then(|id| object_url(kind, id)),
+        Outcome::Show(result) => return Ok(show(&dialog.title, form::result(dialog, &result(context, body)?))),
+    };
+    if !is_script {
+        return Ok(response::redirect(&next.as_ref().unwrap_or(&dialog.back).href()));
+    }
+    Ok(show("", html! { div #done data-next=[next.map(|url| url.href())] { "Done: " (dialog.title) } }))
+}

@@ -1,0 +1,211 @@
+//! Handles an HTTP request: limits, origin and session, then an asset, a page or a dialog.
+
+use std::{convert::Infallible, fmt::Display, sync::Arc, time::Duration};
+
+use bursar_domain::{Timestamp, hash::hex};
+use bursar_net::{Entropy, WallClock};
+use bursar_wire::{Problem, cookie, problem::code};
+use bytes::Bytes;
+use http_body_util::{BodyExt, Full, combinators::UnsyncBoxBody};
+use hyper::{Method, Request, StatusCode, body::Body, http::request::Parts};
+use tokio::sync::{OwnedSemaphorePermit, Semaphore};
+use tower::{BoxError, Service};
+
+use crate::{
+    api::{ApiClient, ApiService},
+    assets,
+    context::Context,
+    dialog::{self, Exchange},
+    error::{Error, Result},
+    pages,
+    response::{self, Response},
+    routes::Action,
+    sign_in,
+    url::{BASE, Parameters, Url},
+    view::{Page, frame},
+};
+
+/// Requests of signed-in users that are in progress, or whose response has not been read.
+const REQUESTS_MAX: usize = 256;
+/// The same for CSV exports, which hold all rows of a list.
+const EXPORTS_MAX: usize = 4;
+/// The same for forms to sign in. Their limit is separate, so that a flood of them does not affect signed-in users.
+const SIGN_INS_MAX: usize = 64;
+const FORM_BYTES_MAX: usize = 1 << 20;
+const SIGN_IN_BYTES_MAX: usize = 8 << 10;
+const FORM_TIMEOUT: Duration = Duration::from_secs(10);
+
+/// The header by which the script of the console marks its requests.
+const SCRIPT_HEADER: &str = "x-bursar-script";
+
+type RequestBody = UnsyncBoxBody<Bytes, BoxError>;
+
+/// The web console of a node.
+#[derive(Clone)]
+pub struct Console(Arc<Shared>);
+
+struct Shared {
+    api: ApiService,
+    clock: Arc<dyn WallClock>,
+    entropy: Arc<dyn Entropy>,
+    requests: Limit,
+    exports: Limit,
+    sign_ins: Limit,
+}
+
+impl Console {
+    /// `api` is the HTTP service of the node's API. Its requests get the extensions of the browser's request.
+    pub fn new<S, B>(api: S, clock: Arc<dyn WallClock>, entropy: Arc<dyn Entropy>) -> Self
+    where
+        S: Service<Request<Full<Bytes>>, Response = hyper::Response<B>, Error = Infallible> + Clone + Send + Sync + 'static,
+        S::Future: Send,
+        B: Body<Data: Send, Error: Display> + Send + 'static,
+    {
+        Self(Arc::new(Shared {
+            api: ApiService::new(api),
+            clock,
+            entropy,
+            requests: Limit::new(REQUESTS_MAX, "concurrent console requests"),
+            exports: Limit::new(EXPORTS_MAX, "concurrent exports"),
+            sign_ins: Limit::new(SIGN_INS_MAX, "concurrent attempts to sign in"),
+        }))
+    }
+
+    /// Responds to a request for a path below `/console`. All other paths are redirected to the first page.
+    pub async fn respond<B>(self, request: Request<B>) -> hyper::Response<Full<Bytes>>
+    where
+        B: Body<Data = Bytes, Error: Into<BoxError>> + Send + 'static,
+    {
+        let (parts, body) = request.into_parts();
+        let response = self.0.route(&parts, body.map_err(Into::into).boxed_unsync()).await;
+        let show = |error: Error| response::html(error.status(), frame::standalone(&error.title, &frame::problem_page(&error)));
+        response.unwrap_or_else(show).map(Full::new)
+    }
+}
+
+impl Shared {
+    async fn route(&self, request: &Parts, body: RequestBody) -> Result<Response> {
+        let Some(path) = request.uri.path().strip_prefix(BASE).filter(|path| path.starts_with('/')) else {
+            return Ok(response::redirect(&Url::new("/").href()));
+        };
+        let url = Url { path: path.to_owned(), query: Parameters::parse(request.uri.query().unwrap_or_default().as_bytes()) };
+        let body = match request.method {
+            Method::GET | Method::HEAD => None,
+            Method::POST if cookie::is_same_origin(&request.headers) => Some(body),
+            Method::POST => return Err(Error::foreign_origin()),
+            _ => return Err(Problem::new(405, code::METHOD_NOT_ALLOWED, "Method not allowed", "Use GET or POST.").into()),
+        };
+        if let Some(asset) = assets::respond(&url) {
+            return Ok(asset);
+        }
+        let secret = cookie::secret(&request.headers).map(str::to_owned);
+        let api = ApiClient { service: self.api.clone(), extensions: request.extensions.clone(), secret };
+        match (path, body) {
+            (sign_in::PATH, None) => Ok(sign_in::form(&url)),
+            (sign_in::PATH, Some(body)) => {
+                let permit = self.sign_ins.acquire()?;
+                Ok(holding(permit, sign_in::submit(api, &url, &read_form(body, SIGN_IN_BYTES_MAX).await?).await))
+            }
+            (sign_in::SIGN_OUT_PATH, Some(_)) => sign_in::sign_out(&api).await,
+            (_, body) => {
+                let (is_script, to_sign_in) = (request.headers.contains_key(SCRIPT_HEADER), sign_in::redirect(&api, &url));
+                match self.signed_in(api, url, body, is_script).await {
+                    // The script keeps an open dialog, so that its input is not lost.
+                    Err(error) if error.status() == StatusCode::UNAUTHORIZED && !is_script => Ok(to_sign_in),
+                    response => response,
+                }
+            }
+        }
+    }
+
+    async fn signed_in(&self, api: ApiClient, url: Url, body: Option<RequestBody>, is_script: bool) -> Result<Response> {
+        let mut context = Context::open(api, url, Timestamp(self.clock.now_unix_ms())).await?;
+        let permit = if context.exported_section().is_some() { &self.exports } else { &self.requests }.acquire()?;
+        let action = Action::find(&context.url.path);
+        if action.is_none() || !is_script {
+            context.load_status().await?;
+        }
+        let response = match (action, body) {
+            (Some(action), body) => {
+                let form = match body {
+                    Some(body) => Some(read_form(body, FORM_BYTES_MAX).await?),
+                    None => None,
+                };
+                let key = hex::encode(&self.entropy.array::<16>());
+                dialog::respond(&context, action, Exchange { form, key, is_script }).await
+            }
+            (None, None) => page(&context).await,
+            (None, Some(_)) => Err(Error::not_found()),
+        };
+        let response = match response {
+            Err(error) if error.status() != StatusCode::UNAUTHORIZED => {
+                response::html(error.status(), frame::page(&context, &Page::of_error(&error)))
+            }
+            response => response?,
+        };
+        Ok(holding(permit, response))
+    }
+}
+
+async fn page(context: &Context) -> Result<Response> {
+    let route = context.route.ok_or_else(Error::not_found)?;
+    context.require(route.permission)?;
+    let mut page = (route.build)(context).await?;
+    if let Some(kind) = route.kind {
+        page = page.optional_section(pages::history::of_object(context, kind, context.id().unwrap_or_default()).await?);
+    }
+    match context.exported_section() {
+        Some(section) => Ok(response::csv(section, &page.csv(section).ok_or_else(Error::not_found)?)),
+        None => Ok(response::html(StatusCode::OK, frame::page(context, &page))),
+    }
+}
+
+async fn read_form(mut body: RequestBody, bytes_max: usize) -> Result<Parameters> {
+    let read = async {
+        // Frames are copied, because a small one can keep a whole read buffer of the connection in memory.
+        let mut bytes = Vec::new();
+        while let Some(frame) = body.frame().await {
+            let frame = frame.map_err(|error| Error::malformed(format!("Cannot read the form: {error}.")))?;
+            let data = frame.data_ref().map_or(&[][..], |data| data);
+            if bytes.len() + data.len() > bytes_max {
+                let detail = format!("The form has more than {bytes_max} bytes.");
+                return Err(Problem::new(413, code::TOO_LARGE, "Request too large", detail).into());
+            }
+            bytes.extend_from_slice(data);
+        }
+        Ok(Parameters::parse(&bytes))
+    };
+    tokio::time::timeout(FORM_TIMEOUT, read).await.map_err(|_| Error::malformed("The form did not arrive in time."))?
+}
+
+struct Limit {
+    permits: Arc<Semaphore>,
+    max: usize,
+    what: &'static str,
+}
+
+impl Limit {
+    fn new(max: usize, what: &'static str) -> Self {
+        Self { permits: Arc::new(Semaphore::new(max)), max, what }
+    }
+
+    fn acquire(&self) -> Result<OwnedSemaphorePermit> {
+        Arc::clone(&self.permits).try_acquire_owned().map_err(|_| Error::overloaded(self.max, self.what))
+    }
+}
+
+/// Keeps the permit until the listener has written the last byte of the response, or the connection has ended.
+fn holding(permit: OwnedSemaphorePermit, response: Response) -> Response {
+    struct Unread {
+        bytes: Bytes,
+        _permit: OwnedSemaphorePermit,
+    }
+
+    impl AsRef<[u8]> for Unread {
+        fn as_ref(&self) -> &[u8] {
+            &self.bytes
+        }
+    }
+
+    response.map(|bytes| Bytes::from_owner(Unread { bytes, _permit: permit }))
+}

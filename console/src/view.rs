@@ -1,0 +1,18 @@
+//! The parts that pages are made of, and their HTML.
+//!
+//! A [`Page`] has [`Section`]s, a section has [`Table`]s, [`Facts`] and charts, and those have [`Cell`]s. They are data until the
+//! page is rendered. So one table gives both HTML and CSV, and links and buttons appear only if the user can use them.
+
+mod cell;
+mod chart;
+pub(crate) mod frame;
+mod navigation;
+mod page;
+mod table;
+mod text;
+
+pub(crate) use cell::{Button, Cell, Tone};
+pub(crate) use chart::Bar;
+pub(crate) use page::{Facts, Page, Section};
+pub(crate) use table::Table;
+pub(crate) use text::{capitalized, copyable, count, display_time, notice, parse_time, problem, prose, secret};
