@@ -105,7 +105,8 @@ async fn list(read_request: ReadRequest<ListQuery>) -> HandlerResult {
     responses((status = 201, description = "The token with its secret.", body = IssuedToken)))]
 async fn issue(State(service): State<Service>, request: Request) -> HandlerResult {
     session::check_origin(request.method(), request.headers())?;
-    let has_token = request.headers().contains_key(header::AUTHORIZATION) || session::cookie_secret(request.headers()).is_some();
+    let has_token =
+        request.headers().contains_key(header::AUTHORIZATION) || bursar_wire::cookie::secret(request.headers()).is_some();
     let actor = if has_token { service.authenticate(request.headers()).await?.actor() } else { Actor::Founder };
     let key_is_given = request.headers().contains_key(IDEMPOTENCY_KEY);
     let Mutation { call, body } = Mutation::<IssueToken>::receive(request, &service, actor).await?;

@@ -2,7 +2,6 @@
 
 use bursar_domain::{Cursor, Epoch, Revision};
 use bursar_wire::{
-    durations,
     query::{ListQuery, ReadQuery},
     status::Status,
     times::timestamp,
