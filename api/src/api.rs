@@ -95,7 +95,7 @@ pub(crate) struct Shared {
     /// Open event streams.
     pub(crate) streams: Arc<Quota>,
     pub(crate) recent_events: RecentEvents,
-    /// Pages that streams read from the journal and render at the same time.
+    /// Pages that streams and searches of the history read from the journal and render at the same time.
     pub(crate) journal_pages: Semaphore,
     /// Bytes of request bodies and unread responses.
     pub(crate) buffers: Arc<Quota>,
@@ -253,17 +253,33 @@ impl Service {
         Ok(state)
     }
 
-    /// The last revision at or before `time`, found by bisection, as the times in the journal never decrease. If `time` is before
-    /// the retained journal, returns the floor, which may be newer than `time`.
+    /// The last revision of the cluster at or before `time`.
     async fn revision_at(&self, time: Timestamp, deadline: Instant) -> Result<Cursor, Failure> {
         let mut latest = self.authority.latest();
-        if time > self.now().max(latest.time()) {
-            return Err(Failure::malformed_part(FieldError::new("?as_of", format!("is in the future: it is {}", self.now()))));
-        }
+        self.check_not_future("?as_of", time, &latest)?;
         if time >= latest.time() {
             // This node may lag behind the leader.
             latest = self.read_latest(None, deadline.min(Instant::now() + LATEST_REVISION_TIMEOUT)).await?;
         }
+        self.revision_in(&latest, time).await
+    }
+
+    /// Rejects a time in the future. `pointer` locates it in the request.
+    pub(crate) fn check_not_future(&self, pointer: &str, time: Timestamp, latest: &State) -> Result<(), Failure> {
+        if time > self.now().max(latest.time()) {
+            return Err(Failure::malformed_part(FieldError::new(pointer, format!("is in the future: it is {}", self.now()))));
+        }
+        Ok(())
+    }
+
+    /// The revision after which the retained history begins. This node deletes events some time after the decision.
+    pub(crate) fn floor(&self, state: &State) -> Revision {
+        state.floor().max(self.authority.floor())
+    }
+
+    /// The last revision of `latest` at or before `time`, found by bisection, as the times in the journal never decrease. If
+    /// `time` is before the retained journal, returns the floor, which may be newer than `time`.
+    pub(crate) async fn revision_in(&self, latest: &State, time: Timestamp) -> Result<Cursor, Failure> {
         if time >= latest.time() {
             return Ok(latest.cursor());
         }

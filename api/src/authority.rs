@@ -7,8 +7,8 @@ use bursar_backup::Source;
 pub use bursar_domain::plan::membership::MissingQuorum;
 use bursar_domain::{AuthorityNodeId, LedgerTime, Revision, State, Submission};
 pub use bursar_raft::{
-    Applied, Consistency, Counters, NodeStatus, PeerStatus, RaftRole, ReadError, RequestOutcome, SubmitError, TransferError,
-    Unavailability,
+    Applied, Consistency, Counters, LeaderStatus, NodeStatus, PeerStatus, RaftRole, ReadError, RequestOutcome, SubmitError,
+    TransferError, Unavailability,
 };
 pub use bursar_storage::ledger::{BelowFloor, StateAtError};
 use bytes::Bytes;
@@ -53,6 +53,9 @@ pub trait Authority: Send + Sync + 'static {
     fn time(&self) -> LedgerTime;
 
     fn status(&self) -> NodeStatus;
+
+    /// Asks the leader for its view of the members. Fails if the leader runs a version that does not support this.
+    async fn leader_status(&self, deadline: Instant) -> Result<LeaderStatus, ReadError>;
 
     /// Counters since the node started.
     fn counters(&self) -> Counters;

@@ -41,6 +41,8 @@ pub struct Config {
     /// Past versions of the state that are being built or cached. Each needs as much memory as the current state, and building it
     /// takes CPU time.
     pub past_versions_max: usize,
+    /// Events that a request for a page of the history searches.
+    pub history_records_max: u64,
     /// Concurrent event streams.
     pub streams_max: usize,
     /// Concurrent event streams of one user, or of one token without a user.
@@ -76,6 +78,7 @@ impl Default for Config {
             buffer_bytes_guaranteed: 256 << 10,
             objects_per_kind_max: 100_000,
             past_versions_max: 2,
+            history_records_max: 50_000,
             streams_max: 1_024,
             streams_per_caller_max: 256,
             stream_page_bytes: 64 << 10,

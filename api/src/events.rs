@@ -1,7 +1,8 @@
-//! The event API: single events and the event stream.
+//! The event API: single events, the history and the event stream.
 
 mod filter;
 mod format;
+mod history;
 mod recent;
 mod records;
 mod stream;
@@ -37,7 +38,7 @@ pub(crate) const GONE_HINT: &str =
     "The retention policy has deleted these events. Read all objects again, then follow the events from that revision.";
 
 pub(crate) fn routes() -> OpenApiRouter<Service> {
-    OpenApiRouter::new().routes(routes!(follow)).routes(routes!(read))
+    OpenApiRouter::new().routes(routes!(follow)).routes(routes!(read)).merge(history::routes())
 }
 
 /// Follow the event stream.

@@ -49,8 +49,8 @@ mod visibility;
 
 pub use api::Api;
 pub use authority::{
-    Applied, Authority, BelowFloor, Consistency, JournalError, NodeStatus, PeerStatus, RaftRole, ReadError, RequestOutcome,
-    StateAtError, SubmitError, TransferError, Unavailability,
+    Applied, Authority, BelowFloor, Consistency, JournalError, LeaderStatus, NodeStatus, PeerStatus, RaftRole, ReadError,
+    RequestOutcome, StateAtError, SubmitError, TransferError, Unavailability,
 };
 pub use channel_tests::CHANNEL_TESTS_MAX;
 pub use config::{Config, PASSWORD_HASHES_MAX, ServeLimits};

@@ -10,8 +10,8 @@ use bytes::Bytes;
 use tokio::{sync::watch, time::Instant};
 
 use crate::authority::{
-    Applied, Authority, Consistency, Counters, JournalError, MissingQuorum, NodeStatus, ReadError, StateAtError, SubmitError,
-    TransferError,
+    Applied, Authority, Consistency, Counters, JournalError, LeaderStatus, MissingQuorum, NodeStatus, ReadError, StateAtError,
+    SubmitError, TransferError,
 };
 
 #[async_trait]
@@ -64,6 +64,10 @@ impl Authority for Node {
 
     fn status(&self) -> NodeStatus {
         Self::status(self)
+    }
+
+    async fn leader_status(&self, deadline: Instant) -> Result<LeaderStatus, ReadError> {
+        Self::leader_status(self, deadline).await
     }
 
     fn counters(&self) -> Counters {

@@ -6,6 +6,7 @@
 mod alert_settings;
 mod alerts;
 mod backups;
+mod capacity;
 mod certificates;
 mod channels;
 mod cluster;
@@ -117,7 +118,7 @@ pub(crate) fn routes() -> OpenApiRouter<Service> {
     let of_cluster = [cluster::routes(), backups::routes(), certificates::routes(), license::routes(), retention::routes()];
     of_cluster
         .into_iter()
-        .chain([alert_settings::routes()])
+        .chain([alert_settings::routes(), capacity::routes()])
         .chain(NOUNS.iter().map(|noun| (noun.routes)()))
         .fold(OpenApiRouter::new(), OpenApiRouter::merge)
 }

@@ -326,7 +326,11 @@ impl ReadRequest<ReadQuery> {
 }
 
 /// The leader's current observations of all storage servers, or the reason why there are none.
-async fn observed(service: &Service, caller: Caller, query: &ReadQuery) -> Result<Result<ServerObservations, String>, Failure> {
+pub(crate) async fn observed(
+    service: &Service,
+    caller: Caller,
+    query: &ReadQuery,
+) -> Result<Result<ServerObservations, String>, Failure> {
     let request = service.fleet.observations(caller.deadline.min(Instant::now() + OBSERVATION_TIMEOUT));
     service.observed(query, request).await
 }

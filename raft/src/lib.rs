@@ -46,7 +46,7 @@ pub use leader::rpc::LeaderRpc;
 pub use log::store::LogStore;
 pub use network::address_override::AddressOverride;
 pub use node::floor::NodeHistory;
-pub use node::status::{NodeStatus, PeerStatus, RaftRole};
+pub use node::status::{LeaderStatus, NodeStatus, PeerStatus, RaftRole};
 pub use node::{Consistency, Node};
 pub use offline::StoppedNode;
 pub use state_machine::StateMachine;

@@ -1,11 +1,11 @@
-//! The filter of an event stream.
+//! The filter of an event stream, or of a page of the history.
 
 use std::collections::BTreeSet;
 
-use bursar_domain::{Actor, Event, ObjectRef, Record};
+use bursar_domain::{Actor, Event, ObjectRef, Place, Record, State};
 use bursar_wire::{FieldError, objects, query::EventsQuery};
 
-use crate::failure::Failure;
+use crate::{authentication::Caller, failure::Failure};
 
 pub(super) struct EventFilter {
     /// `noun` or `noun.event`.
@@ -26,7 +26,19 @@ impl EventFilter {
         })
     }
 
-    pub(super) fn matches(&self, record: &Record) -> bool {
+    /// The kind and the number of the object that the events must be about.
+    pub(super) fn subject(&self) -> Option<(&str, u64)> {
+        self.subject.as_ref().map(|(kind, number)| (kind.as_str(), *number))
+    }
+
+    /// Selects the records that a caller gets. Only a caller without the permission for the whole fleet needs a check for each.
+    pub(super) fn for_caller<'s>(&'s self, caller: Caller, latest: &'s State) -> impl Fn(&Record) -> bool + 's {
+        let rights = caller.rights(latest);
+        let limited = caller.permission.filter(|permission| !rights.allows(*permission, Place::FLEET));
+        move |record: &Record| self.matches(record) && limited.is_none_or(|permission| rights.allows(permission, record.place))
+    }
+
+    fn matches(&self, record: &Record) -> bool {
         self.kind.as_deref().is_none_or(|wanted| is_of_kind(record.event.kind(), wanted))
             && self.subject.as_ref().is_none_or(|wanted| is_about(record.event.subject(), wanted))
             && self.actor.as_ref().is_none_or(|wanted| is_by(record.actor, wanted))

@@ -14,7 +14,7 @@ use axum::{
     http::{HeaderValue, header},
     response::Response,
 };
-use bursar_domain::{Cursor, Place, Record, Revision, State};
+use bursar_domain::{Cursor, Record, Revision};
 use bursar_wire::{
     events::{Bookmark, EventLine, Gone, StreamItem},
     header::REVISION,
@@ -247,7 +247,7 @@ impl Stream {
 
     fn page_of_recent(&self, events: &[Arc<RenderedEvent>]) -> Page {
         let latest = self.service.authority.latest();
-        let admits = self.page_filter(&latest);
+        let admits = self.filter.for_caller(self.caller, &latest);
         let admitted = events.iter().filter(|event| admits(&event.record));
         let lines: Vec<_> = admitted.map(|event| &event.line[..]).collect();
         let last = events.last().map_or(self.position.revision, |event| event.record.revision);
@@ -261,20 +261,11 @@ impl Stream {
         let stored = self.service.stored_records(self.with_records, self.caller, self.position.revision, last);
         let stored = stored.await.map_err(End::Refused)?;
         let (mut bytes, latest) = (Vec::new(), self.service.authority.latest());
-        let admits = self.page_filter(&latest);
+        let admits = self.filter.for_caller(self.caller, &latest);
         let admitted = records.iter().filter(|&record| admits(record));
         let line = |record| StreamItem::Event(stored.add_to(EventLine::of(&latest, record)));
         let events = admitted.map(|record| self.format.write(&mut bytes, &line(record))).count() as u64;
         Ok(Page { bytes, events, last })
-    }
-
-    /// Selects the records that the client gets. Only a caller without the permission for the whole fleet needs a check for each.
-    fn page_filter<'s>(&'s self, latest: &'s State) -> impl Fn(&Record) -> bool + 's {
-        let rights = self.caller.rights(latest);
-        let limited = self.caller.permission.filter(|permission| !rights.allows(*permission, Place::FLEET));
-        move |record: &Record| {
-            self.filter.matches(record) && limited.is_none_or(|permission| rights.allows(permission, record.place))
-        }
     }
 
     /// The next records: about one page, with complete decisions only.

@@ -12,18 +12,20 @@ use bursar_wire::{
     certificates::CertificateStatus,
     cluster::MemberIntent,
     problem::code::{NO_LEADER, NO_QUORUM},
-    query::CurrentQuery,
+    query::{Consistency, CurrentQuery, StatusQuery},
     status::{
         Check, Counts, FaultTolerance, Grade, MemberObserved, MemberStatus, NodeFigures, NodeRole, Staleness, Status, Version,
     },
     times::rfc3339,
 };
+use tokio::time::Instant;
+use tracing::debug;
 use utoipa_axum::{router::OpenApiRouter, routes};
 
 use crate::{
-    api::Service,
+    api::{OBSERVATION_TIMEOUT, Service},
     authentication::Caller,
-    authority::{NodeStatus, RaftRole},
+    authority::{LeaderStatus, NodeStatus, RaftRole},
     failure::Failure,
     nouns::{backups, cluster::role, node_disks},
     parameters::Parameters,
@@ -56,26 +58,31 @@ pub(crate) fn open_routes() -> OpenApiRouter<Service> {
 
 /// Show the status of the cluster.
 ///
-/// Use `consistency=stale` to read the status from a node that has no quorum.
-#[utoipa::path(get, path = "/api/v1/status", tag = "status", operation_id = "status", params(CurrentQuery),
+/// Use `consistency=stale` to read the status from a node that has no quorum. Only the leader observes the members: with
+/// `observed=true`, another node asks it for its observations, and omits them if it does not answer.
+#[utoipa::path(get, path = "/api/v1/status", tag = "status", operation_id = "status", params(StatusQuery),
     security(("token" = ["cluster.read"])),
     responses((status = 200, description = "The status of the cluster, as observed by this node.", body = Status)))]
 async fn status(
     State(service): State<Service>,
     caller: Caller,
-    Parameters(query): Parameters<CurrentQuery>,
+    Parameters(query): Parameters<StatusQuery>,
 ) -> Result<Response, Failure> {
-    let state = service.read_current(caller, &query).await?;
+    let StatusQuery { consistency, min_revision, observed: is_requested } = query;
+    let state = service.read_current(caller, &CurrentQuery { consistency, min_revision }).await?;
     let cluster = state.cluster().ok_or_else(|| Failure::not_founded(&state))?;
     let node = service.authority.status();
+    let asks_leader = is_requested == Some(true) && consistency == Consistency::Linearizable && node.role != RaftRole::Leader;
+    let observer = if asks_leader { as_seen_by_leader(&service, &node, caller.deadline).await } else { None };
+    let observer = observer.as_ref().unwrap_or(&node);
     let members: Vec<_> = state
         .authority_nodes()
         .iter()
         .filter(|member| member.intent.is_present())
-        .map(|member| MemberStatus::of(member, role(&node, member.id), observed(&node, member)))
+        .map(|member| MemberStatus::of(member, role(observer, member.id), observed(observer, member)))
         .collect();
     let now = Timestamp(service.clock.now_unix_ms());
-    let mut checks = checks(&node, &members, now);
+    let mut checks = checks(observer, &members, now);
     let time = service.authority.time();
     checks.extend(ledger_ahead(time));
     checks.extend(node_disks::checks(&service.fleet.node_disks(), &state));
@@ -83,7 +90,7 @@ async fn status(
     // The permission of the route is for the cluster, so each kind of object is counted by its own.
     let visibility = Visibility::of(Caller { permission: None, ..caller }, Arc::clone(&state));
     let visible = visibility.within(&state);
-    let floor = Cursor { revision: state.floor().max(service.authority.floor()), ..state.cursor() };
+    let floor = Cursor { revision: service.floor(&state), ..state.cursor() };
     let body = Status {
         cluster: cluster.id.to_string(),
         epoch: state.epoch().0,
@@ -94,12 +101,12 @@ async fn status(
         stale: (!node.confirmed).then(|| Staleness { age_ms: node.confirmed_ms_ago, last_event_at: rfc3339(state.time()) }),
         time: rfc3339(now),
         ledger_ahead_ms: time.ahead_ms(),
-        leader: node.leader.map(|leader| leader.0),
-        health: health(&node, &checks),
+        leader: observer.leader.map(|leader| leader.0),
+        health: health(observer, &checks),
         checks,
-        fault_tolerance: fault_tolerance(&node),
+        fault_tolerance: fault_tolerance(observer),
         members,
-        unobserved_reason: (node.role != RaftRole::Leader).then(|| unobserved_reason(&node)),
+        unobserved_reason: (observer.role != RaftRole::Leader).then(|| unobserved_reason(&node)),
         counts: Counts::of(&state, |object| visible.includes_object(object)),
         partial_counts: !visible.has_fleet_wide(&COUNTED),
         backups: (state.level() >= Level::FIFTH).then(|| BackupStatus::of(&state, cluster)),
@@ -116,6 +123,15 @@ async fn version(State(service): State<Service>) -> Response {
     let state = service.authority.latest();
     let ProgramFacts { version, supported, .. } = service.program.clone();
     response::json(&state, &Version { version, level: state.level().0, supported_level: supported.0 })
+}
+
+/// The status of `node` with the leader's view of the members, or `None` if the leader does not provide it.
+async fn as_seen_by_leader(service: &Service, node: &NodeStatus, deadline: Instant) -> Option<NodeStatus> {
+    let answer = service.authority.leader_status(deadline.min(Instant::now() + OBSERVATION_TIMEOUT)).await;
+    let LeaderStatus { id, voters, learners, next_voters, peers, quorum_last_ack_ms } =
+        answer.inspect_err(|error| debug!(%error, "cannot read the status of the leader")).ok()?;
+    let (role, leader) = (RaftRole::Leader, Some(id));
+    Some(NodeStatus { id, role, leader, voters, learners, next_voters, peers, quorum_last_ack_ms, ..node.clone() })
 }
 
 /// What the leader observes of a member. Other nodes observe nothing.

@@ -1,7 +1,7 @@
 //! Permissions: every route requires one, and clients see and change only what their roles cover.
 
 use axum::http::{Method, StatusCode};
-use bursar_domain::{Command, Grant, Hash, RoleId, Scope, SiteId, permission, role, token};
+use bursar_domain::{Command, Grant, Hash, Permission, RoleId, Scope, SiteId, permission, role, token};
 use bursar_testing::ADMINISTRATOR;
 use serde_json::{Value, json};
 
@@ -38,7 +38,7 @@ fn token_at_first_site(world: &World, role: RoleId) -> String {
 }
 
 /// Two sites, each with a destination, a server and a store point of the same number, and the secret of an operator of the first.
-async fn two_sites() -> (World, String) {
+pub async fn two_sites() -> (World, String) {
     let world = World::new().await;
     for (site, server) in [("West", "ark"), ("East", "bee")] {
         let site = world.site(site).await;
@@ -97,6 +97,22 @@ async fn site_operator_sees_only_the_own_site() {
     for kind in ["authority_nodes", "sites", "destinations", "servers", "store_points"] {
         assert_eq!(counts[kind], 1, "{kind}: {counts}");
     }
+}
+
+#[tokio::test]
+async fn whoami_lists_the_permissions_held_at_any_scope() {
+    // given
+    let (world, operator) = two_sites().await;
+    let permissions = async |token: &str| -> Vec<String> {
+        let who = get(&world, token, "/api/v1/whoami").send().await.json();
+        serde_json::from_value(who["permissions"].clone()).unwrap()
+    };
+    // when
+    let (of_administrator, of_operator) = (permissions(&world.token).await, permissions(&operator).await);
+    // then
+    assert_eq!(of_administrator.len(), Permission::ALL.len());
+    let is_held = |name: &str| of_operator.iter().any(|held| held == name);
+    assert_eq!(["site.read", "storage.server.add", "site.add", "user.read"].map(is_held), [true, true, false, false]);
 }
 
 #[tokio::test]

@@ -107,10 +107,10 @@ async fn unknown_and_repeated_parameters_are_rejected() {
         assert!(refused.json()["detail"].as_str().unwrap().eq_ignore_ascii_case(expected), "{refused:?}");
     }
     let unknown = world.get("/api/v1/status?bogus=1").send().await;
-    let expected = "bogus is an unknown parameter; supported parameters: consistency, min_revision.";
+    let expected = "bogus is an unknown parameter; supported parameters: consistency, min_revision, observed.";
     assert_eq!(unknown.json()["detail"], expected);
     let unknown = world.get("/api/v1/status?x%20at%20line%201=1").send().await;
-    let expected = "x at line 1 is an unknown parameter; supported parameters: consistency, min_revision.";
+    let expected = "x at line 1 is an unknown parameter; supported parameters: consistency, min_revision, observed.";
     assert_eq!(unknown.json()["detail"], expected);
     world.get("/api/v1/operations?sort=name").send().await.refuses(400, "malformed_request").pointing_at("?sort");
     let dry = world.post("/api/v1/sites?dry_run=maybe", &json!({})).send().await;

@@ -34,6 +34,24 @@ pub struct CurrentQuery {
     pub min_revision: Option<String>,
 }
 
+/// Parameters of the status.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, IntoParams)]
+#[serde(deny_unknown_fields)]
+#[into_params(parameter_in = Query)]
+pub struct StatusQuery {
+    /// Consistency of the read.
+    #[serde(default)]
+    #[param(inline)]
+    pub consistency: Consistency,
+    /// Cursor that the response must include, for example the `X-Bursar-Revision` of a previous response.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub min_revision: Option<String>,
+    /// Include the leader's observations of the members even if the responding node is not the leader. Ignored in a stale read.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[param(default = false)]
+    pub observed: Option<bool>,
+}
+
 /// Parameters of a read.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, IntoParams)]
 #[serde(deny_unknown_fields)]

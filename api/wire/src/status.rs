@@ -45,7 +45,7 @@ pub struct Status {
     pub ledger_ahead_ms: u64,
     /// Number of the leader; null if the responding node knows none.
     pub leader: Option<u64>,
-    /// Worst severity of the checks. `UNKNOWN` if no check fails, but the responding node does not observe the other members.
+    /// Worst severity of the checks. `UNKNOWN` if no check fails, but the members are not observed.
     pub health: Grade,
     /// Problems found; empty if the cluster is healthy.
     pub checks: Vec<Check>,
@@ -137,7 +137,7 @@ pub struct FaultTolerance {
     pub quorum: u32,
     /// Number of voters that may fail while all others are reachable.
     pub failures_tolerated: u32,
-    /// Number of voters that the leader can reach; null if the responding node is not the leader.
+    /// Number of voters that the leader can reach; null if the members are not observed.
     pub voters_reachable: Option<u32>,
 }
 
@@ -165,7 +165,7 @@ pub struct MemberStatus {
     pub intent: MemberIntent,
     /// Role in the Raft group; null if the member does not belong to it yet.
     pub role: Option<MemberRole>,
-    /// Observations of the leader; null if the responding node is not the leader, as explained by `unobserved_reason`.
+    /// Observations of the leader; null if the responding node does not have them, as explained by `unobserved_reason`.
     pub observed: Option<MemberObserved>,
 }
 

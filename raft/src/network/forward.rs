@@ -28,7 +28,10 @@ use crate::{
             forward::{ForwardRequest, ForwardResponse},
         },
     },
-    node::leadership::{Leader, Leadership},
+    node::{
+        leadership::{Leader, Leadership},
+        status::{LeaderStatus, leader_status},
+    },
     types::Applied,
 };
 
@@ -161,6 +164,23 @@ impl Forwarder {
         }
     }
 
+    /// Asks `leader` for its view of the members.
+    pub(crate) async fn leader_status(&self, leader: u64, deadline: Instant) -> Result<LeaderStatus, RelayError> {
+        let request = wire::encode(&ForwardRequest::LeaderStatus);
+        let Ok(answer) = self.peers.call(leader, Lane::Forward, request, deadline).await else {
+            return Err(RelayError::Unreachable);
+        };
+        match wire::decode(&answer) {
+            Ok(ForwardResponse::LeaderStatus { status }) => Ok(status),
+            Ok(ForwardResponse::NotLeader { leader }) => Err(RelayError::NotLeader { leader }),
+            Ok(_) => Err(RelayError::NotUnderstood),
+            Err(error) => {
+                tracing::warn!(leader, %error, "cannot decode the leader's status");
+                Err(RelayError::NotUnderstood)
+            }
+        }
+    }
+
     /// Sends a request without side effects. If the other node refuses this one permanently, this node stops.
     /// Returns whether the other node leads with a quorum.
     pub(crate) async fn ping(&self, id: u64, deadline: Instant) -> bool {
@@ -249,6 +269,10 @@ impl ForwardServer {
                     Err(_) => self.not_leader(),
                 }
             }
+            Ok(ForwardRequest::LeaderStatus) => match self.status_as_leader() {
+                Ok(status) => ForwardResponse::LeaderStatus { status },
+                Err(_) => self.not_leader(),
+            },
             Err(error) => {
                 tracing::warn!(%error, "cannot decode a request from another node");
                 ForwardResponse::NotUnderstood
@@ -321,6 +345,11 @@ impl ForwardServer {
     /// Finds the voters that respond, if this node leads.
     pub(crate) async fn responding_nodes_as_leader(&self, deadline: Instant) -> Result<BTreeSet<AuthorityNodeId>, RelayError> {
         check_result(timeout_at(deadline, self.responses.run()).await)
+    }
+
+    /// This node's view of the members, if it leads. It needs no quorum: a lost quorum is part of the status.
+    pub(crate) fn status_as_leader(&self) -> Result<LeaderStatus, RelayError> {
+        leader_status(&self.leadership.metrics()).ok_or(RelayError::NotLeader { leader: None })
     }
 
     async fn transfer(&self, to: Option<u64>, deadline: Instant) -> ForwardResponse {

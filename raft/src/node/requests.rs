@@ -18,7 +18,7 @@ use crate::{
         transfer::{LeadershipTransferError, UnansweredTransfers},
     },
     network::forward::{ForwardError, RelayError},
-    node::{backoff::Backoff, leadership::Leader, search::LeaderSearch},
+    node::{backoff::Backoff, leadership::Leader, search::LeaderSearch, status::LeaderStatus},
     types::Applied,
 };
 
@@ -165,6 +165,17 @@ impl Node {
         let Inner { forwarder, forward, .. } = &*self.0;
         let own = || forward.responding_nodes_as_leader(deadline).boxed();
         let other = |leader| forwarder.responding_nodes(leader, deadline).boxed();
+        self.unless_stopped(self.call_leader(own, other, deadline)).await.ok_or(ReadError::Stopped)?
+    }
+
+    /// The leader's view of the members. Works on any node. Fails at once if the leader's version does not support the request.
+    ///
+    /// # Errors
+    /// See [`ReadError`].
+    pub async fn leader_status(&self, deadline: Instant) -> Result<LeaderStatus, ReadError> {
+        let Inner { forwarder, forward, .. } = &*self.0;
+        let own = || std::future::ready(forward.status_as_leader()).boxed();
+        let other = |leader| forwarder.leader_status(leader, deadline).boxed();
         self.unless_stopped(self.call_leader(own, other, deadline)).await.ok_or(ReadError::Stopped)?
     }
 

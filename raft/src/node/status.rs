@@ -8,6 +8,7 @@ use bursar_domain::{
 };
 use bursar_storage::log::LogCounters;
 use openraft::{Instant as _, ServerState};
+use serde::{Deserialize, Serialize};
 
 use crate::{
     node::{
@@ -75,8 +76,23 @@ pub struct NodeStatus {
     pub log: LogCounters,
 }
 
+/// The leader's view of the members: the part of its [`NodeStatus`] that other nodes can request.
+// The nodes exchange this type: its encoding must not change.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct LeaderStatus {
+    pub id: AuthorityNodeId,
+    pub voters: BTreeSet<AuthorityNodeId>,
+    pub learners: BTreeSet<AuthorityNodeId>,
+    pub next_voters: Option<BTreeSet<AuthorityNodeId>>,
+    pub peers: Vec<PeerStatus>,
+    pub quorum_last_ack_ms: Option<u64>,
+}
+
 /// Replication status of another node, as known to the leader.
-#[derive(Clone, Debug, PartialEq, Eq)]
+// The nodes exchange this type: its encoding must not change.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
 pub struct PeerStatus {
     pub id: AuthorityNodeId,
     /// The last entry known to be replicated to it.
@@ -119,9 +135,6 @@ pub(crate) fn node_status(
 ) -> NodeStatus {
     let membership = metrics.membership_config.membership();
     let state = published.state();
-    let is_only_voter = metrics.state == ServerState::Leader && membership.voter_ids().eq([metrics.id]);
-    let quorum_last_ack_ms = metrics.last_quorum_acked.map(|acked| milliseconds(acked.elapsed()));
-    let quorum_last_ack_ms = if is_only_voter { Some(0) } else { quorum_last_ack_ms };
     let leader = leadership.leader_of(metrics.current_leader, metrics.state).id(metrics.id).map(AuthorityNodeId);
     let leader_api_address = leader.and_then(|leader| {
         let announced = state.authority_nodes().get(leader).map(|node| node.api_address.as_str().to_owned());
@@ -143,12 +156,31 @@ pub(crate) fn node_status(
         learners: membership.learner_ids().map(AuthorityNodeId).collect(),
         next_voters: next_voters(metrics),
         peers: peers(metrics),
-        quorum_last_ack_ms,
+        quorum_last_ack_ms: quorum_last_ack_ms(metrics),
         recovered: check.readiness != Readiness::Recovering,
         confirmed: check.readiness == Readiness::Confirmed,
         confirmed_ms_ago: check.confirmed.map(|requested_at| milliseconds(requested_at.elapsed())),
         log,
     }
+}
+
+/// `None` unless this node leads.
+pub(crate) fn leader_status(metrics: &Metrics) -> Option<LeaderStatus> {
+    let membership = metrics.membership_config.membership();
+    (metrics.state == ServerState::Leader).then(|| LeaderStatus {
+        id: AuthorityNodeId(metrics.id),
+        voters: membership.voter_ids().map(AuthorityNodeId).collect(),
+        learners: membership.learner_ids().map(AuthorityNodeId).collect(),
+        next_voters: next_voters(metrics),
+        peers: peers(metrics),
+        quorum_last_ack_ms: quorum_last_ack_ms(metrics),
+    })
+}
+
+fn quorum_last_ack_ms(metrics: &Metrics) -> Option<u64> {
+    let membership = metrics.membership_config.membership();
+    let is_only_voter = metrics.state == ServerState::Leader && membership.voter_ids().eq([metrics.id]);
+    if is_only_voter { Some(0) } else { metrics.last_quorum_acked.map(|acked| milliseconds(acked.elapsed())) }
 }
 
 fn next_voters(metrics: &Metrics) -> Option<BTreeSet<AuthorityNodeId>> {

@@ -62,6 +62,25 @@ async fn relay_through_all_nodes(nodes: &[RunningNode]) -> bool {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn any_node_reads_the_status_of_the_leader() {
+    let cluster = Cluster::new(|_| {});
+    let nodes = cluster.three().await;
+    retry_disturbed(async || read_leader_status_on_all_nodes(&nodes).await).await;
+    stop_all(nodes).await;
+}
+
+/// Returns whether each node got the status of the same leader, with both of its peers.
+async fn read_leader_status_on_all_nodes(nodes: &[RunningNode]) -> bool {
+    let leader = &nodes[leader_index(nodes).await];
+    let leader_term = LeaderTerm::of(leader);
+    let mut answers = Vec::new();
+    for running in nodes {
+        answers.push(running.node.leader_status(soon()).await.map(|status| (status.id, status.peers.len())));
+    }
+    equal_if_stable(answers, vec![Ok((leader.node.id(), 2)); nodes.len()], leader_term.is_leading())
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn only_the_leader_submits_duty_commands() {
     let cluster = Cluster::new(|_| {});
     let nodes = cluster.three().await;

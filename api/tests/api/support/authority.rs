@@ -18,7 +18,8 @@ use bursar_domain::{
     plan::membership::{MissingQuorum, missing_quorum_after_removal},
 };
 use bursar_raft::{
-    Applied, Consistency, Counters, NodeStatus, RaftRole, ReadError, RequestOutcome, SubmitError, TransferError, Unavailability,
+    Applied, Consistency, Counters, LeaderStatus, NodeStatus, RaftRole, ReadError, RequestOutcome, SubmitError, TransferError,
+    Unavailability,
 };
 use bursar_storage::log::LogCounters;
 use bursar_testing::{ADMINISTRATOR, Founding, Ledger, TestClock, admission, create_site, node_facts, submission};
@@ -50,6 +51,9 @@ pub struct MemoryAuthority {
     earlier_submissions: Mutex<Vec<Submission>>,
     /// The state of a lagging node. It catches up with the next linearizable read.
     lagging: Mutex<Option<Arc<State>>>,
+    /// The leader, if it is another node.
+    followed: Mutex<Option<LeaderStatus>>,
+    is_leader_outdated: AtomicBool,
     /// The authority nodes that the leader cannot reach.
     pub unreachable_nodes: Mutex<BTreeSet<AuthorityNodeId>>,
     pub submissions: AtomicUsize,
@@ -89,6 +93,16 @@ impl MemoryAuthority {
     /// The node is no longer confirmed as the leader, but has not noticed it.
     pub fn lose_confirmation(&self) {
         self.unconfirmed.store(true, Ordering::SeqCst);
+    }
+
+    /// The node reports itself as a follower of `leader`.
+    pub fn follow(&self, leader: LeaderStatus) {
+        *self.followed.lock().unwrap() = Some(leader);
+    }
+
+    /// The leader runs a version that cannot report its status to other nodes.
+    pub fn make_leader_outdated(&self) {
+        self.is_leader_outdated.store(true, Ordering::SeqCst);
     }
 
     pub fn overload(&self) {
@@ -272,7 +286,8 @@ impl Authority for MemoryAuthority {
     }
 
     fn leader(&self) -> Option<AuthorityNodeId> {
-        (!self.without_quorum.load(Ordering::SeqCst)).then_some(THIS_NODE)
+        let leader = self.followed.lock().unwrap().as_ref().map_or(THIS_NODE, |leader| leader.id);
+        (!self.without_quorum.load(Ordering::SeqCst)).then_some(leader)
     }
 
     fn time(&self) -> LedgerTime {
@@ -284,7 +299,11 @@ impl Authority for MemoryAuthority {
         let leader = self.leader();
         NodeStatus {
             id: THIS_NODE,
-            role: if leader.is_some() { RaftRole::Leader } else { RaftRole::Candidate },
+            role: match leader {
+                Some(THIS_NODE) => RaftRole::Leader,
+                Some(_) => RaftRole::Follower,
+                None => RaftRole::Candidate,
+            },
             term: 1,
             leader,
             revision: self.latest().revision(),
@@ -304,6 +323,11 @@ impl Authority for MemoryAuthority {
             confirmed_ms_ago: Some(40_000),
             log: LogCounters::default(),
         }
+    }
+
+    async fn leader_status(&self, _: Instant) -> Result<LeaderStatus, ReadError> {
+        let status = self.followed.lock().unwrap().clone().filter(|_| !self.is_leader_outdated.load(Ordering::SeqCst));
+        status.ok_or(ReadError::Unavailable { waited_ms: 0, reason: Unavailability::NotUnderstood })
     }
 
     fn counters(&self) -> Counters {

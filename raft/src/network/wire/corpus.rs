@@ -16,6 +16,7 @@ use openraft::{
 use super::{append, decode, encode, forward, snapshot, vote};
 use crate::{
     convert,
+    node::status::{LeaderStatus, PeerStatus},
     types::{Entry, LogId, ProposalBytes},
 };
 
@@ -142,6 +143,7 @@ fn samples() -> BTreeMap<&'static str, Sample> {
             forward::ForwardRequest::Relay { .. } => "forward.relay",
             forward::ForwardRequest::CheckRemoval { .. } => "forward.check_removal",
             forward::ForwardRequest::RespondingNodes { .. } => "forward.responding_nodes",
+            forward::ForwardRequest::LeaderStatus => "forward.ask_leader_status",
         };
         samples.insert(
             name,
@@ -162,6 +164,7 @@ fn samples() -> BTreeMap<&'static str, Sample> {
             forward::ForwardResponse::Removable => "forward.removable",
             forward::ForwardResponse::TooFewVoters { .. } => "forward.too_few_voters",
             forward::ForwardResponse::Responding { .. } => "forward.responding",
+            forward::ForwardResponse::LeaderStatus { .. } => "forward.leader_status",
             forward::ForwardResponse::NotAVoter { .. } => "forward.not_a_voter",
             forward::ForwardResponse::Silent { .. } => "forward.silent",
             forward::ForwardResponse::NoOtherVoter => "forward.nobody_else",
@@ -236,6 +239,7 @@ fn forward_requests() -> Vec<forward::ForwardRequest<'static>> {
         forward::ForwardRequest::Relay { remaining_ms: 2_000, message: Cow::Borrowed(b"\x00message\xff") },
         forward::ForwardRequest::CheckRemoval { node: AuthorityNodeId(2), remaining_ms: 2_000 },
         forward::ForwardRequest::RespondingNodes { remaining_ms: 2_000 },
+        forward::ForwardRequest::LeaderStatus,
     ]
 }
 
@@ -254,6 +258,16 @@ fn forward_answers() -> Vec<forward::ForwardResponse> {
             silent: [AuthorityNodeId(3)].into(),
         },
         forward::ForwardResponse::Responding { nodes: [AuthorityNodeId(1), AuthorityNodeId(3)].into() },
+        forward::ForwardResponse::LeaderStatus {
+            status: LeaderStatus {
+                id: AuthorityNodeId(1),
+                voters: [AuthorityNodeId(1)].into(),
+                learners: [AuthorityNodeId(3)].into(),
+                next_voters: None,
+                peers: vec![PeerStatus { id: AuthorityNodeId(3), matched: Some(70), lag: Some(7), last_ack_ms: None }],
+                quorum_last_ack_ms: Some(20),
+            },
+        },
         forward::ForwardResponse::NotAVoter { node: 9 },
         forward::ForwardResponse::Silent { node: 9 },
         forward::ForwardResponse::NoOtherVoter,

@@ -1,5 +1,5 @@
-//! Requests that are forwarded to the leader: submissions, read index requests, leadership transfers, relayed messages, and
-//! checks before removals and upgrades. Any node also answers requests for its wall clock.
+//! Requests that are forwarded to the leader: submissions, read index requests, leadership transfers, relayed messages, status
+//! requests, and checks before removals and upgrades. Any node also answers requests for its wall clock.
 //!
 //! A node never forwards a forwarded request. It answers [`ForwardResponse::NotLeader`], and the caller searches for the leader
 //! again.
@@ -8,6 +8,8 @@ use std::{borrow::Cow, collections::BTreeSet};
 
 use bursar_domain::{AuthorityNodeId, Outcome, Revision};
 use serde::{Deserialize, Serialize};
+
+use crate::node::status::LeaderStatus;
 
 /// Requests on the forward lane. Those that may take long include how long the caller waits.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -42,6 +44,8 @@ pub(crate) enum ForwardRequest<'a> {
     CheckRemoval { node: AuthorityNodeId, remaining_ms: u64 },
     /// Finds the voters that respond to the leader. Sent from feature level 3 on.
     RespondingNodes { remaining_ms: u64 },
+    /// Reads the leader's view of the members. Older versions answer [`ForwardResponse::NotUnderstood`].
+    LeaderStatus,
 }
 
 /// Answers on the forward lane.
@@ -81,6 +85,8 @@ pub(crate) enum ForwardResponse {
     },
     /// The voters that respond, including the leader.
     Responding { nodes: BTreeSet<AuthorityNodeId> },
+    /// The leader's view of the members.
+    LeaderStatus { status: LeaderStatus },
     /// The leadership was transferred.
     #[serde(rename = "handed_over")]
     LeadershipTransferred {

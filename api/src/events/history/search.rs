@@ -1,0 +1,134 @@
+//! The backward search of the journal for one page.
+
+use bursar_domain::{Cursor, Record, Revision, State, encoding::decode};
+use bursar_wire::{events::EventLine, history::HistoryPage};
+use bytes::Bytes;
+use tokio::time::{Instant, timeout_at};
+
+use super::subject;
+use crate::{api::Service, authentication::Caller, authority::JournalError, events::EventFilter, failure::Failure};
+
+/// The records in the first chunk. Most pages need few, so chunks start small and grow.
+const CHUNK_RECORDS_FIRST: u64 = 64;
+/// A chunk is decoded without yielding to other tasks, so it must take only a few milliseconds.
+const CHUNK_RECORDS_MAX: u64 = 1_024;
+const CHUNK_BYTES_MAX: usize = 512 << 10;
+/// The size of the records that a request searches.
+const SEARCHED_BYTES_MAX: usize = 32 << 20;
+/// The size of the records on a page.
+const PAGE_BYTES_MAX: usize = 1 << 20;
+
+pub(super) struct Search<'s> {
+    service: &'s Service,
+    caller: Caller,
+    state: &'s State,
+    filter: &'s EventFilter,
+    limit: usize,
+    /// The newest record that has not been searched.
+    next: Revision,
+    /// No record up to this one can match.
+    end: Revision,
+    chunk_records: u64,
+    records_left: u64,
+    searched_bytes: usize,
+    events: Vec<EventLine>,
+    page_bytes: usize,
+}
+
+impl<'s> Search<'s> {
+    pub(super) fn new(
+        service: &'s Service,
+        caller: Caller,
+        state: &'s State,
+        filter: &'s EventFilter,
+        until: Revision,
+        limit: usize,
+    ) -> Self {
+        let span = filter.subject().and_then(|(kind, number)| subject::span(state, caller, kind, number));
+        Self {
+            service,
+            caller,
+            state,
+            filter,
+            limit,
+            next: span.and_then(|span| span.last).map_or(until, |last| last.min(until)),
+            end: span.map_or(Revision::ZERO, |span| previous(span.first)),
+            chunk_records: CHUNK_RECORDS_FIRST,
+            records_left: service.config.history_records_max,
+            searched_bytes: 0,
+            events: Vec::new(),
+            page_bytes: 0,
+        }
+    }
+
+    pub(super) async fn run(mut self) -> Result<HistoryPage, Failure> {
+        let (service, started) = (self.service, Instant::now());
+        // The rest of the time is for the response.
+        let deadline = started + self.caller.deadline.saturating_duration_since(started) * 3 / 4;
+        while self.remaining() > 0 && !self.is_page_full() && !self.is_exhausted() && Instant::now() < deadline {
+            // One permit for each chunk, so that a long search does not delay event streams.
+            let Ok(permit) = timeout_at(deadline, service.journal_pages.acquire()).await else { break };
+            let _permit = permit.map_err(|_| Failure::stopping())?;
+            let chunk = self.read_chunk().await?;
+            self.search_chunk(&chunk)?;
+        }
+        let next_until = (self.remaining() > 0).then(|| Cursor { revision: self.next, ..self.state.cursor() }.to_string());
+        Ok(HistoryPage { events: self.events, next_until })
+    }
+
+    /// The number of retained records that may still match. The floor can be raised at any time.
+    fn remaining(&self) -> u64 {
+        self.next.0.saturating_sub(self.end.max(self.service.floor(self.state)).0)
+    }
+
+    fn is_page_full(&self) -> bool {
+        self.events.len() >= self.limit || self.page_bytes >= PAGE_BYTES_MAX
+    }
+
+    fn is_exhausted(&self) -> bool {
+        self.records_left == 0 || self.searched_bytes >= SEARCHED_BYTES_MAX
+    }
+
+    /// Consecutive records that end with `next`. Empty if the read must be repeated with fewer records.
+    async fn read_chunk(&mut self) -> Result<Vec<Bytes>, JournalError> {
+        let count = self.chunk_records.min(self.remaining()).min(self.records_left);
+        let after = Revision(self.next.0 - count);
+        let chunk = self.service.authority.records(after, self.next, CHUNK_BYTES_MAX).await?;
+        if chunk.len() as u64 == count {
+            if chunk.iter().map(Bytes::len).sum::<usize>() <= CHUNK_BYTES_MAX / 2 {
+                self.chunk_records = (self.chunk_records * 2).min(CHUNK_RECORDS_MAX);
+            }
+            return Ok(chunk);
+        }
+        if !chunk.is_empty() {
+            // The journal is read forwards, so the size limit has cut off the newest records.
+            self.chunk_records = count / 2;
+        } else if after >= self.service.authority.floor() {
+            return Err(JournalError(format!("revision {} is missing", after.next())));
+        }
+        Ok(Vec::new())
+    }
+
+    fn search_chunk(&mut self, chunk: &[Bytes]) -> Result<(), JournalError> {
+        let (filter, state) = (self.filter, self.state);
+        let admits = filter.for_caller(self.caller, state);
+        for bytes in chunk.iter().rev() {
+            if self.is_page_full() {
+                break;
+            }
+            let record: Record = decode(bytes).map_err(|error| JournalError(error.to_string()))?;
+            self.next = previous(record.revision);
+            self.records_left -= 1;
+            self.searched_bytes += bytes.len();
+            if admits(&record) {
+                self.events.push(EventLine::of(state, &record));
+                self.page_bytes += bytes.len();
+            }
+        }
+        Ok(())
+    }
+}
+
+const fn previous(revision: Revision) -> Revision {
+    Revision(revision.0.saturating_sub(1))
+}
