@@ -5,8 +5,7 @@ use axum::{
     extract::{Request, State},
     http::{HeaderValue, Method, Uri},
     middleware::{Next, from_fn_with_state},
-    response::{IntoResponse, Response},
-    routing::any,
+    response::Response,
 };
 use bursar_wire::header::{LEADER, REVISION};
 use tokio::time::Instant;
@@ -17,8 +16,7 @@ use crate::{
     authentication::{admit_device, admit_unauthenticated, guard},
     channel_tests, events,
     failure::Failure,
-    health::{self, RemoteAddress},
-    nouns, openapi,
+    health, nouns, openapi,
     parsing::abridged,
     response::header_value,
     route_permissions::RoutePermissions,
@@ -56,23 +54,6 @@ pub fn routers(api: Api) -> Routers {
     };
     let guarded = guarded.route_layer(from_fn_with_state(service.clone(), guard));
     Routers { api: complete(guarded.merge(open).merge(devices.clone()).merge(health)), devices: complete(devices) }
-}
-
-/// Adds the web console to the HTTP service of the API: `console` answers the root, and all paths below `/console`.
-pub fn with_console<F>(api: Router, console: impl Fn(Request) -> F + Clone + Send + Sync + 'static) -> Router
-where
-    F: Future<Output: IntoResponse> + Send + 'static,
-{
-    let handler = any(move |mut request: Request| {
-        // The console passes the extensions on to its API requests, which must not inherit the parameters of this route.
-        let remote = request.extensions().get::<RemoteAddress>().copied();
-        request.extensions_mut().clear();
-        if let Some(remote) = remote {
-            request.extensions_mut().insert(remote);
-        }
-        console(request)
-    });
-    ["/", "/console", "/console/", "/console/{*path}"].into_iter().fold(api, |api, path| api.route(path, handler.clone()))
 }
 
 /// The routes with their descriptions.
