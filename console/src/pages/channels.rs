@@ -1,0 +1,127 @@
+//! Channels: mail servers and webhooks that receive notifications.
+
+mod dialogs;
+mod fields;
+
+use bursar_domain::Permission;
+use bursar_wire::channels::{Channel, ChannelFailure, MailChannel, MailSecurity};
+
+use super::notifications::outbox;
+use crate::{
+    context::Context,
+    error::Result,
+    list::List,
+    routes::{Action, Area, Route},
+    view::{Cell, Facts, Page, Section, Table, Tone, count},
+};
+
+pub(super) const AREA: Area = Area {
+    routes: &[Route::new("/settings/notifications/channels/{id}", |context| Box::pin(show(context)))
+        .needs(Permission::AlertRead)
+        .with_past()
+        .shows("channel")
+        .covers(&[("read_channel", "channel show")])],
+    actions: &[&ADD_MAIL, &ADD_WEBHOOK, &EDIT, &TEST, &REMOVE],
+};
+
+pub(super) const ADD_MAIL: Action =
+    Action::new("add-mail-channel", "Add mail server", |context| Box::pin(dialogs::add_mail(context)))
+        .needs(Permission::ClusterNotificationEdit)
+        .covers(&[("create_channel", "channel add")]);
+const ADD_WEBHOOK: Action = Action::new("add-webhook-channel", "Add webhook", |context| Box::pin(dialogs::add_webhook(context)))
+    .needs(Permission::ClusterNotificationEdit)
+    .covers(&[("create_channel", "channel add")]);
+const EDIT: Action = Action::new("edit-channel", "Edit", |context| Box::pin(dialogs::edit(context)))
+    .needs(Permission::ClusterNotificationEdit)
+    .covers(&[("edit_channel", "channel edit")]);
+const TEST: Action = Action::new("test-channel", "Send test message", |context| Box::pin(dialogs::test(context)))
+    .needs(Permission::ClusterNotificationEdit)
+    .covers(&[("test_channel", "channel test")]);
+const REMOVE: Action = Action::new("remove-channel", "Remove", |context| Box::pin(dialogs::remove(context)))
+    .needs(Permission::ClusterNotificationEdit)
+    .covers(&[("remove_channel", "channel remove")]);
+
+/// The list of channels.
+pub(super) async fn section(context: &Context) -> Result<Section> {
+    let (channels, controls) = context.list::<Channel>(List::of("channels").sorted_by("name")).await?;
+    let table = Table::of(&channels, |channel| channel.id)
+        .column("Name", |channel| Cell::object("channel", channel.id, &channel.name))
+        .sorts("name")
+        .column("Status", status)
+        .column("Server", server)
+        .minor()
+        .column("Recipients", |channel| channel.mail.as_ref().map(recipients))
+        .column("Pending", |channel| Cell::number(channel.pending))
+        .numeric()
+        .minor()
+        .buttons(|channel| vec![EDIT.on(channel.id)])
+        .controls(controls)
+        .when_empty("No channels yet. Add a mail server or a webhook to be notified of alerts.");
+    Ok(Section::new("channels", "Channels").button(ADD_MAIL.button().primary()).button(ADD_WEBHOOK.button()).table(table))
+}
+
+async fn show(context: &Context) -> Result<Page> {
+    let channel = read(context).await?;
+    let id = channel.id;
+    Ok(Page::new(&channel.name)
+        .state(status(&channel))
+        .button(TEST.on(id))
+        .button(EDIT.on(id))
+        .button(REMOVE.on(id))
+        .section(Section::untitled("channel").notice(Tone::Bad, channel.failure.as_ref().map(failure)).facts(facts(&channel)))
+        .optional_section(outbox::section(context, &format!("channel={id}")).await?))
+}
+
+async fn read(context: &Context) -> Result<Channel> {
+    context.read(format!("channels/{}", context.id()?)).await
+}
+
+fn facts(channel: &Channel) -> Facts {
+    let mail = channel.mail.as_ref();
+    Facts::new()
+        .fact("ID", channel.id.to_string())
+        .fact(if mail.is_some() { "Mail server" } else { "Webhook" }, server(channel))
+        .fact("Encryption", mail.map(|mail| encryption(mail.security)))
+        .fact("User name", mail.and_then(|mail| mail.user.as_ref()))
+        .fact("Sender", mail.map(|mail| &mail.from))
+        .fact("Recipients", mail.map(recipients))
+        .fact("Certificate authority", channel.ca_certificate.as_ref().map(|_| "Its own, and those of the system"))
+        .fact("Pending messages", Cell::number(channel.pending))
+        .fact("Created", &channel.created)
+}
+
+fn status(channel: &Channel) -> Cell {
+    match (channel.enabled, &channel.failure) {
+        (false, _) => Cell::status(Tone::Neutral, "Disabled"),
+        (true, Some(_)) => Cell::status(Tone::Bad, "Failing"),
+        (true, None) => Cell::status(Tone::Good, "Enabled"),
+    }
+}
+
+fn failure(failure: &ChannelFailure) -> Cell {
+    Cell::text(format!("{} since", count(failure.attempts.into(), "failed attempt")))
+        .and(Cell::time(&failure.since))
+        .line(&failure.answer)
+        .line(Cell::muted("Next attempt at").and(Cell::time(&failure.retry_at)))
+}
+
+fn server(channel: &Channel) -> Option<Cell> {
+    match &channel.mail {
+        Some(MailChannel { host, port, .. }) if host.contains(':') => Some(Cell::code(format!("[{host}]:{port}"))),
+        Some(MailChannel { host, port, .. }) => Some(Cell::code(format!("{host}:{port}"))),
+        None => channel.webhook_origin.as_ref().map(Cell::code),
+    }
+}
+
+fn recipients(mail: &MailChannel) -> Cell {
+    let roles = mail.roles.iter().map(|role| Cell::muted("Role").and(role));
+    Cell::lines(mail.addresses.iter().map(Cell::text).chain(roles))
+}
+
+const fn encryption(security: MailSecurity) -> &'static str {
+    match security {
+        MailSecurity::Starttls => "STARTTLS",
+        MailSecurity::Tls => "TLS",
+        MailSecurity::None => "None",
+    }
+}

@@ -1,0 +1,69 @@
+//! The fields of the dialogs that add and edit a channel.
+
+use bursar_domain::Permission;
+use bursar_wire::{channels::MailSecurity, roles::Role};
+
+use super::encryption;
+use crate::{
+    context::Context,
+    dialog::{Choice, Field},
+    error::Result,
+};
+
+pub(super) async fn mail(context: &Context, security: MailSecurity) -> Result<Vec<Field>> {
+    let securities = [MailSecurity::Starttls, MailSecurity::Tls, MailSecurity::None];
+    let securities = securities.map(|security| Choice::new(security.as_str(), encryption(security)));
+    let mut fields = vec![
+        Field::text("/host", "Host").required().option("--host"),
+        Field::choice("/security", "Encryption", securities.into()).initial(security.as_str()).option("--security"),
+        Field::number("/port", "Port")
+            .help("The default follows the encryption: 587 for STARTTLS, 465 for TLS, 25 for none.")
+            .option("--port"),
+        Field::text("/user", "User name").when_empty("", "No authentication").option("--user"),
+        Field::password("/password", "Password").fixed_arguments(&["--password-file", "FILE"]),
+        Field::text("/from", "Sender address").required().option("--from"),
+        replacing(Field::list("/addresses", "Recipients").help("Addresses that get all alerts, one per line."), "--to"),
+    ];
+    if context.can(Permission::RoleRead) {
+        let roles: Vec<Role> = context.all("roles", "").await?;
+        let choices = roles.into_iter().map(|role| Choice::new(role.id, role.name)).collect();
+        let field = Field::choices("/roles", "Recipients by role", choices).help("Users get the alerts within their scope.");
+        fields.push(replacing(field, "--role"));
+    }
+    Ok(fields)
+}
+
+pub(super) fn webhook() -> [Field; 2] {
+    [
+        Field::text("/url", "URL").help("Only its scheme, host and port are shown later.").option("--webhook-url"),
+        Field::password("/secret", "Secret")
+            .help("The key that signs the requests. It must not contain spaces.")
+            .fixed_arguments(&["--secret-file", "FILE"]),
+    ]
+}
+
+pub(super) fn common(is_enabled: bool) -> [Field; 2] {
+    [
+        Field::switch("/enabled", "Enabled").initial(is_enabled).option("--enabled"),
+        Field::notes("/ca_certificate", "Certificate authority")
+            .help("Certificates to trust besides those of the system, in PEM format.")
+            .advanced()
+            .arguments(|pem, command| match pem.as_str() {
+                Some("") => command.words(["--no-server-ca"]),
+                _ => command.words(["--server-ca-file", "FILE"]),
+            }),
+    ]
+}
+
+/// Passes a list as a repeated option. The command clears a list with an empty text.
+fn replacing(field: Field, option: &'static str) -> Field {
+    field.arguments(move |list, command| {
+        let items = list.as_array().map_or(&[][..], Vec::as_slice);
+        if items.is_empty() {
+            command.option(option, "");
+        }
+        for item in items {
+            command.option(option, &item.as_str().map_or_else(|| item.to_string(), str::to_owned));
+        }
+    })
+}
