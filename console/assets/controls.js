@@ -47,7 +47,7 @@ const SHORTCUTS = {
   j: () => focusRow(1),
   k: () => focusRow(-1),
   x: () => currentRow()?.querySelector("[type=checkbox]")?.click(),
-  a: () => document.querySelector("main :is([formaction*=acknowledge], .heading [href*=acknowledge])")?.click(),
+  a: () => document.querySelector("main :is([formaction*=acknowledge-alerts], .heading [href*=acknowledge-alerts])")?.click(),
   g: () => {
     if (!byId("menu").checkVisibility()) byId("menu").showPopover();
     (byId("menu").querySelector("[aria-current]") ?? byId("menu").querySelector("a")).focus();
