@@ -14,5 +14,5 @@ mod text;
 pub(crate) use cell::{Button, Cell, Tone};
 pub(crate) use chart::Bar;
 pub(crate) use page::{Facts, Page, Section};
-pub(crate) use table::Table;
+pub(crate) use table::{Table, TableBuilder};
 pub(crate) use text::{capitalized, copyable, count, display_time, notice, parse_time, problem, prose, secret};
