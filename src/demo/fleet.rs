@@ -12,7 +12,13 @@ use bursar_wire::{
 };
 use tokio::time::{Instant, interval, sleep};
 
-use super::{DemoError, credentials, process::Process, survey::Survey};
+use super::{
+    DemoError,
+    console_user::{self, ConsoleUser},
+    credentials,
+    process::Process,
+    survey::Survey,
+};
 pub use removed::separate_removed;
 
 /// Timeout for a process to answer, and for the fleet to be complete.
@@ -31,12 +37,13 @@ pub struct Fleet {
     processes: Vec<Process>,
     /// Number of store points of the demo's storage servers.
     store_points: usize,
+    console_user: Option<ConsoleUser>,
 }
 
 impl Fleet {
     /// Creates the handle of a demo that is not started yet.
     pub fn new(folder: PathBuf, survey: Survey, verbose: bool) -> Self {
-        Self { folder, survey, verbose, processes: Vec::new(), store_points: 0 }
+        Self { folder, survey, verbose, processes: Vec::new(), store_points: 0, console_user: None }
     }
 
     /// The processes, running or stopped.
@@ -49,13 +56,19 @@ impl Fleet {
         self.store_points
     }
 
-    /// Starts everything, and creates what is missing: the cluster, a destination, and storage servers with a store point each.
-    /// Returns when all of it works. Existing objects are reused, whatever their names.
+    /// The user who signs in to the console, if there is one.
+    pub const fn console_user(&self) -> Option<&ConsoleUser> {
+        self.console_user.as_ref()
+    }
+
+    /// Starts everything, and creates what is missing: the cluster, a user, a destination, and storage servers with a store point
+    /// each. Returns when all of it works. Existing objects are reused, whatever their names.
     pub async fn start(&mut self) -> Result<Credentials, DemoError> {
         let mut credentials = self.start_authority().await?;
         credentials.urls = self.apis().map(str::to_owned).collect();
         credentials::write(&self.folder, &credentials)?;
         let client = self.client(Some(&credentials.token))?;
+        self.console_user = console_user::ensure(&self.folder, &client).await?;
         self.start_storage(&client).await?;
         Ok(credentials)
     }

@@ -7,11 +7,13 @@
 //! | `instances` | the data directories of the processes |
 //! | `survey` | checks all of them before anything is created |
 //! | `fleet` | creates, starts, monitors and stops the processes, authority nodes first, then storage servers |
+//! | `console_user` | the user who signs in to the console |
 //! | `process` | a child process |
 //! | `holder` | a process that was started outside this demo run |
 //! | `stop` | `bursar demo --stop` |
 //! | `rehearsal` | `bursar demo --rehearse-upgrade` |
 
+mod console_user;
 mod credentials;
 mod error;
 mod fleet;
@@ -77,9 +79,9 @@ async fn start(folder: &Path, options: arguments::Demo) -> Result<(), DemoError>
     let watched = match started {
         Some(Ok(credentials)) => {
             if options.json {
-                ready::print_json(folder, &credentials, fleet.processes());
+                ready::print_json(folder, &credentials, fleet.console_user(), fleet.processes());
             } else {
-                ready::print_welcome(folder, &credentials, fleet.processes(), fleet.store_points());
+                ready::print_welcome(folder, &credentials, fleet.console_user(), fleet.processes(), fleet.store_points());
             }
             if options.json && !options.supervise {
                 return Ok(());

@@ -10,6 +10,7 @@ use bursar_wire::Credentials;
 use serde::Serialize;
 
 use super::{
+    console_user::ConsoleUser,
     credentials,
     process::{Addresses, Description, Process},
     program,
@@ -23,16 +24,22 @@ struct Ready<'r> {
     urls: &'r [String],
     token: &'r str,
     credentials: PathBuf,
+    console: String,
+    console_user: Option<&'r str>,
+    console_password: Option<&'r str>,
     processes: Vec<Description<'r>>,
 }
 
 /// Prints the JSON output.
-pub fn print_json(folder: &Path, credentials: &Credentials, processes: &[Process]) {
+pub fn print_json(folder: &Path, credentials: &Credentials, user: Option<&ConsoleUser>, processes: &[Process]) {
     let ready = Ready {
         url: &credentials.url,
         urls: &credentials.urls,
         token: credentials.token.expose(),
         credentials: credentials::file(folder),
+        console: console_url(credentials),
+        console_user: user.map(|user| user.name.as_str()),
+        console_password: user.map(|user| user.password.expose()),
         processes: processes.iter().map(Process::describe).collect(),
     };
     println!("{}", serde_json::to_string(&ready).expect("the description can be written as JSON"));
@@ -41,7 +48,13 @@ pub fn print_json(folder: &Path, credentials: &Credentials, processes: &[Process
 }
 
 /// Prints the text output, with commands that can be copied.
-pub fn print_welcome(folder: &Path, credentials: &Credentials, processes: &[Process], store_points: usize) {
+pub fn print_welcome(
+    folder: &Path,
+    credentials: &Credentials,
+    user: Option<&ConsoleUser>,
+    processes: &[Process],
+    store_points: usize,
+) {
     let of_role = |role| processes.iter().filter(|process| process.instance().role == role).count();
     let (nodes, servers) = (of_role(Role::Authority), of_role(Role::StorageServer));
     println!(
@@ -52,6 +65,11 @@ Bursar is ready: {nodes} authority nodes{with_storage}.
   URL          {url}
   token        {token}
   credentials  {file}
+
+Open in a browser:
+
+  console      {console}
+{sign_in}
 
 Try in another terminal:
 
@@ -67,6 +85,8 @@ Ctrl-C stops the demo. The next start continues with its data.",
         with_storage = with_storage(servers, store_points),
         processes = in_columns(processes.iter().map(|process| [process.instance().to_string(), process_details(process)])),
         url = credentials.url,
+        console = console_url(credentials),
+        sign_in = sign_in(user),
         urls = credentials.urls.join(","),
         token = credentials.token.expose(),
         token_file = quoted_path(&credentials::token_file(folder)),
@@ -74,6 +94,18 @@ Ctrl-C stops the demo. The next start continues with its data.",
         commands = in_columns(to_try(folder, servers > 0)),
         program = program(),
     );
+}
+
+fn console_url(credentials: &Credentials) -> String {
+    format!("{}/console/", credentials.url)
+}
+
+/// The lines that say how to sign in to the console.
+fn sign_in(user: Option<&ConsoleUser>) -> String {
+    match user {
+        Some(ConsoleUser { name, password }) => format!("  user         {name}\n  password     {}", password.expose()),
+        None => "  user         one of your own; `bursar user add` creates one".to_owned(),
+    }
 }
 
 /// Describes the storage. Operators may have removed or added servers and store points.

@@ -9,12 +9,14 @@ use std::{
 };
 
 use bursar_wire::{
+    Password,
     client::{Change, Client, ClientConfig, ClientParts},
     cluster::MemberIntent,
     destinations::Destination,
     page::Page,
     query::{ListQuery, ReadQuery},
     servers::{Server, ServerCondition},
+    session::SignIn,
     sites::Site,
     status::{Counts, Status},
     store_points::{StorePoint, StorePointCondition},
@@ -268,6 +270,27 @@ async fn restarted_demo_creates_nothing_twice() {
     // Neither the stop nor the start counts as an outage.
     let alerts = list::<serde_json::Value>(&first.client(), "alerts").await;
     assert!(alerts.is_empty(), "{alerts:?}");
+}
+
+#[tokio::test]
+async fn console_user_is_created_once() {
+    let mut fleet = DemoFleet::start_in(tempfile::tempdir().expect("a temporary directory"));
+    assert_eq!(fleet.ready.console, Some(format!("{}/console/", fleet.ready.url)));
+    assert_eq!(fleet.ready.console_user.as_deref(), Some("admin"));
+    let password = fleet.ready.console_password.clone().expect("a password");
+    let request = SignIn { user: "admin".into(), password: Password::new(&password), cookie: false };
+    fleet.client().post("session", &request, Change::default()).await.expect("the printed password is accepted");
+
+    fleet.client().patch("users/1", &serde_json::json!({ "name": "ada" }), Change::default()).await.expect("another name");
+    fleet.stop();
+    fleet.ready = run_demo_with(fleet.folder.path(), 2);
+    assert_eq!(fleet.ready.console_user.as_deref(), Some("ada"));
+    assert_eq!(fleet.ready.console_password, Some(password));
+
+    fleet.client().delete("users/1", Change::default()).await.expect("the user is removed");
+    fleet.stop();
+    fleet.ready = run_demo_with(fleet.folder.path(), 2);
+    assert_eq!(fleet.ready.console_user, None);
 }
 
 #[tokio::test(flavor = "multi_thread")]

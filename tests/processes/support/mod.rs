@@ -64,10 +64,13 @@ const STATUS_TIMEOUT: Duration = Duration::from_millis(500);
 /// The output of `bursar demo --json`.
 #[derive(Clone, Debug, Deserialize)]
 pub struct DemoOutput {
-    #[allow(dead_code, reason = "the output must have it")]
     pub url: String,
     pub urls: Vec<String>,
     pub token: String,
+    /// Released programs without a console omit it.
+    pub console: Option<String>,
+    pub console_user: Option<String>,
+    pub console_password: Option<String>,
     pub processes: Vec<DemoProcess>,
 }
 
