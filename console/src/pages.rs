@@ -7,6 +7,8 @@ mod channels;
 pub(crate) mod history;
 mod notifications;
 mod sites;
+mod storage;
+mod store_points;
 
 use crate::routes::Area;
 

@@ -4,6 +4,7 @@ use bursar_domain::Permission;
 use bursar_wire::sites::Site;
 use hyper::Method;
 
+use super::destinations;
 use crate::{
     context::Context,
     dialog::{Choice, Dialog, Field},
@@ -58,7 +59,11 @@ async fn show(context: &Context) -> Result<Page> {
     let site = read(context).await?;
     let facts =
         Facts::new().fact("ID", site.id.to_string()).fact("Expected latency", latency(&site)).fact("Created", &site.created);
-    Ok(Page::new(&site.name).button(EDIT.on(site.id)).button(REMOVE.on(site.id)).section(Section::untitled("site").facts(facts)))
+    Ok(Page::new(&site.name)
+        .button(EDIT.on(site.id))
+        .button(REMOVE.on(site.id))
+        .section(Section::untitled("site").facts(facts))
+        .optional_section(destinations::of_site(context, site.id).await?))
 }
 
 async fn add(_: &Context) -> Result<Dialog> {

@@ -1,0 +1,181 @@
+//! Storage > Store points.
+
+mod dialogs;
+
+use bursar_domain::Permission;
+use bursar_wire::{
+    objects::NamedObject,
+    servers::StorePointObserved,
+    store_points::{StorePoint, StorePointCondition, StorePointDetails, StorePointIntent},
+};
+
+pub(super) use dialogs::ADD;
+use dialogs::{ACTIVATE, DRAIN, EDIT, REMOVE};
+
+use super::storage::{self, Space, sentence};
+use crate::{
+    context::Context,
+    error::Result,
+    list::{Controls, List},
+    routes::{Area, Route},
+    view::{Cell, Facts, Page, Section, Table, Tone, capitalized},
+};
+
+const LIST: &str = "/storage/store-points";
+
+pub(super) const AREA: Area = Area {
+    routes: &[
+        Route::new(LIST, |context| Box::pin(list(context)))
+            .needs(Permission::StorePointRead)
+            .with_past()
+            .covers(&[("list_store_points", "store-point list")]),
+        Route::new("/storage/store-points/{id}", |context| Box::pin(show(context)))
+            .needs(Permission::StorePointRead)
+            .with_past()
+            .shows("store_point")
+            .covers(&[("read_store_point", "store-point show")]),
+    ],
+    actions: &[&ADD, &EDIT, &DRAIN, &ACTIVATE, &REMOVE],
+};
+
+const VIEWS: &[(&str, &str)] = &[
+    ("All", ""),
+    ("Offline", "condition=offline"),
+    ("Unknown", "condition=unknown"),
+    ("Failed", "condition=failed"),
+    ("Not accepting data", "accepting_data=false"),
+    ("Draining", "intent=draining"),
+    ("Retired", "present=false"),
+];
+
+async fn list(context: &Context) -> Result<Page> {
+    let (store_points, controls) = context.list(store_points().search("name").views(VIEWS)).await?;
+    let section = Section::untitled("store-points").table(table(context, &store_points, controls, ("Server", server)));
+    Ok(Page::new("Store points").button(ADD.button().primary()).section(section))
+}
+
+/// The store points of a server, for its page.
+pub(super) async fn of_server(context: &Context, server: u64) -> Result<Option<Section>> {
+    if !context.can(Permission::StorePointRead) {
+        return Ok(None);
+    }
+    let (store_points, controls) = context.excerpt(store_points(), &format!("server={server}"), LIST).await?;
+    let table = table(context, &store_points, controls, ("Path", |store_point| Cell::code(&store_point.path)));
+    Ok(Some(Section::new("store-points", "Store points").table(table)))
+}
+
+fn store_points() -> List {
+    List::of("store-points").sorted_by("name").observed()
+}
+
+/// `location` is the column that says where a store point is.
+fn table(context: &Context, rows: &[StorePointDetails], controls: Controls, location: (&str, fn(&StorePoint) -> Cell)) -> Table {
+    let mut table = Table::of(rows, |row| row.store_point.id)
+        .column("Name", |row| Cell::object("store_point", row.store_point.id, &row.store_point.name))
+        .sorts("name")
+        .column("State", |row| state(&row.store_point))
+        .column(location.0, |row| location.1(&row.store_point))
+        .column("Accepting data", |row| Cell::yes_or_no(row.store_point.accepting_data))
+        .minor()
+        .column("New archives", |row| Cell::yes_or_no(row.store_point.accepting_new_archives))
+        .minor()
+        .column("Balancing", |row| Cell::yes_or_no(row.store_point.balancing))
+        .minor();
+    if !context.is_read_only() {
+        table = table
+            .column("Stored", |row| space(row).map(Space::stored))
+            .numeric()
+            .minor()
+            .column("Size", |row| space(row).map(Space::total))
+            .numeric()
+            .minor()
+            .column("Free", |row| space(row).map(Space::free))
+            .numeric();
+    }
+    table.controls(controls).when_empty("No store points yet. Add one on a server that is online.").into()
+}
+
+async fn show(context: &Context) -> Result<Page> {
+    let details: StorePointDetails = context.read(format!("store-points/{}", context.id()?)).await?;
+    let store_point = &details.store_point;
+    let (id, intent) = (store_point.id, store_point.intent);
+    let is_present = intent != StorePointIntent::Retired;
+    let section = Section::untitled("store-point")
+        .notice(tone(store_point), problem(&store_point.condition).filter(|_| is_present))
+        .facts(facts(context, &details).await?);
+    Ok(Page::new(&store_point.name)
+        .state(state(store_point))
+        .button_if(is_present, EDIT.on(id))
+        .button_if(intent == StorePointIntent::Active, DRAIN.on(id))
+        .button_if(intent == StorePointIntent::Draining, ACTIVATE.on(id))
+        .button_if(is_present, REMOVE.on(id))
+        .section(section))
+}
+
+async fn facts(context: &Context, details: &StorePointDetails) -> Result<Facts> {
+    let store_point = &details.store_point;
+    let server_state = if store_point.server_online { "online" } else { "not online" };
+    Ok(Facts::new()
+        .fact("Alerts", storage::firing_alerts(context, "store_point", store_point.id).await?)
+        .fact("ID", store_point.id.to_string())
+        .fact("Server", server(store_point).and(Cell::muted(server_state)))
+        .fact("Path", Cell::code(&store_point.path))
+        .fact("Directory", Cell::code(&store_point.directory))
+        .fact("Stored", space(details).map(Space::stored))
+        .fact("Disk space", disk_space(context, details))
+        .fact("Quota", store_point.quota_bytes.map_or_else(|| Cell::text("Unlimited"), Cell::size))
+        .fact("Accepting data", Cell::yes_or_no(store_point.accepting_data))
+        .fact("Accepting new archives", Cell::yes_or_no(store_point.accepting_new_archives))
+        .fact("Balancing", Cell::yes_or_no(store_point.balancing))
+        .fact("Notes", &store_point.notes)
+        .fact("Created", &store_point.created))
+}
+
+fn disk_space(context: &Context, details: &StorePointDetails) -> Option<Cell> {
+    if let Some(space) = space(details) {
+        return Some(space.bar_with_summary());
+    }
+    // In other states, the page has already given the reason.
+    let is_expected = context.as_of().is_none() && tone(&details.store_point) == Tone::Good;
+    details.observed_absent.as_ref().filter(|_| is_expected).map(|reason| Cell::muted(sentence("Unknown", reason)))
+}
+
+fn state(store_point: &StorePoint) -> Cell {
+    let StorePoint { intent, condition, server_online, .. } = store_point;
+    if *intent == StorePointIntent::Retired {
+        return Cell::status(Tone::Neutral, "Retired");
+    }
+    Cell::status(tone(store_point), capitalized(condition.as_str()))
+        .and((!server_online).then(|| Cell::muted("server not online")))
+        .and((*intent == StorePointIntent::Draining).then(|| Cell::muted("draining")))
+}
+
+fn tone(store_point: &StorePoint) -> Tone {
+    match store_point.condition {
+        _ if store_point.intent == StorePointIntent::Retired => Tone::Neutral,
+        StorePointCondition::Creating => Tone::Busy,
+        StorePointCondition::Failed { .. } => Tone::Bad,
+        StorePointCondition::Online => Tone::Good,
+        StorePointCondition::Unknown { .. } if store_point.server_online => Tone::Neutral,
+        StorePointCondition::Offline { .. } | StorePointCondition::Unknown { .. } => Tone::Offline,
+    }
+}
+
+fn problem(condition: &StorePointCondition) -> Option<String> {
+    match condition {
+        StorePointCondition::Failed { detail, .. } => Some(sentence("The server could not create the directory", detail)),
+        StorePointCondition::Offline { detail, .. } => Some(sentence("The server cannot use the store point", detail)),
+        StorePointCondition::Unknown { detail, .. } => Some(sentence("The state of the store point is unknown", detail)),
+        StorePointCondition::Creating | StorePointCondition::Online => None,
+    }
+}
+
+fn space(details: &StorePointDetails) -> Option<Space> {
+    let StorePointObserved { free_bytes, total_bytes, used_bytes, .. } = details.observed?;
+    let is_outdated = details.store_point.condition != StorePointCondition::Online;
+    Some(Space { free_bytes, total_bytes, used_bytes, omitted: 0, is_outdated })
+}
+
+fn server(store_point: &StorePoint) -> Cell {
+    Cell::from(&NamedObject { kind: "server".into(), id: store_point.server, name: store_point.server_name.clone() })
+}
