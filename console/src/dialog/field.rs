@@ -14,6 +14,8 @@ pub(crate) struct Field {
     pub(super) is_required: bool,
     /// Whether it is among the further settings, which are folded away.
     pub(super) is_advanced: bool,
+    /// Whether it is no input of the user, but records what the preview was based on.
+    pub(super) is_hidden: bool,
     /// The default, or the current value of the object.
     pub(super) initial: Value,
     /// The value to send if the input is empty. `None` omits the field.
@@ -61,6 +63,7 @@ impl Field {
             kind,
             is_required: false,
             is_advanced: false,
+            is_hidden: false,
             initial: Value::Null,
             when_empty,
             placeholder: None,
@@ -133,6 +136,11 @@ impl Field {
     /// An array of the selected values.
     pub(crate) fn choices(pointer: &str, label: &str, choices: Vec<Choice>) -> Self {
         Self::new(Kind::Choices(choices), pointer, label)
+    }
+
+    /// A hidden field with the revision of the last preview that the user saw. `current` is the revision of this request.
+    pub(crate) fn previewed_revision(pointer: &str, current: &str) -> Self {
+        Self { is_hidden: true, ..Self::text(pointer, "Revision").initial(current) }
     }
 
     pub(crate) fn help(self, help: impl Into<String>) -> Self {

@@ -38,7 +38,8 @@ pub(super) struct Form<'f> {
 impl Form<'_> {
     pub(super) fn render(&self) -> Markup {
         let Self { context, dialog, .. } = self;
-        let (advanced, basic): (Vec<_>, Vec<_>) = self.inputs.iter().partition(|input| input.field.is_advanced);
+        let (hidden, visible): (Vec<_>, Vec<_>) = self.inputs.iter().partition(|input| input.field.is_hidden);
+        let (advanced, basic): (Vec<_>, Vec<_>) = visible.into_iter().partition(|input| input.field.is_advanced);
         let has_preview = !matches!(dialog.preview, Preview::None);
         let label = if self.conflict.is_some() { "Save anyway" } else { dialog.submit.unwrap_or(self.action.label) };
         html! {
@@ -55,6 +56,10 @@ impl Form<'_> {
                 div #dialog-state {
                     input type="hidden" name=(KEY) value=(self.key);
                     @if let Some(conflict) = &self.conflict { input type="hidden" name=(SEEN) value=(conflict); }
+                    @for input in hidden {
+                        @let value = if self.preview.is_some() { input.field.initial_text() } else { input.text.clone() };
+                        input type="hidden" name=(input.field.pointer) value=(value);
+                    }
                     @for input in self.inputs.iter().filter(|_| dialog.is_edit) {
                         input type="hidden" name={ (ORIGINAL) (input.field.pointer) } value=(input.original);
                     }
