@@ -1,0 +1,70 @@
+//! The dialogs for members and for the leadership.
+
+use bursar_domain::Permission;
+use bursar_wire::cluster::Member;
+use hyper::Method;
+use maud::{Markup, html};
+use serde_json::{Value, json};
+
+use super::{MEMBERS, PAGE, read};
+use crate::{
+    context::Context,
+    dialog::{Change, Dialog, Field},
+    error::Result,
+    pages::sites,
+    routes::Action,
+};
+
+pub(super) const EDIT: Action = Action::new("edit-member", "Edit", |context| Box::pin(edit(context)))
+    .needs(Permission::ClusterMemberEdit)
+    .covers(&[("edit_member", "cluster edit")]);
+pub(super) const REMOVE: Action = Action::new("remove-member", "Remove", |context| Box::pin(remove(context)))
+    .needs(Permission::ClusterMemberRemove)
+    .covers(&[("remove_member", "cluster remove")]);
+pub(super) const TRANSFER_LEADERSHIP: Action =
+    Action::new("transfer-leadership", "Transfer leadership", |context| Box::pin(transfer_leadership(context)))
+        .needs(Permission::ClusterMemberEdit)
+        .covers(&[("transfer_leadership", "cluster transfer-leadership")]);
+
+async fn edit(context: &Context) -> Result<Dialog> {
+    let member = read(context).await?;
+    let site = Field::choice("/site", "Site", sites::choices(context).await?).when_empty(Value::Null, "None").option("--site");
+    Ok(dialog("Edit", Method::PATCH, &member).field(site).edits(&member))
+}
+
+async fn remove(context: &Context) -> Result<Dialog> {
+    let member = read(context).await?;
+    let address = &member.api_address;
+    Ok(dialog("Remove", Method::DELETE, &member)
+        .description(format!("The node at {address} leaves the cluster. Its data directory cannot join again."))
+        .destructive()
+        .then_open("operation"))
+}
+
+async fn transfer_leadership(context: &Context) -> Result<Dialog> {
+    let dialog = Dialog::new("Transfer leadership", Method::POST, "cluster/transfer-leadership", PAGE)
+        .description("Changes pause briefly. The transfer is not recorded in the history.")
+        .preview(|context, change| Box::pin(preview_transfer(context, change)));
+    Ok(match context.number("id")? {
+        Some(id) => dialog.body(json!({ "to": id })).options(&["--to", &id.to_string()]),
+        None => dialog.body(json!({})),
+    })
+}
+
+/// The dry run checks the request, but has no events.
+async fn preview_transfer(context: &Context, change: &Change) -> Result<Markup> {
+    change.dry_run(context).await?;
+    Ok(html! {
+        p {
+            @if let Some(id) = change.body["to"].as_u64() { "Authority node " (id) }
+            @else { "The member with the most complete log" }
+            " becomes the leader."
+        }
+    })
+}
+
+fn dialog(verb: &str, method: Method, member: &Member) -> Dialog {
+    let id = member.id;
+    Dialog::new(format!("{verb} authority node {id}"), method, format!("{MEMBERS}/{id}"), format!("{PAGE}/members/{id}"))
+        .argument(id)
+}

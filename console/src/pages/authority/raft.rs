@@ -1,0 +1,82 @@
+//! The sections about the Raft group. They exist only for the present.
+
+use bursar_wire::status::{FaultTolerance, Grade, Status};
+
+use super::link;
+use crate::view::{Bar, Cell, Facts, Section, Table, Tone, capitalized, count};
+
+/// The smallest scale of the chart, so that a lag of a few entries does not fill its bar.
+const LAG_SCALE_MIN: u64 = 100;
+
+const NO_QUORUM: &str = "This node cannot reach a quorum, so it shows its own data. Start the members that are down, and check \
+    that they can reach each other's peer address. If a majority is lost permanently, see `bursar authority recover --help`.";
+
+pub(super) fn quorum(status: &Status, has_quorum: bool) -> Section {
+    let FaultTolerance { voters, quorum, voters_reachable, .. } = status.fault_tolerance;
+    let facts = Facts::new()
+        .fact("Quorum", format!("{quorum} of {}", count(voters.into(), "voter")))
+        .fact("Reachable voters", voters_reachable.map(|reachable| Cell::number(reachable.into())))
+        .fact("Fault tolerance", has_quorum.then(|| fault_tolerance(&status.fault_tolerance)))
+        .fact("Last event", status.stale.as_ref().filter(|_| !has_quorum).map(|stale| Cell::time(&stale.last_event_at)));
+    let section = Section::untitled("quorum").notice(Tone::Bad, (!has_quorum).then(|| Cell::prose(NO_QUORUM)));
+    let section = status.checks.iter().fold(section, |section, check| {
+        let tone = if check.severity == Grade::Err { Tone::Bad } else { Tone::Warning };
+        section.notice(tone, Cell::text(&check.summary).line(Cell::prose(&check.remedy)))
+    });
+    section.facts(facts)
+}
+
+fn fault_tolerance(tolerance: &FaultTolerance) -> String {
+    match tolerance.voters_reachable.map(|reachable| reachable.saturating_sub(tolerance.quorum)) {
+        _ if tolerance.failures_tolerated == 0 => "None: it needs at least three voters".to_owned(),
+        Some(0) => "None: another failure loses the quorum".to_owned(),
+        Some(spare) => format!("{} can fail", count(spare.into(), "voter")),
+        None => format!("{} can fail, if all are reachable now", count(tolerance.failures_tolerated.into(), "voter")),
+    }
+}
+
+/// `None` if the leader has no followers, or if its observations are unknown.
+pub(super) fn replication_lag(status: &Status) -> Option<Section> {
+    let followers = status.members.iter().filter(|member| Some(member.id) != status.leader);
+    let lags: Vec<_> = followers.filter_map(|member| Some((member.id, member.observed.as_ref()?.lag_entries))).collect();
+    let scale = lags.iter().map(|(_, lag)| lag.unwrap_or_default()).max()?.max(LAG_SCALE_MIN);
+    let bars = lags.iter().map(|&(id, lag)| {
+        let bar = Bar::of_total(scale).part(Tone::Busy, lag.unwrap_or_default());
+        (link(id), bar, lag.map_or_else(|| Cell::muted("Unknown"), entries))
+    });
+    let table = Table::of(&lags, |(id, _)| *id)
+        .column("Member", |(id, _)| link(*id))
+        .column("Lag in log entries", |(_, lag)| lag.map(Cell::number))
+        .numeric();
+    Some(Section::new("replication-lag", "Replication lag").chart(bars.collect(), table))
+}
+
+pub(super) fn entries(lag: u64) -> Cell {
+    Cell::number(lag).and(if lag == 1 { "entry" } else { "entries" })
+}
+
+pub(super) fn this_node(status: &Status) -> Section {
+    let node = &status.node;
+    let facts = Facts::new()
+        .fact("Member", link(node.id))
+        .fact("Raft role", capitalized(node.role.as_str()))
+        .fact("Term", Cell::number(node.term))
+        .fact("Last log index", node.last_log_index.map(Cell::number))
+        .fact("Committed index", node.committed_index.map(Cell::number))
+        .fact("Applied index", node.applied_index.map(Cell::number));
+    Section::new("this-node", "This node").facts(facts)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn unreachable_voters_reduce_the_fault_tolerance() {
+        let text = |voters, reachable| fault_tolerance(&FaultTolerance::of(voters, reachable));
+        assert_eq!(text(5, Some(5)), "2 voters can fail");
+        assert_eq!(text(5, Some(4)), "1 voter can fail");
+        assert_eq!(text(5, Some(3)), "None: another failure loses the quorum");
+        assert_eq!(text(2, Some(2)), "None: it needs at least three voters");
+    }
+}
