@@ -1,8 +1,9 @@
 //! One request of a signed-in user: its address, the user's rights, and reads of the state that it shows.
 
-use std::{collections::BTreeMap, time::Duration};
+use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
 use bursar_domain::{Permission, Timestamp};
+use bursar_net::Entropy;
 use bursar_wire::{
     FieldError,
     header::{LEADER, REVISION},
@@ -40,11 +41,12 @@ pub(crate) struct Context {
     /// `None` for dialogs, and if the user may not read it.
     pub(crate) status: Option<Status>,
     pub(crate) now: Timestamp,
+    pub(crate) entropy: Arc<dyn Entropy>,
 }
 
 impl Context {
     /// Authenticates the request, and finds out whether there is a quorum.
-    pub(crate) async fn open(api: ApiClient, url: Url, now: Timestamp) -> Result<Self> {
+    pub(crate) async fn open(api: ApiClient, url: Url, now: Timestamp, entropy: Arc<dyn Entropy>) -> Result<Self> {
         if api.secret.is_none() {
             return Err(Error::signed_out());
         }
@@ -65,6 +67,7 @@ impl Context {
             url,
             has_quorum,
             now,
+            entropy,
         })
     }
 

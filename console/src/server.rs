@@ -119,7 +119,7 @@ impl Shared {
     }
 
     async fn signed_in(&self, api: ApiClient, url: Url, body: Option<RequestBody>, is_script: bool) -> Result<Response> {
-        let mut context = Context::open(api, url, Timestamp(self.clock.now_unix_ms())).await?;
+        let mut context = Context::open(api, url, Timestamp(self.clock.now_unix_ms()), Arc::clone(&self.entropy)).await?;
         let permit = if context.exported_section().is_some() { &self.exports } else { &self.requests }.acquire()?;
         let action = Action::find(&context.url.path);
         if action.is_none() || !is_script {

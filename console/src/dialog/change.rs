@@ -25,11 +25,13 @@ pub(crate) struct Change {
     pub(crate) body: Value,
     pub(crate) etag: Option<String>,
     pub(crate) command: CommandLine,
+    /// Replaces the response in the result of the dialog, for a secret that the API does not return.
+    pub(crate) result: Option<Value>,
 }
 
 impl Change {
     pub(super) fn new(method: Method, path: String) -> Self {
-        Self { method, path, body: Value::Null, etag: None, command: CommandLine::default() }
+        Self { method, path, body: Value::Null, etag: None, command: CommandLine::default(), result: None }
     }
 
     /// Sets the value at a JSON pointer of the body, and creates the objects that lead to it.

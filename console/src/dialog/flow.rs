@@ -53,7 +53,7 @@ pub(crate) async fn respond(context: &Context, action: &'static Action, exchange
         Ok(()) if applies => {
             let submitted_key = hidden(form::KEY).unwrap_or(key);
             match change.apply(context, submitted_key).await {
-                Ok(response) => return finish(context, &dialog, response, exchange.is_script, show),
+                Ok(response) => return finish(context, &dialog, change.result.unwrap_or(response), exchange.is_script, show),
                 Err(error) => {
                     // With the same key, a second attempt cannot make the change twice.
                     if error.fate == Some(Fate::Unknown) {
