@@ -1,5 +1,6 @@
 //! The account of the signed-in user.
 
+use bursar_wire::Password;
 use hyper::Method;
 
 use crate::{
@@ -20,6 +21,11 @@ async fn change_password(_: &Context) -> Result<Dialog> {
     Ok(Dialog::new("Change password", Method::POST, "session/password", "/")
         .description("All your other sessions end.")
         .field(Field::password("/password", "Current password").required().refused_as(&["sign_in_refused"]))
-        .field(Field::password("/new_password", "New password").required().help("10 to 256 characters."))
+        .field(password_field("/new_password", "New password").required())
         .without_preview())
+}
+
+/// A field for a new password.
+pub(super) fn password_field(pointer: &str, label: &str) -> Field {
+    Field::password(pointer, label).help(format!("{} to {} characters.", Password::CHARACTERS_MIN, Password::CHARACTERS_MAX))
 }

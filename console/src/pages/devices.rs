@@ -1,0 +1,139 @@
+//! Devices.
+
+use bursar_domain::Permission;
+use bursar_wire::devices::{Device, DeviceStep, DeviceUpgrade};
+use hyper::Method;
+
+use super::device_groups;
+use crate::{
+    context::{Context, Names},
+    dialog::{Dialog, Field},
+    error::Result,
+    list::{Controls, List},
+    routes::{Action, Area, Route},
+    view::{Cell, Facts, Page, Section, Table, Tone},
+};
+
+const LIST: &str = "/devices";
+
+const VIEWS: &[(&str, &str)] = &[("All", ""), ("Upgrading", "upgrade=offered"), ("Failed", "upgrade=failed")];
+
+pub(super) const AREA: Area = Area {
+    routes: &[
+        Route::new(LIST, |context| Box::pin(list(context)))
+            .needs(Permission::DeviceRead)
+            .with_past()
+            .covers(&[("list_devices", "device list")]),
+        Route::new("/devices/{id}", |context| Box::pin(show(context)))
+            .needs(Permission::DeviceRead)
+            .with_past()
+            .shows("device")
+            .covers(&[("read_device", "device show")]),
+    ],
+    actions: &[&EDIT, &REMOVE],
+};
+
+const EDIT: Action = Action::new("edit-device", "Edit", |context| Box::pin(edit(context)))
+    .needs(Permission::DeviceEdit)
+    .covers(&[("edit_device", "device edit")]);
+const REMOVE: Action = Action::new("remove-device", "Remove", |context| Box::pin(remove(context)))
+    .needs(Permission::DeviceEdit)
+    .covers(&[("remove_device", "device remove")]);
+
+async fn list(context: &Context) -> Result<Page> {
+    let (devices, controls) = context.list::<Device>(List::of("devices").search("name").views(VIEWS).sorted_by("name")).await?;
+    let groups = group_names(context, &devices).await;
+    Ok(Page::new("Devices").section(Section::untitled("devices").table(table(&devices, Some(&groups), controls))))
+}
+
+pub(super) async fn of_group(context: &Context, group: u64) -> Result<Section> {
+    let (devices, controls) = context.excerpt(List::of("devices"), &format!("device_group={group}"), LIST).await?;
+    Ok(Section::new("devices", "Devices").table(table(&devices, None, controls)))
+}
+
+/// Without `groups`, the table has no column for them.
+fn table(devices: &[Device], groups: Option<&Names>, controls: Controls) -> Table {
+    let mut table = Table::of(devices, |device| device.id)
+        .column("Name", |device| Cell::object("device", device.id, &device.name))
+        .sorts("name");
+    if let Some(groups) = groups {
+        table = table.column("Group", |device| groups.link(device.group));
+    }
+    table
+        .column("Upgrade", |device| device.upgrade.as_ref().map(|upgrade| step(upgrade).and(Cell::muted(&upgrade.version))))
+        .column("Apps", apps)
+        .minor()
+        .column("Platform", |device| &device.platform)
+        .minor()
+        .column("Last seen", |device| Cell::time(&device.last_seen))
+        .controls(controls)
+        .when_empty("No devices yet. Devices enroll with the enrollment file of a group.")
+        .into()
+}
+
+async fn show(context: &Context) -> Result<Page> {
+    let device = read(context).await?;
+    let groups = group_names(context, std::slice::from_ref(&device)).await;
+    let facts = Facts::new()
+        .fact("ID", device.id.to_string())
+        .fact("GUID", Cell::code(&device.guid))
+        .fact("Group", groups.link(device.group))
+        .fact("Platform", &device.platform)
+        .fact("Apps", apps(&device))
+        .fact("Last seen", Cell::time(&device.last_seen).and(Cell::muted("(recorded every six hours)")))
+        .fact("Enrolled", Cell::time(&device.created.at));
+    Ok(Page::new(&device.name)
+        .button(EDIT.on(device.id))
+        .button(REMOVE.on(device.id))
+        .section(Section::untitled("device").facts(facts))
+        .optional_section(device.upgrade.as_ref().map(last_upgrade)))
+}
+
+fn last_upgrade(upgrade: &DeviceUpgrade) -> Section {
+    let facts = Facts::new()
+        .fact("Release", Cell::object("release", upgrade.release, &upgrade.version))
+        .fact("State", step(upgrade))
+        .fact("Since", Cell::time(&upgrade.since))
+        .fact("Reason", upgrade.failure.as_ref());
+    Section::new("upgrade", "Last upgrade").facts(facts)
+}
+
+async fn edit(context: &Context) -> Result<Dialog> {
+    let device = read(context).await?;
+    Ok(dialog("Edit", Method::PATCH, &device)
+        .field(Field::text("/name", "Name").required().option("--name"))
+        .field(Field::choice("/group", "Group", device_groups::choices(context).await?).required().option("--group"))
+        .edits(&device))
+}
+
+async fn remove(context: &Context) -> Result<Dialog> {
+    Ok(dialog("Remove", Method::DELETE, &read(context).await?)
+        .description("The device must be enrolled again to check in.")
+        .destructive()
+        .then_go(LIST))
+}
+
+async fn read(context: &Context) -> Result<Device> {
+    context.read(format!("devices/{}", context.id()?)).await
+}
+
+async fn group_names(context: &Context, devices: &[Device]) -> Names {
+    context.names("device_group", "device-groups", devices.iter().map(|device| device.group).collect()).await
+}
+
+fn dialog(verb: &str, method: Method, device: &Device) -> Dialog {
+    let id = device.id;
+    Dialog::new(format!("{verb} device “{}”", device.name), method, format!("devices/{id}"), format!("{LIST}/{id}")).argument(id)
+}
+
+fn apps(device: &Device) -> Cell {
+    Cell::lines(device.apps.iter().map(|app| Cell::text(&app.component).and(&app.version)))
+}
+
+fn step(upgrade: &DeviceUpgrade) -> Cell {
+    match upgrade.step {
+        DeviceStep::Offered => Cell::status(Tone::Busy, "Upgrading"),
+        DeviceStep::Upgraded => Cell::status(Tone::Good, "Upgraded"),
+        DeviceStep::Failed => Cell::status(Tone::Bad, "Failed"),
+    }
+}

@@ -1,0 +1,99 @@
+//! Settings > Users and roles.
+
+mod dialogs;
+pub(super) mod explain;
+
+use bursar_domain::Permission;
+use bursar_wire::users::User;
+
+use self::dialogs::{ADD, DISABLE, EDIT, ENABLE, GRANT, REMOVE, REVOKE, SET_PASSWORD};
+use super::{
+    grants::{self, GrantRef},
+    roles, tokens,
+};
+use crate::{
+    context::Context,
+    error::Result,
+    list::List,
+    routes::{Area, Route},
+    view::{Cell, Facts, Page, Section, Table, Tone},
+};
+
+pub(super) const LIST: &str = "/settings/users";
+
+const VIEWS: &[(&str, &str)] = &[("All", ""), ("Disabled", "enabled=false"), ("Removed", "present=false")];
+
+pub(super) const AREA: Area = Area {
+    routes: &[
+        Route::new(LIST, |context| Box::pin(list(context)))
+            .needs(Permission::UserRead)
+            .with_past()
+            .covers(&[("list_users", "user list"), ("list_roles", "role list")]),
+        Route::new("/settings/users/{id}", |context| Box::pin(show(context)))
+            .needs(Permission::UserRead)
+            .with_past()
+            .shows("user")
+            .covers(&[("read_user", "user show")]),
+        // Users need no permission to explain their own.
+        Route::new("/settings/users/{id}/explain", |context| Box::pin(explain::page(context)))
+            .covers(&[("explain_permission", "user explain")]),
+    ],
+    actions: &[&ADD, &EDIT, &SET_PASSWORD, &ENABLE, &DISABLE, &GRANT, &REVOKE, &REMOVE],
+};
+
+async fn list(context: &Context) -> Result<Page> {
+    let (users, controls) = context.list::<User>(List::of("users").search("name").views(VIEWS).sorted_by("name")).await?;
+    let table = Table::of(&users, |user| user.id)
+        .column("Name", |user| Cell::object("user", user.id, &user.name))
+        .sorts("name")
+        .column("State", state)
+        .column("Roles", |user| grants::lines(&user.grants))
+        .column("E-mail", |user| user.email.as_ref())
+        .minor()
+        .controls(controls)
+        .when_empty("No users yet. Add one for each person.");
+    Ok(Page::new("Users and roles")
+        .section(Section::new("users", "Users").button(ADD.button().primary()).table(table))
+        .optional_section(roles::section(context).await?))
+}
+
+async fn show(context: &Context) -> Result<Page> {
+    let user = read(context).await?;
+    let facts = Facts::new().fact("ID", user.id.to_string()).fact("E-mail", user.email.as_ref()).fact("Created", &user.created);
+    let page = Page::new(&user.name).state(state(&user)).section(Section::untitled("user").facts(facts));
+    if !user.present {
+        return Ok(page);
+    }
+    Ok(page
+        .button(EDIT.on(user.id))
+        .button(SET_PASSWORD.on(user.id))
+        .button(if user.enabled { DISABLE.on(user.id) } else { ENABLE.on(user.id) })
+        .button(REMOVE.on(user.id))
+        .section(granted_roles(context, &user))
+        .optional_section(tokens::of_user(context, user.id).await?))
+}
+
+fn granted_roles(context: &Context, user: &User) -> Section {
+    let table = Table::of(&user.grants, GrantRef::of)
+        .column("Role", |grant| &grant.role)
+        .column("Scope", grants::scope)
+        .buttons(|grant| vec![REVOKE.on(user.id).with("grant", GrantRef::of(grant))])
+        .when_empty("No roles. Grant one to give the user permissions.");
+    Section::new("roles", "Roles")
+        .button_if(context.can(Permission::RoleRead), GRANT.on(user.id))
+        .table(table)
+        .text(explain::link(context, user.id, "Explain a permission"))
+}
+
+async fn read(context: &Context) -> Result<User> {
+    context.read(format!("users/{}", context.id()?)).await
+}
+
+fn state(user: &User) -> Cell {
+    match user {
+        User { present: false, .. } => Cell::status(Tone::Neutral, "Removed"),
+        User { enabled: false, .. } => Cell::status(Tone::Neutral, "Disabled"),
+        User { has_password: false, .. } => Cell::status(Tone::Neutral, "No password"),
+        _ => Cell::status(Tone::Good, "Enabled"),
+    }
+}
