@@ -42,7 +42,7 @@ const ALLOWED_DEPENDENCIES: [(&str, &[&str]); 21] = [
     ("bursar-agent", &["bursar-domain", "bursar-net", "bursar-protocol", "bursar-artifacts", "bursar-installer", "bursar-wire"]),
     ("bursar-device", &["bursar-domain", "bursar-net", "bursar-releases", "bursar-wire"]),
     ("bursar-cli", &["bursar-backup", "bursar-device", "bursar-domain", "bursar-net", "bursar-releases", "bursar-wire"]),
-    ("bursar-console", &["bursar-domain", "bursar-net", "bursar-releases", "bursar-wire"]),
+    ("bursar-console", &["bursar-device", "bursar-domain", "bursar-net", "bursar-releases", "bursar-wire"]),
     (
         "bursar",
         &[

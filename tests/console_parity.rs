@@ -9,9 +9,49 @@ use clap::CommandFactory;
 /// A reason, and the names that it excuses.
 type Exceptions = &'static [(&'static str, &'static [&'static str])];
 
-const OPERATIONS_WITHOUT_PAGE: Exceptions = &[];
+const LICENSE_KEY: &str = "the master license key must not reach a node, and only the command line derives its public part";
 
-const COMMANDS_WITHOUT_PAGE: Exceptions = &[];
+const OPERATIONS_WITHOUT_PAGE: Exceptions = &[
+    ("devices call these", &["enroll_device", "check_in_device", "download_device_file"]),
+    ("these are for programs and monitoring systems", &["openapi", "livez", "readyz", "metrics"]),
+    (LICENSE_KEY, &["replace_license_key"]),
+];
+
+const COMMANDS_WITHOUT_PAGE: Exceptions = &[
+    (
+        "these work on the data directory of a machine",
+        &[
+            "authority init",
+            "authority join",
+            "authority run",
+            "authority set-peers",
+            "authority restore",
+            "authority recover",
+            "authority new-setup-secret",
+            "storage-server init",
+            "storage-server run",
+            "storage-server connection-string",
+            "doctor",
+            "demo",
+        ],
+    ),
+    ("these configure the command line", &["completion", "context list", "context use", "context edit", "context remove"]),
+    ("these run on a device", &["device enroll", "device run", "device simulate"]),
+    (
+        "these need secret keys or files that stay on the operator's machine",
+        &[
+            "release create",
+            "release sign",
+            "release stamp",
+            "release verify",
+            "cluster backup keygen",
+            "cluster backup verify",
+            "event verify",
+        ],
+    ),
+    ("these assemble a file from many requests, and change nothing", &["event export", "upgrade report"]),
+    (LICENSE_KEY, &["cluster replace-license-key"]),
+];
 
 #[test]
 fn console_covers_the_api() {

@@ -89,7 +89,7 @@ impl<R: Resource> Selection<R> {
 
     fn matches(&self, state: &State, row: &R) -> bool {
         let includes_removed = self.filter.as_ref().is_some_and(|(field, _)| field.name == PRESENT);
-        let meets_filter = self.filter.as_ref().is_none_or(|(field, filter)| filter.matches(&(field.value)(row)));
+        let meets_filter = self.filter.as_ref().is_none_or(|(field, filter)| filter.matches(&field.value(row, state)));
         meets_filter && (includes_removed || row.is_current()) && (!self.is_overview || row.is_in_overview(state))
     }
 

@@ -92,8 +92,13 @@ pub(crate) const PRESENT: &str = "present";
 /// A field that lists can be filtered by.
 pub(crate) struct Field<R> {
     pub(crate) name: &'static str,
-    pub(crate) value: fn(&R) -> String,
+    source: Source<R>,
     values: Values,
+}
+
+enum Source<R> {
+    Row(fn(&R) -> String),
+    FlagInState(fn(&R, &State) -> bool),
 }
 
 #[derive(Clone, Copy)]
@@ -106,21 +111,33 @@ enum Values {
 impl<R> Field<R> {
     /// A field with arbitrary text.
     pub(crate) const fn text(name: &'static str, value: fn(&R) -> String) -> Self {
-        Self { name, value, values: Values::Texts }
+        Self { name, source: Source::Row(value), values: Values::Texts }
     }
 
     /// A field with whole numbers. An object without a value has an empty text.
     pub(crate) const fn number(name: &'static str, value: fn(&R) -> String) -> Self {
-        Self { name, value, values: Values::Numbers }
+        Self { name, source: Source::Row(value), values: Values::Numbers }
     }
 
     /// A field with a fixed set of values.
     pub(crate) const fn one_of(name: &'static str, values: &'static [&'static str], value: fn(&R) -> String) -> Self {
-        Self { name, value, values: Values::Fixed(values) }
+        Self { name, source: Source::Row(value), values: Values::Fixed(values) }
     }
 
     pub(crate) const fn flag(name: &'static str, value: fn(&R) -> String) -> Self {
         Self::one_of(name, &["true", "false"], value)
+    }
+
+    /// A flag that also depends on the rest of the state, such as its time.
+    pub(crate) const fn flag_in_state(name: &'static str, value: fn(&R, &State) -> bool) -> Self {
+        Self { name, source: Source::FlagInState(value), values: Values::Fixed(&["true", "false"]) }
+    }
+
+    pub(crate) fn value(&self, row: &R, state: &State) -> String {
+        match self.source {
+            Source::Row(value) => value(row),
+            Source::FlagInState(value) => value(row, state).to_string(),
+        }
     }
 
     /// An example condition for error messages, or `None` if the field has no fixed values.

@@ -3,14 +3,59 @@
 pub(crate) mod account;
 mod alert_settings;
 mod alerts;
+mod authority;
+mod backups;
+mod certificates;
 mod channels;
+mod destinations;
+mod device_groups;
+mod devices;
+mod grants;
 pub(crate) mod history;
+mod invitations;
 mod notifications;
+mod operations;
+mod overview;
+mod release_keys;
+mod releases;
+mod roles;
+mod search;
+mod server_settings;
+mod servers;
 mod sites;
 mod storage;
 mod store_points;
+mod tokens;
+mod upgrades;
+mod users;
 
 use crate::routes::Area;
 
-pub(crate) const AREAS: &[Area] =
-    &[account::AREA, alert_settings::AREA, alerts::AREA, channels::AREA, history::AREA, notifications::AREA, sites::AREA];
+pub(crate) const AREAS: &[Area] = &[
+    account::AREA,
+    alert_settings::AREA,
+    alerts::AREA,
+    authority::AREA,
+    backups::AREA,
+    certificates::AREA,
+    channels::AREA,
+    destinations::AREA,
+    device_groups::AREA,
+    devices::AREA,
+    history::AREA,
+    invitations::AREA,
+    notifications::AREA,
+    operations::AREA,
+    overview::AREA,
+    release_keys::AREA,
+    releases::AREA,
+    roles::AREA,
+    search::AREA,
+    server_settings::AREA,
+    servers::AREA,
+    sites::AREA,
+    store_points::AREA,
+    tokens::AREA,
+    upgrades::AREA,
+    users::AREA,
+];

@@ -84,7 +84,7 @@ fn render(url: &Url, user: &str, notice: Option<Markup>) -> Response {
             }
             button.primary { "Sign in" }
         }
-        p.muted { "No user yet? Create one with " code { "bursar user add NAME --grant administrator" } "." }
+        p.muted { "No user yet? Create one with " code { "bursar user add NAME --grant 'System administrator'" } "." }
     };
     response::html(StatusCode::OK, frame::standalone("Sign in", &form))
 }

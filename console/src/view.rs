@@ -15,4 +15,6 @@ pub(crate) use cell::{Button, Cell, Tone};
 pub(crate) use chart::Bar;
 pub(crate) use page::{Facts, Page, Section};
 pub(crate) use table::{Table, TableBuilder};
-pub(crate) use text::{capitalized, copyable, count, display_time, notice, parse_time, problem, prose, secret};
+pub(crate) use text::{
+    capitalized, copyable, count, display_time, notice, parse_time, problem, prose, secret, sentence, with_capital,
+};

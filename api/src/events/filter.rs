@@ -40,7 +40,7 @@ impl EventFilter {
 
     fn matches(&self, record: &Record) -> bool {
         self.kind.as_deref().is_none_or(|wanted| is_of_kind(record.event.kind(), wanted))
-            && self.subject.as_ref().is_none_or(|wanted| is_about(record.event.subject(), wanted))
+            && self.subject.as_ref().is_none_or(|wanted| is_about(&record.event, wanted))
             && self.actor.as_ref().is_none_or(|wanted| is_by(record.actor, wanted))
     }
 }
@@ -49,8 +49,13 @@ fn is_of_kind(kind: &str, wanted: &str) -> bool {
     kind == wanted || kind.split_once('.').is_some_and(|(noun, _)| noun == wanted)
 }
 
-fn is_about(subject: ObjectRef, (kind, number): &(String, u64)) -> bool {
-    subject.kind() == kind && subject.number() == *number
+/// An event about several alerts has only the first one as its subject.
+fn is_about(event: &Event, (kind, number): &(String, u64)) -> bool {
+    let is_wanted = |object: ObjectRef| object.kind() == kind && object.number() == *number;
+    match event {
+        Event::Alert(event) => event.alerts().any(|alert| is_wanted(alert.into())),
+        _ => is_wanted(event.subject()),
+    }
 }
 
 fn is_by(actor: Actor, (kind, number): &(String, u64)) -> bool {

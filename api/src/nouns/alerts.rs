@@ -53,6 +53,7 @@ impl Resource for Alert {
         }),
         Field::flag("open", |alert| alert.is_open().to_string()),
         Field::flag("acknowledged", |alert| alert.acknowledgement.is_some().to_string()),
+        Field::flag_in_state("muted", |alert, state| alert.is_muted(state.time())),
         Field::text("subject", |alert| {
             let ObjectRef { kind, id } = alert.subject.into();
             format!("{kind}:{id}")
@@ -89,8 +90,8 @@ impl Resource for Alert {
 fn list_description() -> String {
     format!(
         "Supported `filter` fields: `id`, `kind` (`{}`), `reason` (`{}`), `severity` (`critical` or `warning`), `condition` \
-         (`firing` or `resolved`), `open` and `acknowledged` (`true` or `false`), `subject` (for instance `server:3`) and \
-         `text`. The default is `{DEFAULT_FILTER}`. Supported `sort` field: `id`.",
+         (`firing` or `resolved`), `open`, `acknowledged` and `muted` (`true` or `false`), `subject` (for instance \
+         `server:3`) and `text`. The default is `{DEFAULT_FILTER}`. Supported `sort` field: `id`.",
         Kind::CODES.join("`, `"),
         Reason::CODES.join("`, `"),
     )
@@ -179,7 +180,7 @@ const NOTHING_TO_ACKNOWLEDGE: &str = "nothing_to_acknowledge";
 fn unacknowledged_alerts(state: &domain::State, actor: Actor, filter: &str) -> Result<Vec<AlertId>, Failure> {
     let condition = (!filter.is_empty()).then(|| listing::parse_condition::<Alert>(filter)).transpose();
     let condition = condition.map_err(|fault| FieldError::new("/filter", fault.detail))?;
-    let matches = |alert: &Alert| condition.as_ref().is_none_or(|(field, filter)| filter.matches(&(field.value)(alert)));
+    let matches = |alert: &Alert| condition.as_ref().is_none_or(|(field, filter)| filter.matches(&field.value(alert, state)));
     let is_unacknowledged = |alert: &Alert| alert.is_open() && alert.acknowledgement.is_none();
     let rights = Rights::of(state, actor);
     let is_allowed = |alert: &Alert| rights.allows(Permission::AlertAcknowledge, state.place_of(alert.id.into()));

@@ -246,8 +246,11 @@ impl Field {
     pub(super) fn refusal(&self, problem: &Problem) -> Option<String> {
         let contains =
             |outer: &str, inner: &str| inner.strip_prefix(outer).is_some_and(|rest| rest.is_empty() || rest.starts_with('/'));
-        let is_mine =
-            |pointer: &str| !pointer.is_empty() && (contains(&self.pointer, pointer) || contains(pointer, &self.pointer));
+        // The ledger names some fields without the object that contains them in the request.
+        let is_mine = |pointer: &str| {
+            !pointer.is_empty()
+                && (contains(&self.pointer, pointer) || contains(pointer, &self.pointer) || self.pointer.ends_with(pointer))
+        };
         let named = problem.errors.iter().find(|error| is_mine(&error.pointer)).map(|error| self.message(&error.detail));
         let hint = problem.hint.as_deref().unwrap_or_default();
         named.or_else(|| self.refusals.contains(&problem.code.as_str()).then(|| format!("{} {hint}", problem.detail)))

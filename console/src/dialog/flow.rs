@@ -59,6 +59,9 @@ pub(crate) async fn respond(context: &Context, action: &'static Action, exchange
                     if error.fate == Some(Fate::Unknown) {
                         key = submitted_key;
                     }
+                    if error.code == "plan_stale" {
+                        preview = build_preview(context, &dialog, &change).await.ok().flatten();
+                    }
                     Some(error)
                 }
             }

@@ -68,7 +68,7 @@ impl Form<'_> {
                     @if self.conflict.is_some() { (self.conflict_notice()) }
                     @if let Some(problem) = &self.problem { (view::problem(problem)) }
                 }
-                @if has_preview && self.problem.is_none() {
+                @if has_preview && (self.problem.is_none() || self.preview.is_some()) {
                     div #preview {
                         h2 { "Effect" }
                         @if let Some(preview) = &self.preview { (preview) } @else { p.muted { "Shown when the form is complete." } }

@@ -28,6 +28,7 @@ const VIEWS: &[(&str, &str)] = &[
     ("Active", ""),
     ("Unacknowledged", "acknowledged=false"),
     ("Acknowledged", "acknowledged=true"),
+    ("Muted", "muted=true"),
     // Closed alerts are listed only with a condition. This one matches every alert.
     ("All", "text~"),
 ];

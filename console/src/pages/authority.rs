@@ -1,7 +1,7 @@
 //! Authority: the members of the cluster, and their quorum.
 
 mod dialogs;
-mod raft;
+pub(super) mod raft;
 
 use bursar_domain::Permission;
 use bursar_wire::{

@@ -15,7 +15,7 @@ use crate::{
     error::Result,
     list::{Controls, List},
     routes::{Action, Area, Route},
-    view::{Cell, Facts, Page, Section, Table, Tone, capitalized},
+    view::{Cell, Facts, Page, Section, Table, Tone, capitalized, sentence},
 };
 
 const LIST: &str = "/operations";
@@ -151,5 +151,5 @@ fn reason(operation: &Operation) -> Option<&String> {
 }
 
 fn explained(reason: &str, remedy: &str) -> Cell {
-    Cell::text(format!("{}.", capitalized(reason.trim_end_matches('.')))).line(Cell::prose(remedy))
+    Cell::text(sentence(reason)).line(Cell::prose(remedy))
 }

@@ -20,7 +20,7 @@ use crate::{
     routes::{Area, Route},
     view::{Cell, Facts, Page, Section},
 };
-use dialogs::{EDIT_PROVIDER, EDIT_RETENTION, RAISE_LEVEL, REPLACE_LICENSE_KEY};
+use dialogs::{EDIT_PROVIDER, EDIT_RETENTION, RAISE_LEVEL};
 
 const PAGE: &str = "/settings/server";
 
@@ -40,7 +40,7 @@ pub(super) const AREA: Area = Area {
             ("read_retention", "cluster retention"),
             ("read_support_bundle", "support-bundle"),
         ])],
-    actions: &[&RAISE_LEVEL, &EDIT_PROVIDER, &EDIT_RETENTION, &REPLACE_LICENSE_KEY],
+    actions: &[&RAISE_LEVEL, &EDIT_PROVIDER, &EDIT_RETENTION],
 };
 
 async fn show(context: &Context) -> Result<Page> {
@@ -49,7 +49,7 @@ async fn show(context: &Context) -> Result<Page> {
         .section(cluster_section(context).await?)
         .section(provider_section(&context.read(PROVIDER).await?))
         .section(retention_section(&context.read(RETENTION).await?))
-        .optional_section((!context.is_read_only() && context.can(Permission::ClusterLicenseReplace)).then(license_section))
+        .optional_section((is_present && context.can(Permission::ClusterLicenseReplace)).then(license_section))
         .optional_section((is_present && context.can(Permission::EventRead)).then(support_section)))
 }
 
@@ -85,9 +85,9 @@ fn retention_section(retention: &Retention) -> Section {
 }
 
 fn license_section() -> Section {
-    Section::new("license-key", "Master license key")
-        .button(REPLACE_LICENSE_KEY.button())
-        .text("New storage servers need this key. The cluster stores only its public part, so the key cannot be shown.")
+    let text = "New storage servers need this key. It is never sent to the authority, so it can be replaced only with \
+        `bursar cluster replace-license-key`.";
+    Section::new("license-key", "Master license key").text(Cell::prose(text))
 }
 
 fn support_section() -> Section {

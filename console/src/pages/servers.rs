@@ -5,8 +5,6 @@ mod inspection;
 mod reachability;
 mod stopping;
 
-use std::collections::BTreeSet;
-
 use bursar_domain::Permission;
 use bursar_wire::{
     durations,
@@ -188,18 +186,16 @@ fn maintenance(intent: &ServerIntent) -> Option<Cell> {
 fn heartbeat(details: &ServerDetails) -> Cell {
     match (&details.observed, &details.observed_absent) {
         (Some(observed), _) => Cell::text(format!("{} ago", durations::estimate(observed.heard_ms_ago / 1_000))),
-        (None, reason) => reason.as_ref().map(|reason| Cell::muted(storage::sentence("Unknown", reason))).into(),
+        (None, reason) => reason.as_ref().map(|reason| Cell::muted(storage::with_reason("Unknown", reason))).into(),
     }
 }
 
 /// The disk space of a server's store points. A file system that several of them share counts once.
 pub(super) fn space(details: &ServerDetails) -> Option<Space> {
     let observed = details.observed.as_ref().filter(|observed| !observed.store_points.is_empty())?;
-    let mut devices = BTreeSet::new();
-    let disks = observed.store_points.values().filter(|disk| disk.device.is_none_or(|device| devices.insert(device)));
     Some(Space {
         free_bytes: observed.free_bytes(),
-        total_bytes: disks.fold(0, |sum, disk| sum.saturating_add(disk.total_bytes)),
+        total_bytes: observed.total_bytes(),
         used_bytes: observed.used_bytes(),
         omitted: details.server.store_points.saturating_sub(observed.store_points.len() as u64),
         is_outdated: details.server.condition != ServerCondition::Online,

@@ -2,7 +2,7 @@
 
 use bursar_domain::Permission;
 use bursar_wire::{
-    alerts::{Alert, AlertCondition, AlertSeverity},
+    alerts::{Alert, AlertCondition},
     capacity::DiskSpace,
     page::Page,
     sizes,
@@ -12,7 +12,7 @@ use crate::{
     context::Context,
     error::Result,
     url::Url,
-    view::{Bar, Cell, Tone, capitalized, count},
+    view::{Bar, Cell, Tone, count},
 };
 
 /// The latest alerts of an object that are searched for firing ones.
@@ -74,18 +74,10 @@ pub(super) async fn firing_alerts(context: &Context, kind: &str, id: u64) -> Res
     let url = Url::new("alerts").with("filter", format!("subject={kind}:{id}")).with("sort", "-id").with("limit", ALERTS_MAX);
     let alerts: Page<Alert> = context.read(url).await?;
     let firing = alerts.items.iter().filter(|alert| matches!(alert.condition, AlertCondition::Firing { .. }));
-    Ok(Cell::lines(firing.map(|alert| severity(alert.severity).and(Cell::object("alert", alert.id, &alert.text)))))
-}
-
-fn severity(severity: AlertSeverity) -> Cell {
-    let tone = match severity {
-        AlertSeverity::Warning => Tone::Warning,
-        AlertSeverity::Critical => Tone::Bad,
-    };
-    Cell::status(tone, capitalized(severity.as_str()))
+    Ok(Cell::lines(firing.map(|alert| super::alerts::severity(alert).and(Cell::object("alert", alert.id, &alert.text)))))
 }
 
 /// A sentence from a clause of the API. A clause can start with a name, so its case is kept.
-pub(super) fn sentence(introduction: &str, clause: &str) -> String {
+pub(super) fn with_reason(introduction: &str, clause: &str) -> String {
     format!("{introduction}: {}.", clause.trim_end_matches('.'))
 }

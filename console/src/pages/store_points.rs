@@ -12,7 +12,7 @@ use bursar_wire::{
 pub(super) use dialogs::ADD;
 use dialogs::{ACTIVATE, DRAIN, EDIT, REMOVE};
 
-use super::storage::{self, Space, sentence};
+use super::storage::{self, Space, with_reason};
 use crate::{
     context::Context,
     error::Result,
@@ -137,7 +137,7 @@ fn disk_space(context: &Context, details: &StorePointDetails) -> Option<Cell> {
     }
     // In other states, the page has already given the reason.
     let is_expected = context.as_of().is_none() && tone(&details.store_point) == Tone::Good;
-    details.observed_absent.as_ref().filter(|_| is_expected).map(|reason| Cell::muted(sentence("Unknown", reason)))
+    details.observed_absent.as_ref().filter(|_| is_expected).map(|reason| Cell::muted(with_reason("Unknown", reason)))
 }
 
 fn state(store_point: &StorePoint) -> Cell {
@@ -163,9 +163,9 @@ fn tone(store_point: &StorePoint) -> Tone {
 
 fn problem(condition: &StorePointCondition) -> Option<String> {
     match condition {
-        StorePointCondition::Failed { detail, .. } => Some(sentence("The server could not create the directory", detail)),
-        StorePointCondition::Offline { detail, .. } => Some(sentence("The server cannot use the store point", detail)),
-        StorePointCondition::Unknown { detail, .. } => Some(sentence("The state of the store point is unknown", detail)),
+        StorePointCondition::Failed { detail, .. } => Some(with_reason("The server could not create the directory", detail)),
+        StorePointCondition::Offline { detail, .. } => Some(with_reason("The server cannot use the store point", detail)),
+        StorePointCondition::Unknown { detail, .. } => Some(with_reason("The state of the store point is unknown", detail)),
         StorePointCondition::Creating | StorePointCondition::Online => None,
     }
 }

@@ -144,12 +144,6 @@ fn acceptable_checks() -> impl Iterator<Item = &'static str> {
     Check::ALL.iter().filter(|check| check.is_acceptable()).map(|check| check.code())
 }
 
-/// A reason of the API as a sentence. Unlike [`capitalized`], it keeps the underscores of names.
-fn sentence(reason: &str) -> String {
-    let (first, rest) = reason.split_at_checked(1).unwrap_or(("", reason));
-    format!("{}{}.", first.to_uppercase(), rest.trim_end_matches('.'))
-}
-
 fn name(object: &NamedObject) -> String {
     object.name.clone().unwrap_or_else(|| object.to_string())
 }

@@ -69,13 +69,16 @@ pub(crate) fn around(context: &Context, title: &str, content: &Markup) -> Markup
 }
 
 pub(crate) fn health(grade: Grade) -> Cell {
-    let tone = match grade {
+    Cell::status(tone(grade), grade.as_str())
+}
+
+pub(crate) const fn tone(grade: Grade) -> Tone {
+    match grade {
         Grade::Ok => Tone::Good,
         Grade::Unknown => Tone::Neutral,
         Grade::Warn => Tone::Warning,
         Grade::Err => Tone::Bad,
-    };
-    Cell::status(tone, grade.as_str())
+    }
 }
 
 fn header(context: &Context) -> Markup {

@@ -25,6 +25,17 @@ pub(crate) fn capitalized(code: &str) -> String {
     first.chain(characters.map(|character| if character == '_' { ' ' } else { character })).collect()
 }
 
+/// A clause of the API with a capital letter. Unlike [`capitalized`], it keeps the underscores of names.
+pub(crate) fn with_capital(clause: &str) -> String {
+    let (first, rest) = clause.split_at_checked(1).unwrap_or(("", clause));
+    first.to_uppercase() + rest
+}
+
+/// A clause of the API as a sentence.
+pub(crate) fn sentence(clause: &str) -> String {
+    with_capital(clause.trim_end_matches('.')) + "."
+}
+
 /// A time of the API in whole seconds, for example `2031-05-17 08:30:00`. All times are in UTC.
 pub(crate) fn display_time(rfc3339: &str) -> String {
     rfc3339.get(..19).unwrap_or(rfc3339).replace('T', " ")

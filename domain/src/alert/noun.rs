@@ -55,6 +55,22 @@ impl NounCommand for Command {
     }
 }
 
+impl Event {
+    /// The alerts that it is about.
+    pub fn alerts(&self) -> Box<dyn Iterator<Item = AlertId> + '_> {
+        match self {
+            Self::Raised { alerts } => Box::new(alerts.iter().map(|raised| raised.alert)),
+            Self::Covered { alerts } => Box::new(alerts.iter().map(|covered| covered.alert)),
+            Self::Explained { alerts } => Box::new(alerts.iter().map(|explained| explained.alert)),
+            Self::Resolved { alerts }
+            | Self::Worsened { alerts }
+            | Self::Acknowledged { alerts, .. }
+            | Self::Muted { alerts, .. }
+            | Self::Unmuted { alerts } => Box::new(alerts.iter().copied()),
+        }
+    }
+}
+
 impl NounEvent for Event {
     event_kinds! {
         Raised => "alert.raised",
@@ -69,17 +85,7 @@ impl NounEvent for Event {
 
     /// The first alert in the event.
     fn subject(&self) -> ObjectRef {
-        let first = match self {
-            Self::Raised { alerts } => alerts.first().map(|raised| raised.alert),
-            Self::Covered { alerts } => alerts.first().map(|covered| covered.alert),
-            Self::Explained { alerts } => alerts.first().map(|explained| explained.alert),
-            Self::Resolved { alerts }
-            | Self::Worsened { alerts }
-            | Self::Acknowledged { alerts, .. }
-            | Self::Muted { alerts, .. }
-            | Self::Unmuted { alerts } => alerts.first().copied(),
-        };
-        first.expect("an alert event lists at least one alert").into()
+        self.alerts().next().expect("an alert event lists at least one alert").into()
     }
 
     /// The smallest place that contains all alerts in the event.

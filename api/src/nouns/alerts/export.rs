@@ -44,7 +44,7 @@ async fn export(
     let view = service.read(caller, &query.read()).await?;
     let visible = view.visible();
     let is_listed = |alert: &Alert| visible.includes::<Alert>(alert) && (query.filter.is_some() || alert.is_in_overview(&view));
-    let is_selected = |alert: &Alert| filter.matches(&(field.value)(alert)) && is_listed(alert);
+    let is_selected = |alert: &Alert| filter.matches(&field.value(alert, &view)) && is_listed(alert);
     let alerts: Vec<_> = view.alerts().iter().filter(|alert| is_selected(alert)).take(EXPORTED_MAX + 1).collect();
     if alerts.len() > EXPORTED_MAX {
         let failure = Failure::malformed(format!("More than {EXPORTED_MAX} alerts match the filter, too many for one export."));

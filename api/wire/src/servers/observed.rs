@@ -41,12 +41,20 @@ impl ServerObserved {
         self.store_points.values().fold(0, |sum, one| sum.saturating_add(one.used_bytes))
     }
 
-    /// The total free space on the file systems of the store points, counting each file system once. Store points without a
-    /// device id count as separate file systems.
+    /// The total free space on the file systems of the store points.
     pub fn free_bytes(&self) -> u64 {
+        self.file_systems().fold(0, |sum, one| sum.saturating_add(one.free_bytes))
+    }
+
+    /// The total size of the file systems of the store points.
+    pub fn total_bytes(&self) -> u64 {
+        self.file_systems().fold(0, |sum, one| sum.saturating_add(one.total_bytes))
+    }
+
+    /// One store point of each file system. Store points without a device id count as separate file systems.
+    fn file_systems(&self) -> impl Iterator<Item = &StorePointObserved> {
         let mut counted = BTreeSet::new();
-        let first = self.store_points.values().filter(|one| one.device.is_none_or(|device| counted.insert(device)));
-        first.fold(0, |sum, one| sum.saturating_add(one.free_bytes))
+        self.store_points.values().filter(move |one| one.device.is_none_or(|device| counted.insert(device)))
     }
 }
 

@@ -1,9 +1,11 @@
 //! The sections about the Raft group. They exist only for the present.
 
-use bursar_wire::status::{FaultTolerance, Grade, Status};
+use std::cmp::Reverse;
+
+use bursar_wire::status::{FaultTolerance, Status};
 
 use super::link;
-use crate::view::{Bar, Cell, Facts, Section, Table, Tone, capitalized, count};
+use crate::view::{Bar, Cell, Facts, Section, Table, Tone, capitalized, count, frame};
 
 /// The smallest scale of the chart, so that a lag of a few entries does not fill its bar.
 const LAG_SCALE_MIN: u64 = 100;
@@ -19,19 +21,24 @@ pub(super) fn quorum(status: &Status, has_quorum: bool) -> Section {
         .fact("Fault tolerance", has_quorum.then(|| fault_tolerance(&status.fault_tolerance)))
         .fact("Last event", status.stale.as_ref().filter(|_| !has_quorum).map(|stale| Cell::time(&stale.last_event_at)));
     let section = Section::untitled("quorum").notice(Tone::Bad, (!has_quorum).then(|| Cell::prose(NO_QUORUM)));
-    let section = status.checks.iter().fold(section, |section, check| {
-        let tone = if check.severity == Grade::Err { Tone::Bad } else { Tone::Warning };
-        section.notice(tone, Cell::text(&check.summary).line(Cell::prose(&check.remedy)))
-    });
-    section.facts(facts)
+    with_checks(section, status).facts(facts)
 }
 
-fn fault_tolerance(tolerance: &FaultTolerance) -> String {
+/// Adds the problems of the cluster with their remedies, the worst first.
+pub(crate) fn with_checks(section: Section, status: &Status) -> Section {
+    let mut checks: Vec<_> = status.checks.iter().collect();
+    checks.sort_by_key(|check| Reverse(check.severity));
+    checks.into_iter().fold(section, |section, check| {
+        section.notice(frame::tone(check.severity), Cell::text(&check.summary).line(Cell::prose(&check.remedy)))
+    })
+}
+
+pub(crate) fn fault_tolerance(tolerance: &FaultTolerance) -> String {
     match tolerance.voters_reachable.map(|reachable| reachable.saturating_sub(tolerance.quorum)) {
-        _ if tolerance.failures_tolerated == 0 => "None: it needs at least three voters".to_owned(),
-        Some(0) => "None: another failure loses the quorum".to_owned(),
-        Some(spare) => format!("{} can fail", count(spare.into(), "voter")),
-        None => format!("{} can fail, if all are reachable now", count(tolerance.failures_tolerated.into(), "voter")),
+        _ if tolerance.failures_tolerated == 0 => "No voter may fail: tolerance needs three".to_owned(),
+        Some(0) => "No further voter may fail".to_owned(),
+        Some(spare) => format!("{} may fail", count(spare.into(), "voter")),
+        None => format!("{} may fail, if all are reachable now", count(tolerance.failures_tolerated.into(), "voter")),
     }
 }
 
@@ -74,9 +81,9 @@ mod tests {
     #[test]
     fn unreachable_voters_reduce_the_fault_tolerance() {
         let text = |voters, reachable| fault_tolerance(&FaultTolerance::of(voters, reachable));
-        assert_eq!(text(5, Some(5)), "2 voters can fail");
-        assert_eq!(text(5, Some(4)), "1 voter can fail");
-        assert_eq!(text(5, Some(3)), "None: another failure loses the quorum");
-        assert_eq!(text(2, Some(2)), "None: it needs at least three voters");
+        assert_eq!(text(5, Some(5)), "2 voters may fail");
+        assert_eq!(text(5, Some(4)), "1 voter may fail");
+        assert_eq!(text(5, Some(3)), "No further voter may fail");
+        assert_eq!(text(2, Some(2)), "No voter may fail: tolerance needs three");
     }
 }

@@ -14,7 +14,7 @@ use crate::{
     dialog::{Choice, Dialog, Field},
     error::{Error, Result},
     routes::Action,
-    view::{Bar, Cell, Facts, Section, Table, Tone, capitalized},
+    view::{Bar, Cell, Facts, Section, Table, Tone, sentence},
 };
 
 /// In a larger group, the test device is entered by its number instead of selected.
@@ -65,7 +65,7 @@ async fn facts(context: &Context, upgrade: &GroupUpgrade) -> Facts {
         .fact("Release", Cell::object("release", upgrade.release, &upgrade.version))
         .fact("State", state(upgrade))
         .fact("Wave", wave.and(Cell::muted("since")).and(Cell::time(&upgrade.wave_since)))
-        .fact("Next", wait.map(|wait| Cell::text(format!("{}.", capitalized(&wait.reason))).line(Cell::prose(&wait.remedy))))
+        .fact("Next", wait.map(|wait| Cell::text(sentence(&wait.reason)).line(Cell::prose(&wait.remedy))))
         .fact("Earliest end", upgrade.earliest_end.as_deref().map(Cell::time))
         .fact("Completed", upgrade.completed_at.as_deref().map(Cell::time))
 }

@@ -10,16 +10,13 @@ use bursar_wire::{
 };
 use serde_json::Value;
 
-use super::{
-    LIST,
-    table::{Subjects, capitalized_sentence},
-};
+use super::{LIST, table::Subjects};
 use crate::{
     context::Context,
     error::{Error, Result},
     routes::{Route, object_url},
     url::Url,
-    view::{Cell, Facts, Page, Section, capitalized, count},
+    view::{Cell, Facts, Page, Section, capitalized, count, with_capital},
 };
 
 pub(super) async fn show(context: &Context) -> Result<Page> {
@@ -32,7 +29,7 @@ pub(super) async fn show(context: &Context) -> Result<Page> {
         .fact("Decision", decision(event.decision))
         .fact("Request", Cell::code(&event.request));
     Ok(Page::new(format!("Event {}", event.revision))
-        .section(Section::untitled("event").text(capitalized_sentence(&event)).facts(facts))
+        .section(Section::untitled("event").text(with_capital(&event.summary)).facts(facts))
         .optional_section(fields(&event.data)))
 }
 

@@ -11,7 +11,7 @@ use crate::{
     context::{Context, Names},
     list::Controls,
     pages::search::NAMED_KINDS,
-    view::{Cell, Table, TableBuilder, capitalized},
+    view::{Cell, Table, TableBuilder, with_capital},
 };
 
 /// The events of one object.
@@ -32,18 +32,13 @@ fn columns(events: &[EventLine]) -> TableBuilder<'_, EventLine> {
         .column("Time", |event| Cell::time(&event.time))
         .column("By", |event| &event.actor)
         .minor()
-        .column("Event", |event| Cell::text(capitalized_sentence(event)).line(reason(event).map(Cell::muted)))
+        .column("Event", |event| Cell::text(with_capital(&event.summary)).line(reason(event).map(Cell::muted)))
         .wraps()
 }
 
 /// A link to the page of an event.
 pub(super) fn link(revision: u64) -> Cell {
     Cell::link(format!("{LIST}/{revision}"), revision.to_string())
-}
-
-pub(super) fn capitalized_sentence(event: &EventLine) -> String {
-    let (first, rest) = event.summary.split_at_checked(1).unwrap_or(("", &event.summary));
-    capitalized(first) + rest
 }
 
 /// The reason or note that a person gave, unless the sentence has it. The reasons of machines are codes.

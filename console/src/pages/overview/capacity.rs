@@ -1,16 +1,14 @@
 //! The free space of the fullest destinations.
 
 use bursar_domain::Permission;
-use bursar_wire::{
-    capacity::{Capacity, DestinationCapacity, DiskSpace},
-    sizes,
-};
+use bursar_wire::capacity::{Capacity, DestinationCapacity, DiskSpace};
 
 use super::ROWS;
 use crate::{
     context::Context,
     error::Result,
-    view::{Bar, Cell, Section, Table, Tone, count},
+    pages::storage::Space,
+    view::{Bar, Cell, Section, Table, count},
 };
 
 pub(super) async fn section(context: &Context) -> Result<Option<Section>> {
@@ -60,13 +58,10 @@ fn free_share(space: DiskSpace) -> f64 {
     space.free_bytes as f64 / space.total_bytes.max(1) as f64
 }
 
-fn bar(space: DiskSpace) -> Bar {
-    Bar::of_total(space.total_bytes).part(Tone::Busy, space.total_bytes.saturating_sub(space.free_bytes))
+fn bar(sum: DiskSpace) -> Bar {
+    Space::of_sum(sum).map_or(Bar::of_total(0), Space::bar)
 }
 
-fn free(space: DiskSpace) -> Cell {
-    let known = format!("{} free of {}", sizes::display(space.free_bytes), sizes::display(space.total_bytes));
-    let omitted = format!("({} not counted)", count(space.store_points_omitted, "store point"));
-    Cell::text(if space.total_bytes > 0 { &known } else { "Unknown" })
-        .and((space.store_points_omitted > 0).then(|| Cell::muted(omitted)))
+fn free(sum: DiskSpace) -> Cell {
+    Space::of_sum(sum).map_or_else(|| Cell::muted("Unknown"), Space::summary)
 }

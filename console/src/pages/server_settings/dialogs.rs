@@ -1,11 +1,8 @@
 //! The dialogs for the settings of the cluster.
 
 use bursar_domain::Permission;
-use bursar_net::{MasterLicenseKey, SystemEntropy};
 use bursar_wire::{
-    FieldError,
     cluster::{AgreedLevel, Provider},
-    license::LicenseKey,
     retention::{Retention, SetRetention},
 };
 use hyper::Method;
@@ -33,10 +30,6 @@ pub(super) const EDIT_RETENTION: Action =
     Action::new("edit-retention", "Edit retention", |context| Box::pin(edit_retention(context)))
         .needs(Permission::ClusterRetentionEdit)
         .covers(&[("set_retention", "cluster retention")]);
-pub(super) const REPLACE_LICENSE_KEY: Action =
-    Action::new("replace-license-key", "Replace key", |context| Box::pin(replace_license_key(context)))
-        .needs(Permission::ClusterLicenseReplace)
-        .covers(&[("replace_license_key", "cluster replace-license-key")]);
 
 /// The button names the level, so that two users who confirm the same dialog do not raise it twice.
 async fn raise_level(context: &Context) -> Result<Dialog> {
@@ -86,29 +79,4 @@ fn add_retention_options(change: &mut Change) -> Result<()> {
     }
     change.command.words(max_age_seconds.or(max_bytes).is_none().then_some("--off"));
     Ok(())
-}
-
-async fn replace_license_key(_: &Context) -> Result<Dialog> {
-    let key = Field::pasted("/key", "New key")
-        .initial(MasterLicenseKey::generate(&SystemEntropy::new()).as_str())
-        .required()
-        .help("Use this generated key, or paste your own. Save it in a safe place now: it is not shown again.")
-        .fixed_arguments(&["--license-key-file", "FILE"]);
-    Ok(Dialog::new("Replace the master license key", Method::PUT, "cluster/license-key", PAGE)
-        .description(
-            "Existing storage servers are not affected. Those that are initialised, but not added yet, must be \
-             initialised again.",
-        )
-        .field(key)
-        .convert(derive_public_key)
-        .destructive())
-}
-
-fn derive_public_key(body: Value) -> Result<Value> {
-    let invalid = |why: &str| FieldError::new("/key", format!("is not valid: {why}"));
-    let key = MasterLicenseKey::parse(body["key"].as_str().unwrap_or_default()).map_err(|error| invalid(&error.to_string()))?;
-    if let Some(why) = key.likely_mistake() {
-        return Err(invalid(why).into());
-    }
-    Ok(serde_json::to_value(LicenseKey::of(&key))?)
 }

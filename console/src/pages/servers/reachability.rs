@@ -10,7 +10,7 @@ use bursar_wire::{
 use crate::{
     context::Context,
     error::Result,
-    pages::storage::sentence,
+    pages::storage::with_reason,
     view::{Cell, Section, Table, Tone, capitalized},
 };
 
@@ -31,7 +31,7 @@ pub(super) async fn section(context: &Context, server: u64) -> Result<Option<Sec
     let matrix: Reachability = context.read(format!("servers/{server}/reachability")).await?;
     let section = Section::new("reachability", "Reachability");
     if let Some(reason) = &matrix.observed_absent {
-        return Ok(Some(section.text(Cell::muted(sentence("No probe results", reason)))));
+        return Ok(Some(section.text(Cell::muted(with_reason("No probe results", reason)))));
     }
     let mut rows = directions(&matrix);
     let is_cut = rows.len() > ROWS_MAX && context.exported_section().is_none();

@@ -9,12 +9,12 @@ use bursar_wire::{
 use hyper::Method;
 use maud::html;
 
-use super::{START, check_name, finalization, name, pace, sentence};
+use super::{START, check_name, finalization, name, pace};
 use crate::{
     api::ApiRequest,
     context::Context,
     error::{Error, Result},
-    view::{Cell, Page, Section, Tone, count},
+    view::{Cell, Page, Section, Tone, count, sentence},
 };
 
 /// The maximum number of names in a line, and of lines in a list.

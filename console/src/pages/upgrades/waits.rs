@@ -3,8 +3,8 @@
 use bursar_domain::upgrade::Check;
 use bursar_wire::upgrades::{Upgrade, UpgradeSummary, UpgradeWait};
 
-use super::{ACCEPT, EXCLUDE, dialogs::open_checks, is_server, sentence};
-use crate::view::{Button, Cell, Section, Tone, count};
+use super::{ACCEPT, EXCLUDE, dialogs::open_checks, is_server};
+use crate::view::{Button, Cell, Section, Tone, count, sentence};
 
 pub(super) fn section(upgrade: &Upgrade) -> Option<Section> {
     let mut waits: Vec<_> = upgrade.waiting_on.iter().collect();
