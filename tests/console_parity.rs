@@ -35,7 +35,10 @@ const COMMANDS_WITHOUT_PAGE: Exceptions = &[
             "demo",
         ],
     ),
-    ("these configure the command line", &["completion", "context list", "context use", "context edit", "context remove"]),
+    (
+        "these configure the command line",
+        &["completion", "context list", "context show", "context use", "context edit", "context remove"],
+    ),
     ("these run on a device", &["device enroll", "device run", "device simulate"]),
     (
         "these need secret keys or files that stay on the operator's machine",
