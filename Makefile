@@ -1,6 +1,6 @@
 # The README uses only `make run` and `make test`. The other targets are their parts, and tools for developers.
 
-.PHONY: help setup build package run test check unit process contract simulator simulate released soak bench deny clean-demo
+.PHONY: help setup build package run test check unit process contract console simulator simulate released soak bench deny clean-demo
 
 DEMO_DIR ?= demo-data
 
@@ -28,9 +28,9 @@ run: setup ## Start the demo: three authority nodes and two storage servers on t
 clean-demo: ## Delete the demo's data; fails while the demo runs
 	@scripts/clean-demo $(DEMO_DIR)
 
-# The process and contract tests often wait, so the simulator is built meanwhile, with the lowest priority.
-test: ## Run all checks and tests (check, unit, process, contract, simulate)
-	@scripts/test check unit process,contract+simulator simulate
+# The process, contract and console tests often wait, so the simulator is built meanwhile, with the lowest priority.
+test: ## Run all checks and tests (check, unit, process, contract, console, simulate)
+	@scripts/test check unit process,contract,console+simulator simulate
 
 check: setup ## Check formatting and lints
 	cargo fmt --all --check
@@ -45,6 +45,9 @@ process: setup ## Test the program with real processes
 
 contract: setup ## Validate the OpenAPI document, and test nodes against it with a generated client and generated requests
 	scripts/contract
+
+console: setup ## Test the web console in Chromium
+	scripts/console-tests
 
 SEEDS ?= 0..200
 JOBS ?= 2

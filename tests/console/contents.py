@@ -1,0 +1,140 @@
+"""Fills the demo with objects."""
+
+import concurrent.futures
+import pathlib
+import secrets
+
+from processes import wait_for
+from releases import APP, APP_PLATFORM, ReleaseKey, create_release
+
+# A page that does not escape these names gets an element with the attribute `INJECTED`.
+INJECTED = "onerror"
+MARKUP = "</td><img src=x onerror=alert(1)>"
+QUOTES = "O'Neil's \"a\" onerror=\"b\" & co"
+RIGHT_TO_LEFT = "مخزن القاهرة 2"
+LONG = "Long-" + "w" * 55
+
+DUBLIN, FRANKFURT = 1, 2
+MAIN = 1
+SITE_OPERATOR, HELP_DESK = 3, 4
+BACKUP_RECIPIENT = "age1dc2gft0ww5c6tarhmkzdt8lj8kyaj9uhdxz3u8ndcj62daf93gyqkzl7ge"
+# A heartbeat holds at most 1,024 store points.
+STORE_POINTS_PER_SERVER = 500
+
+
+def fill_ordinary(fleet, receivers):
+    """Adds objects of every kind in varied states to a demo with three storage servers."""
+    add_channels(fleet, receivers)
+    add_storage(fleet)
+    failing = add_failing_store_points(fleet)
+    add_access(fleet)
+    add_releases(fleet)
+    add_ended_upgrade(fleet)
+    add_devices(fleet)
+    add_authority_objects(fleet)
+    handle_alerts(fleet, failing)
+    fleet.post("servers/2/maintenance", for_seconds=24 * 3600, reason=f"New disks {MARKUP}")
+    wait_for("a notification", lambda: receivers.posts)
+
+
+def add_channels(fleet, receivers):
+    fleet.post("channels", name=f"Pager {MARKUP}", **receivers.webhook)
+    fleet.post("channels", name="Mail", addresses=["operations@example.com"], roles=[SITE_OPERATOR], **receivers.mail_server)
+    fleet.post("channels", name=QUOTES, enabled=False, **receivers.webhook)
+    fleet.post("notifications/test", channel=1)
+
+
+def add_store_point(fleet, server, name, **fields):
+    return fleet.post(f"servers/{server}/store-points", name=name, path=fleet.new_disk(secrets.token_hex(4)), **fields)["id"]
+
+
+def add_storage(fleet):
+    for name in (MARKUP, RIGHT_TO_LEFT):
+        site = fleet.post("sites", name=name, expected_latency_ms=40)
+        fleet.post("destinations", name=name, description=QUOTES, site=site["id"], offered=False)
+    fleet.post("destinations", name="Archive", description="Long-term storage", site=FRANKFURT)
+    fleet.patch("servers/3", name=f"store-3 {MARKUP}")
+    add_store_point(fleet, 1, RIGHT_TO_LEFT, notes=f"{QUOTES}\n{MARKUP}", quota_bytes=500 * 10**9)
+    fleet.patch(f"store-points/{add_store_point(fleet, 2, LONG)}", accepting_new_archives=False)
+    fleet.post(f"store-points/{add_store_point(fleet, 3, 'Old disk')}/drain")
+
+
+def add_failing_store_points(fleet):
+    fleet.put("alert-settings/store_point_offline", delay_ms=0)
+    added = [add_store_point(fleet, 1, name) for name in (MARKUP, QUOTES, "Disk 7")]
+    for id in added:
+        fleet.wait_for_state(f"store-points/{id}", "online")
+        disk = pathlib.Path(fleet.get(f"store-points/{id}")["path"])
+        disk.rename(disk.with_suffix(".unmounted"))
+    return added
+
+
+def handle_alerts(fleet, store_points):
+    """Leaves the first alert active, acknowledges the second, and mutes the third."""
+
+    def raised():
+        alerts = [alert["id"] for alert in fleet.items("alerts") if alert["kind"] == "store_point_offline"]
+        return len(alerts) == len(store_points) and alerts
+
+    _, acknowledged, muted = wait_for("the alerts of the store points", raised)
+    fleet.post("alerts/acknowledge", ids=[acknowledged], note=f"Disk ordered {MARKUP}")
+    fleet.post("alerts/mute", ids=[muted], for_seconds=24 * 3600)
+
+
+def add_access(fleet):
+    role = fleet.post("roles", name=f"Night shift {MARKUP}", description=QUOTES, copy_of=HELP_DESK)["id"]
+    fleet.add_user("bob", SITE_OPERATOR, site=DUBLIN)
+    fleet.add_user("carol", role, destination=MAIN)
+    fleet.post("users", name="dave", email="dave@example.com", enabled=False)
+    fleet.post("tokens", name=f"Monitoring {MARKUP}", service=True, grants=[{"role": HELP_DESK}])
+    fleet.post("tokens", name=RIGHT_TO_LEFT, expires_at="2099-01-01T00:00:00Z", grants=[{"role": SITE_OPERATOR, "site": FRANKFURT}])
+    fleet.delete(f"tokens/{fleet.post('tokens', name='Lost laptop')['id']}")
+
+
+def add_releases(fleet):
+    key = ReleaseKey()
+    fleet.post("release-keys", name=f"Vendor {MARKUP}", public_key=key.public_key)
+    for version in ("9.0.0", "9.1.0", fleet.get("version")["version"]):
+        fleet.cli("release", "add", create_release(fleet, key, version, notes=f"Faster restores.\n{MARKUP}"))
+    fleet.post("releases/1/withdraw", reason=f"Replaced {MARKUP}")
+
+
+def add_ended_upgrade(fleet):
+    """The release has no real program, so the upgrade cannot change a machine."""
+    fleet.cli("upgrade", "start", "9.1.0", "--yes", "--accept", f"backup=None needed {MARKUP}")
+    fleet.post("upgrades/1/abort")
+    wait_for("the end of the upgrade", lambda: fleet.get("upgrades/1")["phase"] == "reverted")
+
+
+def add_devices(fleet):
+    group, key = fleet.post("device-groups", name="Laptops")["id"], secrets.token_hex(32)
+    fleet.post("device-groups", name=MARKUP)
+    fleet.put(f"device-groups/{group}/enrollment-key", key=key)
+    current = fleet.get("version")["version"]
+    for name, version in {"laptop-1": current, MARKUP: "0.0.9", RIGHT_TO_LEFT: "0.0.9"}.items():
+        identity = {"guid": secrets.token_hex(16), "secret": secrets.token_hex(32)}
+        apps = [{"component": APP, "version": version}]
+        fleet.post("devices/enroll", key=key, name=name, platform=APP_PLATFORM, apps=apps, **identity)
+    fleet.post(f"device-groups/{group}/upgrade", release=current)
+
+
+def add_authority_objects(fleet):
+    for member, site in {1: DUBLIN, 2: FRANKFURT}.items():
+        fleet.patch(f"cluster/members/{member}", site=site)
+    fleet.post("cluster/members", expires_in_seconds=24 * 3600)
+    backups = fleet.folder / "backups"
+    backups.mkdir()
+    fleet.patch("cluster/backups", recipients=[BACKUP_RECIPIENT], directory=str(backups), interval_seconds=24 * 3600, keep=7)
+
+
+def fill_large(fleet, store_points):
+    """Adds store points to all servers, until there are that many and all have their directory."""
+    servers = len(fleet.servers)
+
+    def add(number):
+        return add_store_point(fleet, fleet.servers[number % servers].id, f"Disk {number + 1}")
+
+    # Concurrent requests share their writes to the log.
+    with concurrent.futures.ThreadPoolExecutor(32) as pool:
+        list(pool.map(add, range(servers, store_points)))
+    wait_for("all store points", lambda: not fleet.items("store-points", filter="condition=creating", limit=1), timeout=600)
