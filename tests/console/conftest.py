@@ -1,6 +1,5 @@
 """The fleets and the browser of the tests. A fleet that a module shares must not be changed."""
 
-import math
 import os
 import shutil
 
@@ -50,7 +49,7 @@ def ordinary_fleet(tmp_path_factory):
 def large_fleet(tmp_path_factory):
     """The demo with many store points."""
     store_points = int(os.environ.get("BURSAR_TEST_STORE_POINTS") or pytest.skip("BURSAR_TEST_STORE_POINTS is not set"))
-    with fleets.demo(tmp_path_factory.mktemp("large"), math.ceil(store_points / contents.STORE_POINTS_PER_SERVER)) as fleet:
+    with fleets.demo(tmp_path_factory.mktemp("large")) as fleet:
         contents.fill_large(fleet, store_points)
         yield fleet
 

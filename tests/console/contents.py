@@ -1,6 +1,7 @@
 """Fills the demo with objects."""
 
 import concurrent.futures
+import math
 import pathlib
 import secrets
 
@@ -128,13 +129,18 @@ def add_authority_objects(fleet):
 
 
 def fill_large(fleet, store_points):
-    """Adds store points to all servers, until there are that many and all have their directory."""
-    servers = len(fleet.servers)
+    """Adds storage servers and store points to the demo, until it has that many store points and all have their directory."""
+    existing = len(fleet.items("store-points"))
+    while len(fleet.servers) < math.ceil(store_points / STORE_POINTS_PER_SERVER):
+        fleet.post(f"destinations/{MAIN}/servers", connection_string=fleet.start_server(f"store-{len(fleet.servers) + 1}"))
+    servers = [server["id"] for server in fleet.items("servers", limit=len(fleet.servers))]
+    for server in servers:
+        fleet.wait_for_state(f"servers/{server}", "online")
 
     def add(number):
-        return add_store_point(fleet, fleet.servers[number % servers].id, f"Disk {number + 1}")
+        return add_store_point(fleet, servers[number % len(servers)], f"Disk {number + 1}")
 
     # Concurrent requests share their writes to the log.
     with concurrent.futures.ThreadPoolExecutor(32) as pool:
-        list(pool.map(add, range(servers, store_points)))
+        list(pool.map(add, range(existing, store_points)))
     wait_for("all store points", lambda: not fleet.items("store-points", filter="condition=creating", limit=1), timeout=600)

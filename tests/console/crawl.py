@@ -11,14 +11,14 @@ from playwright.sync_api import expect
 
 # The state of an object decides which dialogs it offers, so several objects of a kind are read.
 VISITS_PER_PATTERN = 12
-# These parameters do not change the layout of a page.
-IGNORED_PARAMETERS = {"sort", "page"}
+# Other orders and further pages of a list are read, but look like the list itself.
+VARIANT = re.compile(r"[?&](sort|page)=")
 
 
 def pattern_of(path):
     """The path without its numbers and the values of its parameters: /alerts/{id}, /history?kind"""
     url = urllib.parse.urlsplit(path)
-    names = sorted(urllib.parse.parse_qs(url.query).keys() - IGNORED_PARAMETERS)
+    names = sorted(urllib.parse.parse_qs(url.query))
     return re.sub(r"/\d[\d.-]*(?=/|$)", "/{id}", url.path) + (f"?{'&'.join(names)}" if names else "")
 
 
@@ -108,6 +108,6 @@ def crawl(console):
 
 def samples(documents):
     """The link to the largest document of each pattern. Dialogs follow their page, so that it is loaded only once."""
-    working = (document for document in documents if document.status == 200)
+    working = (document for document in documents if document.status == 200 and not VARIANT.search(document.link.path))
     largest = {pattern_of(document.link.path): document.link for document in sorted(working, key=lambda each: each.size)}
     return sorted(largest.values(), key=lambda link: (link.source if link.is_dialog else link.path, link.is_dialog))

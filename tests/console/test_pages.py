@@ -17,6 +17,19 @@ OVERFLOW = """() => {
 on_both_fleets = pytest.mark.parametrize("any_fleet", ["empty_cluster", "ordinary_fleet"], indirect=True)
 
 
+@pytest.fixture(scope="module")
+def crawl_once():
+    """Like `crawl`, but the tests of a fleet share the result."""
+    crawled = {}
+
+    def crawl_once(console):
+        if console.fleet not in crawled:
+            crawled[console.fleet] = crawl(console)
+        return crawled[console.fleet]
+
+    return crawl_once
+
+
 def assert_none(findings):
     if findings:
         pytest.fail("\n".join(findings), pytrace=False)
@@ -37,9 +50,9 @@ def layout_findings(console):
 
 
 @on_both_fleets
-def test_links_lead_to_small_pages_with_escaped_names(any_fleet, open_console):
+def test_links_lead_to_small_pages_with_escaped_names(any_fleet, open_console, crawl_once):
     console = open_console(any_fleet)
-    documents = crawl(console)
+    documents = crawl_once(console)
     asset_bytes = sum(len(console.fetch(path).body()) for path in documents[0].assets)
     findings = []
     for document in documents:
@@ -53,10 +66,10 @@ def test_links_lead_to_small_pages_with_escaped_names(any_fleet, open_console):
 
 
 @on_both_fleets
-def test_pages_and_dialogs_are_accessible(any_fleet, open_console):
+def test_pages_and_dialogs_are_accessible(any_fleet, open_console, crawl_once):
     console = open_console(any_fleet)
     findings = []
-    for link in samples(crawl(console)):
+    for link in samples(crawl_once(console)):
         link.show(console)
         findings += [f"{link.path}: {finding}" for finding in layout_findings(console)]
     assert_none(findings)
@@ -68,9 +81,9 @@ def test_sign_in_form_is_accessible(empty_cluster, open_console):
     assert_none(layout_findings(console))
 
 
-def test_exports_are_csv(ordinary_fleet, open_console):
+def test_exports_are_csv(ordinary_fleet, open_console, crawl_once):
     console = open_console(ordinary_fleet)
-    paths = [path for document in crawl(console) for path in document.exports]
+    paths = [path for document in crawl_once(console) for path in document.exports]
     exports = {(pattern_of(path), path.rpartition("csv=")[2]): path for path in paths}
     assert exports
     for path in exports.values():
@@ -80,9 +93,9 @@ def test_exports_are_csv(ordinary_fleet, open_console):
         assert {len(row) for row in rows} == {len(heading)}, path
 
 
-def test_pages_can_be_read_without_javascript(ordinary_fleet, open_console):
+def test_pages_can_be_read_without_javascript(ordinary_fleet, open_console, crawl_once):
     console = open_console(ordinary_fleet, java_script_enabled=False)
-    for link in samples(crawl(console)):
+    for link in samples(crawl_once(console)):
         if not link.is_dialog:
             link.show(console)
             expect(console.heading, link.path).to_be_visible()
