@@ -305,7 +305,7 @@ async fn note_can_be_added_to_an_acknowledgement_without_one() {
 #[tokio::test]
 async fn invalid_filter_lists_the_supported_fields() {
     let world = World::new().await;
-    let known = "supported fields: id, kind, reason, severity, condition, open, acknowledged, subject, text, for example \
+    let known = "supported fields: id, kind, reason, severity, condition, open, acknowledged, muted, subject, text, for example \
          kind=store_point_offline";
     let shape = "must have the form field=value or field~value";
     for (condition, wrong) in [("nonsense", shape), ("colour=red", "names the unknown field colour")] {

@@ -69,7 +69,7 @@ pub(crate) fn effects(context: &Context, dry_run: &DryRun) -> Markup {
         @if events.is_empty() { p.muted { "Nothing would change." } } @else {
             ul.effects {
                 @for event in events.iter().take(EFFECTS_MAX) {
-                    li data-kind=(event.kind) { (Cell::text(&event.summary).render(context)) }
+                    li data-kind=(event.kind) { (Cell::text(view::with_capital(&event.summary)).render(context)) }
                 }
                 @if events.len() > EFFECTS_MAX { li.muted { "and " (events.len() - EFFECTS_MAX) " more" } }
             }

@@ -116,7 +116,7 @@ fn with_full_export(context: &Context, controls: Controls, filter: Option<&str>)
         .with_optional("filter", filter)
         .with_optional("as_of", context.as_of())
         .with_optional("consistency", (!context.has_quorum && context.as_of().is_none()).then_some("stale"));
-    Controls { pager: html! { (controls.pager) a href=(url) download { "Export all fields" } }, ..controls }
+    Controls { pager: html! { (controls.pager) a.export href=(url) download { "Export all fields" } }, ..controls }
 }
 
 fn facts(context: &Context, alert: &Alert) -> Facts {

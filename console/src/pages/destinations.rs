@@ -76,14 +76,14 @@ async fn table(context: &Context, destinations: &[Destination], controls: Contro
         .minor();
     if let Some(capacity) = capacity(context).await? {
         table = table
-            .column("Stored", |row| space(&capacity, row.id).map(Space::stored))
+            .column("Free", |row| space(&capacity, row.id).map(Space::free))
             .numeric()
-            .minor()
             .column("Size", |row| space(&capacity, row.id).map(Space::total))
             .numeric()
             .minor()
-            .column("Free", |row| space(&capacity, row.id).map(Space::free))
-            .numeric();
+            .column("Stored", |row| space(&capacity, row.id).map(Space::stored))
+            .numeric()
+            .minor();
     }
     Ok(table.controls(controls).when_empty("No destinations yet. Add one, then add its servers.").into())
 }

@@ -11,14 +11,14 @@ use bursar_wire::{
     page,
 };
 
-use super::{alerts, history, operations};
+use super::{history, operations};
 use crate::{
     context::Context,
     error::Result,
     list::{Controls, List},
     routes::{Area, Route},
     url::Url,
-    view::{Cell, Page, Section, Table, frame},
+    view::{Cell, Page, Section, Table},
 };
 
 /// The most alerts and destinations that the page shows.
@@ -48,7 +48,7 @@ async fn show(context: &Context) -> Result<Page> {
         running_operations(context).await?,
         history::latest(context).await?,
     ];
-    let page = Page::new("Overview").state(context.status.as_ref().map(|status| frame::health(status.health)).into());
+    let page = Page::new("Overview");
     if sections.iter().all(Option::is_none) {
         return Ok(
             page.section(Section::untitled("nothing").text(Cell::muted("Your roles give access to nothing on this page.")))
@@ -71,7 +71,6 @@ async fn critical_alerts(context: &Context) -> Result<Option<Section>> {
     let table = Table::of(&critical, |alert| alert.id)
         .column("Alert", |alert| Cell::object("alert", alert.id, &alert.text))
         .wraps()
-        .column("Severity", alerts::severity)
         .column("Raised", |alert| Cell::time(&alert.created.at))
         .minor()
         .controls(Controls::more("All alerts", Some("/alerts".into())))

@@ -74,25 +74,28 @@ fn table(context: &Context, rows: &[StorePointDetails], controls: Controls, loca
         .column("Name", |row| Cell::object("store_point", row.store_point.id, &row.store_point.name))
         .sorts("name")
         .column("State", |row| state(&row.store_point))
-        .column(location.0, |row| location.1(&row.store_point))
+        .column(location.0, |row| location.1(&row.store_point));
+    if !context.is_read_only() {
+        table = table
+            .column("Free", |row| space(row).map(Space::free))
+            .numeric()
+            .column("Size", |row| space(row).map(Space::total))
+            .numeric()
+            .minor()
+            .column("Stored", |row| space(row).map(Space::stored))
+            .numeric()
+            .minor();
+    }
+    table
         .column("Accepting data", |row| Cell::yes_or_no(row.store_point.accepting_data))
         .minor()
         .column("New archives", |row| Cell::yes_or_no(row.store_point.accepting_new_archives))
         .minor()
         .column("Balancing", |row| Cell::yes_or_no(row.store_point.balancing))
-        .minor();
-    if !context.is_read_only() {
-        table = table
-            .column("Stored", |row| space(row).map(Space::stored))
-            .numeric()
-            .minor()
-            .column("Size", |row| space(row).map(Space::total))
-            .numeric()
-            .minor()
-            .column("Free", |row| space(row).map(Space::free))
-            .numeric();
-    }
-    table.controls(controls).when_empty("No store points yet. Add one on a server that is online.").into()
+        .minor()
+        .controls(controls)
+        .when_empty("No store points yet. Add one on a server that is online.")
+        .into()
 }
 
 async fn show(context: &Context) -> Result<Page> {

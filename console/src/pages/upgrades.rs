@@ -64,6 +64,7 @@ async fn show(context: &Context) -> Result<Page> {
     let upgrade = read(context).await?;
     let UpgradeSummary { id, phase, .. } = upgrade.summary;
     let allows = |action| upgrade.summary.actions.contains(&action);
+    let has_machines = !upgrade.machines.is_empty();
     let (can_resume, finalize) = (allows(UpgradeAction::Resume), FINALIZE.on(id));
     Ok(Page::new(format!("Upgrade to {}", upgrade.summary.version))
         .state(state(&upgrade.summary))
@@ -73,9 +74,9 @@ async fn show(context: &Context) -> Result<Page> {
         .button_if(!phase.is_finished(), ACCEPT.on(id))
         .button_if(allows(UpgradeAction::Abort), ABORT.on(id))
         .section(Section::untitled("upgrade").facts(facts(&upgrade.summary)))
-        .section(progress::tiers(&upgrade.summary.progress))
+        .optional_section(has_machines.then(|| progress::tiers(&upgrade.summary.progress)))
         .optional_section(waits::section(&upgrade))
-        .section(progress::machines(context, &upgrade)))
+        .optional_section(has_machines.then(|| progress::machines(context, &upgrade))))
 }
 
 async fn read(context: &Context) -> Result<Upgrade> {

@@ -68,10 +68,6 @@ pub(crate) fn around(context: &Context, title: &str, content: &Markup) -> Markup
     document(title, &body)
 }
 
-pub(crate) fn health(grade: Grade) -> Cell {
-    Cell::status(tone(grade), grade.as_str())
-}
-
 pub(crate) const fn tone(grade: Grade) -> Tone {
     match grade {
         Grade::Ok => Tone::Good,
@@ -112,7 +108,7 @@ fn summary(context: &Context, status: &Status) -> Markup {
         html! { @if let Some(href) = href { a href=(href) { (cell.render(context)) } } }
     };
     html! {
-        (link("/", health(status.health)))
+        (link("/", Cell::status(self::tone(status.health), format!("Cluster {}", status.health.as_str()))))
         @if alerts > 0 { (link("/alerts", Cell::status(tone, count(alerts, "alert")))) }
         @if counts.operations_running > 0 {
             (link("/operations", Cell::status(Tone::Busy, count(counts.operations_running, "operation"))))

@@ -8,7 +8,8 @@ use crate::{
 };
 
 pub(super) fn section(remedy: &AlertRemedy) -> Section {
-    let steps = remedy.steps.iter().map(|step| (status(step.status), instructions(step))).collect();
+    let has_failed = remedy.steps.iter().any(|step| step.status == CheckedStepStatus::Failed);
+    let steps = remedy.steps.iter().map(|step| (status(step.status), instructions(step, has_failed))).collect();
     Section::new("remedy", "Remedy").text(Cell::prose(&remedy.effects)).steps(steps)
 }
 
@@ -21,7 +22,13 @@ fn status(status: CheckedStepStatus) -> Cell {
     }
 }
 
-fn instructions(step: &CheckedStep) -> Cell {
-    let needed = step.command.as_deref().filter(|_| step.status != CheckedStepStatus::Passed);
+/// A command is shown only if it is the next thing to do. A failed step comes before those that it hides.
+fn instructions(step: &CheckedStep, has_failed: bool) -> Cell {
+    let is_needed = match step.status {
+        CheckedStepStatus::Failed | CheckedStepStatus::Manual => true,
+        CheckedStepStatus::Unknown => !has_failed,
+        CheckedStepStatus::Passed => false,
+    };
+    let needed = step.command.as_deref().filter(|_| is_needed);
     Cell::prose(&step.text).line(step.finding.as_ref().map(Cell::muted)).line(needed.map(command))
 }
