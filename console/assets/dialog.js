@@ -55,7 +55,7 @@ async function send(form, step) {
   const { content, reason, isSignedOut } = await load(form.action, { method: "POST", body });
   if (step === "preview" && edit !== edits) return;
   form.ariaBusy = false;
-  if (content?.id === "done") return finish(content);
+  if (content?.id === "done") return finish(form, content);
   if (content?.id === "dialog-result") return showResult(form, content);
   if (!form.isConnected) return step === "apply" && toast(reason ?? content.querySelector("[role=alert]")?.textContent ?? "Not saved.");
   if (!content) return showFailure(reason, isSignedOut);
@@ -65,20 +65,24 @@ async function send(form, step) {
   form.querySelector(".error, .notice")?.scrollIntoView({ block: "nearest" });
 }
 
-/** A secret is shown only once, so the dialog opens again if the user has closed it meanwhile. */
+/** A secret is shown only once, so it also appears if the user has closed its dialog meanwhile, after any other dialog. */
 function showResult(form, content) {
-  if (form.closest("main")) form.replaceWith(content);
+  const dialog = byId("dialog");
+  if (form.isConnected) form.replaceWith(content);
+  else if (dialog.open) return dialog.addEventListener("close", () => showResult(form, content), { once: true });
   else {
-    byId("dialog").replaceChildren(content);
-    byId("dialog").showModal();
+    dialog.replaceChildren(content);
+    dialog.showModal();
   }
   content.querySelector("button, a").focus();
 }
 
-function finish(done) {
-  const next = done.dataset.next ?? (byId("dialog").open ? null : document.querySelector("main [data-close]")?.href);
-  if (next) return location.assign(next);
-  byId("dialog").close();
+function finish(form, done) {
+  if (form.isConnected) {
+    const next = done.dataset.next ?? (form.closest("main") && form.querySelector("[data-close]").href);
+    if (next) return location.assign(next);
+    byId("dialog").close();
+  }
   toast(done.textContent);
   refresh();
 }

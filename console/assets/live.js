@@ -6,6 +6,10 @@ const PAUSE_MS = 500;
 const RETRY_MS = 1000;
 // Observations, such as free space and lag, change without events.
 const OBSERVATIONS_MS = 5000;
+// A mouse that has not moved for this long no longer holds the rows under it.
+const MOUSE_REST_MS = 30000;
+// During an upgrade, a load balancer alternates between versions.
+const OTHER_VERSIONS_MAX = 5;
 
 const sleep = (ms) => new Promise((resolve) => setTimeout(resolve, ms));
 const status = () => byId("status-line").dataset;
@@ -14,8 +18,14 @@ const status = () => byId("status-line").dataset;
 let pointed = null;
 let deferred = null;
 let loads = 0;
+let otherVersions = 0;
+let restTimer;
 
-document.addEventListener("pointerover", (event) => setPointed(event.pointerType === "mouse" && event.target.closest("main tbody")));
+document.addEventListener("pointermove", (event) => {
+  setPointed(event.pointerType === "mouse" && event.target.closest("main tbody"));
+  clearTimeout(restTimer);
+  restTimer = setTimeout(setPointed, MOUSE_REST_MS, null);
+});
 document.documentElement.addEventListener("pointerleave", () => setPointed(null));
 
 function setPointed(body) {
@@ -31,7 +41,7 @@ function show(page) {
   if (!section) return morph(byId("frame"), page.getElementById("frame"));
   // Only what cannot move the rows under the mouse.
   morphRowsInPlace(pointed, page.getElementById(section.id)?.querySelector("tbody"));
-  for (const part of document.querySelectorAll(`#summary, #status-line, #${section.id} ~ section`)) {
+  for (const part of document.querySelectorAll(`#summary, #status-line, #heading, #${section.id} ~ section`)) {
     if (page.getElementById(part.id)) morph(part, page.getElementById(part.id));
   }
 }
@@ -62,7 +72,8 @@ async function refresh() {
     }
     if (response.status >= 500 || !page.getElementById("frame")) throw new Error(response.statusText);
     // The node was upgraded, so this script and the style sheet are outdated.
-    if (canLeave && page.getElementById("status-line").dataset.version !== status().version) location.reload();
+    otherVersions = page.getElementById("status-line").dataset.version === status().version ? 0 : otherVersions + 1;
+    if (canLeave && otherVersions >= OTHER_VERSIONS_MAX) location.reload();
     page.getElementById("status-line").dataset.version = status().version;
     show(page);
     return true;

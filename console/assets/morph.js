@@ -7,7 +7,8 @@ const parse = (html) => new DOMParser().parseFromString(html, "text/html");
 const request = (url, options) =>
   fetch(url, { headers: { "X-Bursar-Script": "1" }, signal: AbortSignal.timeout(15000), ...options });
 
-const isSame = (node, next) => node.nodeName === next.nodeName && (node.id ?? "") === (next.id ?? "");
+// The property `id` of a form would be its input of that name.
+const isSame = (node, next) => node.nodeName === next.nodeName && node.getAttribute?.("id") === next.getAttribute?.("id");
 
 function morph(node, next) {
   if (node.nodeType !== Node.ELEMENT_NODE) {
@@ -41,7 +42,9 @@ function morphChildren(parent, next) {
   if (focused?.isConnected && document.activeElement !== focused) focused.focus({ preventScroll: true });
 }
 
-/** Updates a table without moving a row: new rows go to the end, and removed ones stay, struck through. */
+const HELD_ROWS_MAX = 100;
+
+/** Updates a table without moving a row: new rows go to the end, and those that have left it stay, struck through. */
 function morphRowsInPlace(body, next) {
   const wanted = new Map([...(next?.rows ?? [])].map((row) => [row.id, row]));
   for (const row of [...body.rows]) {
@@ -49,5 +52,5 @@ function morphRowsInPlace(body, next) {
     else row.classList.add("gone");
     wanted.delete(row.id);
   }
-  body.append(...wanted.values());
+  body.append(...[...wanted.values()].slice(0, Math.max(0, HELD_ROWS_MAX - body.rows.length)));
 }

@@ -25,6 +25,12 @@ impl Error {
         Problem::new(409, "not_possible", "Not possible", detail).into()
     }
 
+    pub(crate) fn too_many(what: &str, limit: usize) -> Self {
+        let detail = format!("The console loads at most {limit} {what} at once, and there are more.");
+        let hint = "Filter the list, or use the command line, which has no limit.";
+        Problem::new(400, code::TOO_LARGE, "Too many rows", detail).with_hint(hint).into()
+    }
+
     pub(crate) fn permission_missing(permission: Permission) -> Self {
         let detail = format!("This needs the permission {}.", permission.name());
         Problem::new(403, "permission_missing", "Permission denied", detail).with_hint("Ask an administrator for it.").into()
@@ -40,7 +46,7 @@ impl Error {
     }
 
     pub(crate) fn overloaded(limit: usize, what: &str) -> Self {
-        let detail = format!("This node has reached its limit of {limit} {what}.");
+        let detail = format!("The limit of {limit} {what} is reached at this node.");
         Problem::new(503, code::OVERLOADED, "Overloaded", detail).with_hint("Retry in a moment, or use another node.").into()
     }
 

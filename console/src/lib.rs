@@ -14,6 +14,7 @@ mod assets;
 mod context;
 mod dialog;
 mod error;
+mod limit;
 mod list;
 mod pages;
 mod response;

@@ -4,10 +4,17 @@ use bursar_wire::page::{PAGE_ITEMS_MAX, Page};
 use maud::{Markup, html};
 use serde::de::DeserializeOwned;
 
-use crate::{context::Context, error::Result, url::Url};
+use crate::{
+    context::Context,
+    error::{Error, Result},
+    url::Url,
+};
 
 /// The rows on a page. With this many, the first load of the widest list stays below 100 kB.
 const ROWS: u32 = 50;
+
+/// The objects that an export or a dialog loads. It holds all of them in memory.
+const LOADED_MAX: usize = 20_000;
 
 /// A list of the API.
 #[derive(Clone)]
@@ -109,6 +116,9 @@ impl Context {
             token = page.next_page_token;
             if token.is_none() {
                 return Ok(items);
+            }
+            if items.len() >= LOADED_MAX {
+                return Err(Error::too_many("objects", LOADED_MAX));
             }
         }
     }

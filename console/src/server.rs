@@ -8,7 +8,6 @@ use bursar_wire::{Problem, cookie, problem::code};
 use bytes::Bytes;
 use http_body_util::{BodyExt, Full, combinators::UnsyncBoxBody};
 use hyper::{Method, Request, StatusCode, body::Body, http::request::Parts};
-use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 use tower::{BoxError, Service};
 
 use crate::{
@@ -17,6 +16,7 @@ use crate::{
     context::Context,
     dialog::{self, Exchange},
     error::{Error, Result},
+    limit::Limit,
     pages,
     response::{self, Response},
     routes::Action,
@@ -103,8 +103,8 @@ impl Shared {
         match (path, body) {
             (sign_in::PATH, None) => Ok(sign_in::form(&url)),
             (sign_in::PATH, Some(body)) => {
-                let permit = self.sign_ins.acquire()?;
-                Ok(holding(permit, sign_in::submit(api, &url, &read_form(body, SIGN_IN_BYTES_MAX).await?).await))
+                let permit = self.sign_ins.acquire(None)?;
+                Ok(permit.hold(sign_in::submit(api, &url, &read_form(body, SIGN_IN_BYTES_MAX).await?).await))
             }
             (sign_in::SIGN_OUT_PATH, Some(_)) => sign_in::sign_out(&api).await,
             (_, body) => {
@@ -120,7 +120,8 @@ impl Shared {
 
     async fn signed_in(&self, api: ApiClient, url: Url, body: Option<RequestBody>, is_script: bool) -> Result<Response> {
         let mut context = Context::open(api, url, Timestamp(self.clock.now_unix_ms()), Arc::clone(&self.entropy)).await?;
-        let permit = if context.exported_section().is_some() { &self.exports } else { &self.requests }.acquire()?;
+        let limit = if context.exported_section().is_some() && body.is_none() { &self.exports } else { &self.requests };
+        let permit = limit.acquire(Some(context.caller.user.as_ref().map_or(0, |user| user.id)))?;
         let action = Action::find(&context.url.path);
         if action.is_none() || !is_script {
             context.load_status().await?;
@@ -143,7 +144,7 @@ impl Shared {
             }
             response => response?,
         };
-        Ok(holding(permit, response))
+        Ok(permit.hold(response))
     }
 }
 
@@ -152,7 +153,8 @@ async fn page(context: &Context) -> Result<Response> {
     context.require(route.permission)?;
     let mut page = (route.build)(context).await?;
     if let Some(kind) = route.kind {
-        page = page.optional_section(pages::history::of_object(context, kind, context.id().unwrap_or_default()).await?);
+        let history = pages::history::of_object(context, kind, context.id().unwrap_or_default(), page.last_change.take()).await?;
+        page = page.optional_section(history);
     }
     match context.exported_section() {
         Some(section) => Ok(response::csv(section, &page.csv(section).ok_or_else(Error::not_found)?)),
@@ -176,36 +178,4 @@ async fn read_form(mut body: RequestBody, bytes_max: usize) -> Result<Parameters
         Ok(Parameters::parse(&bytes))
     };
     tokio::time::timeout(FORM_TIMEOUT, read).await.map_err(|_| Error::malformed("The form did not arrive in time."))?
-}
-
-struct Limit {
-    permits: Arc<Semaphore>,
-    max: usize,
-    what: &'static str,
-}
-
-impl Limit {
-    fn new(max: usize, what: &'static str) -> Self {
-        Self { permits: Arc::new(Semaphore::new(max)), max, what }
-    }
-
-    fn acquire(&self) -> Result<OwnedSemaphorePermit> {
-        Arc::clone(&self.permits).try_acquire_owned().map_err(|_| Error::overloaded(self.max, self.what))
-    }
-}
-
-/// Keeps the permit until the listener has written the last byte of the response, or the connection has ended.
-fn holding(permit: OwnedSemaphorePermit, response: Response) -> Response {
-    struct Unread {
-        bytes: Bytes,
-        _permit: OwnedSemaphorePermit,
-    }
-
-    impl AsRef<[u8]> for Unread {
-        fn as_ref(&self) -> &[u8] {
-            &self.bytes
-        }
-    }
-
-    response.map(|bytes| Bytes::from_owner(Unread { bytes, _permit: permit }))
 }

@@ -20,6 +20,9 @@ use crate::{
     view::frame,
 };
 
+const EARLIER_ATTEMPT: &str = "An earlier attempt from this dialog has reached the cluster, and may have made the change. Check \
+    the history before you send it again. A secret from that attempt cannot be shown: create a new one.";
+
 /// The part of an HTTP request that only dialogs need.
 pub(crate) struct Exchange {
     /// `None` if the dialog is being opened.
@@ -45,27 +48,24 @@ pub(crate) async fn respond(context: &Context, action: &'static Action, exchange
     // A change over that of another user needs a form that has shown it.
     let applies =
         hidden(form::STEP) == Some(form::APPLY) && conflict.as_deref().is_none_or(|shown| hidden(form::SEEN) == Some(shown));
-    let (mut key, mut preview) = (exchange.key.as_str(), None);
+    // With the same key, another attempt cannot make the change twice.
+    let (mut key, mut preview) = (hidden(form::KEY).unwrap_or(&exchange.key), None);
 
     let error = match adjusted {
         Err(error) => Some(error),
         Ok(()) if !is_valid => None,
-        Ok(()) if applies => {
-            let submitted_key = hidden(form::KEY).unwrap_or(key);
-            match change.apply(context, submitted_key).await {
-                Ok(response) => return finish(context, &dialog, change.result.unwrap_or(response), exchange.is_script, show),
-                Err(error) => {
-                    // With the same key, a second attempt cannot make the change twice.
-                    if error.fate == Some(Fate::Unknown) {
-                        key = submitted_key;
-                    }
-                    if error.code == "plan_stale" {
-                        preview = build_preview(context, &dialog, &change).await.ok().flatten();
-                    }
-                    Some(error)
+        Ok(()) if applies => match change.apply(context, key).await {
+            Ok(response) => return finish(context, &dialog, change.result.unwrap_or(response), exchange.is_script, show),
+            Err(error) => {
+                if is_final(&error) {
+                    key = &exchange.key;
                 }
+                if error.code == "plan_stale" {
+                    preview = build_preview(context, &dialog, &change).await.ok().flatten();
+                }
+                Some(if error.code == "request_key_reused" { Error::not_possible(EARLIER_ATTEMPT) } else { error })
             }
-        }
+        },
         Ok(()) => match build_preview(context, &dialog, &change).await {
             Ok(built) => {
                 preview = built;
@@ -82,6 +82,11 @@ pub(crate) async fn respond(context: &Context, action: &'static Action, exchange
     let command = Some(action.command()).filter(|name| !name.is_empty()).map(|name| change.command.text(name));
     let form = Form { context, action, dialog: &dialog, inputs, conflict, problem, preview, command, key };
     Ok(show(&dialog.title, form.render()))
+}
+
+/// Whether the ledger has answered, so that the same key would get the same refusal again.
+fn is_final(error: &Error) -> bool {
+    error.status().is_client_error() && error.fate.is_none_or(|fate| fate == Fate::Done)
 }
 
 async fn build(context: &Context, action: &Action) -> Result<Dialog> {

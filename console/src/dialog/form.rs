@@ -11,6 +11,7 @@ use crate::{
     context::Context,
     error::Error,
     routes::Action,
+    url::segment,
     view::{self, Cell, Facts, Tone},
 };
 
@@ -154,7 +155,7 @@ fn control(input: &Input<'_>, id: &str, described_by: Option<&str>) -> Markup {
                 @if field.when_empty.is_some() || field.initial.is_null() { option value="" { (field.placeholder.unwrap_or("Select…")) } }
                 @for choice in choices {
                     @let value = plain(&choice.value);
-                    option value=(value) selected[value == text] { (choice.label) }
+                    option id=(choice_id(id, &value)) value=(value) selected[value == text] { (choice.label) }
                 }
             }
         },
@@ -163,7 +164,7 @@ fn control(input: &Input<'_>, id: &str, described_by: Option<&str>) -> Markup {
                 legend { (field.label) }
                 @for choice in choices {
                     @let value = plain(&choice.value);
-                    label.check {
+                    label.check id=(choice_id(id, &value)) {
                         input type="checkbox" name=(name) value=(value) checked[text.lines().any(|line| line == value)];
                         bdi { (choice.label) }
                     }
@@ -194,4 +195,9 @@ fn control(input: &Input<'_>, id: &str, described_by: Option<&str>) -> Markup {
                 placeholder=[field.placeholder] aria-invalid=[invalid] aria-describedby=[described_by];
         },
     }
+}
+
+/// Keeps the selection with its value if the choices change while the dialog is open.
+fn choice_id(field: &str, value: &str) -> String {
+    format!("{field}--{}", segment(value))
 }

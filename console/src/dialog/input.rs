@@ -6,7 +6,7 @@
 use hyper::Method;
 use serde_json::Value;
 
-use super::{Change, Dialog, Field};
+use super::{Change, Dialog, Field, kind::Kind};
 use crate::url::Parameters;
 
 /// The prefix of the hidden inputs with the values that the dialog started with.
@@ -36,9 +36,10 @@ impl<'d> Input<'d> {
         self.text != self.original
     }
 
-    /// Whether the object has another value than when the dialog was opened.
+    /// Whether the object has another value than when the dialog was opened, and than the user wants.
     pub(super) fn is_outdated(&self) -> bool {
-        self.original != self.field.initial_text()
+        let current = self.field.initial_text();
+        current != self.original && current != self.text
     }
 
     pub(super) fn is_missing(&self) -> bool {
@@ -53,8 +54,18 @@ impl<'d> Input<'d> {
             (true, false) => field.parse(""),
             // Omitting it would keep the value that the user has just deleted.
             (true, true) if self.text.is_empty() && field.when_empty.is_none() => Err("is required".to_owned()),
+            (true, true) if matches!(field.kind, Kind::Choices(_)) => field.parse(&self.merged_selection()),
             _ => field.parse(&self.text),
         }
+    }
+
+    /// The current selection, with the checkboxes that the user has changed.
+    fn merged_selection(&self) -> String {
+        let has = |text: &str, value: &str| text.lines().any(|line| line == value);
+        let current = self.field.initial_text();
+        let kept = current.lines().filter(|value| has(&self.text, value) || !has(&self.original, value));
+        let added = self.text.lines().filter(|value| !has(&self.original, value) && !has(&current, value));
+        kept.chain(added).collect::<Vec<_>>().join("\n")
     }
 }
 
@@ -89,6 +100,7 @@ mod tests {
     use serde_json::json;
 
     use super::*;
+    use crate::dialog::Choice;
 
     /// Submits a dialog that was opened for the name `East` and the quota 1 GB, while the object has `current`.
     fn submit(method: Method, current: &Value, entered: &str) -> (Value, String, Vec<String>) {
@@ -119,6 +131,17 @@ mod tests {
         let (body, command, _) = submit(Method::PUT, &thing("West"), "/name=East&/limits/quota=2 kB");
         assert_eq!(body, json!({ "name": "West", "limits": { "quota": 2_000 } }));
         assert_eq!(command, "bursar thing edit 1 --quota 2kB");
+    }
+
+    #[test]
+    fn selection_keeps_the_changes_of_another_user() {
+        let choices = ["a", "b", "c", "d"].map(|name| Choice::new(name, name)).into();
+        let dialog = Dialog::new("Edit", Method::PATCH, "things/1", "/")
+            .field(Field::choices("/names", "Names", choices))
+            .edits(&json!({ "names": ["a", "d"] }));
+        // The user has replaced a with c, while another user has replaced b with d.
+        let form = Parameters::parse(b"original/names=a%0Ab&/names=b&/names=c");
+        assert_eq!(change(&dialog, &mut Input::all(&dialog, Some(&form))).body, json!({ "names": ["d", "c"] }));
     }
 
     #[test]

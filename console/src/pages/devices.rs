@@ -83,6 +83,7 @@ async fn show(context: &Context) -> Result<Page> {
         .fact("Last seen", Cell::time(&device.last_seen).and(Cell::muted("(recorded every six hours)")))
         .fact("Enrolled", Cell::time(&device.created.at));
     Ok(Page::new(&device.name)
+        .history_until(&device.changed)
         .button(EDIT.on(device.id))
         .button(REMOVE.on(device.id))
         .section(Section::untitled("device").facts(facts))

@@ -5,12 +5,12 @@ mod filter;
 mod table;
 
 use bursar_domain::Permission;
-use bursar_wire::{history::HistoryPage, page::PAGE_ITEMS_MAX};
+use bursar_wire::{history::HistoryPage, page::PAGE_ITEMS_MAX, problem::code};
 use maud::html;
 
 use crate::{
     context::Context,
-    error::Result,
+    error::{Error, Result},
     list::Controls,
     routes::{Area, Route},
     url::Url,
@@ -21,7 +21,7 @@ const LIST: &str = "/history";
 const ROWS: u32 = 50;
 /// The rows of a section on another page.
 const EXCERPT_ROWS: u32 = 10;
-/// The history is unbounded, so an export ends after this many pages of the API.
+/// The history is unbounded, so an export that needs more pages of the API is refused.
 const EXPORT_PAGES_MAX: usize = 10;
 
 pub(super) const AREA: Area = Area {
@@ -76,15 +76,20 @@ pub(super) async fn latest(context: &Context) -> Result<Option<Section>> {
     Ok((!events.is_empty()).then(|| Section::new("events", "Last events").table(table)))
 }
 
-/// The last events of an object, or `None` if the user may not read the history.
-pub(crate) async fn of_object(context: &Context, kind: &str, id: u64) -> Result<Option<Section>> {
+/// The last events of an object up to `last_change`, or `None` if the user may not read the history.
+pub(crate) async fn of_object(context: &Context, kind: &str, id: u64, last_change: Option<String>) -> Result<Option<Section>> {
     if !context.can(Permission::EventRead) {
         return Ok(None);
     }
     let of_subject = |path: &str| Url::new(path).with("subject", format!("{kind}:{id}"));
-    let HistoryPage { events, next_until } = read(context, of_subject("history"), context.as_of(), EXCERPT_ROWS).await?;
+    let has_later = last_change.is_some();
+    let page = match read(context, of_subject("history"), last_change.or(context.as_of()), EXCERPT_ROWS).await {
+        Err(error) if error.code == code::GONE => HistoryPage { events: Vec::new(), next_until: None },
+        page => page?,
+    };
+    let HistoryPage { events, next_until } = page;
     let all = of_subject(LIST).with_optional("as_of", context.as_of().and(context.parameter("as_of")));
-    let controls = Controls::more("Show all", next_until.is_some().then_some(all));
+    let controls = Controls::more("Show all", (has_later || next_until.is_some()).then_some(all));
     Ok(Some(Section::new("history", "History").table(table::of(&events, controls, when_empty(next_until.as_deref())))))
 }
 
@@ -99,10 +104,10 @@ async fn read(context: &Context, request: Url, until: Option<String>, rows: u32)
         all.events.extend(page.events);
         all.next_until = page.next_until;
         if all.next_until.is_none() {
-            break;
+            return Ok(all);
         }
     }
-    Ok(all)
+    if is_exported { Err(Error::too_many("events", EXPORT_PAGES_MAX * PAGE_ITEMS_MAX as usize)) } else { Ok(all) }
 }
 
 /// A request searches only a part of the history, so older events may match although it found none.

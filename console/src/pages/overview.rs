@@ -62,10 +62,12 @@ async fn critical_alerts(context: &Context) -> Result<Option<Section>> {
     if !context.can(Permission::AlertRead) || counted == Some(0) {
         return Ok(None);
     }
-    let firing = Url::new("alerts").with("filter", "condition=firing").with("limit", ALERTS_SEARCHED);
+    let firing = Url::new("alerts").with("filter", "condition=firing").with("sort", "-id").with("limit", ALERTS_SEARCHED);
     let firing: page::Page<Alert> = context.read(firing).await?;
-    let critical: Vec<_> = firing.items.into_iter().rev().filter(needs_attention).take(ROWS).collect();
-    if critical.is_empty() && firing.next_page_token.is_none() {
+    let mut critical: Vec<_> = firing.items.into_iter().filter(needs_attention).collect();
+    let is_complete = firing.next_page_token.is_none() && critical.len() <= ROWS;
+    critical.truncate(ROWS);
+    if critical.is_empty() && is_complete {
         return Ok(None);
     }
     let table = Table::of(&critical, |alert| alert.id)
@@ -73,7 +75,7 @@ async fn critical_alerts(context: &Context) -> Result<Option<Section>> {
         .wraps()
         .column("Raised", |alert| Cell::time(&alert.created.at))
         .minor()
-        .controls(Controls::more("All alerts", Some("/alerts".into())))
+        .controls(Controls::more(if is_complete { "All alerts" } else { "More alerts are firing" }, Some("/alerts".into())))
         .when_empty("Too many alerts are firing to show them here.");
     Ok(Some(Section::new("alerts", "Unacknowledged critical alerts").table(table)))
 }

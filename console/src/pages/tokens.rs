@@ -101,6 +101,7 @@ async fn show(context: &Context) -> Result<Page> {
         .fact("Last used", session.map(|session| Cell::time(&session.used_at)))
         .fact("Idle timeout", session.map(|session| durations::display(session.idle_seconds)));
     Ok(Page::new(&token.name)
+        .history_until(&token.changed)
         .state(remark(context, &token))
         .button_if(can_revoke(context, &token), REVOKE.on(token.id).with(FROM_OWN_PAGE, true))
         .section(Section::untitled("token").facts(facts)))

@@ -82,7 +82,7 @@ impl Table {
             @if self.has_rows() || !pager.0.is_empty() {
                 div.pager id={ (id) "-pager" } {
                     (pager)
-                    @if self.has_rows() && context.route.is_some() { a.export href=(export.href()) download { "Export CSV" } }
+                    @if self.has_rows() && context.route.is_some() { a.export href=(export.href()) { "Export CSV" } }
                 }
             }
         }
