@@ -1,7 +1,6 @@
 """Fills the demo with objects."""
 
 import concurrent.futures
-import math
 import pathlib
 import secrets
 
@@ -129,18 +128,24 @@ def add_authority_objects(fleet):
 
 
 def fill_large(fleet, store_points):
-    """Adds storage servers and store points to the demo, until it has that many store points and all have their directory."""
-    existing = len(fleet.items("store-points"))
-    while len(fleet.servers) < math.ceil(store_points / STORE_POINTS_PER_SERVER):
-        fleet.post(f"destinations/{MAIN}/servers", connection_string=fleet.start_server(f"store-{len(fleet.servers) + 1}"))
-    servers = [server["id"] for server in fleet.items("servers", limit=len(fleet.servers))]
-    for server in servers:
-        fleet.wait_for_state(f"servers/{server}", "online")
+    """Adds storage servers with store points to the demo, until it has that many store points.
 
-    def add(number):
-        return add_store_point(fleet, servers[number % len(servers)], f"Disk {number + 1}")
+    A server writes to each of its store points every five seconds, which is too much for a small machine with thousands of them.
+    So each added server except the last is stopped when it is full. Its store points stay in all lists.
+    """
+    numbers = range(len(fleet.items("store-points")) + 1, store_points + 1)
+    for first in range(0, len(numbers), STORE_POINTS_PER_SERVER):
+        if first:
+            fleet.servers[-1].kill()
+        add_full_server(fleet, numbers[first : first + STORE_POINTS_PER_SERVER])
 
+
+def add_full_server(fleet, numbers):
+    name = f"store-{len(fleet.servers) + 1}"
+    fleet.cli("server", "add", fleet.start_server(name), "--destination", MAIN, "--wait")
+    server = fleet.servers[-1].id = fleet.items("servers", filter=f"name={name}")[0]["id"]
+    fleet.wait_for_state(f"servers/{server}", "online")
     # Concurrent requests share their writes to the log.
-    with concurrent.futures.ThreadPoolExecutor(32) as pool:
-        list(pool.map(add, range(existing, store_points)))
-    wait_for("all store points", lambda: not fleet.items("store-points", filter="condition=creating", limit=1), timeout=600)
+    with concurrent.futures.ThreadPoolExecutor(16) as pool:
+        list(pool.map(lambda number: add_store_point(fleet, server, f"Disk {number}"), numbers))
+    wait_for(f"the store points of {name}", lambda: not fleet.items("store-points", filter="condition=creating", limit=1))

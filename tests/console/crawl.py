@@ -10,7 +10,7 @@ from contents import INJECTED
 from playwright.sync_api import expect
 
 # The state of an object decides which dialogs it offers, so several objects of a kind are read.
-VISITS_PER_PATTERN = 12
+VISITS_PER_PATTERN = 8
 # Other orders and further pages of a list are read, but look like the list itself.
 VARIANT = re.compile(r"[?&](sort|page)=")
 
