@@ -11,8 +11,11 @@ from playwright.sync_api import expect
 
 # The state of an object decides which dialogs it offers, so several objects of a kind are read.
 VISITS_PER_PATTERN = 8
-# Other orders and further pages of a list are read, but look like the list itself.
-VARIANT = re.compile(r"[?&](sort|page)=")
+# These variants of a list look like the list itself.
+VARIANT = re.compile(r"[?&](filter|page|sort)=")
+# These offer no further dialogs, so one visit is enough.
+REPETITION = re.compile(r"[?&](as_of|page|sort)=")
+PAST = re.compile(r"[?&]as_of=")
 
 
 def pattern_of(path):
@@ -99,7 +102,8 @@ def crawl(console):
         documents.append(document := Document(link, console.fetch(link.path)))
         for found in [] if link.is_dialog else document.links:
             pattern = pattern_of(found.path)
-            if found.path not in seen and visits[pattern] < VISITS_PER_PATTERN:
+            visits_max = 1 if REPETITION.search(found.path) else VISITS_PER_PATTERN
+            if found.path not in seen and visits[pattern] < visits_max:
                 seen.add(found.path)
                 visits[pattern] += 1
                 queue.append(found)
@@ -107,7 +111,8 @@ def crawl(console):
 
 
 def samples(documents):
-    """The link to the largest document of each pattern. Dialogs follow their page, so that it is loaded only once."""
+    """The link to the largest document of each pattern, and to one past page. Dialogs follow their page, so it is loaded only once."""
     working = (document for document in documents if document.status == 200 and not VARIANT.search(document.link.path))
-    largest = {pattern_of(document.link.path): document.link for document in sorted(working, key=lambda each: each.size)}
+    links = [document.link for document in sorted(working, key=lambda each: each.size)]
+    largest = {"past" if PAST.search(link.path) else pattern_of(link.path): link for link in links}
     return sorted(largest.values(), key=lambda link: (link.source if link.is_dialog else link.path, link.is_dialog))
