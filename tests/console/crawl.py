@@ -74,15 +74,15 @@ class Document(html.parser.HTMLParser):
         elif tag == "input" and "form" in attributes:
             self._add_bulk_actions(attributes["form"], attributes["value"])
         elif address.startswith("/console/"):
-            self._add_address(tag, address, is_download="download" in attributes)
+            self._add_address(tag, address)
 
-    def _add_address(self, tag, address, is_download):
+    def _add_address(self, tag, address):
         path = address.removeprefix("/console").partition("#")[0]
         if tag == "button":
             self._bulk_actions[self._form].append(path)
         elif tag != "a":
             self.assets.append(path)
-        elif is_download:
+        elif "csv" in urllib.parse.parse_qs(urllib.parse.urlsplit(path).query):
             self.exports.append(path)
         else:
             self.links.append(Link(path, self.link.path, f'a[href="{address}"]'))

@@ -68,7 +68,8 @@ async fn list(context: &Context) -> Result<Page> {
     let (servers, controls) = context.list(servers().search("name").views(VIEWS)).await?;
     let columns = if context.is_read_only() { Columns::WithDestination } else { Columns::WithSpace };
     let section = Section::untitled("servers").table(table(&servers, controls, columns));
-    Ok(Page::new("Servers").button(ADD.button().primary()).section(section))
+    let can_add = context.status.as_ref().is_none_or(|status| status.counts.destinations > 0);
+    Ok(Page::new("Servers").button_if(can_add, ADD.button().primary()).section(section))
 }
 
 pub(super) async fn of_destination(context: &Context, destination: u64) -> Result<(Vec<ServerDetails>, Controls)> {
@@ -97,7 +98,7 @@ pub(super) fn table(servers: &[ServerDetails], controls: Controls, columns: Colu
     if columns >= Columns::WithSpace {
         table = table.column("Free", |row| space(row).map(Space::free)).numeric();
     }
-    table.controls(controls).when_empty("No servers yet. Add one with its connection string.").into()
+    table.controls(controls).when_empty("No servers yet. Add one to a destination, with its connection string.").into()
 }
 
 async fn show(context: &Context) -> Result<Page> {

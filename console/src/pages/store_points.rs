@@ -51,7 +51,8 @@ const VIEWS: &[(&str, &str)] = &[
 async fn list(context: &Context) -> Result<Page> {
     let (store_points, controls) = context.list(store_points().search("name").views(VIEWS)).await?;
     let section = Section::untitled("store-points").table(table(context, &store_points, controls, ("Server", server)));
-    Ok(Page::new("Store points").button(ADD.button().primary()).section(section))
+    let can_add = context.status.as_ref().is_none_or(|status| status.counts.servers > status.counts.servers_offline);
+    Ok(Page::new("Store points").button_if(can_add, ADD.button().primary()).section(section))
 }
 
 /// The store points of a server, for its page.

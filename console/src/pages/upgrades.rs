@@ -56,7 +56,9 @@ async fn list(context: &Context) -> Result<Page> {
         .minor()
         .controls(controls)
         .when_empty("No upgrades yet. Add a release, then start its upgrade.");
-    let can_start = upgrades.iter().all(|upgrade| upgrade.phase.is_finished());
+    let can_start = upgrades.iter().all(|upgrade| upgrade.phase.is_finished())
+        && context.can(Permission::ReleaseRead)
+        && !super::releases::installable(context).await?.is_empty();
     Ok(Page::new("Upgrades").button_if(can_start, START.button().primary()).section(Section::untitled("upgrades").table(table)))
 }
 
