@@ -1,0 +1,443 @@
+"""Each dialog makes the same change as the command that it shows. The dialogs are used as plain forms, without a browser."""
+
+import base64
+import collections
+import dataclasses
+import html.parser
+import json
+import pathlib
+import re
+import shlex
+import time
+import unittest.mock
+import urllib.parse
+from collections.abc import Sequence
+
+import contents
+import fleet as fleets
+import pytest
+import requests
+from contents import DUBLIN, FRANKFURT, HELP_DESK, MAIN, SITE_OPERATOR
+from processes import TIMEOUT_SECONDS, free_addresses, wait_for
+from releases import ReleaseKey, create_release
+
+PAGES = pathlib.Path(__file__).parents[2] / "console/src/pages"
+WITHOUT_CASE = {
+    "change-password": "has no dry run, and the command changes the password of its own user",
+    "record-backup": "shows no command: `bursar cluster backup create` records its own backup",
+    "test-channel": "has no dry run, and records no event",
+}
+
+TEXT = """-a "b"  O'Neil $(c) \\ é"""
+NOTES = f"{TEXT}\nsecond line"
+SECRET = """-"it's"$(a)\\secret-of-32-characters"""
+CLOCK_TOLERANCE_MS = 120_000
+# The field whose value belongs into the file that an option names.
+FILE_OPTIONS = {
+    "--file": "connection_string",
+    "--password-file": "password",
+    "--secret-file": "secret",
+    "--server-ca-file": "ca_certificate",
+}
+
+
+@dataclasses.dataclass
+class Case:
+    """`values` has the fields by their pointers: a text, number, boolean, list or file, or a function of the current values."""
+
+    path: str
+    values: dict = dataclasses.field(default_factory=dict)
+    # The keys in the data of the events whose values depend on the clock, and those that are random.
+    clock: Sequence = ()
+    random: Sequence = ()
+    # The problem code, if the fleet cannot reach a state that allows the change. Both must then be refused in the same words.
+    refused: str = None
+
+
+def storage_cases(fleet):
+    yield Case("add-site", {"name": TEXT, "expected_latency_ms": 7})
+    yield Case("edit-site?id=5", {"name": f"{TEXT} 2", "expected_latency_ms": 0})
+    yield Case("remove-site?id=5")
+
+    def destination(number, is_on, window, rate):
+        balancing = {"enabled": is_on, "allowed_variance_percent": number, "window": window, "rate_bytes_per_second": rate}
+        values = {"name": f"{TEXT} {number}", "description": NOTES * (not is_on), "offered": is_on, "site": 1 + is_on}
+        values |= {"free_space/warning_percent": number + 20, "free_space/critical_percent": number + 1}
+        return values | {f"balancing/{name}": value for name, value in {**balancing, "concurrency": number}.items()}
+
+    yield Case("add-destination", destination(7, False, "22:00-06:00", "1.5 MiB"))
+    yield Case("edit-destination?id=5", destination(8, True, "", ""))
+    yield Case("remove-destination?id=5")
+
+    store_point = {"server": 3, "name": TEXT, "path": fleet.new_disk(TEXT), "notes": NOTES, "quota_bytes": "1.5 TB"}
+    yield Case("add-store-point", store_point)
+    fleet.wait_for_state("store-points/10", "online")
+    switches = dict.fromkeys(["accepting_data", "accepting_new_archives", "balancing"], False)
+    yield Case("edit-store-point?id=10", {"name": f"{TEXT} 2", "notes": "", "quota_bytes": "", **switches})
+    for verb in ("drain", "activate", "drain", "remove"):
+        yield Case(f"{verb}-store-point?id=10")
+
+
+def server_cases(fleet):
+    yield Case("maintain-server?id=3", {"for_seconds": "90 min", "reason": NOTES}, clock=["until"])
+    yield Case("maintain-server?id=3", {"until": time.strftime("%Y-%m-%d %H:%M", time.gmtime(time.time() + 24 * 3600))})
+    for verb in ("activate", "drain", "activate"):
+        yield Case(f"{verb}-server?id=3")
+    yield Case("add-server", {"connection_string": fleet.start_server("new"), "destination": 4, "name": TEXT})
+    fleet.wait_for_state("servers/4", "online")
+    address = fleet.get("servers/4")["primary_address"]
+    addresses = {"primary_address": address.replace("127.0.0.1", "localhost"), "secondary_address": address}
+    yield Case("edit-server?id=4", {"name": f"{TEXT} 2", **addresses})
+    yield Case("edit-server?id=4", {"primary_address": address, "secondary_address": ""})
+    yield Case("drain-server?id=4")
+    yield Case("remove-server?id=4")
+    fleet.wait_for_state("servers/2", "offline")
+    yield Case("replace-server?id=2", {"connection_string": fleet.start_server("spare")})
+    fleet.wait_for_state("servers/2", "online")
+
+
+def alert_cases(fleet, receivers):
+    yield Case("unmute-alerts?id=3")
+    yield Case("mute-alerts?id=1&id=3", {"for_seconds": "90m"}, clock=["until"])
+    yield Case("acknowledge-alerts?id=1", {"note": NOTES})
+    yield Case("acknowledge-matching-alerts", {"filter": "kind=store_point_offline", "note": NOTES})
+    switches = dict.fromkeys(["overview", "email", "webhook"], toggle("on"))
+    durations = {"delay_ms": "7m", "reminder_ms": "3h", "threshold_ms": "11s"}
+    yield Case("edit-alert-settings?kind=clock_skew", {"severity": "critical", **switches, **durations})
+    yield Case("reset-alert-settings?kind=clock_skew")
+    yield Case("edit-notification-settings", {"enabled": False, "base_url": fleet.node.url})
+    yield Case("edit-notification-settings", {"base_url": ""})
+
+    # A dialog trims its texts, and the command takes a file as it is.
+    common = {"enabled": False, "ca_certificate": fleet.get("cluster/certificates")["ca_certificate"].strip()}
+    mail = {**receivers.mail_server, "security": "tls", "user": TEXT, "password": f" {SECRET} "}
+    mail |= {"roles": [SITE_OPERATOR, HELP_DESK], "addresses": "-o'neil@example.com\nb@example.com"}
+    yield Case("add-mail-channel", {"name": TEXT, **mail, **common})
+    mail = {"host": "localhost", "security": "starttls", "user": "b", "password": SECRET, "from": "c@example.com", "roles": []}
+    yield Case("edit-channel?id=4", {"name": f"{TEXT} 2", "addresses": "d@example.com", "ca_certificate": "", **mail})
+    other_port = urllib.parse.urlsplit(receivers.webhook["url"]).port
+    yield Case("edit-channel?id=4", {"user": "", "addresses": "", "roles": [HELP_DESK], "port": other_port})
+    webhook = {"url": f"{receivers.webhook['url']}?a=1&b='2'", "secret": SECRET}
+    yield Case("add-webhook-channel", {"name": TEXT, **webhook, **common})
+    yield Case("edit-channel?id=5", {**receivers.webhook, "enabled": True})
+    yield Case("remove-channel?id=5")
+
+
+def access_cases():
+    yield Case("add-role", {"name": TEXT, "description": TEXT, "copy_of": HELP_DESK})
+    permissions = {"permissions": toggle("alert.read", "user.edit"), "groups": ["alert", "site"]}
+    yield Case(f"copy-role?id={HELP_DESK}", {"name": f"{TEXT} 2", "description": TEXT, **permissions})
+    yield Case("edit-role?id=8", {"name": f"{TEXT} 3", "description": NOTES, **permissions})
+    yield Case("remove-role?id=8")
+
+    def grant(number, role, scope):
+        return {f"grants/{number}/role": role, f"grants/{number}/scope": scope}
+
+    user = {"name": "-o'neil", "email": "-o'neil@example.com", "password": f" {SECRET} "}
+    yield Case("add-user", user | grant(1, SITE_OPERATOR, f"site:{DUBLIN}"))
+    yield Case("edit-user?id=6", {"name": TEXT, "email": ""})
+    yield Case("set-password?id=6", {"password": SECRET})
+    yield Case("grant-role?id=6", grant(1, HELP_DESK, f"destination:{MAIN}"))
+    yield Case(f"revoke-role?id=6&grant={SITE_OPERATOR}@site:{DUBLIN}")
+    for verb in ("disable", "enable", "remove"):
+        yield Case(f"{verb}-user?id=6")
+    grants = grant(1, HELP_DESK, f"site:{FRANKFURT}") | grant(2, SITE_OPERATOR, f"destination:{MAIN}")
+    grants |= grant(3, 9, "site:3") | grant(4, 5, "site:4")
+    yield Case("issue-token", {"name": TEXT, "expires_at": "2099-05-17 08:30", "service": True, **grants})
+    yield Case("revoke-token?id=2")
+
+
+def device_cases(fleet):
+    def group(number, is_automatic, window):
+        rules = {"automatic": is_automatic, "waves": f"{number}, 40, 100", "wave_seconds": f"{number}h", "window": window}
+        rules |= {"parallel": number, "failure_percent": number + 20}
+        return {"name": f"{TEXT} {number}"} | {f"upgrade_rules/{name}": value for name, value in rules.items()}
+
+    yield Case("add-device-group", group(7, toggle("on"), "22:00-06:00"))
+    yield Case("edit-device-group?id=3", group(8, toggle("on"), "always"))
+    yield Case("create-enrollment-file?id=3", {"urls": fleet.node.url})
+    yield Case("edit-device?id=2", {"name": TEXT, "group": 3})
+    yield Case("upgrade-devices?id=3", {"release": 3, "test_device": 2})
+    yield Case("pause-device-upgrade?id=3")
+    yield Case("resume-device-upgrade?id=3")
+    yield Case("remove-device?id=2")
+    yield Case("remove-device-group?id=3")
+
+
+def upgrade_cases(fleet):
+    def wait_for_failure(id):
+        """The release has no real program. Until all machines have noticed, a dry run and the change after it may differ."""
+
+        def has_failed():
+            upgrade = fleet.get(f"upgrades/{id}")
+            return upgrade["paused"] and all(row["step"]["state"] != "preparing" for row in upgrade["machines"])
+
+        wait_for("the failure of the upgrade", has_failed)
+
+    key = ReleaseKey()
+    yield Case("add-release-key", {"name": TEXT, "public_key": f"untrusted comment: {TEXT}\n{key.public_key}"})
+    manifest = create_release(fleet, key, "9.2.0", notes=NOTES)
+    for file in manifest.parent.iterdir():
+        (fleet.folder / file.name).symlink_to(file)
+    yield Case("add-release", {"manifest": manifest, "signature": manifest.with_suffix(".json.minisig")})
+
+    options = {"options/parallel": 2, "options/pause_seconds": "90s", "options/finalize_after_seconds": "2d"}
+    checks = "nodes_respond fault_tolerance waiting_period no_critical_alert disk_space server_online self_managed ok_to_stop"
+    reasons = {f"accept_reasons/{check}": f"{TEXT}={check}" for check in f"{checks} device_compatible backup".split()}
+    yield Case("start-upgrade", {"release": 2, "exclude": [1, 2], "exclude_reason": f"{TEXT}=", **options, **reasons})
+    wait_for_failure(2)
+    yield Case("abort-upgrade?id=2")
+    wait_for("the end of the upgrade", lambda: fleet.get("upgrades/2")["phase"] == "reverted")
+    yield Case("start-upgrade", reasons | {"release": 2, "accept_reasons/disk_space": "", "accept_reasons/self_managed": ""})
+    wait_for_failure(3)
+    yield Case("exclude-from-upgrade?id=3", {"server": 1, "reason": TEXT})
+    yield Case("accept-upgrade-check?id=3", {"check": "disk_space", "reason": TEXT})
+    yield Case("finalize-upgrade?id=3", refused="wrong_phase")
+    yield Case("pause-upgrade?id=3")
+    yield Case("resume-upgrade?id=3")
+    wait_for_failure(3)
+    yield Case("abort-upgrade?id=3")
+    wait_for("the end of the upgrade", lambda: fleet.get("upgrades/3")["phase"] == "reverted")
+    yield Case("withdraw-release?id=4", {"reason": TEXT})
+    yield Case("remove-release-key?id=2")
+
+
+def settings_cases(fleet):
+    yield Case("edit-provider", {"provider": NOTES})
+    yield Case("edit-provider", {"provider": ""})
+    yield Case("edit-retention", {"max_age_seconds": "90d", "max_bytes": "10 GiB"})
+    yield Case("edit-retention", {"max_bytes": ""})
+    yield Case("edit-retention", {"max_age_seconds": ""})
+    yield Case("raise-level", refused="level_unsupported")
+
+    yield Case("configure-backups", {"directory": ""})
+    yield Case("turn-off-backups")
+    backups = {"recipients": contents.BACKUP_RECIPIENT, "directory": fleet.new_disk(f"{TEXT} backups"), "keep": 3}
+    yield Case("configure-backups", {"interval_seconds": "36h", "verify_interval_seconds": "0", **backups})
+
+
+def member_cases(fleet):
+    yield Case("invite-member", {"expires_in_seconds": "90m"}, clock=["expires_at"])
+    yield Case("revoke-invitation?id=4")
+    yield Case("edit-member?id=3", {"site": FRANKFURT})
+    yield Case("edit-member?id=3", {"site": ""})
+
+    # The operation that adds a node cannot end while the node is not running.
+    join = ["authority", "join", "--dir", "node-4", "--token-file", "join-token"]
+    for port, address in zip(["peer", "api", "control"], free_addresses(3)):
+        join += [f"--{port}-address", address, f"--listen-{port}", address]
+    fleet.cli("cluster", "invite", "--out", "join-token")
+    fleet.cli(*join)
+    yield Case(f"cancel-operation?id={max(operation['id'] for operation in fleet.items('operations'))}")
+    wait_for("the cancellation", lambda: not fleet.get("status")["counts"]["operations_running"])
+    yield Case("remove-member?id=3")
+    wait_for("the removal", lambda: not fleet.get("status")["counts"]["operations_running"])
+
+
+def all_cases(fleet, receivers):
+    """Later cases use the objects of earlier ones. Servers go offline and certificates are renewed while other cases run."""
+    yield from alert_cases(fleet, receivers)
+    yield from upgrade_cases(fleet)
+    # Server 1 keeps the rotation from ending, and server 2 is replaced.
+    for server in fleet.servers[:2]:
+        server.kill()
+    yield Case("rotate-ca", clock=["expires_at"], random=["ca_certificate", "cross_certificate"])
+    yield from storage_cases(fleet)
+    yield from access_cases()
+    yield from device_cases(fleet)
+    yield from settings_cases(fleet)
+    yield from server_cases(fleet)
+
+    def count_former_certificates():
+        certificates = fleet.get("cluster/certificates")
+        return sum(each["ca"] != certificates["ca"] for each in certificates["machines"])
+
+    wait_for("the new certificates", lambda: count_former_certificates() == 1, timeout=2 * TIMEOUT_SECONDS)
+    yield Case("retire-ca", {"leave_behind": [1]})
+    yield Case("renew-certificates", {"machine": "server-1"})
+    yield from member_cases(fleet)
+    yield Case("renew-certificates")
+    yield Case(f"transfer-leadership?id={3 - fleet.leader.id}")
+
+
+def toggle(*values):
+    return lambda checked: sorted(set(checked) ^ set(values))
+
+
+class Form(html.parser.HTMLParser):
+    """A dialog: the values that a browser would submit, the names of its inputs, and its texts."""
+
+    def __init__(self, response):
+        super().__init__()
+        assert response.status_code == 200, response.text
+        self.values, self.inputs, self.texts, self.effects = {}, set(), collections.defaultdict(str), []
+        self._open, self._name = [], None
+        self.feed(re.search(r"<form class=\"dialog\".*?</form>", response.text, re.DOTALL)[0])
+        self.command, self.problem = self.texts["command", "code"], self.texts["dialog-messages"]
+        self.errors = {id: text for id, text in self.texts.items() if isinstance(id, str) and id.endswith("-error")}
+
+    def handle_starttag(self, tag, attributes):
+        attributes = dict(attributes)
+        kind, value = attributes.get("type"), attributes.get("value", "")
+        if tag in ("input", "select", "textarea") and "name" in attributes:
+            self._name = attributes["name"]
+            values = self.values.setdefault(self._name, [])
+            if kind != "hidden" or "id" in attributes:
+                self.inputs.add(self._name)
+            if tag != "select" and (kind != "checkbox" or "checked" in attributes):
+                values.append(value)
+        elif tag == "option" and ("selected" in attributes or not self.values[self._name]):
+            self.values[self._name] = [value]
+        elif "data-kind" in attributes:
+            self.effects.append([attributes["data-kind"], ""])
+        if tag != "input":
+            self._open.append((tag, attributes.get("id")))
+
+    def handle_endtag(self, tag):
+        while self._open.pop()[0] != tag:
+            pass
+
+    def handle_data(self, text):
+        tag = self._open[-1][0]
+        if tag == "textarea":
+            self.values[self._name] = [text]
+        if any(tag == "li" for tag, _ in self._open) and self.effects:
+            self.effects[-1][1] += text
+        for _, id in self._open:
+            if id:
+                self.texts[id] += text
+                self.texts[id, tag] += text
+
+    def fill(self, values):
+        """Returns the values to submit."""
+        filled = dict(self.values)
+        for pointer, value in values.items():
+            assert f"/{pointer}" in self.inputs, f"{pointer} is not among {sorted(self.inputs)}"
+            if callable(value):
+                value = value(filled[f"/{pointer}"])
+            elif isinstance(value, bool):
+                value = ["on"] * value
+            elif isinstance(value, pathlib.Path):
+                value = base64.b64encode(value.read_bytes()).decode()
+            filled[f"/{pointer}"] = [str(each) for each in (value if isinstance(value, list) else [value])]
+        return filled
+
+
+class Operator:
+    """Uses dialogs as `USER`, and the command line with the token of the fleet."""
+
+    def __init__(self, fleet):
+        self.fleet, self._session = fleet, requests.Session()
+        self._session.headers["Origin"] = fleet.node.url
+        response = self._request("POST", "sign-in", data={"user": fleets.USER, "password": fleets.PASSWORD})
+        # Unlike a browser, `requests` sends no secure cookie to loopback without TLS.
+        self._session.headers["Cookie"] = response.headers["Set-Cookie"].partition(";")[0]
+
+    def _request(self, method, path, **options):
+        url = f"{self.fleet.node.url}/console/{path}"
+        return self._session.request(method, url, allow_redirects=False, timeout=TIMEOUT_SECONDS, **options)
+
+    def open(self, path):
+        return Form(self._request("GET", f"actions/{path}"))
+
+    def submit(self, path, values, step):
+        return self._request("POST", f"actions/{path}", data={**values, "step": step})
+
+    def dry_run(self, command, values):
+        program, *words = shlex.split(command)
+        assert program == "bursar"
+        for index in (index for index, word in enumerate(words) if word == "FILE"):
+            words[index] = file = self.fleet.folder / f"file-{index}"
+            file.touch(mode=0o600)
+            file.write_text(values[FILE_OPTIONS[words[index - 1]]])
+        end = words.index("--") if "--" in words else len(words)
+        return self.fleet.cli(*words[:end], "--dry-run", "-o", "json", *words[end:], check=False)
+
+    def apply(self, path, values):
+        """Returns the events that the change has recorded."""
+        since = self.fleet.get("status")["revision"]
+        response = self.submit(path, values, "apply")
+        assert response.is_redirect or 'id="dialog-result"' in response.text, (Form(response).problem, Form(response).errors)
+        lines = self.fleet.request("GET", "events", params={"since": since, "follow": "false"}).content.splitlines()
+        events = [json.loads(line.removeprefix(b"data:")) for line in lines if line.startswith((b"{", b"data:"))]
+        return [event for event in events if event.get("actor", {}).get("kind") in ("token", "user")]
+
+
+def comparable(summary):
+    """Times depend on the clock, and the console capitalises."""
+    return re.sub(r"\d{4}-[\d-]+T[\d:.]+Z", "TIME", summary).lower()
+
+
+def tolerant(data, case, key=None):
+    if key in case.random:
+        return unittest.mock.ANY
+    if key in case.clock:
+        return pytest.approx(data, abs=CLOCK_TOLERANCE_MS)
+    if isinstance(data, dict):
+        return {key: tolerant(value, case, key) for key, value in data.items()}
+    return [tolerant(each, case) for each in data] if isinstance(data, list) else data
+
+
+def compare(operator, case, values):
+    preview = Form(operator.submit(case.path, values, "preview"))
+    result = operator.dry_run(preview.command, case.values)
+    if case.refused:
+        detail, code = re.match(r"error: (.*) \((\w+)\)\n", result.stderr).groups()
+        assert code == case.refused and detail in preview.problem
+        return
+    assert not preview.errors and not preview.problem, (preview.errors, preview.problem)
+    # A browser keeps the inputs, and takes the hidden state from the preview.
+    recorded = operator.apply(case.path, preview.values | {name: values[name] for name in preview.inputs})
+    assert result.returncode == 0, f"{preview.command}\n{result.stderr}"
+    expected = json.loads(result.stdout)["events"]
+    assert expected or case.path.startswith("transfer-leadership"), "the case changes nothing"
+    shown = [(kind, comparable(summary)) for kind, summary in preview.effects]
+    assert shown == [(each["kind"], comparable(each["summary"])) for each in expected], preview.command
+    expected = [(each["kind"], tolerant(each["data"], case)) for each in expected]
+    assert [(each["kind"], each["data"]) for each in recorded] == expected, preview.command
+
+
+def test_each_dialog_equals_its_command(tmp_path, receivers, subtests):
+    inputs, changed = collections.defaultdict(set), collections.defaultdict(set)
+    with fleets.demo(tmp_path, storage_servers=3) as fleet:
+        contents.fill_ordinary(fleet, receivers)
+        operator = Operator(fleet)
+        for case in all_cases(fleet, receivers):
+            with subtests.test(case.path):
+                form, action = operator.open(case.path), case.path.partition("?")[0]
+                values = form.fill(case.values)
+                inputs[action] |= form.inputs
+                changed[action] |= {name for name in values if values[name] != form.values[name]}
+                compare(operator, case, values)
+
+    actions = {name for file in PAGES.rglob("*.rs") for name in re.findall(r'Action::new\(\s*"([^"]+)"', file.read_text())}
+    assert actions - inputs.keys() == WITHOUT_CASE.keys(), "each action needs either a case or a reason"
+    unchanged = {f"{action} {name}" for action in inputs for name in inputs[action] - changed[action]}
+    assert not unchanged, "no case changes these fields"
+
+
+# The last value is the wrong one.
+REFUSALS = [
+    ("add-site", {"name": "Dublin"}, "Dublin"),
+    ("add-site", {"name": ""}, "is required"),
+    ("edit-site?id=1", {"expected_latency_ms": 10**9}, "Expected latency"),
+    ("edit-site?id=1", {"expected_latency_ms": 10**12}, "Expected latency"),
+    ("edit-store-point?id=1", {"quota_bytes": "5 parsecs"}, "Quota"),
+    ("edit-destination?id=1", {"balancing/allowed_variance_percent": 101}, "Allowed variance"),
+    ("edit-destination?id=1", {"free_space/warning_percent": 300}, "Free space warning"),
+    ("edit-destination?id=1", {"balancing/window": "25:00-06:00"}, "Balancing window"),
+    ("add-device-group", {"name": "A", "upgrade_rules/waves": "50, 10"}, "Waves"),
+    ("add-user", {"name": "erin", "password": "short"}, "Password"),
+    ("maintain-server?id=1", {"for_seconds": "31d"}, "Duration"),
+    ("invite-member", {"expires_in_seconds": "1s"}, "Valid for"),
+]
+
+
+def test_refusals_appear_at_their_field(fleet, subtests):
+    operator = Operator(fleet)
+    for path, values, message in REFUSALS:
+        with subtests.test(f"{path} {values}"):
+            form = Form(operator.submit(path, operator.open(path).fill(values), "apply"))
+            id = f"field-{list(values)[-1].replace('/', '-')}-error"
+            assert (list(form.errors), form.problem) == ([id], "")
+            assert message in form.errors[id]
