@@ -84,6 +84,7 @@ function finish(form, done) {
     byId("dialog").close();
   }
   toast(done.textContent);
+  hasOwnChange = form.isConnected;
   refresh();
 }
 

@@ -20,6 +20,8 @@ let deferred = null;
 let loads = 0;
 let otherVersions = 0;
 let restTimer;
+/** The user expects the next version to differ, so it may move the rows. */
+let hasOwnChange = false;
 
 document.addEventListener("pointermove", (event) => {
   setPointed(event.pointerType === "mouse" && event.target.closest("main tbody"));
@@ -36,14 +38,25 @@ function setPointed(body) {
 
 function show(page) {
   document.title = page.title;
-  const section = pointed && pointed.isConnected && pointed.closest("section");
+  const section = !hasOwnChange && pointed && pointed.isConnected && pointed.closest("section");
+  hasOwnChange = false;
   deferred = section ? page.documentElement.outerHTML : null;
   if (!section) return morph(byId("frame"), page.getElementById("frame"));
   // Only what cannot move the rows under the mouse.
   morphRowsInPlace(pointed, page.getElementById(section.id)?.querySelector("tbody"));
-  for (const part of document.querySelectorAll(`#summary, #status-line, #heading, #${section.id} ~ section`)) {
+  for (const part of document.querySelectorAll(`#summary, #status-line, #${section.id} ~ section`)) {
     if (page.getElementById(part.id)) morph(part, page.getElementById(part.id));
   }
+  for (let part = section.previousElementSibling; part; part = part.previousElementSibling) {
+    if (page.getElementById(part.id)) morphUnlessRowsMove(part, page.getElementById(part.id));
+  }
+}
+
+/** Only the layout shows whether a part above the table changes its height. The browser does not paint the attempt. */
+function morphUnlessRowsMove(part, next) {
+  const [former, height] = [part.cloneNode(true), part.offsetHeight];
+  morph(part, next);
+  if (part.offsetHeight !== height) morph(part, former);
 }
 
 function showConnection(tone, text) {

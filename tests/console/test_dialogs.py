@@ -24,7 +24,7 @@ from releases import ReleaseKey, create_release
 PAGES = pathlib.Path(__file__).parents[2] / "console/src/pages"
 WITHOUT_CASE = {
     "change-password": "has no dry run, and the command changes the password of its own user",
-    "record-backup": "shows no command: `bursar cluster backup create` records its own backup",
+    "record-backup": "shows no command: `bursar cluster backup` records its own backup",
     "test-channel": "has no dry run, and records no event",
 }
 

@@ -69,7 +69,11 @@ def test_links_lead_to_small_pages_with_escaped_names(any_fleet, open_console, c
 def test_pages_and_dialogs_are_accessible(any_fleet, open_console, crawl_once):
     console = open_console(any_fleet)
     findings = []
-    for link in samples(crawl_once(console)):
+    links = samples(crawl_once(console))
+    if len(any_fleet.nodes) == 1:
+        # The empty cluster differs only in the pages of its menu.
+        links = [link for link in links if link.source in (None, "/") and not link.is_dialog]
+    for link in links:
         link.show(console)
         findings += [f"{link.path}: {finding}" for finding in layout_findings(console)]
     assert_none(findings)
