@@ -42,7 +42,9 @@ pub(crate) async fn respond(context: &Context, action: &'static Action, exchange
     let mut inputs = Input::all(&dialog, submitted);
     let mut change = input::change(&dialog, &mut inputs);
     let is_valid = inputs.iter().all(|input| input.error.is_none());
-    let adjusted = dialog.adjust.as_ref().filter(|_| is_valid).map_or(Ok(()), |adjust| adjust(&mut change));
+    let adjusted = dialog.adjust.as_ref().map_or(Ok(()), |adjust| adjust(&mut change));
+    // A command without an invalid value would do something else than the form says.
+    let has_command = adjusted.is_ok() && inputs.iter().all(|input| input.error.is_none() || input.is_missing());
     let conflict = conflict(&inputs);
     let hidden = |name: &str| submitted.and_then(|form| form.get(name));
     // A change over that of another user needs a form that has shown it.
@@ -52,8 +54,8 @@ pub(crate) async fn respond(context: &Context, action: &'static Action, exchange
     let (mut key, mut preview) = (hidden(form::KEY).unwrap_or(&exchange.key), None);
 
     let error = match adjusted {
+        _ if !is_valid => None,
         Err(error) => Some(error),
-        Ok(()) if !is_valid => None,
         Ok(()) if applies => match change.apply(context, key).await {
             Ok(response) => return finish(context, &dialog, change.result.unwrap_or(response), exchange.is_script, show),
             Err(error) => {
@@ -79,7 +81,7 @@ pub(crate) async fn respond(context: &Context, action: &'static Action, exchange
         input.error = None;
     }
     let problem = error.filter(|error| !explain_at_field(error, &mut inputs));
-    let command = Some(action.command()).filter(|name| !name.is_empty()).map(|name| change.command.text(name));
+    let command = Some(action.command()).filter(|name| has_command && !name.is_empty()).map(|name| change.command.text(name));
     let form = Form { context, action, dialog: &dialog, inputs, conflict, problem, preview, command, key };
     Ok(show(&dialog.title, form.render()))
 }

@@ -72,7 +72,7 @@ impl Form<'_> {
                 @if has_preview && (self.problem.is_none() || self.preview.is_some()) {
                     div #preview {
                         h2 { "Effect" }
-                        @if let Some(preview) = &self.preview { (preview) } @else { p.muted { "Shown when the form is complete." } }
+                        @if let Some(preview) = &self.preview { (preview) } @else { p.muted { "Shown when all fields are valid." } }
                     }
                 }
                 @if let Some(command) = &self.command { div #command { h2 { "Command line" } (view::copyable("command", command)) } }
@@ -117,7 +117,7 @@ pub(super) fn result(dialog: &Dialog, content: &Markup) -> Markup {
         div.dialog #dialog-result {
             h1 #dialog-title { (dialog.title) }
             (content)
-            div.actions { a.button.primary href=(dialog.back.href()) data-close { "Close" } }
+            div.actions { a.button href=(dialog.back.href()) data-close { "Close" } }
         }
     }
 }

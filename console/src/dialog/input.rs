@@ -146,7 +146,7 @@ mod tests {
 
     #[test]
     fn invalid_and_deleted_values_are_errors() {
-        let (_, _, errors) = submit(Method::PATCH, &thing("East"), "/name= &/limits/quota=0");
+        let (_, _, errors) = submit(Method::PATCH, &thing("East"), "/name= &/limits/quota=0 GB");
         assert_eq!(errors, ["Name is required.", "Quota must be at least one byte."]);
     }
 }

@@ -72,6 +72,9 @@ impl Kind {
                 String::from_utf8(bytes).map_err(|_| "is not a text file in UTF-8")?.into()
             }
             Self::Number => parse_whole_number::<u64>(text)?.into(),
+            Self::Size if text.ends_with(|last: char| last.is_ascii_digit()) => {
+                return Err("must have a unit, as in 500 GB or 2 TiB".to_owned());
+            }
             Self::Size => sizes::parse(text).map_err(|error| error.to_string())?.into(),
             Self::Duration(per_second) => {
                 // Pages show `90 min`, and the command line takes `90m`.
@@ -108,7 +111,7 @@ pub(super) fn plain(value: &Value) -> String {
 
 /// A size with a unit, or in bytes if that would round it.
 fn exact_size(bytes: u64) -> String {
-    Some(sizes::display(bytes)).filter(|text| sizes::parse(text) == Ok(bytes)).unwrap_or_else(|| bytes.to_string())
+    Some(sizes::display(bytes)).filter(|text| sizes::parse(text) == Ok(bytes)).unwrap_or_else(|| format!("{bytes} B"))
 }
 
 fn exact_duration(seconds: u64) -> String {
@@ -145,6 +148,6 @@ mod tests {
         assert_eq!(read(Kind::Password, " secret "), Ok(json!(" secret ")));
         assert_eq!(read(Kind::Size, " 2 tib "), Ok(json!(2_u64 << 40)));
         assert_eq!(read(Kind::Duration(1), "90 min"), Ok(json!(5_400)));
-        assert!(read(Kind::Duration(1), "90").is_err() && read(Kind::Number, "1,5").is_err());
+        assert!(read(Kind::Duration(1), "90").is_err() && read(Kind::Size, "10").is_err() && read(Kind::Number, "1,5").is_err());
     }
 }

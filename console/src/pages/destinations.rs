@@ -76,6 +76,7 @@ async fn table(context: &Context, destinations: &[Destination], controls: Contro
         .minor();
     if let Some(capacity) = capacity(context).await? {
         table = table
+            .column("Disk usage", |row| space(&capacity, row.id).map(Space::usage))
             .column("Free", |row| space(&capacity, row.id).map(Space::free))
             .numeric()
             .column("Size", |row| space(&capacity, row.id).map(Space::total))

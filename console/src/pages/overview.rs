@@ -41,9 +41,9 @@ pub(super) const AREA: Area = Area {
 
 async fn show(context: &Context) -> Result<Page> {
     let sections = [
-        setup::section(context).await?,
         context.status.as_ref().map(|status| health::section(context, status)),
         critical_alerts(context).await?,
+        setup::section(context).await?,
         capacity::section(context).await?,
         running_operations(context).await?,
         history::latest(context).await?,

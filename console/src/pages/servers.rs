@@ -23,7 +23,7 @@ use crate::{
     error::Result,
     list::{Controls, List},
     routes::{Area, Route},
-    view::{Cell, Facts, Page, Section, Table, Tone},
+    view::{Cell, Facts, Page, Section, Table, Tone, count},
 };
 
 const LIST: &str = "/storage/servers";
@@ -84,7 +84,7 @@ pub(super) fn table(servers: &[ServerDetails], controls: Controls, columns: Colu
     let mut table = Table::of(servers, |row| row.server.id)
         .column("Name", |row| link(&row.server))
         .sorts("name")
-        .column("State", |row| state(&row.server));
+        .column("State", |row| state(&row.server).and(offline_store_points(row)));
     if columns >= Columns::WithDestination {
         table = table.column("Destination", |row| destination(&row.server));
     }
@@ -96,7 +96,10 @@ pub(super) fn table(servers: &[ServerDetails], controls: Controls, columns: Colu
         .column("Store points", |row| Cell::number(row.server.store_points))
         .numeric();
     if columns >= Columns::WithSpace {
-        table = table.column("Free", |row| space(row).map(Space::free)).numeric();
+        table = table
+            .column("Disk usage", |row| space(row).map(Space::usage))
+            .column("Free", |row| space(row).map(Space::free))
+            .numeric();
     }
     table.controls(controls).when_empty("No servers yet. Add one to a destination, with its connection string.").into()
 }
@@ -177,6 +180,11 @@ fn state(server: &Server) -> Cell {
         ServerIntent::Draining => condition.and(Cell::muted("draining")),
         ServerIntent::Active | ServerIntent::Removed => condition,
     }
+}
+
+fn offline_store_points(details: &ServerDetails) -> Option<Cell> {
+    let offline = details.offline_store_points.len() as u64;
+    (offline > 0).then(|| Cell::status(Tone::Offline, format!("{} offline", count(offline, "store point"))))
 }
 
 fn maintenance(intent: &ServerIntent) -> Option<Cell> {

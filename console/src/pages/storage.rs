@@ -43,7 +43,11 @@ impl Space {
     }
 
     pub(super) fn free(self) -> Cell {
-        Cell::size(self.free_bytes).and(Cell::bar(self.bar()))
+        Cell::size(self.free_bytes)
+    }
+
+    pub(super) fn usage(self) -> Cell {
+        Cell::bar(self.bar())
     }
 
     pub(super) fn total(self) -> Cell {
@@ -62,7 +66,7 @@ impl Space {
     pub(super) fn summary(self) -> Cell {
         Cell::text(format!("{} free of {}", sizes::display(self.free_bytes), sizes::display(self.total_bytes)))
             .and(self.is_outdated.then(|| Cell::muted("at the last report")))
-            .and((self.omitted > 0).then(|| Cell::muted(format!("without {}", count(self.omitted, "store point")))))
+            .and((self.omitted > 0).then(|| Cell::muted(format!("excluding {}", count(self.omitted, "store point")))))
     }
 }
 

@@ -78,6 +78,8 @@ fn table(context: &Context, rows: &[StorePointDetails], controls: Controls, loca
         .column(location.0, |row| location.1(&row.store_point));
     if !context.is_read_only() {
         table = table
+            .column("Disk usage", |row| space(row).map(Space::usage))
+            .minor()
             .column("Free", |row| space(row).map(Space::free))
             .numeric()
             .column("Size", |row| space(row).map(Space::total))

@@ -83,7 +83,7 @@ fn header(context: &Context) -> Markup {
         header {
             button #menu-button popovertarget="menu" { "Menu" }
             a.brand href=(Url::new("/").href()) { "Bursar" }
-            div #summary { @if let Some(status) = &context.status { (summary(context, status)) } }
+            div #summary { @if let Some(status) = context.status.as_ref().filter(|_| context.as_of().is_none()) { (summary(context, status)) } }
             form #search role="search" action=(Url::new("/search").href()) {
                 input type="search" name="q" aria-label="Search" placeholder="Search" required;
             }
@@ -108,8 +108,11 @@ fn summary(context: &Context, status: &Status) -> Markup {
         html! { @if let Some(href) = href { a href=(href) { (cell.render(context)) } } }
     };
     html! {
-        (link("/", Cell::status(self::tone(status.health), format!("Cluster {}", status.health.as_str()))))
+        (link("/", Cell::status(self::tone(status.health), format!("Authority {}", status.health.as_str()))))
         @if alerts > 0 { (link("/alerts", Cell::status(tone, count(alerts, "alert")))) }
+        @else if counts.alerts_acknowledged > 0 {
+            (link("/alerts", Cell::status(Tone::Warning, count(counts.alerts_acknowledged, "acknowledged alert"))))
+        }
         @if counts.operations_running > 0 {
             (link("/operations", Cell::status(Tone::Busy, count(counts.operations_running, "operation"))))
         }
@@ -135,7 +138,7 @@ fn past_notice(context: &Context) -> Markup {
     let Some(as_of) = context.as_of() else { return html! {} };
     let moment = if parse_time(&as_of).is_some() { format!("{} UTC", display_time(&as_of)) } else { format!("revision {as_of}") };
     let present = context.url.clone().without(&["as_of", "page"]);
-    notice(Tone::Neutral, html! { "As of " bdi { (moment) } ", read-only. " a href=(present.href()) { "Back to the present" } })
+    notice(Tone::Busy, html! { "As of " bdi { (moment) } ", read-only. " a href=(present.href()) { "Back to the present" } })
 }
 
 /// The script reads the attributes, and replaces the state while it has no connection.
@@ -154,8 +157,8 @@ fn status_line(context: &Context) -> Markup {
                 @else if is_live { span.status.good.scripted { "Live" } }
             }
             span #other-nodes hidden[context.has_quorum] {
-                "Other nodes:"
-                @for member in others { " " a href={ "//" (member.api_address) (context.url.href()) } { (member.id) } }
+                "Open at"
+                @for member in others { " " a href={ "//" (member.api_address) (context.url.href()) } { "Node " (member.id) } }
             }
             span #position {
                 @if stale.is_some() { "data as of " (time) " · " }

@@ -77,7 +77,7 @@ impl Table {
                     table { (self.head(context, selection.is_some())) (self.body(context, id, selection.as_deref())) }
                 }
             } @else {
-                p.empty { @if *is_filtered { "Nothing matches." } @else { (self.when_empty) } }
+                p.empty { @if *is_filtered { "Nothing matches." } @else if context.as_of().is_some() { "None at that time." } @else { (self.when_empty) } }
             }
             @if self.has_rows() || !pager.0.is_empty() {
                 div.pager id={ (id) "-pager" } {

@@ -1,7 +1,7 @@
 //! Formats of numbers and times, and small blocks of text.
 
 use bursar_domain::Timestamp;
-use bursar_wire::{Problem, times};
+use bursar_wire::{Problem, problem::code, times};
 use maud::{Markup, html};
 
 use super::Tone;
@@ -66,9 +66,11 @@ pub(crate) fn notice(tone: Tone, content: Markup) -> Markup {
 
 /// An error of the API, with what to do next.
 pub(crate) fn problem(problem: &Problem) -> Markup {
+    // These hints are for programs.
+    let hint = problem.hint.as_ref().filter(|hint| problem.code != code::NOT_FOUND && !hint.contains("openapi.json"));
     let content = html! {
         p role="alert" { (problem.detail) }
-        @if let Some(hint) = &problem.hint { p { (prose(hint)) } }
+        @if let Some(hint) = hint { p { (prose(hint)) } }
     };
     notice(Tone::Bad, content)
 }

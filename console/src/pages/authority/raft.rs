@@ -16,8 +16,8 @@ const NO_QUORUM: &str = "This node cannot reach a quorum, so it shows its own da
 pub(super) fn quorum(status: &Status, has_quorum: bool) -> Section {
     let FaultTolerance { voters, quorum, voters_reachable, .. } = status.fault_tolerance;
     let facts = Facts::new()
-        .fact("Quorum", format!("{quorum} of {}", count(voters.into(), "voter")))
-        .fact("Reachable voters", voters_reachable.map(|reachable| Cell::number(reachable.into())))
+        .fact("Voters", voters_reachable.map_or(voters.to_string(), |reachable| format!("{reachable} of {voters} reachable")))
+        .fact("Quorum", format!("{} required", count(quorum.into(), "voter")))
         .fact("Fault tolerance", has_quorum.then(|| fault_tolerance(&status.fault_tolerance)))
         .fact("Last event", status.stale.as_ref().filter(|_| !has_quorum).map(|stale| Cell::time(&stale.last_event_at)));
     let section = Section::untitled("quorum").notice(Tone::Bad, (!has_quorum).then(|| Cell::prose(NO_QUORUM)));

@@ -3,13 +3,18 @@
 use std::collections::BTreeSet;
 
 use bursar_domain::Event;
-use bursar_wire::FieldError;
 use maud::{Markup, html};
 
-use crate::{context::Context, error::Result, pages::search::NAMED_KINDS, url::Url, view::capitalized};
+use crate::{
+    context::Context,
+    error::{Error, Result},
+    pages::search::{NAMED_KINDS, NamedKind},
+    url::Url,
+    view::capitalized,
+};
 
-/// The parameters that name an object, with their labels and examples.
-const REFERENCES: [(&str, &str, &str); 2] = [("subject", "Object", "server:store-1"), ("actor", "By", "user:ada")];
+/// The parameters that name an object, with their labels.
+const REFERENCES: [(&str, &str); 2] = [("subject", "Object"), ("actor", "By")];
 
 pub(super) fn form(context: &Context) -> Markup {
     let selected = context.parameter("kind");
@@ -24,8 +29,8 @@ pub(super) fn form(context: &Context) -> Markup {
                 @for kind in &kinds { option value=(kind) selected[selected == Some(kind)] { (capitalized(kind)) } }
                 @if let Some(other) = other { option selected { (other) } }
             }
-            @for (name, label, example) in REFERENCES {
-                input name=(name) value=[context.parameter(name)] aria-label=(label) placeholder={ (label) ", e.g. " (example) };
+            @for (name, label) in REFERENCES {
+                input name=(name) value=[context.parameter(name)] aria-label=(label) placeholder=(label);
             }
             button { "Filter" }
         }
@@ -43,16 +48,26 @@ pub(super) async fn request(context: &Context) -> Result<Url> {
     Ok(request)
 }
 
-/// Converts `<kind>:<name>` to `<kind>:<id>`. The API checks all other references.
+/// Converts a name, or `<kind>:<name>`, to `<kind>:<id>`. The API checks references by number.
 async fn numbered(context: &Context, parameter: &str, reference: &str) -> Result<String> {
-    let named = reference.split_once(':').filter(|(_, name)| name.parse::<u64>().is_err());
-    let named = named.and_then(|(kind, name)| Some((NAMED_KINDS.iter().find(|named| named.kind == kind)?, name)));
-    let Some((named, name)) = named else { return Ok(reference.to_owned()) };
-    let found = named.find(context, &format!("name={name}")).await?.map(|page| page.items).unwrap_or_default();
-    let [only] = &found[..] else {
-        let noun = named.kind.replace('_', " ");
-        let reason = format!("must name exactly one {noun}, or give its number, for example {}:3", named.kind);
-        return Err(FieldError::new(format!("?{parameter}"), reason).into());
+    let (kind, name) = match reference.split_once(':') {
+        Some((_, id)) if id.parse::<u64>().is_ok() => return Ok(reference.to_owned()),
+        Some((kind, name)) if NAMED_KINDS.iter().any(|named| named.kind == kind) => (Some(kind), name),
+        _ => (None, reference),
     };
-    Ok(format!("{}:{}", named.kind, only.id))
+    let can_be_meant = |named: &&NamedKind| {
+        kind.is_none_or(|kind| kind == named.kind) && (parameter != "actor" || ["user", "token", "server"].contains(&named.kind))
+    };
+    let mut found = Vec::new();
+    for named in NAMED_KINDS.iter().filter(can_be_meant) {
+        let matches = named.find(context, &format!("name={name}")).await?.map(|page| page.items).unwrap_or_default();
+        found.extend(matches.iter().map(|object| format!("{}:{}", named.kind, object.id)));
+    }
+    match &found[..] {
+        [only] => Ok(only.clone()),
+        [] => Err(Error::malformed(format!(
+            "Nothing has the name “{name}”. For a removed object, enter its kind and ID, as in server:3."
+        ))),
+        _ => Err(Error::malformed(format!("Several objects have the name “{name}”. Enter one of {}.", found.join(", ")))),
+    }
 }

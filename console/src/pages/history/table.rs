@@ -30,10 +30,9 @@ fn columns(events: &[EventLine]) -> TableBuilder<'_, EventLine> {
     Table::of(events, |event| event.revision)
         .column("Revision", |event| link(event.revision))
         .column("Time", |event| Cell::time(&event.time))
-        .column("By", |event| &event.actor)
-        .minor()
         .column("Event", |event| Cell::text(with_capital(&event.summary)).line(reason(event).map(Cell::muted)))
         .wraps()
+        .column("By", |event| &event.actor)
 }
 
 /// A link to the page of an event.

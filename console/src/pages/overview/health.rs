@@ -35,11 +35,15 @@ fn facts(context: &Context, status: &Status) -> Facts {
     Facts::new()
         .fact("Authority", authority)
         .fact("Storage", Cell::lines([destinations, servers, store_points]))
-        .fact("Alerts", link(Permission::AlertRead, "/alerts", counts.alerts_open, "open alert").and(alerts(counts)))
+        .fact("Alerts", link(Permission::AlertRead, "/alerts", counts.alerts_open, "active alert").and(alerts(counts)))
 }
 
 fn alerts(counts: &Counts) -> Cell {
-    some(counts.alerts_critical, Tone::Bad, "critical").and(some(counts.alerts_warning, Tone::Warning, "warning"))
+    some(counts.alerts_critical, Tone::Bad, "critical").and(some(counts.alerts_warning, Tone::Warning, "warning")).and(some(
+        counts.alerts_acknowledged,
+        Tone::Warning,
+        "acknowledged, still firing",
+    ))
 }
 
 /// The number of objects in a state, unless it is 0.

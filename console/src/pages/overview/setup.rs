@@ -28,7 +28,10 @@ const STEPS: [Step; 4] = [
 
 /// `None` unless the user may do a step that is missing.
 pub(super) async fn section(context: &Context) -> Result<Option<Section>> {
-    let Some(counts) = context.status.as_ref().map(|status| status.counts) else { return Ok(None) };
+    // A user who sees only a part of the fleet cannot tell what is missing.
+    let Some(counts) = context.status.as_ref().filter(|status| !status.partial_counts).map(|status| status.counts) else {
+        return Ok(None);
+    };
     let done = [counts.destinations > 0, counts.servers > 0, counts.store_points > 0, has_channel(context).await?];
     let steps = || STEPS.iter().zip(done);
     if !steps().any(|(step, is_done)| !is_done && context.require(step.action.permission).is_ok()) {
@@ -38,7 +41,7 @@ pub(super) async fn section(context: &Context) -> Result<Option<Section>> {
     let rows = steps().enumerate().map(|(index, (step, is_done))| {
         let button = (next == Some(index)).then(|| step.action.button().primary());
         let state = if is_done { Cell::status(Tone::Good, "Done") } else { Cell::status(Tone::Neutral, "To do") };
-        (Cell::from(button).and(state), Cell::text(step.name).line(Cell::muted(step.purpose)))
+        (state, Cell::text(step.name).line(Cell::muted(step.purpose)).line(button))
     });
     Ok(Some(Section::new("setup", "Set up the fleet").steps(rows.collect())))
 }
