@@ -28,9 +28,9 @@ run: setup ## Start the demo: three authority nodes and two storage servers on t
 clean-demo: ## Delete the demo's data; fails while the demo runs
 	@scripts/clean-demo $(DEMO_DIR)
 
-# The process, contract and console tests often wait, so the simulator is built meanwhile, with the lowest priority.
+# The tests often wait, so the simulator is built meanwhile, with the lowest priority.
 test: ## Run all checks and tests (check, unit, process, contract, console, simulate)
-	@scripts/test check unit process,contract,console+simulator simulate
+	@scripts/test check unit,process,contract,console+simulator simulate
 
 check: setup ## Check formatting and lints
 	cargo fmt --all --check

@@ -24,5 +24,6 @@ mod sign_in;
 mod url;
 mod view;
 
+pub use list::LOADED_MAX;
 pub use routes::{Capability, capabilities};
-pub use server::Console;
+pub use server::{Console, EXPORTS_MAX, REQUESTS_MAX, SIGN_INS_MAX};

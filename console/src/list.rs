@@ -13,8 +13,8 @@ use crate::{
 /// The rows on a page. With this many, the first load of the widest list stays below 100 kB.
 const ROWS: u32 = 50;
 
-/// The objects that an export or a dialog loads. It holds all of them in memory.
-const LOADED_MAX: usize = 20_000;
+/// The objects or events that an export or a dialog loads. It holds all of them in memory.
+pub const LOADED_MAX: usize = 20_000;
 
 /// A list of the API.
 #[derive(Clone)]

@@ -26,11 +26,11 @@ use crate::{
 };
 
 /// Requests of signed-in users that are in progress, or whose response has not been read.
-const REQUESTS_MAX: usize = 256;
+pub const REQUESTS_MAX: usize = 256;
 /// The same for CSV exports, which hold all rows of a list.
-const EXPORTS_MAX: usize = 4;
+pub const EXPORTS_MAX: usize = 4;
 /// The same for forms to sign in. Their limit is separate, so that a flood of them does not affect signed-in users.
-const SIGN_INS_MAX: usize = 64;
+pub const SIGN_INS_MAX: usize = 64;
 const FORM_BYTES_MAX: usize = 1 << 20;
 const SIGN_IN_BYTES_MAX: usize = 8 << 10;
 const FORM_TIMEOUT: Duration = Duration::from_secs(10);

@@ -11,7 +11,7 @@ use maud::html;
 use crate::{
     context::Context,
     error::{Error, Result},
-    list::Controls,
+    list::{Controls, LOADED_MAX},
     routes::{Area, Route},
     url::Url,
     view::{Page, Section, Table, problem},
@@ -21,8 +21,6 @@ const LIST: &str = "/history";
 const ROWS: u32 = 50;
 /// The rows of a section on another page.
 const EXCERPT_ROWS: u32 = 10;
-/// The history is unbounded, so an export that needs more pages of the API is refused.
-const EXPORT_PAGES_MAX: usize = 10;
 
 pub(super) const AREA: Area = Area {
     routes: &[
@@ -96,7 +94,7 @@ pub(crate) async fn of_object(context: &Context, kind: &str, id: u64, last_chang
 /// Reads the newest events up to `until`: `rows` of them for a page, and more if they are exported.
 async fn read(context: &Context, request: Url, until: Option<String>, rows: u32) -> Result<HistoryPage> {
     let is_exported = matches!(context.exported_section(), Some("events" | "history"));
-    let (limit, pages) = if is_exported { (PAGE_ITEMS_MAX, EXPORT_PAGES_MAX) } else { (rows, 1) };
+    let (limit, pages) = if is_exported { (PAGE_ITEMS_MAX, LOADED_MAX / PAGE_ITEMS_MAX as usize) } else { (rows, 1) };
     let mut all = HistoryPage { events: Vec::new(), next_until: until };
     for _ in 0..pages {
         let url = request.clone().with("limit", limit).with_optional("until", all.next_until);
@@ -107,7 +105,7 @@ async fn read(context: &Context, request: Url, until: Option<String>, rows: u32)
             return Ok(all);
         }
     }
-    if is_exported { Err(Error::too_many("events", EXPORT_PAGES_MAX * PAGE_ITEMS_MAX as usize)) } else { Ok(all) }
+    if is_exported { Err(Error::too_many("events", LOADED_MAX)) } else { Ok(all) }
 }
 
 /// A request searches only a part of the history, so older events may match although it found none.
