@@ -1,9 +1,12 @@
 """Scoped rights, the end of a session, and forms that the console refuses."""
 
+import pathlib
 import re
+import subprocess
 
 import pytest
 import requests
+from console import CONNECTION_ERRORS
 from contents import DUBLIN, FRANKFURT, HELP_DESK, SITE_OPERATOR, add_store_point
 from fleet import PASSWORD, USER
 from playwright.sync_api import expect
@@ -86,11 +89,22 @@ def sign_in_again(page):
     expect(page.locator("#account-button")).to_have_text(USER)
 
 
-def test_ended_session_leads_to_sign_in_and_back(two_sites, open_console):
+def restart_in_the_future(node, seconds, monkeypatch):
+    shim = node.directory.parent / "clock.so"
+    subprocess.run(["cc", "-shared", "-fPIC", "-o", shim, pathlib.Path(__file__).parents[1] / "shim/clock.c"], check=True)
+    node.kill()
+    with monkeypatch.context() as environment:
+        environment.setenv("LD_PRELOAD", str(shim))
+        environment.setenv("CLOCK_AHEAD_S", str(seconds))
+        node.start()
+
+
+def test_expired_session_leads_to_sign_in_and_back(two_sites, open_console, monkeypatch):
     console = open_console(two_sites)
+    console.allow_errors(f"{CONNECTION_ERRORS}|status of (401|503)")
     console.goto("/storage/sites?q=Dub")
     address = console.page.url
-    revoke_session(console)
+    restart_in_the_future(two_sites.node, 13 * 3600, monkeypatch)
     sign_in_again(console.page)
     expect(console.page).to_have_url(address)
     expect(console.main.locator("tbody tr")).to_have_text([re.compile("Dublin")])

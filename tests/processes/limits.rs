@@ -66,6 +66,7 @@ fn table_of_limits_matches_the_code() {
         ("for one caller while the node's limit is reached", api.buffer_bytes_guaranteed),
         ("objects in a page of a list", PAGE_ITEMS_MAX as usize),
         ("alerts in an export by the API", bursar_wire::alerts::EXPORTED_MAX),
+        ("events that a request for the history searches", api.history_records_max as usize),
         ("console requests of signed-in users, in progress or unread", bursar_console::REQUESTS_MAX),
         ("concurrent CSV exports of the console", bursar_console::EXPORTS_MAX),
         ("rows in such an export, or choices in a dialog", bursar_console::LOADED_MAX),

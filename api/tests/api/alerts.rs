@@ -249,6 +249,32 @@ async fn conflicting_note_is_rejected_with_the_existing_one() {
     assert_eq!(world.digest(), digest);
 }
 
+/// An offline server with one store point: alerts 1 to 3, from one event.
+async fn with_three_alerts() -> World {
+    let world = World::new().await;
+    let ark = world.server(world.vault().await, "ark");
+    world.store_point(ark, "shelf");
+    world.mark_offline(ark);
+    world
+}
+
+#[tokio::test]
+async fn history_of_an_alert_has_events_about_several() {
+    let world = with_three_alerts().await;
+    acknowledge(&world, json!({ "ids": [1, 3] })).await;
+    let history = world.get("/api/v1/history?subject=alert:3").send().await.json();
+    let kinds: Vec<_> = history["events"].as_array().unwrap().iter().map(|event| event["kind"].as_str().unwrap()).collect();
+    assert_eq!(kinds, ["alert.acknowledged", "alert.raised"]);
+}
+
+#[tokio::test]
+async fn alerts_can_be_filtered_by_their_mute() {
+    let world = with_three_alerts().await;
+    world.post("/api/v1/alerts/mute", &json!({ "ids": [2], "for_seconds": 60 })).send().await;
+    assert_eq!(listed(&world, "?filter=muted%3Dtrue").await, [2]);
+    assert_eq!(listed(&world, "?filter=muted%3Dfalse").await, [1, 3]);
+}
+
 /// Another administrator acknowledges one alert by its number.
 fn acknowledge_by_another(alert: u64) -> Submission {
     let alerts = vec![AlertId(alert)];
