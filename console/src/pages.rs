@@ -2,7 +2,7 @@
 
 pub(crate) mod account;
 mod alert_settings;
-mod alerts;
+pub(crate) mod alerts;
 mod authority;
 mod backups;
 mod certificates;

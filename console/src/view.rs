@@ -16,5 +16,6 @@ pub(crate) use chart::Bar;
 pub(crate) use page::{Facts, Page, Section};
 pub(crate) use table::{Table, TableBuilder};
 pub(crate) use text::{
-    capitalized, copyable, count, display_time, notice, parse_time, problem, prose, secret, sentence, with_capital,
+    capitalized, copyable, count, display_number, display_time, notice, parse_time, problem, prose, secret, sentence,
+    with_capital,
 };

@@ -54,6 +54,9 @@ impl Resource for Alert {
         Field::flag("open", |alert| alert.is_open().to_string()),
         Field::flag("acknowledged", |alert| alert.acknowledgement.is_some().to_string()),
         Field::flag_in_state("muted", |alert, state| alert.is_muted(state.time())),
+        Field::flag("needs_attention", |alert| {
+            (alert.is_firing() && alert.acknowledgement.is_none() && alert.inhibited_by.is_none()).to_string()
+        }),
         Field::text("subject", |alert| {
             let ObjectRef { kind, id } = alert.subject.into();
             format!("{kind}:{id}")
@@ -90,8 +93,9 @@ impl Resource for Alert {
 fn list_description() -> String {
     format!(
         "Supported `filter` fields: `id`, `kind` (`{}`), `reason` (`{}`), `severity` (`critical` or `warning`), `condition` \
-         (`firing` or `resolved`), `open`, `acknowledged` and `muted` (`true` or `false`), `subject` (for instance \
-         `server:3`) and `text`. The default is `{DEFAULT_FILTER}`. Supported `sort` field: `id`.",
+         (`firing` or `resolved`), `open`, `acknowledged`, `muted` and `needs_attention` (`true` or `false`; the last \
+         means firing, unacknowledged and not suppressed), `subject` (for instance `server:3`) and \
+         `text`. The default is `{DEFAULT_FILTER}`. Supported `sort` field: `id`.",
         Kind::CODES.join("`, `"),
         Reason::CODES.join("`, `"),
     )

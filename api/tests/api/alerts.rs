@@ -268,6 +268,15 @@ async fn history_of_an_alert_has_events_about_several() {
 }
 
 #[tokio::test]
+async fn only_the_unacknowledged_cause_needs_attention() {
+    let world = with_three_alerts().await;
+    let cause = listed(&world, "?filter=kind%3Ddestination_offline").await;
+    assert_eq!(listed(&world, "?filter=needs_attention%3Dtrue").await, cause);
+    acknowledge(&world, json!({ "ids": cause })).await;
+    assert!(listed(&world, "?filter=needs_attention%3Dtrue").await.is_empty());
+}
+
+#[tokio::test]
 async fn alerts_can_be_filtered_by_their_mute() {
     let world = with_three_alerts().await;
     world.post("/api/v1/alerts/mute", &json!({ "ids": [2], "for_seconds": 60 })).send().await;
@@ -331,8 +340,8 @@ async fn note_can_be_added_to_an_acknowledgement_without_one() {
 #[tokio::test]
 async fn invalid_filter_lists_the_supported_fields() {
     let world = World::new().await;
-    let known = "supported fields: id, kind, reason, severity, condition, open, acknowledged, muted, subject, text, for example \
-         kind=store_point_offline";
+    let known = "supported fields: id, kind, reason, severity, condition, open, acknowledged, muted, needs_attention, subject, \
+                 text, for example kind=store_point_offline";
     let shape = "must have the form field=value or field~value";
     for (condition, wrong) in [("nonsense", shape), ("colour=red", "names the unknown field colour")] {
         let refused = world.post("/api/v1/alerts/acknowledge", &json!({ "filter": condition })).send().await;

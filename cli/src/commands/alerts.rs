@@ -24,8 +24,8 @@ use crate::{
 /// The filter fields, as listed in the help.
 const FILTER_FIELDS: &str = "Filter fields: id, kind (see bursar alert kinds), \
                              reason (as in the JSON output, for instance missing), severity (critical or warning), condition \
-                             (firing or resolved), open, acknowledged and muted (on or off), subject (for instance server:3 \
-                             or server:store-1), text";
+                             (firing or resolved), open, acknowledged, muted and needs_attention (on or off), subject \
+                             (for instance server:3 or server:store-1), text";
 
 /// The kinds of objects that alerts are about.
 pub(crate) const SUBJECTS: [&str; 7] =
@@ -159,7 +159,7 @@ impl ApiObject for Alert {
         &["id", "severity", "condition", "since", "until", "alert", "server", "reason", "covered by", "acknowledged by"];
     const NAME_FIELD: Option<&'static str> = None;
     const ARGUMENTS: &'static [&'static str] = &["alert", "alerts"];
-    const SWITCH_FIELDS: &'static [&'static str] = &["open", "acknowledged", "muted"];
+    const SWITCH_FIELDS: &'static [&'static str] = &["open", "acknowledged", "muted", "needs_attention"];
     const OPTIONAL_COLUMNS: &'static [&'static str] =
         &["covered by", "acknowledged by", "until", "server", "reason", "condition", "since", "severity"];
 

@@ -24,8 +24,12 @@ use crate::{
 
 const LIST: &str = "/alerts";
 
+/// Selects the alerts that are firing, unacknowledged and not suppressed.
+pub(super) const NEEDS_ATTENTION: &str = "needs_attention=true";
+
 const VIEWS: &[(&str, &str)] = &[
     ("Active", ""),
+    ("Need attention", NEEDS_ATTENTION),
     ("Unacknowledged", "acknowledged=false"),
     ("Acknowledged", "acknowledged=true"),
     ("Muted", "muted=true"),
@@ -92,6 +96,10 @@ async fn show(context: &Context) -> Result<Page> {
         .section(Section::untitled("alert").facts(facts(context, &alert)))
         .section(remedy::section(&remedy))
         .optional_section(outbox::section(context, &format!("alert={id}")).await?))
+}
+
+pub(crate) fn needing_attention() -> Url {
+    Url::new(LIST).with("filter", NEEDS_ATTENTION)
 }
 
 /// The severity, which stands out only while the alert is firing.

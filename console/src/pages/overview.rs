@@ -11,7 +11,7 @@ use bursar_wire::{
     page,
 };
 
-use super::{history, operations};
+use super::{alerts, history, operations};
 use crate::{
     context::Context,
     error::Result,
@@ -23,7 +23,7 @@ use crate::{
 
 /// The most alerts and destinations that the page shows.
 const ROWS: usize = 10;
-/// A list takes one condition, so the critical alerts are selected from this many firing ones.
+/// A list takes one condition, so the critical alerts are selected from this many that need attention.
 const ALERTS_SEARCHED: u32 = 250;
 
 pub(super) const AREA: Area = Area {
@@ -62,9 +62,9 @@ async fn critical_alerts(context: &Context) -> Result<Option<Section>> {
     if !context.can(Permission::AlertRead) || counted == Some(0) {
         return Ok(None);
     }
-    let firing = Url::new("alerts").with("filter", "condition=firing").with("sort", "-id").with("limit", ALERTS_SEARCHED);
+    let firing = Url::new("alerts").with("filter", alerts::NEEDS_ATTENTION).with("sort", "-id").with("limit", ALERTS_SEARCHED);
     let firing: page::Page<Alert> = context.read(firing).await?;
-    let mut critical: Vec<_> = firing.items.into_iter().filter(needs_attention).collect();
+    let mut critical: Vec<_> = firing.items.into_iter().filter(|alert| alert.severity == AlertSeverity::Critical).collect();
     let is_complete = firing.next_page_token.is_none() && critical.len() <= ROWS;
     critical.truncate(ROWS);
     if critical.is_empty() && is_complete {
@@ -75,13 +75,9 @@ async fn critical_alerts(context: &Context) -> Result<Option<Section>> {
         .wraps()
         .column("Raised", |alert| Cell::time(&alert.created.at))
         .minor()
-        .controls(Controls::more(if is_complete { "All alerts" } else { "More alerts are firing" }, Some("/alerts".into())))
+        .controls(Controls::more(if is_complete { "Show all" } else { "Show more" }, Some(alerts::needing_attention())))
         .when_empty("Too many alerts are firing to show them here.");
     Ok(Some(Section::new("alerts", "Unacknowledged critical alerts").table(table)))
-}
-
-fn needs_attention(alert: &Alert) -> bool {
-    alert.severity == AlertSeverity::Critical && alert.acknowledgement.is_none() && alert.inhibited_by.is_none()
 }
 
 async fn running_operations(context: &Context) -> Result<Option<Section>> {

@@ -9,7 +9,7 @@ use bursar_wire::{
 };
 use maud::{Markup, html};
 
-use super::{Bar, chart, display_time, prose, text::display_number};
+use super::{Bar, chart, display_number, display_time, prose};
 use crate::{
     context::Context,
     routes::{Action, Route, object_url},

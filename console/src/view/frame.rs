@@ -9,7 +9,13 @@ use bursar_wire::{
 use maud::{DOCTYPE, Markup, html};
 
 use super::{Cell, Page, Tone, cell::page_href, count, display_time, navigation, notice, parse_time, problem};
-use crate::{assets, context::Context, pages::account, sign_in, url::Url};
+use crate::{
+    assets,
+    context::Context,
+    pages::{account, alerts},
+    sign_in,
+    url::Url,
+};
 
 /// The keys of the script, and what they do.
 const SHORTCUTS: [(&str, &str); 6] = [
@@ -103,18 +109,17 @@ fn summary(context: &Context, status: &Status) -> Markup {
     let counts = &status.counts;
     let alerts = counts.alerts_critical + counts.alerts_warning;
     let tone = if counts.alerts_critical > 0 { Tone::Bad } else { Tone::Warning };
-    let link = |path: &str, cell: Cell| {
-        let href = page_href(context, &Url::new(path)).map(|_| Url::new(path).href());
-        html! { @if let Some(href) = href { a href=(href) { (cell.render(context)) } } }
+    let link = |url: Url, cell: Cell| {
+        html! { @if let Some(href) = page_href(context, &url) { a href=(href) { (cell.render(context)) } } }
     };
     html! {
-        (link("/", Cell::status(self::tone(status.health), format!("Authority {}", status.health.as_str()))))
-        @if alerts > 0 { (link("/alerts", Cell::status(tone, count(alerts, "alert")))) }
+        (link("/".into(), Cell::status(self::tone(status.health), format!("Authority {}", status.health.as_str()))))
+        @if alerts > 0 { (link(alerts::needing_attention(), Cell::status(tone, count(alerts, "alert")))) }
         @else if counts.alerts_acknowledged > 0 {
-            (link("/alerts", Cell::status(Tone::Warning, count(counts.alerts_acknowledged, "acknowledged alert"))))
+            (link("/alerts".into(), Cell::status(Tone::Warning, count(counts.alerts_acknowledged, "acknowledged alert"))))
         }
         @if counts.operations_running > 0 {
-            (link("/operations", Cell::status(Tone::Busy, count(counts.operations_running, "operation"))))
+            (link("/operations".into(), Cell::status(Tone::Busy, count(counts.operations_running, "operation"))))
         }
     }
 }

@@ -7,7 +7,7 @@ use maud::{Markup, html};
 use super::Tone;
 
 /// A number with thousands separators.
-pub(super) fn display_number(number: u64) -> String {
+pub(crate) fn display_number(number: u64) -> String {
     let digits = number.to_string();
     let groups: Vec<_> = digits.as_bytes().rchunks(3).rev().map(String::from_utf8_lossy).collect();
     groups.join(",")

@@ -6,7 +6,7 @@ use bursar_wire::status::{Counts, Grade, Status};
 use crate::{
     context::Context,
     pages::authority::raft::{fault_tolerance, with_checks},
-    view::{Cell, Facts, Section, Tone, count},
+    view::{Cell, Facts, Section, Tone, count, display_number},
 };
 
 pub(super) fn section(context: &Context, status: &Status) -> Section {
@@ -48,5 +48,5 @@ fn alerts(counts: &Counts) -> Cell {
 
 /// The number of objects in a state, unless it is 0.
 fn some(number: u64, tone: Tone, state: &str) -> Cell {
-    (number > 0).then(|| Cell::status(tone, format!("{number} {state}"))).into()
+    (number > 0).then(|| Cell::status(tone, format!("{} {state}", display_number(number)))).into()
 }
