@@ -94,6 +94,8 @@ def test_reads_of_a_fleet_get_declared_responses(fleet, query):
         taken = {name: value for name, value in query.items() if name in declared}
         if "recipients" in declared:
             taken["recipients"] = BACKUP_RECIPIENT
+        if "permission" in declared:
+            taken["permission"] = "site.read"
         if "{kind}" in path:
             assert get(fleet, path, kind="store_point_offline", query=taken).status_code == 200, path
             continue

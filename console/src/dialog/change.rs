@@ -74,7 +74,7 @@ pub(crate) fn effects(context: &Context, dry_run: &DryRun) -> Markup {
                 @if events.len() > EFFECTS_MAX { li.muted { "and " (events.len() - EFFECTS_MAX) " more" } }
             }
         }
-        @for warning in &dry_run.warnings { (view::notice(Tone::Warning, html! { (warning.detail) })) }
+        @for warning in &dry_run.warnings { (view::notice(Tone::Warning, view::prose(&warning.detail))) }
     }
 }
 

@@ -31,6 +31,7 @@ enum Argument {
     None,
     Positional,
     Option(&'static str),
+    Fixed(&'static [&'static str]),
     Custom(Box<AddArguments>),
 }
 
@@ -192,7 +193,7 @@ impl Field {
 
     /// Passes these words in place of the value: a flag for a switch, or `["--password-file", "FILE"]`.
     pub(crate) fn fixed_arguments(self, words: &'static [&'static str]) -> Self {
-        self.arguments(move |_, command| command.words(words.iter().copied()))
+        Self { argument: Argument::Fixed(words), ..self }
     }
 
     /// Passes the value in another way.
@@ -228,6 +229,7 @@ impl Field {
             Argument::None => {}
             Argument::Positional => values().into_iter().for_each(|value| change.command.positional(value)),
             Argument::Option(name) => values().iter().for_each(|value| change.command.option(name, value)),
+            Argument::Fixed(words) => change.command.words(words.iter().copied()),
             Argument::Custom(add) => add(value, &mut change.command),
         }
     }
@@ -238,6 +240,7 @@ impl Field {
         match &self.argument {
             Argument::Positional => change.command.positional(name),
             Argument::Option(option) => change.command.option(option, &name),
+            Argument::Fixed(words) => change.command.words(words.iter().copied()),
             Argument::None | Argument::Custom(_) => {}
         }
     }

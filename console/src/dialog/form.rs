@@ -153,6 +153,10 @@ fn control(input: &Input<'_>, id: &str, described_by: Option<&str>) -> Markup {
             (label)
             select id=(id) name=(name) required[required] aria-invalid=[invalid] aria-describedby=[described_by] {
                 @if field.when_empty.is_some() || field.initial.is_null() { option value="" { (field.placeholder.unwrap_or("Select…")) } }
+                // The user may be unable to see the current value. The browser would then select another one.
+                @if !input.original.is_empty() && choices.iter().all(|choice| plain(&choice.value) != input.original) {
+                    option value=(input.original) selected[input.original == text] { "Unchanged" }
+                }
                 @for choice in choices {
                     @let value = plain(&choice.value);
                     option id=(choice_id(id, &value)) value=(value) selected[value == text] { (choice.label) }
@@ -200,4 +204,21 @@ fn control(input: &Input<'_>, id: &str, described_by: Option<&str>) -> Markup {
 /// Keeps the selection with its value if the choices change while the dialog is open.
 fn choice_id(field: &str, value: &str) -> String {
     format!("{field}--{}", segment(value))
+}
+
+#[cfg(test)]
+mod tests {
+    use hyper::Method;
+    use serde_json::json;
+
+    use super::*;
+    use crate::dialog::{Choice, Field};
+
+    #[test]
+    fn current_value_stays_selected_if_it_is_no_choice() {
+        let site = Field::choice("/site", "Site", vec![Choice::new(1, "Dublin"), Choice::new(2, "Frankfurt")]);
+        let dialog = Dialog::new("Edit", Method::PATCH, "things/1", "/").field(site).edits(&json!({ "site": 3 }));
+        let html = field(&Input::all(&dialog, None)[0]).into_string();
+        assert!(html.contains(r#"<option value="3" selected>Unchanged</option>"#), "{html}");
+    }
 }
