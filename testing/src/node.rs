@@ -6,7 +6,7 @@ use bursar_domain::{
     Actor, AuthorityNodeId, Command, Reply, State, StoreId, Timestamp,
     authority_node::{Facts, Intent},
 };
-use bursar_net::{Blocking, Dialer, WallClock};
+use bursar_net::{Blocking, Dialer, WallClock, Worker};
 use bursar_raft::{LeaderRpc, Node, Parts};
 use bursar_storage::{check_for_older_copy, engine::MemoryEngine, ledger::Ledger, log::RaftLog};
 use tokio::time::{Instant, timeout};
@@ -36,11 +36,12 @@ impl Disk {
         &self,
         wall_clock: Arc<dyn WallClock>,
         blocking: Arc<dyn Blocking>,
+        log_writer: Arc<dyn Worker>,
         dialer: Arc<Dialer>,
         relayed: Arc<dyn LeaderRpc>,
     ) -> Parts {
         let store = StoreId(self.store);
-        let log = RaftLog::open(Arc::new(self.log.clone()), store, blocking.worker("raft-log"), 1 << 20).unwrap();
+        let log = RaftLog::open(Arc::new(self.log.clone()), store, log_writer, 1 << 20).unwrap();
         let (ledger, recovered) = Ledger::open(Arc::new(self.ledger.clone()), store).unwrap();
         check_for_older_copy(&log, &recovered.applied).unwrap();
         Parts { wall_clock, blocking, log, ledger, recovered, dialer, relayed }

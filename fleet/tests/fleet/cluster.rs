@@ -112,7 +112,8 @@ impl Cluster {
         let clock = Arc::clone(&self.clock) as Arc<dyn WallClock>;
         let config = FleetConfig::default();
         let observations = Arc::new(Observations::new(config, Arc::clone(&clock)));
-        let parts = disk.open(Arc::clone(&clock), Arc::new(TaskBlocking), Arc::clone(&dialer), observations.clone());
+        let log_writer = bursar_net::Blocking::worker(&TaskBlocking, "raft-log");
+        let parts = disk.open(Arc::clone(&clock), Arc::new(TaskBlocking), log_writer, Arc::clone(&dialer), observations.clone());
         let node = Node::start(NodeConfig::new(AuthorityNodeId(id), released_node(number)), parts).await.unwrap();
         let issuer = Issuer {
             cluster_key: self.cluster_key.clone(),

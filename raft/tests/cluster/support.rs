@@ -10,8 +10,8 @@ use std::{
 use async_trait::async_trait;
 use bursar_domain::{Actor, AuthorityNodeId, Command, Outcome, authority_node::Facts};
 use bursar_net::{
-    Address, Credentials, Dialer, Lane, Link, Listener, Member, Network, NodeKey, ShutdownTrigger, StoreId, SystemClock,
-    TcpNetwork, ThreadBlocking,
+    Address, Blocking, Credentials, Dialer, Lane, Link, Listener, Member, Network, NodeKey, ShutdownTrigger, StoreId,
+    SystemClock, TcpNetwork, ThreadBlocking, Worker,
 };
 use bursar_raft::{AddressOverride, Applied, LeaderRpc, Node, NodeConfig, NodeStatus, RaftRole, StartError, SubmitError};
 pub use bursar_testing::{ADMINISTRATOR, Disk, create_site, submission, until_state};
@@ -60,6 +60,7 @@ pub struct RunningNode {
     pub address: Address,
     trigger: ShutdownTrigger,
     serving: JoinHandle<()>,
+    log_writer: Arc<dyn Worker>,
 }
 
 impl RunningNode {
@@ -73,6 +74,11 @@ impl RunningNode {
         self.node.shutdown().await;
         self.trigger.request();
         self.serving.await.expect("the server does not panic");
+        // The log may still be writing a group, and have a purge queued behind it. RocksDB stays locked until both are done, but
+        // a store in memory could be opened again meanwhile.
+        for _group in 0..2 {
+            let _ = self.log_writer.run(|| ()).await;
+        }
         self.disk
     }
 }
@@ -146,11 +152,13 @@ impl Cluster {
         config.overrides.clone_from(&self.overrides);
         (self.configure)(&mut config);
         let dialer = Arc::new(self.dialer(id, disk.store));
-        let parts = disk.open(self.clock(id), Arc::new(ThreadBlocking), dialer, Arc::new(AppendNodeId(id)));
+        let log_writer = ThreadBlocking.worker("raft-log");
+        let parts =
+            disk.open(self.clock(id), Arc::new(ThreadBlocking), Arc::clone(&log_writer), dialer, Arc::new(AppendNodeId(id)));
         let node = Node::start(config, parts).await?;
         let me = self.ca.local_node(Member::authority(id), disk.store);
         let (trigger, serving) = self.ca.serve(listener, &self.credentials(id), me, node.admission(), node.lanes());
-        Ok(RunningNode { node, disk, address, trigger, serving })
+        Ok(RunningNode { node, disk, address, trigger, serving, log_writer })
     }
 
     /// Starts node 1 and founds the cluster with it.
