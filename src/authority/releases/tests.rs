@@ -43,7 +43,8 @@ impl Cluster {
         let credentials = self.ca.credentials(me.member, &NodeKey::generate().unwrap());
         let dialer = Arc::new(self.ca.dialer(Arc::new(self.network.clone()), &credentials, me.clone()));
         let observations = Arc::new(Observations::new(FleetConfig::default(), self.clock.clone()));
-        let parts = disk.open(self.clock.clone(), Arc::new(TaskBlocking), Arc::clone(&dialer), observations);
+        let log_writer = bursar_net::Blocking::worker(&TaskBlocking, "raft-log");
+        let parts = disk.open(self.clock.clone(), Arc::new(TaskBlocking), log_writer, Arc::clone(&dialer), observations);
         let config = NodeConfig::new(AuthorityNodeId(number.into()), node_facts(number));
         let node = Node::start(config, parts).await.unwrap();
 
