@@ -23,7 +23,8 @@ use serde_json::Value;
 
 pub(crate) use change::{Change, effects};
 pub(crate) use field::{Choice, Field};
-pub(crate) use flow::{Exchange, respond};
+pub(crate) use flow::respond;
+pub(crate) use kind::{exact_duration, plain};
 
 use crate::{context::Context, error::Result, url::Url, view::Cell};
 

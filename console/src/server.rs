@@ -2,7 +2,7 @@
 
 use std::{convert::Infallible, fmt::Display, sync::Arc, time::Duration};
 
-use bursar_domain::{Timestamp, hash::hex};
+use bursar_domain::Timestamp;
 use bursar_net::{Entropy, WallClock};
 use bursar_wire::{Problem, cookie, problem::code};
 use bytes::Bytes;
@@ -14,7 +14,7 @@ use crate::{
     api::{ApiClient, ApiService},
     assets,
     context::Context,
-    dialog::{self, Exchange},
+    dialog,
     error::{Error, Result},
     limit::Limit,
     pages,
@@ -132,8 +132,7 @@ impl Shared {
                     Some(body) => Some(read_form(body, FORM_BYTES_MAX).await?),
                     None => None,
                 };
-                let key = hex::encode(&self.entropy.array::<16>());
-                dialog::respond(&context, action, Exchange { form, key, is_script }).await
+                dialog::respond(&context, action, form.as_ref(), is_script).await
             }
             (None, None) => page(&context).await,
             (None, Some(_)) => Err(Error::not_found()),

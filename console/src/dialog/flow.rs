@@ -23,22 +23,17 @@ use crate::{
 const EARLIER_ATTEMPT: &str = "An earlier attempt from this dialog has reached the cluster, and may have made the change. Check \
     the history before you send it again. A secret from that attempt cannot be shown: create a new one.";
 
-/// The part of an HTTP request that only dialogs need.
-pub(crate) struct Exchange {
-    /// `None` if the dialog is being opened.
-    pub(crate) form: Option<Parameters>,
-    /// A new idempotency key.
-    pub(crate) key: String,
-    /// The script gets only the dialog, other clients a whole page.
-    pub(crate) is_script: bool,
-}
-
-pub(crate) async fn respond(context: &Context, action: &'static Action, exchange: Exchange) -> Result<Response> {
+/// `submitted` is `None` if the dialog is being opened. The script gets only the dialog, other clients a whole page.
+pub(crate) async fn respond(
+    context: &Context,
+    action: &'static Action,
+    submitted: Option<&Parameters>,
+    is_script: bool,
+) -> Result<Response> {
     let show = |title: &str, content: Markup| {
-        response::html(StatusCode::OK, if exchange.is_script { content } else { frame::around(context, title, &content) })
+        response::html(StatusCode::OK, if is_script { content } else { frame::around(context, title, &content) })
     };
     let dialog = build(context, action).await?;
-    let submitted = exchange.form.as_ref();
     let mut inputs = Input::all(&dialog, submitted);
     let mut change = input::change(&dialog, &mut inputs);
     let is_valid = inputs.iter().all(|input| input.error.is_none());
@@ -50,17 +45,18 @@ pub(crate) async fn respond(context: &Context, action: &'static Action, exchange
     // A change over that of another user needs a form that has shown it.
     let applies =
         hidden(form::STEP) == Some(form::APPLY) && conflict.as_deref().is_none_or(|shown| hidden(form::SEEN) == Some(shown));
+    let new_key = hex::encode(&context.entropy.array::<16>());
     // With the same key, another attempt cannot make the change twice.
-    let (mut key, mut preview) = (hidden(form::KEY).unwrap_or(&exchange.key), None);
+    let (mut key, mut preview) = (hidden(form::KEY).unwrap_or(&new_key), None);
 
     let error = match adjusted {
         _ if !is_valid => None,
         Err(error) => Some(error),
         Ok(()) if applies => match change.apply(context, key).await {
-            Ok(response) => return finish(context, &dialog, change.result.unwrap_or(response), exchange.is_script, show),
+            Ok(response) => return finish(context, &dialog, change.result.unwrap_or(response), is_script, show),
             Err(error) => {
                 if is_final(&error) {
-                    key = &exchange.key;
+                    key = &new_key;
                 }
                 if error.code == "plan_stale" {
                     preview = build_preview(context, &dialog, &change).await.ok().flatten();

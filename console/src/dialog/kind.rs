@@ -105,7 +105,7 @@ impl Kind {
 }
 
 /// A value as text, without the quotes of a string.
-pub(super) fn plain(value: &Value) -> String {
+pub(crate) fn plain(value: &Value) -> String {
     value.as_str().map_or_else(|| value.to_string(), str::to_owned)
 }
 
@@ -114,7 +114,8 @@ fn exact_size(bytes: u64) -> String {
     Some(sizes::display(bytes)).filter(|text| sizes::parse(text) == Ok(bytes)).unwrap_or_else(|| format!("{bytes} B"))
 }
 
-fn exact_duration(seconds: u64) -> String {
+/// A duration as the command line takes it, for example `90m`.
+pub(crate) fn exact_duration(seconds: u64) -> String {
     durations::display(seconds).replace(" min", "m").replace(' ', "")
 }
 

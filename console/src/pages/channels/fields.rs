@@ -1,13 +1,14 @@
 //! The fields of the dialogs that add and edit a channel.
 
 use bursar_domain::Permission;
-use bursar_wire::{channels::MailSecurity, roles::Role};
+use bursar_wire::channels::MailSecurity;
 
 use super::encryption;
 use crate::{
     context::Context,
-    dialog::{Choice, Field},
+    dialog::{Choice, Field, plain},
     error::Result,
+    pages::roles,
 };
 
 pub(super) async fn mail(context: &Context, security: MailSecurity) -> Result<Vec<Field>> {
@@ -25,8 +26,7 @@ pub(super) async fn mail(context: &Context, security: MailSecurity) -> Result<Ve
         replacing(Field::list("/addresses", "Recipients").help("Addresses that get all alerts, one per line."), "--to"),
     ];
     if context.can(Permission::RoleRead) {
-        let roles: Vec<Role> = context.all("roles", "").await?;
-        let choices = roles.into_iter().map(|role| Choice::new(role.id, role.name)).collect();
+        let choices = roles::choices(context).await?;
         let field = Field::choices("/roles", "Recipients by role", choices).help("Users get the alerts within their scope.");
         fields.push(replacing(field, "--role"));
     }
@@ -63,7 +63,7 @@ fn replacing(field: Field, option: &'static str) -> Field {
             command.option(option, "");
         }
         for item in items {
-            command.option(option, &item.as_str().map_or_else(|| item.to_string(), str::to_owned));
+            command.option(option, &plain(item));
         }
     })
 }

@@ -13,7 +13,7 @@ use serde_json::Value;
 use super::{LIST, inspection};
 use crate::{
     context::Context,
-    dialog::{Change, Choice, Dialog, Field},
+    dialog::{Change, Choice, Dialog, Field, exact_duration},
     error::{Error, Result},
     routes::Action,
     view::Cell,
@@ -121,9 +121,7 @@ fn select_maintenance_end(change: &mut Change) -> Result<()> {
         return Ok(());
     }
     let seconds = change.body["for_seconds"].as_u64().ok_or_else(|| FieldError::new("/for_seconds", "is required"))?;
-    let units = [(86_400, "d"), (3_600, "h"), (60, "m")];
-    let (length, unit) = units.into_iter().find(|(length, _)| seconds.is_multiple_of(*length)).unwrap_or((1, "s"));
-    change.command.option("--for", &format!("{}{unit}", seconds / length));
+    change.command.option("--for", &exact_duration(seconds));
     Ok(())
 }
 
