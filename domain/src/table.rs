@@ -214,3 +214,23 @@ impl<R: Row> Table<R> {
 fn row_hash<R: Row>(row: &R) -> Hash {
     Hash::of(&encode(row))
 }
+
+impl<R: Row> Table<R> {
+    /// The rows that two versions do not share, by id: each id with its row in this version and in `other`. The two rows can
+    /// be equal. Shared parts are skipped, so the time depends on the number of changes between the versions.
+    pub fn differences<'t>(&'t self, other: &'t Self) -> impl Iterator<Item = (R::Id, Option<&'t R>, Option<&'t R>)> {
+        use imbl::ordmap::DiffItem;
+        self.rows.diff(&other.rows).map(|difference| match difference {
+            DiffItem::Add(id, new) => (*id, None, Some(&*new.row)),
+            DiffItem::Update { old: (id, old), new: (_, new) } => (*id, Some(&*old.row), Some(&*new.row)),
+            DiffItem::Remove(id, old) => (*id, Some(&*old.row), None),
+        })
+    }
+}
+
+/// Identity, for [`Table::differences`]: a shared row is never changed in place.
+impl<R> PartialEq for Entry<R> {
+    fn eq(&self, other: &Self) -> bool {
+        Arc::ptr_eq(&self.row, &other.row)
+    }
+}
