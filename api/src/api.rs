@@ -30,6 +30,7 @@ use crate::{
     events::{JOURNAL_PAGES_MAX, RecentEvents},
     failure::Failure,
     fleet::Fleet,
+    listing::NameIndexes,
     metrics::Metrics,
     nouns::devices::Contacts,
     parameters::{self, Moment},
@@ -103,6 +104,7 @@ pub(crate) struct Shared {
     pub(crate) route_permissions: RoutePermissions,
     pub(crate) refusals: Refusals,
     pub(crate) contacts: Contacts,
+    pub(crate) name_indexes: NameIndexes,
     /// The OpenAPI document, once it was requested.
     pub(crate) openapi_document: OnceLock<Bytes>,
     past_versions: PastVersions,
@@ -149,6 +151,7 @@ impl Service {
             route_permissions,
             refusals: Refusals::default(),
             contacts: Contacts::default(),
+            name_indexes: NameIndexes::default(),
             openapi_document: OnceLock::new(),
             past_versions: PastVersions::new(api.config.past_versions_max, api.shutdown.clone()),
             api,

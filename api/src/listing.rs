@@ -3,6 +3,13 @@
 //! A page token names the last object of the previous page, and the next page starts after it. So an object that exists during
 //! the whole listing is returned exactly once, whatever changes in the meantime.
 
+mod cache;
+mod grams;
+mod index;
+mod names;
+#[cfg(test)]
+mod tests;
+
 use std::{cmp::Ordering, fmt, sync::Arc};
 
 use base64::{Engine, engine::general_purpose::URL_SAFE_NO_PAD};
@@ -13,6 +20,8 @@ use bursar_wire::{
     query::{self, Filter, ListQuery},
 };
 
+pub(crate) use self::cache::NameIndexes;
+use self::index::NameIndex;
 use crate::{
     failure::Failure,
     parsing::abridged,
@@ -39,7 +48,7 @@ struct Sort {
 
 impl Sort {
     fn parse<R: Resource>(sort: query::Sort) -> Result<Self, Failure> {
-        let by_name = match (sort.field.as_str(), R::FOLDED_NAME) {
+        let by_name = match (sort.field.as_str(), R::NAME) {
             ("id", _) => false,
             ("name", Some(_)) => true,
             (_, Some(_)) => return Err(Failure::malformed_part(FieldError::new("?sort", "must be id, -id, name or -name"))),
@@ -74,12 +83,25 @@ impl<R: Resource> Selection<R> {
         Ok(Self { filter, is_overview, sort, limit, page_token: query.page_token, binding })
     }
 
-    /// The requested page of the visible objects, each converted by `show`.
-    pub(crate) fn page<S>(&self, view: &View, show: impl Fn(&R) -> S) -> Result<Page<S>, Failure> {
+    /// The index of the names in `view`, if the list is filtered or sorted by name. A past version is scanned instead: it can
+    /// differ from the current one in every row, so requests for both would rebuild the index in turns.
+    pub(crate) async fn index(&self, indexes: &NameIndexes, view: &View) -> Option<NameIndex> {
+        let name = R::NAME?;
+        if view.is_past() || (!self.sort.by_name && self.name_filter().is_none()) {
+            return None;
+        }
+        Some(indexes.of(R::table(view), name).await)
+    }
+
+    /// The requested page of the visible objects, each converted by `show`. `index` must be that of `view`.
+    pub(crate) fn page<S>(&self, view: &View, index: Option<&NameIndex>, show: impl Fn(&R) -> S) -> Result<Page<S>, Failure> {
         let after = self.page_token.as_deref().map(|token| self.parse_token(token, view)).transpose()?;
         let visible = view.visible();
-        let mut matching =
-            self.ordered(R::table(view), after).filter(|row| self.matches(view, row) && visible.includes::<R>(row));
+        let candidates = match index {
+            Some(index) => self.indexed(R::table(view), index, after.as_ref()),
+            None => self.ordered(R::table(view), after.clone()),
+        };
+        let mut matching = candidates.filter(|row| self.matches(view, row) && visible.includes::<R>(row));
         let rows: Vec<_> = matching.by_ref().take(self.limit).collect();
         let has_more = matching.next().is_some();
         let next_page_token = rows.last().filter(|_| has_more).map(|last| self.token(view.epoch(), &self.sort_key(last)));
@@ -91,6 +113,21 @@ impl<R: Resource> Selection<R> {
         let includes_removed = self.filter.as_ref().is_some_and(|(field, _)| field.name == PRESENT);
         let meets_filter = self.filter.as_ref().is_none_or(|(field, filter)| filter.matches(&field.value(row, state)));
         meets_filter && (includes_removed || row.is_current()) && (!self.is_overview || row.is_in_overview(state))
+    }
+
+    fn name_filter(&self) -> Option<&Filter> {
+        self.filter.as_ref().filter(|(field, _)| field.name == "name").map(|(_, filter)| filter)
+    }
+
+    /// Like [`Selection::ordered`], but without the rows that a filter by name excludes.
+    fn indexed<'t>(
+        &'t self,
+        table: &'t Table<R>,
+        index: &'t NameIndex,
+        after: Option<&'t SortKey>,
+    ) -> Box<dyn Iterator<Item = &'t Arc<R>> + 't> {
+        let after = after.map(|after| (if self.sort.by_name { after.name.as_str() } else { "" }, after.id));
+        Box::new(index.search(self.name_filter(), self.sort, after).filter_map(move |id| table.get(R::Id::from(id))))
     }
 
     fn ordered<'t>(&self, table: &'t Table<R>, after: Option<SortKey>) -> Box<dyn Iterator<Item = &'t Arc<R>> + 't> {
@@ -120,7 +157,7 @@ impl<R: Resource> Selection<R> {
     }
 
     fn sort_key(&self, row: &R) -> SortKey {
-        let name = R::FOLDED_NAME.filter(|_| self.sort.by_name).map(|name| name(row));
+        let name = R::NAME.filter(|_| self.sort.by_name).map(|name| name(row).folded());
         SortKey { name: name.unwrap_or_default(), id: number(row) }
     }
 

@@ -11,6 +11,7 @@ use axum::{
 use bursar_domain::{
     Cursor, LedgerTime, ObjectRef, Permission, ServerId, State, Timestamp,
     table::{Row, Table},
+    text::Name,
 };
 use bursar_wire::{
     FieldError,
@@ -36,7 +37,9 @@ use crate::{
 };
 
 /// An object kind with its own routes. Each is registered in [`nouns`].
-pub(crate) trait Resource: Row<Id: Into<ObjectRef> + From<u64>> + 'static {
+pub(crate) trait Resource:
+    Row<Id: Into<ObjectRef> + From<u64> + Send + Sync, Key: Send + Sync> + Send + Sync + 'static
+{
     /// The representation in responses.
     type Representation: Serialize;
 
@@ -46,8 +49,9 @@ pub(crate) trait Resource: Row<Id: Into<ObjectRef> + From<u64>> + 'static {
     /// The fields supported by `filter`.
     const FIELDS: &'static [Field<Self>];
 
-    /// The sort key for `sort=name`, or `None` if objects of this kind have no names.
-    const FOLDED_NAME: Option<fn(&Self) -> String> = None;
+    /// The name for `sort=name`, or `None` if objects of this kind have no names. The filter field `name` must have the same
+    /// value, because lists search an index of these names.
+    const NAME: Option<NameOf<Self>> = None;
 
     /// The permission to see the objects.
     const READ: Permission;
@@ -85,6 +89,9 @@ pub(crate) trait Resource: Row<Id: Into<ObjectRef> + From<u64>> + 'static {
 
     fn show(&self, view: &View) -> Self::Representation;
 }
+
+/// Returns the name of an object.
+pub(crate) type NameOf<R> = fn(&R) -> &Name;
 
 /// The filter field that tells existing objects from removed ones, whose rows are kept.
 pub(crate) const PRESENT: &str = "present";
@@ -192,6 +199,10 @@ impl View {
         Self { visibility, ..self }
     }
 
+    pub(crate) const fn is_past(&self) -> bool {
+        self.observer.is_none()
+    }
+
     /// The objects that the view shows.
     pub(crate) fn visible(&self) -> Visible<'_> {
         self.visibility.within(&self.state)
@@ -267,7 +278,8 @@ impl ReadRequest<ListQuery> {
         let read = self.query.read();
         let selection = Selection::<R>::of(self.query)?;
         let view = self.service.read(self.caller, &read).await?;
-        Ok(response::json(&view, &selection.page(&view, |row| show(&view, row))?))
+        let index = selection.index(&self.service.name_indexes, &view).await;
+        Ok(response::json(&view, &selection.page(&view, index.as_ref(), |row| show(&view, row))?))
     }
 
     /// Responds with the requested page. On request, each object includes the leader's observations or the reason why there are
@@ -282,7 +294,8 @@ impl ReadRequest<ListQuery> {
         let observed =
             if is_requested { observed(&self.service, self.caller, &read).await? } else { Err(NOT_REQUESTED.to_owned()) };
         let observed = observed.as_ref().map_err(String::as_str);
-        Ok(response::json(&view, &selection.page(&view, |row| show(&view, row, observed))?))
+        let index = selection.index(&self.service.name_indexes, &view).await;
+        Ok(response::json(&view, &selection.page(&view, index.as_ref(), |row| show(&view, row, observed))?))
     }
 }
 

@@ -23,7 +23,7 @@ use crate::{
     failure::Failure,
     mutation::{Bodiless, Mutation},
     parameters::Id,
-    resource::{Field, ReadRequest, Resource, View},
+    resource::{Field, NameOf, ReadRequest, Resource, View},
     response::HandlerResult,
 };
 
@@ -43,7 +43,7 @@ impl Resource for Channel {
         Field::flag("enabled", |channel| channel.enabled.to_string()),
     ];
 
-    const FOLDED_NAME: Option<fn(&Self) -> String> = Some(|channel| channel.name.folded());
+    const NAME: Option<NameOf<Self>> = Some(|channel| &channel.name);
 
     fn routes() -> OpenApiRouter<Service> {
         OpenApiRouter::new().routes(routes!(list, create)).routes(routes!(read, edit, remove))

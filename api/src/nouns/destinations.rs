@@ -21,7 +21,7 @@ use crate::{
     mutation::{Bodiless, Call, Mutation},
     mutation_handler::Edit,
     parameters::Id,
-    resource::{Field, ReadRequest, Resource, View},
+    resource::{Field, NameOf, ReadRequest, Resource, View},
     response::HandlerResult,
 };
 
@@ -39,7 +39,7 @@ impl Resource for Destination {
         Field::flag("offered", |destination| destination.offered.to_string()),
     ];
 
-    const FOLDED_NAME: Option<fn(&Self) -> String> = Some(|destination| destination.name.folded());
+    const NAME: Option<NameOf<Self>> = Some(|destination| &destination.name);
 
     fn routes() -> OpenApiRouter<Service> {
         OpenApiRouter::new().routes(routes!(list, create)).routes(routes!(read, edit, remove))

@@ -15,7 +15,7 @@ use crate::{
     mutation::{Bodiless, Mutation},
     nouns::releases::find_release,
     parameters::Id,
-    resource::{Field, ReadRequest, Resource, View},
+    resource::{Field, NameOf, ReadRequest, Resource, View},
     response::HandlerResult,
 };
 
@@ -32,7 +32,7 @@ impl Resource for DeviceGroup {
         Field::flag("automatic", |group| group.settings.automatic.to_string()),
     ];
 
-    const FOLDED_NAME: Option<fn(&Self) -> String> = Some(|group| group.name.folded());
+    const NAME: Option<NameOf<Self>> = Some(|group| &group.name);
 
     fn routes() -> OpenApiRouter<Service> {
         OpenApiRouter::new()

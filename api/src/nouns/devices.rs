@@ -17,7 +17,7 @@ use crate::{
     api::Service,
     mutation::{Bodiless, Mutation},
     parameters::Id,
-    resource::{Field, ReadRequest, Resource, View},
+    resource::{Field, NameOf, ReadRequest, Resource, View},
     response::HandlerResult,
 };
 
@@ -41,7 +41,7 @@ impl Resource for Device {
         Field::one_of("upgrade", &["none", "offered", "upgraded", "failed"], |device| upgrade_step(device).to_owned()),
     ];
 
-    const FOLDED_NAME: Option<fn(&Self) -> String> = Some(|device| device.name.folded());
+    const NAME: Option<NameOf<Self>> = Some(|device| &device.name);
 
     fn routes() -> OpenApiRouter<Service> {
         OpenApiRouter::new().routes(routes!(list)).routes(routes!(read, edit, remove))

@@ -13,7 +13,7 @@ use crate::{
     api::Service,
     mutation::{Bodiless, Mutation},
     parameters::Id,
-    resource::{Field, ReadRequest, Resource, View},
+    resource::{Field, NameOf, ReadRequest, Resource, View},
     response::HandlerResult,
 };
 
@@ -30,7 +30,7 @@ impl Resource for ReleaseKey {
     const FIELDS: &'static [Field<Self>] =
         &[Field::number("id", |key| key.id.0.to_string()), Field::text("name", |key| key.name.to_string())];
 
-    const FOLDED_NAME: Option<fn(&Self) -> String> = Some(|key| key.name.folded());
+    const NAME: Option<NameOf<Self>> = Some(|key| &key.name);
 
     fn routes() -> OpenApiRouter<Service> {
         OpenApiRouter::new().routes(routes!(list, add)).routes(routes!(read, remove))

@@ -11,7 +11,7 @@ use crate::{
     api::Service,
     mutation::{Bodiless, Mutation},
     parameters::Id,
-    resource::{Field, ReadRequest, Resource, View},
+    resource::{Field, NameOf, ReadRequest, Resource, View},
     response::{self, HandlerResult},
 };
 
@@ -28,7 +28,7 @@ impl Resource for Role {
         Field::flag("built_in", |role| role.built_in.to_string()),
     ];
 
-    const FOLDED_NAME: Option<fn(&Self) -> String> = Some(|role| role.name.folded());
+    const NAME: Option<NameOf<Self>> = Some(|role| &role.name);
 
     fn routes() -> OpenApiRouter<Service> {
         OpenApiRouter::new().routes(routes!(list, create)).routes(routes!(read, edit, remove)).routes(routes!(list_permissions))

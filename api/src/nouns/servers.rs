@@ -20,7 +20,7 @@ use crate::{
     api::Service,
     mutation::{Bodiless, Mutation},
     parameters::Id,
-    resource::{Field, PRESENT, ReadRequest, Resource, View},
+    resource::{Field, NameOf, PRESENT, ReadRequest, Resource, View},
     response::{self, HandlerResult},
 };
 
@@ -45,7 +45,7 @@ impl Resource for Server {
         Field::flag(PRESENT, |server| server.is_present().to_string()),
     ];
 
-    const FOLDED_NAME: Option<fn(&Self) -> String> = Some(|server| server.name.folded());
+    const NAME: Option<NameOf<Self>> = Some(|server| &server.name);
 
     fn is_current(&self) -> bool {
         self.is_present()

@@ -11,7 +11,7 @@ use crate::{
     api::Service,
     mutation::{Bodiless, Mutation},
     parameters::Id,
-    resource::{Field, ReadRequest, Resource, View},
+    resource::{Field, NameOf, ReadRequest, Resource, View},
     response::HandlerResult,
 };
 
@@ -25,7 +25,7 @@ impl Resource for Site {
     const FIELDS: &'static [Field<Self>] =
         &[Field::number("id", |site| site.id.0.to_string()), Field::text("name", |site| site.name.to_string())];
 
-    const FOLDED_NAME: Option<fn(&Self) -> String> = Some(|site| site.name.folded());
+    const NAME: Option<NameOf<Self>> = Some(|site| &site.name);
 
     fn routes() -> OpenApiRouter<Service> {
         OpenApiRouter::new().routes(routes!(list, create)).routes(routes!(read, edit, remove))

@@ -28,7 +28,7 @@ use crate::{
     mutation_handler::OutcomeSource,
     nouns::servers::NOT_REPORTED,
     parameters::Id,
-    resource::{Field, PRESENT, ReadRequest, Resource, View},
+    resource::{Field, NameOf, PRESENT, ReadRequest, Resource, View},
     response::{self, HandlerResult},
 };
 
@@ -57,7 +57,7 @@ impl Resource for StorePoint {
         Field::flag(PRESENT, |store_point| store_point.is_present().to_string()),
     ];
 
-    const FOLDED_NAME: Option<fn(&Self) -> String> = Some(|store_point| store_point.name.folded());
+    const NAME: Option<NameOf<Self>> = Some(|store_point| &store_point.name);
 
     fn is_current(&self) -> bool {
         self.is_present()

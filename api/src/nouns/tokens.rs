@@ -27,7 +27,7 @@ use crate::{
     mutation::{Bodiless, Call, Mutation},
     mutation_handler::{DryRunDecision, MutationResult, OutcomeSource},
     parameters::{Id, Parameters},
-    resource::{Field, ReadRequest, Resource, View},
+    resource::{Field, NameOf, ReadRequest, Resource, View},
     response::{self, HandlerResult},
     secrets, session,
 };
@@ -51,7 +51,7 @@ impl Resource for Token {
         Field::flag("session", |token| token.session.is_some().to_string()),
     ];
 
-    const FOLDED_NAME: Option<fn(&Self) -> String> = Some(|token| token.name.folded());
+    const NAME: Option<NameOf<Self>> = Some(|token| &token.name);
 
     fn is_own(&self, caller: Caller) -> bool {
         self.id == caller.token || (self.user.is_some() && self.user == caller.user)

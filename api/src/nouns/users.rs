@@ -25,7 +25,7 @@ use crate::{
     mutation::{Bodiless, Mutation},
     parameters::{Id, Parameters},
     parsing::abridged,
-    resource::{Field, PRESENT, ReadRequest, Resource, View},
+    resource::{Field, NameOf, PRESENT, ReadRequest, Resource, View},
     response::{self, HandlerResult},
 };
 
@@ -44,7 +44,7 @@ impl Resource for User {
         Field::flag(PRESENT, |user| (!user.removed).to_string()),
     ];
 
-    const FOLDED_NAME: Option<fn(&Self) -> String> = Some(|user| user.name.folded());
+    const NAME: Option<NameOf<Self>> = Some(|user| &user.name);
 
     fn is_current(&self) -> bool {
         !self.removed

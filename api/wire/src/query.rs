@@ -261,12 +261,21 @@ impl Filter {
         &self.folded
     }
 
+    /// Whether the condition tests for equality, not for a substring.
+    pub fn is_equality(&self) -> bool {
+        self.test == Test::Equals
+    }
+
     /// Whether an item with this value matches.
     pub fn matches(&self, value: &str) -> bool {
-        let value = comparison_key(value);
+        self.matches_key(&comparison_key(value))
+    }
+
+    /// Like [`Filter::matches`], for the [`comparison_key`] of the value.
+    pub fn matches_key(&self, key: &str) -> bool {
         match self.test {
-            Test::Equals => value == self.folded,
-            Test::Contains => value.contains(&self.folded),
+            Test::Equals => key == self.folded,
+            Test::Contains => key.contains(&self.folded),
         }
     }
 }
