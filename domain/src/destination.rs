@@ -15,10 +15,9 @@ use crate::{
     nouns::{DestinationId, ObjectRef, SiteId},
     permission::Permission,
     rejection::{FieldFault, Rejection},
-    server::{self, Server},
+    server::{self, DestinationTotals, Server, ServerKey},
     site,
     state::{Stamp, State, advance_past},
-    store_point,
     table::Row,
     text::{Name, Text},
     time::Timestamp,
@@ -144,29 +143,22 @@ pub enum Accepting {
 }
 
 impl RollUp {
-    /// Summarizes a destination. Takes time proportional to the servers of the fleet and the store points of the destination.
+    /// Summarizes a destination, without reading its servers and store points.
     pub fn of(state: &State, destination: DestinationId) -> Self {
-        let store_points = || servers(state, destination).flat_map(|server| store_point::of_server(state, server.id));
-        let all = store_points().count();
-        let accepting = match store_points().filter(|row| row.is_accepting()).count() {
+        let DestinationTotals { servers, offline_servers, store_points, accepting_store_points } =
+            state.tables.server_index.totals(destination);
+        let accepting = match accepting_store_points {
             0 => Accepting::None,
-            accepting if accepting == all => Accepting::All,
+            accepting if accepting == store_points => Accepting::All,
             _ => Accepting::Some,
         };
-        let offline = servers(state, destination).filter(|server| server.condition == server::Condition::Offline);
-        Self {
-            servers: servers(state, destination).count() as u64,
-            offline_servers: offline.count() as u64,
-            store_points: all as u64,
-            accepting,
-        }
+        Self { servers, offline_servers, store_points, accepting }
     }
 }
 
 /// The servers of a destination, by id.
 pub fn servers(state: &State, destination: DestinationId) -> impl Iterator<Item = &Server> {
-    let servers = state.servers().iter().map(|server| &**server);
-    servers.filter(move |server| server.destination == destination && server.is_present())
+    server::with_key(state, ServerKey::Destination(destination)).filter(|server| server.is_present())
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]

@@ -4,6 +4,7 @@ use crate::{
     cluster::Cluster,
     encoding::{DecodeError, Kind, decode, encode},
     requests::StoredRequest,
+    server::ServerIndex,
     state::{Header, State},
 };
 
@@ -45,6 +46,8 @@ impl State {
             }
         }
         state.header = header.ok_or(ImportError::NoHeader)?;
+        let server_index = ServerIndex::of(&state.tables);
+        state.tables.server_index = server_index;
         Ok(state)
     }
 }

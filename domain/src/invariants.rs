@@ -10,7 +10,7 @@ use crate::{
     notification,
     nouns::{ObjectRef, UserId},
     operation::{Status, Task},
-    server,
+    server::{self, ServerIndex},
     state::State,
     store_point,
     table::{Row, Table},
@@ -82,6 +82,9 @@ fn recompute(state: &State, found: &mut Vec<Violation>) {
         .plus(recompute_table("requests with a minted id", state.requests().minted(), found));
     if !state.requests().indexes_match() {
         found.push(Violation::Index { table: "requests by actor" });
+    }
+    if state.tables.server_index != ServerIndex::of(&state.tables) {
+        found.push(Violation::Index { table: "servers and store points" });
     }
     if recomputed != state.digest() {
         found.push(Violation::Digest { stored: state.digest(), recomputed });

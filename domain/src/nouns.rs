@@ -20,6 +20,7 @@ use crate::{
     invariants::{Violation, recompute_table},
     level::Level,
     noun::{Noun, NounCommand, NounEvent},
+    server::ServerIndex,
     state::{Stamp, State},
     table::Table,
     time::Timestamp,
@@ -259,6 +260,8 @@ macro_rules! nouns {
         #[derive(Clone, Default)]
         pub(crate) struct Tables {
             $(pub(crate) $table: Table<crate::$module::$noun>,)*
+            /// Derived from the servers and the store points.
+            pub(crate) server_index: ServerIndex,
         }
 
         impl Tables {
@@ -282,7 +285,7 @@ macro_rules! nouns {
                 iter::empty()$(.chain(self.$table.export()))*
             }
 
-            /// Decodes an object and adds it to its table.
+            /// Decodes an object and adds it to its table. The caller rebuilds `server_index` after the last one.
             pub(crate) fn import(&mut self, item: &[u8]) -> Result<(), ImportError> {
                 match item.first().copied().unwrap_or_default() {
                     $(kind if kind == Kind::$noun as u8 => self.$table.put(decode(item)?),)*

@@ -10,6 +10,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::{
     authority_node::{self, CheckedFacts},
+    destination,
     encoding::{Encoded, Kind, encode},
     hash::Hash,
     ids::ServerGuid,
@@ -97,7 +98,7 @@ impl Projection {
     pub fn of(state: &State, server: ServerId) -> Option<Self> {
         let own = state.servers().get(server).filter(|server| server.is_present())?;
         let nodes = state.authority_nodes().iter().filter(|node| node.intent.is_present());
-        let others = state.servers().iter().filter(|other| other.id != server && other.destination == own.destination);
+        let others = destination::servers(state, own.destination).filter(|other| other.id != server);
         Some(Self {
             server,
             name: own.name.clone(),
@@ -105,7 +106,7 @@ impl Projection {
             destination: own.destination,
             intent: own.intent.clone(),
             authority: nodes.map(|node| (node.id, node.addresses())).collect(),
-            peers: others.filter(|other| other.is_present()).map(|other| (other.id, other.as_peer())).collect(),
+            peers: others.map(|other| (other.id, other.as_peer())).collect(),
             store_points: store_point::of_server(state, server).map(|row| (row.id, row.into())).collect(),
         })
     }

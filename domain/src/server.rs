@@ -8,6 +8,7 @@
 //! deleted, or restored to the server that it was to replace, and the machine can join with its newest connection string.
 
 mod display;
+mod index;
 mod noun;
 mod rules;
 mod stopping;
@@ -34,6 +35,8 @@ use crate::{
     upgrade::{self, Machine},
 };
 
+pub use index::with_identity;
+pub(crate) use index::{DestinationTotals, ServerIndex, ServerKey, with_key};
 pub(crate) use rules::{cancel_join, decide, online};
 pub use stopping::{Redundancy, StopEffect, usable_store_points};
 
@@ -440,7 +443,7 @@ pub(crate) fn evolve(state: &mut State, event: &Event, stamp: Stamp) {
         Event::Added { destination, name, facts, secret, operation, .. } => {
             advance_past(&mut state.header.next.server, server.0);
             let certificate = Certificate::of_new_machine(state, stamp);
-            state.tables.servers.put(Server {
+            state.tables.put_server(Server {
                 id: server,
                 name: name.clone(),
                 destination: *destination,
@@ -513,7 +516,7 @@ pub(crate) fn evolve(state: &mut State, event: &Event, stamp: Stamp) {
         }
         Event::Withdrawn { .. } => {
             upgrade::forget(state, Machine::Server(server), stamp);
-            state.tables.servers.remove(server);
+            state.tables.remove_server(server);
         }
     }
 }
@@ -526,7 +529,7 @@ fn forget_predecessor(state: &mut State, server: ServerId, stamp: Stamp) {
 }
 
 fn change(state: &mut State, server: ServerId, stamp: Stamp, change: impl FnOnce(&mut Server)) {
-    state.tables.servers.change(server, |row| {
+    state.tables.change_server(server, |row| {
         change(row);
         row.changed = stamp;
     });

@@ -16,7 +16,7 @@ use crate::{
     nouns::{ServerId, StorePointId},
     path::AbsolutePath,
     state::{Stamp, State, advance_past},
-    table::Row,
+    table::{Row, Table},
     text::{Name, Text},
 };
 
@@ -167,8 +167,12 @@ pub fn directory_name(server: ServerId, store_point: StorePointId) -> String {
 
 /// The store points of a server that are not retired, ordered by folded name.
 pub fn of_server(state: &State, server: ServerId) -> impl Iterator<Item = &StorePoint> {
+    of_server_in(state.store_points(), server)
+}
+
+pub(crate) fn of_server_in(table: &Table<StorePoint>, server: ServerId) -> impl Iterator<Item = &StorePoint> {
     let key = |server| (server, String::new());
-    state.store_points().range(key(server)..key(ServerId(server.0.saturating_add(1)))).map(|row| &**row)
+    table.range(key(server)..key(ServerId(server.0.saturating_add(1)))).map(|row| &**row)
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -297,7 +301,7 @@ pub(crate) fn evolve(state: &mut State, event: &Event, stamp: Stamp) {
     match event {
         Event::Created { server, name, path, directory, flags, quota, .. } => {
             advance_past(&mut state.header.next.store_point, store_point.0);
-            state.tables.store_points.put(StorePoint {
+            state.tables.put_store_point(StorePoint {
                 id: store_point,
                 server: *server,
                 name: name.clone(),
@@ -341,7 +345,7 @@ pub(crate) fn mark_unknown(state: &mut State, server: ServerId, stamp: Stamp) {
 }
 
 fn change(state: &mut State, store_point: StorePointId, stamp: Stamp, change: impl FnOnce(&mut StorePoint)) {
-    state.tables.store_points.change(store_point, |row| {
+    state.tables.change_store_point(store_point, |row| {
         change(row);
         row.changed = stamp;
     });

@@ -8,7 +8,7 @@ use crate::{
         backups::Overdue,
         certificates::{Expiring, Urgency},
     },
-    device_group,
+    destination, device_group,
     nouns::{DestinationId, DeviceGroupId, ObjectRef, ServerId, StorePointId, UpgradeId},
     server::{self, ProjectionState, Server},
     state::State,
@@ -126,7 +126,7 @@ fn server_offline(state: &State, server: &Server) -> AlertStatus {
 /// A destination is offline when all its servers are. Servers that join for the first time do not count. A server that is being
 /// replaced leaves the condition unknown. The alert is inhibited if all servers are expected to be offline.
 fn destination_offline(state: &State, destination: DestinationId) -> AlertStatus {
-    let present = || state.servers().iter().filter(|server| server.destination == destination && server.is_present());
+    let present = || destination::servers(state, destination);
     let offline = || present().filter(|server| server.condition == server::Condition::Offline);
     if present().any(|server| server.condition == server::Condition::Online) {
         return AlertStatus::Inactive;

@@ -9,6 +9,7 @@ use crate::{
     alert_settings,
     draft::Draft,
     nouns::{AlertId, ChannelId, DestinationId, DeviceGroupId, ObjectRef, ServerId, StorePointId, UpgradeId},
+    server::ServerKey,
     state::State,
     store_point,
     text::Text,
@@ -27,8 +28,8 @@ pub(crate) fn server_changed(draft: &mut Draft<'_>, server: ServerId) {
 /// Like [`server_changed`], for a server that may have been deleted.
 pub(crate) fn server_changed_in(draft: &mut Draft<'_>, destination: DestinationId, server: ServerId) {
     update(draft, &[(Kind::DestinationOffline, destination.into())]);
-    let all = draft.state().servers().iter().filter(|row| row.destination == destination);
-    let mut alerts: Vec<_> = all.map(|row| (Kind::ServerOffline, ObjectRef::from(row.id))).collect();
+    let all = draft.state().tables.server_index.ids(ServerKey::Destination(destination));
+    let mut alerts: Vec<_> = all.map(|id| (Kind::ServerOffline, ObjectRef::from(id))).collect();
     alerts.extend([Kind::VersionConflict, Kind::ProjectionMismatch, Kind::ClockSkew].map(|kind| (kind, server.into())));
     update(draft, &alerts);
     let alerts: Vec<_> =

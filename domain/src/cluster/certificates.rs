@@ -284,7 +284,7 @@ pub(super) fn reported(state: &mut State, machine: Machine, ca: u32, expires_at:
 fn record(state: &mut State, machine: Machine, certificate: Certificate) {
     match machine {
         Machine::AuthorityNode(id) => state.tables.authority_nodes.change(id, |node| node.certificate = Some(certificate)),
-        Machine::Server(id) => state.tables.servers.change(id, |server| server.certificate = Some(certificate)),
+        Machine::Server(id) => state.tables.change_server(id, |server| server.certificate = Some(certificate)),
     }
 }
 

@@ -24,7 +24,7 @@ use crate::{
 
 use super::{
     Addresses, Change, CheckedFacts, Command, Condition, Event, Facts, Intent, Introduction, JoinFailure, MaintenancePeriod,
-    Program, ProgramFacts, ProjectionState, Server,
+    Program, ProgramFacts, ProjectionState, Server, ServerKey, with_identity, with_key,
 };
 
 pub(crate) fn decide(draft: &mut Draft<'_>, command: &Command) -> Outcome {
@@ -133,13 +133,13 @@ fn checked_introduction(draft: &mut Draft<'_>, introduction: &Introduction) -> R
     if existing_cluster(state)?.license_key != *license_key {
         return Err(Rejection::LicenseForeign);
     }
-    if let Some(server) = state.servers().iter().find(|server| server.secret == *secret) {
+    if let Some(server) = with_key(state, ServerKey::Secret(*secret)).next() {
         return Err(Rejection::ConnectionStringUsed { server: server.id });
     }
     if *expires_at <= now {
         return Err(Rejection::ConnectionStringExpired);
     }
-    if let Some(server) = state.servers().iter().find(|server| server.has_had_identity(facts.guid)) {
+    if let Some(server) = with_identity(state, facts.guid) {
         let (guid, id) = (facts.guid, server.id);
         return Err(match server.condition {
             Condition::Joining { operation } if server.facts.guid == guid => Rejection::ServerJoining { server: id, operation },
@@ -341,10 +341,11 @@ fn unused_name(state: &State, name: &str, own: Option<ServerId>) -> Result<Name,
     if current == Some(&name) {
         return Ok(name);
     }
-    let key: fn(&Name) -> String = if state.level() < Level::SECOND { Name::folded } else { Name::comparison_key };
-    let taken = key(&name);
-    let mut others = state.servers().iter().filter(|server| server.is_present() && Some(server.id) != own);
-    match others.find(|server| key(&server.name) == taken) {
+    // The first level ignores only the case of ASCII letters. Names that are equal there also share their comparison key.
+    let is_equal = |other: &Name| state.level() >= Level::SECOND || other.folded() == name.folded();
+    let holder = with_key(state, ServerKey::Name(name.comparison_key()))
+        .find(|server| server.is_present() && Some(server.id) != own && is_equal(&server.name));
+    match holder {
         Some(holder) => Err(Rejection::NameTaken { name: name.to_string(), holder: holder.id.into() }),
         None => Ok(name),
     }
