@@ -29,7 +29,7 @@ use super::{
 use crate::World;
 
 const CHECK_INTERVAL: Duration = Duration::from_secs(1);
-/// A check that found nothing to do is repeated when the state changes, or in the next minute.
+/// A check that found nothing to do is repeated when its inputs change, or in the next minute.
 const MINUTE_MS: u64 = 60_000;
 /// The delay after a certificate could not be issued or stored.
 const RETRY_DELAY: Duration = Duration::from_secs(30);
@@ -184,13 +184,15 @@ fn log_renewal(renewed: &Result<Timestamp, RenewalError>) {
 /// A task of the leader: reports when certificates come close to their expiry, and when a rotation is complete.
 pub(super) async fn check_certificates(node: &Node) -> Infallible {
     let (mut parsed_pem, mut parsed_expiry) = (String::new(), None);
-    let mut idle_at = None;
+    let mut idle_with = None;
     loop {
         node.wait_for_leadership().await;
         sleep(CHECK_INTERVAL).await;
         let (state, now) = (node.latest(), node.time().ledger);
-        let position = Some((state.cursor(), now.0 / MINUTE_MS));
-        let Some(cluster) = state.cluster().filter(|_| position != idle_at) else { continue };
+        // Everything that the check depends on. It reads all machines, and most revisions change none of them.
+        let machines = [state.authority_nodes().digest(), state.servers().digest()];
+        let inputs = Some((state.cluster().cloned(), machines, now.0 / MINUTE_MS));
+        let Some(cluster) = state.cluster().filter(|_| inputs != idle_with) else { continue };
         if parsed_pem != cluster.ca_certificate {
             parsed_pem.clone_from(&cluster.ca_certificate);
             parsed_expiry = AuthorityFacts::from_pem(&parsed_pem).ok().map(|ca| Timestamp(ca.not_after_unix_s * 1_000));
@@ -200,7 +202,7 @@ pub(super) async fn check_certificates(node: &Node) -> Infallible {
         if would_change_at(&state, now, Actor::AuthorityNode(node.id()), &check.clone().into()) {
             submit(node, &state, check).await;
         } else {
-            idle_at = position;
+            idle_with = inputs;
         }
     }
 }
