@@ -21,6 +21,7 @@ mod high_latency;
 mod install_manual;
 mod interrupted_setup;
 mod joining_refused;
+mod large_state;
 mod leadership_transfer;
 mod limits;
 mod many_servers;

@@ -23,7 +23,12 @@ use tokio::{
     time::{Instant, interval, sleep},
 };
 
-use crate::support::{Fleet, memory_of, site, traffic::settled};
+use crate::support::{
+    Fleet,
+    measurement::{setting, start_node},
+    memory_of, site,
+    traffic::settled,
+};
 
 const MIB: u64 = 1 << 20;
 const WRITERS: u64 = 64;
@@ -33,21 +38,6 @@ const READERS_PER_TOKEN: u64 = 200;
 const STALL: Duration = Duration::from_secs(120);
 /// What is measured, and by how much its peak may grow in addition to a tenth. The log has a write-ahead log of up to 64 MiB.
 const FIGURES: [(&str, u64); 3] = [("memory", 16 * MIB), ("ledger", 8 * MIB), ("log", 64 * MIB)];
-
-fn setting(name: &str, default: u64) -> u64 {
-    std::env::var(name)
-        .map_or(default, |value| value.parse().unwrap_or_else(|_| panic!("{name} must be a whole number: {value}")))
-}
-
-async fn start_node() -> Fleet {
-    let mut fleet = Fleet::single_node_never_started();
-    if let Some(program) = std::env::var_os("SOAK_PROGRAM") {
-        fleet.node_mut(1).program = program.into();
-    }
-    fleet.restart(1);
-    fleet.create_administrator().await;
-    fleet
-}
 
 /// Renames a site of its own until `total` writes were started by all writers. Each write appends one record.
 async fn write(client: Client, number: u64, pace: Duration, started: Arc<AtomicU64>, total: u64) {

@@ -5,6 +5,7 @@ pub mod disturbance;
 pub mod durable;
 pub mod history;
 pub mod manual;
+pub mod measurement;
 pub mod members;
 pub mod mounts;
 pub mod namespaces;
