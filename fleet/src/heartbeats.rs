@@ -1,6 +1,7 @@
 //! Heartbeats of storage servers. Every node receives them and forwards them to the leader, which keeps the last one of each
 //! server in memory.
 
+mod batches;
 mod counters;
 mod forward;
 mod leader;
@@ -8,6 +9,7 @@ mod observation;
 
 pub use leader::Observations;
 pub(crate) use {
+    batches::HeartbeatBatches,
     counters::Meter,
     leader::ObservationGuard,
     observation::{LastHeartbeat, Observation},

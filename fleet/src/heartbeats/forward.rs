@@ -27,6 +27,8 @@ impl Shared {
         heartbeat: Box<Heartbeat>,
         reported: Vec<StatusUpdate>,
     ) -> ServerResponse {
+        // Each server has one feed, and servers choose the node for both connections at random.
+        self.heartbeat_batches.wait(self.meter.feeds_open.load(Relaxed)).await;
         let (version, deadline) = (heartbeat.version.clone(), Instant::now() + HEARTBEAT_TIMEOUT);
         let message = leader_rpc::encode(&LeaderRequest::Heartbeat { server, guid, heartbeat });
         let answered = self.node.relay(message, deadline).await;
