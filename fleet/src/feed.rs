@@ -3,6 +3,7 @@
 //! The next page is read only after the previous one was sent. A slow server therefore costs at most one page of memory, and the
 //! records that it has not received stay in the journal. Each message ends at the end of a decision.
 
+mod broadcasts;
 mod journal_reader;
 mod pace;
 
@@ -18,10 +19,10 @@ use bursar_protocol::{FeedItem, Follow};
 use bursar_raft::{Consistency, Node};
 use tokio::{
     sync::watch,
-    time::{Instant, sleep_until, timeout},
+    time::{Instant, sleep_until, timeout, timeout_at},
 };
 
-pub(crate) use self::journal_reader::JournalReader;
+pub(crate) use self::{broadcasts::run as watch_broadcasts, journal_reader::JournalReader};
 use self::{journal_reader::Page, pace::Pace};
 use crate::{fleet::Shared, heartbeats::Meter, upgrades::reason_without_events};
 
@@ -45,6 +46,7 @@ pub(crate) async fn serve(fleet: &Arc<Shared>, server: ServerId, guid: ServerGui
     let _open = fleet.meter.open_feed();
     let feed = Feed {
         revisions: fleet.node.revisions(),
+        broadcasts: fleet.broadcasts.subscribe(),
         fleet,
         server,
         guid,
@@ -82,6 +84,7 @@ struct Feed<'f> {
     /// Digest of the server's projection at `position`. Reset when a record that concerns the server is sent.
     digest: Option<Hash>,
     revisions: watch::Receiver<Revision>,
+    broadcasts: watch::Receiver<()>,
     writer: FrameWriter,
 }
 
@@ -127,7 +130,7 @@ impl Feed<'_> {
             if self.position.epoch != state.epoch() || self.position.revision < self.node().journal().floor() {
                 self.send_projection().await?;
             } else if self.position.revision < head && Instant::now() < self.read_at {
-                sleep_until(self.read_at).await;
+                self.pause().await;
             } else if self.position.revision < head {
                 self.advance(head).await?;
             } else if Instant::now() >= self.head_at && self.position == state.cursor() {
@@ -211,6 +214,13 @@ impl Feed<'_> {
 
     async fn send_position(&mut self) -> Result<(), End> {
         self.send_item(&FeedItem::Records { records: Vec::new(), upto: self.position }).await
+    }
+
+    /// Waits until new records may be read, or until one for all servers arrives.
+    async fn pause(&mut self) {
+        if timeout_at(self.read_at, self.broadcasts.changed()).await.is_ok() {
+            self.read_at = Instant::now();
+        }
     }
 
     /// Waits for new records, or until the position or the head is due.

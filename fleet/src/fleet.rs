@@ -12,7 +12,10 @@ use bursar_wire::{
         ContactError, ExamineError, FleetCounters, Inspection, NodeDisk, ObservationsError, PortProbes, ServerObservations,
     },
 };
-use tokio::{sync::Semaphore, time::Instant};
+use tokio::{
+    sync::{Semaphore, watch},
+    time::Instant,
+};
 
 use crate::{
     clones::{self, InstanceLane},
@@ -20,7 +23,7 @@ use crate::{
     control_port::{ControlAdmission, ControlLanes},
     duties,
     failure_detection::{self, NodeDisks},
-    feed::JournalReader,
+    feed::{self, JournalReader},
     heartbeats::{HeartbeatBatches, Meter, Observations},
     join::{self, Issuer, JoiningServerClient},
     lost_history::LossReporter,
@@ -48,6 +51,8 @@ pub(crate) struct Shared {
     pub(crate) heartbeat_batches: HeartbeatBatches,
     pub(crate) meter: Arc<Meter>,
     pub(crate) journal: JournalReader,
+    /// Notifies the feeds of a record for all servers.
+    pub(crate) broadcasts: watch::Sender<()>,
     pub(crate) disks: NodeDisks,
     pub(crate) losses: LossReporter,
     pub(crate) report_budget: ReportBudget,
@@ -71,6 +76,7 @@ impl Fleet {
             heartbeat_batches: HeartbeatBatches::starting_now(),
             meter: Arc::default(),
             journal: JournalReader::default(),
+            broadcasts: watch::Sender::new(()),
             disks: NodeDisks::new(disk),
             losses: LossReporter::default(),
             report_budget: ReportBudget::default(),
@@ -78,10 +84,12 @@ impl Fleet {
         }))
     }
 
-    /// Runs the background tasks: port probes, disk measurements and, while this node leads, the tasks of the leader.
+    /// Runs the background tasks: port probes, disk measurements, wake-ups of feeds and, while this node leads, the tasks of the
+    /// leader.
     pub async fn run_background_tasks(&self) -> Infallible {
         tokio::select! {
             never = duties::run(&self.0) => match never {},
+            never = feed::watch_broadcasts(&self.0) => match never {},
             never = probes::run(&self.0) => match never {},
             never = failure_detection::measure_node_disks(&self.0) => match never {},
         }

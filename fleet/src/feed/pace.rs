@@ -4,6 +4,8 @@ use std::time::Duration;
 
 /// The longest time between two messages. A server changes the node after 20 seconds without one.
 const MESSAGE_INTERVAL_MAX: Duration = Duration::from_secs(10);
+/// The longest pause between two reads. It leaves time to deliver a record within a second.
+const READ_INTERVAL_MAX: Duration = Duration::from_millis(750);
 
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Pace {
@@ -20,7 +22,7 @@ impl Pace {
         let hundreds = u32::try_from(feeds_open / 100).unwrap_or(u32::MAX);
         let position_interval = (Duration::from_secs(1) * hundreds).clamp(Duration::from_secs(1), MESSAGE_INTERVAL_MAX);
         Self {
-            read_interval: (Duration::from_millis(50) * hundreds).min(Duration::from_secs(1)),
+            read_interval: (Duration::from_millis(50) * hundreds).min(READ_INTERVAL_MAX),
             position_interval,
             head_interval: position_interval.max(Duration::from_secs(5)),
         }
@@ -37,6 +39,6 @@ mod tests {
             let Pace { read_interval, position_interval, head_interval } = Pace::of(feeds_open);
             [read_interval, position_interval, head_interval].map(|interval| interval.as_millis())
         });
-        assert_eq!(intervals_ms, [[0, 1_000, 5_000], [100, 2_000, 5_000], [1_000, 10_000, 10_000], [1_000, 10_000, 10_000]]);
+        assert_eq!(intervals_ms, [[0, 1_000, 5_000], [100, 2_000, 5_000], [750, 10_000, 10_000], [750, 10_000, 10_000]]);
     }
 }
