@@ -8,7 +8,7 @@
 use std::{collections::BTreeSet, convert::Infallible, time::Duration};
 
 use bursar_domain::{
-    Command, Duty, Hash, OperationId, State,
+    Command, Duty, Hash, OperationId, ServerId, State,
     operation::{self, Operation, Step, WaitCode},
     server::{self, Condition, JoinFailure, Server},
 };
@@ -16,7 +16,10 @@ use bursar_net::{Address, DialError, Lane, Member};
 use bursar_protocol::{Introduced, JoinRequest, JoinResponse, Membership};
 use bursar_wire::connection_string::LIFETIME_MS;
 use futures_util::{StreamExt, stream::FuturesUnordered};
-use tokio::time::{Instant, MissedTickBehavior, interval, sleep};
+use tokio::{
+    sync::Semaphore,
+    time::{Instant, MissedTickBehavior, interval, sleep},
+};
 
 use super::client::{ContactFailure, PinnedConnection};
 use crate::{
@@ -30,8 +33,10 @@ const CHECK_INTERVAL: Duration = Duration::from_millis(500);
 const RETRY_DELAY: Duration = Duration::from_secs(1);
 /// The same for a server that has its certificate and only has to send a heartbeat.
 const HEARTBEAT_CHECK_DELAY: Duration = Duration::from_millis(200);
-/// The most joins in progress.
-const JOINS_MAX: usize = 32;
+/// The most joins in progress, including those that pause or wait for their turn.
+const JOINS_MAX: usize = 1_024;
+/// The most attempts at a time.
+const ATTEMPTS_MAX: usize = 32;
 /// Timeout of a proposal.
 const PROPOSAL_TIMEOUT: Duration = Duration::from_secs(5);
 /// Timeout of all requests to one address of a joining server.
@@ -41,6 +46,7 @@ const ADDRESS_TIMEOUT: Duration = Duration::from_secs(20);
 pub(crate) async fn run(tasks: &LeaderTasks<'_>) -> Infallible {
     let mut tick = interval(CHECK_INTERVAL);
     tick.set_missed_tick_behavior(MissedTickBehavior::Delay);
+    let permits = &Semaphore::new(ATTEMPTS_MAX);
     let (mut in_progress, mut attempts) = (BTreeSet::new(), FuturesUnordered::new());
     loop {
         tokio::select! {
@@ -51,9 +57,13 @@ pub(crate) async fn run(tasks: &LeaderTasks<'_>) -> Infallible {
                 let state = tasks.fleet.node.latest();
                 for (server, operation) in joining_servers(&state) {
                     if in_progress.len() < JOINS_MAX && in_progress.insert(operation) {
-                        let server = server.clone();
                         attempts.push(async move {
-                            attempt_join(tasks, server, operation).await;
+                            let permit = permits.acquire().await.expect("the semaphore is never closed");
+                            let pause = attempt_join(tasks, server, operation).await;
+                            drop(permit);
+                            if let Some(pause) = pause {
+                                sleep(pause).await;
+                            }
                             operation
                         });
                     }
@@ -63,9 +73,9 @@ pub(crate) async fn run(tasks: &LeaderTasks<'_>) -> Infallible {
     }
 }
 
-fn joining_servers(state: &State) -> impl Iterator<Item = (&Server, OperationId)> {
+fn joining_servers(state: &State) -> impl Iterator<Item = (ServerId, OperationId)> {
     state.servers().iter().filter_map(|server| match server.condition {
-        Condition::Joining { operation } => Some((&**server, operation)),
+        Condition::Joining { operation } => Some((server.id, operation)),
         _ => None,
     })
 }
@@ -79,14 +89,16 @@ enum Progress {
     Failed(JoinFailure),
 }
 
-/// Makes one attempt at a server, reports the result, and pauses.
-async fn attempt_join(tasks: &LeaderTasks<'_>, server: Server, id: OperationId) {
+/// Makes one attempt at a server, and reports the result. Returns the pause before the next one.
+async fn attempt_join(tasks: &LeaderTasks<'_>, server: ServerId, id: OperationId) -> Option<Duration> {
     let state = tasks.fleet.node.latest();
-    let Some(operation) = state.operations().get(id) else { return };
+    // The join may have ended while the attempt waited for its turn.
+    let server = Server::clone(state.servers().get(server).filter(|row| row.condition == Condition::Joining { operation: id })?);
+    let operation = state.operations().get(id)?;
     if tasks.observations.has_heartbeat(&server) {
         let joined = Command::Server(server::Command::JoinSucceeded { server: server.id });
         tasks.propose(Duty::Join, &state, joined, PROPOSAL_TIMEOUT).await;
-        return;
+        return None;
     }
     let is_certified = has_reached(operation, Step::Certified);
     let progress =
@@ -102,7 +114,7 @@ async fn attempt_join(tasks: &LeaderTasks<'_>, server: Server, id: OperationId) 
             tasks.propose(Duty::Join, &tasks.fleet.node.latest(), failed, PROPOSAL_TIMEOUT).await;
         }
     }
-    sleep(if is_certified { HEARTBEAT_CHECK_DELAY } else { RETRY_DELAY }).await;
+    Some(if is_certified { HEARTBEAT_CHECK_DELAY } else { RETRY_DELAY })
 }
 
 fn has_reached(operation: &Operation, step: Step) -> bool {
