@@ -26,6 +26,8 @@ pub(crate) async fn run(tasks: &LeaderTasks<'_>) -> Infallible {
     let mut tick = interval(PLAN_INTERVAL);
     tick.set_missed_tick_behavior(MissedTickBehavior::Delay);
     loop {
+        // Returns at once if the node has stopped. The tick then paces the loop.
+        tasks.fleet.node.wait_for_state(|state| current(state).map(|_| ())).await;
         tokio::select! {
             _ = tick.tick() => {}
             // After the node has stopped there are no changes.
