@@ -1,6 +1,10 @@
 //! The reachability matrix: the latest result of each port probe between machines, as reported to the leader.
 
-use std::{collections::BTreeMap, ops::Not};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    mem,
+    ops::Not,
+};
 
 use bursar_domain::{
     Level, ServerGuid, ServerId, State,
@@ -53,6 +57,8 @@ pub(crate) struct ReachabilityMatrix {
     limit: usize,
     /// The members when results were last removed.
     member_counts: MemberCounts,
+    /// The probers that have reported new ports since then. The targets may be removed or unknown.
+    unchecked: BTreeSet<MemberId>,
     /// The joined servers at the leader's last check; `None` before the first one.
     members: Option<BTreeMap<ServerId, JoinedServer>>,
 }
@@ -97,7 +103,14 @@ impl Default for ReachabilityMatrix {
 
 impl ReachabilityMatrix {
     fn with_limit(limit: usize) -> Self {
-        Self { by: BTreeMap::new(), count: 0, limit, member_counts: MemberCounts::default(), members: None }
+        Self {
+            by: BTreeMap::new(),
+            count: 0,
+            limit,
+            member_counts: MemberCounts::default(),
+            unchecked: BTreeSet::new(),
+            members: None,
+        }
     }
 
     /// Stores the results that `by` reported at `now_ms`.
@@ -118,8 +131,7 @@ impl ReachabilityMatrix {
             } else if self.count < self.limit {
                 results.insert((of, port), stored);
                 self.count += 1;
-                // The target may be removed or unknown, so the next cleanup must run.
-                self.member_counts = MemberCounts::default();
+                self.unchecked.insert(by);
             }
         }
     }
@@ -135,12 +147,17 @@ impl ReachabilityMatrix {
     pub(crate) fn remove_unknown_servers(&mut self, state: &State, joined_ms: impl Fn(&Server) -> u64) {
         let has_new_members = self.update_members(state, joined_ms);
         let member_counts = member_counts(state);
-        if self.member_counts == member_counts && !has_new_members {
+        let has_same_members = self.member_counts == member_counts && !has_new_members;
+        let unchecked = mem::take(&mut self.unchecked);
+        if has_same_members && unchecked.is_empty() {
             return;
         }
         self.member_counts = member_counts;
         let members = self.members.as_ref();
         self.by.retain(|by, results| {
+            if has_same_members && !unchecked.contains(by) {
+                return true;
+            }
             let is_current = |of: MemberId, stored: &StoredResult| stored.probed_ms >= member_since(members, *by, of);
             results.retain(|(of, _), stored| are_neighbours(state, *by, *of) && is_current(*of, stored));
             !results.is_empty()
@@ -163,7 +180,8 @@ impl ReachabilityMatrix {
                 }
                 None => 0,
             };
-            let both = (state.level() >= Level::SECOND).then(|| addresses(server).try_into().ok()).flatten();
+            let has_both = state.level() >= Level::SECOND && server.facts.addresses.secondary.is_some();
+            let both = has_both.then(|| addresses(server).try_into().ok()).flatten();
             (server.id, JoinedServer { guid, since_ms, addresses: both })
         });
         self.members = Some(members.collect());
