@@ -19,10 +19,12 @@ use hyper::{
 use hyper_util::rt::TokioIo;
 use serde::{Deserialize, de::DeserializeOwned};
 use serde_json::json;
+use tokio::task::JoinSet;
 
 use crate::{
+    load::Workload,
     processes::{RunDirectory, Server, log_tail},
-    system::{Connector, NODES, OBJECTS, System, TIMEOUT, WriteError, Writer, dial, until_ok},
+    system::{Connector, NODES, OBJECTS, Reader, RequestError, System, TIMEOUT, Writer, dial, until_ok, within},
     values::Values,
 };
 
@@ -77,8 +79,6 @@ impl Bursar {
 
 impl System for Bursar {
     type Connector = BursarConnector;
-
-    const NAME: &'static str = "Bursar";
 
     fn connector(&self) -> BursarConnector {
         self.connector.clone()
@@ -143,7 +143,9 @@ struct Shared {
     addresses: Vec<String>,
     /// The value of the Authorization header.
     authorization: String,
-    /// The path of each destination.
+    /// The site of all destinations.
+    site: u64,
+    /// The path of each of the [`OBJECTS`] destinations.
     destinations: Vec<String>,
 }
 
@@ -157,11 +159,29 @@ impl BursarConnector {
         let mut values = Values::new();
         let mut destinations = Vec::with_capacity(OBJECTS);
         for number in 0..OBJECTS {
-            let body = json!({ "name": format!("Benchmark {number:04}"), "site": site, "description": values.value() });
-            let path = client.create("/api/v1/destinations", &body).await;
-            destinations.push(path.with_context(|| format!("cannot create destination {number}"))?);
+            destinations.push(create_destination(&mut client, site, number, values.value()).await?);
         }
-        Ok(Self { shared: Arc::new(Shared { addresses, authorization, destinations }) })
+        Ok(Self { shared: Arc::new(Shared { addresses, authorization, site, destinations }) })
+    }
+
+    /// Creates further destinations until there are `total`. Call it only once.
+    pub async fn grow_to(&self, total: usize) -> Result<()> {
+        const CLIENTS: usize = 128;
+        let mut clients = JoinSet::new();
+        for index in 0..CLIENTS {
+            let BursarClient { mut client, shared } = self.connect(index % self.shared.addresses.len()).await?;
+            clients.spawn(async move {
+                let mut values = Values::new();
+                for number in (OBJECTS + index..total).step_by(CLIENTS) {
+                    create_destination(&mut client, shared.site, number, values.value()).await?;
+                }
+                anyhow::Ok(())
+            });
+        }
+        while let Some(client) = clients.join_next().await {
+            client.context("a client panicked")??;
+        }
+        Ok(())
     }
 
     /// The id of the leader, from the first node that answers and knows it.
@@ -171,7 +191,7 @@ impl BursarConnector {
             let status: Result<ClusterStatus, _> = client.client.get("/api/v1/status").await;
             match status {
                 Ok(ClusterStatus { leader: Some(leader) }) => return Ok(leader),
-                Ok(ClusterStatus { leader: None }) | Err(WriteError::Refused(_) | WriteError::Disconnected(_)) => {}
+                Ok(ClusterStatus { leader: None }) | Err(RequestError::Refused(_) | RequestError::Disconnected(_)) => {}
                 Err(error) => return Err(error.into()),
             }
         }
@@ -179,28 +199,87 @@ impl BursarConnector {
     }
 }
 
-impl Connector for BursarConnector {
-    type Writer = BursarWriter;
+/// Creates a destination and returns its path.
+async fn create_destination(client: &mut Client, site: u64, number: usize, description: String) -> Result<String> {
+    let body = json!({ "name": destination_name(number), "site": site, "description": description });
+    let path = within(TIMEOUT, client.create("/api/v1/destinations", &body)).await;
+    path.with_context(|| format!("cannot create destination {number}"))
+}
 
-    async fn connect(&self, node: usize) -> Result<BursarWriter, WriteError> {
+/// All numbers have five digits, so that none is a substring of another name.
+fn destination_name(number: usize) -> String {
+    format!("Benchmark {number:05}")
+}
+
+impl Connector for BursarConnector {
+    type Client = BursarClient;
+
+    async fn connect(&self, node: usize) -> Result<BursarClient, RequestError> {
         let client = Client::connect(&self.shared.addresses[node], &self.shared.authorization).await?;
-        Ok(BursarWriter { client, shared: self.shared.clone() })
+        Ok(BursarClient { client, shared: self.shared.clone() })
     }
 }
 
-/// A connection that writes.
-pub struct BursarWriter {
+/// One connection to one node.
+pub struct BursarClient {
     client: Client,
     shared: Arc<Shared>,
 }
 
-impl Writer for BursarWriter {
-    async fn write(&mut self, object: usize, value: String) -> Result<(), WriteError> {
+impl Writer for BursarClient {
+    async fn write(&mut self, object: usize, value: String) -> Result<(), RequestError> {
         // The value needs no escaping: it contains only letters, digits, dashes and underscores.
         let body = format!(r#"{{"description":"{value}"}}"#);
         let answer = self.client.send(Method::PATCH, &self.shared.destinations[object], body.into()).await?;
         answer.expect(StatusCode::OK).map(drop)
     }
+}
+
+impl Reader for BursarClient {
+    async fn read(&mut self, object: usize) -> Result<(), RequestError> {
+        let answer = self.client.send(Method::GET, &self.shared.destinations[object], Bytes::new()).await?;
+        answer.expect(StatusCode::OK).map(drop)
+    }
+}
+
+/// Lists of destinations with a filter by name that selects one random destination.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum NameFilter {
+    /// The whole name.
+    Equality,
+    /// The number in the name.
+    Substring,
+}
+
+impl NameFilter {
+    /// The name in tables.
+    pub fn name(self) -> &'static str {
+        match self {
+            Self::Equality => "equality",
+            Self::Substring => "substring",
+        }
+    }
+}
+
+impl Workload<BursarClient> for NameFilter {
+    async fn send(self, client: &mut BursarClient, values: &mut Values) -> Result<(), RequestError> {
+        let number = values.object();
+        let name = destination_name(number);
+        let path = match self {
+            Self::Equality => format!("/api/v1/destinations?filter=name%3D{}", name.replace(' ', "%20")),
+            Self::Substring => format!("/api/v1/destinations?filter=name~{number:05}"),
+        };
+        let page: Page<Destination> = client.client.get(&path).await?;
+        match &page.items[..] {
+            [found] if found.name == name => Ok(()),
+            items => Err(RequestError::Unexpected(format!("{path} selects {} destinations, not just {name}", items.len()))),
+        }
+    }
+}
+
+#[derive(Deserialize)]
+struct Destination {
+    name: String,
 }
 
 #[derive(Deserialize)]
@@ -233,27 +312,27 @@ struct Answer {
 }
 
 impl Client {
-    async fn connect(address: &str, authorization: &str) -> Result<Self, WriteError> {
+    async fn connect(address: &str, authorization: &str) -> Result<Self, RequestError> {
         let stream = TokioIo::new(dial(address).await?);
-        let (sender, connection) = http1::handshake(stream).await.map_err(WriteError::disconnected)?;
+        let (sender, connection) = http1::handshake(stream).await.map_err(RequestError::disconnected)?;
         // The next request on the connection reports its end.
         tokio::spawn(async move { drop(connection.await) });
         Ok(Self { sender, host: address.to_owned(), authorization: authorization.to_owned() })
     }
 
-    async fn get<T: DeserializeOwned>(&mut self, path: &str) -> Result<T, WriteError> {
+    async fn get<T: DeserializeOwned>(&mut self, path: &str) -> Result<T, RequestError> {
         let answer = self.send(Method::GET, path, Bytes::new()).await?.expect(StatusCode::OK)?;
-        serde_json::from_slice(&answer.body).map_err(|error| WriteError::Unexpected(format!("{path}: {error}")))
+        serde_json::from_slice(&answer.body).map_err(|error| RequestError::Unexpected(format!("{path}: {error}")))
     }
 
     /// Creates an object and returns its path.
-    async fn create(&mut self, path: &str, body: &serde_json::Value) -> Result<String, WriteError> {
+    async fn create(&mut self, path: &str, body: &serde_json::Value) -> Result<String, RequestError> {
         let answer = self.send(Method::POST, path, body.to_string().into()).await?.expect(StatusCode::CREATED)?;
         let location = answer.headers.get(LOCATION).and_then(|location| location.to_str().ok());
-        location.map(str::to_owned).ok_or_else(|| WriteError::Unexpected("201 without a Location".into()))
+        location.map(str::to_owned).ok_or_else(|| RequestError::Unexpected("201 without a Location".into()))
     }
 
-    async fn send(&mut self, method: Method, path: &str, body: Bytes) -> Result<Answer, WriteError> {
+    async fn send(&mut self, method: Method, path: &str, body: Bytes) -> Result<Answer, RequestError> {
         let request = Request::builder()
             .method(method)
             .uri(path)
@@ -261,13 +340,13 @@ impl Client {
             .header(AUTHORIZATION, &self.authorization)
             .header(CONTENT_TYPE, "application/json")
             .body(Full::new(body))
-            .map_err(|error| WriteError::Unexpected(error.to_string()))?;
-        self.sender.ready().await.map_err(WriteError::disconnected)?;
-        let response = self.sender.send_request(request).await.map_err(WriteError::disconnected)?;
+            .map_err(|error| RequestError::Unexpected(error.to_string()))?;
+        self.sender.ready().await.map_err(RequestError::disconnected)?;
+        let response = self.sender.send_request(request).await.map_err(RequestError::disconnected)?;
         let (head, mut incoming) = response.into_parts();
         let mut body = BytesMut::new();
         while let Some(frame) = incoming.frame().await {
-            let frame = frame.map_err(WriteError::disconnected)?;
+            let frame = frame.map_err(RequestError::disconnected)?;
             body.extend_from_slice(frame.data_ref().map_or(&[], Bytes::as_ref));
         }
         Ok(Answer { status: head.status, headers: head.headers, body: body.freeze() })
@@ -276,14 +355,14 @@ impl Client {
 
 impl Answer {
     /// The response, if it has the expected status.
-    fn expect(self, success: StatusCode) -> Result<Self, WriteError> {
+    fn expect(self, success: StatusCode) -> Result<Self, RequestError> {
         if self.status == success {
             return Ok(self);
         }
         let reason = format!("{}: {}", self.status, String::from_utf8_lossy(&self.body));
         match self.status {
-            StatusCode::TOO_MANY_REQUESTS | StatusCode::SERVICE_UNAVAILABLE => Err(WriteError::Refused(reason)),
-            _ => Err(WriteError::Unexpected(reason)),
+            StatusCode::TOO_MANY_REQUESTS | StatusCode::SERVICE_UNAVAILABLE => Err(RequestError::Refused(reason)),
+            _ => Err(RequestError::Unexpected(reason)),
         }
     }
 }
@@ -309,6 +388,7 @@ mod tests {
     struct MockApi {
         connections: AtomicUsize,
         descriptions: Mutex<BTreeMap<String, String>>,
+        names: Mutex<Vec<String>>,
         /// The status of PATCH responses, if not 200.
         patch_status: Mutex<Option<StatusCode>>,
     }
@@ -343,10 +423,21 @@ mod tests {
                 ("GET", "/api/v1/status") => (response, json!({ "leader": 2, "epoch": 1 }).to_string()),
                 ("POST", "/api/v1/destinations") => {
                     assert_eq!((json["site"].as_u64(), json["name"].is_string()), (Some(7), true));
+                    self.names.lock().unwrap().push(json["name"].as_str().unwrap().into());
                     let mut descriptions = self.descriptions.lock().unwrap();
                     let path = format!("/api/v1/destinations/{}", descriptions.len() + 1);
                     descriptions.insert(path.clone(), json["description"].as_str().unwrap().into());
                     (response.status(201).header(LOCATION, path), "{}".into())
+                }
+                ("GET", "/api/v1/destinations") => {
+                    let filter = head.uri.query().unwrap().replace("%3D", "=").replace("%20", " ");
+                    let selects = |name: &&String| match filter.strip_prefix("filter=name~") {
+                        Some(part) => name.contains(part),
+                        None => filter.strip_prefix("filter=name=") == Some(name),
+                    };
+                    let names = self.names.lock().unwrap();
+                    let items: Vec<_> = names.iter().filter(selects).map(|name| json!({ "name": name })).collect();
+                    (response, json!({ "items": items }).to_string())
                 }
                 ("PATCH", path) => match *self.patch_status.lock().unwrap() {
                     Some(status) => (response.status(status), json!({ "code": "mocked" }).to_string()),
@@ -381,6 +472,23 @@ mod tests {
     }
 
     #[tokio::test]
+    async fn filters_select_one_destination_after_growth() {
+        let (api, address) = MockApi::listen().await;
+        let connector = BursarConnector::open(vec![address], "secret").await.unwrap();
+        connector.grow_to(1_300).await.unwrap();
+        api.names.lock().unwrap().sort();
+        assert_eq!(*api.names.lock().unwrap(), (0..1_300).map(destination_name).collect::<Vec<_>>());
+
+        let (mut client, mut values) = (connector.connect(0).await.unwrap(), Values::new());
+        for filter in [NameFilter::Equality, NameFilter::Substring] {
+            filter.send(&mut client, &mut values).await.unwrap();
+        }
+        api.names.lock().unwrap().clear();
+        let error = NameFilter::Equality.send(&mut client, &mut values).await.unwrap_err();
+        assert!(matches!(error, RequestError::Unexpected(_)), "{error}");
+    }
+
+    #[tokio::test]
     async fn only_overload_and_a_missing_quorum_are_refusals() {
         let (api, address) = MockApi::listen().await;
         let connector = BursarConnector::open(vec![address], "secret").await.unwrap();
@@ -389,8 +497,8 @@ mod tests {
             *api.patch_status.lock().unwrap() = Some(StatusCode::from_u16(status).unwrap());
             let error = writer.write(0, Values::new().value()).await.unwrap_err();
             assert!(error.to_string().contains("mocked"));
-            assert_eq!(matches!(error, WriteError::Refused(_)), refusal, "{status}: {error}");
-            assert_eq!(matches!(error, WriteError::Unexpected(_)), !refusal, "{status}: {error}");
+            assert_eq!(matches!(error, RequestError::Refused(_)), refusal, "{status}: {error}");
+            assert_eq!(matches!(error, RequestError::Unexpected(_)), !refusal, "{status}: {error}");
         }
     }
 

@@ -22,7 +22,7 @@ use tower_service::Service;
 
 use crate::{
     processes::{RunDirectory, Server, free_ports, log_tail},
-    system::{Connector, NODES, OBJECTS, System, TIMEOUT, WriteError, Writer, dial, until_ok},
+    system::{Connector, NODES, OBJECTS, Reader, RequestError, System, TIMEOUT, VALUE_BYTES, Writer, dial, until_ok},
     values::Values,
 };
 
@@ -118,8 +118,10 @@ impl Etcd {
         for (node, settings) in self.nodes.iter().enumerate() {
             // Skip nodes that are down.
             let Ok(mut client) = Client::connect(&settings.client_address).await else { continue };
-            let status: StatusResponse =
-                client.call("/etcdserverpb.Maintenance/Status", StatusRequest {}).await.map_err(|status| write_error(&status))?;
+            let status: StatusResponse = client
+                .call("/etcdserverpb.Maintenance/Status", StatusRequest {})
+                .await
+                .map_err(|status| request_error(&status))?;
             members.push((node, status.header.unwrap_or_default().member_id));
             leaders.push(status.leader);
         }
@@ -132,8 +134,6 @@ impl Etcd {
 
 impl System for Etcd {
     type Connector = EtcdConnector;
-
-    const NAME: &'static str = "etcd";
 
     fn connector(&self) -> EtcdConnector {
         EtcdConnector { addresses: self.nodes.iter().map(|node| node.client_address.clone()).collect() }
@@ -200,31 +200,46 @@ pub struct EtcdConnector {
 }
 
 impl Connector for EtcdConnector {
-    type Writer = Client;
+    type Client = Client;
 
-    async fn connect(&self, node: usize) -> Result<Client, WriteError> {
+    async fn connect(&self, node: usize) -> Result<Client, RequestError> {
         Client::connect(&self.addresses[node]).await
     }
 }
 
 impl Writer for Client {
-    async fn write(&mut self, object: usize, value: String) -> Result<(), WriteError> {
-        let put = PutRequest { key: format!("bursar-bench/{object:04}").into(), value: value.into() };
+    async fn write(&mut self, object: usize, value: String) -> Result<(), RequestError> {
+        let put = PutRequest { key: key(object), value: value.into() };
         let answer: Result<PutResponse, Status> = self.call("/etcdserverpb.KV/Put", put).await;
-        answer.map(drop).map_err(|status| write_error(&status))
+        answer.map(drop).map_err(|status| request_error(&status))
     }
 }
 
-/// Maps a gRPC status to a write error. Timeouts and lost leaders are reported as `Unavailable`. A proposal that a follower
+impl Reader for Client {
+    async fn read(&mut self, object: usize) -> Result<(), RequestError> {
+        let answer = self.call("/etcdserverpb.KV/Range", RangeRequest { key: key(object) }).await;
+        let RangeResponse { kvs } = answer.map_err(|status| request_error(&status))?;
+        match &kvs[..] {
+            [found] if found.value.len() == VALUE_BYTES => Ok(()),
+            _ => Err(RequestError::Unexpected(format!("key {object} has the values {kvs:?}"))),
+        }
+    }
+}
+
+fn key(object: usize) -> Bytes {
+    format!("bursar-bench/{object:04}").into()
+}
+
+/// Maps a gRPC status to a request error. Timeouts and lost leaders are reported as `Unavailable`. A proposal that a follower
 /// dropped for lack of a leader is reported as `Unknown`, and only its message identifies it.
-fn write_error(status: &Status) -> WriteError {
+fn request_error(status: &Status) -> RequestError {
     let reason = format!("{:?}: {}", status.code(), status.message());
     let is_transport = std::error::Error::source(status).is_some();
     match status.code() {
-        _ if is_transport => WriteError::Disconnected(reason),
-        Code::Unavailable | Code::ResourceExhausted | Code::DeadlineExceeded => WriteError::Refused(reason),
-        Code::Unknown if status.message().contains("proposal dropped") => WriteError::Refused(reason),
-        _ => WriteError::Unexpected(reason),
+        _ if is_transport => RequestError::Disconnected(reason),
+        Code::Unavailable | Code::ResourceExhausted | Code::DeadlineExceeded => RequestError::Refused(reason),
+        Code::Unknown if status.message().contains("proposal dropped") => RequestError::Refused(reason),
+        _ => RequestError::Unexpected(reason),
     }
 }
 
@@ -234,13 +249,13 @@ pub struct Client {
 }
 
 impl Client {
-    async fn connect(address: &str) -> Result<Self, WriteError> {
+    async fn connect(address: &str) -> Result<Self, RequestError> {
         let stream = TokioIo::new(dial(address).await?);
-        let (sender, connection) = http2::handshake(TokioExecutor::new(), stream).await.map_err(WriteError::disconnected)?;
+        let (sender, connection) = http2::handshake(TokioExecutor::new(), stream).await.map_err(RequestError::disconnected)?;
         // The next request on the connection reports its end.
         tokio::spawn(async move { drop(connection.await) });
         let origin = Uri::builder().scheme("http").authority(address).path_and_query("/").build();
-        let origin = origin.map_err(WriteError::disconnected)?;
+        let origin = origin.map_err(RequestError::disconnected)?;
         Ok(Self { grpc: Grpc::with_origin(Connection { sender }, origin) })
     }
 
@@ -291,6 +306,26 @@ struct PutResponse {
     header: Option<ResponseHeader>,
 }
 
+/// Without the field `serializable`, the read is linearizable.
+#[derive(Clone, PartialEq, prost::Message)]
+struct RangeRequest {
+    #[prost(bytes = "bytes", tag = "1")]
+    key: Bytes,
+}
+
+#[derive(Clone, PartialEq, prost::Message)]
+struct RangeResponse {
+    #[prost(message, repeated, tag = "2")]
+    kvs: Vec<KeyValue>,
+}
+
+/// From api/mvccpb/kv.proto.
+#[derive(Clone, PartialEq, prost::Message)]
+struct KeyValue {
+    #[prost(bytes = "bytes", tag = "5")]
+    value: Bytes,
+}
+
 #[derive(Clone, PartialEq, prost::Message)]
 struct ResponseHeader {
     #[prost(uint64, tag = "1")]
@@ -328,6 +363,14 @@ mod tests {
     }
 
     #[test]
+    fn range_has_the_encoding_of_etcd() {
+        assert_eq!(RangeRequest { key: "k".into() }.encode_to_vec(), [0x0a, 1, b'k']);
+        // kvs { key: "k", value: "vv" }, count 1
+        let bytes = [0x12, 7, 0x0a, 1, b'k', 0x2a, 2, b'v', b'v', 0x20, 1];
+        assert_eq!(RangeResponse::decode(&bytes[..]).unwrap().kvs, [KeyValue { value: "vv".into() }]);
+    }
+
+    #[test]
     fn status_is_decoded_with_unknown_fields() {
         // header { member_id: 7 }, version "3.4", db_size 9, leader 7, raft_index 1
         let bytes = [0x0a, 2, 0x10, 7, 0x12, 3, b'3', b'.', b'4', 0x18, 9, 0x20, 7, 0x28, 1];
@@ -343,10 +386,10 @@ mod tests {
             Status::resource_exhausted("etcdserver: too many requests"),
             Status::unknown("raft proposal dropped"),
         ];
-        assert!(transient.iter().all(|status| matches!(write_error(status), WriteError::Refused(_))));
-        assert!(matches!(write_error(&Status::unknown("panic")), WriteError::Unexpected(_)));
-        assert!(matches!(write_error(&Status::invalid_argument("no key")), WriteError::Unexpected(_)));
+        assert!(transient.iter().all(|status| matches!(request_error(status), RequestError::Refused(_))));
+        assert!(matches!(request_error(&Status::unknown("panic")), RequestError::Unexpected(_)));
+        assert!(matches!(request_error(&Status::invalid_argument("no key")), RequestError::Unexpected(_)));
         let broken = Status::from_error(std::io::Error::other("reset").into());
-        assert!(matches!(write_error(&broken), WriteError::Disconnected(_)));
+        assert!(matches!(request_error(&broken), RequestError::Disconnected(_)));
     }
 }

@@ -13,13 +13,13 @@ use tokio::{
 
 use crate::{
     load::RETRY_DELAY,
-    system::{Connector, NODES, System, TIMEOUT, WriteError, until_ok, write_once},
+    system::{Connector, NODES, RequestError, System, TIMEOUT, Writer, until_ok, within},
     values::Values,
 };
 
 /// The number of clients that write while the leader is killed.
 pub const CLIENTS: usize = 16;
-/// The timeout after which a client tries the next node, because a killed leader does not answer. Both systems answer much faster
+/// The timeout after which a client tries the next node, because a killed leader does not answer. All systems answer much faster
 /// when they are healthy.
 pub const ATTEMPT_TIMEOUT: Duration = Duration::from_millis(250);
 
@@ -47,8 +47,8 @@ pub async fn gap_after_kill<S: System>(system: &mut S) -> Result<Duration> {
     system.restart(leader)?;
     let connector = system.connector();
     until_ok("the restarted node acknowledges a write", TIMEOUT, async || {
-        let mut writer = connector.connect(leader).await?;
-        Ok(write_once(&mut writer, 0, Values::new().value(), ATTEMPT_TIMEOUT).await?)
+        let mut writer = within(ATTEMPT_TIMEOUT, connector.connect(leader)).await?;
+        Ok(within(ATTEMPT_TIMEOUT, writer.write(0, Values::new().value())).await?)
     })
     .await?;
     Ok(gap)
@@ -75,7 +75,7 @@ impl AcknowledgementTimes {
 /// Waits until writes are acknowledged steadily.
 async fn wait_for_steady_writes(
     acknowledged: &AcknowledgementTimes,
-    clients: &mut JoinSet<Result<(), WriteError>>,
+    clients: &mut JoinSet<Result<(), RequestError>>,
 ) -> Result<()> {
     let deadline = Instant::now() + TIMEOUT;
     let (mut steady_intervals, mut count) = (0, acknowledged.count());
@@ -100,20 +100,21 @@ async fn write_until_aborted<C: Connector>(
     connector: C,
     first_node: usize,
     acknowledged: AcknowledgementTimes,
-) -> Result<(), WriteError> {
+) -> Result<(), RequestError> {
     let mut values = Values::new();
     let mut node = first_node;
     loop {
-        let outcome = match connector.connect(node).await {
+        // A connection to ZooKeeper opens a session, which is a write and can hang like one.
+        let outcome = match within(ATTEMPT_TIMEOUT, connector.connect(node)).await {
             Ok(mut writer) => loop {
-                match write_once(&mut writer, values.object(), values.value(), ATTEMPT_TIMEOUT).await {
+                match within(ATTEMPT_TIMEOUT, writer.write(values.object(), values.value())).await {
                     Ok(()) => acknowledged.record(),
                     Err(failure) => break failure,
                 }
             },
             Err(failure) => failure,
         };
-        if matches!(outcome, WriteError::Unexpected(_)) {
+        if matches!(outcome, RequestError::Unexpected(_)) {
             return Err(outcome);
         }
         sleep(RETRY_DELAY).await;

@@ -1,8 +1,13 @@
 //! The interface between the benchmark and the systems that it measures.
 
-use std::{fmt::Display, future::Future, time::Duration};
+use std::{
+    fmt::{self, Display},
+    future::Future,
+    time::Duration,
+};
 
 use anyhow::{Context, Result, anyhow};
+use clap::ValueEnum;
 use thiserror::Error;
 use tokio::{
     net::TcpStream,
@@ -13,7 +18,7 @@ use crate::processes::Server;
 
 /// The number of nodes of each system.
 pub const NODES: usize = 3;
-/// The number of objects (destinations or keys) that are written.
+/// The number of objects (destinations, keys or znodes) that are written.
 pub const OBJECTS: usize = 1_000;
 /// The size of a written value, in bytes.
 pub const VALUE_BYTES: usize = 200;
@@ -21,13 +26,29 @@ pub const VALUE_BYTES: usize = 200;
 /// The time within which a system must accept writes after a start.
 pub const TIMEOUT: Duration = Duration::from_secs(60);
 
+/// A system that can be measured. All but Bursar are its *peers*.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
+pub enum SystemKind {
+    Bursar,
+    Etcd,
+    #[value(name = "zookeeper")]
+    ZooKeeper,
+}
+
+impl Display for SystemKind {
+    fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
+        formatter.write_str(match self {
+            Self::Bursar => "Bursar",
+            Self::Etcd => "etcd",
+            Self::ZooKeeper => "ZooKeeper",
+        })
+    }
+}
+
 /// A cluster of [`NODES`] server processes on this machine with [`OBJECTS`] objects. Dropping it kills the processes.
 pub trait System {
     /// Opens client connections.
     type Connector: Connector;
-
-    /// The name in tables.
-    const NAME: &'static str;
 
     /// Returns a value that opens client connections.
     fn connector(&self) -> Self::Connector;
@@ -48,23 +69,29 @@ pub trait System {
 /// Opens client connections to a system. Clones refer to the same system.
 pub trait Connector: Clone + Send + Sync + 'static {
     /// The type of a connection.
-    type Writer: Writer;
+    type Client: Writer;
 
     /// Opens a new connection to a node.
-    fn connect(&self, node: usize) -> impl Future<Output = Result<Self::Writer, WriteError>> + Send;
+    fn connect(&self, node: usize) -> impl Future<Output = Result<Self::Client, RequestError>> + Send;
 }
 
 /// One connection to one node.
 pub trait Writer: Send + 'static {
     /// Writes a value to an object, a number below [`OBJECTS`], and waits for the acknowledgement.
-    fn write(&mut self, object: usize, value: String) -> impl Future<Output = Result<(), WriteError>> + Send;
+    fn write(&mut self, object: usize, value: String) -> impl Future<Output = Result<(), RequestError>> + Send;
 }
 
-/// The reason why a write was not acknowledged.
+/// A connection to a system that has linearizable reads.
+pub trait Reader: Send + 'static {
+    /// Reads an object, a number below [`OBJECTS`]. The result includes every write acknowledged before.
+    fn read(&mut self, object: usize) -> impl Future<Output = Result<(), RequestError>> + Send;
+}
+
+/// The reason why a request failed.
 #[derive(Debug, Error)]
-pub enum WriteError {
-    /// The node cannot accept the write now. The connection remains usable.
-    #[error("the node refused the write: {0}")]
+pub enum RequestError {
+    /// The node cannot accept the request now. The connection remains usable.
+    #[error("the node refused the request: {0}")]
     Refused(String),
     /// The connection could not be opened, or was lost.
     #[error("the connection failed: {0}")]
@@ -77,33 +104,33 @@ pub enum WriteError {
     Unexpected(String),
 }
 
-impl WriteError {
+impl RequestError {
     /// A failed connection with its reason.
     pub fn disconnected(reason: impl Display) -> Self {
         Self::Disconnected(reason.to_string())
     }
 
-    /// Whether the next write needs a new connection.
+    /// Whether the next request needs a new connection.
     pub fn ends_connection(&self) -> bool {
         matches!(self, Self::Disconnected(_) | Self::TimedOut(_))
     }
 }
 
-/// Writes without a retry, with a timeout.
-pub async fn write_once(writer: &mut impl Writer, object: usize, value: String, limit: Duration) -> Result<(), WriteError> {
-    timeout(limit, writer.write(object, value)).await.unwrap_or(Err(WriteError::TimedOut(limit)))
+/// Waits for a request with a timeout.
+pub async fn within<T>(limit: Duration, request: impl Future<Output = Result<T, RequestError>>) -> Result<T, RequestError> {
+    timeout(limit, request).await.unwrap_or(Err(RequestError::TimedOut(limit)))
 }
 
 /// Opens a connection without Nagle's algorithm to `address`, `host:port` on the loopback interface.
-pub async fn dial(address: &str) -> Result<TcpStream, WriteError> {
-    let stream = TcpStream::connect(address).await.map_err(WriteError::disconnected)?;
+pub async fn dial(address: &str) -> Result<TcpStream, RequestError> {
+    let stream = TcpStream::connect(address).await.map_err(RequestError::disconnected)?;
     // While a node is down, a connection to its port can get the same local port and so connect to itself. It would then keep the
     // node from binding the port.
     let is_connected_to_itself = stream.local_addr().ok() == stream.peer_addr().ok();
     if is_connected_to_itself {
-        return Err(WriteError::disconnected(format!("nothing listens on {address}")));
+        return Err(RequestError::disconnected(format!("nothing listens on {address}")));
     }
-    stream.set_nodelay(true).map_err(WriteError::disconnected)?;
+    stream.set_nodelay(true).map_err(RequestError::disconnected)?;
     Ok(stream)
 }
 
