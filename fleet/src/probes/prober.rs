@@ -1,9 +1,9 @@
 //! Port probes from every authority node. A server cannot determine by itself whether other machines reach it.
 
-use std::{convert::Infallible, time::Duration};
+use std::{convert::Infallible, sync::Arc, time::Duration};
 
 use bursar_domain::{
-    AuthorityNodeId,
+    AuthorityNodeId, ServerId, State,
     server::{Condition, Server},
 };
 use bursar_net::Lane;
@@ -21,7 +21,7 @@ use crate::{
 const SERVERS_MAX: usize = 16;
 /// Servers in one report to the leader. Each has three ports.
 const REPORTED_SERVERS_MAX: usize = PROBE_REPORTS_MAX / 3;
-/// Added pause for each server, so that large fleets are probed less often.
+/// The pause after a batch, for each of its servers. A whole fleet at once would occupy a processor for seconds.
 const PAUSE_PER_SERVER: Duration = Duration::from_millis(30);
 /// Timeout of a report to the leader.
 const REPORT_TIMEOUT: Duration = Duration::from_secs(2);
@@ -35,26 +35,35 @@ struct PortProbeResult {
 
 /// Probes all members periodically and reports the results to the leader.
 pub(crate) async fn run(fleet: &Shared) -> Infallible {
+    let mut after = None;
     loop {
-        let state = fleet.node.latest();
-        let is_member = |server: &Server| matches!(server.condition, Condition::Online | Condition::Offline);
-        let members: Vec<_> = state.servers().iter().filter(|server| is_member(server)).cloned().collect();
-        let pause = PAUSE_PER_SERVER.saturating_mul(u32::try_from(members.len()).unwrap_or(u32::MAX));
-        let probes = stream::iter(members).map(|server| async move { (server.id, probe_server(&fleet.members, &server).await) });
-        let batches = probes.buffer_unordered(SERVERS_MAX).chunks(REPORTED_SERVERS_MAX);
-        batches
-            // Two at a time, so that probing goes on during a report.
-            .for_each_concurrent(2, |batch| async move {
-                let ports = batch.into_iter().flat_map(|(server, ports)| ports.into_iter().map(move |port| (server, port)));
-                let reports = ports.map(|(server, PortProbeResult { port, probed, at })| {
-                    let ago_ms = u64::try_from(at.elapsed().as_millis()).unwrap_or(u64::MAX);
-                    ProbeReport { of: MemberId::Server(server), port, probed, ago_ms }
-                });
-                report(fleet, reports.collect()).await;
-            })
-            .await;
-        sleep(pause.max(fleet.config.probe_interval)).await;
+        let batch = next_batch(&fleet.node.latest(), after);
+        let pause = PAUSE_PER_SERVER * batch.len() as u32;
+        // A batch that is not full ends the round.
+        after = batch.get(REPORTED_SERVERS_MAX - 1).map(|server| server.id);
+        if !batch.is_empty() {
+            report(fleet, probe_batch(&fleet.members, batch).await).await;
+        }
+        sleep(if after.is_some() { pause } else { pause.max(fleet.config.probe_interval) }).await;
     }
+}
+
+/// The members that follow `after`, as many as one report takes.
+fn next_batch(state: &State, after: Option<ServerId>) -> Vec<Arc<Server>> {
+    let following = state.servers().iter().filter(|server| Some(server.id) > after);
+    let members = following.filter(|server| matches!(server.condition, Condition::Online | Condition::Offline));
+    members.take(REPORTED_SERVERS_MAX).cloned().collect()
+}
+
+async fn probe_batch(client: &MemberClient, batch: Vec<Arc<Server>>) -> Vec<ProbeReport> {
+    let probes: Vec<_> = batch.iter().map(|server| async move { (server.id, probe_server(client, server).await) }).collect();
+    let results: Vec<_> = stream::iter(probes).buffer_unordered(SERVERS_MAX).collect().await;
+    let ports = results.into_iter().flat_map(|(server, ports)| ports.into_iter().map(move |port| (server, port)));
+    let reports = ports.map(|(server, PortProbeResult { port, probed, at })| {
+        let ago_ms = u64::try_from(at.elapsed().as_millis()).unwrap_or(u64::MAX);
+        ProbeReport { of: MemberId::Server(server), port, probed, ago_ms }
+    });
+    reports.collect()
 }
 
 /// Reports probe results to the leader. A lost report is not repeated, because the next round replaces it.
