@@ -72,11 +72,13 @@ simulate: setup ## Test the simulator, then simulate one fleet per seed (SEEDS=0
 released: setup ## Build the first release, and upgrade a running fleet of it to this version
 	scripts/test-released
 
-soak: build ## Measure memory and disk under 30 minutes of load, and a restart with a million records (SOAK_* set the sizes)
-	ulimit -n "$$(ulimit -Hn)" && SOAK_PROGRAM=$${CARGO_TARGET_DIR:-target}/release/bursar \
-	    cargo test --locked -p bursar --test processes -- --ignored --nocapture --test-threads 1 soak::
+SOAK_TESTS ?= soak:: large_state:: many_servers::goals
 
-bench: setup ## Benchmark the program against etcd and update docs/benchmarks.md
+soak: build ## Measure 30 minutes of load, a restart with a million records, and large fleets (SOAK_* set the tests and sizes)
+	ulimit -n "$$(ulimit -Hn)" && SOAK_PROGRAM=$${CARGO_TARGET_DIR:-target}/release/bursar \
+	    cargo test --locked -p bursar --test processes -- --ignored --nocapture --test-threads 1 $(SOAK_TESTS)
+
+bench: setup ## Benchmark the program against etcd and ZooKeeper, and update docs/benchmarks.md
 	scripts/bench
 
 deny: ## Check licences, sources and duplicates of the dependencies (needs cargo-deny)

@@ -2,6 +2,10 @@
 //!
 //! The node starts with a shell's default limit of open files. `BURSAR_TEST_SERVERS` sets the number of servers.
 
+mod goals;
+mod light_join;
+mod light_server;
+
 use std::{
     env, fs,
     ops::Range,
@@ -23,7 +27,7 @@ use bursar_net::{
 };
 use bursar_wire::{
     Secret,
-    client::Change,
+    client::{Change, Client},
     events::StreamItem,
     query::{EventsQuery, ListQuery},
     servers::{self, AddServer, ServerCondition},
@@ -34,9 +38,7 @@ use crate::support::{Fleet, memory_of, program::Background, shell::Shell, until,
 
 /// The number of servers in the test suite. Their connections exceed the control port's share of [`OPEN_FILES`].
 const SERVERS_DEFAULT: usize = 200;
-static SERVERS: LazyLock<usize> = LazyLock::new(|| {
-    env::var("BURSAR_TEST_SERVERS").map_or(SERVERS_DEFAULT, |text| text.parse().expect("BURSAR_TEST_SERVERS is a number"))
-});
+static SERVERS: LazyLock<usize> = LazyLock::new(|| server_count(SERVERS_DEFAULT));
 /// The soft limit of open files that the node starts with.
 const OPEN_FILES: usize = 1_024;
 /// The number of servers that are added at the same time. On a busy machine, more would exceed the timeout of a request.
@@ -113,9 +115,23 @@ impl Servers {
     }
 }
 
+fn server_count(default: usize) -> usize {
+    env::var("BURSAR_TEST_SERVERS").map_or(default, |text| text.parse().expect("BURSAR_TEST_SERVERS is a number"))
+}
+
+/// A loopback address that no other server has.
+fn host_of(number: usize) -> String {
+    format!("127.{}.{}.{}", 64 + std::process::id() % 128, 1 + number / 250, 1 + number % 250)
+}
+
+fn license_of(fleet: &Fleet) -> MasterLicenseKey {
+    let license = fs::read_to_string(fleet.node(1).dir.join("license.key")).expect("the license key");
+    MasterLicenseKey::parse(&license).expect("a license key")
+}
+
 /// Initialises a server on its own loopback address.
 fn init_server(folder: &Path, number: usize, license: &MasterLicenseKey) -> ((Arc<DataDirectory>, Arc<Server>), Secret) {
-    let host = format!("127.{}.{}.{}", 64 + std::process::id() % 128, 1 + number / 250, 1 + number % 250);
+    let host = host_of(number);
     let at = |port| Address::new(&host, port).expect("an address");
     let root = folder.join(format!("server-{number}"));
     let settings = Settings {
@@ -176,13 +192,7 @@ async fn add_all(fleet: &Fleet, servers: &Servers) {
         let mut adding = JoinSet::new();
         for (at, connection_string) in strings.iter().cloned().enumerate() {
             let (client, number) = (client.clone(), number * CONCURRENT_JOINS + at);
-            adding.spawn(async move {
-                let destination = serde_json::json!({ "name": format!("destination-{number}"), "site": 1 });
-                let made = client.post("destinations", &destination, Change::default()).await.expect("a destination");
-                let id = &made.json::<serde_json::Value>().expect("a destination")["id"];
-                let add = AddServer { connection_string, name: None };
-                client.post(&format!("destinations/{id}/servers"), &add, Change::default()).await.expect("a server is added");
-            });
+            adding.spawn(async move { add_destination(&client, 1, number, vec![connection_string]).await });
         }
         adding.join_all().await;
         wait_for_count(fleet, SERVERS_HEARD, (number * CONCURRENT_JOINS).saturating_sub(PENDING_JOINS_MAX)).await;
@@ -191,13 +201,27 @@ async fn add_all(fleet: &Fleet, servers: &Servers) {
     until("all servers are online", async || (count_online(fleet).await? == *SERVERS).then_some(())).await;
 }
 
-/// Waits until a metric has reached `expected`. The timeout starts again whenever the metric has a new maximum.
+/// Creates a destination, and adds the servers of these connection strings to it.
+async fn add_destination(client: &Client, site: u64, number: usize, strings: Vec<Secret>) {
+    let destination = serde_json::json!({ "name": format!("destination-{number}"), "site": site });
+    let made = client.post("destinations", &destination, Change::default()).await.expect("a destination");
+    let path = format!("destinations/{}/servers", made.json::<serde_json::Value>().expect("a destination")["id"]);
+    for connection_string in strings {
+        client.post(&path, &AddServer { connection_string, name: None }, Change::default()).await.expect("a server is added");
+    }
+}
+
+/// Waits until a metric of the first node has reached `expected`.
 async fn wait_for_count(fleet: &Fleet, metric: &str, expected: usize) {
+    wait_while_rising(metric, expected, async || fleet.find_metric(1, metric).await).await;
+}
+
+/// Waits until a count has reached `expected`. The timeout starts again whenever the count has a new maximum.
+async fn wait_while_rising(name: &str, expected: usize, count: impl AsyncFn() -> Option<u64>) {
     let mut reached = 0_u64;
     while reached < expected as u64 {
-        let what = format!("{metric} rises from {reached} to {expected}");
-        let has_risen = async move || fleet.find_metric(1, metric).await.filter(|count| *count > reached);
-        reached = until(&what, has_risen).await;
+        let (what, before) = (format!("{name} rises from {reached} to {expected}"), reached);
+        reached = until(&what, async || count().await.filter(|count| *count > before)).await;
     }
 }
 
@@ -268,9 +292,7 @@ async fn events_reach_many_servers_in_time() {
     let node = start_node(&fleet).await;
     fleet.create_administrator().await;
     fleet.create_destination().await;
-    let license = fs::read_to_string(fleet.node(1).dir.join("license.key")).expect("the license key");
-    let license = MasterLicenseKey::parse(&license).expect("a license key");
-    let mut servers = Servers::init_all(fleet.folder(), &license);
+    let mut servers = Servers::init_all(fleet.folder(), &license_of(&fleet));
     servers.start(0..*SERVERS);
     let started = Instant::now();
     add_all(&fleet, &servers).await;
