@@ -39,6 +39,7 @@ use crate::{
     quota::{Quota, QuotaLimits},
     refusals::Refusals,
     release_files::ReleaseFiles,
+    request_ids::RequestIds,
     resource::View,
     route_permissions::RoutePermissions,
     session::Sessions,
@@ -81,6 +82,7 @@ pub(crate) struct Service(Arc<Shared>);
 
 pub(crate) struct Shared {
     api: Api,
+    pub(crate) request_ids: RequestIds,
     pub(crate) token_refresh: TokenRefresh,
     pub(crate) passwords: Passwords,
     pub(crate) sessions: Sessions,
@@ -127,6 +129,7 @@ impl Deref for Shared {
 impl Service {
     pub(crate) fn new(api: Api, route_permissions: RoutePermissions) -> Self {
         Self(Arc::new(Shared {
+            request_ids: RequestIds::new(&*api.entropy),
             token_refresh: TokenRefresh::default(),
             passwords: Passwords::new(Arc::clone(&api.password_hasher), Arc::clone(&api.blocking)),
             sessions: Sessions::default(),

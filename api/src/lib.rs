@@ -36,6 +36,7 @@ mod past_versions;
 mod quota;
 mod refusals;
 mod release_files;
+mod request_ids;
 mod resource;
 mod response;
 mod route_permissions;

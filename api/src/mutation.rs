@@ -101,11 +101,11 @@ async fn receive(request: Request, service: &Service, actor: Actor) -> Result<(C
     Ok((Call { actor, request, fingerprint, if_match, dry_run, deadline }, bytes))
 }
 
-/// The `Idempotency-Key`, or a random id if there is none.
+/// The `Idempotency-Key`, or a new id if there is none.
 fn request_id(headers: &HeaderMap, service: &Service) -> Result<RequestId, Failure> {
     let mut keys = headers.get_all(IDEMPOTENCY_KEY).iter();
     let Some(key) = keys.next() else {
-        return Ok(service.mint_request_id());
+        return Ok(service.request_ids.next());
     };
     let parsed = key.to_str().ok().and_then(|key| RequestId::parse(key).ok()).filter(|_| keys.next().is_none());
     parsed.ok_or_else(|| Failure::malformed("Idempotency-Key must occur once and have 1 to 128 visible ASCII characters."))

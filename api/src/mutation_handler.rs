@@ -111,6 +111,8 @@ impl Service {
             let Edit { command, depends_on_current } = edit(current).map_err(hide)?;
             let expected = state.changed_at(object).filter(|_| depends_on_current && call.if_match.is_none());
             let expected = expected.map(|revision| Cursor { epoch: state.epoch(), revision });
+            // An old version would keep the memory of all that changes while this request waits.
+            drop(state);
             let mut attempted = call.clone();
             attempted.if_match = call.if_match.or(expected);
             let mutation_result = self.submit_or_dry_run(attempted, command).await?;

@@ -20,8 +20,8 @@ impl<S: Sync, T: DeserializeOwned> FromRequestParts<S> for Parameters<T> {
 
     async fn from_request_parts(parts: &mut Parts, _: &S) -> Result<Self, Failure> {
         let pairs = form_urlencoded::parse(parts.uri.query().unwrap_or_default().as_bytes());
-        let given: Vec<_> = pairs.into_owned().collect();
         serde_path_to_error::deserialize(serde_urlencoded::Deserializer::new(pairs)).map(Self).map_err(|error| {
+            let given: Vec<_> = pairs.into_owned().collect();
             let path = error.path().to_string();
             let (name, reason) = describe(&path, &given, &error.into_inner().to_string());
             Failure::malformed_part(FieldError::new(format!("?{}", abridged(&name)), reason))
@@ -52,8 +52,8 @@ impl<S: Send + Sync> FromRequestParts<S> for Id {
     type Rejection = Failure;
 
     async fn from_request_parts(parts: &mut Parts, state: &S) -> Result<Self, Failure> {
-        let no_such_path = |_| Failure::no_such_path(&abridged(parts.uri.path()));
-        Path::<u64>::from_request_parts(&mut parts.clone(), state).await.map(|Path(number)| Self(number)).map_err(no_such_path)
+        let path = Path::<u64>::from_request_parts(parts, state).await;
+        path.map(|Path(number)| Self(number)).map_err(|_| Failure::no_such_path(&abridged(parts.uri.path())))
     }
 }
 

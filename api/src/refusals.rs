@@ -145,7 +145,7 @@ impl Service {
     async fn report_refusal(&self, Report { client, hour, count }: Report) {
         let submission = Submission {
             actor: Actor::AuthorityNode(self.authority.status().id),
-            request: self.mint_request_id(),
+            request: self.request_ids.next(),
             fingerprint: Hash::ZERO,
             expected: None,
             planned_on: None,

@@ -14,8 +14,7 @@ use axum::{
     http::{HeaderMap, Method, header},
 };
 use bursar_domain::{
-    self as domain, Actor, Command, Hash, Level, Rejection, RequestId, Submission, TokenId, UserId,
-    hash::hex,
+    self as domain, Actor, Command, Hash, Level, Rejection, Submission, TokenId, UserId,
     text::comparison_key,
     token::{self, Token},
     user::{self, PasswordHash, User},
@@ -104,7 +103,7 @@ async fn sign_in(State(service): State<Service>, request: Request) -> HandlerRes
         address: address.to_string(),
     };
     // The request gets its own id and fingerprint: its secret cannot be repeated, and its body contains a password.
-    let call = Call { actor: Actor::SignIn(user), request: service.mint_request_id(), fingerprint: secret.hash(), ..call };
+    let call = Call { actor: Actor::SignIn(user), request: service.request_ids.next(), fingerprint: secret.hash(), ..call };
     let MutationResult { outcome, source, state } = service.submit_or_dry_run(call, command.into()).await?;
     let reply = match (outcome, source) {
         // The node itself repeats a submission if it did not receive the outcome.
@@ -318,7 +317,7 @@ impl Service {
     }
 
     async fn submit_in_background(&self, actor: Actor, command: Command) {
-        let request = self.mint_request_id();
+        let request = self.request_ids.next();
         let fingerprint = Hash::of(request.as_str().as_bytes());
         let submission = Submission { actor, request, fingerprint, expected: None, planned_on: None, command };
         let error = match self.authority.submit(submission, self.deadline()).await {
@@ -329,11 +328,6 @@ impl Service {
             // The next request or failure reports it again.
             debug!(%actor, %error, "cannot record the use of a session or failures to sign in");
         }
-    }
-
-    pub(crate) fn mint_request_id(&self) -> RequestId {
-        let minted: [u8; 16] = self.entropy.array();
-        RequestId::minted(&hex::encode(&minted)).expect("hexadecimal digits are visible ASCII")
     }
 }
 

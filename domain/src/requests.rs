@@ -71,11 +71,21 @@ impl Row for StoredRequest {
     }
 }
 
-/// The key of the index. Hashes are much faster to search and copy than request ids, which are strings with an allocation each.
+/// The number of characters at the end of a request id that decide the order in the index.
+const COUNTER_CHARACTERS: usize = 8;
+
+/// The key of the index: a hash, which is much faster to search and copy than a string, followed by the end of the id.
+///
+/// Ids that differ only in a counter at their end are therefore neighbours. A batch of them changes one path of the index, which
+/// must be copied, instead of one path each.
 fn key(actor: Actor, request: &RequestId) -> Hash {
     // A user may repeat a request with another session.
     let actor = actor.user().map_or(actor, Actor::SignIn);
-    hash_of(&(actor, request))
+    let id = request.as_str();
+    let (series, counter) = id.split_at(id.len().saturating_sub(COUNTER_CHARACTERS));
+    let Hash(mut key) = hash_of(&(actor, matches!(request, RequestId::Given(_)), id.len(), series));
+    key[size_of::<Hash>() - counter.len()..].copy_from_slice(counter.as_bytes());
+    Hash(key)
 }
 
 /// The stored requests of both kinds.
@@ -315,6 +325,16 @@ mod tests {
                 prop_assert!(history.indexes_match());
             }
         }
+    }
+
+    #[test]
+    fn keys_of_a_series_are_neighbours_and_all_keys_differ() {
+        let key_of = |id| key(Actor::Founder, &RequestId::minted(id).expect("visible ASCII"));
+        let series = ["a-00000009", "a-0000000a", "a-00000010"].map(key_of);
+        assert!(series.is_sorted());
+        let others = ["b-0000000a", "aa-0000000a", "0000000a", "000000a", "a"].map(key_of);
+        assert!(others.iter().all(|other| !(series[0]..=series[2]).contains(other)));
+        assert_eq!(others.iter().collect::<std::collections::BTreeSet<_>>().len(), others.len());
     }
 
     #[test]

@@ -150,7 +150,7 @@ impl Service {
     /// The call with which this node submits what a device reports.
     fn device_call(&self, call: &Call) -> Call {
         let actor = Actor::AuthorityNode(self.authority.status().id);
-        Call { actor, request: self.mint_request_id(), ..call.clone() }
+        Call { actor, request: self.request_ids.next(), ..call.clone() }
     }
 
     /// Records the contact with a device soon, together with others.
@@ -168,7 +168,7 @@ impl Service {
         for devices in self.contacts.take().chunks(CONTACTS_MAX as usize) {
             let submission = Submission {
                 actor: Actor::AuthorityNode(self.authority.status().id),
-                request: self.mint_request_id(),
+                request: self.request_ids.next(),
                 fingerprint: Hash::ZERO,
                 expected: None,
                 planned_on: None,

@@ -127,7 +127,7 @@ impl Service {
             return;
         }
         // The caller must get the refusal in any case.
-        if self.submit_or_dry_run(Call { request: self.mint_request_id(), ..call }, command).await.is_err() {
+        if self.submit_or_dry_run(Call { request: self.request_ids.next(), ..call }, command).await.is_err() {
             warn!(%release, "cannot record a refused upgrade");
         }
     }
