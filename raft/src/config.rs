@@ -22,7 +22,7 @@ pub struct NodeConfig {
     /// and a leader that no quorum has confirmed for this long accepts no changes. A node starts an election when the lease
     /// has expired and a random time from the range has passed: after 1.5 to 2 times the end, if the start is half of it.
     pub election_timeout: Range<Duration>,
-    /// Write a checkpoint after this many revisions or log entries.
+    /// Write a checkpoint after this many revisions or log entries, or a multiple if the state is large.
     pub checkpoint_every: u64,
     /// Write a checkpoint after this many bytes of records. This limits the replay at startup even if records are large.
     pub checkpoint_bytes: u64,
@@ -65,7 +65,7 @@ impl NodeConfig {
             id,
             heartbeat: Duration::from_millis(150),
             election_timeout: Duration::from_millis(600)..Duration::from_millis(1_200),
-            checkpoint_every: 10_000,
+            checkpoint_every: 50_000,
             checkpoint_bytes: 64 << 20,
             log_kept: 10_000,
             limits: Limits::default(),
@@ -109,7 +109,8 @@ impl NodeConfig {
             enable_pre_vote: Some(true),
             // A restarted leader must not resume its term: if it lost an unsynced tail, it would reuse log ids for other entries.
             enable_leader_restore: Some(false),
-            snapshot_policy: SnapshotPolicy::LogsSinceLast(self.checkpoint_every),
+            // The `checkpoints` module requests them.
+            snapshot_policy: SnapshotPolicy::Never,
             // A leader without a quorum that still reaches a follower would keep that follower from voting for another node. So
             // it pauses its heartbeats, for long enough that the follower's lease expires and two elections can follow.
             quorum_loss_probe_interval: Some(milliseconds(self.election_timeout.end * 3)),

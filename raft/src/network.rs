@@ -6,6 +6,7 @@
 pub(crate) mod address_override;
 pub(crate) mod admission;
 pub(crate) mod append_client;
+pub(crate) mod append_connections;
 #[cfg(feature = "simulation")]
 pub(crate) mod faults;
 pub(crate) mod forward;

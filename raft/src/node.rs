@@ -2,6 +2,8 @@
 //! read, leadership transfer) are in [`requests`].
 
 pub(crate) mod backoff;
+mod checkpoints;
+mod failover;
 pub(crate) mod floor;
 pub(crate) mod leadership;
 pub(crate) mod readiness;
@@ -44,12 +46,14 @@ use crate::{
     network::{
         Network,
         admission::MemberAdmission,
+        append_connections::AppendConnections,
         forward::{ForwardServer, Forwarder},
         lanes::Lanes,
         peers::Peers,
         snapshot_receiver::{SnapshotReceiver, TransferLock},
     },
     node::{
+        failover::Failover,
         leadership::{Leader, Leadership},
         readiness::{ReadinessCheck, ReadinessResult, Timing},
         status::{NodeStatus, node_status},
@@ -170,6 +174,7 @@ impl Node {
             },
             published: Arc::clone(&published),
             leadership: leadership.clone(),
+            append_connections: AppendConnections::default(),
             meter: Arc::clone(&meter),
         });
         let (readiness_results, readiness) = watch::channel(ReadinessResult::initial());
@@ -236,8 +241,17 @@ impl Node {
         spawn("core watcher", Box::pin(tasks::watch_core(leadership.clone(), stop.clone())));
         spawn("log watcher", Box::pin(tasks::watch_log(log.clone(), stop.clone())));
         spawn("election counter", Box::pin(tasks::count_elections(leadership.clone(), Arc::clone(meter))));
-        let distance = tasks::CheckpointDistance { revisions: config.checkpoint_every, bytes: config.checkpoint_bytes };
-        let checkpoints = tasks::write_checkpoints(raft.clone(), ledger.clone(), Arc::clone(published), distance);
+        let failover = Failover {
+            id: config.id.0,
+            raft: raft.clone(),
+            leadership: leadership.clone(),
+            peers: Arc::clone(&inner.forwarder.peers),
+            connections: inner.lanes.append_connections.clone(),
+            turn: config.heartbeat / 3,
+        };
+        spawn("failover", Box::pin(failover.run()));
+        let distance = checkpoints::Distance { changes: config.checkpoint_every, bytes: config.checkpoint_bytes };
+        let checkpoints = checkpoints::write_when_due(raft.clone(), ledger.clone(), Arc::clone(published), distance);
         spawn("checkpoint writer", Box::pin(checkpoints));
         let purging = retention::purge(raft.clone(), config.log_kept);
         spawn("log purge", Box::pin(purging));

@@ -87,7 +87,7 @@ pub struct Checkpoints {
 
 impl Default for Checkpoints {
     fn default() -> Self {
-        Self { every: 10_000, log_kept: 10_000 }
+        Self { every: 50_000, log_kept: 10_000 }
     }
 }
 

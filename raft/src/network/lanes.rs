@@ -14,6 +14,7 @@ use crate::{
     convert,
     counters::Meter,
     network::{
+        append_connections::AppendConnections,
         forward::ForwardServer,
         snapshot_receiver::SnapshotReceiver,
         wire::{
@@ -39,6 +40,7 @@ pub(crate) struct Lanes {
     pub(crate) snapshots: SnapshotReceiver,
     pub(crate) published: Arc<PublishedState>,
     pub(crate) leadership: Leadership,
+    pub(crate) append_connections: AppendConnections,
     pub(crate) meter: Arc<Meter>,
 }
 
@@ -80,6 +82,7 @@ impl Lanes {
     /// Accepts append requests while earlier ones are being stored, and answers them in order. The first refusal is the last
     /// answer, because the requests after it assume a different log.
     async fn serve_appends(&self, caller: u64, reader: FrameReader, writer: FrameWriter) {
+        let _open = self.append_connections.open(caller);
         // openraft reads the requests in its own task, which ends when this future drops the channel.
         let (requests, received) = mpsc::channel(APPENDS_MAX);
         let received = stream::unfold(received, |mut received| async { Some((received.recv().await?, received)) });

@@ -28,6 +28,8 @@ use crate::{
 const CALLS_MAX: usize = 4_096;
 /// Dial timeout, including the TLS handshake.
 const DIAL_TIMEOUT: Duration = Duration::from_secs(5);
+/// Timeout of a probe. A refusal takes one round trip.
+const PROBE_TIMEOUT: Duration = Duration::from_secs(1);
 /// Delay after the first failed dial; doubled after each further failure, up to the maximum.
 const REDIAL_AFTER: Duration = Duration::from_millis(20);
 const REDIAL_AFTER_MAX: Duration = Duration::from_millis(500);
@@ -76,6 +78,17 @@ pub(crate) enum PeerCallError {
     Unknown(String),
 }
 
+/// The result of a probe of a node's peer port.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum PortStatus {
+    /// The node answers.
+    Open,
+    /// Its machine refuses the connection: no process listens.
+    Closed,
+    /// Any other failure.
+    Unknown,
+}
+
 impl Peers {
     pub(crate) fn new(
         dialer: Arc<Dialer>,
@@ -103,6 +116,16 @@ impl Peers {
     ) -> Result<Bytes, PeerCallError> {
         let lane = Arc::clone(lock(&self.lanes).entry((id, lane)).or_insert_with(|| Arc::new(CallLane::new(self, id, lane))));
         lane.call(request, deadline).await
+    }
+
+    /// Dials a node once, without backoff.
+    pub(crate) async fn probe(&self, id: u64) -> PortStatus {
+        let Ok((address, store)) = self.endpoint(id) else { return PortStatus::Unknown };
+        match self.dialer.dial(&address, bursar_net::Member::authority(id), Some(store), Lane::Probe, PROBE_TIMEOUT).await {
+            Ok(_) | Err(DialError::Refused { .. }) => PortStatus::Open,
+            Err(DialError::Unreachable { source, .. }) if source.kind() == io::ErrorKind::ConnectionRefused => PortStatus::Closed,
+            Err(_) => PortStatus::Unknown,
+        }
     }
 
     /// The address and store id of a node: as announced in the ledger, otherwise from Raft's membership.

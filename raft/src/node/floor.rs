@@ -1,20 +1,14 @@
 //! The floor of this node's journal: it follows the floor in the state, and readers of the whole history can hold it back.
 
-use std::time::Duration;
-
 use bursar_domain::Revision;
 use bursar_storage::{
     StorageError,
     ledger::{History, StoredRecord},
 };
-use tokio::time::sleep;
 use tracing::info;
 
-use super::{Inner, Node};
+use super::{Inner, Node, checkpoints};
 use crate::stop::{StopReason, StopSignal};
-
-/// How long to wait for a checkpoint before it is requested again. The core ignores a request while it writes an older one.
-const CHECKPOINT_INTERVAL: Duration = Duration::from_millis(200);
 
 /// Raises the floor of the journal whenever the state has a higher one. Returns when the node stops.
 pub(super) async fn follow(node: Node) {
@@ -23,12 +17,8 @@ pub(super) async fn follow(node: Node) {
     loop {
         let Ok(floor) = floors.wait_for(|floor| *floor > ledger.floor()).await.map(|floor| *floor) else { return };
         // A start and a snapshot need the records after the checkpoint.
-        let is_covered = || ledger.latest_checkpoint().is_some_and(|latest| latest.manifest().applied.revision >= floor);
-        while !is_covered() {
-            if raft.trigger().snapshot().await.is_err() {
-                return;
-            }
-            sleep(CHECKPOINT_INTERVAL).await;
+        if checkpoints::write_until(raft, ledger, |applied| applied.revision >= floor).await.is_err() {
+            return;
         }
         let raising = ledger.clone();
         let raised = blocking.run(move || raising.raise_floor(floor)).await;

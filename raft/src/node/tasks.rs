@@ -1,15 +1,15 @@
-//! Background tasks of a node: watch the core and the log, count elections, announce the node, write checkpoints, detect removal.
+//! Background tasks of a node: watch the core and the log, count elections, announce the node, detect removal.
 
 use std::{panic::AssertUnwindSafe, sync::Arc, time::Duration};
 
 use bursar_domain::{
-    Actor, AuthorityNodeId, Command, Level, RequestId, Revision, Submission,
+    Actor, AuthorityNodeId, Command, Level, RequestId, Submission,
     authority_node::{self, AuthorityNode, Facts, Intent},
     text::Name,
     upgrade::{self, Machine},
 };
 use bursar_net::panic_message;
-use bursar_storage::{ledger::Ledger, log::RaftLog};
+use bursar_storage::log::RaftLog;
 use futures_util::FutureExt;
 use openraft::{ServerState, async_runtime::watch::WatchReceiver, error::Fatal};
 use tokio::time::{Instant, sleep};
@@ -20,7 +20,7 @@ use crate::{
     node::{Node, leadership::Leadership},
     state_machine::published::PublishedState,
     stop::{StopReason, StopSignal},
-    types::{Applied, Raft},
+    types::Applied,
 };
 
 /// Timeout of one announcement.
@@ -81,32 +81,6 @@ pub(crate) async fn count_elections(leadership: Leadership, meter: Arc<Meter>) {
             _ => {}
         }
         last = state;
-    }
-}
-
-/// When to write the next checkpoint: at the first limit that is reached. openraft itself counts log entries.
-pub(crate) struct CheckpointDistance {
-    pub(crate) revisions: u64,
-    /// Bytes of journal records.
-    pub(crate) bytes: u64,
-}
-
-/// Triggers a checkpoint whenever the last one is too old.
-pub(crate) async fn write_checkpoints(raft: Raft, ledger: Ledger, published: Arc<PublishedState>, distance: CheckpointDistance) {
-    let mut last = ledger.latest_checkpoint().map_or(0, |latest| latest.manifest().applied.revision.0);
-    // Records that were replayed at startup are newer than the last checkpoint, too.
-    let mut last_bytes = 0;
-    let mut revisions = published.revisions();
-    loop {
-        let is_due = |revision: &Revision| {
-            revision.0 >= last.saturating_add(distance.revisions) || ledger.applied_bytes() >= last_bytes + distance.bytes
-        };
-        let Ok(revision) = revisions.wait_for(is_due).await.map(|revision| revision.0) else { return };
-        let bytes = ledger.applied_bytes();
-        if raft.trigger().snapshot().await.is_err() {
-            return;
-        }
-        (last, last_bytes) = (revision, bytes);
     }
 }
 

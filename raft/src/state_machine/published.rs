@@ -72,6 +72,11 @@ impl PublishedState {
         self.floor.subscribe()
     }
 
+    /// Notifies of each applied batch, with the index of its last log entry.
+    pub(crate) fn applied_indexes(&self) -> watch::Receiver<Option<u64>> {
+        self.applied_index.subscribe()
+    }
+
     /// The index of the last applied log entry.
     pub(crate) fn applied_index(&self) -> Option<u64> {
         *self.applied_index.borrow()

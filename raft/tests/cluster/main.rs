@@ -7,6 +7,7 @@ mod catching_up;
 mod checkpoints;
 mod clocks;
 mod disturbance;
+mod failover;
 mod failures;
 mod founding;
 mod impersonation;

@@ -69,6 +69,13 @@ impl RunningNode {
         (self.node.id().0, self.disk.store)
     }
 
+    /// Closes the port before the node's own connections, like the end of a process.
+    pub async fn crash(self) {
+        self.serving.abort();
+        let _cancelled = self.serving.await;
+        self.node.shutdown().await;
+    }
+
     /// Stops the node and returns its disk.
     pub async fn stop(self) -> Disk {
         self.node.shutdown().await;
