@@ -233,6 +233,8 @@ async fn send_requests<W: AsyncWrite + Unpin>(
     in_flight: &InFlight,
 ) -> Result<(), FrameError> {
     while let Some(first) = requests.recv().await {
+        // Tokio runs a woken task next. Other tasks that are ready would not get to add their requests.
+        tokio::task::yield_now().await;
         let mut next = Some(first);
         while let Some(Request { number, body }) = next {
             if in_flight.is_awaited(number) {

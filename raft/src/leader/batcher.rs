@@ -7,19 +7,22 @@
 //! An entry is cheap, but each step that carries entries is expensive: a round of the core, a synced write, a frame to each
 //! follower and its answer, an applied batch. So proposals queue while a batch is in flight, as in a group commit. A single
 //! caller finds no batch in flight and does not wait.
+//!
+//! Busy callers send their next proposal just after they get an outcome. The next batch waits briefly for them. Otherwise they
+//! split into several groups that take turns, and each group pays for a batch.
 
-use std::{sync::Arc, time::Duration};
+use std::{collections::VecDeque, sync::Arc, time::Duration};
 
 use bursar_domain::Proposal;
 use bytes::Bytes;
-use futures_util::{StreamExt, stream::FuturesUnordered};
+use futures_util::{FutureExt, StreamExt, stream::FuturesUnordered};
 use openraft::{
     error::{ClientWriteError, ForwardReason, ForwardToLeader},
     raft::WriteResult,
 };
 use tokio::{
     sync::{mpsc, oneshot},
-    time::{Instant, sleep_until},
+    time::{Instant, sleep_until, timeout_at},
 };
 
 use crate::{
@@ -32,6 +35,8 @@ use crate::{
 /// then start at this interval. Without a quorum the first batch never completes, and only the answer to another one reports the
 /// missing quorum.
 const BATCH_DELAY_MAX: Duration = Duration::from_millis(10);
+/// How long after the outcomes of a batch the next one waits for their callers.
+const RETURN_DELAY_MAX: Duration = Duration::from_millis(2);
 /// Maximum number of proposals in a batch.
 const PROPOSALS_MAX: usize = 512;
 /// Maximum bytes in a batch. A single proposal may be larger.
@@ -62,24 +67,31 @@ pub(crate) struct ProposalBatcher {
 impl ProposalBatcher {
     /// Runs until all senders are dropped.
     pub(crate) async fn run(mut self) {
-        let mut in_flight = FuturesUnordered::new();
+        let (mut in_flight, mut waiting) = (FuturesUnordered::new(), VecDeque::new());
+        let mut answered = AnsweredBatch { proposals: 0, at: Instant::now() };
         loop {
-            let first = tokio::select! {
-                Some(()) = in_flight.next() => continue,
-                first = self.queue.recv() => first,
-            };
-            let Some(first) = first else { return };
+            while waiting.is_empty() {
+                tokio::select! {
+                    Some(batch) = in_flight.next() => answered = batch,
+                    first = self.queue.recv() => match first {
+                        Some(first) => waiting.push_back(first),
+                        None => return,
+                    },
+                }
+            }
             let batch_deadline = Instant::now() + BATCH_DELAY_MAX;
             while !in_flight.is_empty() {
                 tokio::select! {
-                    _ = in_flight.next() => {}
+                    Some(batch) = in_flight.next() => answered = batch,
                     () = sleep_until(batch_deadline) => break,
                 }
             }
-            let batch = take_batch(first, &mut self.queue);
+            collect(&mut self.queue, &mut waiting, answered).await;
+            let batch = take_batch(&mut waiting);
             if !batch.is_empty() {
                 self.meter.batches_proposed.increment();
-                in_flight.push(self.submit(batch));
+                let proposals = batch.len();
+                in_flight.push(self.submit(batch).map(move |()| AnsweredBatch { proposals, at: Instant::now() }));
             }
         }
     }
@@ -106,17 +118,43 @@ impl ProposalBatcher {
     }
 }
 
-/// The first proposal and those queued behind it. Proposals whose callers have given up are dropped, so that they do not delay an
-/// overloaded leader further.
-fn take_batch(first: QueuedProposal, queue: &mut mpsc::UnboundedReceiver<QueuedProposal>) -> Vec<QueuedProposal> {
-    let (mut batch, mut bytes, mut next) = (Vec::new(), 0, Some(first));
-    while let Some(proposal) = next {
+#[derive(Clone, Copy)]
+struct AnsweredBatch {
+    proposals: usize,
+    at: Instant,
+}
+
+/// Moves the queued proposals to `waiting`, and waits for most callers of the batch that was just answered.
+async fn collect(
+    queue: &mut mpsc::UnboundedReceiver<QueuedProposal>,
+    waiting: &mut VecDeque<QueuedProposal>,
+    answered: AnsweredBatch,
+) {
+    // Not all of them: the last ones would delay the others for little gain.
+    let expected = ((answered.proposals + waiting.len() + queue.len()) * 9 / 10).min(PROPOSALS_MAX);
+    let deadline = answered.at + RETURN_DELAY_MAX;
+    loop {
+        waiting.extend(std::iter::from_fn(|| queue.try_recv().ok()));
+        if waiting.len() >= expected || Instant::now() >= deadline {
+            return;
+        }
+        let Ok(Some(next)) = timeout_at(deadline, queue.recv()).await else { return };
+        waiting.push_back(next);
+    }
+}
+
+/// The oldest proposals, within the limits of a batch. Proposals whose callers have given up are dropped, so that they do not delay
+/// an overloaded leader further.
+fn take_batch(waiting: &mut VecDeque<QueuedProposal>) -> Vec<QueuedProposal> {
+    let (mut batch, mut bytes) = (Vec::new(), 0);
+    while batch.len() < PROPOSALS_MAX
+        && bytes < BYTES_MAX
+        && let Some(proposal) = waiting.pop_front()
+    {
         if !proposal.outcome.is_closed() {
             bytes += proposal.submission.len();
             batch.push(proposal);
         }
-        let full = batch.len() >= PROPOSALS_MAX || bytes >= BYTES_MAX;
-        next = if full { None } else { queue.try_recv().ok() };
     }
     batch
 }
@@ -155,15 +193,31 @@ mod tests {
 
     /// Sizes of the batches that a queue of proposals is split into.
     fn batches(proposals: Vec<QueuedProposal>) -> Vec<usize> {
+        let mut waiting = VecDeque::from(proposals);
+        std::iter::from_fn(|| Some(take_batch(&mut waiting).len()).filter(|size| *size > 0)).collect()
+    }
+
+    /// The size of the batch after one of `answered` proposals, and its delay, if `queued` proposals wait and `returning` ones
+    /// arrive after a millisecond.
+    async fn next_batch(answered: usize, queued: usize, returning: usize) -> (usize, Duration) {
         let (sender, mut queue) = mpsc::unbounded_channel();
-        for proposal in proposals {
-            sender.send(proposal).expect("the receiver is open");
-        }
-        let mut sizes = Vec::new();
-        while let Ok(first) = queue.try_recv() {
-            sizes.push(take_batch(first, &mut queue).len());
-        }
-        sizes
+        let (mut waiting, began) = (VecDeque::from(proposals(&vec![1; queued]).0), Instant::now());
+        let callers = async {
+            sleep_until(began + Duration::from_millis(1)).await;
+            for proposal in proposals(&vec![1; returning]).0 {
+                sender.send(proposal).expect("the receiver is open");
+            }
+        };
+        let collecting = collect(&mut queue, &mut waiting, AnsweredBatch { proposals: answered, at: began });
+        let (delay, ()) = tokio::join!(collecting.map(|()| began.elapsed()), callers);
+        (waiting.len(), delay)
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn batch_waits_briefly_for_busy_callers_only() {
+        assert_eq!(next_batch(1, 1, 0).await, (1, Duration::ZERO), "a single caller");
+        assert_eq!(next_batch(10, 10, 8).await, (18, Duration::from_millis(1)));
+        assert_eq!(next_batch(10, 10, 3).await, (13, RETURN_DELAY_MAX));
     }
 
     #[test]
