@@ -41,7 +41,7 @@ use crate::{
 };
 
 /// Memory for the most recent Raft log entries, which followers need.
-const LOG_CACHE_BYTES: u64 = 64 << 20;
+const LOG_CACHE_BYTES: u64 = 2 << 20;
 /// Connections of the control port. Each storage server has two.
 pub const CONTROL_CONNECTIONS_MAX: usize = 8_192;
 /// Many servers may share an address behind NAT, and connect at the same time.

@@ -18,6 +18,9 @@ use crate::{Location, StorageError};
 
 const MIB: usize = 1024 * 1024;
 
+/// The size at which a memtable is flushed. Keys are written in order, so its tables do not overlap and need no merging.
+const MEMTABLE_BYTES: usize = 4 * MIB;
+
 /// Writes every change of the manifest as a new file, which is synced before it is used. A manifest in use therefore never has
 /// a torn end, so a flipped length cannot be mistaken for one. The file stays small: it has one line for each table, and a
 /// table has megabytes.
@@ -200,7 +203,8 @@ fn database_options() -> Result<Options, StorageError> {
     options.set_wal_recovery_mode(DBRecoveryMode::TolerateCorruptedTailRecords);
     options.set_recycle_log_file_num(0);
     options.set_max_total_wal_size(64 * MIB as u64);
-    options.set_db_write_buffer_size(48 * MIB);
+    // Each database has one writer, apart from checkpoints. Then an insert starts at the position of the previous one.
+    options.set_allow_concurrent_memtable_write(false);
     options.set_max_open_files(128);
     options.set_max_background_jobs(2);
     options.set_bytes_per_sync(MIB as u64);
@@ -219,8 +223,11 @@ fn family_options(cache: &Cache) -> Options {
     blocks.set_cache_index_and_filter_blocks(true);
     let mut options = Options::default();
     options.set_block_based_table_factory(&blocks);
-    options.set_write_buffer_size(16 * MIB);
-    options.set_max_write_buffer_number(2);
+    options.set_write_buffer_size(MEMTABLE_BYTES);
+    // The allocator reuses small blocks. It would return large ones to the kernel, which must clear them again.
+    options.set_arena_block_size(32 * 1024);
+    // Writes stop while all memtables wait for their flush, as during a large checkpoint. They take memory only then.
+    options.set_max_write_buffer_number(8);
     options.set_compression_type(DBCompressionType::Lz4);
     options
 }
