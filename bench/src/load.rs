@@ -10,7 +10,7 @@ use tokio::{
 
 use crate::{
     processes::{Memory, Server, own_cpu_time},
-    system::{Connector, NODES, Reader, RequestError, System, Writer, within},
+    system::{Connector, NODES, Reader, RequestError, System, Writer, until_ok, within},
     values::Values,
 };
 
@@ -176,11 +176,14 @@ async fn run_clients<C: Connector, T>(
 ) -> Result<(Tally, T, T)> {
     // The load continues after the measurement, so that the second sample is taken under full load.
     const EXTRA_LOAD: Duration = Duration::from_millis(100);
+    const CONNECT_TIMEOUT: Duration = Duration::from_secs(2);
 
     let mut connections = Vec::with_capacity(load.clients);
     for client in 0..load.clients {
         let node = (load.first_node + client) % NODES;
-        let connection = within(REQUEST_TIMEOUT, connector.connect(node)).await;
+        // A ZooKeeper follower sometimes leaves a new session unanswered.
+        let connect = async || Ok(within(CONNECT_TIMEOUT, connector.connect(node)).await?);
+        let connection = until_ok("a connection is open", REQUEST_TIMEOUT, connect).await;
         connections.push((node, connection.with_context(|| format!("client {client} cannot reach node {node}"))?));
     }
     let from = Instant::now() + load.warm_up;
