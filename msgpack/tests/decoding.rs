@@ -20,8 +20,9 @@ struct Newtype(u16);
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 struct Pair(i8, char);
 
+/// Refuses unknown fields, like the stored types. Otherwise serde skips an integer key or refuses it, depending on its width.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
-#[serde(tag = "kind")]
+#[serde(tag = "kind", deny_unknown_fields)]
 enum Tagged {
     Empty,
     Filled { numbers: Vec<i64>, text: Option<String>, flag: bool },
@@ -100,6 +101,15 @@ proptest! {
             prop_assert_eq!(Some(decoded), rmp_serde::from_slice(&bytes).ok());
         }
     }
+}
+
+#[test]
+fn field_name_that_became_an_integer_is_refused() {
+    const UINT_32: u8 = 0xce;
+    let mut bytes = encode(&Tagged::Filled { numbers: Vec::new(), text: None, flag: false });
+    let name = bytes.windows(4).position(|window| window == b"text").expect("the name of the field");
+    bytes[name - 1] = UINT_32;
+    assert!(decode::<Tagged>(&bytes).is_err() && rmp_serde::from_slice::<Tagged>(&bytes).is_err());
 }
 
 #[test]
