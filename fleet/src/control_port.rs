@@ -33,7 +33,7 @@ impl Admission for ControlAdmission {
             if let Some(server) = state.servers().find(&guid) {
                 return renewal::admit_without_certificate(&state, server.id);
             }
-            if let Some(server) = state.servers().iter().find(|row| row.has_had_identity(guid) && !row.is_predecessor(guid)) {
+            if let Some(server) = bursar_domain::server::with_identity(&state, guid).filter(|row| !row.is_predecessor(guid)) {
                 return refuse_excluded(server.id);
             }
         }
