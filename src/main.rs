@@ -1,6 +1,6 @@
 //! The `bursar` command.
 
-use std::process::ExitCode;
+use std::{process::ExitCode, time::Duration};
 
 use bursar::{
     World,
@@ -19,6 +19,7 @@ use bursar::{
     storage_server::{self, StorageServerError},
 };
 use bursar_domain::text::escape_control_in_lines;
+use bursar_storage::engine::RocksEngines;
 use clap::{CommandFactory, error::ErrorKind};
 use rustix::fs::Mode;
 
@@ -27,8 +28,20 @@ use rustix::fs::Mode;
 #[global_allocator]
 static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 
+/// How long the exit waits for the databases to close.
+const CLOSE_TIMEOUT: Duration = Duration::from_secs(10);
+
+fn main() -> ExitCode {
+    let code = run_command();
+    // The runtime has dropped all tasks, but the thread that writes the log may still have a job.
+    if !RocksEngines::wait_until_closed(CLOSE_TIMEOUT) {
+        eprintln!("warning: a database is still open after {} s. Check the disk", CLOSE_TIMEOUT.as_secs());
+    }
+    code
+}
+
 #[tokio::main]
-async fn main() -> ExitCode {
+async fn run_command() -> ExitCode {
     // Files must be accessible only by their owner, including those that RocksDB creates.
     let inherited_umask = rustix::process::umask(Mode::RWXG | Mode::RWXO);
     let (invoked, command) = match Arguments::parse_command_line(std::env::args_os()) {

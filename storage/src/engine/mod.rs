@@ -10,6 +10,8 @@ mod failure_latch;
 pub mod memory;
 mod memory_engines;
 #[cfg(feature = "rocksdb")]
+mod open_count;
+#[cfg(feature = "rocksdb")]
 pub mod rocksdb;
 #[cfg(feature = "rocksdb")]
 mod rocksdb_copy;

@@ -3,6 +3,7 @@
 use std::fs::{self, File};
 use std::path::Path;
 use std::sync::Arc;
+use std::time::Duration;
 use std::{fmt, io};
 
 use bytes::Bytes;
@@ -12,6 +13,7 @@ use rocksdb::{
 };
 
 use super::failure_latch::FailureLatch;
+use super::open_count::{Counted, OpenCount};
 use super::rocksdb_copy::RocksCopy;
 use super::{Batch, Direction, Engine, Engines, KeyRange, Operation, Profile, Space, Visitor, wal_audit};
 use crate::{Location, StorageError};
@@ -29,6 +31,17 @@ const WHOLE_MANIFESTS: &str = "max_manifest_file_size=0;max_manifest_space_amp_p
 /// Creates and opens RocksDB databases on the disks of this machine.
 #[derive(Debug, Clone, Copy, Default)]
 pub struct RocksEngines;
+
+/// The open databases of this process.
+static OPEN: OpenCount = OpenCount::new();
+
+impl RocksEngines {
+    /// Waits until all databases of this process are closed, and returns whether they are. Call it before `main` returns: the
+    /// exit destroys RocksDB's global locks, and a thread that still uses or closes a database then aborts the process.
+    pub fn wait_until_closed(timeout: Duration) -> bool {
+        OPEN.wait_for_zero(timeout)
+    }
+}
 
 impl Engines for RocksEngines {
     fn create(&self, path: &Path, profile: Profile) -> Result<Arc<dyn Engine>, StorageError> {
@@ -60,6 +73,8 @@ impl Engines for RocksEngines {
 pub struct RocksEngine {
     database: DB,
     failure_latch: FailureLatch,
+    /// Dropped after `database`.
+    _counted: Counted<'static>,
 }
 
 impl RocksEngine {
@@ -100,7 +115,7 @@ impl RocksEngine {
         // Makes the directory entry, new files and the removal of old log files durable before anything depends on them.
         sync_directory(directory)?;
         sync_parent(directory)?;
-        Ok(RocksEngine { database, failure_latch: FailureLatch::default() })
+        Ok(RocksEngine { database, failure_latch: FailureLatch::default(), _counted: OPEN.add() })
     }
 
     /// Whether `directory` contains a database.

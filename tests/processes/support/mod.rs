@@ -214,6 +214,7 @@ impl Fleet {
         let node = self.node_mut(id);
         let success = node.wait_for_exit();
         assert_ne!(success, Some(false), "authority node {id} did not stop successfully:\n{}", node.end_of_log());
+        assert!(!node.end_of_log().contains("a database is still open"), "authority node {id} must close its stores");
     }
 
     /// Makes every node, from its next start on, write a checkpoint every `revisions` revisions and keep `log_kept` log entries
