@@ -111,6 +111,8 @@ pub(crate) enum Required {
     Actor(bool),
     /// To have a permission at all of the places.
     Permission(Permission, Vec<Place>),
+    /// To have all of the permissions at a place.
+    All(Vec<Permission>, Place),
 }
 
 impl Required {
@@ -270,6 +272,9 @@ pub(crate) fn check_required(state: &State, actor: Actor, required: &Required) -
         Required::Actor(true) => return Ok(()),
         Required::Actor(false) => return Err(Rejection::NotPermitted { actor }),
         Required::Permission(permission, places) => (*permission, places),
+        Required::All(permissions, place) => {
+            return permissions.iter().try_for_each(|each| check_required(state, actor, &Required::permission(*each, *place)));
+        }
     };
     if !actor.is_client() {
         return Err(Rejection::NotPermitted { actor });

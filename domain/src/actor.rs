@@ -84,6 +84,8 @@ pub enum Duty {
     Retention,
     /// Enqueues and sends notifications.
     Notification,
+    /// Plans moves, finishes drains, ends cold storage and samples capacity.
+    Archives,
 }
 
 impl fmt::Display for Duty {
@@ -96,6 +98,7 @@ impl fmt::Display for Duty {
             Self::Backup => "backup",
             Self::Retention => "retention",
             Self::Notification => "notification",
+            Self::Archives => "archives",
         })
     }
 }

@@ -18,6 +18,7 @@ use serde::{Deserialize, Serialize};
 use crate::{
     access::{Place, Required},
     actor::{Actor, Duty},
+    archive::TicketKey,
     authority_node::Facts,
     cursor::{Cursor, Epoch, Revision},
     decision::Outcome,
@@ -71,6 +72,9 @@ pub struct Cluster {
     /// From feature level 5 on.
     #[serde(default, skip_serializing_if = "retention::Policy::keeps_everything")]
     pub retention: retention::Policy,
+    /// Set with the first archive. From feature level 5 on.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub ticket_key: Option<TicketKey>,
     /// The time and actor of the creation.
     pub created: Stamp,
     /// The time and actor of the last change.
@@ -380,6 +384,7 @@ pub(crate) fn evolve(state: &mut State, event: &Event, stamp: Stamp) {
                 certificates: Certificates::default(),
                 license_key_replaced_at: None,
                 retention: retention::Policy::default(),
+                ticket_key: None,
                 created: stamp,
                 changed: stamp,
             }));
@@ -414,6 +419,12 @@ fn change(state: &mut State, stamp: Stamp, change: impl FnOnce(&mut Cluster)) {
     if let Some(cluster) = state.cluster.as_mut().map(Arc::make_mut) {
         change(cluster);
         cluster.changed = stamp;
+    }
+}
+
+pub(crate) fn set_ticket_key(state: &mut State, key: TicketKey) {
+    if let Some(cluster) = &mut state.cluster {
+        Arc::make_mut(cluster).ticket_key = Some(key);
     }
 }
 

@@ -86,6 +86,10 @@ impl Reply {
     pub fn removed(object: impl Into<ObjectRef>) -> Self {
         Self { effect: Effect::Removed, object: object.into() }
     }
+    /// Changed if the decision has an event so far, else unchanged.
+    pub(crate) fn of(draft: &Draft<'_>, object: impl Into<ObjectRef>) -> Self {
+        if draft.is_empty() { Self::unchanged(object) } else { Self::changed(object) }
+    }
     pub fn accepted(operation: impl Into<ObjectRef>) -> Self {
         Self { effect: Effect::Accepted, object: operation.into() }
     }

@@ -7,14 +7,16 @@ use serde::{Deserialize, Serialize};
 use crate::{
     access::{Place, Required},
     actor::Actor,
+    archive::Policy,
     decision::{Outcome, Reply},
     draft::Draft,
     encoding::{Encoded, Kind},
     excerpt::Excerpt,
+    level::Level,
     noun::{Noun, NounCommand, NounEvent, event_kinds},
     nouns::{DestinationId, ObjectRef, SiteId},
     permission::Permission,
-    rejection::{FieldFault, Rejection},
+    rejection::{FieldFault, Rejection, check_range},
     server::{self, DestinationTotals, Server, ServerKey},
     site,
     state::{Stamp, State, advance_past},
@@ -37,6 +39,9 @@ pub struct Destination {
     /// How archives are balanced across its store points.
     pub balancing: Balancing,
     pub free_space: FreeSpaceThresholds,
+    /// From feature level 5 on.
+    #[serde(default, skip_serializing_if = "Policy::is_default")]
+    pub archive_policy: Policy,
     /// The time and actor of the creation.
     pub created: Stamp,
     /// The time and actor of the last change.
@@ -183,6 +188,8 @@ pub enum Command {
     Edit { destination: DestinationId, change: Change },
     /// Fails while anything uses it.
     Remove { destination: DestinationId },
+    /// From feature level 5 on.
+    SetArchivePolicy { destination: DestinationId, policy: Policy },
 }
 
 /// New values, not validated yet. `None` keeps the current value.
@@ -233,6 +240,10 @@ pub enum Event {
     },
     Removed {
         destination: DestinationId,
+    },
+    ArchivePolicySet {
+        destination: DestinationId,
+        policy: Policy,
     },
 }
 
@@ -293,6 +304,14 @@ pub(crate) fn decide(draft: &mut Draft<'_>, command: &Command) -> Outcome {
             draft.emit(Event::Removed { destination: *destination }.into());
             Ok(Reply::removed(*destination))
         }
+        Command::SetArchivePolicy { destination, policy } => {
+            let current = existing(draft.state(), *destination)?.archive_policy;
+            policy.check()?;
+            if current != *policy {
+                draft.emit(Event::ArchivePolicySet { destination: *destination, policy: *policy }.into());
+            }
+            Ok(Reply::of(draft, *destination))
+        }
     }
 }
 
@@ -314,21 +333,21 @@ const MINUTES_PER_DAY: u16 = 24 * 60;
 const CONCURRENCY_MAX: u16 = 64;
 
 fn checked_balancing(balancing: &Balancing) -> Result<Balancing, Rejection> {
-    in_range("balancing/allowed_variance_percent", balancing.allowed_variance_percent.into(), 1, 100)?;
-    in_range("balancing/concurrency", balancing.concurrency.into(), 1, CONCURRENCY_MAX.into())?;
+    check_range("balancing/allowed_variance_percent", balancing.allowed_variance_percent.into(), 1, 100)?;
+    check_range("balancing/concurrency", balancing.concurrency.into(), 1, CONCURRENCY_MAX.into())?;
     if let Some(rate) = balancing.rate_bytes_per_second {
-        in_range("balancing/rate_bytes_per_second", rate, 1, u64::MAX)?;
+        check_range("balancing/rate_bytes_per_second", rate, 1, u64::MAX)?;
     }
     if let Some(window) = balancing.window {
-        in_range("balancing/window/from_minute", window.from_minute.into(), 0, u64::from(MINUTES_PER_DAY) - 1)?;
-        in_range("balancing/window/to_minute", window.to_minute.into(), 1, MINUTES_PER_DAY.into())?;
+        check_range("balancing/window/from_minute", window.from_minute.into(), 0, u64::from(MINUTES_PER_DAY) - 1)?;
+        check_range("balancing/window/to_minute", window.to_minute.into(), 1, MINUTES_PER_DAY.into())?;
     }
     Ok(balancing.clone())
 }
 
 fn checked_thresholds(thresholds: FreeSpaceThresholds) -> Result<FreeSpaceThresholds, Rejection> {
-    in_range("free_space/warning_percent", thresholds.warning_percent.into(), 1, 99)?;
-    in_range("free_space/critical_percent", thresholds.critical_percent.into(), 0, 98)?;
+    check_range("free_space/warning_percent", thresholds.warning_percent.into(), 1, 99)?;
+    check_range("free_space/critical_percent", thresholds.critical_percent.into(), 0, 98)?;
     if thresholds.critical_percent >= thresholds.warning_percent {
         return Err(Rejection::InvalidField {
             field: "free_space/critical_percent".into(),
@@ -336,13 +355,6 @@ fn checked_thresholds(thresholds: FreeSpaceThresholds) -> Result<FreeSpaceThresh
         });
     }
     Ok(thresholds)
-}
-
-fn in_range(field: &str, value: u64, min: u64, max: u64) -> Result<(), Rejection> {
-    if (min..=max).contains(&value) {
-        return Ok(());
-    }
-    Err(Rejection::InvalidField { field: field.into(), fault: FieldFault::OutOfRange { min, max } })
 }
 
 pub(crate) fn evolve(state: &mut State, event: &Event, stamp: Stamp) {
@@ -357,6 +369,7 @@ pub(crate) fn evolve(state: &mut State, event: &Event, stamp: Stamp) {
                 offered,
                 balancing,
                 free_space,
+                archive_policy: Policy::default(),
                 created: stamp,
                 changed: stamp,
             });
@@ -373,6 +386,9 @@ pub(crate) fn evolve(state: &mut State, event: &Event, stamp: Stamp) {
             });
         }
         Event::Removed { destination } => state.tables.destinations.remove(destination),
+        Event::ArchivePolicySet { destination, policy } => {
+            state.tables.destinations.change(destination, |current| (current.archive_policy, current.changed) = (policy, stamp));
+        }
     }
 }
 
@@ -386,7 +402,9 @@ impl NounCommand for Command {
     fn subject(&self) -> Option<ObjectRef> {
         match self {
             Self::Create { .. } => None,
-            Self::Edit { destination, .. } | Self::Remove { destination } => Some((*destination).into()),
+            Self::Edit { destination, .. } | Self::Remove { destination } | Self::SetArchivePolicy { destination, .. } => {
+                Some((*destination).into())
+            }
         }
     }
 
@@ -407,7 +425,16 @@ impl NounCommand for Command {
             Self::Remove { destination } => {
                 Required::permission(Permission::DestinationRemove, Place::of_destination(state, *destination))
             }
+            // Short periods delete archives early.
+            Self::SetArchivePolicy { destination, .. } => Required::All(
+                vec![Permission::DestinationEdit, Permission::ArchivePurge],
+                Place::of_destination(state, *destination),
+            ),
         }
+    }
+
+    fn level(&self) -> Level {
+        if matches!(self, Self::SetArchivePolicy { .. }) { Level::FIFTH } else { Level::FIRST }
     }
 }
 
@@ -433,13 +460,15 @@ impl NounEvent for Event {
         Created => "destination.created",
         Edited => "destination.edited",
         Removed => "destination.removed",
+        ArchivePolicySet => "destination.archive_policy_set",
     }
 
     fn subject(&self) -> ObjectRef {
         match self {
-            Self::Created { destination, .. } | Self::Edited { destination, .. } | Self::Removed { destination } => {
-                (*destination).into()
-            }
+            Self::Created { destination, .. }
+            | Self::Edited { destination, .. }
+            | Self::Removed { destination }
+            | Self::ArchivePolicySet { destination, .. } => (*destination).into(),
         }
     }
 
@@ -459,6 +488,7 @@ impl fmt::Display for Command {
             Self::Create { name, site: None, .. } => write!(f, "create destination “{name}”"),
             Self::Edit { destination, .. } => write!(f, "edit {destination}"),
             Self::Remove { destination } => write!(f, "remove {destination}"),
+            Self::SetArchivePolicy { destination, .. } => write!(f, "set the archive policy of {destination}"),
         }
     }
 }
@@ -493,6 +523,9 @@ impl fmt::Display for Event {
                 Ok(())
             }
             Self::Removed { destination } => write!(f, "{destination} removed"),
+            Self::ArchivePolicySet { destination, policy: Policy { cold_days, expired_days, .. } } => {
+                write!(f, "archive policy of {destination} set: cold for {cold_days} days, expired for {expired_days} days")
+            }
         }
     }
 }

@@ -6,7 +6,7 @@
 
 mod rules;
 
-use std::fmt;
+use std::{fmt, ops::Not};
 
 use serde::{Deserialize, Serialize};
 
@@ -63,6 +63,9 @@ pub struct Device {
     pub upgrade: Option<Upgrade>,
     /// The last recorded contact. See [`SEEN_MS`].
     pub last_seen: Timestamp,
+    /// Whether its archives are in cold storage. From feature level 5 on.
+    #[serde(default, skip_serializing_if = "Not::not")]
+    pub deactivated: bool,
     /// The time and actor of the first enrollment.
     pub created: Stamp,
     /// The time and actor of the last change. A contact is not a change.
@@ -157,7 +160,11 @@ pub enum Command {
         name: Option<String>,
         group: Option<DeviceGroupId>,
     },
-    /// The device must enroll again to check in.
+    /// Puts its archives into cold storage. From feature level 5 on, like the command below.
+    Deactivate { device: DeviceId },
+    /// Makes its cold and expired archives active again.
+    Reactivate { device: DeviceId },
+    /// Fails while it has archives. The device must enroll again to check in.
     Remove { device: DeviceId },
     CheckIn {
         device: DeviceId,
@@ -193,6 +200,12 @@ pub enum Event {
         group: Option<DeviceGroupId>,
     },
     Removed {
+        device: DeviceId,
+    },
+    Deactivated {
+        device: DeviceId,
+    },
+    Reactivated {
         device: DeviceId,
     },
     /// The versions of its apps have changed.
@@ -247,6 +260,7 @@ pub(crate) fn evolve(state: &mut State, event: &Event, stamp: Stamp) {
                 secret: *secret,
                 upgrade: None,
                 last_seen: stamp.at,
+                deactivated: false,
                 created: stamp,
                 changed: stamp,
             });
@@ -269,6 +283,8 @@ pub(crate) fn evolve(state: &mut State, event: &Event, stamp: Stamp) {
             leave_group(state, *device);
             state.tables.devices.remove(*device);
         }
+        Event::Deactivated { device } => change(state, *device, stamp, |device| device.deactivated = true),
+        Event::Reactivated { device } => change(state, *device, stamp, |device| device.deactivated = false),
         Event::AppsChanged { device, apps } => {
             change_by_contact(state, *device, stamp, |device| device.apps.clone_from(apps));
         }
@@ -358,7 +374,11 @@ impl NounCommand for Command {
     fn subject(&self) -> Option<ObjectRef> {
         match self {
             Self::Enroll { .. } | Self::RecordContact { .. } => None,
-            Self::Edit { device, .. } | Self::Remove { device } | Self::CheckIn { device, .. } => Some((*device).into()),
+            Self::Edit { device, .. }
+            | Self::Deactivate { device }
+            | Self::Reactivate { device }
+            | Self::Remove { device }
+            | Self::CheckIn { device, .. } => Some((*device).into()),
         }
     }
 
@@ -367,12 +387,14 @@ impl NounCommand for Command {
             Self::Enroll { .. } | Self::CheckIn { .. } | Self::RecordContact { .. } => {
                 Required::Actor(matches!(actor, Actor::AuthorityNode(_)))
             }
-            Self::Edit { .. } | Self::Remove { .. } => Required::permission(Permission::DeviceEdit, Place::FLEET),
+            Self::Edit { .. } | Self::Deactivate { .. } | Self::Reactivate { .. } | Self::Remove { .. } => {
+                Required::permission(Permission::DeviceEdit, Place::FLEET)
+            }
         }
     }
 
     fn level(&self) -> Level {
-        Level::FOURTH
+        if matches!(self, Self::Deactivate { .. } | Self::Reactivate { .. }) { Level::FIFTH } else { Level::FOURTH }
     }
 }
 
@@ -381,6 +403,8 @@ impl NounEvent for Event {
         Enrolled => "device.enrolled",
         Edited => "device.edited",
         Removed => "device.removed",
+        Deactivated => "device.deactivated",
+        Reactivated => "device.reactivated",
         AppsChanged => "device.apps_changed",
         UpgradeOffered => "device.upgrade_offered",
         Upgraded => "device.upgraded",
@@ -393,6 +417,8 @@ impl NounEvent for Event {
             Self::Enrolled { device, .. }
             | Self::Edited { device, .. }
             | Self::Removed { device }
+            | Self::Deactivated { device }
+            | Self::Reactivated { device }
             | Self::AppsChanged { device, .. }
             | Self::UpgradeOffered { device, .. }
             | Self::Upgraded { device }
@@ -408,6 +434,8 @@ impl fmt::Display for Command {
             Self::Enroll { name, .. } => write!(f, "enroll device “{}”", escape_control(name)),
             Self::Edit { device, .. } => write!(f, "edit {device}"),
             Self::Remove { device } => write!(f, "remove {device}"),
+            Self::Deactivate { device } => write!(f, "deactivate {device}"),
+            Self::Reactivate { device } => write!(f, "reactivate {device}"),
             Self::CheckIn { device, .. } => write!(f, "check-in of {device}"),
             Self::RecordContact { devices } => contacted(f, devices),
         }
@@ -426,6 +454,8 @@ impl fmt::Display for Event {
                 group.map_or(Ok(()), |group| write!(f, ", moved to {group}"))
             }
             Self::Removed { device } => write!(f, "{device} removed"),
+            Self::Deactivated { device } => write!(f, "{device} deactivated"),
+            Self::Reactivated { device } => write!(f, "{device} reactivated"),
             Self::AppsChanged { device, apps } => {
                 write!(f, "{device} has")?;
                 apps.iter().try_for_each(|app| write!(f, " {} {}", app.component, app.version))

@@ -1,6 +1,7 @@
 //! Export and import of the state as a sequence of encoded items, for checkpoints and snapshots.
 
 use crate::{
+    archive::ArchiveIndex,
     cluster::Cluster,
     encoding::{DecodeError, Kind, decode, encode},
     requests::StoredRequest,
@@ -46,8 +47,8 @@ impl State {
             }
         }
         state.header = header.ok_or(ImportError::NoHeader)?;
-        let server_index = ServerIndex::of(&state.tables);
-        state.tables.server_index = server_index;
+        state.tables.server_index = ServerIndex::of(&state.tables);
+        state.tables.archive_index = ArchiveIndex::of(&state.tables);
         Ok(state)
     }
 }

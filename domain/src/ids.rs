@@ -52,4 +52,6 @@ sixteen_bytes! {
     StoreId;
     /// The random identity of a storage server's data directory. A new one is generated if the directory is wiped.
     ServerGuid;
+    /// The random identity of an archive. Unlike its id, it is not reused after a restore of the authority.
+    ArchiveGuid;
 }

@@ -86,6 +86,9 @@ fn recompute(state: &State, found: &mut Vec<Violation>) {
     if state.tables.server_index != ServerIndex::of(&state.tables) {
         found.push(Violation::Index { table: "servers and store points" });
     }
+    if state.tables.archive_index != crate::archive::ArchiveIndex::of(&state.tables) {
+        found.push(Violation::Index { table: "archives and moves" });
+    }
     if recomputed != state.digest() {
         found.push(Violation::Digest { stored: state.digest(), recomputed });
     }
@@ -320,6 +323,7 @@ fn alerts(state: &State, found: &mut Vec<Violation>) {
     let subjects = subjects.chain([AlertKind::BackupOverdue, AlertKind::BackupUnverified].map(|kind| (kind, ObjectRef::Cluster)));
     let subjects = subjects.chain([AlertKind::CertificateExpiring, AlertKind::CaExpiring].map(|kind| (kind, ObjectRef::Cluster)));
     let subjects = subjects.chain(state.channels().iter().map(|row| (AlertKind::ChannelFailing, ObjectRef::from(row.id))));
+    let subjects = subjects.chain(state.archives().iter().map(|row| (AlertKind::ArchiveDamaged, ObjectRef::from(row.id))));
     // Include alerts whose subject no longer exists: they must be resolved.
     let subjects = subjects.chain(state.alerts().iter().map(|alert| (alert.kind, alert.subject)));
     for (kind, subject) in subjects {

@@ -26,6 +26,8 @@ pub mod access;
 pub mod actor;
 pub mod alert;
 pub mod alert_settings;
+pub mod archive;
+pub mod archive_move;
 pub mod audience;
 pub mod authority_node;
 pub mod channel;
@@ -37,6 +39,7 @@ pub mod device;
 pub mod device_group;
 pub mod digest;
 mod draft;
+pub mod drain;
 pub mod encoding;
 pub mod excerpt;
 pub mod export;
@@ -83,12 +86,12 @@ pub use decision::{Decision, Effect, Outcome, Reply, decide, would_change, would
 pub use digest::Digest;
 pub use excerpt::Excerpt;
 pub use hash::Hash;
-pub use ids::{ClusterId, ServerGuid, StoreId};
+pub use ids::{ArchiveGuid, ClusterId, ServerGuid, StoreId};
 pub use level::Level;
 pub use nouns::{
-    AlertId, AlertSettingsId, AuthorityNodeId, ChannelId, Command, DestinationId, DeviceGroupId, DeviceId, Event, JoinTokenId,
-    NotificationId, ObjectRef, OperationId, ReleaseId, ReleaseKeyId, RoleId, ServerId, SiteId, StorePointId, TokenId, UpgradeId,
-    UserId,
+    AlertId, AlertSettingsId, ArchiveId, AuthorityNodeId, ChannelId, Command, DestinationId, DeviceGroupId, DeviceId, DrainId,
+    Event, JoinTokenId, MoveId, NotificationId, ObjectRef, OperationId, ReleaseId, ReleaseKeyId, RoleId, ServerId, SiteId,
+    StorePointId, TokenId, UpgradeId, UserId,
 };
 pub use path::AbsolutePath;
 pub use permission::Permission;

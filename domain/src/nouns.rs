@@ -10,6 +10,7 @@ use serde::{Deserialize, Serialize};
 use crate::{
     access::{Place, Required},
     actor::Actor,
+    archive::ArchiveIndex,
     audience::Audience,
     cursor::Revision,
     decision::Outcome,
@@ -262,6 +263,8 @@ macro_rules! nouns {
             $(pub(crate) $table: Table<crate::$module::$noun>,)*
             /// Derived from the servers and the store points.
             pub(crate) server_index: ServerIndex,
+            /// Derived from the archives and the moves.
+            pub(crate) archive_index: ArchiveIndex,
         }
 
         impl Tables {
@@ -285,7 +288,7 @@ macro_rules! nouns {
                 iter::empty()$(.chain(self.$table.export()))*
             }
 
-            /// Decodes an object and adds it to its table. The caller rebuilds `server_index` after the last one.
+            /// Decodes an object and adds it to its table. The caller rebuilds the derived indexes after the last one.
             pub(crate) fn import(&mut self, item: &[u8]) -> Result<(), ImportError> {
                 match item.first().copied().unwrap_or_default() {
                     $(kind if kind == Kind::$noun as u8 => self.$table.put(decode(item)?),)*
@@ -391,6 +394,12 @@ pub struct Counters {
     pub alert_settings: u64,
     #[serde(default = "first", skip_serializing_if = "is_first")]
     pub notification: u64,
+    #[serde(default = "first", skip_serializing_if = "is_first")]
+    pub archive: u64,
+    #[serde(default = "first", skip_serializing_if = "is_first")]
+    pub archive_move: u64,
+    #[serde(default = "first", skip_serializing_if = "is_first")]
+    pub drain: u64,
 }
 
 impl Default for Counters {
@@ -415,6 +424,9 @@ impl Default for Counters {
             channel: first(),
             alert_settings: first(),
             notification: first(),
+            archive: first(),
+            archive_move: first(),
+            drain: first(),
         }
     }
 }
@@ -552,5 +564,25 @@ nouns! {
         /// The outbox.
         table: notifications,
         encoding: 38,
+    }
+    archive::Archive {
+        /// The id of an archive.
+        id: ArchiveId = "archive",
+        table: archives,
+        encoding: 39,
+    }
+    archive_move::Move {
+        /// The id of a move.
+        id: MoveId = "move",
+        /// Includes recently finished moves.
+        table: moves,
+        encoding: 40,
+    }
+    drain::Drain {
+        /// The id of a drain.
+        id: DrainId = "drain",
+        /// Includes drains that have ended.
+        table: drains,
+        encoding: 41,
     }
 }

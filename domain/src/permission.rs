@@ -92,6 +92,8 @@ permissions! {
     SiteEdit = "site.edit", "Change sites";
     SiteRead = "site.read", "See sites";
     SiteRemove = "site.remove", "Remove sites";
+    ArchiveMove = "storage.archive.move", "Move archives, and cancel moves";
+    ArchivePurge = "storage.archive.purge", "Delete cold archives early, set their periods, and abandon store points";
     ServerActivate = "storage.server.activate", "End the maintenance or draining of storage servers";
     ServerAdd = "storage.server.add", "Add storage servers";
     ServerDrain = "storage.server.drain", "Drain storage servers";
@@ -104,7 +106,7 @@ permissions! {
     StorePointAdd = "storage.store_point.add", "Create store points";
     StorePointDrain = "storage.store_point.drain", "Drain store points";
     StorePointEdit = "storage.store_point.edit", "Change store points";
-    StorePointRead = "storage.store_point.read", "See store points";
+    StorePointRead = "storage.store_point.read", "See store points, archives, moves and drains";
     StorePointRemove = "storage.store_point.remove", "Remove store points";
     TokenIssue = "token.issue", "Issue tokens for services";
     TokenRead = "token.read", "See all tokens and sessions";
@@ -126,7 +128,7 @@ impl Permission {
         match self {
             Self::ClusterBackupConfigure | Self::ClusterBackupCreate | Self::ClusterLicenseReplace => Level::FIFTH,
             Self::ClusterCertificateRenew | Self::ClusterCertificateRotate | Self::ClusterRetentionEdit => Level::FIFTH,
-            Self::ClusterNotificationEdit => Level::FIFTH,
+            Self::ClusterNotificationEdit | Self::ArchiveMove | Self::ArchivePurge => Level::FIFTH,
             _ => Level::FIRST,
         }
     }

@@ -9,6 +9,7 @@ use std::collections::BTreeMap;
 use serde::{Deserialize, Serialize};
 
 use crate::{
+    archive::Tasks,
     authority_node::{self, CheckedFacts},
     destination,
     encoding::{Encoded, Kind, encode},
@@ -40,6 +41,9 @@ pub struct Projection {
     /// The other servers of its destination.
     pub peers: BTreeMap<ServerId, Peer>,
     pub store_points: BTreeMap<StorePointId, StorePoint>,
+    /// From feature level 5 on.
+    #[serde(default, skip_serializing_if = "Tasks::is_default")]
+    pub tasks: Tasks,
 }
 
 /// The addresses on which an authority node listens.
@@ -108,6 +112,7 @@ impl Projection {
             authority: nodes.map(|node| (node.id, node.addresses())).collect(),
             peers: others.map(|other| (other.id, other.as_peer())).collect(),
             store_points: store_point::of_server(state, server).map(|row| (row.id, row.into())).collect(),
+            tasks: Tasks::of(state, own),
         })
     }
 
@@ -141,6 +146,8 @@ impl Projection {
             Event::AuthorityNode(event) => self.apply_authority_node(event),
             Event::Server(event) => self.apply_server(event),
             Event::StorePoint(event) => self.apply_store_point(event),
+            Event::Archive(event) => self.tasks.apply_archive(self.server, event),
+            Event::Move(event) => self.tasks.apply_move(self.server, event),
             // Servers need no other objects.
             _ => {}
         }
@@ -185,6 +192,9 @@ impl Projection {
                 }
             }
             server::Event::Intended { server, intent } if *server == self.server => self.intent = intent.clone(),
+            server::Event::DeviceAddressReported { server, address } if *server == self.server => {
+                self.tasks.device_address.clone_from(address);
+            }
             server::Event::Removed { server, .. } | server::Event::Withdrawn { server, .. } => {
                 self.peers.remove(server);
             }
@@ -193,7 +203,7 @@ impl Projection {
     }
 
     fn apply_store_point(&mut self, event: &store_point::Event) {
-        use store_point::Event::{Annotated, Created, Edited, Intended, Reported, SpaceChanged};
+        use store_point::Event::{Annotated, Created, Edited, Intended, Reported, Sampled, SpaceChanged, SpaceMeasured};
         let id = event.store_point();
         if let Created { name, path, directory, flags, quota, .. } = event {
             let created = StorePoint {
@@ -222,7 +232,7 @@ impl Projection {
             }
             Intended { intent, .. } => known.intent = *intent,
             Reported { report, .. } => known.making = (*report).into(),
-            Created { .. } | Annotated { .. } | SpaceChanged { .. } => {}
+            Created { .. } | Annotated { .. } | SpaceChanged { .. } | SpaceMeasured { .. } | Sampled { .. } => {}
         }
     }
 }

@@ -15,11 +15,12 @@ use crate::{
     ids::{ServerGuid, StoreId},
     level::Level,
     nouns::{
-        AlertId, AuthorityNodeId, DeviceId, JoinTokenId, ObjectRef, OperationId, RoleId, ServerId, StorePointId, UpgradeId,
-        UserId,
+        AlertId, ArchiveId, AuthorityNodeId, DestinationId, DeviceId, DrainId, JoinTokenId, MoveId, ObjectRef, OperationId,
+        RoleId, ServerId, StorePointId, UpgradeId, UserId,
     },
     path::AbsolutePath,
     permission::Permission,
+    store_point::Unsuitable,
     text::Name,
     time::Timestamp,
     upgrade::{Check, Finding, Phase},
@@ -260,6 +261,58 @@ pub enum Rejection {
     CaInUse {
         by: Excerpt<ObjectRef>,
     },
+    /// Written from feature level 5 on, like the variants about archives below.
+    DeviceDeactivated {
+        device: DeviceId,
+    },
+    /// The destination takes no new archives.
+    DestinationNotOffered {
+        destination: DestinationId,
+    },
+    /// No store point of the destination can take a new archive.
+    NoStorePoint {
+        destination: DestinationId,
+        rejected: Excerpt<RejectedStorePoint>,
+    },
+    StorePointUnsuitable {
+        store_point: StorePointId,
+        reason: Unsuitable,
+    },
+    /// Only a store point that cannot be read can be abandoned.
+    StorePointReadable {
+        store_point: StorePointId,
+    },
+    /// The device of the archive is not deactivated.
+    ArchiveInUse {
+        archive: ArchiveId,
+    },
+    /// The archive is being created or deleted, or is lost, or its store point is offline.
+    ArchiveUnavailable {
+        archive: ArchiveId,
+    },
+    ArchiveMoving {
+        archive: ArchiveId,
+        by: MoveId,
+    },
+    /// The move has switched the home, so it cannot be cancelled.
+    MoveSwitched {
+        id: MoveId,
+    },
+    DrainFinished {
+        drain: DrainId,
+    },
+    /// The server has too many archives to create or delete.
+    ServerBusy {
+        server: ServerId,
+    },
+}
+
+/// A store point that cannot take an archive.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct RejectedStorePoint {
+    pub store_point: StorePointId,
+    pub reason: Unsuitable,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -367,6 +420,9 @@ pub enum FieldFault {
     Unencrypted,
     /// A mail channel has neither an address nor a role.
     NoRecipient,
+    OtherDestination,
+    /// The successor of a drain has no store point besides those of the source.
+    NoOtherStorePoint,
 }
 
 /// An object that blocks a removal, or that the caller can choose.
@@ -396,12 +452,23 @@ impl Rejection {
             Self::ConnectionStringUsed { server }
             | Self::ServerKnown { server, .. }
             | Self::ServerJoining { server, .. }
+            | Self::ServerBusy { server }
             | Self::ServerNotOnline { server }
             | Self::ServerNotOffline { server } => Some((*server).into()),
             Self::VersionDiffers { node, .. } => Some((*node).into()),
             Self::AlreadyAcknowledged { alert, .. } => Some((*alert).into()),
             Self::UpgradeActive { upgrade } | Self::WrongPhase { upgrade, .. } => Some((*upgrade).into()),
             Self::UnexpectedReport { store_point } => Some((*store_point).into()),
+            Self::DeviceDeactivated { device } => Some((*device).into()),
+            Self::DestinationNotOffered { destination } | Self::NoStorePoint { destination, .. } => Some((*destination).into()),
+            Self::StorePointUnsuitable { store_point, .. } | Self::StorePointReadable { store_point } => {
+                Some((*store_point).into())
+            }
+            Self::ArchiveInUse { archive } | Self::ArchiveUnavailable { archive } | Self::ArchiveMoving { archive, .. } => {
+                Some((*archive).into())
+            }
+            Self::MoveSwitched { id } => Some((*id).into()),
+            Self::DrainFinished { drain } => Some((*drain).into()),
             Self::AlreadyFounded | Self::LevelNotNext { .. } | Self::LevelUnsupported { .. } => Some(ObjectRef::Cluster),
             Self::RotationActive | Self::CaInUse { .. } => Some(ObjectRef::Cluster),
             Self::InvalidField { .. }
@@ -435,4 +502,18 @@ impl Rejection {
             _ => None,
         }
     }
+}
+
+pub(crate) fn check_count(field: &str, count: usize, entries_max: u32) -> Result<(), Rejection> {
+    if count <= entries_max as usize {
+        return Ok(());
+    }
+    Err(Rejection::InvalidField { field: field.into(), fault: FieldFault::TooMany { entries_max } })
+}
+
+pub(crate) fn check_range(field: &str, value: u64, min: u64, max: u64) -> Result<(), Rejection> {
+    if (min..=max).contains(&value) {
+        return Ok(());
+    }
+    Err(Rejection::InvalidField { field: field.into(), fault: FieldFault::OutOfRange { min, max } })
 }

@@ -37,7 +37,7 @@ use crate::{
 
 pub use index::with_identity;
 pub(crate) use index::{DestinationTotals, ServerIndex, ServerKey, with_key};
-pub(crate) use rules::{cancel_join, decide, online};
+pub(crate) use rules::{cancel_join, decide, online, record_device_address};
 pub use stopping::{Redundancy, StopEffect, usable_store_points};
 
 /// A storage server, or the tombstone of a removed one.
@@ -66,6 +66,9 @@ pub struct Server {
     /// Whether its clock differs from those of the other machines. From feature level 5 on.
     #[serde(default, skip_serializing_if = "Not::not")]
     pub clock_skewed: bool,
+    /// The address of its device port. Without one, devices use the transfer port. From feature level 5 on.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub device_address: Option<Address>,
     /// The time and actor of the creation.
     pub created: Stamp,
     /// The time and actor of the last change.
@@ -435,6 +438,11 @@ pub enum Event {
         server: ServerId,
         skewed: bool,
     },
+    /// It reported the address of its device port.
+    DeviceAddressReported {
+        server: ServerId,
+        address: Option<Address>,
+    },
 }
 
 pub(crate) fn evolve(state: &mut State, event: &Event, stamp: Stamp) {
@@ -456,6 +464,7 @@ pub(crate) fn evolve(state: &mut State, event: &Event, stamp: Stamp) {
                 projection: ProjectionState::Matching,
                 certificate,
                 clock_skewed: false,
+                device_address: None,
                 created: stamp,
                 changed: stamp,
             });
@@ -497,6 +506,9 @@ pub(crate) fn evolve(state: &mut State, event: &Event, stamp: Stamp) {
         Event::Announced { program, .. } => change(state, server, stamp, |row| row.facts.program = program.clone()),
         Event::ProjectionReported { projection, .. } => change(state, server, stamp, |row| row.projection = *projection),
         Event::ClockReported { skewed, .. } => change(state, server, stamp, |row| row.clock_skewed = *skewed),
+        Event::DeviceAddressReported { address, .. } => {
+            change(state, server, stamp, |row| row.device_address.clone_from(address))
+        }
         Event::Edited { name, addresses, .. } => change(state, server, stamp, |row| {
             if let Some(name) = name {
                 row.name = name.clone();

@@ -5,9 +5,11 @@
 //! that neither its id nor its directory is ever reused.
 
 mod display;
+mod inventory;
 mod noun;
 mod rules;
 mod space;
+mod suitability;
 
 use serde::{Deserialize, Serialize};
 
@@ -20,9 +22,13 @@ use crate::{
     text::{Name, Text},
 };
 
+pub(crate) use inventory::record_space;
+pub use inventory::{Inventory, SAMPLE_INTERVAL_MS, SAMPLED_MAX, Sample, Space};
 pub(crate) use rules::decide;
 pub use space::{LowSpace, Shortage};
 pub(crate) use space::{first_on_file_system, space_change};
+pub(crate) use suitability::existing_target;
+pub use suitability::{Room, Unsuitable, check_target, is_draining, is_online, is_readable, is_retired, on_file_system};
 
 /// A store point, or the tombstone of a removed one.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -46,6 +52,9 @@ pub struct StorePoint {
     /// [`Level::SECOND`](crate::Level::SECOND) on.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub low_space: Option<LowSpace>,
+    /// From feature level 5 on.
+    #[serde(default, skip_serializing_if = "Inventory::is_default")]
+    pub inventory: Inventory,
     /// The time and actor of the creation.
     pub created: Stamp,
     /// The time and actor of the last change.
@@ -197,8 +206,12 @@ pub enum Command {
     Drain { store_point: StorePointId },
     /// Accept archives again.
     Activate { store_point: StorePointId },
-    /// Retire it. Its data stays on the disk.
+    /// Retire it. Fails while it holds archives. Its directory stays on the disk.
     Remove { store_point: StorePointId },
+    /// Retire it although it holds archives, which become lost. Fails while it can be read. From feature level 5 on.
+    Abandon { store_point: StorePointId },
+    /// The leader adds a sample to the history of these store points, at most [`SAMPLED_MAX`]. From feature level 5 on.
+    Sample { store_points: Vec<StorePointId> },
     /// Its server reports its condition.
     Report { store_point: StorePointId, report: Report },
     /// The leader reports the free space of a file system. From [`Level::SECOND`](crate::Level::SECOND) on.
@@ -294,6 +307,10 @@ pub enum Event {
         /// `None` once there is enough free space again.
         space: Option<LowSpace>,
     },
+    /// Its server reported the space of its file system. From feature level 5 on, like the event below.
+    SpaceMeasured { store_point: StorePointId, space: Space },
+    /// Never empty.
+    Sampled { samples: Vec<(StorePointId, Sample)> },
 }
 
 pub(crate) fn evolve(state: &mut State, event: &Event, stamp: Stamp) {
@@ -313,6 +330,7 @@ pub(crate) fn evolve(state: &mut State, event: &Event, stamp: Stamp) {
                 intent: Intent::Active,
                 condition: Condition::Creating,
                 low_space: None,
+                inventory: Inventory::default(),
                 created: stamp,
                 changed: stamp,
             });
@@ -330,6 +348,14 @@ pub(crate) fn evolve(state: &mut State, event: &Event, stamp: Stamp) {
         Event::SpaceChanged { others, space, .. } => {
             for id in [store_point].iter().chain(others) {
                 change(state, *id, stamp, |row| row.low_space = *space);
+            }
+        }
+        Event::SpaceMeasured { space, .. } => {
+            state.tables.change_store_point(store_point, |row| row.inventory.space = Some(*space))
+        }
+        Event::Sampled { samples } => {
+            for (id, sample) in samples {
+                state.tables.change_store_point(*id, |row| row.inventory.add(*sample));
             }
         }
     }

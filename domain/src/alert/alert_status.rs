@@ -3,13 +3,14 @@
 mod authority;
 
 use crate::{
+    archive::Damage,
     authority_node,
     cluster::{
         backups::Overdue,
         certificates::{Expiring, Urgency},
     },
     destination, device_group,
-    nouns::{DestinationId, DeviceGroupId, ObjectRef, ServerId, StorePointId, UpgradeId},
+    nouns::{ArchiveId, DestinationId, DeviceGroupId, ObjectRef, ServerId, StorePointId, UpgradeId},
     server::{self, ProjectionState, Server},
     state::State,
     store_point::{self, OfflineReason, Shortage},
@@ -55,6 +56,7 @@ pub fn alert_status(state: &State, kind: Kind, subject: ObjectRef) -> AlertStatu
         (Kind::CertificateExpiring, ObjectRef::Cluster) => expiring(state, |expiring| expiring.machines),
         (Kind::CaExpiring, ObjectRef::Cluster) => expiring(state, |expiring| expiring.ca),
         (Kind::ChannelFailing, ObjectRef::Channel(id)) => crate::channel::alert_status(state, id),
+        (Kind::ArchiveDamaged, ObjectRef::Archive(id)) => archive_damaged(state, id),
         _ if kind.is_incident() => AlertStatus::Undetermined,
         _ => AlertStatus::Inactive,
     }
@@ -215,6 +217,16 @@ fn device_upgrade_paused(state: &State, group: DeviceGroupId) -> AlertStatus {
     match rollout.and_then(|rollout| rollout.paused) {
         Some(device_group::Pause::Failures) => whole(Reason::DevicesFailed, None),
         Some(device_group::Pause::Requested) | None => AlertStatus::Inactive,
+    }
+}
+
+fn archive_damaged(state: &State, archive: ArchiveId) -> AlertStatus {
+    match state.archives().get(archive).filter(|row| row.status.is_stored()).and_then(|row| row.damage.as_ref()) {
+        Some(Damage::Missing) => whole(Reason::ArchiveMissing, None),
+        Some(Damage::Objects { .. }) => {
+            AlertStatus::Fires { reason: Reason::HashMismatch, extent: Extent::Partial, inhibited_by: None }
+        }
+        None => AlertStatus::Inactive,
     }
 }
 

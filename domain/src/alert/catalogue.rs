@@ -412,4 +412,17 @@ catalogue! {
         ],
         ..WARNING
     },
+    ArchiveDamaged = "archive_damaged" => Entry {
+        name: "Archive damaged",
+        text: "Archive is damaged: NAME",
+        cause: "Its server found objects that do not match their hashes, or did not find its directory.",
+        effects: "The damaged objects cannot be restored, and the archive cannot be moved. Other objects are not affected.",
+        remedy: &[
+            Step::manual("List the damaged objects.").with("bursar archive verify ARCHIVE"),
+            Step::manual("Check the disk of the store point for errors.").with("bursar store-point show STORE_POINT"),
+            Step::manual("Upload the damaged objects again, or delete them. Purge a missing archive, so that its device gets a new one."),
+            Step::checked(Check::Ended, "Confirm that the archive is intact.").with("bursar archive show ARCHIVE"),
+        ],
+        ..CRITICAL
+    },
 }

@@ -72,6 +72,8 @@ reasons! {
     NoProgress = "no_progress" => "it has made no progress for longer than the threshold",
     DamagedData = "damaged_data" => "stored data failed an integrity check",
     DeliveryFailed = "delivery_failed" => "the last attempts to deliver a notification failed",
+    ArchiveMissing = "archive_missing" => "its directory is missing",
+    HashMismatch = "hash_mismatch" => "objects cannot be read, or do not match their hashes",
 }
 
 impl Reason {

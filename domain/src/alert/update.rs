@@ -8,7 +8,7 @@ use std::collections::BTreeSet;
 use crate::{
     alert_settings,
     draft::Draft,
-    nouns::{AlertId, ChannelId, DestinationId, DeviceGroupId, ObjectRef, ServerId, StorePointId, UpgradeId},
+    nouns::{AlertId, ArchiveId, ChannelId, DestinationId, DeviceGroupId, ObjectRef, ServerId, StorePointId, UpgradeId},
     server::ServerKey,
     state::State,
     store_point,
@@ -136,6 +136,11 @@ pub(crate) fn device_group_changed(draft: &mut Draft<'_>, group: DeviceGroupId) 
 /// Updates the alert of a channel after an attempt, an edit or its removal.
 pub(crate) fn channel_changed(draft: &mut Draft<'_>, channel: ChannelId) {
     update(draft, &[(Kind::ChannelFailing, channel.into())]);
+}
+
+/// Updates the alert of an archive after it was checked, moved, lost or deleted.
+pub(crate) fn archive_changed(draft: &mut Draft<'_>, archive: ArchiveId) {
+    update(draft, &[(Kind::ArchiveDamaged, archive.into())]);
 }
 
 /// Changes to several alerts.

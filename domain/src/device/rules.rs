@@ -1,11 +1,13 @@
 //! The rules for commands on devices.
 
 use crate::{
+    archive,
     decision::{Outcome, Reply},
     device_group::{self, with_key},
     draft::Draft,
+    excerpt::Excerpt,
     nouns::{DeviceGroupId, DeviceId},
-    rejection::{FieldFault, Rejection},
+    rejection::{FieldFault, Rejection, check_count},
     text::Name,
 };
 
@@ -37,8 +39,14 @@ pub(crate) fn decide(draft: &mut Draft<'_>, command: &Command) -> Outcome {
             Ok(reply)
         }
         Command::Edit { device, name, group } => edit(draft, *device, name.as_deref(), *group),
+        Command::Deactivate { device } => set_deactivated(draft, *device, true),
+        Command::Reactivate { device } => set_deactivated(draft, *device, false),
         Command::Remove { device } => {
             existing(draft.state(), *device)?;
+            let blockers: Excerpt<_> = archive::of_device(draft.state(), *device).map(archive::Archive::as_blocker).collect();
+            if !blockers.is_empty() {
+                return Err(Rejection::InUse { object: (*device).into(), blockers });
+            }
             draft.emit(Event::Removed { device: *device }.into());
             Ok(Reply::removed(*device))
         }
@@ -46,7 +54,7 @@ pub(crate) fn decide(draft: &mut Draft<'_>, command: &Command) -> Outcome {
             check_count("apps", apps.len().max(available.as_ref().map_or(0, |(_, apps)| apps.len())), APPS_MAX)?;
             record_report(draft, *device, apps, failure.as_deref())?;
             device_group::advance(draft, *device, available.as_ref())?;
-            Ok(if draft.is_empty() { Reply::unchanged(*device) } else { Reply::changed(*device) })
+            Ok(Reply::of(draft, *device))
         }
         Command::RecordContact { devices } => record_contact(draft, devices),
     }
@@ -66,6 +74,14 @@ fn edit(draft: &mut Draft<'_>, device: DeviceId, name: Option<&str>, group: Opti
     }
     draft.emit(Event::Edited { device, name, group }.into());
     Ok(Reply::changed(device))
+}
+
+fn set_deactivated(draft: &mut Draft<'_>, device: DeviceId, deactivated: bool) -> Outcome {
+    if existing(draft.state(), device)?.deactivated != deactivated {
+        draft.emit(if deactivated { Event::Deactivated { device } } else { Event::Reactivated { device } }.into());
+        archive::device_changed(draft, device);
+    }
+    Ok(Reply::of(draft, device))
 }
 
 /// Records the apps of a device, and the result of its upgrade.
@@ -99,11 +115,4 @@ fn record_contact(draft: &mut Draft<'_>, devices: &[DeviceId]) -> Outcome {
     }
     draft.emit(Event::Contacted { devices: due }.into());
     Ok(Reply::changed(first))
-}
-
-fn check_count(field: &str, count: usize, entries_max: u32) -> Result<(), Rejection> {
-    if count <= entries_max as usize {
-        return Ok(());
-    }
-    Err(Rejection::InvalidField { field: field.into(), fault: FieldFault::TooMany { entries_max } })
 }

@@ -74,6 +74,17 @@ impl Rejection {
         "internal_error",
         "rotation_active",
         "ca_in_use",
+        "device_deactivated",
+        "destination_not_offered",
+        "no_store_point",
+        "store_point_unsuitable",
+        "store_point_readable",
+        "archive_in_use",
+        "archive_unavailable",
+        "archive_moving",
+        "move_switched",
+        "drain_finished",
+        "server_busy",
     ];
 
     pub const fn code(&self) -> &'static str {
@@ -131,6 +142,17 @@ impl Rejection {
             Self::Internal => "internal_error",
             Self::RotationActive => "rotation_active",
             Self::CaInUse { .. } => "ca_in_use",
+            Self::DeviceDeactivated { .. } => "device_deactivated",
+            Self::DestinationNotOffered { .. } => "destination_not_offered",
+            Self::NoStorePoint { .. } => "no_store_point",
+            Self::StorePointUnsuitable { .. } => "store_point_unsuitable",
+            Self::StorePointReadable { .. } => "store_point_readable",
+            Self::ArchiveInUse { .. } => "archive_in_use",
+            Self::ArchiveUnavailable { .. } => "archive_unavailable",
+            Self::ArchiveMoving { .. } => "archive_moving",
+            Self::MoveSwitched { .. } => "move_switched",
+            Self::DrainFinished { .. } => "drain_finished",
+            Self::ServerBusy { .. } => "server_busy",
         }
     }
 
@@ -186,6 +208,17 @@ impl Rejection {
             | Self::CheckRequired { .. }
             | Self::RotationActive
             | Self::CaInUse { .. }
+            | Self::DeviceDeactivated { .. }
+            | Self::DestinationNotOffered { .. }
+            | Self::NoStorePoint { .. }
+            | Self::StorePointUnsuitable { .. }
+            | Self::StorePointReadable { .. }
+            | Self::ArchiveInUse { .. }
+            | Self::ArchiveUnavailable { .. }
+            | Self::ArchiveMoving { .. }
+            | Self::MoveSwitched { .. }
+            | Self::DrainFinished { .. }
+            | Self::ServerBusy { .. }
             | Self::UnexpectedReport { .. } => Class::Conflict,
             Self::Internal => Class::Internal,
         }

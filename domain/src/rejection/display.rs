@@ -2,7 +2,7 @@
 
 use std::fmt;
 
-use super::{Blocker, FieldFault, Rejection};
+use super::{Blocker, FieldFault, RejectedStorePoint, Rejection};
 use crate::nouns::ObjectRef;
 
 impl fmt::Display for Rejection {
@@ -77,6 +77,22 @@ impl fmt::Display for Rejection {
             Self::UpgradeBlocked { findings } => write!(f, "checks fail: {findings}"),
             Self::RotationActive => f.write_str("another rotation of the certificate authority is in progress"),
             Self::CaInUse { by } => write!(f, "the former certificate authority is still needed by {by}"),
+            Self::NoStorePoint { destination, rejected } if rejected.is_empty() => write!(f, "{destination} has no store point"),
+            Self::DeviceDeactivated { device } => write!(f, "{device} is deactivated"),
+            Self::DestinationNotOffered { destination } => write!(f, "{destination} is not offered for new archives"),
+            Self::NoStorePoint { destination, rejected } => {
+                write!(f, "no store point of {destination} can take a new archive: {rejected}")
+            }
+            Self::StorePointUnsuitable { store_point, reason } => write!(f, "{store_point} cannot take the archive: {reason}"),
+            Self::StorePointReadable { store_point } => write!(f, "{store_point} can still be read"),
+            Self::ArchiveInUse { archive } => write!(f, "{archive} belongs to an active device"),
+            Self::ArchiveUnavailable { archive } => {
+                write!(f, "{archive} is not available: it is being created or deleted, is lost, or its store point is offline")
+            }
+            Self::ArchiveMoving { archive, by } => write!(f, "{archive} is being moved by {by}"),
+            Self::MoveSwitched { id } => write!(f, "{id} has switched the archive to its target already"),
+            Self::DrainFinished { drain } => write!(f, "{drain} has finished"),
+            Self::ServerBusy { server } => write!(f, "{server} has too many archives to create or delete"),
             Self::CheckRequired { check } => write!(f, "the check {} cannot be accepted", check.code()),
             Self::UnexpectedReport { store_point } => write!(f, "the report contradicts the recorded condition of {store_point}"),
             Self::DecisionTooLarge { events, bytes } => {
@@ -131,6 +147,8 @@ impl fmt::Display for FieldFault {
             Self::NotApplicable => f.write_str("does not apply to this kind"),
             Self::SecretRequired => f.write_str("must be given again when the server, the user or the encryption changes"),
             Self::Unencrypted => f.write_str("must be starttls or tls when a password is sent to another host"),
+            Self::OtherDestination => f.write_str("must belong to the same destination"),
+            Self::NoOtherStorePoint => f.write_str("must have a store point that is not drained"),
             Self::NoRecipient => f.write_str("must not be empty unless a role is given"),
         }
     }
@@ -139,5 +157,11 @@ impl fmt::Display for FieldFault {
 impl fmt::Display for Blocker {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "{} “{}”", self.object, self.name)
+    }
+}
+
+impl fmt::Display for RejectedStorePoint {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{} ({})", self.store_point, self.reason)
     }
 }

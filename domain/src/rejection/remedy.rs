@@ -20,6 +20,12 @@ impl Rejection {
                 "Withdraw the releases that it has signed, then remove it again."
             }
             Self::InUse { object: ObjectRef::Release(_), .. } => "Finalize or abort the upgrade first.",
+            Self::InUse { object: ObjectRef::StorePoint(_), .. } => {
+                "Move its archives away with `bursar store-point retire`. If its disk is lost, use `bursar store-point abandon`."
+            }
+            Self::InUse { object: ObjectRef::Device(_), .. } => {
+                "Deactivate the device. Remove it after its archives are deleted."
+            }
             Self::InUse { .. } => "Move or remove everything that uses it, then remove it again.",
             Self::RevisionMismatch { .. } => "Read the object again, and repeat the request with its new ETag.",
             Self::RequestKeyReused { .. } => "Use a new Idempotency-Key for a new request.",
@@ -94,6 +100,17 @@ impl Rejection {
                 "Start these machines, and wait for their new certificates. Or remove the authority nodes among them, and name \
                  the storage servers with --leave-behind."
             }
+            Self::DeviceDeactivated { .. } => "Reactivate it with `bursar device reactivate`.",
+            Self::DestinationNotOffered { .. } => "Choose another destination, or offer this one with `bursar destination edit`.",
+            Self::NoStorePoint { .. } => "Add a store point, or make one accept new archives.",
+            Self::StorePointUnsuitable { .. } => "Choose another store point, or change this one.",
+            Self::StorePointReadable { .. } => "Save its archives with `bursar store-point retire`.",
+            Self::ArchiveInUse { .. } => "Deactivate the device first, with `bursar device deactivate`.",
+            Self::ArchiveUnavailable { .. } => "Check the archive and its store point with `bursar archive show`.",
+            Self::ArchiveMoving { .. } => "Wait for that move, or cancel it.",
+            Self::MoveSwitched { .. } => "Move the archive back with a new move.",
+            Self::DrainFinished { .. } => "Activate the store point or the server to use it again.",
+            Self::ServerBusy { .. } => "Check that the server is online, and repeat the request later.",
             Self::CheckRequired { check } => check.remedy(),
             Self::UnexpectedReport { .. } => "Remove the store point and create another one.",
             Self::DecisionTooLarge { .. } => "Split the request into smaller ones.",

@@ -136,6 +136,8 @@ impl fmt::Display for Event {
             Self::Intended { server, intent } => write!(f, "{server} is now {intent}"),
             Self::Removed { server, .. } => write!(f, "{server} removed"),
             Self::Withdrawn { server, .. } => write!(f, "{server} withdrawn, its machine may join again"),
+            Self::DeviceAddressReported { server, address: Some(address) } => write!(f, "{server} serves devices at {address}"),
+            Self::DeviceAddressReported { server, address: None } => write!(f, "{server} serves devices on its transfer port"),
             Self::ClockReported { server, skewed: true } => write!(f, "the clock of {server} is skewed"),
             Self::ClockReported { server, skewed: false } => write!(f, "the clock of {server} is correct"),
         }

@@ -97,6 +97,7 @@ impl NounEvent for Event {
         Removed => "server.removed",
         Withdrawn => "server.withdrawn",
         ClockReported => "server.clock_reported",
+        DeviceAddressReported => "server.device_address_reported",
     }
 
     fn subject(&self) -> ObjectRef {
@@ -111,7 +112,9 @@ impl NounEvent for Event {
             | Self::Edited { destination, .. }
             | Self::Removed { destination, .. }
             | Self::Withdrawn { destination, .. } => Audience::Destination(*destination),
-            Self::Welcomed { server, .. } | Self::Intended { server, .. } => Audience::Server(*server),
+            Self::Welcomed { server, .. } | Self::Intended { server, .. } | Self::DeviceAddressReported { server, .. } => {
+                Audience::Server(*server)
+            }
             Self::Added { .. }
             | Self::Replaced { .. }
             | Self::Joined { .. }
@@ -142,7 +145,8 @@ impl Event {
             | Self::Intended { server, .. }
             | Self::Removed { server, .. }
             | Self::Withdrawn { server, .. }
-            | Self::ClockReported { server, .. } => *server,
+            | Self::ClockReported { server, .. }
+            | Self::DeviceAddressReported { server, .. } => *server,
         }
     }
 }

@@ -7,6 +7,7 @@ use crate::{
     decision::{Outcome, Reply},
     destination,
     draft::Draft,
+    drain::{self, Storage},
     excerpt::Excerpt,
     hash::Hash,
     ids::ServerGuid,
@@ -267,6 +268,7 @@ fn set_intent(draft: &mut Draft<'_>, server: ServerId, intent: Intent) -> Outcom
         return Ok(Reply::unchanged(server));
     }
     draft.emit(Event::Intended { server, intent }.into());
+    drain::intent_changed(draft, Storage::Server(server));
     alert::server_changed(draft, server);
     Ok(Reply::changed(server))
 }
@@ -284,6 +286,7 @@ fn remove(draft: &mut Draft<'_>, server: ServerId) -> Outcome {
         draft.emit(operation::Event::Ended { operation, end: End::Cancelled }.into());
     }
     draft.emit(Event::Removed { server, destination }.into());
+    drain::intent_changed(draft, Storage::Server(server));
     alert::server_changed(draft, server);
     Ok(Reply::removed(server))
 }
@@ -324,6 +327,12 @@ fn end_join(draft: &mut Draft<'_>, server: ServerId, operation: OperationId, end
     draft.emit(operation::Event::Ended { operation, end }.into());
     alert::server_changed_in(draft, destination, server);
     Ok(reply)
+}
+
+pub(crate) fn record_device_address(draft: &mut Draft<'_>, server: ServerId, address: Option<Address>) {
+    if existing(draft.state(), server).is_ok_and(|row| row.device_address != address) {
+        draft.emit(Event::DeviceAddressReported { server, address }.into());
+    }
 }
 
 fn report_projection(draft: &mut Draft<'_>, server: ServerId, projection: ProjectionState) -> Outcome {

@@ -87,6 +87,8 @@ impl fmt::Display for Command {
             Self::Drain { store_point } => write!(f, "drain {store_point}"),
             Self::Activate { store_point } => write!(f, "activate {store_point}"),
             Self::Remove { store_point } => write!(f, "remove {store_point}"),
+            Self::Abandon { store_point } => write!(f, "abandon {store_point}"),
+            Self::Sample { store_points } => write!(f, "sample the capacity of store points ({})", store_points.len()),
             Self::Report { store_point, report } => write!(f, "report that {store_point} is {report}"),
             Self::ReportSpace { store_point, free_bytes, total_bytes, .. } => {
                 write!(f, "report free space of {store_point}: {free_bytes} of {total_bytes} bytes")
@@ -120,6 +122,10 @@ impl fmt::Display for Event {
             }
             Self::Intended { store_point, intent, .. } => write!(f, "{store_point} is now {intent}"),
             Self::Reported { store_point, report, .. } => write!(f, "{store_point} is {report}"),
+            Self::SpaceMeasured { store_point, space } => {
+                write!(f, "the file system of {store_point} has {} of {} bytes free", space.free_bytes, space.total_bytes)
+            }
+            Self::Sampled { samples } => write!(f, "capacity of store points sampled ({})", samples.len()),
             Self::SpaceChanged { store_point, others, space } => {
                 write!(f, "the file system of {store_point}")?;
                 match others.len() {

@@ -4,6 +4,7 @@ use crate::{
     access::{Place, Required},
     actor::{Actor, Duty},
     audience::Audience,
+    level::Level,
     noun::{Noun, NounCommand, NounEvent, event_kinds},
     nouns::{ObjectRef, StorePointId},
     permission::Permission,
@@ -25,11 +26,12 @@ impl Noun for StorePoint {
 impl NounCommand for Command {
     fn subject(&self) -> Option<ObjectRef> {
         match self {
-            Self::Create { .. } => None,
+            Self::Create { .. } | Self::Sample { .. } => None,
             Self::Edit { store_point, .. }
             | Self::Drain { store_point }
             | Self::Activate { store_point }
             | Self::Remove { store_point }
+            | Self::Abandon { store_point }
             | Self::Report { store_point, .. }
             | Self::ReportSpace { store_point, .. } => Some((*store_point).into()),
         }
@@ -46,7 +48,15 @@ impl NounCommand for Command {
             Self::Drain { store_point } => at(Permission::StorePointDrain, store_point),
             Self::Activate { store_point } => at(Permission::StorePointActivate, store_point),
             Self::Remove { store_point } => at(Permission::StorePointRemove, store_point),
+            Self::Abandon { store_point } => {
+                Required::All(vec![Permission::StorePointRemove, Permission::ArchivePurge], state.place_of((*store_point).into()))
+            }
+            Self::Sample { .. } => Required::Actor(actor == Actor::Duty(Duty::Archives)),
         }
+    }
+
+    fn level(&self) -> Level {
+        if matches!(self, Self::Abandon { .. } | Self::Sample { .. }) { Level::FIFTH } else { Level::FIRST }
     }
 }
 
@@ -58,6 +68,8 @@ impl NounEvent for Event {
         Intended => "store_point.intended",
         Reported => "store_point.reported",
         SpaceChanged => "store_point.space_changed",
+        SpaceMeasured => "store_point.space_measured",
+        Sampled => "store_point.sampled",
     }
 
     fn subject(&self) -> ObjectRef {
@@ -71,20 +83,29 @@ impl NounEvent for Event {
             | Self::Edited { server, .. }
             | Self::Intended { server, .. }
             | Self::Reported { server, .. } => Audience::Server(*server),
-            Self::Annotated { .. } | Self::SpaceChanged { .. } => Audience::Administrators,
+            Self::Annotated { .. } | Self::SpaceChanged { .. } | Self::SpaceMeasured { .. } | Self::Sampled { .. } => {
+                Audience::Administrators
+            }
         }
+    }
+
+    /// Samples can belong to several destinations.
+    fn place(&self, state: &State) -> Place {
+        if matches!(self, Self::Sampled { .. }) { Place::FLEET } else { state.place_of(self.subject()) }
     }
 }
 
 impl Event {
-    pub(crate) const fn store_point(&self) -> StorePointId {
+    pub(crate) fn store_point(&self) -> StorePointId {
         match self {
             Self::Created { store_point, .. }
             | Self::Annotated { store_point, .. }
             | Self::Edited { store_point, .. }
             | Self::Intended { store_point, .. }
             | Self::Reported { store_point, .. }
-            | Self::SpaceChanged { store_point, .. } => *store_point,
+            | Self::SpaceChanged { store_point, .. }
+            | Self::SpaceMeasured { store_point, .. } => *store_point,
+            Self::Sampled { samples } => samples.first().map_or(StorePointId(0), |(store_point, _)| *store_point),
         }
     }
 }

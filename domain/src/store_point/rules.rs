@@ -2,21 +2,24 @@
 
 use crate::{
     actor::Actor,
-    alert,
+    alert, archive, archive_move,
     decision::{Outcome, Reply},
     draft::Draft,
+    drain::{self, Storage},
+    excerpt::Excerpt,
     level::Level,
     nouns::{ServerId, StorePointId},
     path::AbsolutePath,
-    rejection::{FieldFault, Rejection},
+    rejection::{Blocker, FieldFault, Rejection},
     server,
     state::State,
     text::{Name, Text},
+    time::Timestamp,
 };
 
 use super::{
-    Change, Command, Condition, Event, Findings, Flags, Found, Intent, Quota, Report, StorePoint, directory_name, of_server,
-    space_change,
+    Change, Command, Condition, Event, Findings, Flags, Found, Intent, Quota, Report, StorePoint, directory_name, inventory,
+    is_readable, of_server, space_change,
 };
 
 pub(crate) fn decide(draft: &mut Draft<'_>, command: &Command) -> Outcome {
@@ -41,6 +44,15 @@ pub(crate) fn decide(draft: &mut Draft<'_>, command: &Command) -> Outcome {
         Command::Drain { store_point } => set_intent(draft, *store_point, Intent::Draining),
         Command::Activate { store_point } => set_intent(draft, *store_point, Intent::Active),
         Command::Remove { store_point } => {
+            check_empty(draft.state(), *store_point)?;
+            set_intent(draft, *store_point, Intent::Retired)?;
+            Ok(Reply::removed(*store_point))
+        }
+        Command::Sample { store_points } => inventory::sample(draft, store_points),
+        Command::Abandon { store_point } => {
+            if is_readable(draft.state(), *store_point) {
+                return Err(Rejection::StorePointReadable { store_point: *store_point });
+            }
             set_intent(draft, *store_point, Intent::Retired)?;
             Ok(Reply::removed(*store_point))
         }
@@ -62,9 +74,24 @@ pub(crate) fn decide(draft: &mut Draft<'_>, command: &Command) -> Outcome {
     }
 }
 
-fn existing(state: &State, store_point: StorePointId) -> Result<&StorePoint, Rejection> {
+pub(super) fn existing(state: &State, store_point: StorePointId) -> Result<&StorePoint, Rejection> {
     let found = state.store_points().get(store_point).filter(|row| row.is_present());
     found.map(|row| &**row).ok_or(Rejection::NotFound { object: store_point.into() })
+}
+
+/// Checks that it holds no archive, and no copy of a move.
+fn check_empty(state: &State, store_point: StorePointId) -> Result<(), Rejection> {
+    let destination = state.servers().get(existing(state, store_point)?.server).map(|server| server.destination);
+    if archive::holdings(state, store_point).is_empty() {
+        return Ok(());
+    }
+    let active = destination.into_iter().flat_map(|destination| archive_move::active(state, destination));
+    let moves = active.chain(archive_move::with_due_leftover(state, Timestamp(u64::MAX)));
+    let moves = moves.filter(|row| row.leftover().store_point == store_point);
+    let moves = moves.map(|row| Blocker { object: row.id.into(), name: row.leftover().copy.guid.to_string() });
+    let blockers: Excerpt<_> =
+        archive::on_store_point(state, store_point).map(archive::Archive::as_blocker).chain(moves).collect();
+    Err(Rejection::InUse { object: store_point.into(), blockers })
 }
 
 fn edit(draft: &mut Draft<'_>, store_point: StorePointId, change: &Change) -> Outcome {
@@ -102,6 +129,7 @@ fn set_intent(draft: &mut Draft<'_>, store_point: StorePointId, intent: Intent) 
     }
     let server = current.server;
     draft.emit(Event::Intended { store_point, server, intent }.into());
+    drain::intent_changed(draft, Storage::StorePoint(store_point));
     alert::store_point_changed(draft, store_point);
     Ok(Reply::changed(store_point))
 }

@@ -20,9 +20,10 @@ pub(in crate::alert) fn text(state: &State, kind: Kind, subject: ObjectRef) -> S
     })
 }
 
-/// The server and the destination that `subject` belongs to, in this order.
+/// The store point, the server and the destination that `subject` belongs to, in this order.
 pub(crate) fn parents(state: &State, subject: ObjectRef) -> Vec<ObjectRef> {
     let parent = |object: &ObjectRef| match *object {
+        ObjectRef::Archive(id) => state.archives().get(id).map(|row| ObjectRef::StorePoint(row.home.store_point)),
         ObjectRef::StorePoint(id) => state.store_points().get(id).map(|row| ObjectRef::Server(row.server)),
         ObjectRef::Server(id) => state.servers().get(id).map(|server| ObjectRef::Destination(server.destination)),
         _ => None,
@@ -53,6 +54,10 @@ fn fill(template: &str, value_of: &dyn Fn(&str) -> Option<String>) -> String {
 fn name(state: &State, subject: ObjectRef) -> Option<String> {
     match subject {
         ObjectRef::Upgrade(id) => state.upgrades().get(id).map(|upgrade| upgrade.target().to_string()),
+        ObjectRef::Archive(id) => {
+            let archive = state.archives().get(id)?;
+            Some(format!("{} of {}", archive.guid, state.name_of(archive.device.into())?))
+        }
         ObjectRef::AuthorityNode(_) => None,
         _ => state.name_of(subject),
     }

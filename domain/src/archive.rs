@@ -1,0 +1,364 @@
+//! An archive: the backups of one device in one destination.
+//!
+//! It has exactly one home at every revision: a copy on a store point. A [move](crate::archive_move) creates another copy and
+//! switches the home. Each copy has its own [`Generation`], so a copy that was given up is never confused with a later one.
+//!
+//! ```text
+//! creating ──> active <──> cold ──> expired ──> deleting ──> (removed)
+//!                 ^────────────────────┘
+//! any status ──> lost ──> (removed)          if its store point is abandoned
+//! ```
+
+mod display;
+mod index;
+mod lifecycle;
+mod noun;
+mod placing;
+mod policy;
+mod reports;
+mod tasks;
+
+use serde::{Deserialize, Serialize};
+
+use crate::{
+    archive_move,
+    cursor::Cursor,
+    decision::Outcome,
+    draft::Draft,
+    encoding::{Encoded, Kind},
+    ids::ArchiveGuid,
+    nouns::{ArchiveId, DestinationId, DeviceId, MoveId, ServerId, StorePointId},
+    rejection::{Blocker, Rejection},
+    state::{Stamp, State, advance_past},
+    store_point::Space,
+    table::Row,
+    text::Text,
+    time::Timestamp,
+};
+
+pub use index::{Amount, Holdings, by_size, holdings, of_device, on_store_point, past_deadline, pending_tasks, with_guid};
+pub(crate) use index::{ArchiveIndex, of_key};
+pub(crate) use lifecycle::device_changed;
+pub use lifecycle::{ADVANCED_MAX, TASKS_MAX, can_advance};
+pub use placing::{ARCHIVES_PER_DEVICE_MAX, PlacementReason, placed};
+pub use policy::{DAY_MS, Policy};
+pub use reports::REPORTS_MAX;
+pub use tasks::{Action, ArchiveTask, CleanupTask, MoveTask, Tasks};
+
+/// The backups of one device in one destination.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct Archive {
+    pub id: ArchiveId,
+    pub guid: ArchiveGuid,
+    /// The device can have been removed if the archive is [`Status::Deleting`] or [`Status::Lost`].
+    pub device: DeviceId,
+    pub destination: DestinationId,
+    pub home: Location,
+    pub status: Status,
+    /// Why its first store point was chosen.
+    pub placement: Vec<PlacementReason>,
+    /// As its server last reported it. A report is not a change of the archive.
+    pub size: Size,
+    pub damage: Option<Damage>,
+    /// The move that has not switched the home yet.
+    pub moving: Option<MoveId>,
+    /// When its last move failed, or was cancelled by an operator. The planner leaves it in place for a while.
+    pub move_failed_at: Option<Timestamp>,
+    /// The time and actor of the creation.
+    pub created: Stamp,
+    /// The time and actor of the last change.
+    pub changed: Stamp,
+}
+
+/// The position in the journal at which a copy was planned. It rises with each move, also after a restore of the authority.
+pub type Generation = Cursor;
+
+/// Identifies a copy of an archive, and its directory on a store point.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct CopyId {
+    pub guid: ArchiveGuid,
+    pub generation: Generation,
+}
+
+/// Where a copy of an archive is.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct Location {
+    pub server: ServerId,
+    pub store_point: StorePointId,
+    pub copy: CopyId,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case", deny_unknown_fields)]
+pub enum Status {
+    /// Its server has not created its directory yet.
+    Creating,
+    Active,
+    /// Its device is deactivated. It can be restored, but accepts no backups.
+    Cold {
+        until: Timestamp,
+    },
+    /// The last period in which it can be restored or reactivated.
+    Expired {
+        until: Timestamp,
+    },
+    /// Its server deletes it. There is no way back.
+    Deleting,
+    /// Its store point was abandoned. The record is kept for a while, and with it any copy that a move has left behind.
+    Lost {
+        until: Timestamp,
+    },
+}
+
+/// The objects of an archive.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct Size {
+    pub bytes: u64,
+    pub objects: u64,
+}
+
+/// What a server has found wrong with an archive.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case", deny_unknown_fields)]
+pub enum Damage {
+    /// Its directory does not exist.
+    Missing,
+    /// Objects cannot be read, or do not match their hashes. `first` is the name of one of them.
+    Objects { count: u64, first: String },
+}
+
+/// The Ed25519 public key that verifies tickets for archives.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(transparent)]
+pub struct TicketKey(#[serde(with = "crate::hash::hex")] pub [u8; 32]);
+
+impl Encoded for Archive {
+    const KIND: Kind = Kind::Archive;
+}
+
+impl Row for Archive {
+    type Id = ArchiveId;
+    type Key = (DeviceId, DestinationId);
+    fn id(&self) -> ArchiveId {
+        self.id
+    }
+    /// A device can get a new archive while its former one is deleted or lost.
+    fn key(&self) -> Option<(DeviceId, DestinationId)> {
+        (!matches!(self.status, Status::Deleting | Status::Lost { .. })).then_some((self.device, self.destination))
+    }
+}
+
+impl Status {
+    /// Whether the archive exists on its store point, and can be restored and moved.
+    pub const fn is_stored(self) -> bool {
+        matches!(self, Self::Active | Self::Cold { .. } | Self::Expired { .. })
+    }
+
+    /// When the status ends.
+    pub const fn until(self) -> Option<Timestamp> {
+        match self {
+            Self::Cold { until } | Self::Expired { until } | Self::Lost { until } => Some(until),
+            Self::Creating | Self::Active | Self::Deleting => None,
+        }
+    }
+}
+
+impl Archive {
+    /// The fencing token for its tickets: all moves with a lower generation have ended without switching its present home. A
+    /// server accepts a write unless a move with this or a higher generation has sealed the copy.
+    pub fn fence(&self, state: &State) -> Generation {
+        let moving = self.moving.and_then(|id| state.moves().get(id));
+        moving.map_or_else(|| next_generation(state), |moving| moving.route.to.copy.generation)
+    }
+
+    pub(crate) fn as_blocker(&self) -> Blocker {
+        Blocker { object: self.id.into(), name: self.guid.to_string() }
+    }
+
+    /// When it is deleted at the earliest, unless its device is reactivated.
+    pub fn deletion_time(&self, state: &State) -> Option<Timestamp> {
+        match self.status {
+            Status::Cold { until } => Some(until.plus_ms(Policy::of(state, self.destination).expired_ms())),
+            Status::Expired { until } => Some(until),
+            Status::Creating | Status::Active | Status::Deleting | Status::Lost { .. } => None,
+        }
+    }
+}
+
+/// The generation of the copies that the next decision plans.
+pub(crate) const fn next_generation(state: &State) -> Generation {
+    Cursor { epoch: state.epoch(), revision: state.revision().next() }
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case", deny_unknown_fields)]
+pub enum Command {
+    /// Creates the archive of a device in a destination, unless it has one. [`crate::plan::placement`] chooses the store point.
+    Place {
+        device: DeviceId,
+        destination: DestinationId,
+        guid: ArchiveGuid,
+        store_point: StorePointId,
+        reasons: Vec<PlacementReason>,
+        /// Derived from the cluster key, which is not in the ledger.
+        ticket_key: TicketKey,
+    },
+    /// Deletes an archive now that is cold, expired, missing or lost.
+    Purge { archive: ArchiveId },
+    /// The leader ends the status of these archives, as far as [`can_advance`] allows it. At most [`ADVANCED_MAX`].
+    Advance { archives: Vec<ArchiveId> },
+    /// A server reports on its archives and moves. Outdated reports are ignored. At most [`REPORTS_MAX`].
+    Report { server: ServerId, reports: Vec<Report> },
+}
+
+/// What a storage server has done or found.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case", deny_unknown_fields)]
+pub enum Report {
+    /// The result of [`Action::Create`].
+    Created {
+        copy: CopyId,
+    },
+    /// The result of [`Action::Delete`].
+    Deleted {
+        copy: CopyId,
+    },
+    Size {
+        copy: CopyId,
+        size: Size,
+    },
+    /// `None` if all objects match their hashes.
+    Integrity {
+        copy: CopyId,
+        damage: Option<Damage>,
+    },
+    /// The file system of a store point.
+    Space {
+        store_point: StorePointId,
+        space: Space,
+    },
+    /// The address of its device port, not validated yet. Without one, devices use the transfer port.
+    DeviceAddress(Option<String>),
+    /// `generation` is that of the new copy, because a restore of the authority can reuse the id.
+    Move {
+        id: MoveId,
+        generation: Generation,
+        progress: archive_move::Progress,
+    },
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case", deny_unknown_fields)]
+pub enum Event {
+    /// Precedes the first archive of the cluster.
+    TicketKeySet {
+        key: TicketKey,
+    },
+    /// Its server has yet to create the directory.
+    Placed {
+        archive: ArchiveId,
+        device: DeviceId,
+        destination: DestinationId,
+        home: Location,
+        reasons: Vec<PlacementReason>,
+    },
+    /// Its server has created the directory.
+    Created {
+        archive: ArchiveId,
+        server: ServerId,
+    },
+    /// It became cold, expired, active again, or lost.
+    StatusChanged {
+        archive: ArchiveId,
+        status: Status,
+    },
+    DeletionRequested {
+        archive: ArchiveId,
+        home: Location,
+    },
+    Removed {
+        archive: ArchiveId,
+        server: ServerId,
+    },
+    /// Sizes of the archives of one server.
+    Measured {
+        sizes: Vec<(ArchiveId, Size)>,
+    },
+    /// Damage was found, or is gone.
+    Checked {
+        archive: ArchiveId,
+        damage: Option<Damage>,
+    },
+}
+
+pub(crate) fn decide(draft: &mut Draft<'_>, command: &Command) -> Outcome {
+    match command {
+        Command::Place { device, destination, guid, store_point, reasons, ticket_key } => {
+            placing::place(draft, (*device, *destination), *guid, *store_point, reasons, *ticket_key)
+        }
+        Command::Purge { archive } => lifecycle::purge(draft, *archive),
+        Command::Advance { archives } => lifecycle::advance(draft, archives),
+        Command::Report { server, reports } => reports::record(draft, *server, reports),
+    }
+}
+
+pub(crate) fn existing(state: &State, archive: ArchiveId) -> Result<&Archive, Rejection> {
+    state.archives().get(archive).map(|row| &**row).ok_or(Rejection::NotFound { object: archive.into() })
+}
+
+impl Damage {
+    /// The name of an object comes from a disk, so it can be any text.
+    fn sanitized(&self) -> Self {
+        match self {
+            Self::Missing => Self::Missing,
+            Self::Objects { count, first } => {
+                Self::Objects { count: *count, first: Text::of_output(first, 200).as_str().to_owned() }
+            }
+        }
+    }
+}
+
+pub(crate) fn evolve(state: &mut State, event: &Event, stamp: Stamp) {
+    match event {
+        Event::TicketKeySet { key } => crate::cluster::set_ticket_key(state, *key),
+        Event::Placed { archive, device, destination, home, reasons } => {
+            advance_past(&mut state.header.next.archive, archive.0);
+            state.tables.put_archive(Archive {
+                id: *archive,
+                guid: home.copy.guid,
+                device: *device,
+                destination: *destination,
+                home: *home,
+                status: Status::Creating,
+                placement: reasons.clone(),
+                size: Size::default(),
+                damage: None,
+                moving: None,
+                move_failed_at: None,
+                created: stamp,
+                changed: stamp,
+            });
+        }
+        Event::Created { archive, .. } => change(state, *archive, stamp, |row| row.status = Status::Active),
+        Event::StatusChanged { archive, status } => change(state, *archive, stamp, |row| row.status = *status),
+        Event::DeletionRequested { archive, .. } => change(state, *archive, stamp, |row| row.status = Status::Deleting),
+        Event::Removed { archive, .. } => state.tables.remove_archive(*archive),
+        Event::Measured { sizes } => {
+            for (archive, size) in sizes {
+                state.tables.change_archive(*archive, |row| row.size = *size);
+            }
+        }
+        Event::Checked { archive, damage } => change(state, *archive, stamp, |row| row.damage.clone_from(damage)),
+    }
+}
+
+pub(crate) fn change(state: &mut State, archive: ArchiveId, stamp: Stamp, change: impl FnOnce(&mut Archive)) {
+    state.tables.change_archive(archive, |row| {
+        change(row);
+        row.changed = stamp;
+    });
+}

@@ -1,0 +1,133 @@
+//! The rules for cold storage, deletion and loss.
+
+use crate::{
+    alert,
+    archive_move::{self, End},
+    decision::{Outcome, Reply},
+    draft::Draft,
+    nouns::{ArchiveId, DeviceId, ObjectRef},
+    rejection::{Rejection, check_count},
+    state::State,
+    store_point,
+    time::Timestamp,
+};
+
+use super::{Archive, Damage, Event, Policy, Status, existing, of_device, pending_tasks};
+
+/// The maximum number of archives or moves that the leader advances with one command.
+pub const ADVANCED_MAX: u32 = 100;
+/// A server gets no more deletions while it has this many tasks, because the tasks are part of its projection.
+pub const TASKS_MAX: usize = 500;
+
+/// Whether [`Command::Advance`](super::Command::Advance) would change an archive.
+pub fn can_advance(state: &State, archive: &Archive, now: Timestamp) -> bool {
+    let is_due = archive.status.until().is_some_and(|until| until <= now);
+    match archive.status {
+        Status::Lost { .. } => is_due,
+        _ if store_point::is_retired(state, archive.home.store_point) => true,
+        Status::Expired { .. } => {
+            is_due && store_point::is_online(state, archive.home.store_point) && has_room_for_task(state, archive)
+        }
+        _ => is_due,
+    }
+}
+
+fn has_room_for_task(state: &State, archive: &Archive) -> bool {
+    pending_tasks(state, archive.home.server) < TASKS_MAX
+}
+
+pub(super) fn advance(draft: &mut Draft<'_>, archives: &[ArchiveId]) -> Outcome {
+    check_count("archives", archives.len(), ADVANCED_MAX)?;
+    let now = draft.now();
+    for id in archives {
+        let state = draft.state();
+        let Some(archive) = state.archives().get(*id).filter(|archive| can_advance(state, archive, now)).cloned() else {
+            continue;
+        };
+        match archive.status {
+            Status::Lost { .. } => remove(draft, &archive),
+            _ if store_point::is_retired(state, archive.home.store_point) => give_up(draft, *id)?,
+            Status::Cold { .. } => {
+                // The period starts now, so that an outage of the authority or a jump of its clock cannot skip it.
+                let until = now.plus_ms(Policy::of(state, archive.destination).expired_ms());
+                draft.emit(Event::StatusChanged { archive: *id, status: Status::Expired { until } }.into());
+            }
+            Status::Expired { .. } => request_deletion(draft, &archive),
+            Status::Creating | Status::Active | Status::Deleting => {}
+        }
+    }
+    Ok(Reply::of(draft, ObjectRef::Cluster))
+}
+
+pub(super) fn purge(draft: &mut Draft<'_>, id: ArchiveId) -> Outcome {
+    let state = draft.state();
+    let archive = existing(state, id)?.clone();
+    match archive.status {
+        Status::Deleting => return Ok(Reply::unchanged(id)),
+        Status::Lost { .. } => {
+            remove(draft, &archive);
+            return Ok(Reply::removed(id));
+        }
+        Status::Cold { .. } | Status::Expired { .. } => {}
+        Status::Active if archive.damage == Some(Damage::Missing) => {}
+        Status::Creating | Status::Active => return Err(Rejection::ArchiveInUse { archive: id }),
+    }
+    if !has_room_for_task(state, &archive) {
+        return Err(Rejection::ServerBusy { server: archive.home.server });
+    }
+    request_deletion(draft, &archive);
+    Ok(Reply::changed(id))
+}
+
+/// Makes the archives of a device cold or active, after it was deactivated or reactivated.
+pub(crate) fn device_changed(draft: &mut Draft<'_>, device: DeviceId) {
+    let now = draft.now();
+    let state = draft.state();
+    let is_deactivated = state.devices().get(device).is_none_or(|device| device.deactivated);
+    let change = |archive: &Archive| {
+        let status = match archive.status {
+            Status::Active if is_deactivated => {
+                Status::Cold { until: now.plus_ms(Policy::of(state, archive.destination).cold_ms()) }
+            }
+            Status::Cold { .. } | Status::Expired { .. } if !is_deactivated => Status::Active,
+            _ => return None,
+        };
+        Some(Event::StatusChanged { archive: archive.id, status })
+    };
+    let events: Vec<_> = of_device(state, device).filter_map(change).collect();
+    for event in events {
+        draft.emit(event.into());
+    }
+}
+
+/// Gives up an archive whose store point cannot be reached. One that holds no backups is forgotten.
+pub(super) fn give_up(draft: &mut Draft<'_>, id: ArchiveId) -> Result<(), Rejection> {
+    let now = draft.now();
+    let archive = existing(draft.state(), id)?.clone();
+    if !archive.status.is_stored() {
+        remove(draft, &archive);
+        return Ok(());
+    }
+    let until = now.plus_ms(Policy::of(draft.state(), archive.destination).expired_ms());
+    end_move(draft, &archive);
+    draft.emit(Event::StatusChanged { archive: id, status: Status::Lost { until } }.into());
+    alert::archive_changed(draft, id);
+    Ok(())
+}
+
+fn request_deletion(draft: &mut Draft<'_>, archive: &Archive) {
+    end_move(draft, archive);
+    draft.emit(Event::DeletionRequested { archive: archive.id, home: archive.home }.into());
+    alert::archive_changed(draft, archive.id);
+}
+
+fn end_move(draft: &mut Draft<'_>, archive: &Archive) {
+    if let Some(moving) = archive.moving {
+        archive_move::end(draft, moving, End::Obsolete);
+    }
+}
+
+/// Its alert was resolved when it was lost, or when its deletion was requested.
+pub(super) fn remove(draft: &mut Draft<'_>, archive: &Archive) {
+    draft.emit(Event::Removed { archive: archive.id, server: archive.home.server }.into());
+}

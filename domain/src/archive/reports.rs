@@ -1,0 +1,82 @@
+//! The rules for the reports of storage servers.
+//!
+//! A server derives its reports from a projection that can be old, and repeats them if it gets no answer. A report that does not
+//! fit the state is therefore ignored, and does not reject the others.
+
+use std::collections::BTreeMap;
+
+use crate::{
+    alert, archive_move,
+    decision::{Outcome, Reply},
+    draft::Draft,
+    nouns::ServerId,
+    rejection::check_count,
+    server,
+    state::State,
+    store_point,
+    text::Address,
+};
+
+use super::{Archive, CopyId, Damage, Event, Report, Status, device_changed, lifecycle, with_guid};
+
+/// The maximum number of reports in a command. Each can cause a few events.
+pub const REPORTS_MAX: u32 = 200;
+
+pub(super) fn record(draft: &mut Draft<'_>, server: ServerId, reports: &[Report]) -> Outcome {
+    check_count("reports", reports.len(), REPORTS_MAX)?;
+    let mut sizes = BTreeMap::new();
+    for report in reports {
+        match report {
+            Report::Created { copy } => created(draft, server, *copy),
+            Report::Deleted { copy } => {
+                if let Some(archive) = at_home(draft.state(), server, *copy).filter(|row| row.status == Status::Deleting).cloned()
+                {
+                    lifecycle::remove(draft, &archive);
+                }
+            }
+            Report::Size { copy, size } => {
+                if let Some(archive) = at_home(draft.state(), server, *copy).filter(|row| row.status.is_stored()) {
+                    sizes.insert(archive.id, (*copy, *size));
+                }
+            }
+            Report::Integrity { copy, damage } => checked(draft, server, *copy, damage.as_ref().map(Damage::sanitized)),
+            Report::Space { store_point, space } => store_point::record_space(draft, server, *store_point, *space),
+            Report::DeviceAddress(address) => {
+                // The server has validated its settings by the same rule.
+                if let Ok(address) = address.as_deref().map(|text| Address::parse("device_address", text)).transpose() {
+                    server::record_device_address(draft, server, address);
+                }
+            }
+            Report::Move { id, generation, progress } => {
+                archive_move::record_progress(draft, server, *id, *generation, *progress)
+            }
+        }
+    }
+    // A later report of the same command can have switched the home.
+    let state = draft.state();
+    sizes.retain(|_, (copy, size)| at_home(state, server, *copy).is_some_and(|archive| archive.size != *size));
+    if !sizes.is_empty() {
+        draft.emit(Event::Measured { sizes: sizes.into_iter().map(|(archive, (_, size))| (archive, size)).collect() }.into());
+    }
+    Ok(Reply::of(draft, server))
+}
+
+/// The archive whose home is this copy on this server.
+fn at_home(state: &State, server: ServerId, copy: CopyId) -> Option<&Archive> {
+    with_guid(state, copy.guid).filter(|archive| archive.home.server == server && archive.home.copy == copy)
+}
+
+fn created(draft: &mut Draft<'_>, server: ServerId, copy: CopyId) {
+    let Some(archive) = at_home(draft.state(), server, copy).filter(|archive| archive.status == Status::Creating) else { return };
+    let (archive, device) = (archive.id, archive.device);
+    draft.emit(Event::Created { archive, server }.into());
+    device_changed(draft, device);
+}
+
+fn checked(draft: &mut Draft<'_>, server: ServerId, copy: CopyId, damage: Option<Damage>) {
+    let changed = at_home(draft.state(), server, copy).filter(|archive| archive.status.is_stored() && archive.damage != damage);
+    if let Some(archive) = changed.map(|archive| archive.id) {
+        draft.emit(Event::Checked { archive, damage }.into());
+        alert::archive_changed(draft, archive);
+    }
+}

@@ -1,0 +1,132 @@
+//! The part of a server's [projection](crate::Projection) that concerns archives.
+//!
+//! It lists work, not archives, so its size does not depend on how many a server holds. A task stays until the server's report
+//! has ended it.
+
+use std::collections::BTreeMap;
+
+use serde::{Deserialize, Serialize};
+
+use crate::{
+    archive_move::{self, Route, Stage},
+    hash::Hash,
+    nouns::{ArchiveId, MoveId, ServerId},
+    server::Server,
+    state::State,
+    text::Address,
+};
+
+use super::{Event, Generation, Location, Status, TicketKey, of_key};
+
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct Tasks {
+    /// `None` until the cluster has its first archive. A server reports nothing about archives until then.
+    pub ticket_key: Option<TicketKey>,
+    /// The address of the server's device port, as the ledger has it.
+    pub device_address: Option<Address>,
+    pub archives: BTreeMap<ArchiveId, ArchiveTask>,
+    /// The active moves of which the server is the source, the target, or both.
+    pub moves: BTreeMap<MoveId, MoveTask>,
+    /// Copies that moves have left behind, and that the server must delete.
+    pub cleanups: BTreeMap<MoveId, CleanupTask>,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct ArchiveTask {
+    pub action: Action,
+    pub home: Location,
+}
+
+/// What a server must do with the directory of an archive.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum Action {
+    Create,
+    Delete,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct MoveTask {
+    pub route: Route,
+    /// `None` while the target must copy. Then the digest of its copy, which the source must compare with its own.
+    pub verified: Option<Hash>,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct CleanupTask {
+    pub leftover: Location,
+    /// The generation of the move, for the report.
+    pub generation: Generation,
+}
+
+impl Tasks {
+    pub(crate) fn of(state: &State, server: &Server) -> Self {
+        let index = &state.tables.archive_index;
+        let archives = of_key(&index.tasks, server.id).filter_map(|id| state.archives().get(id)).map(|archive| {
+            let action = if archive.status == Status::Creating { Action::Create } else { Action::Delete };
+            (archive.id, ArchiveTask { action, home: archive.home })
+        });
+        let moves = archive_move::active(state, server.destination).filter(|row| row.route.involves(server.id)).map(|row| {
+            let verified = if let Stage::Verified { digest } = row.stage { Some(digest) } else { None };
+            (row.id, MoveTask { route: row.route, verified })
+        });
+        let cleanups = of_key(&index.cleanup_tasks, server.id).filter_map(|id| state.moves().get(id));
+        Self {
+            ticket_key: state.cluster().and_then(|cluster| cluster.ticket_key),
+            device_address: server.device_address.clone(),
+            archives: archives.collect(),
+            moves: moves.collect(),
+            cleanups: cleanups
+                .map(|row| (row.id, CleanupTask { leftover: row.leftover(), generation: row.generation() }))
+                .collect(),
+        }
+    }
+
+    pub(crate) fn is_default(&self) -> bool {
+        *self == Self::default()
+    }
+
+    pub(crate) fn apply_archive(&mut self, server: ServerId, event: &Event) {
+        match *event {
+            Event::TicketKeySet { key } => self.ticket_key = Some(key),
+            Event::Placed { archive, home, .. } if home.server == server => {
+                self.archives.insert(archive, ArchiveTask { action: Action::Create, home });
+            }
+            Event::DeletionRequested { archive, home } if home.server == server => {
+                self.archives.insert(archive, ArchiveTask { action: Action::Delete, home });
+            }
+            Event::Created { archive, .. } | Event::Removed { archive, .. } => {
+                self.archives.remove(&archive);
+            }
+            _ => {}
+        }
+    }
+
+    pub(crate) fn apply_move(&mut self, server: ServerId, event: &archive_move::Event) {
+        use archive_move::Event::{Cleaned, CleanupRequested, Ended, Planned, Switched, Verified};
+        match *event {
+            Planned { id, route, .. } if route.involves(server) => {
+                self.moves.insert(id, MoveTask { route, verified: None });
+            }
+            Verified { id, digest, .. } => {
+                if let Some(task) = self.moves.get_mut(&id) {
+                    task.verified = Some(digest);
+                }
+            }
+            Switched { id, .. } | Ended { id, .. } => {
+                self.moves.remove(&id);
+            }
+            CleanupRequested { id, leftover, generation } if leftover.server == server => {
+                self.cleanups.insert(id, CleanupTask { leftover, generation });
+            }
+            Cleaned { id, .. } => {
+                self.cleanups.remove(&id);
+            }
+            _ => {}
+        }
+    }
+}

@@ -1,0 +1,57 @@
+//! The rules for the reports of servers on moves.
+
+use crate::{
+    alert,
+    archive::{Generation, Policy},
+    draft::Draft,
+    nouns::{MoveId, ServerId},
+    store_point,
+};
+
+use super::{Cleanup, End, Event, Failure, Move, Progress, Stage, end, row};
+
+/// Ignores a report that is outdated, or comes from the wrong server.
+pub(crate) fn record_progress(draft: &mut Draft<'_>, server: ServerId, id: MoveId, generation: Generation, progress: Progress) {
+    let state = draft.state();
+    let Some(row) = row(state, id).filter(|row| row.generation() == generation).cloned() else { return };
+    if progress == Progress::Cleaned {
+        if row.cleanup == Some(Cleanup::Requested) && row.leftover().server == server {
+            draft.emit(Event::Cleaned { id, server }.into());
+        }
+        return;
+    }
+    if row.is_from_former_epoch(state) {
+        return;
+    }
+    let (is_source, is_target) = (row.route.from.server == server, row.route.to.server == server);
+    match (row.stage, progress) {
+        (Stage::Planned | Stage::Copying, Progress::Copied { bytes })
+            if is_target && (row.stage == Stage::Planned || bytes != row.copied_bytes) =>
+        {
+            draft.emit(Event::Copying { id, bytes }.into());
+        }
+        (Stage::Planned | Stage::Copying, Progress::Verified { digest, size }) if is_target => {
+            draft.emit(Event::Verified { id, destination: row.destination, digest, size }.into());
+        }
+        (Stage::Verified { digest }, Progress::Confirmed { digest: confirmed }) if is_source => {
+            if confirmed == digest {
+                switch(draft, &row);
+            } else {
+                end(draft, id, End::Failed(Failure::DigestMismatch));
+            }
+        }
+        (_, Progress::Failed(failure)) if is_source || is_target => end(draft, id, End::Failed(failure)),
+        _ => {}
+    }
+}
+
+fn switch(draft: &mut Draft<'_>, row: &Move) {
+    let Move { id, archive, destination, route, .. } = *row;
+    // The target can have failed since it verified its copy.
+    if !store_point::is_online(draft.state(), route.to.store_point) {
+        return end(draft, id, End::Failed(Failure::TargetUnavailable));
+    }
+    let cleanup_at = draft.now().plus_ms(Policy::of(draft.state(), destination).cleanup_delay_ms());
+    draft.emit(Event::Switched { id, archive, destination, home: route.to, cleanup_at }.into());
+    alert::archive_changed(draft, archive);
+}
