@@ -62,6 +62,7 @@ pub fn internal_submission(actor: Actor, planned_on: Revision, object: ObjectRef
         Actor::Duty(Duty::Backup) => "backup",
         Actor::Duty(Duty::Retention) => "retention",
         Actor::Duty(Duty::Notification) => "notification",
+        Actor::Duty(Duty::Archives) => "archives",
         Actor::Founder
         | Actor::Token(_)
         | Actor::User { .. }
