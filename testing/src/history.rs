@@ -16,6 +16,7 @@ use crate::dice::Dice;
 
 mod access;
 mod backups;
+mod builder;
 mod certificates;
 mod devices;
 mod fleet;
@@ -24,6 +25,8 @@ mod notifications;
 mod releases;
 mod retention;
 mod upgrades;
+
+pub use builder::Fleet;
 
 /// The secret with which the first administrator logs in.
 pub const SETUP_SECRET: &[u8] = b"setup secret";

@@ -3,7 +3,7 @@
 //!
 //! | feature | contents |
 //! |---|---|
-//! | | [`Dice`], [`Ledger`], random histories ([`History`]), and commands with default values such as [`Founding`] |
+//! | | [`Dice`], [`Ledger`], random histories ([`History`]), a [`Fleet`] with archives, and commands with default values such as [`Founding`] |
 //! | `net` | [`TestClock`], [`MemoryNetwork`], [`TaskBlocking`], certificates ([`ClusterCa`]), [`until`] |
 //! | `raft` | authority nodes with in-memory stores ([`Disk`]) |
 //!
@@ -48,7 +48,7 @@ pub use commands::{
     submission,
 };
 pub use dice::Dice;
-pub use history::{History, SETUP_SECRET};
+pub use history::{Fleet, History, SETUP_SECRET};
 pub use ledger::Ledger;
 #[cfg(feature = "net")]
 pub use network::MemoryNetwork;

@@ -30,6 +30,7 @@ pub(super) fn rows() -> Vec<Specimen> {
         group.rollout.as_ref().and_then(|rollout| rollout.paused.as_ref()).expect("a pause")
     }
     let devices = family! { "device": Device => Device, |device| device, |device| device;
+        "deactivated": Device { deactivated: true, .. } => Device { deactivated: true, ..device() },
         "upgrading": Device { upgrade: Some(_), .. } => at_step(Step::Offered),
         "plain": Device { .. } => device(),
     };
@@ -116,6 +117,7 @@ fn device() -> Device {
         secret: Hash([8; 32]),
         upgrade: None,
         last_seen: LATER,
+        deactivated: false,
         created: STAMP,
         changed: STAMP,
     }

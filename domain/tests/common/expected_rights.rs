@@ -1,8 +1,9 @@
 //! The rights of users and services as documented, written independently of the domain's code.
 
 use bursar_domain::{
-    Actor, Command, DestinationId, Grant, ObjectRef, Scope, SiteId, State, alert, authority_node, cluster, destination, device,
-    device_group,
+    Actor, Command, DestinationId, Grant, ObjectRef, Scope, SiteId, State, alert, archive, archive_move, authority_node, cluster,
+    destination, device, device_group,
+    drain::{self, Storage},
     operation::{self, Task},
     release, release_key, role, server, site, store_point, token, upgrade, user,
 };
@@ -16,8 +17,8 @@ const FLEET: Place = (None, None);
 pub fn may_send(state: &State, client: Actor, command: &Command) -> Option<bool> {
     let (permission, places) = match required(state, client, command)? {
         Required::Own => return Some(true),
-        Required::AllOf(permissions) => {
-            return Some(permissions.into_iter().all(|permission| has(state, client, permission, FLEET)));
+        Required::AllOf(permissions, place) => {
+            return Some(permissions.into_iter().all(|permission| has(state, client, permission, place)));
         }
         Required::Permission(permission, places) => (permission, places),
     };
@@ -28,8 +29,8 @@ enum Required {
     /// The command concerns only the client itself.
     Own,
     Permission(&'static str, Vec<Place>),
-    /// Several permissions for the whole fleet.
-    AllOf(Vec<&'static str>),
+    /// Several permissions at one place.
+    AllOf(Vec<&'static str>, Place),
 }
 
 fn required(state: &State, client: Actor, command: &Command) -> Option<Required> {
@@ -62,6 +63,28 @@ fn required(state: &State, client: Actor, command: &Command) -> Option<Required>
         Command::Destination(destination::Command::Remove { destination }) => {
             ("destination.remove", vec![of_destination(state, *destination)])
         }
+        Command::Destination(destination::Command::SetArchivePolicy { destination, .. }) => {
+            return Some(Required::AllOf(vec!["destination.edit", "storage.archive.purge"], of_destination(state, *destination)));
+        }
+        Command::Archive(archive::Command::Place { destination, .. }) => {
+            return Some(Required::AllOf(vec!["cpd.login", "storage.store_point.read"], of_destination(state, *destination)));
+        }
+        Command::Archive(archive::Command::Purge { archive }) => ("storage.archive.purge", at((*archive).into())),
+        Command::Move(archive_move::Command::Create { archive, .. }) => ("storage.archive.move", at((*archive).into())),
+        Command::Move(archive_move::Command::Cancel { id }) => ("storage.archive.move", at((*id).into())),
+        Command::Drain(drain::Command::Start { source, options }) => {
+            let permissions = match source {
+                Storage::StorePoint(_) => vec!["storage.store_point.drain", "storage.store_point.remove"],
+                Storage::Server(_) => vec!["storage.server.drain", "storage.server.remove", "storage.store_point.remove"],
+            };
+            let permissions = if options.retire { permissions } else { permissions[..1].to_vec() };
+            return Some(Required::AllOf(permissions, place_of(state, (*source).into())));
+        }
+        Command::Drain(drain::Command::Cancel { drain }) => match state.drains().get(*drain).map(|row| row.source) {
+            Some(Storage::Server(_)) => ("storage.server.activate", at((*drain).into())),
+            _ => ("storage.store_point.activate", at((*drain).into())),
+        },
+        Command::Archive(_) | Command::Move(_) | Command::Drain(_) => return None,
         Command::Server(command) => match command {
             server::Command::Add { destination, .. } => ("storage.server.add", vec![of_destination(state, *destination)]),
             server::Command::Replace { server, .. } => ("storage.server.replace", at((*server).into())),
@@ -78,6 +101,10 @@ fn required(state: &State, client: Actor, command: &Command) -> Option<Required>
             store_point::Command::Drain { store_point } => ("storage.store_point.drain", at((*store_point).into())),
             store_point::Command::Activate { store_point } => ("storage.store_point.activate", at((*store_point).into())),
             store_point::Command::Remove { store_point } => ("storage.store_point.remove", at((*store_point).into())),
+            store_point::Command::Abandon { store_point } => {
+                let permissions = vec!["storage.store_point.remove", "storage.archive.purge"];
+                return Some(Required::AllOf(permissions, place_of(state, (*store_point).into())));
+            }
             _ => return None,
         },
         Command::Alert(
@@ -117,7 +144,7 @@ fn required(state: &State, client: Actor, command: &Command) -> Option<Required>
             upgrade::Command::Start { accept, exclude, .. } => {
                 let overrides = (!accept.is_empty()).then_some("upgrade.override");
                 let exclusions = (!exclude.is_empty()).then_some("upgrade.control");
-                return Some(Required::AllOf(["upgrade.start"].into_iter().chain(overrides).chain(exclusions).collect()));
+                return Some(Required::AllOf(["upgrade.start"].into_iter().chain(overrides).chain(exclusions).collect(), FLEET));
             }
             upgrade::Command::RecordRefusal { .. } => ("upgrade.start", vec![FLEET]),
             upgrade::Command::Pause { .. }
@@ -132,7 +159,7 @@ fn required(state: &State, client: Actor, command: &Command) -> Option<Required>
             device_group::Command::Create { settings, .. } | device_group::Command::Edit { settings, .. }
                 if settings.automatic == Some(true) =>
             {
-                return Some(Required::AllOf(vec!["device.group.edit", "device.upgrade"]));
+                return Some(Required::AllOf(vec!["device.group.edit", "device.upgrade"], FLEET));
             }
             device_group::Command::Create { .. }
             | device_group::Command::Edit { .. }
@@ -142,7 +169,12 @@ fn required(state: &State, client: Actor, command: &Command) -> Option<Required>
             | device_group::Command::Pause { .. }
             | device_group::Command::Resume { .. } => ("device.upgrade", vec![FLEET]),
         },
-        Command::Device(device::Command::Edit { .. } | device::Command::Remove { .. }) => ("device.edit", vec![FLEET]),
+        Command::Device(
+            device::Command::Edit { .. }
+            | device::Command::Deactivate { .. }
+            | device::Command::Reactivate { .. }
+            | device::Command::Remove { .. },
+        ) => ("device.edit", vec![FLEET]),
         Command::Channel(_) | Command::AlertSettings(_) => ("cluster.notification.edit", vec![FLEET]),
         Command::Device(_) | Command::Notification(_) => return None,
         Command::Cluster(_) | Command::AuthorityNode(_) | Command::Operation(_) | Command::Token(_) | Command::User(_) => {
@@ -167,6 +199,9 @@ fn place_of(state: &State, object: ObjectRef) -> Place {
         ObjectRef::Destination(id) => state.destinations().get(id).map(|row| of_destination(state, row.id)),
         ObjectRef::Server(id) => state.servers().get(id).map(|row| of_destination(state, row.destination)),
         ObjectRef::StorePoint(id) => state.store_points().get(id).map(|row| place_of(state, row.server.into())),
+        ObjectRef::Archive(id) => state.archives().get(id).map(|row| of_destination(state, row.destination)),
+        ObjectRef::Move(id) => state.moves().get(id).map(|row| of_destination(state, row.destination)),
+        ObjectRef::Drain(id) => state.drains().get(id).map(|row| of_destination(state, row.destination)),
         ObjectRef::AuthorityNode(id) => state.authority_nodes().get(id).map(|row| (row.site, None)),
         ObjectRef::Alert(id) => state.alerts().get(id).map(|row| place_of(state, row.subject)),
         ObjectRef::Operation(id) => state.operations().get(id).map(|row| match (row.destination, row.task) {

@@ -6,13 +6,16 @@ use bursar_domain::{
     AlertId, AuthorityNodeId, Hash, Level, ObjectRef, OperationId, Projection, Record, ServerGuid, ServerId, StorePointId,
     Submission,
     alert::{self, Acknowledgement, Alert, Extent, Kind, Raised, Reason, Severity},
+    archive::Tasks,
     encoding::{DecodeError, decode, encode},
     projection::{self, DirectoryStatus, NodeAddresses, Peer},
     server::{
         self, Addresses, CheckedFacts, Condition, Facts, Intent, Introduction, JoinFailure, Ports, Predecessor, Program,
         ProgramFacts, ProjectionState, Server,
     },
-    store_point::{self, CreationFailure, Findings, Flags, Found, LowSpace, OfflineReason, Quota, Report, Shortage, StorePoint},
+    store_point::{
+        self, CreationFailure, Findings, Flags, Found, Inventory, LowSpace, OfflineReason, Quota, Report, Shortage, StorePoint,
+    },
 };
 
 use super::{
@@ -28,6 +31,8 @@ const PORTS: Ports = Ports { peer: 4283, transfer: 4286 };
 
 pub(super) fn servers() -> Vec<Specimen> {
     let rows = family! { "server": Server => Server, |server| server, |server| server;
+        "with_device_port": Server { device_address: Some(_), .. } =>
+            Server { device_address: Some(address("ark.example:4287")), ..server() },
         "skewed": Server { clock_skewed: true, .. } => Server { clock_skewed: true, ..server() },
         "certified": Server { certificate: Some(_), .. } => Server { certificate: Some(super::certificates::RECORDED), ..server() },
         "replacement": Server { predecessor: None, .. } => Server { former: vec![ServerGuid([1; 16])], ..server() },
@@ -78,6 +83,8 @@ pub(super) fn servers() -> Vec<Specimen> {
 
 pub(super) fn store_points() -> Vec<Specimen> {
     let rows = family! { "store_point": StorePoint => StorePoint, |store_point| store_point, |store_point| store_point;
+        "measured": StorePoint { inventory: Inventory { space: Some(_), .. }, .. } =>
+            StorePoint { inventory: super::archives::inventory(), ..store_point() },
         "short_of_space": StorePoint { low_space: Some(_), .. } => StorePoint { low_space: Some(low_space()), ..store_point() },
         "unlimited": StorePoint { quota: Quota::Unlimited, .. } => store_point(),
         "limited": StorePoint { quota: Quota::Bytes(_), .. } => StorePoint { quota: Quota::Bytes(1 << 42), ..store_point() },
@@ -200,6 +207,7 @@ pub(super) fn alerts() -> Vec<Specimen> {
         "upgrade_stalled": Kind::UpgradeStalled => Kind::UpgradeStalled,
         "corruption_found": Kind::CorruptionFound => Kind::CorruptionFound,
         "channel_failing": Kind::ChannelFailing => Kind::ChannelFailing,
+        "archive_damaged": Kind::ArchiveDamaged => Kind::ArchiveDamaged,
     };
     fn with_severity(severity: Severity) -> Alert {
         Alert { severity, ..alert() }
@@ -238,6 +246,8 @@ pub(super) fn alerts() -> Vec<Specimen> {
         "no_progress": Reason::NoProgress => Reason::NoProgress,
         "damaged_data": Reason::DamagedData => Reason::DamagedData,
         "delivery_failed": Reason::DeliveryFailed => Reason::DeliveryFailed,
+        "archive_missing": Reason::ArchiveMissing => Reason::ArchiveMissing,
+        "hash_mismatch": Reason::HashMismatch => Reason::HashMismatch,
     };
     fn with_condition(condition: alert::Condition) -> Alert {
         Alert { condition, ..alert() }
@@ -251,6 +261,8 @@ pub(super) fn alerts() -> Vec<Specimen> {
 
 pub(super) fn projections() -> Vec<Specimen> {
     let projections = family! { "projection": Projection => Projection, |projection| projection, |projection| projection;
+        "with_tasks": Projection { tasks: Tasks { ticket_key: Some(_), .. }, .. } =>
+            Projection { tasks: super::archives::tasks(), ..projection() },
         "knowing": Projection { .. } => projection(),
     };
     fn making(making: DirectoryStatus) -> Projection {
@@ -352,6 +364,7 @@ pub(super) fn projection() -> Projection {
         authority: BTreeMap::from([(NODE, node_addresses("n2")), (AuthorityNodeId(3), node_addresses("n3"))]),
         peers: BTreeMap::from([(ServerId(301), peer())]),
         store_points: BTreeMap::from([(STORE_POINT, projection::StorePoint::from(&store_point()))]),
+        tasks: Tasks::default(),
     }
 }
 
@@ -373,6 +386,7 @@ fn server() -> Server {
         projection: ProjectionState::Matching,
         certificate: None,
         clock_skewed: false,
+        device_address: None,
         created: STAMP,
         changed: STAMP,
     }
@@ -391,6 +405,7 @@ fn store_point() -> StorePoint {
         intent: store_point::Intent::Active,
         condition: store_point::Condition::Online,
         low_space: None,
+        inventory: Inventory::default(),
         created: STAMP,
         changed: STAMP,
     }

@@ -7,12 +7,12 @@ use bursar_domain::{
     AbsolutePath, Actor, Audience, AuthorityNodeId, Blocker, Closing, ClusterId, Command, Cursor, DecisionSpan, DestinationId,
     Duty, Effect, Epoch, Event, ExpectedRevision, FieldFault, Hash, JoinTokenId, Level, Name, ObjectRef, OperationId, Outcome,
     Permission, Place, Record, Rejection, Reply, RequestId, Revision, ServerId, SiteId, Stamp, StoreId, StorePointId, Submission,
-    Text, Timestamp, TokenId, alert, alert_settings,
+    Text, Timestamp, TokenId, alert, alert_settings, archive, archive_move,
     authority_node::{self, AuthorityNode, CheckedFacts, Facts, Intent},
     channel,
     cluster::{self, Cluster, EpochCause, backups::Backups, certificates::Certificates},
     destination::{self, Balancing, Change, DailyWindow, Destination, FreeSpaceThresholds},
-    device, device_group,
+    device, device_group, drain,
     encoding::{DecodeError, decode, encode},
     join_token::{self, JoinToken},
     notification,
@@ -76,6 +76,8 @@ macro_rules! family {
 
 #[path = "access.rs"]
 mod access;
+#[path = "archives.rs"]
+mod archives;
 #[path = "backups.rs"]
 mod backups;
 #[path = "certificates.rs"]
@@ -94,6 +96,7 @@ mod retention;
 mod upgrades;
 
 use access::{ACTOR, PLACE, ROLE, USER};
+use archives::{ARCHIVE, DRAIN, MOVE};
 use devices::{DEVICE, DEVICE_GROUP};
 use fleet::{ALERT, GUID, SERVER, STORE_POINT};
 use notifications::{CHANNEL, NOTIFICATION, SETTINGS};
@@ -136,6 +139,9 @@ pub fn all() -> Vec<Specimen> {
         backups::epoch_causes(),
         devices::rows(),
         notifications::rows(),
+        archives::archives(),
+        archives::moves(),
+        archives::drains(),
     ]
     .into_iter()
     .flatten()
@@ -488,6 +494,47 @@ pub fn commands() -> Vec<Specimen> {
             Command::Notification(notification::Command::Enqueue),
         "notification.record_attempt": Command::Notification(notification::Command::RecordAttempt { .. }) =>
             notifications::record_attempt(),
+        "archive.place": Command::Archive(archive::Command::Place { .. }) =>
+            Command::Archive(archive::Command::Place {
+                device: DEVICE,
+                destination: DESTINATION,
+                guid: archives::HOME.copy.guid,
+                store_point: STORE_POINT,
+                reasons: archives::reasons(),
+                ticket_key: archives::KEY,
+            }),
+        "archive.purge": Command::Archive(archive::Command::Purge { .. }) =>
+            Command::Archive(archive::Command::Purge { archive: ARCHIVE }),
+        "archive.advance": Command::Archive(archive::Command::Advance { .. }) =>
+            Command::Archive(archive::Command::Advance { archives: vec![ARCHIVE] }),
+        "archive.report": Command::Archive(archive::Command::Report { .. }) =>
+            Command::Archive(archive::Command::Report { server: SERVER, reports: Vec::new() }),
+        "archive_move.create": Command::Move(archive_move::Command::Create { .. }) =>
+            Command::Move(archive_move::Command::Create { archive: ARCHIVE, to: STORE_POINT }),
+        "archive_move.cancel": Command::Move(archive_move::Command::Cancel { .. }) =>
+            Command::Move(archive_move::Command::Cancel { id: MOVE }),
+        "archive_move.plan": Command::Move(archive_move::Command::Plan { .. }) =>
+            Command::Move(archive_move::Command::Plan { moves: vec![archives::PROPOSED] }),
+        "archive_move.end": Command::Move(archive_move::Command::End { .. }) =>
+            Command::Move(archive_move::Command::End { moves: vec![(MOVE, archive_move::End::Obsolete)] }),
+        "archive_move.clean": Command::Move(archive_move::Command::Clean { .. }) =>
+            Command::Move(archive_move::Command::Clean { moves: vec![MOVE] }),
+        "archive_move.forget": Command::Move(archive_move::Command::Forget { .. }) =>
+            Command::Move(archive_move::Command::Forget { moves: vec![MOVE] }),
+        "drain.start": Command::Drain(drain::Command::Start { .. }) =>
+            Command::Drain(drain::Command::Start { source: archives::SOURCE, options: archives::OPTIONS }),
+        "drain.cancel": Command::Drain(drain::Command::Cancel { .. }) => Command::Drain(drain::Command::Cancel { drain: DRAIN }),
+        "drain.finish": Command::Drain(drain::Command::Finish { .. }) => Command::Drain(drain::Command::Finish { drain: DRAIN }),
+        "device.deactivate": Command::Device(device::Command::Deactivate { .. }) =>
+            Command::Device(device::Command::Deactivate { device: DEVICE }),
+        "device.reactivate": Command::Device(device::Command::Reactivate { .. }) =>
+            Command::Device(device::Command::Reactivate { device: DEVICE }),
+        "destination.set_archive_policy": Command::Destination(destination::Command::SetArchivePolicy { .. }) =>
+            Command::Destination(destination::Command::SetArchivePolicy { destination: DESTINATION, policy: archives::POLICY }),
+        "store_point.abandon": Command::StorePoint(store_point::Command::Abandon { .. }) =>
+            Command::StorePoint(store_point::Command::Abandon { store_point: STORE_POINT }),
+        "store_point.sample": Command::StorePoint(store_point::Command::Sample { .. }) =>
+            Command::StorePoint(store_point::Command::Sample { store_points: vec![STORE_POINT] }),
     }
 }
 
@@ -844,6 +891,89 @@ pub fn events() -> Vec<Specimen> {
         "notification.enqueued": Event::Notification(notification::Event::Enqueued { .. }) => notifications::enqueued(),
         "notification.attempted": Event::Notification(notification::Event::Attempted { .. }) =>
             notifications::attempted(notification::AttemptResult::Failed),
+        "archive.ticket_key_set": Event::Archive(archive::Event::TicketKeySet { .. }) =>
+            Event::Archive(archive::Event::TicketKeySet { key: archives::KEY }),
+        "archive.placed": Event::Archive(archive::Event::Placed { .. }) =>
+            Event::Archive(archive::Event::Placed {
+                archive: ARCHIVE,
+                device: DEVICE,
+                destination: DESTINATION,
+                home: archives::HOME,
+                reasons: archives::reasons(),
+            }),
+        "archive.created": Event::Archive(archive::Event::Created { .. }) =>
+            Event::Archive(archive::Event::Created { archive: ARCHIVE, server: SERVER }),
+        "archive.status_changed": Event::Archive(archive::Event::StatusChanged { .. }) =>
+            Event::Archive(archive::Event::StatusChanged { archive: ARCHIVE, status: archive::Status::Cold { until: LATER } }),
+        "archive.deletion_requested": Event::Archive(archive::Event::DeletionRequested { .. }) =>
+            Event::Archive(archive::Event::DeletionRequested { archive: ARCHIVE, home: archives::HOME }),
+        "archive.removed": Event::Archive(archive::Event::Removed { .. }) =>
+            Event::Archive(archive::Event::Removed { archive: ARCHIVE, server: SERVER }),
+        "archive.measured": Event::Archive(archive::Event::Measured { .. }) =>
+            Event::Archive(archive::Event::Measured { sizes: vec![(ARCHIVE, archives::SIZE)] }),
+        "archive.checked": Event::Archive(archive::Event::Checked { .. }) =>
+            Event::Archive(archive::Event::Checked { archive: ARCHIVE, damage: Some(archive::Damage::Missing) }),
+        "archive_move.planned": Event::Move(archive_move::Event::Planned { .. }) =>
+            Event::Move(archive_move::Event::Planned {
+                id: MOVE,
+                archive: ARCHIVE,
+                destination: DESTINATION,
+                route: archives::ROUTE,
+                reason: archive_move::Reason::Drain,
+            }),
+        "archive_move.copying": Event::Move(archive_move::Event::Copying { .. }) =>
+            Event::Move(archive_move::Event::Copying { id: MOVE, bytes: 1 << 33 }),
+        "archive_move.verified": Event::Move(archive_move::Event::Verified { .. }) =>
+            Event::Move(archive_move::Event::Verified {
+                id: MOVE,
+                destination: DESTINATION,
+                digest: archives::DIGEST,
+                size: archives::SIZE,
+            }),
+        "archive_move.switched": Event::Move(archive_move::Event::Switched { .. }) =>
+            Event::Move(archive_move::Event::Switched {
+                id: MOVE,
+                archive: ARCHIVE,
+                destination: DESTINATION,
+                home: archives::HOME,
+                cleanup_at: LATER,
+            }),
+        "archive_move.ended": Event::Move(archive_move::Event::Ended { .. }) =>
+            Event::Move(archive_move::Event::Ended {
+                id: MOVE,
+                destination: DESTINATION,
+                end: archive_move::End::Cancelled,
+                keeps_copy: true,
+            }),
+        "archive_move.cleanup_requested": Event::Move(archive_move::Event::CleanupRequested { .. }) =>
+            Event::Move(archive_move::Event::CleanupRequested { id: MOVE, leftover: archives::HOME, generation: cursor(300) }),
+        "archive_move.cleaned": Event::Move(archive_move::Event::Cleaned { .. }) =>
+            Event::Move(archive_move::Event::Cleaned { id: MOVE, server: SERVER }),
+        "archive_move.forgotten": Event::Move(archive_move::Event::Forgotten { .. }) =>
+            Event::Move(archive_move::Event::Forgotten { moves: vec![MOVE] }),
+        "drain.started": Event::Drain(drain::Event::Started { .. }) =>
+            Event::Drain(drain::Event::Started {
+                drain: DRAIN,
+                source: archives::SOURCE,
+                destination: DESTINATION,
+                options: archives::OPTIONS,
+            }),
+        "drain.edited": Event::Drain(drain::Event::Edited { .. }) =>
+            Event::Drain(drain::Event::Edited { drain: DRAIN, options: archives::OPTIONS }),
+        "drain.finished": Event::Drain(drain::Event::Finished { .. }) => Event::Drain(drain::Event::Finished { drain: DRAIN }),
+        "drain.cancelled": Event::Drain(drain::Event::Cancelled { .. }) => Event::Drain(drain::Event::Cancelled { drain: DRAIN }),
+        "device.deactivated": Event::Device(device::Event::Deactivated { .. }) =>
+            Event::Device(device::Event::Deactivated { device: DEVICE }),
+        "device.reactivated": Event::Device(device::Event::Reactivated { .. }) =>
+            Event::Device(device::Event::Reactivated { device: DEVICE }),
+        "destination.archive_policy_set": Event::Destination(destination::Event::ArchivePolicySet { .. }) =>
+            Event::Destination(destination::Event::ArchivePolicySet { destination: DESTINATION, policy: archives::POLICY }),
+        "store_point.space_measured": Event::StorePoint(store_point::Event::SpaceMeasured { .. }) =>
+            Event::StorePoint(store_point::Event::SpaceMeasured { store_point: STORE_POINT, space: archives::SPACE }),
+        "store_point.sampled": Event::StorePoint(store_point::Event::Sampled { .. }) =>
+            Event::StorePoint(store_point::Event::Sampled { samples: vec![(STORE_POINT, archives::SAMPLE)] }),
+        "server.device_address_reported": Event::Server(server::Event::DeviceAddressReported { .. }) =>
+            Event::Server(server::Event::DeviceAddressReported { server: SERVER, address: Some(address("ark.example:4287")) }),
     }
 }
 
@@ -925,6 +1055,21 @@ pub fn rejections() -> Vec<Specimen> {
         "unexpected_report": Rejection::UnexpectedReport { .. } => Rejection::UnexpectedReport { store_point: STORE_POINT },
         "decision_too_large": Rejection::DecisionTooLarge { .. } => Rejection::DecisionTooLarge { events: 1_001, bytes: 1 << 33 },
         "already_issued": Rejection::AlreadyIssued { .. } => Rejection::AlreadyIssued { object: TOKEN.into() },
+        "device_deactivated": Rejection::DeviceDeactivated { .. } => Rejection::DeviceDeactivated { device: DEVICE },
+        "destination_not_offered": Rejection::DestinationNotOffered { .. } =>
+            Rejection::DestinationNotOffered { destination: DESTINATION },
+        "no_store_point": Rejection::NoStorePoint { .. } =>
+            Rejection::NoStorePoint { destination: DESTINATION, rejected: [archives::REJECTED].into_iter().collect() },
+        "store_point_unsuitable": Rejection::StorePointUnsuitable { .. } =>
+            Rejection::StorePointUnsuitable { store_point: STORE_POINT, reason: store_point::Unsuitable::Draining },
+        "store_point_readable": Rejection::StorePointReadable { .. } =>
+            Rejection::StorePointReadable { store_point: STORE_POINT },
+        "archive_in_use": Rejection::ArchiveInUse { .. } => Rejection::ArchiveInUse { archive: ARCHIVE },
+        "archive_unavailable": Rejection::ArchiveUnavailable { .. } => Rejection::ArchiveUnavailable { archive: ARCHIVE },
+        "archive_moving": Rejection::ArchiveMoving { .. } => Rejection::ArchiveMoving { archive: ARCHIVE, by: MOVE },
+        "move_switched": Rejection::MoveSwitched { .. } => Rejection::MoveSwitched { id: MOVE },
+        "drain_finished": Rejection::DrainFinished { .. } => Rejection::DrainFinished { drain: DRAIN },
+        "server_busy": Rejection::ServerBusy { .. } => Rejection::ServerBusy { server: SERVER },
         "internal_error": Rejection::Internal => Rejection::Internal,
     }
 }
@@ -978,6 +1123,8 @@ fn field_faults() -> Vec<Specimen> {
         "secret_required": FieldFault::SecretRequired => FieldFault::SecretRequired,
         "unencrypted": FieldFault::Unencrypted => FieldFault::Unencrypted,
         "no_recipient": FieldFault::NoRecipient => FieldFault::NoRecipient,
+        "other_destination": FieldFault::OtherDestination => FieldFault::OtherDestination,
+        "no_other_store_point": FieldFault::NoOtherStorePoint => FieldFault::NoOtherStorePoint,
     }
 }
 
@@ -1033,6 +1180,7 @@ fn duties() -> Vec<Specimen> {
         "backup": Duty::Backup => Duty::Backup,
         "retention": Duty::Retention => Duty::Retention,
         "notification": Duty::Notification => Duty::Notification,
+        "archives": Duty::Archives => Duty::Archives,
     }
 }
 
@@ -1064,6 +1212,9 @@ fn objects() -> Vec<Specimen> {
         "channel": ObjectRef::Channel(_) => CHANNEL.into(),
         "alert_settings": ObjectRef::AlertSettings(_) => SETTINGS.into(),
         "notification": ObjectRef::Notification(_) => NOTIFICATION.into(),
+        "archive": ObjectRef::Archive(_) => ARCHIVE.into(),
+        "move": ObjectRef::Move(_) => MOVE.into(),
+        "drain": ObjectRef::Drain(_) => DRAIN.into(),
     }
 }
 
@@ -1189,6 +1340,11 @@ fn scalars() -> Vec<Specimen> {
         },
         "with_upgrades": Header { next: Counters { upgrade: 2.., .. }, .. } =>
             Header { revision: Revision(9), next: Counters { upgrade: 300, ..Counters::default() }, ..Header::default() },
+        "with_archives": Header { next: Counters { archive: 2.., .. }, .. } => Header {
+            revision: Revision(9),
+            next: Counters { archive: 70_001, archive_move: 300, drain: 2, ..Counters::default() },
+            ..Header::default()
+        },
         "grown": _ => Header {
             epoch: Epoch(2),
             level: Level(300),
@@ -1211,6 +1367,7 @@ fn scalars() -> Vec<Specimen> {
         },
     };
     let clusters = family! { "cluster": Cluster => Cluster, |cluster| cluster, |cluster| cluster;
+        "with_ticket_key": Cluster { ticket_key: Some(_), .. } => Cluster { ticket_key: Some(archives::KEY), ..cluster() },
         "backed_up": Cluster { backups: Backups { last: Some(_), .. }, .. } => Cluster { backups: backups::status(), ..cluster() },
         "rotated": Cluster { certificates: Certificates { rotations: 1.., .. }, .. } =>
             Cluster { certificates: certificates::status(), ..cluster() },
@@ -1227,6 +1384,8 @@ fn rows() -> Vec<Specimen> {
         "plain": Site { .. } => Site { id: SITE, name: name("Dublin"), expected_latency_ms: 2, created: STAMP, changed: STAMP },
     };
     let destinations = family! { "destination": Destination => Destination, |destination| destination, |destination| destination;
+        "with_archive_policy": Destination { archive_policy: archives::POLICY, .. } =>
+            Destination { archive_policy: archives::POLICY, ..destination(balancing()) },
         "limited": Destination { balancing: Balancing { window: Some(_), .. }, .. } => destination(balancing()),
         "unlimited": Destination { balancing: Balancing { window: None, .. }, .. } => destination(Balancing::default()),
     };
@@ -1432,6 +1591,7 @@ fn cluster() -> Cluster {
         certificates: Certificates::default(),
         license_key_replaced_at: None,
         retention: cluster::retention::Policy::default(),
+        ticket_key: None,
         created: STAMP,
         changed: STAMP,
     }
@@ -1446,6 +1606,7 @@ fn destination(balancing: Balancing) -> Destination {
         offered: true,
         balancing,
         free_space: FreeSpaceThresholds::default(),
+        archive_policy: archive::Policy::default(),
         created: STAMP,
         changed: STAMP,
     }

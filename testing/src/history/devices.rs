@@ -120,7 +120,7 @@ impl History {
     }
 }
 
-fn app(version: &str) -> App {
+pub(super) fn app(version: &str) -> App {
     let version: Version = version.parse().expect("a version");
     App { component: Name::parse("component", "backup app").expect("a name"), version }
 }

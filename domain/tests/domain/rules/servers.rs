@@ -102,6 +102,7 @@ fn welcome(server: ServerId, machine: u8) -> Projection {
         authority: BTreeMap::from([(AuthorityNodeId(1), node_addresses(1))]),
         peers: BTreeMap::new(),
         store_points: BTreeMap::new(),
+        tasks: Default::default(),
     }
 }
 
