@@ -112,9 +112,9 @@ impl Tasks {
             Planned { id, route, .. } if route.involves(server) => {
                 self.moves.insert(id, MoveTask { route, verified: None });
             }
-            Verified { id, digest, .. } => {
+            Verified { id, digest, size, .. } => {
                 if let Some(task) = self.moves.get_mut(&id) {
-                    task.verified = Some(digest);
+                    (task.verified, task.route.bytes) = (Some(digest), size.bytes);
                 }
             }
             Switched { id, .. } | Ended { id, .. } => {
