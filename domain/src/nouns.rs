@@ -87,6 +87,10 @@ macro_rules! nouns {
         impl ObjectRef {
             /// The name of the kind in URLs, filters and events, for instance `destination`.
             pub const fn kind(self) -> &'static str {
+                // `move` is a keyword, so its module has another name.
+                if matches!(self, Self::Move(_)) {
+                    return "move";
+                }
                 match self {
                     Self::Cluster => "cluster",
                     $(Self::$noun(_) => stringify!($module),)*

@@ -52,7 +52,7 @@ impl NounCommand for Command {
 
 impl NounEvent for Event {
     event_kinds! {
-        TicketKeySet => "archive.ticket_key_set",
+        TicketKeySet => "cluster.ticket_key_set",
         Placed => "archive.placed",
         Created => "archive.created",
         StatusChanged => "archive.status_changed",

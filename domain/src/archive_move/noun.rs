@@ -44,14 +44,14 @@ impl NounCommand for Command {
 
 impl NounEvent for Event {
     event_kinds! {
-        Planned => "archive_move.planned",
-        Copying => "archive_move.copying",
-        Verified => "archive_move.verified",
-        Switched => "archive_move.switched",
-        Ended => "archive_move.ended",
-        CleanupRequested => "archive_move.cleanup_requested",
-        Cleaned => "archive_move.cleaned",
-        Forgotten => "archive_move.forgotten",
+        Planned => "move.planned",
+        Copying => "move.copying",
+        Verified => "move.verified",
+        Switched => "move.switched",
+        Ended => "move.ended",
+        CleanupRequested => "move.cleanup_requested",
+        Cleaned => "move.cleaned",
+        Forgotten => "move.forgotten",
     }
 
     fn subject(&self) -> ObjectRef {

@@ -509,17 +509,17 @@ pub fn commands() -> Vec<Specimen> {
             Command::Archive(archive::Command::Advance { archives: vec![ARCHIVE] }),
         "archive.report": Command::Archive(archive::Command::Report { .. }) =>
             Command::Archive(archive::Command::Report { server: SERVER, reports: Vec::new() }),
-        "archive_move.create": Command::Move(archive_move::Command::Create { .. }) =>
+        "move.create": Command::Move(archive_move::Command::Create { .. }) =>
             Command::Move(archive_move::Command::Create { archive: ARCHIVE, to: STORE_POINT }),
-        "archive_move.cancel": Command::Move(archive_move::Command::Cancel { .. }) =>
+        "move.cancel": Command::Move(archive_move::Command::Cancel { .. }) =>
             Command::Move(archive_move::Command::Cancel { id: MOVE }),
-        "archive_move.plan": Command::Move(archive_move::Command::Plan { .. }) =>
+        "move.plan": Command::Move(archive_move::Command::Plan { .. }) =>
             Command::Move(archive_move::Command::Plan { moves: vec![archives::PROPOSED] }),
-        "archive_move.end": Command::Move(archive_move::Command::End { .. }) =>
+        "move.end": Command::Move(archive_move::Command::End { .. }) =>
             Command::Move(archive_move::Command::End { moves: vec![(MOVE, archive_move::End::Obsolete)] }),
-        "archive_move.clean": Command::Move(archive_move::Command::Clean { .. }) =>
+        "move.clean": Command::Move(archive_move::Command::Clean { .. }) =>
             Command::Move(archive_move::Command::Clean { moves: vec![MOVE] }),
-        "archive_move.forget": Command::Move(archive_move::Command::Forget { .. }) =>
+        "move.forget": Command::Move(archive_move::Command::Forget { .. }) =>
             Command::Move(archive_move::Command::Forget { moves: vec![MOVE] }),
         "drain.start": Command::Drain(drain::Command::Start { .. }) =>
             Command::Drain(drain::Command::Start { source: archives::SOURCE, options: archives::OPTIONS }),
@@ -891,7 +891,7 @@ pub fn events() -> Vec<Specimen> {
         "notification.enqueued": Event::Notification(notification::Event::Enqueued { .. }) => notifications::enqueued(),
         "notification.attempted": Event::Notification(notification::Event::Attempted { .. }) =>
             notifications::attempted(notification::AttemptResult::Failed),
-        "archive.ticket_key_set": Event::Archive(archive::Event::TicketKeySet { .. }) =>
+        "cluster.ticket_key_set": Event::Archive(archive::Event::TicketKeySet { .. }) =>
             Event::Archive(archive::Event::TicketKeySet { key: archives::KEY }),
         "archive.placed": Event::Archive(archive::Event::Placed { .. }) =>
             Event::Archive(archive::Event::Placed {
@@ -913,7 +913,7 @@ pub fn events() -> Vec<Specimen> {
             Event::Archive(archive::Event::Measured { sizes: vec![(ARCHIVE, archives::SIZE)] }),
         "archive.checked": Event::Archive(archive::Event::Checked { .. }) =>
             Event::Archive(archive::Event::Checked { archive: ARCHIVE, damage: Some(archive::Damage::Missing) }),
-        "archive_move.planned": Event::Move(archive_move::Event::Planned { .. }) =>
+        "move.planned": Event::Move(archive_move::Event::Planned { .. }) =>
             Event::Move(archive_move::Event::Planned {
                 id: MOVE,
                 archive: ARCHIVE,
@@ -921,16 +921,16 @@ pub fn events() -> Vec<Specimen> {
                 route: archives::ROUTE,
                 reason: archive_move::Reason::Drain,
             }),
-        "archive_move.copying": Event::Move(archive_move::Event::Copying { .. }) =>
+        "move.copying": Event::Move(archive_move::Event::Copying { .. }) =>
             Event::Move(archive_move::Event::Copying { id: MOVE, bytes: 1 << 33 }),
-        "archive_move.verified": Event::Move(archive_move::Event::Verified { .. }) =>
+        "move.verified": Event::Move(archive_move::Event::Verified { .. }) =>
             Event::Move(archive_move::Event::Verified {
                 id: MOVE,
                 destination: DESTINATION,
                 digest: archives::DIGEST,
                 size: archives::SIZE,
             }),
-        "archive_move.switched": Event::Move(archive_move::Event::Switched { .. }) =>
+        "move.switched": Event::Move(archive_move::Event::Switched { .. }) =>
             Event::Move(archive_move::Event::Switched {
                 id: MOVE,
                 archive: ARCHIVE,
@@ -938,18 +938,18 @@ pub fn events() -> Vec<Specimen> {
                 home: archives::HOME,
                 cleanup_at: LATER,
             }),
-        "archive_move.ended": Event::Move(archive_move::Event::Ended { .. }) =>
+        "move.ended": Event::Move(archive_move::Event::Ended { .. }) =>
             Event::Move(archive_move::Event::Ended {
                 id: MOVE,
                 destination: DESTINATION,
                 end: archive_move::End::Cancelled,
                 keeps_copy: true,
             }),
-        "archive_move.cleanup_requested": Event::Move(archive_move::Event::CleanupRequested { .. }) =>
+        "move.cleanup_requested": Event::Move(archive_move::Event::CleanupRequested { .. }) =>
             Event::Move(archive_move::Event::CleanupRequested { id: MOVE, leftover: archives::HOME, generation: cursor(300) }),
-        "archive_move.cleaned": Event::Move(archive_move::Event::Cleaned { .. }) =>
+        "move.cleaned": Event::Move(archive_move::Event::Cleaned { .. }) =>
             Event::Move(archive_move::Event::Cleaned { id: MOVE, server: SERVER }),
-        "archive_move.forgotten": Event::Move(archive_move::Event::Forgotten { .. }) =>
+        "move.forgotten": Event::Move(archive_move::Event::Forgotten { .. }) =>
             Event::Move(archive_move::Event::Forgotten { moves: vec![MOVE] }),
         "drain.started": Event::Drain(drain::Event::Started { .. }) =>
             Event::Drain(drain::Event::Started {
