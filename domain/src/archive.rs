@@ -38,8 +38,8 @@ use crate::{
 
 pub use index::{Amount, Holdings, by_size, holdings, of_device, on_store_point, past_deadline, pending_tasks, with_guid};
 pub(crate) use index::{ArchiveIndex, of_key};
-pub(crate) use lifecycle::device_changed;
 pub use lifecycle::{ADVANCED_MAX, TASKS_MAX, can_advance};
+pub(crate) use lifecycle::{device_changed, epoch_started};
 pub use placing::{ARCHIVES_PER_DEVICE_MAX, PlacementReason, placed};
 pub use policy::{DAY_MS, Policy};
 pub use reports::REPORTS_MAX;

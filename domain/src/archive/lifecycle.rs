@@ -7,12 +7,12 @@ use crate::{
     draft::Draft,
     nouns::{ArchiveId, DeviceId, ObjectRef},
     rejection::{Rejection, check_count},
-    state::State,
+    state::{Stamp, State},
     store_point,
     time::Timestamp,
 };
 
-use super::{Archive, Damage, Event, Policy, Status, existing, of_device, pending_tasks};
+use super::{Archive, Damage, Event, Policy, Status, change, existing, of_device, past_deadline, pending_tasks};
 
 /// The maximum number of archives or moves that the leader advances with one command.
 pub const ADVANCED_MAX: u32 = 100;
@@ -70,7 +70,8 @@ pub(super) fn purge(draft: &mut Draft<'_>, id: ArchiveId) -> Outcome {
         }
         Status::Cold { .. } | Status::Expired { .. } => {}
         Status::Active if archive.damage == Some(Damage::Missing) => {}
-        Status::Creating | Status::Active => return Err(Rejection::ArchiveInUse { archive: id }),
+        Status::Active => return Err(Rejection::ArchiveInUse { archive: id }),
+        Status::Creating => return Err(Rejection::ArchiveUnavailable { archive: id }),
     }
     if !has_room_for_task(state, &archive) {
         return Err(Rejection::ServerBusy { server: archive.home.server });
@@ -97,6 +98,19 @@ pub(crate) fn device_changed(draft: &mut Draft<'_>, device: DeviceId) {
     let events: Vec<_> = of_device(state, device).filter_map(change).collect();
     for event in events {
         draft.emit(event.into());
+    }
+}
+
+/// Restarts the last period of expired archives, because their devices may have been reactivated in the lost records.
+pub(crate) fn epoch_started(state: &mut State, stamp: Stamp) {
+    let extension = |archive: &Archive| {
+        let Status::Expired { until } = archive.status else { return None };
+        let restarted = stamp.at.plus_ms(Policy::of(state, archive.destination).expired_ms());
+        (until < restarted).then_some((archive.id, restarted))
+    };
+    let extended: Vec<_> = past_deadline(state, Timestamp(u64::MAX)).filter_map(extension).collect();
+    for (archive, until) in extended {
+        change(state, archive, stamp, |row| row.status = Status::Expired { until });
     }
 }
 
