@@ -1,6 +1,7 @@
 //! The rules for drains. They change the intents of store points and servers by the rules of those.
 
 use crate::{
+    archive,
     decision::{Outcome, Reply},
     draft::Draft,
     nouns::{DestinationId, DrainId},
@@ -102,7 +103,13 @@ pub(crate) fn intent_changed(draft: &mut Draft<'_>, source: Storage) {
         Storage::StorePoint(id) => state.store_points().get(id).is_some_and(|row| row.intent == store_point::Intent::Draining),
         Storage::Server(id) => state.servers().get(id).is_some_and(|row| row.intent == server::Intent::Draining),
     };
+    // A retired store point that still holds something was abandoned.
+    let is_emptied = match source {
+        Storage::StorePoint(id) => archive::holdings(state, id).is_empty(),
+        Storage::Server(_) => true,
+    };
     let event = match (state.drains().find(&source), destination_of(state, source)) {
+        (Some(running), None) if is_emptied => Event::Finished { drain: running.id },
         (Some(running), _) if !is_draining => Event::Cancelled { drain: running.id },
         (None, Some(destination)) if is_draining && !source.holdings(state).is_empty() => {
             Event::Started { drain: DrainId(state.next().drain), source, destination, options: Options::default() }

@@ -321,6 +321,7 @@ fn end_join(draft: &mut Draft<'_>, server: ServerId, operation: OperationId, end
         (false, false) => (Event::Removed { server, destination }, Reply::changed(server)),
     };
     draft.emit(event.into());
+    drain::intent_changed(draft, Storage::Server(server));
     if replaces && may_rejoin {
         introduce(draft, server)?;
     }
