@@ -13,8 +13,9 @@ use crate::{
     cursor::Revision,
     decision::{Outcome, Reply},
     draft::Draft,
+    drain,
     join_token::JoinToken,
-    nouns::{AlertId, JoinTokenId, ObjectRef, OperationId},
+    nouns::{AlertId, DrainId, JoinTokenId, ObjectRef, OperationId},
     operation::{Operation, Status, Task},
     rejection::{FieldFault, Rejection},
     requests,
@@ -47,6 +48,8 @@ pub struct Expired {
     pub operations: Vec<OperationId>,
     pub join_tokens: Vec<JoinTokenId>,
     pub alerts: Vec<AlertId>,
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub drains: Vec<DrainId>,
 }
 
 impl Policy {
@@ -101,10 +104,12 @@ fn expired(state: &State, floor: Revision, now: Timestamp) -> Expired {
     let causes: BTreeSet<_> = state.alerts().iter().filter_map(|row| row.inhibited_by).collect();
     let alerts =
         state.alerts().iter().filter(|row| is_old(row.changed) && !row.is_open() && !causes.contains(&ObjectRef::Alert(row.id)));
+    let drains = state.drains().iter().filter(|row| is_old(row.changed) && row.status != drain::Status::Running);
     Expired {
         operations: operations.map(|row| row.id).take(EXPIRED_MAX).collect(),
         join_tokens: join_tokens.map(|row| row.id).take(EXPIRED_MAX).collect(),
         alerts: alerts.map(|row| row.id).take(EXPIRED_MAX).collect(),
+        drains: drains.map(|row| row.id).take(EXPIRED_MAX).collect(),
     }
 }
 
@@ -137,6 +142,7 @@ pub(super) fn objects_expired(state: &mut State, objects: &Expired) {
     objects.operations.iter().for_each(|id| state.tables.operations.remove(*id));
     objects.join_tokens.iter().for_each(|id| state.tables.join_tokens.remove(*id));
     objects.alerts.iter().for_each(|id| state.tables.alerts.remove(*id));
+    objects.drains.iter().for_each(|id| state.tables.drains.remove(*id));
 }
 
 impl fmt::Display for Policy {
@@ -152,8 +158,9 @@ impl fmt::Display for Policy {
 
 impl fmt::Display for Expired {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let Self { operations, join_tokens, alerts } = self;
-        write!(f, "operations: {}, join tokens: {}, alerts: {}", operations.len(), join_tokens.len(), alerts.len())
+        let Self { operations, join_tokens, alerts, drains } = self;
+        write!(f, "operations: {}, join tokens: {}, alerts: {}", operations.len(), join_tokens.len(), alerts.len())?;
+        if drains.is_empty() { Ok(()) } else { write!(f, ", drains: {}", drains.len()) }
     }
 }
 

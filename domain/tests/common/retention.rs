@@ -8,5 +8,10 @@ use bursar_domain::{
 pub(super) const POLICY: Policy = Policy { max_age_seconds: Some(86_400), max_bytes: Some(1 << 33) };
 
 pub(super) fn expired() -> Expired {
-    Expired { operations: vec![OperationId(1), OperationId(300)], join_tokens: vec![JoinTokenId(2)], alerts: vec![AlertId(3)] }
+    Expired {
+        operations: vec![OperationId(1), OperationId(300)],
+        join_tokens: vec![JoinTokenId(2)],
+        alerts: vec![AlertId(3)],
+        drains: Vec::new(),
+    }
 }

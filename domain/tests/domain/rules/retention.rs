@@ -101,7 +101,7 @@ rules! {
     fn finished_objects_expire_below_the_floor() {
         let given = || with_policy(two_nodes().and(token_used(1, 2)).and([join_token_issued(2)]));
         nothing_expires(given().later(HOUR_MS));
-        let objects = Expired { operations: vec![OperationId(1)], join_tokens: vec![JoinTokenId(1)], alerts: Vec::new() };
+        let objects = Expired { operations: vec![OperationId(1)], join_tokens: vec![JoinTokenId(1)], ..Expired::default() };
         let state = nothing_expires(expires(an_hour_below_the_floor(given()), objects)).into_state();
         assert_eq!((state.operations().len(), state.join_tokens().len()), (0, 1));
     }
