@@ -10,6 +10,7 @@ use crate::{
     rejection::Rejection,
     server,
     state::State,
+    upgrade,
 };
 
 use super::{Condition, Intent, OfflineReason, Quota, Shortage, StorePoint, of_server, rules::existing};
@@ -20,7 +21,7 @@ use super::{Condition, Intent, OfflineReason, Quota, Shortage, StorePoint, of_se
 pub enum Unsuitable {
     SameStorePoint,
     OtherDestination,
-    /// It or its server.
+    /// It or its server. Also a server that gets no tasks, because it has missed an upgrade.
     Offline,
     Maintenance,
     /// It or its server.
@@ -79,7 +80,7 @@ pub fn check_target(state: &State, target: &StorePoint, destination: Destination
     let is_critical = target.low_space.is_some_and(|space| space.shortage == Shortage::Critical);
     let obstacles = [
         (is_draining(state, target), Unsuitable::Draining),
-        (!is_online(state, target.id), Unsuitable::Offline),
+        (!is_online(state, target.id) || upgrade::missed_upgrade(state, server.id).is_some(), Unsuitable::Offline),
         (matches!(server.intent, server::Intent::Maintenance { .. }), Unsuitable::Maintenance),
         (!target.flags.accepting_data, Unsuitable::InboundBackupOff),
         (!target.flags.accepting_new_archives, Unsuitable::NewArchivesOff),

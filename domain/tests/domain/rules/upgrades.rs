@@ -11,6 +11,7 @@ use bursar_domain::{
     release::{self, File, Terms},
     release_key, role,
     server::{self, Program},
+    store_point,
     upgrade::{self, Accepted, Check, Failure, Finding, Machine, Observed, Options, PARALLEL_MAX, Pause, Phase, Report, Step},
 };
 
@@ -470,6 +471,16 @@ rules! {
         let given = given.when(SERVER, announce(program("0.2.0", FOURTH))).with_key("new");
         let given = given.then([server_announced("0.2.0", FOURTH), resolved([1])]).returns(Effect::Changed, FIRST);
         assert!(!is_left_behind(&given.into_state()));
+    }
+
+    /// It gets no events, so it would never create the archive.
+    fn server_that_is_left_behind_takes_no_archives() {
+        let given = installed_without_the_server().and([created(1, 1), reported(1, 1, store_point::Report::Online)]);
+        let raised = cluster::Event::LevelRaised { level: FOURTH };
+        let events = [reached(Phase::Finalized), resolved([2]), acknowledged_alert(2), raised.into()];
+        let state = given.when(ADMINISTRATOR, finalize()).then(events).returns(Effect::Changed, UPGRADE).into_state();
+        let target = state.store_points().get(STORE_POINT).expect("a store point");
+        assert_eq!(store_point::check_target(&state, target, DESTINATION, 0), Err(store_point::Unsuitable::Offline));
     }
 
     fn new_node_is_not_older_than_the_others() {
