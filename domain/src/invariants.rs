@@ -1,5 +1,7 @@
 //! Invariants of the state. Tests, the simulator and `bursar doctor` check them.
 
+mod archives;
+
 use std::{collections::BTreeMap, fmt::Debug};
 
 use crate::{
@@ -56,6 +58,9 @@ pub enum Violation {
     /// A channel has more messages than the limits allow.
     #[error("{channel} has too many messages in the outbox")]
     Outbox { channel: ObjectRef },
+    /// An archive, a move or a drain contradicts another object.
+    #[error("{object} {problem}")]
+    Storage { object: ObjectRef, problem: &'static str },
 }
 
 /// Returns all violated invariants. Takes time proportional to the size of the state.
@@ -71,6 +76,7 @@ pub fn violations(state: &State) -> Vec<Violation> {
     upgrades(state, &mut found);
     alerts(state, &mut found);
     outbox(state, &mut found);
+    archives::check(state, &mut found);
     found
 }
 

@@ -1,0 +1,94 @@
+//! Invariants of archives, moves and drains.
+
+use std::collections::BTreeSet;
+
+use crate::{
+    archive::{self, Archive, Location, Status},
+    archive_move::{Move, Stage},
+    drain::{self, Storage},
+    nouns::{DestinationId, ObjectRef},
+    server,
+    state::State,
+    store_point,
+};
+
+use super::Violation;
+
+/// Pairs of a condition that must hold, and the problem if it does not.
+type Checks<const N: usize> = [(bool, &'static str); N];
+
+pub(super) fn check(state: &State, found: &mut Vec<Violation>) {
+    let mut report = |object: ObjectRef, checks: &[(bool, &'static str)]| {
+        found.extend(checks.iter().filter(|(holds, _)| !holds).map(|(_, problem)| Violation::Storage { object, problem }));
+    };
+    for archive in state.archives().iter() {
+        report(archive.id.into(), &of_archive(state, archive));
+    }
+    let mut leftovers = BTreeSet::new();
+    for row in state.moves().iter() {
+        let is_unique = row.cleanup.is_none() || leftovers.insert(row.leftover().copy);
+        report(row.id.into(), &of_move(state, row));
+        report(row.id.into(), &[(is_unique, "has the same leftover copy as another move")]);
+    }
+    for drain in drain::running(state) {
+        let is_draining = match drain.source {
+            Storage::Server(id) => state.servers().get(id).is_some_and(|row| row.intent == server::Intent::Draining),
+            Storage::StorePoint(id) => {
+                state.store_points().get(id).is_some_and(|row| row.intent == store_point::Intent::Draining)
+            }
+        };
+        report(drain.id.into(), &[(is_draining, "is running, but its source is not draining")]);
+    }
+}
+
+/// The destination itself can have been removed after its store points were abandoned.
+fn of_archive(state: &State, archive: &Archive) -> Checks<7> {
+    let is_deactivated = state.devices().get(archive.device).map(|device| device.deactivated);
+    let fits_device = match archive.status {
+        Status::Creating => is_deactivated.is_some(),
+        Status::Active => is_deactivated == Some(false),
+        Status::Cold { .. } | Status::Expired { .. } => is_deactivated == Some(true),
+        Status::Deleting | Status::Lost { .. } => true,
+    };
+    let is_own_move = |id| state.moves().get(id).is_some_and(|row| row.archive == archive.id && row.stage.is_active());
+    let is_lost = matches!(archive.status, Status::Lost { .. });
+    [
+        (is_in(state, archive.home, archive.destination), "has its home outside its destination"),
+        (archive.home.copy.guid == archive.guid, "has a copy of another archive as its home"),
+        (archive::with_guid(state, archive.guid).is_some_and(|found| found.id == archive.id), "shares its guid"),
+        (fits_device, "has a status that contradicts its device"),
+        (archive.moving.is_none_or(is_own_move), "refers to a move that does not move it"),
+        (!is_lost || store_point::is_retired(state, archive.home.store_point), "is lost, but its store point exists"),
+        (state.cluster().is_some_and(|cluster| cluster.ticket_key.is_some()), "has no key for its tickets"),
+    ]
+}
+
+fn of_move(state: &State, row: &Move) -> Checks<5> {
+    let (from, to) = (row.route.from, row.route.to);
+    let archive = state.archives().get(row.archive);
+    let is_moving =
+        archive.is_some_and(|archive| archive.moving == Some(row.id) && archive.home == from && archive.status.is_stored());
+    let is_new_copy =
+        from.store_point != to.store_point && from.copy.guid == to.copy.guid && from.copy.generation < to.copy.generation;
+    let is_cleanup_valid = match row.stage {
+        Stage::Switched => row.cleanup.is_some(),
+        Stage::Ended(_) => true,
+        Stage::Planned | Stage::Copying | Stage::Verified { .. } | Stage::Cleaned => row.cleanup.is_none(),
+    };
+    [
+        (is_in(state, from, row.destination) && is_in(state, to, row.destination), "leaves its destination"),
+        (is_new_copy, "does not create a newer copy on another store point"),
+        (row.stage.is_active() == is_moving, "contradicts its archive"),
+        (is_cleanup_valid, "has a cleanup that contradicts its stage"),
+        (
+            archive.is_none_or(|archive| archive.home.copy != row.leftover().copy),
+            "has the home of its archive as its leftover copy",
+        ),
+    ]
+}
+
+/// Removed servers and store points keep their rows.
+fn is_in(state: &State, location: Location, destination: DestinationId) -> bool {
+    state.store_points().get(location.store_point).is_some_and(|row| row.server == location.server)
+        && state.servers().get(location.server).is_some_and(|server| server.destination == destination)
+}
