@@ -6,6 +6,8 @@
 //! cargo run -p bursar-domain --example corpus
 //! ```
 
+#[path = "../tests/common/archive_history.rs"]
+mod archive_history;
 #[path = "../tests/common/backup_history.rs"]
 mod backup_history;
 #[path = "../tests/common/corpus.rs"]
@@ -36,7 +38,8 @@ use std::{fs, io, path::Path};
 use bursar_domain::{Actor, Command, Hash, Proposal, RequestId, Submission, Timestamp};
 use bursar_testing::Ledger;
 use corpus::{
-    BACKUPS, DEVICES, FINALIZATION, FREE_SPACE, NOTIFICATIONS, RELEASES, RETENTION, UPGRADES, USERS, folder, joined, summary,
+    ARCHIVES, BACKUPS, DEVICES, FINALIZATION, FREE_SPACE, NOTIFICATIONS, RELEASES, RETENTION, UPGRADES, USERS, folder, joined,
+    summary,
 };
 
 /// The time before the first command of a history.
@@ -60,6 +63,7 @@ fn main() -> io::Result<()> {
         (RETENTION, HOUR_MS, retention_history::commands()),
         (FINALIZATION, SECOND_MS, finalization_history::commands()),
         (NOTIFICATIONS, SECOND_MS, notification_history::commands()),
+        (ARCHIVES, SECOND_MS, archive_history::commands()),
     ];
     for ([proposed, journal, led_to], step_ms, commands) in histories {
         if [proposed, journal, led_to].iter().all(|file| !folder.join(file).exists()) {

@@ -290,7 +290,7 @@ mod tests {
         // Nodes of different releases decide by this list, so it is part of the third feature level. A later permission counts
         // only from its own level on.
         let count = |level| set(&["*"]).permissions_at(level).count();
-        assert_eq!([Level::THIRD, Level::FOURTH, Level::FIFTH].map(count), [60, 60, 67]);
+        assert_eq!([Level::THIRD, Level::FOURTH, Level::FIFTH].map(count), [60, 60, 69]);
         assert!(PermissionSet::parse_at(Level::FOURTH, "permissions", ["cluster.backup"]).is_err());
     }
 

@@ -15,6 +15,7 @@ use bursar_domain::{
 use crate::dice::Dice;
 
 mod access;
+mod archives;
 mod backups;
 mod builder;
 mod certificates;
@@ -46,6 +47,9 @@ pub struct History {
     continued_at: Revision,
     requests: u64,
     earlier: Vec<Submission>,
+    /// The proposals that come first, in reverse order.
+    setup: Vec<Proposal>,
+    has_archives: bool,
 }
 
 impl History {
@@ -54,10 +58,28 @@ impl History {
         Self::behind(&State::default(), seed)
     }
 
+    /// A history that builds a [`Fleet`] first. Most of its further commands concern archives, moves and drains.
+    pub fn with_archives(seed: u64) -> Self {
+        let mut fleet = Fleet::new(3, 2);
+        for _ in 0..8 {
+            fleet.add_device();
+        }
+        let history = Self::behind(fleet.state(), seed);
+        Self { setup: fleet.proposals.into_iter().rev().collect(), has_archives: true, ..history }
+    }
+
     /// A history that continues from `state`.
     pub fn behind(state: &State, seed: u64) -> Self {
         let now = state.time().max(BEGINNING);
-        Self { dice: Dice::new(seed), now, continued_at: state.revision(), requests: 0, earlier: Vec::new() }
+        Self {
+            dice: Dice::new(seed),
+            now,
+            continued_at: state.revision(),
+            requests: 0,
+            earlier: Vec::new(),
+            setup: Vec::new(),
+            has_archives: false,
+        }
     }
 
     /// Generates the rest of the history from another seed.
@@ -72,6 +94,9 @@ impl History {
 
     /// The next proposal. `state` is the result of the previous ones.
     pub fn next(&mut self, state: &State) -> Proposal {
+        if let Some(proposal) = self.setup.pop() {
+            return proposal;
+        }
         let time = self.clock();
         let submission = match self.repeated() {
             Some(earlier) => earlier,
@@ -181,6 +206,9 @@ impl History {
             return (Actor::Founder, Command::Token(self.issue(state, setup_secret)));
         }
         let administrator = if clients.is_empty() { Actor::Founder } else { dice.pick(&clients) };
+        if self.has_archives && dice.chance(75) {
+            return self.archives(state, administrator);
+        }
         if dice.chance(access_percent) {
             return self.access(state, administrator);
         }

@@ -36,9 +36,23 @@ pub const FINALIZATION: [&str; 3] =
 /// A history of notifications, which exist from [`Level::FIFTH`](bursar_domain::Level::FIFTH) on.
 pub const NOTIFICATIONS: [&str; 3] =
     ["notifications.proposals.v1.bin", "notifications.journal.v1.bin", "notifications.journal.v1.txt"];
+/// A history of archives, moves and drains, which exist from [`Level::FIFTH`](bursar_domain::Level::FIFTH) on.
+pub const ARCHIVES: [&str; 3] = ["archives.proposals.v1.bin", "archives.journal.v1.bin", "archives.journal.v1.txt"];
 /// All histories, as (proposals, journal, summary).
-pub const HISTORIES: [[&str; 3]; 11] =
-    [MIXED, FIRST_LEVEL, FREE_SPACE, USERS, RELEASES, UPGRADES, DEVICES, BACKUPS, RETENTION, FINALIZATION, NOTIFICATIONS];
+pub const HISTORIES: [[&str; 3]; 12] = [
+    MIXED,
+    FIRST_LEVEL,
+    FREE_SPACE,
+    USERS,
+    RELEASES,
+    UPGRADES,
+    DEVICES,
+    BACKUPS,
+    RETENTION,
+    FINALIZATION,
+    NOTIFICATIONS,
+    ARCHIVES,
+];
 
 /// The directory of the corpus.
 pub fn folder() -> PathBuf {

@@ -20,10 +20,15 @@ fn config() -> ProptestConfig {
     ProptestConfig { cases: 48, failure_persistence: None, ..ProptestConfig::default() }
 }
 
+/// A third of the histories are about archives.
+fn history_of(seed: u64) -> History {
+    if seed.is_multiple_of(3) { History::with_archives(seed) } else { History::new(seed) }
+}
+
 /// The ledger and proposals of a random history.
 fn random_history(seed: u64, length: usize) -> (Ledger, Vec<Proposal>) {
     let mut ledger = Ledger::default();
-    let mut history = History::new(seed);
+    let mut history = history_of(seed);
     let mut proposals = Vec::new();
     for _ in 0..length {
         let proposal = history.next(&ledger.state);
@@ -57,7 +62,7 @@ proptest! {
     #[test]
     fn every_state_is_valid(seed: u64, length in 1..LENGTH_MAX) {
         let mut ledger = Ledger::default();
-        let mut history = History::new(seed);
+        let mut history = history_of(seed);
         for _ in 0..length {
             let proposal = history.next(&ledger.state);
             let before = (ledger.state.digest(), ledger.state.cursor());
@@ -82,7 +87,7 @@ proptest! {
     #[test]
     fn permissions_are_enforced(seed: u64) {
         let mut ledger = Ledger::default();
-        let mut history = History::new(seed);
+        let mut history = history_of(seed);
         for _ in 0..2 * LENGTH_MAX {
             let proposal = history.next(&ledger.state);
             let before = ledger.state.clone();
@@ -106,7 +111,7 @@ proptest! {
     #[test]
     fn replicas_make_identical_decisions(seed: u64, length in 1..LENGTH_MAX) {
         let mut ledger = Ledger::default();
-        let mut history = History::new(seed);
+        let mut history = history_of(seed);
         let mut replica = imported(&ledger.state);
         for _ in 0..length {
             let proposal = history.next(&ledger.state);

@@ -22,6 +22,8 @@ use crate::specimens;
 
 /// The number of histories.
 const HISTORIES: u64 = 80;
+/// The number of further histories that are about archives.
+const ARCHIVE_HISTORIES: u64 = 20;
 /// The number of proposals in each history.
 const PROPOSALS: u64 = 500;
 /// A checkpoint is taken after one in this many decisions, on average.
@@ -35,7 +37,9 @@ const AUDIT_ONE_IN: u64 = 250;
 const RECHECK_ONE_IN: u64 = 20;
 
 /// What the random histories cannot cover, and why.
-const NOT_COVERED: [(&str, &str); 2] = [
+const NOT_COVERED: [(&str, &str); 4] = [
+    ("no_store_point", "comes from the planner, not from a decision"),
+    ("server_busy", "needs hundreds of archives; covered by the rules"),
     ("decision_too_large", "needs more than a thousand servers; covered by the rules"),
     ("internal_error", "caused only by a bug"),
 ];
@@ -45,7 +49,10 @@ fn crash_at_any_step_preserves_the_state() {
     let (tally, elapsed) = timed(|| {
         let mut tally = Tally::default();
         for seed in 0..HISTORIES {
-            Node::run(seed, &mut tally);
+            Node::run(seed, History::new(seed), &mut tally);
+        }
+        for seed in 0..ARCHIVE_HISTORIES {
+            Node::run(seed, History::with_archives(seed), &mut tally);
         }
         tally
     });
@@ -77,8 +84,7 @@ struct Node {
 
 impl Node {
     /// Runs the history of a seed.
-    fn run(seed: u64, tally: &mut Tally) {
-        let mut history = History::new(seed);
+    fn run(seed: u64, mut history: History, tally: &mut Tally) {
         let mut node = Self::new(seed);
         for _ in 0..PROPOSALS {
             let proposal = history.next(&node.live);

@@ -14,6 +14,7 @@
 //! A line is `<actor> [key=<key>] [if-match=<cursor>] [planned-on=<revision>|none]: <command>`, or one of
 //!
 //! - `at +61m`: change the leader's clock, also backwards (`at -5s`);
+//! - `fleet servers=2 archives=1`: start with a [`Fleet`] that has a store point on each server, and archives on the first;
 //! - `state`: print the revision and the digest;
 //! - `repeat 100 <line>`: repeat a line, with the count in place of each `{n}`.
 //!
@@ -23,6 +24,8 @@
 
 #[path = "../common/access_syntax.rs"]
 mod access_syntax;
+#[path = "../common/archive_syntax.rs"]
+mod archive_syntax;
 #[path = "../common/device_syntax.rs"]
 mod device_syntax;
 #[path = "../common/fleet_syntax.rs"]
@@ -38,8 +41,8 @@ use std::{collections::BTreeMap, fmt::Write as _, fs, path::Path};
 
 use bursar_domain::{
     Actor, Audience, AuthorityNodeId, ClusterId, Command, Decision, DestinationId, Duty, ExpectedRevision, Hash, JoinTokenId,
-    Level, ObjectRef, OperationId, Proposal, RequestId, Revision, Sealed, ServerId, SiteId, State, StoreId, Submission,
-    Timestamp, TokenId, UserId,
+    Level, ObjectRef, OperationId, Proposal, RequestId, Revision, Sealed, ServerId, SiteId, State, StoreId, StorePointId,
+    Submission, Timestamp, TokenId, UserId,
     authority_node::{self, Facts},
     cluster,
     destination::{self, Balancing, Change, DailyWindow, FreeSpaceThresholds},
@@ -48,7 +51,7 @@ use bursar_domain::{
     operation::{self, Step, WaitCode},
     site, token,
 };
-use bursar_testing::Ledger;
+use bursar_testing::{Fleet, Ledger};
 use snapbox::{Assert, Data, assert::DEFAULT_ACTION_ENV};
 
 #[test]
@@ -110,6 +113,9 @@ impl ScriptRunner {
             self.now = shifted(self.now, shift);
             return vec![format!("the clock says {}", self.now)];
         }
+        if let Some(arguments) = line.strip_prefix("fleet ") {
+            return self.start_with_fleet(&Arguments::read(arguments));
+        }
         if line == "state" {
             let state = &self.ledger.state;
             return vec![format!("revision {}, sound, digest {}", state.revision(), state.digest())];
@@ -121,6 +127,15 @@ impl ScriptRunner {
         let submission = self.submission(line);
         let decision = self.put(submission);
         self.describe(&decision)
+    }
+
+    fn start_with_fleet(&mut self, arguments: &Arguments) -> Vec<String> {
+        let mut fleet = Fleet::new(arguments.number("servers").expect("servers=<number>"), 1);
+        for _ in 0..arguments.number("archives").unwrap_or(0_u64) {
+            fleet.add_archive(StorePointId(1), 100);
+        }
+        *self = Self { requests: fleet.proposals.len() as u64, ledger: fleet.ledger, now: fleet.now };
+        vec![format!("the clock says {}", self.now)]
     }
 
     fn repeat(&mut self, times: u64, line: &str) -> Vec<String> {
@@ -164,7 +179,7 @@ impl ScriptRunner {
         let (head, command) = line.split_once(": ").unwrap_or_else(|| panic!("expected <actor>: <command>: {line}"));
         let head = Arguments::read(head);
         let actor = head.actor(&self.ledger.state);
-        let command = self.command(&Arguments::read(command));
+        let command = self.command(actor, &Arguments::read(command));
         let object = command.subject();
         let planned_on = match head.get("planned-on") {
             None => matches!(actor, Actor::Duty(_)).then(|| self.ledger.state.revision()),
@@ -188,7 +203,7 @@ impl ScriptRunner {
         }
     }
 
-    fn command(&self, arguments: &Arguments) -> Command {
+    fn command(&self, actor: Actor, arguments: &Arguments) -> Command {
         let verb: Vec<_> = arguments.positional.iter().map(String::as_str).collect();
         match verb[..] {
             ["found"] => Command::Cluster(cluster::Command::Found {
@@ -281,6 +296,7 @@ impl ScriptRunner {
                 .or_else(|| upgrade_syntax::command(&verb, arguments))
                 .or_else(|| device_syntax::command(&verb, arguments))
                 .or_else(|| notification_syntax::command(&verb, arguments))
+                .or_else(|| archive_syntax::command(&verb, arguments, actor, &self.ledger.state))
                 .unwrap_or_else(|| panic!("no such command: {}", verb.join(" "))),
         }
     }
@@ -354,6 +370,7 @@ impl Arguments {
             ["detection", "duty"] => Actor::Duty(Duty::FailureDetection),
             ["upgrade", "duty"] => Actor::Duty(Duty::Upgrade),
             ["notification", "duty"] => Actor::Duty(Duty::Notification),
+            ["archives", "duty"] => Actor::Duty(Duty::Archives),
             ["server", server] => Actor::Server(ServerId(number(server))),
             ["token", token] => Actor::Token(TokenId(number(token))),
             ["sign-in", user] => Actor::SignIn(UserId(number(user))),

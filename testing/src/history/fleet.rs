@@ -90,7 +90,7 @@ impl History {
         ProgramFacts { version, platform: "x86_64-linux".into(), supported: Level(self.dice.pick(&[1, 2, 3, 5, 5, 5, 5, 9])) }
     }
 
-    fn address(&mut self) -> String {
+    pub(super) fn address(&mut self) -> String {
         match self.dice.below(30) {
             0 => "nowhere".to_owned(),
             number => format!("ark-{number}.example:4288"),
@@ -264,14 +264,14 @@ impl History {
     }
 
     /// A server, sometimes a removed one.
-    fn server_id(&mut self, state: &State) -> ServerId {
+    pub(super) fn server_id(&mut self, state: &State) -> ServerId {
         let filter = if self.dice.chance(95) { |server: &Server| server.intent != Intent::Removed } else { |_: &Server| true };
         let known = self.servers(state, filter);
         self.known_or_any(&known, ServerId)
     }
 
     /// A store point, sometimes a retired one.
-    fn store_point_id(&mut self, state: &State) -> StorePointId {
+    pub(super) fn store_point_id(&mut self, state: &State) -> StorePointId {
         let include_removed = self.dice.chance(5);
         let is_included = |row: &&std::sync::Arc<StorePoint>| include_removed || row.is_present();
         let known: Vec<_> = state.store_points().iter().filter(is_included).map(|row| row.id).collect();

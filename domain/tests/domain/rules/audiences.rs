@@ -19,6 +19,10 @@ fn servers_read_only_events_that_concern_them() {
         "store_point.created" | "store_point.edited" | "store_point.intended" | "store_point.reported" => {
             Audience::Server(SERVER)
         }
+        "cluster.ticket_key_set" => Audience::Servers,
+        "archive.placed" | "archive.created" | "archive.deletion_requested" | "archive.removed" => Audience::Server(SERVER),
+        "move.planned" | "move.verified" | "move.switched" | "move.ended" => Audience::Destination(DESTINATION),
+        "move.cleanup_requested" | "move.cleaned" | "server.device_address_reported" => Audience::Server(SERVER),
         _ => Audience::Administrators,
     };
     for specimen in specimens::events() {

@@ -2,6 +2,7 @@
 
 mod access;
 mod alerts;
+mod archives;
 mod audiences;
 mod backups;
 mod certificates;
@@ -11,10 +12,12 @@ mod credentials;
 mod destinations;
 mod detection;
 mod devices;
+mod drains;
 mod epochs;
 mod fleet;
 mod health;
 mod license_key;
+mod moves;
 mod nodes;
 mod notation;
 mod notifications;
@@ -32,14 +35,15 @@ use std::collections::BTreeSet;
 
 use crate::specimens;
 
-/// Rejections that no command can cause, only a bug.
-const BEYOND_COMMANDS: [&str; 1] = ["internal_error"];
+/// Rejections that no command can cause, only a bug or the planner.
+const BEYOND_COMMANDS: [&str; 2] = ["internal_error", "no_store_point"];
 
 #[test]
 fn every_event_and_rejection_has_a_case() {
     let cases_by_file = [
         access::CASES,
         alerts::CASES,
+        archives::CASES,
         backups::CASES,
         certificates::CASES,
         clones::CASES,
@@ -47,9 +51,11 @@ fn every_event_and_rejection_has_a_case() {
         credentials::CASES,
         destinations::CASES,
         devices::CASES,
+        drains::CASES,
         epochs::CASES,
         health::CASES,
         license_key::CASES,
+        moves::CASES,
         nodes::CASES,
         notifications::CASES,
         operations::CASES,

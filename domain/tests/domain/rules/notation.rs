@@ -17,6 +17,7 @@ use bursar_domain::{
     text::Address,
     token,
 };
+use bursar_testing::Fleet;
 
 thread_local! {
     static COVERED: RefCell<BTreeSet<&'static str>> = const { RefCell::new(BTreeSet::new()) };
@@ -87,6 +88,11 @@ pub fn named_at_first_level(events: impl IntoIterator<Item = Event>) -> Given {
 }
 
 impl Given {
+    /// The history of a fleet.
+    pub fn of(fleet: &Fleet) -> Self {
+        Self { state: fleet.state().clone(), now: fleet.now }
+    }
+
     /// Adds events, each from its own decision.
     pub fn and(mut self, events: impl IntoIterator<Item = Event>) -> Self {
         for event in events {

@@ -172,6 +172,7 @@ fn permissions_are_enforced_for_every_command() {
         ("backup duty", Actor::Duty(Duty::Backup)),
         ("retention duty", Actor::Duty(Duty::Retention)),
         ("notification duty", Actor::Duty(Duty::Notification)),
+        ("archives duty", Actor::Duty(Duty::Archives)),
     ];
     let allowed = |command: &str| match command {
         "cluster.found" | "cluster.restore" | "cluster.recover" => vec!["founder"],
@@ -195,7 +196,16 @@ fn permissions_are_enforced_for_every_command() {
         "server.report_clock" | "upgrade.report_stall" => vec!["detection duty"],
         "authority_node.settle" => vec!["duty"],
         "operation.report" => {
-            vec!["duty", "join duty", "detection duty", "upgrade duty", "backup duty", "retention duty", "notification duty"]
+            vec![
+                "duty",
+                "join duty",
+                "detection duty",
+                "upgrade duty",
+                "backup duty",
+                "retention duty",
+                "notification duty",
+                "archives duty",
+            ]
         }
         "upgrade.order" | "upgrade.confirm" | "upgrade.give_up" | "upgrade.complete" => vec!["upgrade duty"],
         "upgrade.resume" | "upgrade.finalize" => vec!["administrator", "upgrade duty"],
@@ -204,6 +214,10 @@ fn permissions_are_enforced_for_every_command() {
         "server.went_offline" | "server.came_online" | "server.end_maintenance" | "store_point.report_space" => {
             vec!["detection duty"]
         }
+        "archive.place" => vec!["administrator", "node", "another node"],
+        "archive.report" => vec!["server"],
+        "archive.advance" | "drain.finish" | "store_point.sample" => vec!["archives duty"],
+        "move.plan" | "move.end" | "move.clean" | "move.forget" => vec!["archives duty"],
         "server.announce" | "server.report_projection" => vec!["server"],
         // The rules of store points check that the store point belongs to the server.
         "store_point.report" => vec!["server", "another server"],
