@@ -1,0 +1,113 @@
+//! Plans the leader's commands for archives, moves and drains.
+//!
+//! `now` is ledger time: see [`crate::LedgerTime`].
+
+use std::collections::BTreeSet;
+
+use crate::{
+    actor::{Actor, Duty},
+    archive::{self, ADVANCED_MAX, DAY_MS, Status},
+    archive_move::{self, End, Failure, Move, Reason},
+    decision::would_change,
+    drain,
+    nouns::{ArchiveId, Command, DestinationId, MoveId},
+    state::State,
+    store_point::{self, SAMPLED_MAX},
+    time::Timestamp,
+};
+
+use super::{
+    balance, capacity,
+    drain::{WaitReason, outage},
+};
+
+/// How long the record of a finished move is kept.
+pub const FINISHED_MS_MAX: u64 = 7 * DAY_MS;
+/// The maximum number of finished moves that are kept.
+pub const FINISHED_MOVES_MAX: usize = 10_000;
+
+const BATCH_MAX: usize = ADVANCED_MAX as usize;
+
+/// The commands to propose for [`Duty::Archives`], in this order. Each would change the state. More work can remain than fits
+/// into them, so the leader plans again when they are applied.
+pub fn plan(state: &State, now: Timestamp) -> Vec<Command> {
+    if state.archives().is_empty() && state.moves().is_empty() && drain::running(state).next().is_none() {
+        return Vec::new();
+    }
+    let (mut ended, mut planned, mut sampled) = (Vec::new(), Vec::new(), Vec::new());
+    for destination in state.destinations().iter().filter(|destination| holds_archives(state, destination.id)) {
+        let ended_before = ended.len();
+        ended.extend(archive_move::active(state, destination.id).filter_map(|row| Some((row.id, end_of(state, row, now)?))));
+        // The end of a move changes the usage that a plan assumes.
+        if ended.len() == ended_before {
+            planned.extend(balance::due_moves(state, destination, now));
+        }
+        sampled.extend(capacity::store_points(state, destination.id).filter(|row| row.is_sample_due(now)).map(|row| row.id));
+    }
+    let cleanable = archive_move::with_due_leftover(state, now).filter(|row| archive_move::can_clean(state, row, now));
+    let cleaned: Vec<_> = cleanable.map(|row| row.id).take(BATCH_MAX).collect();
+
+    let mut commands = Vec::new();
+    commands.extend(batches(&ended, BATCH_MAX, |moves| archive_move::Command::End { moves }));
+    commands.extend(batches(&planned, BATCH_MAX, |moves| archive_move::Command::Plan { moves }));
+    commands.extend(batches(&cleaned, BATCH_MAX, |moves| archive_move::Command::Clean { moves }));
+    commands.extend(batches(&advancing(state, now), BATCH_MAX, |archives| archive::Command::Advance { archives }));
+    commands.extend(finishing(state).take(BATCH_MAX));
+    commands.extend(batches(&sampled, SAMPLED_MAX as usize, |store_points| store_point::Command::Sample { store_points }));
+    commands.extend(batches(&forgettable(state, now), BATCH_MAX, |moves| archive_move::Command::Forget { moves }));
+    commands
+}
+
+fn batches<T: Clone, C: Into<Command>>(items: &[T], size: usize, command: impl Fn(Vec<T>) -> C) -> impl Iterator<Item = Command> {
+    items.chunks(size).map(move |batch| command(batch.to_vec()).into())
+}
+
+fn holds_archives(state: &State, destination: DestinationId) -> bool {
+    archive_move::active(state, destination).next().is_some()
+        || capacity::store_points(state, destination).any(|row| archive::holdings(state, row.id).stored.archives > 0)
+}
+
+/// Why an active move must end now.
+fn end_of(state: &State, row: &Move, now: Timestamp) -> Option<End> {
+    if row.is_from_former_epoch(state) {
+        return Some(End::Failed(Failure::Restored));
+    }
+    if let Some(wait) = outage(state, row).filter(|wait| wait.until.is_some_and(|until| until <= now)) {
+        let is_source = wait.reason == WaitReason::SourceOffline;
+        return Some(End::Failed(if is_source { Failure::SourceUnavailable } else { Failure::TargetUnavailable }));
+    }
+    let is_draining = |id| state.store_points().get(id).is_some_and(|row| store_point::is_draining(state, row));
+    let is_drain_cancelled = row.reason == Reason::Drain && !is_draining(row.route.from.store_point);
+    (is_drain_cancelled || is_draining(row.route.to.store_point)).then_some(End::Obsolete)
+}
+
+fn advancing(state: &State, now: Timestamp) -> Vec<ArchiveId> {
+    let retired = state.store_points().iter().filter(|row| !row.is_present());
+    let abandoned = retired.flat_map(|row| archive::on_store_point(state, row.id));
+    // What delays the deletion of one archive delays all of its store point, and is slow to check.
+    let mut delayed = BTreeSet::new();
+    let advancing = abandoned.chain(archive::past_deadline(state, now)).filter(|archive| {
+        let (is_expired, home) = (matches!(archive.status, Status::Expired { .. }), archive.home.store_point);
+        let can_advance = !(is_expired && delayed.contains(&home)) && archive::can_advance(state, archive, now);
+        if is_expired && !can_advance {
+            delayed.insert(home);
+        }
+        can_advance
+    });
+    let unique: BTreeSet<_> = advancing.map(|archive| archive.id).take(BATCH_MAX).collect();
+    unique.into_iter().collect()
+}
+
+fn finishing(state: &State) -> impl Iterator<Item = Command> {
+    let empty = drain::running(state).filter(|drain| drain.source.holdings(state).is_empty());
+    // The rules for servers can reject the removal of the source.
+    let commands = empty.map(|drain| drain::Command::Finish { drain: drain.id }.into());
+    commands.filter(|command| would_change(state, Actor::Duty(Duty::Archives), command))
+}
+
+fn forgettable(state: &State, now: Timestamp) -> Vec<MoveId> {
+    let (finished, count) = archive_move::finished(state);
+    let surplus = count.saturating_sub(FINISHED_MOVES_MAX);
+    let old = finished.enumerate().filter(|(index, row)| *index < surplus || now.since_ms(row.changed.at) > FINISHED_MS_MAX);
+    old.map(|(_, row)| row.id).take(BATCH_MAX).collect()
+}

@@ -1,0 +1,117 @@
+//! What a drain or a move waits for.
+
+use std::fmt;
+
+use crate::{nouns::ObjectRef, time::Timestamp};
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Wait {
+    pub reason: WaitReason,
+    pub object: ObjectRef,
+    /// When the wait ends by itself, if that is known.
+    pub until: Option<Timestamp>,
+}
+
+/// Those that need an operator come first.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub enum WaitReason {
+    SourceOffline,
+    TargetOffline,
+    ArchiveDamaged,
+    NoTarget,
+    NoRoom,
+    /// The leftover copy may be all that remains of the archive.
+    CopyNeeded,
+    RecentFailure,
+    OutsideWindow,
+    ConcurrencyLimit,
+    /// A server creates or deletes an archive, or deletes a leftover copy.
+    ServerTask,
+    CleanupDelay,
+}
+
+impl WaitReason {
+    pub const ALL: &[Self] = &[
+        Self::SourceOffline,
+        Self::TargetOffline,
+        Self::ArchiveDamaged,
+        Self::NoTarget,
+        Self::NoRoom,
+        Self::CopyNeeded,
+        Self::RecentFailure,
+        Self::OutsideWindow,
+        Self::ConcurrencyLimit,
+        Self::ServerTask,
+        Self::CleanupDelay,
+    ];
+
+    pub const fn code(self) -> &'static str {
+        match self {
+            Self::SourceOffline => "source_offline",
+            Self::TargetOffline => "target_offline",
+            Self::ArchiveDamaged => "archive_damaged",
+            Self::NoTarget => "no_target",
+            Self::NoRoom => "no_room",
+            Self::CopyNeeded => "copy_needed",
+            Self::RecentFailure => "recent_failure",
+            Self::OutsideWindow => "outside_window",
+            Self::ConcurrencyLimit => "concurrency_limit",
+            Self::ServerTask => "server_task",
+            Self::CleanupDelay => "cleanup_delay",
+        }
+    }
+
+    pub const fn remedy(self) -> &'static str {
+        match self {
+            Self::SourceOffline | Self::TargetOffline => {
+                "Bring the store point online. If its disk is lost, give it up with `bursar store-point abandon`."
+            }
+            Self::ArchiveDamaged => {
+                "Upload or delete the damaged objects, then run `bursar archive verify`. Or deactivate the device and purge it."
+            }
+            Self::NoTarget | Self::NoRoom => {
+                "Add a store point, free space, or choose another successor. `bursar destination balance --dry-run` shows details."
+            }
+            Self::CopyNeeded => "Repair the archive or bring its store point online, or delete it with `bursar archive purge`.",
+            Self::RecentFailure => "Wait for the retry. `bursar move list` shows why the move ended.",
+            Self::OutsideWindow => "Wait, or change the window with `bursar destination edit`.",
+            Self::ConcurrencyLimit => "Wait, or allow more moves at a time with `bursar destination edit`.",
+            Self::ServerTask => "Wait. If it takes long, check the log of the server.",
+            Self::CleanupDelay => "Wait. `bursar destination archive-policy` sets the delay for later moves.",
+        }
+    }
+}
+
+impl Wait {
+    pub const fn code(&self) -> &'static str {
+        self.reason.code()
+    }
+
+    pub const fn remedy(&self) -> &'static str {
+        self.reason.remedy()
+    }
+}
+
+impl fmt::Display for WaitReason {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(match self {
+            Self::SourceOffline => "the source is not online",
+            Self::TargetOffline => "the target is not online",
+            Self::ArchiveDamaged => "a damaged archive cannot move",
+            Self::NoTarget => "no store point can take its archives",
+            Self::NoRoom => "no suitable store point has room for the archive",
+            Self::CopyNeeded => "a leftover copy is kept while the archive is damaged, lost or offline",
+            Self::RecentFailure => "its last move failed or was cancelled recently",
+            Self::OutsideWindow => "the time window for moves is closed",
+            Self::ConcurrencyLimit => "the maximum number of moves is running",
+            Self::ServerTask => "the server has yet to create or delete a directory",
+            Self::CleanupDelay => "the former copy is kept until the cleanup delay ends",
+        })
+    }
+}
+
+impl fmt::Display for Wait {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{}: {}", self.object, self.reason)
+    }
+}
