@@ -1,19 +1,15 @@
 //! Plans the leader's commands for archives, moves and drains.
-//!
-//! `now` is ledger time: see [`crate::LedgerTime`].
 
 use std::collections::BTreeSet;
 
 use crate::{
-    actor::{Actor, Duty},
     archive::{self, ADVANCED_MAX, DAY_MS, Status},
     archive_move::{self, End, Failure, Move, Reason},
-    decision::would_change,
     drain,
     nouns::{ArchiveId, Command, DestinationId, MoveId},
     state::State,
     store_point::{self, SAMPLED_MAX},
-    time::Timestamp,
+    time::{LedgerTime, Timestamp},
 };
 
 use super::{
@@ -28,12 +24,13 @@ pub const FINISHED_MOVES_MAX: usize = 10_000;
 
 const BATCH_MAX: usize = ADVANCED_MAX as usize;
 
-/// The commands to propose for [`Duty::Archives`], in this order. Each would change the state. More work can remain than fits
-/// into them, so the leader plans again when they are applied.
-pub fn plan(state: &State, now: Timestamp) -> Vec<Command> {
+/// The commands to propose for [`crate::Duty::Archives`], in this order. Each would change the state. More work can remain than
+/// fits into them, so the leader plans again when they are applied.
+pub fn plan(state: &State, time: LedgerTime) -> Vec<Command> {
     if state.archives().is_empty() && state.moves().is_empty() && drain::running(state).next().is_none() {
         return Vec::new();
     }
+    let now = time.ledger;
     let (mut ended, mut planned, mut sampled) = (Vec::new(), Vec::new(), Vec::new());
     for destination in state.destinations().iter().filter(|destination| holds_archives(state, destination.id)) {
         let ended_before = ended.len();
@@ -51,7 +48,9 @@ pub fn plan(state: &State, now: Timestamp) -> Vec<Command> {
     commands.extend(batches(&ended, BATCH_MAX, |moves| archive_move::Command::End { moves }));
     commands.extend(batches(&planned, BATCH_MAX, |moves| archive_move::Command::Plan { moves }));
     commands.extend(batches(&cleaned, BATCH_MAX, |moves| archive_move::Command::Clean { moves }));
-    commands.extend(batches(&advancing(state, now), BATCH_MAX, |archives| archive::Command::Advance { archives }));
+    // A clock that was once ahead must not delete archives early.
+    let advanced = advancing(state, time.clock.min(time.ledger));
+    commands.extend(batches(&advanced, BATCH_MAX, |archives| archive::Command::Advance { archives }));
     commands.extend(finishing(state).take(BATCH_MAX));
     commands.extend(batches(&sampled, SAMPLED_MAX as usize, |store_points| store_point::Command::Sample { store_points }));
     commands.extend(batches(&forgettable(state, now), BATCH_MAX, |moves| archive_move::Command::Forget { moves }));
@@ -100,9 +99,7 @@ fn advancing(state: &State, now: Timestamp) -> Vec<ArchiveId> {
 
 fn finishing(state: &State) -> impl Iterator<Item = Command> {
     let empty = drain::running(state).filter(|drain| drain.source.holdings(state).is_empty());
-    // The rules for servers can reject the removal of the source.
-    let commands = empty.map(|drain| drain::Command::Finish { drain: drain.id }.into());
-    commands.filter(|command| would_change(state, Actor::Duty(Duty::Archives), command))
+    empty.map(|drain| drain::Command::Finish { drain: drain.id }.into())
 }
 
 fn forgettable(state: &State, now: Timestamp) -> Vec<MoveId> {
