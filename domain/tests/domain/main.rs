@@ -3,6 +3,7 @@
 mod corpus;
 mod decoding;
 mod membership;
+mod planners;
 mod properties;
 mod replay;
 mod rules;
