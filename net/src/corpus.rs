@@ -43,7 +43,7 @@ impl Entropy for Sevens {
 fn hello(lane: Lane) -> Sample {
     let member = |id| Member { role: Role::Authority, id };
     let (from, to_store) = match lane {
-        Lane::Join => (None, None),
+        Lane::Join | Lane::Archive => (None, None),
         Lane::Append
         | Lane::Vote
         | Lane::Snapshot
@@ -52,7 +52,8 @@ fn hello(lane: Lane) -> Sample {
         | Lane::Control
         | Lane::Probe
         | Lane::Files
-        | Lane::Instance => (Some(member(2)), Some(StoreId([1; 16]))),
+        | Lane::Instance
+        | Lane::Copy => (Some(member(2)), Some(StoreId([1; 16]))),
     };
     let cluster = ClusterId::new("c-0a1b").unwrap();
     let hello = Hello { protocol: 1, cluster, from, from_store: StoreId([2; 16]), to: member(1), to_store, lane };
@@ -81,7 +82,8 @@ fn sealed() -> Sample {
 
 fn samples() -> BTreeMap<String, Sample> {
     let lanes = every! { Lane: Append => "append", Vote => "vote", Snapshot => "snapshot", Forward => "forward", Join => "join",
-    Follow => "follow", Control => "control", Probe => "probe", Files => "files", Instance => "instance", };
+    Follow => "follow", Control => "control", Probe => "probe", Files => "files", Instance => "instance",
+    Archive => "archive", Copy => "copy", };
     let codes = every! { RefusalCode:
         MalformedHello => "malformed_hello", UnsupportedProtocol => "unsupported_protocol", ForeignCluster => "foreign_cluster",
         CertificateRequired => "certificate_required", IdentityMismatch => "identity_mismatch", WrongNode => "wrong_node",

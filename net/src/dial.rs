@@ -180,6 +180,39 @@ impl JoinDialer {
     }
 }
 
+/// Dials storage servers as a device, which has no certificate.
+#[derive(Clone)]
+pub struct DeviceDialer {
+    pub network: Arc<dyn Network>,
+    /// See [`Transport::connect_as_device`](crate::Transport::connect_as_device).
+    pub connector: Arc<dyn Connector>,
+    /// The payload limit after the handshake in bytes.
+    pub frame_bytes_max: usize,
+}
+
+impl DeviceDialer {
+    /// Dials [`Lane::Archive`] of `server` at `address`. `after` is the timeout until the hello is accepted.
+    pub async fn dial(&self, address: &Address, server: &PeerIdentity, after: Duration) -> Result<Link, DialError> {
+        let dialled = async {
+            let stream = connect(self.network.as_ref(), address).await?;
+            let secured = self.connector.connect(stream, server).await;
+            let stream = secured.map_err(|source| DialError::Tls { address: address.clone(), source })?;
+            let hello = Hello {
+                protocol: PROTOCOL,
+                cluster: server.cluster.clone(),
+                from: None,
+                // A device has no store.
+                from_store: StoreId([0; 16]),
+                to: server.member,
+                to_store: None,
+                lane: Lane::Archive,
+            };
+            greet(address, stream, server.clone(), &hello, self.frame_bytes_max).await
+        };
+        within(after, address, dialled).await
+    }
+}
+
 async fn connect(network: &dyn Network, address: &Address) -> Result<BoxedStream, DialError> {
     network.connect(address).await.map_err(|source| DialError::Unreachable { address: address.clone(), source })
 }

@@ -30,7 +30,7 @@ pub enum Lane {
     Snapshot,
     /// Commands and reads that a follower forwards to the leader.
     Forward,
-    /// A joining node, or a storage server whose certificate is refused, requests a certificate. The only lane that needs none.
+    /// A joining node, or a storage server whose certificate is refused, requests a certificate. It needs none for that.
     Join,
     /// The records for a storage server, from an authority node.
     Follow,
@@ -42,6 +42,10 @@ pub enum Lane {
     Files,
     /// The check for cloned data directories, see [`Instance`](crate::Instance). Dialled from feature level 5 on.
     Instance,
+    /// A device accesses an archive on a storage server, with a ticket instead of a certificate.
+    Archive,
+    /// The target of a move copies an archive from the source. Dialled from feature level 5 on.
+    Copy,
 }
 
 /// First frame of the dialling node.
@@ -52,7 +56,7 @@ pub struct Hello {
     pub protocol: u16,
     /// The cluster that the caller belongs to or wants to join.
     pub cluster: ClusterId,
-    /// The caller; `None` on [`Lane::Join`].
+    /// The caller; `None` on [`Lane::Join`] and [`Lane::Archive`].
     pub from: Option<Member>,
     /// The caller's store.
     pub from_store: StoreId,
@@ -257,7 +261,7 @@ fn check_hello(hello: &Hello, me: &LocalNode, certificate: Option<&VerifiedIdent
         );
     }
     let certified = certificate.map(|verified| verified.identity.member);
-    if certified.is_none() && hello.lane != Lane::Join {
+    if certified.is_none() && !matches!(hello.lane, Lane::Join | Lane::Archive) {
         return refuse(
             RefusalCode::CertificateRequired,
             "the caller has no certificate".to_owned(),

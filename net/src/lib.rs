@@ -61,7 +61,7 @@ pub use call::{AnswerError, CallError, Caller, answer};
 pub use clock::{SystemClock, WallClock};
 pub use connections::{Activity, ConnectionCounts, ConnectionLimits, ConnectionMeter, Work};
 pub use descriptors::raise_open_files_limit;
-pub use dial::{DialError, Dialer, JoinDialer, Link};
+pub use dial::{DeviceDialer, DialError, Dialer, JoinDialer, Link};
 pub use entropy::{Entropy, SystemEntropy};
 pub use files::{
     CheckedSettings, DiskFiles, FileError, FileLock, Files, FormatError, SETTINGS_FILE, SettingsError, from_versioned_toml,
@@ -86,4 +86,4 @@ pub use tls::{
     PublicKey, SEALED_CA_KEY, SealError, Secured, SelfSignedCertificate, SubjectName, TlsAcceptor, TlsConnector,
     TlsPinnedConnector, TlsTransport, Transport, Trust, TrustError, VerifiedIdentity,
 };
-pub use volumes::{DiskVolumes, Folder, Space, Volumes};
+pub use volumes::{DiskVolumes, Folder, OpenFile, Space, Volumes};

@@ -6,14 +6,14 @@ use async_trait::async_trait;
 use tokio::time::timeout_at;
 use tracing::{debug, info};
 
-use crate::connections::{ConnectionLimits, ConnectionMeter};
+use crate::connections::{Activity, ConnectionLimits, ConnectionMeter};
 use crate::frame::{FrameReader, FrameWriter, frames};
 use crate::handshake::{Admission, HANDSHAKE_BYTES_MAX, HandshakeError, Hello, Lane, LocalNode, receive_hello};
 use crate::server::{Connection, ConnectionHandler, serve};
 use crate::tls::Acceptor;
 use crate::{Listener, Shutdown};
 
-/// Payload limit in bytes on the join and probe lanes. They are open to unauthenticated clients, so the limit is low.
+/// Payload limit in bytes on the join, probe and archive lanes. They are open to unauthenticated clients, so the limit is low.
 pub(crate) const JOIN_FRAME_BYTES_MAX: usize = 64 * 1024;
 
 /// Serves the lanes of a peer port.
@@ -22,6 +22,12 @@ pub trait LaneHandler: Send + Sync + 'static {
     /// Serves one connection after its hello was accepted, until it ends. The future is dropped when the shutdown is requested:
     /// the peer sees the connection close and retries later or with another node.
     async fn serve(&self, hello: Hello, reader: FrameReader, writer: FrameWriter);
+
+    /// Serves [`Lane::Archive`]. The connection has the low payload limit of unauthenticated clients and can be evicted. After a
+    /// valid ticket, the handler raises the limit and marks the connection as in use.
+    async fn serve_device(&self, hello: Hello, reader: FrameReader, writer: FrameWriter, _activity: Activity) {
+        self.serve(hello, reader, writer).await;
+    }
 }
 
 /// Parameters of a peer port.
@@ -99,7 +105,10 @@ impl PeerPort {
         if hello.lane == Lane::Instance && writer.send(&remote.ip().to_string()).await.is_err() {
             return;
         }
-        self.lanes.serve(hello, reader, writer).await;
+        match hello.lane {
+            Lane::Archive => self.lanes.serve_device(hello, reader, writer, activity).await,
+            _ => self.lanes.serve(hello, reader, writer).await,
+        }
     }
 }
 
@@ -111,7 +120,7 @@ fn lane_bytes_max(lane: Lane, port_bytes_max: usize) -> usize {
 /// Whether a lane requires a client certificate or another credential.
 const fn needs_credential(lane: Lane) -> bool {
     match lane {
-        Lane::Join | Lane::Probe => false,
+        Lane::Join | Lane::Probe | Lane::Archive => false,
         Lane::Append
         | Lane::Vote
         | Lane::Snapshot
@@ -119,7 +128,8 @@ const fn needs_credential(lane: Lane) -> bool {
         | Lane::Follow
         | Lane::Control
         | Lane::Files
-        | Lane::Instance => true,
+        | Lane::Instance
+        | Lane::Copy => true,
     }
 }
 
@@ -129,7 +139,7 @@ mod tests {
 
     #[test]
     fn unauthenticated_lanes_have_a_low_payload_limit() {
-        for lane in [Lane::Join, Lane::Probe] {
+        for lane in [Lane::Join, Lane::Probe, Lane::Archive] {
             assert_eq!(lane_bytes_max(lane, 16 * 1024 * 1024), 64 * 1024);
             assert_eq!(lane_bytes_max(lane, 1024), 1024);
         }

@@ -34,6 +34,12 @@ pub trait Folder: Send {
     /// [`sync`](Self::sync).
     fn write_new(&self, name: &str, contents: &[u8]) -> io::Result<()>;
 
+    /// Opens a file for reading.
+    fn open_file(&self, name: &str) -> io::Result<Box<dyn OpenFile>>;
+
+    /// Opens a file for reading and appending. A missing file is created for the owner only.
+    fn append_file(&self, name: &str) -> io::Result<Box<dyn OpenFile>>;
+
     fn remove(&self, name: &str) -> io::Result<()>;
 
     fn remove_empty(&self, name: &str) -> io::Result<()>;
@@ -41,8 +47,15 @@ pub trait Folder: Send {
     /// Renames an entry. Fails if the new name exists.
     fn rename_new(&self, from: &str, to: &str) -> io::Result<()>;
 
+    /// Renames a file. An existing file with the new name is replaced atomically.
+    fn rename(&self, from: &str, to: &str) -> io::Result<()>;
+
     /// Makes created, renamed and removed entries durable.
     fn sync(&self) -> io::Result<()>;
+
+    /// Makes all contents and names of the file system durable, which is faster than syncing many small files. Fails if a write
+    /// has failed since this directory was opened.
+    fn sync_file_system(&self) -> io::Result<()>;
 
     /// The names that begin with `prefix`, sorted.
     fn names(&self, prefix: &str) -> io::Result<Vec<String>>;
@@ -52,6 +65,20 @@ pub trait Folder: Send {
 
     /// Disk usage of all contents in bytes, recursively. It visits every entry.
     fn used_bytes(&self) -> io::Result<u64>;
+}
+
+/// An open file. Operations apply to this file even if its name is changed or removed.
+pub trait OpenFile: Send {
+    fn size(&self) -> io::Result<u64>;
+
+    /// Reads exactly `bytes` bytes, or fails with [`io::ErrorKind::UnexpectedEof`].
+    fn read_at(&self, offset: u64, bytes: usize) -> io::Result<Vec<u8>>;
+
+    /// After an error, a part of `bytes` may have been appended.
+    fn append(&mut self, bytes: &[u8]) -> io::Result<()>;
+
+    /// Makes the contents durable. The name is durable after [`Folder::sync`].
+    fn sync(&self) -> io::Result<()>;
 }
 
 /// Space of a file system in bytes.

@@ -63,7 +63,7 @@ fn invalid_hello_is_refused_with_its_reason() {
 }
 
 #[test]
-fn client_without_certificate_can_only_join() {
+fn only_join_and_archive_lanes_need_no_certificate() {
     let anonymous = Hello { from: None, to_store: None, ..hello() };
     let others = [
         Lane::Append,
@@ -75,11 +75,13 @@ fn client_without_certificate_can_only_join() {
         Lane::Probe,
         Lane::Files,
         Lane::Instance,
+        Lane::Copy,
     ];
     for lane in others {
         let refused = code(&Hello { lane, ..anonymous.clone() }, None);
         assert_eq!(refused, Err(RefusalCode::CertificateRequired), "{lane:?}");
     }
+    assert_eq!(code(&Hello { lane: Lane::Archive, ..anonymous.clone() }, None), Ok(()));
     assert_eq!(code(&Hello { lane: Lane::Join, ..anonymous }, None), Ok(()));
     let impostor = Hello { lane: Lane::Join, ..hello() };
     assert_eq!(code(&impostor, None), Err(RefusalCode::IdentityMismatch));

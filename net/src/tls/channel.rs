@@ -11,9 +11,10 @@ use rustls::pki_types::{CertificateDer, ServerName};
 use rustls::{ClientConfig, ServerConfig};
 
 use super::configuration::{
-    any_peer_client, https_server, joining_client, peer_client, peer_server, self_signed_client, self_signed_server,
+    any_peer_client, device_clients, https_server, joining_client, peer_client, peer_server, self_signed_client,
+    self_signed_server,
 };
-use super::credentials::CertificateFacts;
+use super::credentials::{CertificateFacts, certificates_from_pem};
 use super::plaintext::refuse_http;
 use super::{CertificateError, Credentials, Fingerprint, NodeKey, PublicKey, SelfSignedCertificate};
 use crate::{BoxedStream, PeerIdentity, WallClock};
@@ -113,6 +114,12 @@ impl TlsConnector {
     pub fn new(credentials: &Credentials, clock: Arc<dyn WallClock>) -> Result<Self, CertificateError> {
         let to_peer = peer_client(credentials, Arc::clone(&clock))?;
         let to_any = any_peer_client(credentials, clock)?;
+        Ok(Self { to_peer: Arc::new(to_peer).into(), to_any: Arc::new(to_any).into() })
+    }
+
+    /// Connects without a client certificate, and trusts the authorities in `authorities_pem`.
+    pub fn for_device(authorities_pem: &str, clock: Arc<dyn WallClock>) -> Result<Self, CertificateError> {
+        let (to_peer, to_any) = device_clients(&certificates_from_pem(authorities_pem)?, clock)?;
         Ok(Self { to_peer: Arc::new(to_peer).into(), to_any: Arc::new(to_any).into() })
     }
 }

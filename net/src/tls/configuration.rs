@@ -20,7 +20,7 @@ use super::{CertificateError, Credentials, Fingerprint, NodeKey, SelfSignedCerti
 use crate::WallClock;
 use crate::clock::CertificateTime;
 
-/// Accepts nodes of the cluster, and clients without a certificate, which the hello restricts to the join lane.
+/// Accepts nodes of the cluster, and clients without a certificate, which the hello restricts to the join and archive lanes.
 pub(super) fn peer_server(credentials: &Credentials, clock: Arc<dyn WallClock>) -> Result<ServerConfig, CertificateError> {
     let verifier = WebPkiClientVerifier::builder_with_provider(roots(&credentials.authorities)?.into(), provider())
         .allow_unauthenticated()
@@ -93,6 +93,20 @@ pub(super) fn any_peer_client(credentials: &Credentials, clock: Arc<dyn WallCloc
     config.resumption = Resumption::disabled();
     config.enable_sni = false;
     Ok(config)
+}
+
+/// Connect to a named node and to any node of the cluster, without a client certificate.
+pub(super) fn device_clients(
+    authorities: &[CertificateDer<'static>],
+    clock: Arc<dyn WallClock>,
+) -> Result<(ClientConfig, ClientConfig), CertificateError> {
+    let mut to_peer = ClientConfig::builder_with_details(provider(), Arc::new(CertificateTime(Arc::clone(&clock))))
+        .with_protocol_versions(&[&TLS13])
+        .expect("the provider speaks TLS 1.3")
+        .with_root_certificates(roots(authorities)?)
+        .with_no_client_auth();
+    to_peer.resumption = Resumption::disabled();
+    Ok((to_peer, pinning_client(Pin::Trusted(roots(authorities)?), clock)))
 }
 
 /// Connects to any node with a certificate from the authority with this fingerprint, without a client certificate.

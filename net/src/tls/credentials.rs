@@ -175,7 +175,7 @@ pub(super) fn certificate_from_pem(pem: &str) -> Result<CertificateDer<'static>,
 }
 
 /// All certificates in `pem`, at least one.
-fn certificates_from_pem(pem: &str) -> Result<Vec<CertificateDer<'static>>, CertificateError> {
+pub(super) fn certificates_from_pem(pem: &str) -> Result<Vec<CertificateDer<'static>>, CertificateError> {
     let mut certificates = vec![certificate_from_pem(pem)?];
     for further in CertificateDer::pem_slice_iter(pem.as_bytes()).skip(1) {
         certificates.push(further.map_err(|error| CertificateError::unusable("read a certificate", error))?);

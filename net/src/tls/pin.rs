@@ -15,7 +15,7 @@ use rustls::{CertificateError as VerifyError, DigitallySignedStruct, OtherError,
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
 use super::CertificateError;
-use super::credentials::certificate_from_pem;
+use super::credentials::{certificate_from_pem, certificates_from_pem};
 
 /// SHA-256 of a certificate in DER form. The text form is 64 hexadecimal digits.
 #[derive(Clone, Copy, PartialEq, Eq, Hash)]
@@ -35,6 +35,11 @@ impl Fingerprint {
     /// The fingerprint of the first certificate in `pem`.
     pub fn from_pem(pem: &str) -> Result<Self, CertificateError> {
         Ok(Self::of(&certificate_from_pem(pem)?))
+    }
+
+    /// The fingerprints of all certificates in `pem`.
+    pub fn all_from_pem(pem: &str) -> Result<Vec<Self>, CertificateError> {
+        Ok(certificates_from_pem(pem)?.iter().map(Self::of).collect())
     }
 
     pub fn as_bytes(&self) -> &[u8; 32] {

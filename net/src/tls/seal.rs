@@ -95,7 +95,7 @@ impl ClusterKey {
     }
 
     /// Derives the key for another purpose, with HKDF-SHA256 (RFC 5869).
-    pub(crate) fn derive(&self, purpose: &str) -> Zeroizing<[u8; KEY_BYTES]> {
+    pub fn derive(&self, purpose: &str) -> Zeroizing<[u8; KEY_BYTES]> {
         let mut derived = Zeroizing::new([0; KEY_BYTES]);
         Salt::new(HKDF_SHA256, &[])
             .extract(self.bytes.as_slice())

@@ -39,6 +39,12 @@ pub trait Transport: Send + Sync + 'static {
     /// Fails if the credentials cannot be used.
     fn connect_to_members(&self, credentials: &Credentials) -> Result<Arc<dyn Connector>, CertificateError>;
 
+    /// For connections to members that one of these authorities has certified, without a client certificate.
+    ///
+    /// # Errors
+    /// Fails if the certificates cannot be used.
+    fn connect_as_device(&self, authorities_pem: &str) -> Result<Arc<dyn Connector>, CertificateError>;
+
     /// For connections to servers known only by a certificate fingerprint.
     fn connect_to_pinned(&self) -> Arc<dyn PinnedConnector>;
 }
@@ -77,6 +83,10 @@ impl Transport for TlsTransport {
 
     fn connect_to_members(&self, credentials: &Credentials) -> Result<Arc<dyn Connector>, CertificateError> {
         Ok(Arc::new(TlsConnector::new(credentials, self.clock())?))
+    }
+
+    fn connect_as_device(&self, authorities_pem: &str) -> Result<Arc<dyn Connector>, CertificateError> {
+        Ok(Arc::new(TlsConnector::for_device(authorities_pem, self.clock())?))
     }
 
     fn connect_to_pinned(&self) -> Arc<dyn PinnedConnector> {

@@ -1,17 +1,18 @@
 //! Directories of the operating system.
 
 use std::fs::{self, File};
-use std::io::{self, Read, Write};
+use std::io::{self, Read, Seek, SeekFrom, Write};
+use std::num::NonZeroU64;
 use std::os::fd::OwnedFd;
 use std::path::{Path, PathBuf};
 
 use rustix::fs::{
-    AtFlags, CWD, Dir, FileType, Mode, OFlags, RenameFlags, fstat, fstatfs, fstatvfs, fsync, mkdirat, openat, renameat,
-    renameat_with, statat, unlinkat,
+    Advice, AtFlags, CWD, Dir, FileType, Mode, OFlags, RenameFlags, fadvise, fstat, fstatfs, fstatvfs, fsync, mkdirat, openat,
+    renameat, renameat_with, statat, syncfs, unlinkat,
 };
 use rustix::io::Errno;
 
-use super::{Folder, Space, Volumes};
+use super::{Folder, OpenFile, Space, Volumes};
 
 const FILE_MODE: Mode = Mode::from_raw_mode(0o600);
 const DIRECTORY_MODE: Mode = Mode::from_raw_mode(0o700);
@@ -19,6 +20,9 @@ const DIRECTORY: OFlags = OFlags::RDONLY.union(OFlags::DIRECTORY).union(OFlags::
 /// `NONBLOCK`: opening a named pipe must not wait for its other end.
 const FILE: OFlags = OFlags::RDONLY.union(OFlags::NOFOLLOW).union(OFlags::NONBLOCK).union(OFlags::CLOEXEC);
 const NEW_FILE: OFlags = OFlags::WRONLY.union(OFlags::CREATE).union(OFlags::EXCL).union(OFlags::NOFOLLOW).union(OFlags::CLOEXEC);
+const APPENDED_FILE: OFlags = FILE.union(OFlags::RDWR).union(OFlags::APPEND).union(OFlags::CREATE);
+/// Appended data is handed to the disk in aligned ranges of this size.
+const WRITEBACK_BYTES: u64 = 4 << 20;
 /// Unit of `st_blocks`.
 const BLOCK_BYTES: u64 = 512;
 /// File system types in memory: tmpfs and ramfs.
@@ -80,6 +84,14 @@ impl Folder for DiskFolder {
         file.sync_all()
     }
 
+    fn open_file(&self, name: &str) -> io::Result<Box<dyn OpenFile>> {
+        Ok(Box::new(DiskFile(openat(&self.0, entry(name)?, FILE, Mode::empty()).map_err(to_io_error)?.into())))
+    }
+
+    fn append_file(&self, name: &str) -> io::Result<Box<dyn OpenFile>> {
+        Ok(Box::new(DiskFile(openat(&self.0, entry(name)?, APPENDED_FILE, FILE_MODE).map_err(to_io_error)?.into())))
+    }
+
     fn remove(&self, name: &str) -> io::Result<()> {
         unlinkat(&self.0, entry(name)?, AtFlags::empty()).map_err(to_io_error)
     }
@@ -102,8 +114,16 @@ impl Folder for DiskFolder {
         }
     }
 
+    fn rename(&self, from: &str, to: &str) -> io::Result<()> {
+        renameat(&self.0, entry(from)?, &self.0, entry(to)?).map_err(to_io_error)
+    }
+
     fn sync(&self) -> io::Result<()> {
         fsync(&self.0).map_err(to_io_error)
+    }
+
+    fn sync_file_system(&self) -> io::Result<()> {
+        syncfs(&self.0).map_err(to_io_error)
     }
 
     fn names(&self, prefix: &str) -> io::Result<Vec<String>> {
@@ -142,6 +162,37 @@ impl Folder for DiskFolder {
             Ok(())
         })?;
         Ok(used)
+    }
+}
+
+struct DiskFile(File);
+
+impl OpenFile for DiskFile {
+    fn size(&self) -> io::Result<u64> {
+        Ok(self.0.metadata()?.len())
+    }
+
+    fn read_at(&self, offset: u64, bytes: usize) -> io::Result<Vec<u8>> {
+        // Unlike `read_exact_at`, this needs no zeroed buffer.
+        let mut contents = Vec::with_capacity(bytes);
+        (&self.0).seek(SeekFrom::Start(offset))?;
+        (&self.0).take(bytes as u64).read_to_end(&mut contents)?;
+        if contents.len() < bytes { Err(io::ErrorKind::UnexpectedEof.into()) } else { Ok(contents) }
+    }
+
+    fn append(&mut self, bytes: &[u8]) -> io::Result<()> {
+        self.0.write_all(bytes)?;
+        let end = self.0.stream_position()?;
+        let [from, to] = [end.saturating_sub(bytes.len() as u64), end].map(|offset| offset - offset % WRITEBACK_BYTES);
+        if let Some(length) = NonZeroU64::new(to - from) {
+            // Starts the writeback without waiting, so the disk works during a transfer and not only in the sync that ends it.
+            let _only_a_hint = fadvise(&self.0, from, Some(length), Advice::DontNeed);
+        }
+        Ok(())
+    }
+
+    fn sync(&self) -> io::Result<()> {
+        self.0.sync_all()
     }
 }
 
@@ -214,6 +265,20 @@ mod tests {
     }
 
     #[test]
+    fn open_file_keeps_its_contents_when_it_is_replaced() {
+        let (_path, folder) = folder();
+        folder.append_file("file").unwrap().append(b"con").unwrap();
+        folder.append_file("file").unwrap().append(b"tents").unwrap();
+        let file = folder.open_file("file").unwrap();
+        folder.write_new("other", b"new").unwrap();
+        folder.rename("other", "file").unwrap();
+        assert_eq!((file.size().unwrap(), file.read_at(3, 4).unwrap()), (8, b"tent".to_vec()));
+        assert_eq!(refusal(file.read_at(3, 6)), io::ErrorKind::UnexpectedEof);
+        assert_eq!(folder.read("file", 8).unwrap(), b"new");
+        assert_eq!(refusal(folder.open_file("other")), io::ErrorKind::NotFound);
+    }
+
+    #[test]
     fn links_and_paths_are_refused() {
         let (path, folder) = folder();
         folder.create("inner").unwrap();
@@ -224,6 +289,7 @@ mod tests {
         assert_eq!(refusal(folder.open("file")), io::ErrorKind::NotADirectory);
         assert_eq!(refusal(DiskVolumes.open(&path.path().join("link"))), io::ErrorKind::NotADirectory);
         assert!(folder.read("file-link", 100).is_err());
+        assert!(folder.open_file("file-link").is_err() && folder.append_file("file-link").is_err());
         assert_eq!(DiskVolumes.canonical(&path.path().join("link")).unwrap(), path.path().join("inner").canonicalize().unwrap());
         for name in ["", ".", "..", "inner/..", "/etc"] {
             assert_eq!(refusal(folder.open(name)), io::ErrorKind::InvalidInput, "{name:?}");
