@@ -13,12 +13,16 @@
 //! The arrows point from the client to the server of a connection. All connections use the control port, by default 4288.
 //! Authority nodes also request files from each other, through their peer ports.
 //!
+//! A storage server also serves archives: [`DeviceRequest`]s on `Lane::Archive`, and the [`CopyRequest`]s of other servers on
+//! `Lane::Copy`.
+//!
 //! A server whose certificate is refused sends a [`CertificateCheck`] on `Lane::Join`, without a certificate.
 //! The check for cloned data directories is the same for both roles: see [`bursar_net::Instance`].
 //!
 //! Requests are sent by [`bursar_net::Caller`] and answered by [`bursar_net::answer`]. The client sets the timeout of each
 //! request. The messages are encoded as MessagePack; `tests/corpus/messages.txt` has an example of each.
 
+mod archives;
 mod certificates;
 mod checks;
 mod feed;
@@ -26,15 +30,23 @@ mod files;
 mod joining;
 mod probes;
 mod reports;
+mod tickets;
 mod upgrades;
 
+pub use archives::{
+    ArchiveOperation, ArchiveRefusal, ArchiveRefusalCode, ArchiveResponse, ByteRange, CopyOperation, CopyRequest, DATA_BYTES_MAX,
+    DeviceRequest, Listing, OBJECT_BYTES_MAX, OBJECT_NAME_BYTES_MAX, OBJECTS_MAX, ObjectInfo, ObjectName, PAGE_OBJECTS_MAX,
+};
 pub use certificates::{CertificateCheck, CertificateFiles, CertificateResponse, InstalledCertificate};
 pub use checks::{AuthorityRequest, AuthorityResponse, Examined, PathWarning};
 pub use feed::{FeedItem, Follow};
 pub use files::{FILE_PART_BYTES_MAX, FileRequest, FileResponse};
 pub use joining::{Introduced, JoinRequest, JoinResponse, Membership};
 pub use probes::{MemberId, PROBE_REPORTS_MAX, PROBED_MAX, PortRole, ProbeOutcome, ProbeReport, Probed};
-pub use reports::{Capacity, Heartbeat, ServerRequest, ServerResponse, StatusUpdate};
+pub use reports::{
+    ARCHIVES_PER_PAGE, ArchivePage, Capacity, Heartbeat, ListedArchive, ServerRequest, ServerResponse, StatusUpdate,
+};
+pub use tickets::{Access, SignedTicket, TICKET_LIFETIME_MS, Ticket, TicketSigner};
 pub use upgrades::{AssignedStep, Assignment, SignedRelease};
 
 /// The maximum number of concurrent requests on a connection.

@@ -1,0 +1,165 @@
+//! The messages of the data path: from a device to a storage server, and from the target of a move to the source.
+//!
+//! A connection carries one request at a time. The first byte of a frame tells a message (0) from the data of an object (1). A
+//! server can send [`ArchiveResponse::Working`] before any frame, and end any response with [`ArchiveResponse::Refused`].
+
+mod refusal;
+
+use std::{fmt, str::FromStr};
+
+use bursar_domain::{Hash, MoveId, archive::Generation};
+use serde::{Deserialize, Serialize};
+
+use crate::SignedTicket;
+
+pub use refusal::{ArchiveRefusal, ArchiveRefusalCode};
+
+/// The maximum number of objects in an archive. It bounds the memory of a listing.
+pub const OBJECTS_MAX: u64 = 250_000;
+pub const OBJECT_BYTES_MAX: u64 = 1 << 40;
+pub const OBJECT_NAME_BYTES_MAX: usize = 128;
+/// The maximum size of the data in a frame. All frames of an upload but the last have this size.
+pub const DATA_BYTES_MAX: usize = 128 << 10;
+/// The maximum number of objects in a page of a listing, and in [`CopyOperation::Read`].
+pub const PAGE_OBJECTS_MAX: usize = 1_000;
+
+/// The name of an object. It has no capital letters, so that two names never collide on a file system that ignores case.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[serde(try_from = "String")]
+pub struct ObjectName(String);
+
+impl ObjectName {
+    pub fn parse(text: &str) -> Result<Self, ArchiveRefusal> {
+        let is_plain = |c: char| c.is_ascii_lowercase() || c.is_ascii_digit();
+        let is_allowed = |c: char| is_plain(c) || matches!(c, '.' | '_' | '-');
+        if text.len() > OBJECT_NAME_BYTES_MAX {
+            let detail = format!("an object name has {} bytes (limit {OBJECT_NAME_BYTES_MAX})", text.len());
+            return Err(ArchiveRefusalCode::InvalidName.because(detail));
+        }
+        if !text.starts_with(is_plain) || !text.chars().all(is_allowed) || text.ends_with('.') {
+            return Err(ArchiveRefusalCode::InvalidName.because(format!("invalid object name {text:?}")));
+        }
+        Ok(Self(text.to_owned()))
+    }
+
+    pub fn as_str(&self) -> &str {
+        &self.0
+    }
+}
+
+impl FromStr for ObjectName {
+    type Err = ArchiveRefusal;
+    fn from_str(text: &str) -> Result<Self, ArchiveRefusal> {
+        Self::parse(text)
+    }
+}
+
+impl TryFrom<String> for ObjectName {
+    type Error = ArchiveRefusal;
+    fn try_from(text: String) -> Result<Self, ArchiveRefusal> {
+        Self::parse(&text)
+    }
+}
+
+impl fmt::Display for ObjectName {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        self.0.fmt(f)
+    }
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct ObjectInfo {
+    pub name: ObjectName,
+    pub size: u64,
+    pub hash: Hash,
+}
+
+impl ObjectInfo {
+    pub fn of(name: ObjectName, contents: &[u8]) -> Self {
+        Self { name, size: contents.len() as u64, hash: Hash::of(contents) }
+    }
+}
+
+/// The objects of an archive, or a page of them, sorted by name.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct Listing {
+    pub objects: Vec<ObjectInfo>,
+    /// Damaged objects whose size and hash cannot be read.
+    pub unreadable: Vec<ObjectName>,
+}
+
+/// A part of an object. The length is cut at the end of the object.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct ByteRange {
+    pub offset: u64,
+    pub length: Option<u64>,
+}
+
+impl ByteRange {
+    pub const ALL: Self = Self { offset: 0, length: None };
+
+    /// How many bytes it selects of an object with this size. `None` if it begins after the end.
+    pub fn length_within(self, size: u64) -> Option<u64> {
+        size.checked_sub(self.offset).map(|rest| rest.min(self.length.unwrap_or(u64::MAX)))
+    }
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct DeviceRequest {
+    pub ticket: SignedTicket,
+    pub operation: ArchiveOperation,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case", deny_unknown_fields)]
+pub enum ArchiveOperation {
+    /// `Ready`, then data from the device, then `Done`.
+    Put(ObjectInfo),
+    /// `Object`, data, `Done`.
+    Get { name: ObjectName, range: ByteRange },
+    /// `Page`s, `Done`.
+    List,
+    /// `Done`.
+    Delete(ObjectName),
+    /// `Object`, `Done`.
+    Verify(ObjectName),
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct CopyRequest {
+    pub id: MoveId,
+    /// That of the new copy, because a restore of the authority can reuse the id.
+    pub generation: Generation,
+    pub operation: CopyOperation,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case", deny_unknown_fields)]
+pub enum CopyOperation {
+    /// `Page`s, `Done`.
+    List,
+    /// `Done`, once the seal is durable.
+    Seal,
+    /// For each object `Object` and its data from the offset on, unless it is no longer stored as described. Then `Done`.
+    Read(Vec<(ObjectInfo, u64)>),
+    /// `Object`, `Done`.
+    Verify(ObjectName),
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case", deny_unknown_fields)]
+pub enum ArchiveResponse {
+    /// The server waits for its disk. The client restarts its timeout.
+    Working,
+    /// The server has accepted an upload.
+    Ready,
+    Object(ObjectInfo),
+    Page(Listing),
+    Done,
+    Refused(ArchiveRefusal),
+}

@@ -1,0 +1,111 @@
+//! Tickets: short-lived access to one archive. An authority node signs them, and a storage server verifies them on its own.
+
+use std::fmt;
+
+use bursar_domain::{
+    ArchiveId, Timestamp,
+    archive::{Generation, Location, TicketKey},
+};
+use bursar_net::{ClusterKey, frame};
+use data_encoding::BASE64URL_NOPAD;
+use ring::signature::{ED25519, Ed25519KeyPair, KeyPair, UnparsedPublicKey};
+use serde::{Deserialize, Serialize};
+
+use crate::{ArchiveRefusal, ArchiveRefusalCode};
+
+pub const TICKET_LIFETIME_MS: u64 = 15 * 60 * 1_000;
+
+/// Names the format of the text.
+const PREFIX: &str = "bursar-ticket-1.";
+const KEY_PURPOSE: &str = "archive tickets";
+const SIGNATURE_BYTES: usize = 64;
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum Access {
+    /// Put, list and delete.
+    Backup,
+    /// List, get and verify.
+    Restore,
+}
+
+impl Access {
+    pub const fn name(self) -> &'static str {
+        match self {
+            Self::Backup => "backup",
+            Self::Restore => "restore",
+        }
+    }
+}
+
+/// The claims of a ticket.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct Ticket {
+    pub archive: ArchiveId,
+    pub home: Location,
+    pub access: Access,
+    /// See [`Archive::fence`](bursar_domain::archive::Archive::fence).
+    pub fence: Generation,
+    /// The share of the file system that must stay free.
+    pub reserve_percent: u8,
+    /// By the wall clock.
+    pub expires_at: Timestamp,
+}
+
+/// A ticket as text: a prefix, then its signature and claims in base64url. It is a secret, so it has no `Display`.
+#[derive(Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(transparent)]
+pub struct SignedTicket(String);
+
+impl SignedTicket {
+    pub const fn new(text: String) -> Self {
+        Self(text)
+    }
+
+    pub fn as_str(&self) -> &str {
+        &self.0
+    }
+
+    /// Returns the claims if the signature is valid and the ticket has not expired.
+    pub fn verify(&self, key: TicketKey, now: Timestamp) -> Result<Ticket, ArchiveRefusal> {
+        let invalid = || ArchiveRefusalCode::TicketInvalid.because("the ticket is malformed, or this cluster has not signed it");
+        let ticket = self.claims(key).ok_or_else(invalid)?;
+        if now >= ticket.expires_at {
+            let seconds = now.since_ms(ticket.expires_at) / 1_000;
+            return Err(ArchiveRefusalCode::TicketExpired.because(format!("the ticket expired {seconds} s ago")));
+        }
+        Ok(ticket)
+    }
+
+    fn claims(&self, key: TicketKey) -> Option<Ticket> {
+        let bytes = BASE64URL_NOPAD.decode(self.0.strip_prefix(PREFIX)?.as_bytes()).ok()?;
+        let (signature, claims) = bytes.split_at_checked(SIGNATURE_BYTES)?;
+        UnparsedPublicKey::new(&ED25519, key.0).verify(claims, signature).ok()?;
+        frame::decode(claims).ok()
+    }
+}
+
+impl fmt::Debug for SignedTicket {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str("SignedTicket(…)")
+    }
+}
+
+/// Signs with an Ed25519 key that each authority node derives from the cluster key.
+pub struct TicketSigner(Ed25519KeyPair);
+
+impl TicketSigner {
+    pub fn new(key: &ClusterKey) -> Self {
+        Self(Ed25519KeyPair::from_seed_unchecked(key.derive(KEY_PURPOSE).as_slice()).expect("any 32 bytes are a seed"))
+    }
+
+    pub fn public_key(&self) -> TicketKey {
+        TicketKey(self.0.public_key().as_ref().try_into().expect("an Ed25519 key has 32 bytes"))
+    }
+
+    pub fn sign(&self, ticket: &Ticket) -> SignedTicket {
+        let claims = frame::encode(ticket).expect("a ticket can be encoded");
+        SignedTicket(format!("{PREFIX}{}", BASE64URL_NOPAD.encode(&[self.0.sign(&claims).as_ref(), &claims].concat())))
+    }
+}
