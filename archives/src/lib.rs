@@ -1,1 +1,21 @@
 //! The data path of storage servers.
+//!
+//! An [`ArchiveStore`] keeps the copies of archives on one store point. The [`ArchiveService`] serves them to devices, which use
+//! an [`ArchiveClient`], and to the targets of moves, which run [`copy`]. The messages are in [`bursar_protocol`].
+
+mod channel;
+mod client;
+mod copy;
+mod layout;
+mod object;
+mod pacer;
+mod service;
+mod store;
+
+pub use client::{ArchiveClient, ClientError, Endpoint, describe};
+pub use copy::{Copied, CopyError, Source, copy};
+pub use service::{ArchiveService, Host, HostedStorePoint};
+pub use store::ArchiveStore;
+
+/// How much one blocking job reads or writes. A transfer holds two chunks: one for the disk and one for the network.
+const CHUNK_BYTES: usize = 1 << 20;

@@ -1,0 +1,205 @@
+//! Messages and data on a connection, with timeouts.
+
+use std::{io, time::Duration};
+
+use bursar_net::{FrameError, FrameReader, FrameWriter, Link, frame};
+use bursar_protocol::{ArchiveResponse, DATA_BYTES_MAX, Listing, OBJECTS_MAX, ObjectInfo, PAGE_OBJECTS_MAX};
+use bytes::Bytes;
+use serde::{Serialize, de::DeserializeOwned};
+use tokio::time::{Instant, sleep, timeout};
+
+use crate::ClientError;
+
+/// Fits a page of objects with the longest names.
+pub(crate) const FRAME_BYTES_MAX: usize = 256 << 10;
+pub(crate) const DIAL_TIMEOUT: Duration = Duration::from_secs(10);
+/// How long a peer may take for its next frame, or to receive [`DATA_BYTES_MAX`].
+const FRAME_TIMEOUT: Duration = Duration::from_secs(60);
+const WORKING_INTERVAL: Duration = Duration::from_secs(10);
+/// A client reuses a connection only well before the server's timeout.
+const REUSE_TIMEOUT: Duration = Duration::from_secs(20);
+
+const MESSAGE: u8 = 0;
+const DATA: u8 = 1;
+
+pub(crate) enum Frame<T> {
+    Message(T),
+    Data(Bytes),
+}
+
+pub(crate) fn malformed(reason: &str) -> FrameError {
+    FrameError::Malformed { reason: reason.to_owned() }
+}
+
+fn timed_out() -> FrameError {
+    FrameError::Io(io::Error::new(io::ErrorKind::TimedOut, format!("no progress within {} s", FRAME_TIMEOUT.as_secs())))
+}
+
+pub(crate) struct Channel {
+    pub(crate) receiver: Receiver,
+    pub(crate) sender: Sender,
+}
+
+impl Channel {
+    pub(crate) fn new(mut reader: FrameReader, mut writer: FrameWriter) -> Self {
+        reader.set_bytes_max(FRAME_BYTES_MAX);
+        writer.set_bytes_max(FRAME_BYTES_MAX);
+        Self { receiver: Receiver(reader), sender: Sender(writer) }
+    }
+}
+
+impl From<Link> for Channel {
+    fn from(link: Link) -> Self {
+        Self::new(link.reader, link.writer)
+    }
+}
+
+/// A client's connection between two requests. A request takes it, so one that fails or is dropped closes it.
+#[derive(Default)]
+pub(crate) struct IdleChannel(Option<(Channel, Instant)>);
+
+impl IdleChannel {
+    pub(crate) fn take(&mut self) -> Option<Channel> {
+        self.0.take().filter(|(_, since)| since.elapsed() < REUSE_TIMEOUT).map(|(channel, _)| channel)
+    }
+
+    pub(crate) fn put(&mut self, channel: Channel) {
+        self.0 = Some((channel, Instant::now()));
+    }
+}
+
+pub(crate) struct Sender(FrameWriter);
+
+impl Sender {
+    pub(crate) fn feed(&mut self, message: &impl Serialize) -> Result<(), FrameError> {
+        self.0.feed_prefixed(&[MESSAGE], frame::encode(message)?)
+    }
+
+    pub(crate) fn feed_data(&mut self, mut bytes: Bytes) -> Result<(), FrameError> {
+        while !bytes.is_empty() {
+            self.0.feed_prefixed(&[DATA], bytes.split_to(bytes.len().min(DATA_BYTES_MAX)))?;
+        }
+        Ok(())
+    }
+
+    pub(crate) async fn flush(&mut self) -> Result<(), FrameError> {
+        loop {
+            let queued = self.0.queued_bytes();
+            match timeout(FRAME_TIMEOUT, self.0.flush()).await {
+                Ok(flushed) => return flushed,
+                Err(_) if queued - self.0.queued_bytes() < DATA_BYTES_MAX => return Err(timed_out()),
+                Err(_) => {}
+            }
+        }
+    }
+
+    pub(crate) async fn send(&mut self, message: &(impl Serialize + Sync)) -> Result<(), FrameError> {
+        self.feed(message)?;
+        self.flush().await
+    }
+
+    pub(crate) async fn send_pages(&mut self, listing: Listing) -> Result<(), FrameError> {
+        for objects in listing.objects.chunks(PAGE_OBJECTS_MAX) {
+            self.send(&ArchiveResponse::Page(Listing { objects: objects.to_vec(), unreadable: Vec::new() })).await?;
+        }
+        for names in listing.unreadable.chunks(PAGE_OBJECTS_MAX) {
+            self.send(&ArchiveResponse::Page(Listing { objects: Vec::new(), unreadable: names.to_vec() })).await?;
+        }
+        Ok(())
+    }
+
+    /// Sends the queued frames while `work` runs, and then keeps the client from timing out.
+    pub(crate) async fn during<T>(&mut self, work: impl Future<Output = T>) -> Result<T, FrameError> {
+        let value = tokio::select! {
+            biased;
+            value = work => value,
+            Err(error) = self.keep_alive() => return Err(error),
+        };
+        self.flush().await?;
+        Ok(value)
+    }
+
+    async fn keep_alive(&mut self) -> Result<(), FrameError> {
+        loop {
+            self.flush().await?;
+            sleep(WORKING_INTERVAL).await;
+            self.feed(&ArchiveResponse::Working)?;
+        }
+    }
+}
+
+pub(crate) struct Receiver(FrameReader);
+
+impl Receiver {
+    pub(crate) fn set_bytes_max(&mut self, bytes_max: usize) {
+        self.0.set_bytes_max(bytes_max);
+    }
+
+    pub(crate) async fn frame<T: DeserializeOwned>(&mut self) -> Result<Frame<T>, FrameError> {
+        timeout(FRAME_TIMEOUT, self.frame_without_timeout()).await.map_err(|_| timed_out())?
+    }
+
+    /// Cancel safe.
+    pub(crate) async fn frame_without_timeout<T: DeserializeOwned>(&mut self) -> Result<Frame<T>, FrameError> {
+        let payload = self.0.receive_raw().await?;
+        match payload.first() {
+            Some(&MESSAGE) => Ok(Frame::Message(frame::decode(&payload[1..])?)),
+            Some(&DATA) if payload.len() > 1 => Ok(Frame::Data(payload.slice(1..))),
+            _ => Err(malformed("neither a message nor data")),
+        }
+    }
+
+    pub(crate) async fn request<T: DeserializeOwned>(&mut self) -> Result<T, FrameError> {
+        match self.frame().await? {
+            Frame::Message(request) => Ok(request),
+            Frame::Data(_) => Err(malformed("expected a request")),
+        }
+    }
+
+    /// Discards frames until the connection ends.
+    pub(crate) async fn drain(&mut self) {
+        while self.0.receive_raw().await.is_ok() {}
+    }
+
+    /// The next frame of a response.
+    pub(crate) async fn response(&mut self) -> Result<Frame<ArchiveResponse>, ClientError> {
+        loop {
+            match self.frame().await? {
+                Frame::Message(ArchiveResponse::Working) => {}
+                Frame::Message(ArchiveResponse::Refused(refusal)) => return Err(refusal.into()),
+                frame => return Ok(frame),
+            }
+        }
+    }
+
+    pub(crate) async fn expect(&mut self, expected: ArchiveResponse) -> Result<(), ClientError> {
+        match self.response().await? {
+            Frame::Message(response) if response == expected => Ok(()),
+            _ => Err(malformed(&format!("expected {expected:?}")).into()),
+        }
+    }
+
+    pub(crate) async fn object(&mut self) -> Result<ObjectInfo, ClientError> {
+        match self.response().await? {
+            Frame::Message(ArchiveResponse::Object(object)) => Ok(object),
+            _ => Err(malformed("expected an object").into()),
+        }
+    }
+
+    pub(crate) async fn listing(&mut self) -> Result<Listing, ClientError> {
+        let mut listing = Listing::default();
+        while (listing.objects.len() + listing.unreadable.len()) as u64 <= OBJECTS_MAX {
+            match self.response().await? {
+                Frame::Message(ArchiveResponse::Page(page)) => {
+                    listing.objects.extend(page.objects);
+                    listing.unreadable.extend(page.unreadable);
+                }
+                Frame::Message(ArchiveResponse::Done) if listing.objects.is_sorted_by(|a, b| a.name < b.name) => {
+                    return Ok(listing);
+                }
+                _ => return Err(malformed("expected a sorted listing").into()),
+            }
+        }
+        Err(malformed(&format!("the listing has more than {OBJECTS_MAX} objects")).into())
+    }
+}

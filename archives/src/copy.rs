@@ -1,0 +1,281 @@
+//! The target of a move.
+//!
+//! A pass lists the source and makes the incoming copy equal to that listing. Passes repeat while the archive accepts writes,
+//! until little is left. The last pass follows the seal.
+
+mod batch;
+mod outgoing;
+mod source;
+
+use std::collections::BTreeMap;
+
+use bursar_domain::{
+    Hash, MoveId,
+    archive::{CopyId, Size},
+    archive_move::{Failure, Route},
+    store_point::Quota,
+};
+use bursar_net::Folder;
+use bursar_protocol::{ArchiveRefusal, ArchiveRefusalCode as Code, ObjectInfo, ObjectName, PAGE_OBJECTS_MAX};
+
+use crate::{
+    ArchiveStore, ClientError,
+    channel::malformed,
+    layout::{self, OBJECT, PART, file_name, if_found, incoming_name, object_names},
+    object::{self, Checksum, ObjectReader},
+    pacer::Pacer,
+    store::{Limits, Reservation, StoreError},
+};
+use batch::{Batch, Rejected, discard};
+pub(crate) use outgoing::{Outgoing, Piece};
+pub use source::Source;
+use source::SourceClient;
+
+/// The source is sealed after this many passes, even if its device writes faster than the move copies.
+const PASSES_MAX: u32 = 4;
+/// The source is sealed after a pass that had at most this much to copy.
+const SETTLED_BYTES: u64 = 16 << 20;
+/// A batch ends with the object that reaches this size. After a crash, the batch is read again for its hashes.
+const BATCH_BYTES: u64 = 1 << 30;
+
+/// A complete and durable copy.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Copied {
+    pub digest: Hash,
+    pub size: Size,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+#[error("{detail}")]
+pub struct CopyError {
+    /// The report if the move is given up.
+    pub failure: Failure,
+    /// Whether another call may succeed. It resumes the copy.
+    pub is_retryable: bool,
+    pub detail: String,
+}
+
+/// An error of the source.
+impl From<ClientError> for CopyError {
+    fn from(error: ClientError) -> Self {
+        let is_damaged = matches!(error.code(), Some(Code::ObjectDamaged | Code::ArchiveNotHere));
+        let failure = if is_damaged { Failure::SourceDamaged } else { Failure::SourceUnavailable };
+        Self { failure, is_retryable: !is_damaged, detail: format!("cannot read the source: {error}") }
+    }
+}
+
+/// An error of the target.
+impl From<ArchiveRefusal> for CopyError {
+    fn from(refusal: ArchiveRefusal) -> Self {
+        let is_full = matches!(refusal.code, Code::QuotaReached | Code::FreeSpaceLimit);
+        Self {
+            failure: if is_full { Failure::TargetFull } else { Failure::TargetUnavailable },
+            is_retryable: matches!(refusal.code, Code::StorePointOffline | Code::ServerBusy),
+            detail: format!("cannot write the target: {}", refusal.detail),
+        }
+    }
+}
+
+fn inconsistent(detail: String) -> CopyError {
+    CopyError { failure: Failure::SourceUnavailable, is_retryable: true, detail }
+}
+
+impl Copied {
+    fn of(objects: &[ObjectInfo]) -> Self {
+        let size = Size { bytes: objects.iter().map(|object| object.size).sum(), objects: objects.len() as u64 };
+        Self { digest: object::digest(objects), size }
+    }
+}
+
+/// Copies the archive of a move to `target` and seals the source. `progress` receives the bytes of the new copy.
+///
+/// A later call resumes an interrupted one, and never changes a complete copy. Only one call per move may run at a time.
+pub async fn copy(
+    id: MoveId,
+    route: Route,
+    source: Source,
+    target: &ArchiveStore,
+    quota: Quota,
+    progress: impl Fn(u64) + Send + Sync,
+) -> Result<Copied, CopyError> {
+    let copy = route.to.copy;
+    let (folder, is_complete) = target.locked(copy, move |store| begin(store, copy)).await?;
+    let listing = target.list_folder(folder).await?;
+    if is_complete {
+        return match listing.unreadable.first() {
+            Some(name) => Err(Code::ObjectDamaged.because(format!("object {name} is damaged")).into()),
+            None => Ok(Copied::of(&listing.objects)),
+        };
+    }
+    target.prepare_for(quota).await?;
+    let mut copier = Copier {
+        source: SourceClient::new(source, id, route),
+        target,
+        copy,
+        limits: Limits { quota, reserve_percent: route.reserve_percent },
+        present: listing.objects.into_iter().map(|object| (object.name.clone(), object)).collect(),
+        progress: &progress,
+    };
+    copier.remove(OBJECT, listing.unreadable).await?;
+    for _ in 0..PASSES_MAX {
+        if copier.pass().await?.1 <= SETTLED_BYTES {
+            break;
+        }
+    }
+    copier.source.seal().await?;
+    bursar_net::point!("archive.copy.sealed");
+    let (objects, _) = copier.pass().await?;
+    if !copier.present.values().eq(&objects) {
+        return Err(inconsistent("the sealed source did not send all its objects".to_owned()));
+    }
+    let copied = Copied::of(&objects);
+    target.locked(copy, move |store| finish(store, copy, copied.size)).await?;
+    Ok(copied)
+}
+
+/// Opens the copy, and returns whether it is complete.
+fn begin(store: &ArchiveStore, copy: CopyId) -> Result<(Box<dyn Folder>, bool), StoreError> {
+    let root = store.root()?;
+    if if_found(root.open(&copy.to_string()))?.is_some() {
+        // A killed process may have left the rename unsynced.
+        root.sync()?;
+        return Ok((store.open_copy(copy)?, true));
+    }
+    layout::create_durably(&*root, &incoming_name(copy))?;
+    bursar_net::point!("archive.copy.started");
+    Ok((root.open(&incoming_name(copy))?, false))
+}
+
+fn finish(store: &ArchiveStore, copy: CopyId, size: Size) -> Result<(), StoreError> {
+    let (root, incoming, complete) = (store.root()?, incoming_name(copy), copy.to_string());
+    root.open(&incoming)?.sync().inspect_err(|_| discard(store, &*root, copy))?;
+    bursar_net::point!("archive.copy.complete");
+    root.rename_new(&incoming, &complete)?;
+    bursar_net::point!("archive.copy.renamed");
+    layout::sync_rename(&*root, &incoming, &complete)?;
+    store.account(|accounts| accounts.complete(copy, size));
+    Ok(())
+}
+
+struct Copier<'c> {
+    source: SourceClient,
+    target: &'c ArchiveStore,
+    copy: CopyId,
+    limits: Limits,
+    /// The verified and synced objects of the incoming copy.
+    present: BTreeMap<ObjectName, ObjectInfo>,
+    progress: &'c (dyn Fn(u64) + Send + Sync),
+}
+
+impl Copier<'_> {
+    /// Returns the listing of the source, and how many bytes of it were missing.
+    async fn pass(&mut self) -> Result<(Vec<ObjectInfo>, u64), CopyError> {
+        let listing = self.source.list().await?;
+        if let Some(name) = listing.unreadable.first() {
+            return Err(self.suspect(name).await);
+        }
+        let objects = listing.objects;
+        let listed = |name: &ObjectName| objects.binary_search_by(|object| object.name.cmp(name)).ok().map(|at| &objects[at]);
+        let stale = self.present.extract_if(.., |name, object| listed(name) != Some(&*object)).map(|(name, _)| name).collect();
+        self.remove(OBJECT, stale).await?;
+        let mut resumed = BTreeMap::new();
+        for name in self.in_incoming(|_, folder| Ok(object_names(&*folder, PART)?)).await? {
+            let wanted = listed(&name).filter(|_| !self.present.contains_key(&name));
+            match self.resume(wanted).await? {
+                Some(checksum) => resumed.extend([(name, checksum)]),
+                None => self.remove(PART, vec![name]).await?,
+            }
+        }
+        let missing: Vec<&ObjectInfo> = objects.iter().filter(|object| !self.present.contains_key(&object.name)).collect();
+        let resumed_bytes: u64 = resumed.values().map(Checksum::bytes).sum();
+        let bytes = missing.iter().fold(0, |sum: u64, object| sum.saturating_add(object.size)) - resumed_bytes;
+        let mut reservation = self.reserve(resumed_bytes, bytes).await?;
+        let mut missing = missing.into_iter().peekable();
+        while missing.peek().is_some() {
+            let (mut wanted, mut batch_bytes) = (Vec::new(), 0);
+            while let Some(object) = missing.next_if(|_| wanted.len() < PAGE_OBJECTS_MAX && batch_bytes < BATCH_BYTES) {
+                batch_bytes += object.size;
+                wanted.push(resumed.remove(&object.name).unwrap_or_else(|| Checksum::new(object.clone())));
+            }
+            reservation = self.transfer(wanted, reservation).await?;
+        }
+        Ok((objects, bytes))
+    }
+
+    /// Hashes the part of an object that an earlier attempt has left. `None` if it is of no use.
+    async fn resume(&mut self, wanted: Option<&ObjectInfo>) -> Result<Option<Checksum>, ArchiveRefusal> {
+        let Some(wanted) = wanted else { return Ok(None) };
+        let name = wanted.name.clone();
+        let open = move |folder: &dyn Folder| ObjectReader::open_part(folder.open_file(&file_name(PART, &name))?, &name);
+        let opened = self.in_incoming(move |_, folder| Ok(open(&*folder).ok())).await?;
+        let Some(reader) = opened.filter(|reader| reader.info == *wanted && reader.remaining() > 0) else { return Ok(None) };
+        Ok(self.target.read_to_end(reader, &mut Pacer::new(None)).await?.ok().map(ObjectReader::into_checksum))
+    }
+
+    async fn reserve(&mut self, resumed_bytes: u64, bytes: u64) -> Result<Reservation, ArchiveRefusal> {
+        let (copy, limits) = (self.copy, self.limits);
+        let stored = self.present.values().map(|object| object.size).sum::<u64>() + resumed_bytes;
+        (self.progress)(stored);
+        self.in_incoming(move |store, folder| {
+            store.account(|accounts| accounts.set_incoming(copy, Some(stored)));
+            Ok(Reservation::new(store, bytes, limits, folder.space()?)?)
+        })
+        .await
+    }
+
+    async fn transfer(&mut self, wanted: Vec<Checksum>, reservation: Reservation) -> Result<Reservation, CopyError> {
+        let (target, copy, limits) = (self.target, self.copy, self.limits);
+        let request = wanted.iter().map(|checksum| (checksum.info.clone(), checksum.bytes())).collect();
+        let begin = move |store: &ArchiveStore, folder: Box<dyn Folder>| {
+            // Other programs can fill the disk during a long pass.
+            let space = folder.space()?;
+            store.account(|accounts| accounts.check_room(0, limits, space))?;
+            Ok(Batch::new(copy, folder, reservation, wanted))
+        };
+        let mut batch = self.in_incoming(begin).await?;
+        let mut download = self.source.read(request).await?;
+        let mut chunk = download.next().await?;
+        while let Some(pieces) = chunk {
+            let write = target.locked(copy, move |_| Ok(batch.write(pieces)?.map(|()| batch)));
+            let (written, received) = tokio::join!(biased; write, download.next());
+            batch = match written? {
+                Ok(batch) => batch,
+                Err(Rejected::Unexpected) => return Err(ClientError::from(malformed("data that was not requested")).into()),
+                Err(Rejected::Mismatch(name)) => {
+                    drop(download);
+                    return Err(self.suspect(&name).await);
+                }
+            };
+            (self.progress)(target.account(|accounts| accounts.incoming(copy)).unwrap_or(0));
+            chunk = received?;
+        }
+        let (objects, reservation) = target.locked(copy, move |store| Ok(batch.commit(store, &*store.root()?)?)).await?;
+        self.present.extend(objects.into_iter().map(|object| (object.name.clone(), object)));
+        Ok(reservation)
+    }
+
+    /// Has the source verify an object that seems damaged.
+    async fn suspect(&mut self, name: &ObjectName) -> CopyError {
+        match self.source.verify(name).await {
+            Ok(_) => inconsistent(format!("object {name} arrived damaged, but the source has it intact")),
+            Err(error) => error.into(),
+        }
+    }
+
+    async fn remove(&mut self, prefix: &'static str, names: Vec<ObjectName>) -> Result<(), ArchiveRefusal> {
+        for names in names.chunks(PAGE_OBJECTS_MAX) {
+            let files: Vec<String> = names.iter().map(|name| file_name(prefix, name)).collect();
+            self.in_incoming(move |_, folder| Ok(files.iter().try_for_each(|file| folder.remove(file))?)).await?;
+        }
+        Ok(())
+    }
+
+    /// It never creates the directory, so a copy that was deleted meanwhile stays deleted.
+    async fn in_incoming<T: Send + 'static>(
+        &mut self,
+        work: impl FnOnce(&ArchiveStore, Box<dyn Folder>) -> Result<T, StoreError> + Send + 'static,
+    ) -> Result<T, ArchiveRefusal> {
+        let name = incoming_name(self.copy);
+        self.target.locked(self.copy, move |store| work(store, store.root()?.open(&name)?)).await
+    }
+}

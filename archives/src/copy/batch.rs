@@ -1,0 +1,110 @@
+//! Writes objects into an incoming copy and syncs them together. All functions block, and need the lock of the copy.
+
+use std::{collections::BTreeMap, io};
+
+use bursar_domain::archive::CopyId;
+use bursar_net::Folder;
+use bursar_protocol::{ObjectInfo, ObjectName};
+
+use super::Piece;
+use crate::{
+    ArchiveStore,
+    layout::{self, OBJECT, PART, file_name, incoming_name},
+    object::{Checksum, ObjectWriter},
+    store::Reservation,
+};
+
+/// Up to this many files are synced one by one. For more, a sync of the whole file system is faster.
+const SINGLE_SYNCS_MAX: usize = 8;
+
+/// Why the data of the source is not accepted.
+pub(super) enum Rejected {
+    /// It is not what was requested.
+    Unexpected,
+    Mismatch(ObjectName),
+}
+
+pub(super) struct Batch {
+    copy: CopyId,
+    /// Opened before the first write, so that its sync reports every failed one.
+    folder: Box<dyn Folder>,
+    reservation: Reservation,
+    wanted: BTreeMap<ObjectName, Checksum>,
+    current: Option<Part>,
+    complete: Vec<(ObjectInfo, bool)>,
+}
+
+struct Part {
+    writer: ObjectWriter,
+    is_resumed: bool,
+}
+
+impl Batch {
+    pub(super) fn new(copy: CopyId, folder: Box<dyn Folder>, reservation: Reservation, wanted: Vec<Checksum>) -> Self {
+        let wanted = wanted.into_iter().map(|checksum| (checksum.info.name.clone(), checksum)).collect();
+        Self { copy, folder, reservation, wanted, current: None, complete: Vec::new() }
+    }
+
+    pub(super) fn write(&mut self, pieces: Vec<Piece>) -> io::Result<Result<(), Rejected>> {
+        for piece in pieces {
+            let part = match (piece, self.current.take()) {
+                (Piece::Object(object), None) => {
+                    let Some(checksum) = self.wanted.remove(&object.name).filter(|wanted| wanted.info == object) else {
+                        return Ok(Err(Rejected::Unexpected));
+                    };
+                    let is_resumed = checksum.bytes() > 0;
+                    Part { writer: ObjectWriter::open(&*self.folder, &file_name(PART, &object.name), checksum)?, is_resumed }
+                }
+                (Piece::Data(bytes), Some(mut part)) if bytes.len() as u64 <= part.writer.checksum.remaining() => {
+                    part.writer.write(&bytes)?;
+                    self.reservation.count_incoming(self.copy, bytes.len() as u64);
+                    part
+                }
+                _ => return Ok(Err(Rejected::Unexpected)),
+            };
+            if part.writer.checksum.remaining() > 0 {
+                self.current = Some(part);
+            } else if part.writer.checksum.matches() {
+                self.complete.push((part.writer.checksum.info, part.is_resumed));
+            } else {
+                let name = part.writer.checksum.info.name;
+                self.folder.remove(&file_name(PART, &name))?;
+                // A power failure can have damaged the beginning of a resumed object. The next pass copies all of it.
+                if !part.is_resumed {
+                    return Ok(Err(Rejected::Mismatch(name)));
+                }
+            }
+        }
+        bursar_net::point!("archive.copy.written");
+        Ok(Ok(()))
+    }
+
+    /// Returns the objects that are durable now.
+    pub(super) fn commit(self, store: &ArchiveStore, root: &dyn Folder) -> io::Result<(Vec<ObjectInfo>, Reservation)> {
+        self.sync_and_rename().inspect_err(|_| discard(store, root, self.copy))?;
+        Ok((self.complete.into_iter().map(|(object, _)| object).collect(), self.reservation))
+    }
+
+    fn sync_and_rename(&self) -> io::Result<()> {
+        let are_few = self.complete.len() <= SINGLE_SYNCS_MAX;
+        if !are_few {
+            self.folder.sync_file_system()?;
+        }
+        // Only the file itself remembers a write that failed before this batch.
+        for (object, _) in self.complete.iter().filter(|(_, is_resumed)| are_few || *is_resumed) {
+            self.folder.open_file(&file_name(PART, &object.name))?.sync()?;
+        }
+        bursar_net::point!("archive.copy.synced");
+        for (object, _) in &self.complete {
+            self.folder.rename(&file_name(PART, &object.name), &file_name(OBJECT, &object.name))?;
+        }
+        Ok(())
+    }
+}
+
+/// After a failed sync, an incoming copy can look complete although the disk does not have it. It must not be resumed.
+pub(super) fn discard(store: &ArchiveStore, root: &dyn Folder, copy: CopyId) {
+    // If this fails, too, the move still ends with the first error.
+    let _ = layout::retire(root, copy, &incoming_name(copy)).and_then(|()| layout::remove_deleted(root, copy));
+    store.account(|accounts| accounts.set_incoming(copy, None));
+}

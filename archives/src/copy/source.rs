@@ -1,0 +1,121 @@
+//! The source of a move, as its target sees it.
+
+use bursar_domain::{MoveId, archive_move::Route};
+use bursar_net::{Address, Dialer, Lane, Member};
+use bursar_protocol::{ArchiveResponse, CopyOperation, CopyRequest, Listing, ObjectInfo, ObjectName};
+
+use super::{Outgoing, Piece};
+use crate::{
+    ArchiveStore, ClientError,
+    channel::{Channel, DIAL_TIMEOUT, Frame, IdleChannel, malformed},
+    pacer::Pacer,
+};
+
+pub enum Source {
+    /// Another store point of this server.
+    Local(ArchiveStore),
+    /// The transfer port of another server.
+    Remote { dialer: Dialer, address: Address },
+}
+
+pub(super) struct SourceClient {
+    source: Source,
+    id: MoveId,
+    route: Route,
+    idle: IdleChannel,
+}
+
+/// The response to a read.
+pub(super) enum Download<'c> {
+    Local(Box<Outgoing>),
+    Remote { channel: Option<Box<Channel>>, idle: &'c mut IdleChannel, chunk_bytes: usize },
+}
+
+impl SourceClient {
+    pub(super) fn new(source: Source, id: MoveId, route: Route) -> Self {
+        Self { source, id, route, idle: IdleChannel::default() }
+    }
+
+    pub(super) async fn list(&mut self) -> Result<Listing, ClientError> {
+        let mut channel = match self.call(CopyOperation::List).await? {
+            Call::Local(store) => return Ok(store.list(self.route.from.copy).await?),
+            Call::Remote(channel) => channel,
+        };
+        let listing = channel.receiver.listing().await?;
+        self.idle.put(*channel);
+        Ok(listing)
+    }
+
+    pub(super) async fn seal(&mut self) -> Result<(), ClientError> {
+        let mut channel = match self.call(CopyOperation::Seal).await? {
+            Call::Local(store) => return Ok(store.seal(self.route.from.copy, self.route.to.copy.generation).await?),
+            Call::Remote(channel) => channel,
+        };
+        channel.receiver.expect(ArchiveResponse::Done).await?;
+        self.idle.put(*channel);
+        Ok(())
+    }
+
+    /// The source records the damage that this finds.
+    pub(super) async fn verify(&mut self, name: &ObjectName) -> Result<ObjectInfo, ClientError> {
+        match self.call(CopyOperation::Verify(name.clone())).await? {
+            Call::Local(store) => Ok(store.verify(self.route.from.copy, name).await?),
+            Call::Remote(mut channel) => channel.receiver.object().await,
+        }
+    }
+
+    pub(super) async fn read(&mut self, wanted: Vec<(ObjectInfo, u64)>) -> Result<Download<'_>, ClientError> {
+        Ok(match self.call(CopyOperation::Read(wanted.clone())).await? {
+            Call::Local(store) => Download::Local(Box::new(Outgoing::new(store, &self.route, wanted))),
+            Call::Remote(channel) => {
+                let chunk_bytes = Pacer::new(self.route.rate_bytes_per_second).chunk_bytes();
+                Download::Remote { channel: Some(channel), idle: &mut self.idle, chunk_bytes }
+            }
+        })
+    }
+
+    async fn call(&mut self, operation: CopyOperation) -> Result<Call, ClientError> {
+        let mut channel = match (&self.source, self.idle.take()) {
+            (Source::Local(store), _) => return Ok(Call::Local(store.clone())),
+            (Source::Remote { .. }, Some(channel)) => channel,
+            (Source::Remote { dialer, address }, None) => {
+                dialer.dial(address, Member::server(self.route.from.server.0), None, Lane::Copy, DIAL_TIMEOUT).await?.into()
+            }
+        };
+        channel.sender.send(&CopyRequest { id: self.id, generation: self.route.to.copy.generation, operation }).await?;
+        Ok(Call::Remote(Box::new(channel)))
+    }
+}
+
+enum Call {
+    /// The caller performs the operation.
+    Local(ArchiveStore),
+    /// The request is sent.
+    Remote(Box<Channel>),
+}
+
+impl Download<'_> {
+    pub(super) async fn next(&mut self) -> Result<Option<Vec<Piece>>, ClientError> {
+        let (slot, idle, mut room) = match self {
+            Self::Local(outgoing) => return Ok(outgoing.next().await?),
+            Self::Remote { channel, idle, chunk_bytes } => (channel, idle, *chunk_bytes),
+        };
+        let Some(mut channel) = slot.take() else { return Ok(None) };
+        let mut pieces = Vec::new();
+        while room > 0 {
+            let piece = match channel.receiver.response().await? {
+                Frame::Message(ArchiveResponse::Object(object)) => Piece::Object(object),
+                Frame::Data(bytes) => Piece::Data(bytes),
+                Frame::Message(ArchiveResponse::Done) => {
+                    idle.put(*channel);
+                    return Ok(Some(pieces));
+                }
+                Frame::Message(_) => return Err(malformed("expected an object or data").into()),
+            };
+            room = room.saturating_sub(piece.weight());
+            pieces.push(piece);
+        }
+        *slot = Some(channel);
+        Ok(Some(pieces))
+    }
+}

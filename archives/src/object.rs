@@ -1,0 +1,168 @@
+//! The file of an object: a header, then the contents. All functions block.
+//!
+//! The header has the format's name and version (8 bytes), the size (8, big-endian), the hash (32), and the first 8 bytes of the
+//! hash of these fields.
+
+use std::io;
+
+use blake3::Hasher;
+use bursar_domain::Hash;
+use bursar_net::{Folder, OpenFile};
+use bursar_protocol::{Listing, ObjectInfo, ObjectName};
+use bytes::Bytes;
+
+use crate::layout::{OBJECT, file_name, if_found};
+
+const FORMAT: &[u8; 8] = b"bursar\0\x01";
+const HEADER_BYTES: u64 = 56;
+/// `EIO`, which has no [`io::ErrorKind`].
+const MEDIUM_ERROR: i32 = 5;
+
+fn header(size: u64, hash: Hash) -> Vec<u8> {
+    let fields = [FORMAT.as_slice(), &size.to_be_bytes(), &hash.0].concat();
+    [fields.as_slice(), &Hash::of(&fields).0[..8]].concat()
+}
+
+fn damage(reason: &str) -> io::Error {
+    io::Error::new(io::ErrorKind::InvalidData, reason)
+}
+
+/// Whether an error is that of the file, and not of the process or the machine.
+pub(crate) fn is_damage(error: &io::Error) -> bool {
+    matches!(error.kind(), io::ErrorKind::InvalidData | io::ErrorKind::UnexpectedEof)
+        || error.raw_os_error() == Some(MEDIUM_ERROR)
+}
+
+/// The bytes after the header of a file, which counts for the size of an archive even if it is damaged. `None` if it is absent.
+pub(crate) fn stored_bytes(folder: &dyn Folder, file: &str) -> io::Result<Option<u64>> {
+    match if_found(folder.open_file(file).and_then(|file| file.size())) {
+        Err(error) if is_damage(&error) => Ok(Some(0)),
+        size => Ok(size?.map(|size| size.saturating_sub(HEADER_BYTES))),
+    }
+}
+
+/// Adds the objects with these names to a listing, unless they were deleted.
+pub(crate) fn list(folder: &dyn Folder, names: impl Iterator<Item = ObjectName>, listing: &mut Listing) -> io::Result<()> {
+    for name in names {
+        match if_found(ObjectReader::open(folder, &name)) {
+            Err(error) if is_damage(&error) => listing.unreadable.push(name),
+            opened => listing.objects.extend(opened?.map(|reader| reader.info)),
+        }
+    }
+    Ok(())
+}
+
+/// The digest of a copy, from its objects in the order of their names.
+pub(crate) fn digest(objects: &[ObjectInfo]) -> Hash {
+    let mut hasher = Hasher::new_derive_key("bursar archive digest 1");
+    for ObjectInfo { name, size, hash } in objects {
+        hasher.update(name.as_str().as_bytes()).update(&[0]).update(&size.to_be_bytes()).update(&hash.0);
+    }
+    Hash(hasher.finalize().into())
+}
+
+pub(crate) struct ObjectReader {
+    pub(crate) info: ObjectInfo,
+    file: Box<dyn OpenFile>,
+    offset: u64,
+    end: u64,
+    /// `None` if the contents are not checked.
+    hasher: Option<Box<Hasher>>,
+}
+
+impl ObjectReader {
+    /// Opens an object to read and check all of it.
+    pub(crate) fn open(folder: &dyn Folder, name: &ObjectName) -> io::Result<Self> {
+        let reader = Self::open_part(folder.open_file(&file_name(OBJECT, name))?, name)?;
+        if reader.end == reader.info.size { Ok(reader) } else { Err(damage("its file is truncated")) }
+    }
+
+    /// Reads the beginning of an object.
+    pub(crate) fn open_part(file: Box<dyn OpenFile>, name: &ObjectName) -> io::Result<Self> {
+        let found = file.read_at(0, HEADER_BYTES as usize)?;
+        let size = u64::from_be_bytes(found[8..16].try_into().expect("8 bytes"));
+        let hash = Hash(found[16..48].try_into().expect("32 bytes"));
+        let end = file.size()?.saturating_sub(HEADER_BYTES);
+        if found != header(size, hash) || end > size {
+            return Err(damage("its header is invalid"));
+        }
+        Ok(Self { info: ObjectInfo { name: name.clone(), size, hash }, file, offset: 0, end, hasher: Some(Box::default()) })
+    }
+
+    /// Reads only this range, which must be within the object, and does not check it.
+    pub(crate) fn select(&mut self, offset: u64, length: u64) {
+        (self.offset, self.end, self.hasher) = (offset, offset + length, None);
+    }
+
+    pub(crate) const fn remaining(&self) -> u64 {
+        self.end - self.offset
+    }
+
+    /// The read of the last bytes fails if the contents do not match the hash.
+    pub(crate) fn read(&mut self, bytes_max: usize) -> io::Result<Bytes> {
+        let length = self.remaining().min(bytes_max as u64);
+        let bytes = self.file.read_at(HEADER_BYTES + self.offset, length as usize)?;
+        self.offset += length;
+        if let Some(hasher) = &mut self.hasher {
+            hasher.update(&bytes);
+            if self.offset == self.info.size && hasher.finalize() != self.info.hash.0 {
+                return Err(damage("its contents do not match its hash"));
+            }
+        }
+        Ok(bytes.into())
+    }
+
+    /// Continues after the bytes that were read and hashed.
+    pub(crate) fn into_checksum(self) -> Checksum {
+        Checksum { info: self.info, hasher: self.hasher.unwrap_or_default() }
+    }
+}
+
+/// Compares bytes with the description of an object.
+pub(crate) struct Checksum {
+    pub(crate) info: ObjectInfo,
+    hasher: Box<Hasher>,
+}
+
+impl Checksum {
+    pub(crate) fn new(info: ObjectInfo) -> Self {
+        Self { info, hasher: Box::default() }
+    }
+
+    pub(crate) fn update(&mut self, bytes: &[u8]) {
+        self.hasher.update(bytes);
+    }
+
+    pub(crate) fn bytes(&self) -> u64 {
+        self.hasher.count()
+    }
+
+    pub(crate) fn remaining(&self) -> u64 {
+        self.info.size.saturating_sub(self.bytes())
+    }
+
+    pub(crate) fn matches(&self) -> bool {
+        self.bytes() == self.info.size && self.hasher.finalize() == self.info.hash.0
+    }
+}
+
+pub(crate) struct ObjectWriter {
+    pub(crate) checksum: Checksum,
+    pub(crate) file: Box<dyn OpenFile>,
+}
+
+impl ObjectWriter {
+    /// Continues a file that has the bytes of `checksum`. If these are none, the file must not exist.
+    pub(crate) fn open(folder: &dyn Folder, file: &str, checksum: Checksum) -> io::Result<Self> {
+        let mut file = folder.append_file(file)?;
+        if checksum.bytes() == 0 {
+            file.append(&header(checksum.info.size, checksum.info.hash))?;
+        }
+        Ok(Self { checksum, file })
+    }
+
+    pub(crate) fn write(&mut self, bytes: &[u8]) -> io::Result<()> {
+        self.checksum.update(bytes);
+        self.file.append(bytes)
+    }
+}

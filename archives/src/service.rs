@@ -1,0 +1,150 @@
+//! Serves archives to devices and to the targets of moves.
+
+mod devices;
+mod peers;
+mod permits;
+
+use std::{sync::Arc, time::Duration};
+
+use async_trait::async_trait;
+use bursar_domain::{
+    MoveId, ServerId, StorePointId,
+    archive::{Location, TicketKey},
+    archive_move::Route,
+    store_point::Quota,
+};
+use bursar_net::{
+    Activity, Admission, FrameError, FrameReader, FrameWriter, Hello, Lane, LaneHandler, Refusal, RefusalCode, Role,
+    VerifiedIdentity, WallClock,
+};
+use bursar_protocol::{ArchiveRefusal, ArchiveRefusalCode as Code, ArchiveResponse};
+use tokio::time::timeout;
+use tracing::debug;
+
+use crate::{ArchiveStore, channel::Channel};
+use permits::Permits;
+
+/// How long a refused client may go on sending. Closing the connection with unread data could destroy the refusal.
+const DRAIN_TIMEOUT: Duration = Duration::from_secs(5);
+
+/// What the service needs from its server's projection.
+pub trait Host: Send + Sync + 'static {
+    fn ticket_key(&self) -> Option<TicketKey>;
+
+    fn store_point(&self, id: StorePointId) -> Option<HostedStorePoint>;
+
+    /// `None` also for a move of another epoch.
+    fn active_move(&self, id: MoveId) -> Option<Route>;
+}
+
+#[derive(Clone)]
+pub struct HostedStorePoint {
+    pub store: ArchiveStore,
+    pub is_online: bool,
+    /// Whether inbound backup is on.
+    pub accepts_backups: bool,
+    pub quota: Quota,
+}
+
+/// The admission and the lanes of a server's transfer port.
+#[derive(Clone)]
+pub struct ArchiveService {
+    server: ServerId,
+    host: Arc<dyn Host>,
+    clock: Arc<dyn WallClock>,
+    permits: Arc<Permits>,
+    serves_copies: bool,
+}
+
+/// Why a connection ends.
+enum End {
+    Refused(ArchiveRefusal),
+    Connection(FrameError),
+}
+
+impl From<ArchiveRefusal> for End {
+    fn from(refusal: ArchiveRefusal) -> Self {
+        Self::Refused(refusal)
+    }
+}
+
+impl From<FrameError> for End {
+    fn from(error: FrameError) -> Self {
+        match error {
+            FrameError::Malformed { .. } | FrameError::TooLarge { .. } => Code::InvalidRequest.because(error.to_string()).into(),
+            error => Self::Connection(error),
+        }
+    }
+}
+
+impl End {
+    async fn close(self, mut channel: Channel) {
+        match self {
+            Self::Connection(FrameError::Closed) => {}
+            Self::Connection(error) => debug!(%error, "archive connection failed"),
+            Self::Refused(refusal) => {
+                debug!(%refusal, "archive request refused");
+                if channel.sender.send(&ArchiveResponse::Refused(refusal)).await.is_ok() {
+                    let _ = timeout(DRAIN_TIMEOUT, channel.receiver.drain()).await;
+                }
+            }
+        }
+    }
+}
+
+impl ArchiveService {
+    pub fn new(server: ServerId, host: Arc<dyn Host>, clock: Arc<dyn WallClock>) -> Self {
+        Self { server, host, clock, permits: Arc::default(), serves_copies: true }
+    }
+
+    /// For the device port. It shares the limits of this service, and serves no copies.
+    #[must_use]
+    pub fn for_devices(&self) -> Self {
+        Self { serves_copies: false, ..self.clone() }
+    }
+
+    fn store_point(&self, Location { server, store_point, copy }: Location) -> Result<HostedStorePoint, ArchiveRefusal> {
+        match self.host.store_point(store_point).filter(|_| server == self.server) {
+            None => Err(Code::ArchiveNotHere.because(format!("archive {} is not on {}", copy.guid, self.server))),
+            Some(hosted) if !hosted.is_online => Err(Code::StorePointOffline.because(format!("{store_point} is offline"))),
+            Some(hosted) => Ok(hosted),
+        }
+    }
+}
+
+impl Admission for ArchiveService {
+    fn admit(&self, hello: &Hello, _certificate: Option<&VerifiedIdentity>) -> Result<(), Refusal> {
+        let is_server = hello.from.is_some_and(|from| from.role == Role::Server);
+        // The handshake has verified the certificate of a probe. Each request on the other lanes is authorized on its own.
+        if matches!(hello.lane, Lane::Probe | Lane::Archive) || (hello.lane == Lane::Copy && self.serves_copies && is_server) {
+            return Ok(());
+        }
+        Err(Refusal {
+            code: RefusalCode::UnknownNode,
+            reason: format!("this port of {} does not serve {:?} to the caller", hello.to, hello.lane),
+            remedy: "check the recorded addresses and ports of the storage server".to_owned(),
+        })
+    }
+}
+
+#[async_trait]
+impl LaneHandler for ArchiveService {
+    async fn serve(&self, hello: Hello, reader: FrameReader, writer: FrameWriter) {
+        let (Lane::Copy, Some(peer)) = (hello.lane, hello.from) else { return };
+        let mut channel = Channel::new(reader, writer);
+        loop {
+            if let Err(end) = self.answer_peer(ServerId(peer.id), &mut channel).await {
+                return end.close(channel).await;
+            }
+        }
+    }
+
+    async fn serve_device(&self, _hello: Hello, reader: FrameReader, writer: FrameWriter, activity: Activity) {
+        let mut channel = Channel::new(reader, writer);
+        loop {
+            if let Err(end) = self.answer_device(&mut channel, &activity).await {
+                return end.close(channel).await;
+            }
+        }
+    }
+}

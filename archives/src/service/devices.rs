@@ -1,0 +1,118 @@
+//! The requests of devices. Each has a ticket, which must be valid when the request begins.
+
+use std::time::Duration;
+
+use bursar_domain::{Timestamp, archive::CopyId};
+use bursar_net::{Activity, FrameError};
+use bursar_protocol::{
+    Access, ArchiveOperation, ArchiveRefusal, ArchiveRefusalCode as Code, ArchiveResponse, ByteRange, DATA_BYTES_MAX,
+    DeviceRequest, ObjectInfo, ObjectName, Ticket,
+};
+use bytes::Bytes;
+use tokio::time::timeout;
+
+use super::{ArchiveService, End, HostedStorePoint};
+use crate::{
+    ArchiveStore, CHUNK_BYTES,
+    channel::{Channel, FRAME_BYTES_MAX, Frame, Receiver, Sender, malformed},
+    store::Limits,
+};
+
+/// The largest frame of a client that has not shown a ticket for it.
+const REQUEST_BYTES_MAX: usize = 4 << 10;
+/// How long a client may take to receive a listing, for which other clients may wait.
+const LISTING_TIMEOUT: Duration = Duration::from_secs(300);
+
+impl ArchiveService {
+    pub(super) async fn answer_device(&self, channel: &mut Channel, activity: &Activity) -> Result<(), End> {
+        channel.receiver.set_bytes_max(REQUEST_BYTES_MAX);
+        let request: DeviceRequest = channel.receiver.request().await?;
+        let ticket = self.authorize(&request)?;
+        let (hosted, copy) = (self.store_point(ticket.home)?, ticket.home.copy);
+        let _in_use = (self.permits.for_request(copy.guid)?, activity.work());
+        let (store, sender) = (&hosted.store, &mut channel.sender);
+        match request.operation {
+            ArchiveOperation::Put(object) => {
+                let stored = put(&hosted, &ticket, object, channel).await;
+                store.sweep().await;
+                stored?;
+            }
+            ArchiveOperation::Get { name, range } => get(store, copy, &name, range, sender).await?,
+            ArchiveOperation::List => {
+                let _permit = sender.during(self.permits.for_listing()).await?;
+                let listing = sender.during(store.list(copy)).await??;
+                let slow = |_| Code::ServerBusy.because(format!("the listing took more than {} s", LISTING_TIMEOUT.as_secs()));
+                timeout(LISTING_TIMEOUT, sender.send_pages(listing)).await.map_err(slow)??;
+            }
+            ArchiveOperation::Delete(name) => sender.during(store.delete_object(copy, ticket.fence, name)).await??,
+            ArchiveOperation::Verify(name) => {
+                let object = sender.during(store.verify(copy, &name)).await??;
+                sender.feed(&ArchiveResponse::Object(object))?;
+            }
+        }
+        Ok(channel.sender.send(&ArchiveResponse::Done).await?)
+    }
+
+    fn authorize(&self, request: &DeviceRequest) -> Result<Ticket, ArchiveRefusal> {
+        let key = self.host.ticket_key().ok_or_else(|| Code::ServerBusy.because("the server has no key for tickets yet"))?;
+        let ticket = request.ticket.verify(key, Timestamp(self.clock.now_unix_ms()))?;
+        let needed = match request.operation {
+            ArchiveOperation::Put(_) | ArchiveOperation::Delete(_) => Access::Backup,
+            ArchiveOperation::Get { .. } | ArchiveOperation::Verify(_) => Access::Restore,
+            ArchiveOperation::List => ticket.access,
+        };
+        if ticket.access != needed {
+            return Err(Code::AccessDenied.because(format!("a {} ticket does not allow this request", ticket.access.name())));
+        }
+        Ok(ticket)
+    }
+}
+
+async fn put(hosted: &HostedStorePoint, ticket: &Ticket, object: ObjectInfo, channel: &mut Channel) -> Result<(), End> {
+    if !hosted.accepts_backups {
+        return Err(Code::InboundBackupOff.because(format!("inbound backup is off on {}", ticket.home.store_point)).into());
+    }
+    let (store, Channel { receiver, sender }) = (&hosted.store, channel);
+    let limits = Limits { quota: hosted.quota, reserve_percent: ticket.reserve_percent };
+    let mut remaining = object.size;
+    let mut upload = sender.during(store.begin_upload(ticket.home.copy, ticket.fence, object, limits)).await??;
+    receiver.set_bytes_max(FRAME_BYTES_MAX);
+    sender.send(&ArchiveResponse::Ready).await?;
+    let mut chunk = receive_chunk(receiver, &mut remaining).await?;
+    while remaining > 0 {
+        let (written, received) = tokio::join!(store.write(upload, chunk), receive_chunk(receiver, &mut remaining));
+        (upload, chunk) = (written?, received?);
+    }
+    Ok(sender.during(async { store.commit(store.write(upload, chunk).await?).await }).await??)
+}
+
+/// Frames must be full, so that their timeout enforces a minimum rate.
+async fn receive_chunk(receiver: &mut Receiver, remaining: &mut u64) -> Result<Vec<Bytes>, FrameError> {
+    let mut chunk = Vec::new();
+    while *remaining > 0 && chunk.len() < CHUNK_BYTES / DATA_BYTES_MAX {
+        let expected = (*remaining).min(DATA_BYTES_MAX as u64);
+        match receiver.frame::<()>().await? {
+            Frame::Data(bytes) if bytes.len() as u64 == expected => chunk.push(bytes),
+            _ => return Err(malformed(&format!("expected {expected} bytes of data"))),
+        }
+        *remaining -= expected;
+    }
+    Ok(chunk)
+}
+
+async fn get(store: &ArchiveStore, copy: CopyId, name: &ObjectName, range: ByteRange, sender: &mut Sender) -> Result<(), End> {
+    let mut reader = sender.during(store.open_object(copy, name)).await??;
+    let size = reader.info.size;
+    let beyond = || Code::InvalidRange.because(format!("offset {} is beyond the {size} bytes of object {name}", range.offset));
+    let length = range.length_within(size).ok_or_else(beyond)?;
+    if length < size {
+        reader.select(range.offset, length);
+    }
+    sender.feed(&ArchiveResponse::Object(reader.info.clone()))?;
+    while reader.remaining() > 0 {
+        let bytes;
+        (reader, bytes) = sender.during(store.read(copy, reader)).await??;
+        sender.feed_data(bytes)?;
+    }
+    Ok(())
+}

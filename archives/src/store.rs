@@ -1,0 +1,341 @@
+//! The copies of archives on one store point.
+//!
+//! Each change to a copy is a blocking job that holds the copy's lock. The job owns the lock, not the future that waits for it,
+//! so a later job never overlaps with that of a dropped future.
+
+mod accounts;
+mod integrity;
+mod upload;
+
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    io,
+    sync::{Arc, Mutex, MutexGuard, PoisonError, Weak},
+    time::Duration,
+};
+
+use bursar_domain::{
+    archive::{CopyId, Generation, Report, Size},
+    archive_move::{Failure, Progress, Route},
+    store_point::Quota,
+};
+use bursar_net::{Blocking, Folder};
+use bursar_protocol::{ArchiveRefusal, ArchiveRefusalCode as Code, Listing, PAGE_OBJECTS_MAX};
+use tokio::{
+    sync::{Mutex as AsyncMutex, Semaphore, watch},
+    time::timeout,
+};
+
+use crate::{
+    layout::{self, DAMAGED, DELETED, INCOMING, OBJECT, PART, SEAL, UPLOAD, file_name, if_found, incoming_name, object_names},
+    object,
+};
+use accounts::{Account, Accounts};
+pub(crate) use accounts::{Limits, Reservation};
+
+/// The maximum number of concurrent jobs on a store point. Those on a hanging disk count until it returns.
+const JOBS_MAX: usize = 16;
+/// How long a caller waits for a job, including the wait for a permit. The job continues afterwards.
+const JOB_TIMEOUT: Duration = Duration::from_secs(120);
+
+/// Why an operation of the store failed.
+pub(crate) enum StoreError {
+    Refused(ArchiveRefusal),
+    Disk(io::Error),
+}
+
+impl From<ArchiveRefusal> for StoreError {
+    fn from(refusal: ArchiveRefusal) -> Self {
+        Self::Refused(refusal)
+    }
+}
+
+impl From<io::Error> for StoreError {
+    fn from(error: io::Error) -> Self {
+        Self::Disk(error)
+    }
+}
+
+impl From<StoreError> for ArchiveRefusal {
+    fn from(error: StoreError) -> Self {
+        match error {
+            StoreError::Refused(refusal) => refusal,
+            StoreError::Disk(error) => match error.kind() {
+                io::ErrorKind::StorageFull | io::ErrorKind::QuotaExceeded => Code::FreeSpaceLimit.because("the disk is full"),
+                _ => Code::DiskError.because(format!("cannot access the store point: {error}")),
+            },
+        }
+    }
+}
+
+/// The copies of archives on one store point. Clones share their state. A store point must have only one store in a process.
+#[derive(Clone)]
+pub struct ArchiveStore(Arc<Shared>);
+
+struct Shared {
+    blocking: Arc<dyn Blocking>,
+    open: Box<dyn Fn() -> io::Result<Box<dyn Folder>> + Send + Sync>,
+    jobs: Arc<Semaphore>,
+    locks: Mutex<BTreeMap<CopyId, Weak<AsyncMutex<()>>>>,
+    accounts: Mutex<Accounts>,
+    has_changes: watch::Sender<bool>,
+}
+
+impl ArchiveStore {
+    /// `open` opens the store point's own directory, and fails unless that has the store point's identity. It may block.
+    pub fn new(blocking: Arc<dyn Blocking>, open: impl Fn() -> io::Result<Box<dyn Folder>> + Send + Sync + 'static) -> Self {
+        Self(Arc::new(Shared {
+            blocking,
+            open: Box::new(open),
+            jobs: Arc::new(Semaphore::new(JOBS_MAX)),
+            locks: Mutex::default(),
+            accounts: Mutex::default(),
+            has_changes: watch::Sender::new(false),
+        }))
+    }
+
+    /// Durably creates an empty copy, unless it exists.
+    pub async fn create(&self, copy: CopyId) -> Result<(), ArchiveRefusal> {
+        self.locked(copy, move |store| {
+            layout::create_durably(&*store.root()?, &copy.to_string())?;
+            store.open_copy(copy).map(drop)
+        })
+        .await
+    }
+
+    /// Durably deletes a copy, complete or not, if it exists.
+    pub async fn delete(&self, copy: CopyId) -> Result<(), ArchiveRefusal> {
+        self.locked(copy, move |store| {
+            let root = store.root()?;
+            layout::retire(&*root, copy, &incoming_name(copy))?;
+            layout::retire(&*root, copy, &copy.to_string())?;
+            store.account(|accounts| accounts.remove(copy));
+            layout::remove_deleted(&*root, copy)?;
+            Ok(root.sync()?)
+        })
+        .await
+    }
+
+    /// The complete copies. A copy is measured, and loses its temporary files, when it is first seen.
+    pub async fn inventory(&self) -> Result<BTreeMap<CopyId, Size>, ArchiveRefusal> {
+        self.scan().await??;
+        Ok(self.account(|accounts| accounts.sizes()))
+    }
+
+    /// The bytes that count for the quota: objects, incoming copies, and uploads with their full size.
+    pub fn used_bytes(&self) -> u64 {
+        self.account(|accounts| accounts.used_bytes())
+    }
+
+    /// Returns when [`take_changes`](Self::take_changes) has something. Cancel safe.
+    pub async fn changed(&self) {
+        // `self` keeps the sender alive.
+        let _ = self.0.has_changes.subscribe().wait_for(|has_changes| *has_changes).await;
+    }
+
+    /// The latest [`Report::Size`] and [`Report::Integrity`] of each copy for which these have changed since the last call.
+    pub fn take_changes(&self) -> Vec<Report> {
+        self.account(Accounts::take_changes)
+    }
+
+    /// The report of a move's source once the target has verified its copy.
+    pub async fn confirm(&self, route: &Route) -> Result<Progress, ArchiveRefusal> {
+        let copy = route.from.copy;
+        let listing = match self.list(copy).await {
+            Err(refusal) if refusal.code == Code::ArchiveNotHere => return Ok(Progress::Failed(Failure::SourceDamaged)),
+            listed => listed?,
+        };
+        if self.account(|accounts| accounts.seal(copy)) != Some(route.to.copy.generation) {
+            return Ok(Progress::Failed(Failure::DigestMismatch));
+        }
+        if !listing.unreadable.is_empty() {
+            return Ok(Progress::Failed(Failure::SourceDamaged));
+        }
+        bursar_net::point!("archive.confirm.checked");
+        Ok(Progress::Confirmed { digest: object::digest(&listing.objects) })
+    }
+
+    /// From its return on, only writes with a fence above `generation` commit.
+    pub(crate) async fn seal(&self, copy: CopyId, generation: Generation) -> Result<(), ArchiveRefusal> {
+        self.in_copy(copy, move |store, folder| {
+            let former = store.account(|accounts| accounts.seal(copy));
+            if former >= Some(generation) {
+                // A killed process may have left the seal unsynced.
+                return Ok(folder.sync()?);
+            }
+            let name = format!("{SEAL}{generation}");
+            let written = folder.append_file(&name).and_then(|file| file.sync());
+            bursar_net::point!("archive.seal.written");
+            written.and_then(|()| folder.sync()).inspect_err(|_| drop(folder.remove(&name)))?;
+            bursar_net::point!("archive.seal.synced");
+            store.account(|accounts| accounts.change(copy, |account| account.seal = Some(generation)));
+            if let Some(former) = former {
+                let _harmless_if_it_stays = folder.remove(&format!("{SEAL}{former}"));
+            }
+            Ok(())
+        })
+        .await
+    }
+
+    pub(crate) async fn list(&self, copy: CopyId) -> Result<Listing, ArchiveRefusal> {
+        self.list_folder(self.in_copy(copy, |_, folder| Ok(folder)).await?).await
+    }
+
+    /// Objects that are put or deleted meanwhile may or may not be listed.
+    pub(crate) async fn list_folder(&self, folder: Box<dyn Folder>) -> Result<Listing, ArchiveRefusal> {
+        let (mut names, mut folder) = self.run(|_| Ok((object_names(&*folder, OBJECT)?.into_iter(), folder))).await?;
+        let mut listing = Listing::default();
+        while names.len() > 0 {
+            let page = move |_: &Self| {
+                object::list(&*folder, names.by_ref().take(PAGE_OBJECTS_MAX), &mut listing)?;
+                Ok((names, folder, listing))
+            };
+            (names, folder, listing) = self.run(page).await?;
+        }
+        Ok(listing)
+    }
+
+    /// A quota needs the sizes of all copies.
+    pub(crate) async fn prepare_for(&self, quota: Quota) -> Result<(), ArchiveRefusal> {
+        if quota != Quota::Unlimited && !self.account(|accounts| accounts.is_scanned) {
+            let _one_copy_does_not_stop_the_others = self.scan().await?;
+        }
+        Ok(())
+    }
+
+    /// Visits the directories that are new or gone. The inner error is that of a directory that was skipped.
+    async fn scan(&self) -> Result<Result<(), ArchiveRefusal>, ArchiveRefusal> {
+        let names = self.run(|store| Ok(store.root()?.names("")?)).await?;
+        let with_suffix = |suffix| names.iter().filter_map(move |name| CopyId::parse(name.strip_suffix(suffix)?));
+        let known: BTreeSet<CopyId> = self.account(|accounts| accounts.sizes()).into_keys().collect();
+        let mut copies = &with_suffix("").collect::<BTreeSet<_>>() ^ &known;
+        copies.extend(with_suffix(INCOMING).chain(with_suffix(DELETED)));
+        let mut skipped = Ok(());
+        for copy in copies {
+            match self.locked(copy, move |store| store.discover(copy)).await {
+                Err(refusal) if refusal.code == Code::DiskError => skipped = Err(refusal),
+                discovered => discovered?,
+            }
+        }
+        self.account(|accounts| accounts.is_scanned = true);
+        Ok(skipped)
+    }
+
+    fn discover(&self, copy: CopyId) -> Result<(), StoreError> {
+        let root = self.root()?;
+        layout::remove_deleted(&*root, copy)?;
+        if self.account(|accounts| accounts.incoming(copy)).is_none()
+            && let Some(folder) = if_found(root.open(&incoming_name(copy)))?
+        {
+            let bytes = measure(&*folder, OBJECT)?.bytes + measure(&*folder, PART)?.bytes;
+            self.account(|accounts| accounts.set_incoming(copy, Some(bytes)));
+        }
+        match if_found(root.open(&copy.to_string()))? {
+            Some(folder) => self.load(copy, &*folder)?,
+            None if self.account(|accounts| accounts.get(copy).is_some()) => self.account(|accounts| accounts.lose(copy)),
+            None => {}
+        }
+        Ok(())
+    }
+
+    /// Needs the lock of the copy.
+    pub(crate) fn open_copy(&self, copy: CopyId) -> Result<Box<dyn Folder>, StoreError> {
+        let Some(folder) = if_found(self.root()?.open(&copy.to_string()))? else {
+            self.account(|accounts| accounts.lose(copy));
+            return Err(Code::ArchiveNotHere.because(format!("the store point has no copy {copy}")).into());
+        };
+        self.load(copy, &*folder)?;
+        Ok(folder)
+    }
+
+    fn load(&self, copy: CopyId, folder: &dyn Folder) -> io::Result<()> {
+        if self.account(|accounts| accounts.get(copy).is_some()) {
+            return Ok(());
+        }
+        // A read-only disk can still be restored from.
+        let _ = layout::remove_files(folder, UPLOAD);
+        let seal = folder.names(SEAL)?.iter().filter_map(|name| name.strip_prefix(SEAL)?.parse().ok()).max();
+        let damaged = object_names(folder, DAMAGED)?.into_iter().collect();
+        let account = Account { size: measure(folder, OBJECT)?, seal, damaged, replacements: 0 };
+        self.account(|accounts| accounts.insert(copy, account));
+        Ok(())
+    }
+
+    pub(crate) fn root(&self) -> Result<Box<dyn Folder>, ArchiveRefusal> {
+        (self.0.open)().map_err(|error| Code::StorePointOffline.because(format!("cannot open the store point: {error}")))
+    }
+
+    pub(crate) fn account<T>(&self, work: impl FnOnce(&mut Accounts) -> T) -> T {
+        let mut accounts = lock(&self.0.accounts);
+        let value = work(&mut accounts);
+        let has_changes = accounts.has_changes();
+        self.0.has_changes.send_if_modified(|known| std::mem::replace(known, has_changes) != has_changes);
+        value
+    }
+
+    /// Runs a job with the lock and the directory of a complete copy.
+    pub(crate) async fn in_copy<T: Send + 'static>(
+        &self,
+        copy: CopyId,
+        work: impl FnOnce(&Self, Box<dyn Folder>) -> Result<T, StoreError> + Send + 'static,
+    ) -> Result<T, ArchiveRefusal> {
+        self.locked(copy, move |store| work(store, store.open_copy(copy)?)).await
+    }
+
+    /// Runs a job with the lock of a copy.
+    pub(crate) async fn locked<T: Send + 'static>(
+        &self,
+        copy: CopyId,
+        work: impl FnOnce(&Self) -> Result<T, StoreError> + Send + 'static,
+    ) -> Result<T, ArchiveRefusal> {
+        let guard = timeout(JOB_TIMEOUT, self.lock_of(copy).lock_owned()).await.map_err(|_| stalled())?;
+        self.run(move |store| {
+            let _guard = guard;
+            work(store)
+        })
+        .await
+    }
+
+    pub(crate) async fn run<T: Send + 'static>(
+        &self,
+        work: impl FnOnce(&Self) -> Result<T, StoreError> + Send + 'static,
+    ) -> Result<T, ArchiveRefusal> {
+        let store = self.clone();
+        let job = async {
+            let permit = Arc::clone(&self.0.jobs).acquire_owned().await.expect("the semaphore is never closed");
+            let work = move || {
+                let _permit = permit;
+                work(&store)
+            };
+            self.0.blocking.run(work).await
+        };
+        let done = timeout(JOB_TIMEOUT, job).await.map_err(|_| stalled())?;
+        Ok(done.map_err(|lost| Code::ServerBusy.because(lost.to_string()))??)
+    }
+
+    fn lock_of(&self, copy: CopyId) -> Arc<AsyncMutex<()>> {
+        let mut locks = lock(&self.0.locks);
+        locks.retain(|_, lock| lock.strong_count() > 0);
+        let found = locks.get(&copy).and_then(Weak::upgrade).unwrap_or_default();
+        locks.insert(copy, Arc::downgrade(&found));
+        found
+    }
+}
+
+fn stalled() -> ArchiveRefusal {
+    Code::ServerBusy.because(format!("the disk did not answer within {} s", JOB_TIMEOUT.as_secs()))
+}
+
+pub(crate) fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
+    mutex.lock().unwrap_or_else(PoisonError::into_inner)
+}
+
+fn measure(folder: &dyn Folder, prefix: &str) -> io::Result<Size> {
+    let mut size = Size::default();
+    for name in object_names(folder, prefix)? {
+        if let Some(bytes) = object::stored_bytes(folder, &file_name(prefix, &name))? {
+            size = Size { bytes: size.bytes.saturating_add(bytes), objects: size.objects + 1 };
+        }
+    }
+    Ok(size)
+}

@@ -1,0 +1,197 @@
+//! What a store keeps in memory about its copies, and the room that it has left.
+
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    mem,
+};
+
+use bursar_domain::{
+    archive::{CopyId, Damage, Generation, Report, Size},
+    store_point::Quota,
+};
+use bursar_net::Space;
+use bursar_protocol::{ArchiveRefusal, ArchiveRefusalCode as Code, ObjectName};
+
+use super::ArchiveStore;
+
+/// A complete copy. It changes only under the copy's lock.
+pub(crate) struct Account {
+    pub(super) size: Size,
+    pub(super) seal: Option<Generation>,
+    pub(super) damaged: BTreeSet<ObjectName>,
+    /// How often an object was replaced or deleted. A reader sees by it that its file may be outdated.
+    pub(super) replacements: u64,
+}
+
+impl Account {
+    pub(super) fn damage(&self) -> Option<Damage> {
+        self.damaged.first().map(|first| Damage::Objects { count: self.damaged.len() as u64, first: first.to_string() })
+    }
+}
+
+#[derive(Default)]
+pub(crate) struct Accounts {
+    /// Whether the sums include all copies on the disk.
+    pub(super) is_scanned: bool,
+    /// The number of the last temporary file.
+    pub(super) last_upload: u64,
+    /// The temporary files of uploads that have ended without a commit.
+    pub(super) abandoned: Vec<(CopyId, String)>,
+    copies: BTreeMap<CopyId, Account>,
+    missing: BTreeSet<CopyId>,
+    incoming: BTreeMap<CopyId, u64>,
+    /// The sum of `copies`.
+    stored_bytes: u64,
+    /// The sums of all [`Reservation`]s.
+    reserved_bytes: u64,
+    unwritten_bytes: u64,
+    changed_sizes: BTreeMap<CopyId, Size>,
+    changed_damage: BTreeMap<CopyId, Option<Damage>>,
+}
+
+impl Accounts {
+    pub(super) fn get(&self, copy: CopyId) -> Option<&Account> {
+        self.copies.get(&copy)
+    }
+
+    pub(super) fn seal(&self, copy: CopyId) -> Option<Generation> {
+        self.get(copy)?.seal
+    }
+
+    pub(super) fn sizes(&self) -> BTreeMap<CopyId, Size> {
+        self.copies.iter().map(|(copy, account)| (*copy, account.size)).collect()
+    }
+
+    pub(super) fn used_bytes(&self) -> u64 {
+        self.stored_bytes + self.reserved_bytes + self.incoming.values().sum::<u64>()
+    }
+
+    pub(super) fn insert(&mut self, copy: CopyId, account: Account) {
+        if self.missing.remove(&copy) || !account.damaged.is_empty() {
+            self.changed_damage.insert(copy, account.damage());
+        }
+        self.stored_bytes += account.size.bytes;
+        self.copies.insert(copy, account);
+    }
+
+    pub(super) fn change(&mut self, copy: CopyId, change: impl FnOnce(&mut Account)) {
+        let Some(account) = self.copies.get_mut(&copy) else { return };
+        let (size, damage) = (account.size, account.damage());
+        change(account);
+        if account.size != size {
+            self.stored_bytes = self.stored_bytes - size.bytes + account.size.bytes;
+            self.changed_sizes.insert(copy, account.size);
+        }
+        if account.damage() != damage {
+            self.changed_damage.insert(copy, account.damage());
+        }
+    }
+
+    pub(super) fn remove(&mut self, copy: CopyId) {
+        self.stored_bytes -= self.copies.remove(&copy).map_or(0, |account| account.size.bytes);
+        self.incoming.remove(&copy);
+        self.missing.remove(&copy);
+        self.changed_sizes.remove(&copy);
+        self.changed_damage.remove(&copy);
+    }
+
+    /// The directory of a copy was expected, but does not exist. The ledger ignores the report unless the copy is the home.
+    pub(super) fn lose(&mut self, copy: CopyId) {
+        self.remove(copy);
+        self.missing.insert(copy);
+        self.changed_damage.insert(copy, Some(Damage::Missing));
+    }
+
+    /// A move has completed a copy.
+    pub(crate) fn complete(&mut self, copy: CopyId, size: Size) {
+        self.remove(copy);
+        self.insert(copy, Account { size, seal: None, damaged: BTreeSet::new(), replacements: 0 });
+    }
+
+    pub(crate) fn incoming(&self, copy: CopyId) -> Option<u64> {
+        self.incoming.get(&copy).copied()
+    }
+
+    pub(crate) fn set_incoming(&mut self, copy: CopyId, bytes: Option<u64>) {
+        match bytes {
+            Some(bytes) => self.incoming.insert(copy, bytes),
+            None => self.incoming.remove(&copy),
+        };
+    }
+
+    pub(super) fn has_changes(&self) -> bool {
+        !self.changed_sizes.is_empty() || !self.changed_damage.is_empty()
+    }
+
+    pub(super) fn take_changes(&mut self) -> Vec<Report> {
+        let damage = mem::take(&mut self.changed_damage).into_iter().map(|(copy, damage)| Report::Integrity { copy, damage });
+        damage.chain(mem::take(&mut self.changed_sizes).into_iter().map(|(copy, size)| Report::Size { copy, size })).collect()
+    }
+
+    pub(crate) fn check_room(&self, bytes: u64, limits: Limits, space: Space) -> Result<(), ArchiveRefusal> {
+        let used = self.used_bytes();
+        if let Quota::Bytes(quota) = limits.quota
+            && used.saturating_add(bytes) > quota
+        {
+            return Err(Code::QuotaReached.because(format!("cannot store {bytes} bytes: {used} of {quota} bytes are used")));
+        }
+        let reserve = (space.total / 100).saturating_mul(limits.reserve_percent.into());
+        if space.free < reserve.saturating_add(self.unwritten_bytes).saturating_add(bytes) {
+            let free = space.free.saturating_sub(self.unwritten_bytes);
+            let detail = format!("cannot store {bytes} bytes: {free} bytes are free, and {reserve} must stay free");
+            return Err(Code::FreeSpaceLimit.because(detail));
+        }
+        Ok(())
+    }
+}
+
+#[derive(Clone, Copy)]
+pub(crate) struct Limits {
+    pub(crate) quota: Quota,
+    pub(crate) reserve_percent: u8,
+}
+
+/// Room for a transfer, so that concurrent ones do not exceed the limits together.
+pub(crate) struct Reservation {
+    store: ArchiveStore,
+    /// They count for the quota.
+    bytes: u64,
+    /// They count for the free space.
+    unwritten: u64,
+}
+
+impl Reservation {
+    pub(crate) fn new(store: &ArchiveStore, bytes: u64, limits: Limits, space: Space) -> Result<Self, ArchiveRefusal> {
+        store.account(|accounts| {
+            accounts.check_room(bytes, limits, space)?;
+            accounts.reserved_bytes += bytes;
+            accounts.unwritten_bytes += bytes;
+            Ok(Self { store: store.clone(), bytes, unwritten: bytes })
+        })
+    }
+
+    /// The file system counts these bytes from now on.
+    pub(super) fn count_written(&mut self, bytes: u64) {
+        self.unwritten -= bytes;
+        self.store.account(|accounts| accounts.unwritten_bytes -= bytes);
+    }
+
+    /// The file system and an incoming copy count these bytes from now on.
+    pub(crate) fn count_incoming(&mut self, copy: CopyId, bytes: u64) {
+        self.count_written(bytes);
+        self.bytes -= bytes;
+        self.store.account(|accounts| {
+            accounts.reserved_bytes -= bytes;
+            accounts.incoming.entry(copy).and_modify(|incoming| *incoming += bytes);
+        });
+    }
+}
+
+impl Drop for Reservation {
+    fn drop(&mut self) {
+        self.store.account(|accounts| {
+            accounts.reserved_bytes -= self.bytes;
+            accounts.unwritten_bytes -= self.unwritten;
+        });
+    }
+}
