@@ -2,13 +2,16 @@
 
 use bursar_domain::{
     Command, DestinationId, SiteId, State,
+    archive::Holdings,
     destination::{self, Change, DailyWindow},
+    drain::Storage,
 };
 use serde::{Deserialize, Deserializer, Serialize};
 use utoipa::ToSchema;
 
 use crate::{
     FieldError,
+    archives::ArchiveTotals,
     objects::{Stamp, etag},
     times::{minute_of_day, parse_minute_of_day},
 };
@@ -32,6 +35,9 @@ pub struct Destination {
     pub free_space: FreeSpace,
     /// Summary of the servers and store points. Changes of it do not change `etag`.
     pub roll_up: RollUp,
+    /// Archives in the destination. Changes of it do not change `etag`.
+    #[serde(default)]
+    pub archives: ArchiveTotals,
     /// When and by whom the destination was created.
     pub created: Stamp,
     /// When and by whom the destination was last changed.
@@ -144,11 +150,21 @@ impl Destination {
                 critical_percent: destination.free_space.critical_percent,
             },
             roll_up: destination::RollUp::of(state, destination.id).into(),
+            archives: archive_totals(state, destination.id),
             created: Stamp::of(state, destination.created),
             changed: Stamp::of(state, destination.changed),
             etag: etag(state, destination.changed),
         }
     }
+}
+
+fn archive_totals(state: &State, destination: DestinationId) -> ArchiveTotals {
+    // The sum takes time in proportion to the store points, which a fleet without archives does not spend.
+    if state.archives().is_empty() {
+        return ArchiveTotals::default();
+    }
+    let holdings = destination::servers(state, destination).map(|server| Storage::Server(server.id).holdings(state));
+    holdings.fold(Holdings::default(), Holdings::plus).into()
 }
 
 impl From<DailyWindow> for Window {

@@ -31,6 +31,9 @@ pub struct Device {
     pub upgrade: Option<DeviceUpgrade>,
     /// When the device was last in contact with the authority. Contacts without a change are recorded every six hours.
     pub last_seen: String,
+    /// Whether the device is deactivated. Then its archives are in cold storage.
+    #[serde(default)]
+    pub deactivated: bool,
     /// When and by whom the device was first enrolled.
     pub created: Stamp,
     /// When and by whom the device was last changed.
@@ -127,6 +130,7 @@ impl Device {
                 DeviceUpgrade { release: upgrade.release.0, version, step, failure, since: time(upgrade.since) }
             }),
             last_seen: time(device.last_seen),
+            deactivated: device.deactivated,
             created: Stamp::of(state, device.created),
             changed: Stamp::of(state, device.changed),
             etag: etag(state, device.changed),
@@ -152,6 +156,14 @@ impl EditDevice {
     pub fn command(self, device: DeviceId) -> Command {
         device::Command::Edit { device, name: self.name, group: self.group.map(DeviceGroupId) }.into()
     }
+}
+
+pub fn deactivate(device: DeviceId) -> Command {
+    device::Command::Deactivate { device }.into()
+}
+
+pub fn reactivate(device: DeviceId) -> Command {
+    device::Command::Reactivate { device }.into()
 }
 
 pub fn remove(device: DeviceId) -> Command {

@@ -9,6 +9,7 @@ mod stopping;
 
 use bursar_domain::{
     Command, DestinationId, Hash, Level, ServerId, State,
+    drain::Storage,
     server::{self, Change, Facts, Introduction, MaintenancePeriod, Ports, ProgramFacts},
     store_point,
 };
@@ -17,6 +18,7 @@ use utoipa::ToSchema;
 
 use crate::{
     ConnectionString, FieldError, Secret,
+    archives::ArchiveTotals,
     objects::{Stamp, etag},
     store_points::OfflineStorePoint,
     times::{rfc3339, timestamp},
@@ -52,10 +54,16 @@ pub struct Server {
     pub projection: ProjectionState,
     /// Number of store points on the server.
     pub store_points: u64,
+    /// Archives on the server's store points. Changes of it do not change `etag`.
+    #[serde(default)]
+    pub archives: ArchiveTotals,
     /// Primary address of the control port, `host:port`.
     pub primary_address: String,
     /// Secondary address of the control port, tried if the primary one does not answer.
     pub secondary_address: Option<String>,
+    /// Address of the device port, `host:port`; null if devices use the transfer port, or until the cluster has an archive.
+    #[serde(default)]
+    pub device_address: Option<String>,
     /// Version of Bursar on the server.
     pub version: String,
     /// Platform of the server, for example `x86_64-linux`.
@@ -207,8 +215,10 @@ impl Server {
                 server::ProjectionState::Mismatched => ProjectionState::Mismatched,
             },
             store_points: store_point::of_server(state, server.id).count() as u64,
+            archives: Storage::Server(server.id).holdings(state).into(),
             primary_address: facts.addresses.primary.to_string(),
             secondary_address: facts.addresses.secondary.as_ref().map(ToString::to_string),
+            device_address: server.device_address.as_ref().map(ToString::to_string),
             version: facts.program.version.to_string(),
             platform: facts.program.platform.to_string(),
             supported_level: facts.program.supported.0,

@@ -1,13 +1,14 @@
 //! Store points: directories on the disks of storage servers in which archives are stored.
 
 use bursar_domain::{
-    Command, ServerId, State, StorePointId, server,
+    Command, ServerId, State, StorePointId, archive, server,
     store_point::{self, Change, CreationFailure, Findings, Quota},
 };
 use serde::{Deserialize, Deserializer, Serialize};
 use utoipa::ToSchema;
 
 use crate::{
+    archives::ArchiveTotals,
     objects::{Stamp, etag},
     page::Warning,
     servers::StorePointObserved,
@@ -44,6 +45,9 @@ pub struct StorePoint {
     pub intent: StorePointIntent,
     /// Current state of the store point.
     pub condition: StorePointCondition,
+    /// Archives on the store point. Changes of it do not change `etag`.
+    #[serde(default)]
+    pub archives: ArchiveTotals,
     /// When and by whom the store point was created.
     pub created: Stamp,
     /// When and by whom the store point was last changed.
@@ -236,6 +240,7 @@ impl StorePoint {
             },
             intent: store_point.intent.into(),
             condition: StorePointCondition::of(store_point.condition, server.map(AsRef::as_ref)),
+            archives: archive::holdings(state, store_point.id).into(),
             created: Stamp::of(state, store_point.created),
             changed: Stamp::of(state, store_point.changed),
             etag: etag(state, store_point.changed),
@@ -350,6 +355,10 @@ pub fn activate(store_point: StorePointId) -> Command {
 
 pub fn remove(store_point: StorePointId) -> Command {
     Command::StorePoint(store_point::Command::Remove { store_point })
+}
+
+pub fn abandon(store_point: StorePointId) -> Command {
+    Command::StorePoint(store_point::Command::Abandon { store_point })
 }
 
 #[cfg(test)]

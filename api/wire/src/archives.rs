@@ -1,0 +1,206 @@
+//! Archives: the backups of one device in one destination.
+
+mod holdings;
+mod policy;
+mod tickets;
+
+use bursar_domain::{ArchiveId, Command, LedgerTime, State, archive};
+use serde::{Deserialize, Serialize};
+use utoipa::ToSchema;
+
+use crate::{
+    objects::{Stamp, etag},
+    times::rfc3339,
+};
+
+pub use holdings::{ArchiveAmount, ArchiveTotals, Holdings};
+pub use policy::{ArchivePolicy, SetArchivePolicy};
+pub use tickets::{ArchiveTicket, RequestDeviceTicket, RequestTicket, TicketAccess};
+
+/// The backups of one device in one destination.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+pub struct Archive {
+    /// Number of the archive.
+    pub id: u64,
+    /// Random identity of the archive, 32 hexadecimal digits. Unlike the number, it is not reused after a restore of the cluster.
+    pub guid: String,
+    /// Number of the device.
+    pub device: u64,
+    /// Name of the device; null if it was removed.
+    pub device_name: Option<String>,
+    /// Number of the destination.
+    pub destination: u64,
+    /// Name of the destination; null if it was removed.
+    pub destination_name: Option<String>,
+    /// Where the archive is stored.
+    pub home: ArchiveLocation,
+    /// Current state of the archive.
+    pub state: ArchiveState,
+    /// When the state `cold`, `expired` or `lost` ends, RFC 3339 in UTC; null in other states.
+    pub state_until: Option<String>,
+    /// When the archive is deleted at the earliest unless its device is reactivated; null unless it is cold or expired.
+    pub deletes_at: Option<String>,
+    /// Size of the objects in bytes, as last reported by the server. Changes of it do not change `etag`.
+    pub bytes: u64,
+    /// Number of objects, as last reported by the server. Changes of it do not change `etag`.
+    pub objects: u64,
+    /// Damage that the server has found; null if there is none.
+    pub damage: Option<ArchiveDamage>,
+    /// Number of the move that is copying the archive; null if there is none.
+    pub moving: Option<u64>,
+    /// Why the archive's first store point was chosen.
+    pub placement: Vec<Explanation>,
+    /// When and by whom the archive was placed.
+    pub created: Stamp,
+    /// When and by whom the archive was last changed.
+    pub changed: Stamp,
+    /// Entity tag. Send it as `If-Match: "<etag>"` to change the archive only if it has not changed since.
+    pub etag: String,
+}
+
+/// Where a copy of an archive is.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+pub struct ArchiveLocation {
+    /// Number of the storage server.
+    pub server: u64,
+    /// Name of the storage server.
+    pub server_name: Option<String>,
+    /// Number of the store point.
+    pub store_point: u64,
+    /// Name of the store point.
+    pub store_point_name: Option<String>,
+    /// Name of the copy's directory, directly below the store point's directory.
+    pub directory: String,
+}
+
+/// Current state of an archive.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[serde(rename_all = "snake_case")]
+pub enum ArchiveState {
+    /// The server has not created the directory yet.
+    Creating,
+    /// The archive accepts backups.
+    Active,
+    /// The device is deactivated. The archive can be restored, but accepts no backups.
+    Cold,
+    /// The last period in which the archive can be restored or reactivated.
+    Expired,
+    /// The server is deleting the archive. This cannot be undone.
+    Deleting,
+    /// The store point was abandoned.
+    Lost,
+}
+
+/// Damage of an archive.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+pub struct ArchiveDamage {
+    /// Stable code: `missing` if the directory does not exist, or `objects`.
+    pub code: String,
+    /// Description of the damage.
+    pub detail: String,
+    /// Number of damaged objects; null if the directory is missing.
+    pub objects: Option<u64>,
+}
+
+/// A reason for a decision or an outcome.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+pub struct Explanation {
+    /// Stable code for programs.
+    pub code: String,
+    /// Description of the reason.
+    pub detail: String,
+}
+
+impl Explanation {
+    pub(crate) fn new(code: &str, detail: impl ToString) -> Self {
+        Self { code: code.to_owned(), detail: detail.to_string() }
+    }
+}
+
+impl ArchiveState {
+    pub const fn as_str(self) -> &'static str {
+        match self {
+            Self::Creating => "creating",
+            Self::Active => "active",
+            Self::Cold => "cold",
+            Self::Expired => "expired",
+            Self::Deleting => "deleting",
+            Self::Lost => "lost",
+        }
+    }
+}
+
+impl From<archive::Status> for ArchiveState {
+    fn from(status: archive::Status) -> Self {
+        match status {
+            archive::Status::Creating => Self::Creating,
+            archive::Status::Active => Self::Active,
+            archive::Status::Cold { .. } => Self::Cold,
+            archive::Status::Expired { .. } => Self::Expired,
+            archive::Status::Deleting => Self::Deleting,
+            archive::Status::Lost { .. } => Self::Lost,
+        }
+    }
+}
+
+impl From<&archive::Damage> for ArchiveDamage {
+    fn from(damage: &archive::Damage) -> Self {
+        let (code, objects) = match damage {
+            archive::Damage::Missing => ("missing", None),
+            archive::Damage::Objects { count, .. } => ("objects", Some(*count)),
+        };
+        Self { code: code.to_owned(), detail: damage.to_string(), objects }
+    }
+}
+
+impl ArchiveLocation {
+    pub fn of(state: &State, location: archive::Location) -> Self {
+        Self {
+            server: location.server.0,
+            server_name: state.name_of(location.server.into()),
+            store_point: location.store_point.0,
+            store_point_name: state.name_of(location.store_point.into()),
+            directory: location.copy.to_string(),
+        }
+    }
+}
+
+impl Archive {
+    pub fn of(state: &State, archive: &archive::Archive, now: LedgerTime) -> Self {
+        let time = |time| rfc3339(now.to_clock_time(time));
+        Self {
+            id: archive.id.0,
+            guid: archive.guid.to_string(),
+            device: archive.device.0,
+            device_name: state.name_of(archive.device.into()),
+            destination: archive.destination.0,
+            destination_name: state.name_of(archive.destination.into()),
+            home: ArchiveLocation::of(state, archive.home),
+            state: archive.status.into(),
+            state_until: archive.status.until().map(time),
+            deletes_at: archive.deletion_time(state).map(time),
+            bytes: archive.size.bytes,
+            objects: archive.size.objects,
+            damage: archive.damage.as_ref().map(ArchiveDamage::from),
+            moving: archive.moving.map(|moving| moving.0),
+            placement: archive.placement.iter().map(|reason| Explanation::new(reason.code(), reason)).collect(),
+            created: Stamp::of(state, archive.created),
+            changed: Stamp::of(state, archive.changed),
+            etag: etag(state, archive.changed),
+        }
+    }
+}
+
+/// The request for the archive of a device in a destination.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[serde(deny_unknown_fields)]
+pub struct PlaceArchive {
+    /// Number of the device.
+    pub device: u64,
+    /// Number of the destination.
+    pub destination: u64,
+}
+
+pub fn purge(archive: ArchiveId) -> Command {
+    archive::Command::Purge { archive }.into()
+}

@@ -1,0 +1,127 @@
+//! Drains: they empty a store point or a server by moves.
+
+use bursar_domain::{
+    Command, DrainId, ServerId, StorePointId,
+    drain::{self, Options, Storage},
+};
+use serde::{Deserialize, Serialize};
+use utoipa::ToSchema;
+
+use crate::{
+    FieldError,
+    archives::ArchiveAmount,
+    moves::ArchiveWait,
+    objects::{NamedObject, Stamp},
+};
+
+/// The emptying of a store point or a storage server.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+pub struct Drain {
+    /// Number of the drain.
+    pub id: u64,
+    /// Store point or server that is emptied: its kind is `store_point` or `server`.
+    pub source: NamedObject,
+    /// Number of the destination.
+    pub destination: u64,
+    /// Store point or server that receives all archives; null if they are spread over the destination.
+    pub successor: Option<NamedObject>,
+    /// Whether the source is removed when it holds nothing.
+    pub retire: bool,
+    /// Current state of the drain.
+    pub state: DrainState,
+    /// Archives that have left the source since the start. Changes of it do not change `etag`.
+    pub moved: ArchiveAmount,
+    /// Archives that are still on the source; 0 unless the drain is running.
+    pub remaining: ArchiveAmount,
+    /// Estimated time until all archives have left the source, in seconds; null if unknown or if the drain is not running.
+    pub remaining_seconds: Option<u64>,
+    /// Conditions that the drain waits for.
+    pub waiting_on: Vec<ArchiveWait>,
+    /// When and by whom the drain was started.
+    pub created: Stamp,
+    /// When and by whom the drain was last changed.
+    pub changed: Stamp,
+    /// Entity tag. Send it as `If-Match: "<etag>"` to cancel the drain only if it has not changed since.
+    pub etag: String,
+}
+
+/// Current state of a drain.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[serde(rename_all = "snake_case")]
+pub enum DrainState {
+    /// The archives are being moved.
+    Running,
+    /// The source holds nothing.
+    Finished,
+    /// The source is active again, or was abandoned.
+    Cancelled,
+}
+
+impl DrainState {
+    pub const fn as_str(self) -> &'static str {
+        match self {
+            Self::Running => "running",
+            Self::Finished => "finished",
+            Self::Cancelled => "cancelled",
+        }
+    }
+}
+
+impl From<drain::Status> for DrainState {
+    fn from(status: drain::Status) -> Self {
+        match status {
+            drain::Status::Running => Self::Running,
+            drain::Status::Finished => Self::Finished,
+            drain::Status::Cancelled => Self::Cancelled,
+        }
+    }
+}
+
+/// A new drain, or new options for the running drain of its source.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[serde(deny_unknown_fields)]
+pub struct StartDrain {
+    /// Number of the store point to empty. Either this or `server` is required.
+    #[serde(default, deserialize_with = "crate::given", skip_serializing_if = "Option::is_none")]
+    #[schema(nullable = false)]
+    pub store_point: Option<u64>,
+    /// Number of the storage server to empty.
+    #[serde(default, deserialize_with = "crate::given", skip_serializing_if = "Option::is_none")]
+    #[schema(nullable = false)]
+    pub server: Option<u64>,
+    /// Number of the store point that receives all archives. By default they are spread over the destination.
+    #[serde(default, deserialize_with = "crate::given", skip_serializing_if = "Option::is_none")]
+    #[schema(nullable = false)]
+    pub successor_store_point: Option<u64>,
+    /// Number of the storage server that receives all archives. Cannot be combined with `successor_store_point`.
+    #[serde(default, deserialize_with = "crate::given", skip_serializing_if = "Option::is_none")]
+    #[schema(nullable = false)]
+    pub successor_server: Option<u64>,
+    /// Whether to remove the source when it holds nothing. The default is false.
+    #[serde(default)]
+    pub retire: bool,
+}
+
+impl StartDrain {
+    pub fn command(self) -> Result<Command, FieldError> {
+        let source = storage("", self.store_point, self.server)?;
+        let source = source.ok_or_else(|| FieldError::new("/store_point", "is required unless server is given"))?;
+        let successor = storage("successor_", self.successor_store_point, self.successor_server)?;
+        Ok(drain::Command::Start { source, options: Options { successor, retire: self.retire } }.into())
+    }
+}
+
+/// Parses the fields `<prefix>store_point` and `<prefix>server`.
+fn storage(prefix: &str, store_point: Option<u64>, server: Option<u64>) -> Result<Option<Storage>, FieldError> {
+    match (store_point, server) {
+        (Some(_), Some(_)) => {
+            Err(FieldError::new(format!("/{prefix}server"), format!("cannot be combined with {prefix}store_point")))
+        }
+        (Some(store_point), None) => Ok(Some(Storage::StorePoint(StorePointId(store_point)))),
+        (None, server) => Ok(server.map(|server| Storage::Server(ServerId(server)))),
+    }
+}
+
+pub fn cancel(drain: DrainId) -> Command {
+    drain::Command::Cancel { drain }.into()
+}
