@@ -49,7 +49,7 @@ pub struct Archive {
     /// Number of the move that is copying the archive; null if there is none.
     pub moving: Option<u64>,
     /// Why the archive's first store point was chosen.
-    pub placement: Vec<Explanation>,
+    pub placement: Vec<CodedReason>,
     /// When and by whom the archive was placed.
     pub created: Stamp,
     /// When and by whom the archive was last changed.
@@ -104,14 +104,14 @@ pub struct ArchiveDamage {
 
 /// A reason for a decision or an outcome.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
-pub struct Explanation {
+pub struct CodedReason {
     /// Stable code for programs.
     pub code: String,
     /// Description of the reason.
     pub detail: String,
 }
 
-impl Explanation {
+impl CodedReason {
     pub(crate) fn new(code: &str, detail: impl ToString) -> Self {
         Self { code: code.to_owned(), detail: detail.to_string() }
     }
@@ -183,7 +183,7 @@ impl Archive {
             objects: archive.size.objects,
             damage: archive.damage.as_ref().map(ArchiveDamage::from),
             moving: archive.moving.map(|moving| moving.0),
-            placement: archive.placement.iter().map(|reason| Explanation::new(reason.code(), reason)).collect(),
+            placement: archive.placement.iter().map(|reason| CodedReason::new(reason.code(), reason)).collect(),
             created: Stamp::of(state, archive.created),
             changed: Stamp::of(state, archive.changed),
             etag: etag(state, archive.changed),

@@ -1,8 +1,9 @@
 //! Drains: they empty a store point or a server by moves.
 
 use bursar_domain::{
-    Command, DrainId, ServerId, StorePointId,
+    Command, DrainId, LedgerTime, ServerId, State, StorePointId,
     drain::{self, Options, Storage},
+    plan,
 };
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
@@ -11,7 +12,7 @@ use crate::{
     FieldError,
     archives::ArchiveAmount,
     moves::ArchiveWait,
-    objects::{NamedObject, Stamp},
+    objects::{NamedObject, Stamp, etag},
 };
 
 /// The emptying of a store point or a storage server.
@@ -33,7 +34,12 @@ pub struct Drain {
     pub moved: ArchiveAmount,
     /// Archives that are still on the source; 0 unless the drain is running.
     pub remaining: ArchiveAmount,
-    /// Estimated time until all archives have left the source, in seconds; null if unknown or if the drain is not running.
+    /// The part of `remaining` that is being copied.
+    pub moving: ArchiveAmount,
+    /// Copies on the source that moves have left behind. The drain finishes after they are deleted.
+    pub leftovers: ArchiveAmount,
+    /// Estimated time until the drain finishes at its average rate so far, in seconds, including the cleanup delay. Null until
+    /// something was copied, while the drain waits for an operator, and after it has ended.
     pub remaining_seconds: Option<u64>,
     /// Conditions that the drain waits for.
     pub waiting_on: Vec<ArchiveWait>,
@@ -55,6 +61,29 @@ pub enum DrainState {
     Finished,
     /// The source is active again, or was abandoned.
     Cancelled,
+}
+
+impl Drain {
+    pub fn of(state: &State, drain: &drain::Drain, now: LedgerTime) -> Self {
+        let progress = plan::drain::progress(state, drain, now.ledger);
+        Self {
+            id: drain.id.0,
+            source: NamedObject::of(state, drain.source.into()),
+            destination: drain.destination.0,
+            successor: drain.options.successor.map(|successor| NamedObject::of(state, successor.into())),
+            retire: drain.options.retire,
+            state: drain.status.into(),
+            moved: ArchiveAmount { archives: drain.moved_archives, bytes: drain.moved_bytes },
+            remaining: progress.remaining.into(),
+            moving: progress.moving.into(),
+            leftovers: progress.leftovers.into(),
+            remaining_seconds: progress.estimated_end.map(|end| end.since_ms(now.ledger).div_ceil(1_000)),
+            waiting_on: progress.waiting_on.iter().map(|wait| ArchiveWait::of(state, wait, now)).collect(),
+            created: Stamp::of(state, drain.created),
+            changed: Stamp::of(state, drain.changed),
+            etag: etag(state, drain.changed),
+        }
+    }
 }
 
 impl DrainState {

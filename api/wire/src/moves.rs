@@ -1,12 +1,17 @@
 //! Moves: they copy an archive to another store point, and switch its home.
 
-use bursar_domain::{ArchiveId, Command, MoveId, StorePointId, archive_move};
+use bursar_domain::{
+    ArchiveId, Command, LedgerTime, MoveId, State, StorePointId,
+    archive_move::{self, Cleanup, End, Stage},
+    plan::drain::{Wait, move_waiting_on},
+};
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
 use crate::{
-    archives::{ArchiveLocation, Explanation},
-    objects::{NamedObject, Stamp},
+    archives::{ArchiveLocation, CodedReason},
+    objects::{NamedObject, Stamp, etag},
+    times::rfc3339,
 };
 
 /// The move of an archive to another store point of its destination.
@@ -32,7 +37,7 @@ pub struct Move {
     pub stage: MoveStage,
     /// Why the move was cancelled or has failed; otherwise null. The codes are `cancelled`, `obsolete`, `target_full`,
     /// `target_unavailable`, `source_unavailable`, `source_damaged`, `digest_mismatch` and `restored`.
-    pub end: Option<Explanation>,
+    pub end: Option<CodedReason>,
     /// Size of the archive in bytes when the move was planned, later that of the verified copy.
     pub bytes: u64,
     /// Bytes that the target has copied, as last reported. Can exceed `bytes` if the archive grows.
@@ -88,7 +93,9 @@ pub enum MoveStage {
 /// A condition that a move or a drain waits for.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 pub struct ArchiveWait {
-    /// Stable code for programs.
+    /// Stable code. These need an operator: `source_offline`, `target_offline`, `archive_damaged`, `no_target`, `no_room` and
+    /// `copy_needed`. These end by themselves: `recent_failure`, `outside_window`, `concurrency_limit`, `server_task` and
+    /// `cleanup_delay`.
     pub code: String,
     /// Object that the condition is about.
     pub object: NamedObject,
@@ -96,6 +103,58 @@ pub struct ArchiveWait {
     pub reason: String,
     /// How to resolve the condition.
     pub remedy: String,
+    /// When the wait ends at the latest, RFC 3339 in UTC. Absent if it may last longer.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schema(nullable = false)]
+    pub until: Option<String>,
+}
+
+impl Move {
+    pub fn of(state: &State, row: &archive_move::Move, now: LedgerTime) -> Self {
+        let end = match row.stage {
+            Stage::Ended(End::Cancelled) => Some(CodedReason::new("cancelled", "an operator has cancelled it")),
+            Stage::Ended(End::Obsolete) => Some(CodedReason::new("obsolete", "it is no longer needed")),
+            Stage::Ended(End::Failed(failure)) => Some(CodedReason::new(failure.code(), failure)),
+            Stage::Planned | Stage::Copying | Stage::Verified { .. } | Stage::Switched | Stage::Cleaned => None,
+        };
+        Self {
+            id: row.id.0,
+            archive: row.archive.0,
+            archive_guid: row.route.from.copy.guid.to_string(),
+            device_name: state.archives().get(row.archive).and_then(|archive| state.name_of(archive.device.into())),
+            destination: row.destination.0,
+            from: ArchiveLocation::of(state, row.route.from),
+            to: ArchiveLocation::of(state, row.route.to),
+            reason: row.reason.into(),
+            stage: row.stage.into(),
+            end,
+            bytes: row.route.bytes,
+            copied_bytes: row.copied_bytes,
+            rate_bytes_per_second: row.route.rate_bytes_per_second,
+            cleanup_pending: row.cleanup.is_some(),
+            cleanup_at: match row.cleanup {
+                Some(Cleanup::Scheduled { at }) => Some(rfc3339(now.to_clock_time(at))),
+                Some(Cleanup::Requested) | None => None,
+            },
+            waiting_on: move_waiting_on(state, row).iter().map(|wait| ArchiveWait::of(state, wait, now)).collect(),
+            created: Stamp::of(state, row.created),
+            changed: Stamp::of(state, row.changed),
+            etag: etag(state, row.changed),
+        }
+    }
+}
+
+impl ArchiveWait {
+    pub(crate) fn of(state: &State, wait: &Wait, now: LedgerTime) -> Self {
+        let object = NamedObject::of(state, wait.object);
+        Self {
+            code: wait.code().into(),
+            reason: format!("{object}: {}", wait.reason),
+            object,
+            remedy: wait.remedy().into(),
+            until: wait.until.map(|until| rfc3339(now.to_clock_time(until))),
+        }
+    }
 }
 
 impl MoveReason {
@@ -137,9 +196,8 @@ impl MoveStage {
     }
 }
 
-impl From<archive_move::Stage> for MoveStage {
-    fn from(stage: archive_move::Stage) -> Self {
-        use archive_move::{End, Stage};
+impl From<Stage> for MoveStage {
+    fn from(stage: Stage) -> Self {
         match stage {
             Stage::Planned => Self::Planned,
             Stage::Copying => Self::Copying,

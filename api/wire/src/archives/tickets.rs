@@ -1,5 +1,6 @@
 //! Tickets: short-lived permissions to use one archive on its storage server.
 
+use bursar_protocol::Access;
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
@@ -24,6 +25,15 @@ impl TicketAccess {
     }
 }
 
+impl From<TicketAccess> for Access {
+    fn from(access: TicketAccess) -> Self {
+        match access {
+            TicketAccess::Backup => Self::Backup,
+            TicketAccess::Restore => Self::Restore,
+        }
+    }
+}
+
 /// The request for a ticket.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
@@ -31,7 +41,7 @@ pub struct RequestTicket {
     /// What the ticket allows.
     pub access: TicketAccess,
     /// Consistency of the read that the ticket is based on. The default is `linearizable`. A `stale` read needs no quorum, but
-    /// may name a former home of the archive, which refuses backups.
+    /// may name a former home of the archive, which refuses backups and lacks newer objects.
     #[serde(default)]
     pub consistency: Consistency,
 }
