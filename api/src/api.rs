@@ -10,6 +10,7 @@ use axum::http::HeaderMap;
 use bursar_domain::{Cursor, Permission, Place, Rejection, Revision, State, Timestamp, server::ProgramFacts};
 use bursar_net::{Blocking, ClusterKey, Entropy, PasswordHasher, Shutdown, WallClock};
 use bursar_notify::Sender;
+use bursar_protocol::TicketSigner;
 use bursar_wire::{
     FieldError,
     header::{TIMEOUT_MS, TIMEOUT_MS_FORMER},
@@ -32,7 +33,7 @@ use crate::{
     fleet::Fleet,
     listing::NameIndexes,
     metrics::Metrics,
-    nouns::devices::Contacts,
+    nouns::{BALANCE_PLANS_MAX, devices::Contacts},
     parameters::{self, Moment},
     passwords::Passwords,
     past_versions::PastVersions,
@@ -63,7 +64,7 @@ pub struct Api {
     /// Runs the password hasher, and the encryption of backups.
     pub blocking: Arc<dyn Blocking>,
     pub password_hasher: Arc<PasswordHasher>,
-    /// Part of every backup, and seals the key of the certificate authority.
+    /// Part of every backup. Seals the key of the certificate authority, and yields the key that signs tickets.
     pub cluster_key: ClusterKey,
     /// Ends the event streams.
     pub shutdown: Shutdown,
@@ -95,6 +96,9 @@ pub(crate) struct Shared {
     pub(crate) device_permits: Semaphore,
     /// Permits for test messages of channels.
     pub(crate) channel_tests: Semaphore,
+    /// Permits for computing the balance plan of a destination.
+    pub(crate) balance_plans: Arc<Semaphore>,
+    pub(crate) ticket_signer: TicketSigner,
     /// Open event streams.
     pub(crate) streams: Arc<Quota>,
     pub(crate) recent_events: RecentEvents,
@@ -138,6 +142,8 @@ impl Service {
             unauthenticated_permits: Semaphore::new(api.config.unauthenticated_requests_max),
             device_permits: Semaphore::new(api.config.device_requests_max),
             channel_tests: Semaphore::new(CHANNEL_TESTS_MAX),
+            balance_plans: Arc::new(Semaphore::new(BALANCE_PLANS_MAX)),
+            ticket_signer: TicketSigner::new(&api.cluster_key),
             streams: Quota::new(QuotaLimits {
                 node: api.config.streams_max,
                 caller: api.config.streams_per_caller_max,

@@ -87,6 +87,11 @@ impl Caller {
         }
     }
 
+    /// Checks that the caller has another permission than that of the route at a place.
+    pub(crate) fn check_permission(self, permission: Permission, place: Place, state: &State) -> Result<(), Failure> {
+        if self.rights(state).allows(permission, place) { Ok(()) } else { Err(self.permission_missing(permission, place, state)) }
+    }
+
     fn permission_missing(self, permission: Permission, place: Place, state: &State) -> Failure {
         Failure::refused(&Rejection::PermissionMissing { actor: self.actor(), permission, place }, state)
     }

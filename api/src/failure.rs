@@ -1,5 +1,6 @@
 //! Converts every error into an HTTP response with RFC 9457 problem details.
 
+mod archives;
 mod backups;
 mod certificates;
 mod fleet;

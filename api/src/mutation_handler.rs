@@ -219,9 +219,19 @@ impl Service {
 
     /// Responds with the result of a dry run and additional warnings.
     pub(crate) async fn respond_to_dry_run(&self, call: Call, command: Command, warnings: Vec<Warning>) -> HandlerResult {
+        self.change_with_preview(call, command, |_, _| warnings).await
+    }
+
+    /// Like [`change`](Self::change). In a dry run, `preview` derives warnings from the state and the predicted records.
+    pub(crate) async fn change_with_preview(
+        &self,
+        call: Call,
+        command: Command,
+        preview: impl FnOnce(&State, &[Record]) -> Vec<Warning>,
+    ) -> HandlerResult {
         let mut mutation_result = self.submit_or_dry_run(call, command).await?;
-        if let OutcomeSource::Predicted { warnings: predicted, .. } = &mut mutation_result.source {
-            *predicted = warnings;
+        if let OutcomeSource::Predicted { records, warnings } = &mut mutation_result.source {
+            *warnings = preview(&mutation_result.state, records);
         }
         self.respond(mutation_result)
     }

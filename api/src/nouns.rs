@@ -5,7 +5,9 @@
 
 mod alert_settings;
 mod alerts;
+mod archives;
 mod backups;
+mod balance;
 mod capacity;
 mod certificates;
 mod channels;
@@ -13,7 +15,9 @@ mod cluster;
 mod destinations;
 mod device_groups;
 pub(crate) mod devices;
+mod drains;
 mod license;
+mod moves;
 mod node_disks;
 mod operations;
 mod outbox;
@@ -39,6 +43,8 @@ use crate::{
     response::encode,
     visibility::Visible,
 };
+
+pub(crate) use balance::BALANCE_PLANS_MAX;
 
 /// Registers the object kinds by their types in the domain. A kind of [`ObjectRef`] that is not registered does not compile.
 macro_rules! nouns {
@@ -74,6 +80,9 @@ nouns! {
     device::Device,
     channel::Channel,
     notification::Notification,
+    archive::Archive,
+    archive_move::Move,
+    drain::Drain,
 }
 
 /// A registered object kind: its implementation of [`Resource`].
@@ -118,9 +127,14 @@ pub(crate) fn routes() -> OpenApiRouter<Service> {
     let of_cluster = [cluster::routes(), backups::routes(), certificates::routes(), license::routes(), retention::routes()];
     of_cluster
         .into_iter()
-        .chain([alert_settings::routes(), capacity::routes()])
+        .chain([alert_settings::routes(), balance::routes(), capacity::routes()])
         .chain(NOUNS.iter().map(|noun| (noun.routes)()))
         .fold(OpenApiRouter::new(), OpenApiRouter::merge)
+}
+
+/// The routes for devices, which authenticate themselves.
+pub(crate) fn device_routes() -> OpenApiRouter<Service> {
+    devices::client_routes().merge(archives::device_routes())
 }
 
 pub(crate) fn path(object: ObjectRef) -> String {

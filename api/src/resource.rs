@@ -105,6 +105,7 @@ pub(crate) struct Field<R> {
 
 enum Source<R> {
     Row(fn(&R) -> String),
+    TextInState(fn(&R, &State) -> String),
     FlagInState(fn(&R, &State) -> bool),
 }
 
@@ -119,6 +120,11 @@ impl<R> Field<R> {
     /// A field with arbitrary text.
     pub(crate) const fn text(name: &'static str, value: fn(&R) -> String) -> Self {
         Self { name, source: Source::Row(value), values: Values::Texts }
+    }
+
+    /// A text that also depends on the rest of the state.
+    pub(crate) const fn text_in_state(name: &'static str, value: fn(&R, &State) -> String) -> Self {
+        Self { name, source: Source::TextInState(value), values: Values::Texts }
     }
 
     /// A field with whole numbers. An object without a value has an empty text.
@@ -143,6 +149,7 @@ impl<R> Field<R> {
     pub(crate) fn value(&self, row: &R, state: &State) -> String {
         match self.source {
             Source::Row(value) => value(row),
+            Source::TextInState(value) => value(row, state),
             Source::FlagInState(value) => value(row, state).to_string(),
         }
     }

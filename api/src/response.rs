@@ -42,8 +42,15 @@ pub(crate) fn dry_run_response(state: &State, reply: Reply, records: &[Record], 
 
 /// The response that contains a new secret, which is shown only once.
 pub(crate) fn issued(state: &State, object: ObjectRef, body: &impl Serialize) -> Response {
-    let mut response = with_json(StatusCode::CREATED, state, encode(body));
+    let mut response = secret(state, body);
+    *response.status_mut() = StatusCode::CREATED;
     response.headers_mut().insert(header::LOCATION, location(object));
+    response
+}
+
+/// A response that contains a secret, and must not be cached.
+pub(crate) fn secret(state: &State, body: &impl Serialize) -> Response {
+    let mut response = json(state, body);
     response.headers_mut().insert(header::CACHE_CONTROL, HeaderValue::from_static("no-store"));
     response
 }

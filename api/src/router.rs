@@ -75,7 +75,7 @@ pub(crate) fn documented() -> Routes {
         .merge(nouns::tokens::open_routes())
         .merge(nouns::status::open_routes())
         .merge(openapi::open_routes());
-    Routes { guarded, open, devices: nouns::devices::client_routes(), health: health::routes() }
+    Routes { guarded, open, devices: nouns::device_routes(), health: health::routes() }
 }
 
 async fn no_such_path(uri: Uri) -> Failure {

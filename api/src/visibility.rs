@@ -3,7 +3,8 @@
 use std::sync::Arc;
 
 use bursar_domain::{
-    Actor, Command, ObjectRef, Outcome, Permission, Place, Rejection, Rights, State, alert, server, store_point,
+    Actor, Command, ObjectRef, Outcome, Permission, Place, Rejection, Rights, State, alert, archive, archive_move, drain, server,
+    store_point,
 };
 use tokio::time::Instant;
 
@@ -79,6 +80,9 @@ impl Attempt {
         let targets = match command {
             Command::Server(server::Command::Add { destination, .. }) => vec![(*destination).into()],
             Command::StorePoint(store_point::Command::Create { server, .. }) => vec![(*server).into()],
+            Command::Archive(archive::Command::Place { destination, .. }) => vec![(*destination).into()],
+            Command::Move(archive_move::Command::Create { archive, .. }) => vec![(*archive).into()],
+            Command::Drain(drain::Command::Start { source, .. }) => vec![(*source).into()],
             Command::Alert(
                 alert::Command::Acknowledge { alerts, .. }
                 | alert::Command::Mute { alerts, .. }

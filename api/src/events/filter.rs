@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use bursar_domain::{Actor, Event, ObjectRef, Place, Record, State};
+use bursar_domain::{Actor, Event, ObjectRef, Place, Record, State, archive, archive_move};
 use bursar_wire::{FieldError, objects, query::EventsQuery};
 
 use crate::{authentication::Caller, failure::Failure};
@@ -49,11 +49,13 @@ fn is_of_kind(kind: &str, wanted: &str) -> bool {
     kind == wanted || kind.split_once('.').is_some_and(|(noun, _)| noun == wanted)
 }
 
-/// An event about several alerts has only the first one as its subject.
+/// An event about several objects has only the first one as its subject.
 fn is_about(event: &Event, (kind, number): &(String, u64)) -> bool {
     let is_wanted = |object: ObjectRef| object.kind() == kind && object.number() == *number;
     match event {
         Event::Alert(event) => event.alerts().any(|alert| is_wanted(alert.into())),
+        Event::Archive(archive::Event::Measured { sizes }) => sizes.iter().any(|(archive, _)| is_wanted((*archive).into())),
+        Event::Move(archive_move::Event::Forgotten { moves }) => moves.iter().any(|id| is_wanted((*id).into())),
         _ => is_wanted(event.subject()),
     }
 }

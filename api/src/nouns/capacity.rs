@@ -1,4 +1,4 @@
-//! Disk space of the fleet and of its destinations.
+//! Disk space of the fleet, of its destinations and of store points.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -7,11 +7,11 @@ use std::{
 
 use axum::{extract::State, response::Response};
 use bursar_domain::{
-    DestinationId,
+    DestinationId, StorePointId,
     store_point::{Condition, StorePoint},
 };
 use bursar_wire::{
-    capacity::{Capacity, DestinationCapacity, DiskSpace},
+    capacity::{Capacity, DestinationCapacity, DiskSpace, StorePointCapacity},
     query::{CurrentQuery, ReadQuery},
     servers::{ServerObservations, StorePointObserved},
 };
@@ -21,13 +21,27 @@ use crate::{
     api::Service,
     authentication::Caller,
     failure::Failure,
-    parameters::Parameters,
-    resource, response,
+    parameters::{Id, Parameters},
+    resource::{self, ReadRequest},
+    response::{self, HandlerResult},
     visibility::{Visibility, Visible},
 };
 
 pub(super) fn routes() -> OpenApiRouter<Service> {
-    OpenApiRouter::new().routes(routes!(read))
+    OpenApiRouter::new().routes(routes!(read)).routes(routes!(read_of_store_point))
+}
+
+/// Get what a store point holds, its capacity history, and when it will be full.
+///
+/// All values come from the ledger, so they are available while its server is offline, and for past states.
+#[utoipa::path(get, path = "/api/v1/store-points/{id}/capacity", tag = "store points", operation_id = "read_store_point_capacity",
+    params(("id" = u64, Path), ReadQuery),
+    security(("token" = ["storage.store_point.read"])),
+    responses((status = 200, description = "The capacity.", body = StorePointCapacity)))]
+async fn read_of_store_point(Id(id): Id, read_request: ReadRequest<ReadQuery>) -> HandlerResult {
+    let view = read_request.view().await?;
+    let store_point = view.existing::<StorePoint>(StorePointId(id))?;
+    Ok(response::json(&view, &StorePointCapacity::of(&view, store_point, view.ledger_time())))
 }
 
 /// Get the disk space of the fleet and of each destination.

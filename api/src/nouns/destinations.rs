@@ -2,13 +2,14 @@ use std::sync::Arc;
 
 use axum::extract::State;
 use bursar_domain::{
-    self as domain, Actor, DestinationId, FieldFault, Level, Permission, Rejection, Rights,
+    self as domain, Actor, Cursor, DestinationId, FieldFault, Level, Permission, Rejection, Rights,
     destination::Destination,
     site::{self, Site},
     table::Table,
 };
 use bursar_wire::{
     FieldError,
+    archives::{ArchivePolicy, SetArchivePolicy},
     destinations::{self, CreateDestination, EditDestination},
     page::Page,
     query::{ListQuery, ReadQuery},
@@ -22,7 +23,7 @@ use crate::{
     mutation_handler::Edit,
     parameters::Id,
     resource::{Field, NameOf, ReadRequest, Resource, View},
-    response::HandlerResult,
+    response::{self, HandlerResult, Representation},
 };
 
 impl Resource for Destination {
@@ -42,7 +43,10 @@ impl Resource for Destination {
     const NAME: Option<NameOf<Self>> = Some(|destination| &destination.name);
 
     fn routes() -> OpenApiRouter<Service> {
-        OpenApiRouter::new().routes(routes!(list, create)).routes(routes!(read, edit, remove))
+        OpenApiRouter::new()
+            .routes(routes!(list, create))
+            .routes(routes!(read, edit, remove))
+            .routes(routes!(read_archive_policy, set_archive_policy))
     }
 
     fn table(state: &domain::State) -> &Table<Self> {
@@ -148,4 +152,33 @@ async fn edit(State(service): State<Service>, Id(id): Id, mutation: Mutation<Edi
     responses((status = 204, description = "The destination was removed.")))]
 async fn remove(State(service): State<Service>, Id(id): Id, Bodiless(call): Bodiless) -> HandlerResult {
     service.change(call, destinations::remove(DestinationId(id))).await
+}
+
+/// Get the archive policy of a destination.
+#[utoipa::path(get, path = "/api/v1/destinations/{id}/archive-policy", tag = "destinations", operation_id = "read_archive_policy",
+    params(("id" = u64, Path), ReadQuery),
+    security(("token" = ["destination.read"])),
+    responses((status = 200, description = "The policy.", body = ArchivePolicy)))]
+async fn read_archive_policy(Id(id): Id, read_request: ReadRequest<ReadQuery>) -> HandlerResult {
+    read_request.shown(|view| archive_policy(view, DestinationId(id))).await
+}
+
+/// Replace the archive policy of a destination.
+///
+/// It applies to periods that start afterwards.
+#[utoipa::path(put, path = "/api/v1/destinations/{id}/archive-policy", tag = "destinations", operation_id = "set_archive_policy",
+    params(("id" = u64, Path)), request_body = SetArchivePolicy,
+    security(("token" = ["destination.edit"])),
+    responses((status = 200, description = "The new policy.", body = ArchivePolicy),
+        (status = 403, description = "The caller lacks the permission, or `storage.archive.purge`.")))]
+async fn set_archive_policy(State(service): State<Service>, Id(id): Id, mutation: Mutation<SetArchivePolicy>) -> HandlerResult {
+    let destination = DestinationId(id);
+    let show = |state: &Arc<_>| archive_policy(&View::current(Arc::clone(state), &service), destination);
+    service.change_settings(mutation.call, mutation.body.command(destination), show).await
+}
+
+fn archive_policy(view: &View, id: DestinationId) -> Result<Representation, Failure> {
+    let destination = view.existing::<Destination>(id)?;
+    let changed = Cursor { epoch: view.epoch(), revision: destination.changed.revision };
+    Ok(Representation { body: response::encode(&ArchivePolicy::of(view, destination)), changed })
 }

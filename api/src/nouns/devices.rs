@@ -5,10 +5,16 @@ mod client;
 mod offers;
 
 use axum::extract::State;
-use bursar_domain::{self as domain, DeviceId, Permission, device::Device, table::Table};
+use bursar_domain::{
+    self as domain, DeviceId, Event, LedgerTime, Permission, Record,
+    archive::{self, Archive},
+    device::Device,
+    table::Table,
+};
 use bursar_wire::{
     devices::{self, EditDevice},
-    page::Page,
+    objects::NamedObject,
+    page::{Page, Warning},
     query::{ListQuery, ReadQuery},
 };
 use utoipa_axum::{router::OpenApiRouter, routes};
@@ -39,12 +45,17 @@ impl Resource for Device {
         Field::text("platform", |device| device.platform.to_string()),
         Field::number("device_group", |device| device.group.0.to_string()),
         Field::one_of("upgrade", &["none", "offered", "upgraded", "failed"], |device| upgrade_step(device).to_owned()),
+        Field::flag("deactivated", |device| device.deactivated.to_string()),
     ];
 
     const NAME: Option<NameOf<Self>> = Some(|device| &device.name);
 
     fn routes() -> OpenApiRouter<Service> {
-        OpenApiRouter::new().routes(routes!(list)).routes(routes!(read, edit, remove))
+        OpenApiRouter::new()
+            .routes(routes!(list))
+            .routes(routes!(read, edit, remove))
+            .routes(routes!(deactivate))
+            .routes(routes!(reactivate))
     }
 
     fn table(state: &domain::State) -> &Table<Self> {
@@ -69,8 +80,8 @@ const fn upgrade_step(device: &Device) -> &'static str {
 
 /// List devices.
 ///
-/// Supported `filter` fields: `id`, `name`, `guid`, `platform`, `device_group` (device group number) and `upgrade` (`none`,
-/// `offered`, `upgraded` or `failed`). Supported `sort` fields: `id`, `name`.
+/// Supported `filter` fields: `id`, `name`, `guid`, `platform`, `device_group` (device group number), `upgrade` (`none`,
+/// `offered`, `upgraded` or `failed`) and `deactivated` (`true` or `false`). Supported `sort` fields: `id`, `name`.
 #[utoipa::path(get, path = "/api/v1/devices", tag = "devices", operation_id = "list_devices", params(ListQuery),
     security(("token" = ["device.read"])),
     responses((status = 200, description = "A page of devices.", body = Page<devices::Device>)))]
@@ -94,10 +105,47 @@ async fn edit(State(service): State<Service>, Id(id): Id, mutation: Mutation<Edi
     service.change(mutation.call, mutation.body.command(DeviceId(id))).await
 }
 
-/// Remove a device. It must be enrolled again to check in.
+/// Remove a device that has no archives. It must be enrolled again to check in.
 #[utoipa::path(delete, path = "/api/v1/devices/{id}", tag = "devices", operation_id = "remove_device", params(("id" = u64, Path)),
     security(("token" = ["device.edit"])),
     responses((status = 204, description = "The device was removed.")))]
 async fn remove(State(service): State<Service>, Id(id): Id, Bodiless(call): Bodiless) -> HandlerResult {
     service.change(call, devices::remove(DeviceId(id))).await
+}
+
+/// Deactivate a device: put its archives into cold storage.
+///
+/// They accept no more backups, and are deleted after the periods of their destination's archive policy unless the device is
+/// reactivated. Tickets that were issued earlier stay valid until they expire. A dry run gives the dates of each archive in a
+/// warning with the code `archive_deletion`.
+#[utoipa::path(post, path = "/api/v1/devices/{id}/deactivate", tag = "devices", operation_id = "deactivate_device",
+    params(("id" = u64, Path)), security(("token" = ["device.edit"])),
+    responses((status = 200, description = "The updated device.", body = devices::Device)))]
+async fn deactivate(State(service): State<Service>, Id(id): Id, Bodiless(call): Bodiless) -> HandlerResult {
+    let now = service.authority.time();
+    let preview =
+        |state: &_, records: &[Record]| records.iter().filter_map(|record| deletion_warning(state, record, now)).collect();
+    service.change_with_preview(call, devices::deactivate(DeviceId(id)), preview).await
+}
+
+/// The dates of an archive that `record` makes cold.
+fn deletion_warning(state: &domain::State, record: &Record, now: LedgerTime) -> Option<Warning> {
+    let Event::Archive(archive::Event::StatusChanged { archive, status }) = record.event else { return None };
+    let cold = Archive { status, ..Archive::clone(state.archives().get(archive)?) };
+    let detail = format!(
+        "Archive {} in {} will be cold until {}, then expired, and deleted at {} at the earliest.",
+        cold.guid,
+        NamedObject::of(state, cold.destination.into()),
+        now.to_clock_time(status.until()?),
+        now.to_clock_time(cold.deletion_time(state)?),
+    );
+    Some(Warning { code: "archive_deletion".to_owned(), detail })
+}
+
+/// Reactivate a device: make its cold and expired archives active again.
+#[utoipa::path(post, path = "/api/v1/devices/{id}/reactivate", tag = "devices", operation_id = "reactivate_device",
+    params(("id" = u64, Path)), security(("token" = ["device.edit"])),
+    responses((status = 200, description = "The updated device.", body = devices::Device)))]
+async fn reactivate(State(service): State<Service>, Id(id): Id, Bodiless(call): Bodiless) -> HandlerResult {
+    service.change(call, devices::reactivate(DeviceId(id))).await
 }

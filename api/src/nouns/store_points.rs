@@ -5,6 +5,7 @@ use std::{sync::Arc, time::Duration};
 use axum::{body::Body, extract::State};
 use bursar_domain::{
     self as domain, FieldFault, Permission, Rejection, ServerId, StorePointId,
+    archive::{self, Amount},
     store_point::{Condition, Findings, Found, StorePoint},
     table::Table,
 };
@@ -70,6 +71,7 @@ impl Resource for StorePoint {
             .routes(routes!(read, edit, remove))
             .routes(routes!(drain))
             .routes(routes!(activate))
+            .routes(routes!(abandon))
     }
 
     fn table(state: &domain::State) -> &Table<Self> {
@@ -215,7 +217,7 @@ async fn edit(State(service): State<Service>, Id(id): Id, mutation: Mutation<Edi
     service.change(mutation.call, mutation.body.command(StorePointId(id))).await
 }
 
-/// Retire a store point. The contents of its directory stay on the disk.
+/// Retire a store point that holds no archives. The contents of its directory stay on the disk.
 #[utoipa::path(delete, path = "/api/v1/store-points/{id}", tag = "store points", operation_id = "remove_store_point",
     params(("id" = u64, Path)),
     security(("token" = ["storage.store_point.remove"])),
@@ -240,4 +242,23 @@ async fn drain(State(service): State<Service>, Id(id): Id, Bodiless(call): Bodil
     responses((status = 200, description = "The updated store point.", body = store_points::StorePoint)))]
 async fn activate(State(service): State<Service>, Id(id): Id, Bodiless(call): Bodiless) -> HandlerResult {
     service.change(call, store_points::activate(StorePointId(id))).await
+}
+
+/// Abandon a store point whose disk is lost: retire it although it holds archives.
+///
+/// Its archives become lost, and their devices get new ones. This cannot be undone, and is refused while the store point can be
+/// read. A dry run counts the archives in a warning with the code `archives_lost`.
+#[utoipa::path(post, path = "/api/v1/store-points/{id}/abandon", tag = "store points", operation_id = "abandon_store_point",
+    params(("id" = u64, Path)),
+    security(("token" = ["storage.store_point.remove"])),
+    responses((status = 204, description = "The store point was retired."),
+        (status = 403, description = "The caller lacks the permission, or `storage.archive.purge`.")))]
+async fn abandon(State(service): State<Service>, Id(id): Id, Bodiless(call): Bodiless) -> HandlerResult {
+    let store_point = StorePointId(id);
+    let preview = |state: &domain::State, _: &[_]| {
+        let Amount { archives, bytes } = archive::holdings(state, store_point).stored;
+        let detail = format!("The archives on the store point will be lost: {archives} with {bytes} bytes in total.");
+        Vec::from_iter((archives > 0).then(|| Warning { code: "archives_lost".to_owned(), detail }))
+    };
+    service.change_with_preview(call, store_points::abandon(store_point), preview).await
 }

@@ -129,18 +129,19 @@ pub(super) fn describe_dry_run(operation: &mut Operation) {
 
 const JSON: &str = "application/json";
 
-/// The paths of the cluster's settings.
-const SETTINGS: [&str; 7] = [
+/// The paths of settings, which are no objects of their own.
+const SETTINGS: [&str; 8] = [
     "/api/v1/alert-settings/{kind}",
     "/api/v1/cluster/backups",
     "/api/v1/cluster/certificates",
     "/api/v1/cluster/level",
     "/api/v1/cluster/provider",
     "/api/v1/cluster/retention",
+    "/api/v1/destinations/{id}/archive-policy",
     "/api/v1/notifications",
 ];
 
-/// Whether a GET request to the path returns a single object, or settings of the cluster.
+/// Whether a GET request to the path returns a single object, or settings.
 pub(super) fn shows_object(path: &str) -> bool {
     path.ends_with("/{id}") || SETTINGS.contains(&path)
 }

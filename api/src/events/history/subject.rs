@@ -28,11 +28,14 @@ fn creation(state: &State, kind: &str, number: u64) -> Option<(ObjectRef, Revisi
     }
     match kind {
         "alert" => find_in!(state.alerts()),
+        "archive" => find_in!(state.archives()),
+        "archive_move" => find_in!(state.moves()),
         "authority_node" => find_in!(state.authority_nodes()),
         "channel" => find_in!(state.channels()),
         "destination" => find_in!(state.destinations()),
         "device" => find_in!(state.devices()),
         "device_group" => find_in!(state.device_groups()),
+        "drain" => find_in!(state.drains()),
         "join_token" => find_in!(state.join_tokens()),
         "notification" => find_in!(state.notifications()),
         "operation" => find_in!(state.operations()),
@@ -52,6 +55,8 @@ fn creation(state: &State, kind: &str, number: u64) -> Option<(ObjectRef, Revisi
 /// A revision after which the object has no events, if its stamp `changed` tells.
 fn last_event(state: &State, object: ObjectRef) -> Option<Revision> {
     match object {
+        // `store_point.space_measured` and the samples that follow it do not update the stamp.
+        ObjectRef::StorePoint(id) if state.store_points().get(id)?.inventory.space.is_some() => None,
         // Each of their events updates the stamp.
         ObjectRef::Alert(_)
         | ObjectRef::AlertSettings(_)
@@ -59,7 +64,9 @@ fn last_event(state: &State, object: ObjectRef) -> Option<Revision> {
         | ObjectRef::Channel(_)
         | ObjectRef::Destination(_)
         | ObjectRef::DeviceGroup(_)
+        | ObjectRef::Drain(_)
         | ObjectRef::JoinToken(_)
+        | ObjectRef::Move(_)
         | ObjectRef::Notification(_)
         | ObjectRef::Operation(_)
         | ObjectRef::ReleaseKey(_)
@@ -69,7 +76,13 @@ fn last_event(state: &State, object: ObjectRef) -> Option<Revision> {
         | ObjectRef::Upgrade(_) => state.changed_at(object),
         // `server.introduced` and `server.welcomed` do not, but they directly follow an event that does.
         ObjectRef::Server(_) => state.changed_at(object).map(|changed| changed.plus(2)),
-        // They have events at any time that do not, such as `device.contacted`, `token.refused` and failed sign-ins.
-        ObjectRef::Cluster | ObjectRef::Device(_) | ObjectRef::Release(_) | ObjectRef::Token(_) | ObjectRef::User(_) => None,
+        // They have events at any time that do not, such as `archive.measured`, `device.contacted`, `token.refused` and failed
+        // sign-ins.
+        ObjectRef::Archive(_)
+        | ObjectRef::Cluster
+        | ObjectRef::Device(_)
+        | ObjectRef::Release(_)
+        | ObjectRef::Token(_)
+        | ObjectRef::User(_) => None,
     }
 }

@@ -148,7 +148,7 @@ impl Contacts {
 
 impl Service {
     /// The call with which this node submits what a device reports.
-    fn device_call(&self, call: &Call) -> Call {
+    pub(in crate::nouns) fn device_call(&self, call: &Call) -> Call {
         let actor = Actor::AuthorityNode(self.authority.status().id);
         Call { actor, request: self.request_ids.next(), ..call.clone() }
     }

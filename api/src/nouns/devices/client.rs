@@ -28,7 +28,7 @@ impl DeviceClient {
 
 impl Service {
     /// Authenticates a device by the header `Authorization: Bearer <number>.<secret>`.
-    pub(super) async fn authenticate_device(&self, headers: &HeaderMap) -> Result<DeviceClient, Failure> {
+    pub(in crate::nouns) async fn authenticate_device(&self, headers: &HeaderMap) -> Result<DeviceClient, Failure> {
         let deadline = self.deadline_of(headers)?;
         let credential = headers.get(header::AUTHORIZATION).and_then(|value| value.to_str().ok()).and_then(parse);
         let (device, secret) = credential.ok_or_else(|| {

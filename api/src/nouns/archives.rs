@@ -1,0 +1,124 @@
+//! Archives.
+
+mod placing;
+mod reference;
+mod tickets;
+
+use axum::extract::State;
+use bursar_domain::{self as domain, ArchiveId, DestinationId, DeviceId, Permission, archive::Archive, table::Table};
+use bursar_wire::{
+    archives::{self, PlaceArchive},
+    page::Page,
+    query::{ListQuery, ReadQuery},
+    times::rfc3339,
+};
+use utoipa_axum::{router::OpenApiRouter, routes};
+
+use crate::{
+    api::Service,
+    authentication::Caller,
+    mutation::{Bodiless, Mutation},
+    resource::{Field, ReadRequest, Resource, View},
+    response::HandlerResult,
+    visibility::Visibility,
+};
+use reference::ArchiveRef;
+
+pub(super) use tickets::device_routes;
+
+impl Resource for Archive {
+    type Representation = archives::Archive;
+
+    const COLLECTION: &'static str = "archives";
+
+    const READ: Permission = Permission::StorePointRead;
+
+    const FIELDS: &'static [Field<Self>] = &[
+        Field::number("id", |archive| archive.id.0.to_string()),
+        Field::text("guid", |archive| archive.guid.to_string()),
+        Field::number("device", |archive| archive.device.0.to_string()),
+        Field::number("destination", |archive| archive.destination.0.to_string()),
+        Field::number("server", |archive| archive.home.server.0.to_string()),
+        Field::number("store_point", |archive| archive.home.store_point.0.to_string()),
+        Field::one_of("state", &["creating", "active", "cold", "expired", "deleting", "lost"], |archive| {
+            archive.status.code().to_owned()
+        }),
+        Field::flag("damaged", |archive| archive.damage.is_some().to_string()),
+        Field::flag("moving", |archive| archive.moving.is_some().to_string()),
+        Field::number("bytes", |archive| archive.size.bytes.to_string()),
+        Field::text_in_state("deletes_at", |archive, state| archive.deletion_time(state).map(rfc3339).unwrap_or_default()),
+    ];
+
+    fn id_in_path(name: &str, state: &domain::State) -> Option<ArchiveId> {
+        ArchiveRef::parse(name)?.look_up(state).map(|archive| archive.id)
+    }
+
+    fn routes() -> OpenApiRouter<Service> {
+        OpenApiRouter::new().routes(routes!(list, place)).routes(routes!(read)).routes(routes!(purge)).merge(tickets::routes())
+    }
+
+    fn table(state: &domain::State) -> &Table<Self> {
+        state.archives()
+    }
+
+    fn show(&self, view: &View) -> Self::Representation {
+        archives::Archive::of(view, self, view.ledger_time())
+    }
+}
+
+/// List archives.
+///
+/// Supported `filter` fields: `id`, `guid`, `device`, `destination`, `server` and `store_point` (their numbers), `state`
+/// (`creating`, `active`, `cold`, `expired`, `deleting` or `lost`), `damaged` and `moving` (`true` or `false`), `bytes`, and
+/// `deletes_at` (for example `deletes_at~2031-05` for a month). Supported `sort` fields: `id`.
+#[utoipa::path(get, path = "/api/v1/archives", tag = "archives", operation_id = "list_archives", params(ListQuery),
+    security(("token" = ["storage.store_point.read"])),
+    responses((status = 200, description = "A page of archives.", body = Page<archives::Archive>)))]
+async fn list(read_request: ReadRequest<ListQuery>) -> HandlerResult {
+    read_request.list::<Archive>().await
+}
+
+/// Place the archive of a device in a destination, unless it has one there.
+///
+/// The best store point is chosen, and `placement` says why. The response waits up to five seconds for the storage server to
+/// create the archive. If that takes longer, its state is still `creating`.
+#[utoipa::path(post, path = "/api/v1/archives", tag = "archives", operation_id = "place_archive", request_body = PlaceArchive,
+    security(("token" = ["cpd.login"])),
+    responses((status = 201, description = "The new archive.", body = archives::Archive),
+        (status = 200, description = "The existing archive.", body = archives::Archive),
+        (status = 403, description = "The caller lacks the permission, or `storage.store_point.read`.")))]
+async fn place(State(service): State<Service>, mutation: Mutation<PlaceArchive>) -> HandlerResult {
+    let Mutation { call, body: PlaceArchive { device, destination } } = mutation;
+    service.respond(service.place_archive(call, DeviceId(device), DestinationId(destination)).await?)
+}
+
+/// Get an archive.
+#[utoipa::path(get, path = "/api/v1/archives/{id}", tag = "archives", operation_id = "read_archive",
+    params(("id" = String, Path, description = "The number or the GUID of the archive."), ReadQuery),
+    security(("token" = ["storage.store_point.read"])),
+    responses((status = 200, description = "The archive.", body = archives::Archive)))]
+async fn read(archive: ArchiveRef, read_request: ReadRequest<ReadQuery>) -> HandlerResult {
+    read_request.found(|view| Ok(archive.find(view)?.id.into())).await
+}
+
+/// Delete an archive now that is cold, expired, missing or lost.
+///
+/// This cannot be undone.
+#[utoipa::path(post, path = "/api/v1/archives/{id}/purge", tag = "archives", operation_id = "purge_archive",
+    params(("id" = String, Path, description = "The number or the GUID of the archive.")),
+    security(("token" = ["storage.archive.purge"])),
+    responses((status = 200, description = "The archive, which its server is deleting.", body = archives::Archive),
+        (status = 204, description = "The archive was lost, and its record was removed.")))]
+async fn purge(State(service): State<Service>, archive: ArchiveRef, caller: Caller, Bodiless(call): Bodiless) -> HandlerResult {
+    let id = match archive {
+        ArchiveRef::Number(id) => id,
+        ArchiveRef::Guid(_) => {
+            let state = service.read_for_change(call.deadline).await?;
+            let view = View::current(state, &service).limited_to(Visibility::of(caller, service.authority.latest()));
+            // The archive of a retry can be gone. The outcome of the original request is returned, whatever the command contains.
+            let is_retry = view.requests().was_executed(call.actor, &call.request, call.fingerprint, service.now());
+            if is_retry { ArchiveId(0) } else { archive.find(&view)?.id }
+        }
+    };
+    service.change(call, archives::purge(id)).await
+}

@@ -1,0 +1,78 @@
+//! Places archives: this node chooses the store point, and the ledger checks the choice.
+
+use std::time::Duration;
+
+use bursar_domain::{
+    ArchiveGuid, ArchiveId, Command, DestinationId, DeviceId, ObjectRef, Outcome, Rejection, StorePointId,
+    archive::{self, Status},
+    plan::placement::{self, Placement},
+};
+use tokio::time::{Instant, timeout};
+
+use crate::{
+    api::Service,
+    failure::Failure,
+    mutation::Call,
+    mutation_handler::{MutationResult, OutcomeSource},
+};
+
+/// How often a store point is chosen, if each one becomes unsuitable before the decision.
+const PLACEMENT_ATTEMPTS: usize = 4;
+/// How long a request waits for the server to create the directory.
+const CREATION_TIMEOUT: Duration = Duration::from_secs(5);
+
+impl Service {
+    /// Places the archive of a device unless it has one, and waits for its creation. The state of the result is linearizable.
+    ///
+    /// A retry is recognized by its request and not by its command, so it may have another GUID and store point.
+    pub(super) async fn place_archive(
+        &self,
+        call: Call,
+        device: DeviceId,
+        destination: DestinationId,
+    ) -> Result<MutationResult, Failure> {
+        let command = |Placement { store_point, reasons }| -> Command {
+            let (guid, ticket_key) = (ArchiveGuid(self.entropy.array()), self.ticket_signer.public_key());
+            archive::Command::Place { device, destination, guid, store_point, reasons, ticket_key }.into()
+        };
+        // The store point is checked last. A dry run with none answers retries, invalid requests and requests for an existing
+        // archive, which must neither fill the log nor fail because the destination is full.
+        let nowhere = Placement { store_point: StorePointId(0), reasons: Vec::new() };
+        let mut result = self.submit_or_dry_run(Call { dry_run: true, ..call.clone() }, command(nowhere)).await?;
+        for _ in 0..PLACEMENT_ATTEMPTS {
+            if !rejects_store_point(&result.outcome) {
+                break;
+            }
+            let state = result.state;
+            let placement = match placement::choose(&state, destination) {
+                Ok(placement) => placement,
+                Err(rejection) => return Ok(MutationResult { outcome: Err(rejection), source: result.source, state }),
+            };
+            // An old version would keep the memory of all that changes while this request waits.
+            drop(state);
+            result = self.submit_or_dry_run(call.clone(), command(placement)).await?;
+        }
+        let (Ok(reply), false) = (&result.outcome, call.dry_run) else { return Ok(result) };
+        let reply = *reply;
+        drop(result);
+        self.wait_for_creation(ArchiveId(reply.object.number()), call.deadline).await;
+        Ok(MutationResult { outcome: Ok(reply), source: OutcomeSource::Decided, state: self.authority.latest() })
+    }
+
+    async fn wait_for_creation(&self, archive: ArchiveId, deadline: Instant) {
+        let mut revisions = self.authority.revisions();
+        let is_creating = || self.authority.latest().archives().get(archive).is_some_and(|row| row.status == Status::Creating);
+        let created = async { while is_creating() && revisions.changed().await.is_ok() {} };
+        // The response must reach the client before its timeout.
+        let wait = CREATION_TIMEOUT.min(deadline.saturating_duration_since(Instant::now()) * 3 / 4);
+        tokio::select! {
+            biased;
+            _ = timeout(wait, created) => {}
+            () = self.shutdown.requested() => {}
+        }
+    }
+}
+
+const fn rejects_store_point(outcome: &Outcome) -> bool {
+    matches!(outcome, Err(Rejection::StorePointUnsuitable { .. } | Rejection::NotFound { object: ObjectRef::StorePoint(_) }))
+}

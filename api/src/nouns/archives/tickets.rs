@@ -1,0 +1,137 @@
+//! Issues tickets for archives. A ticket is derived from the state, and is not recorded in the ledger.
+
+use axum::extract::{Request, State};
+use bursar_domain::{
+    self as domain, Actor, ArchiveId, DestinationId, Permission, Rejection, Reply, Timestamp,
+    archive::{Archive, Status},
+    server::Server,
+    store_point,
+};
+use bursar_protocol::{TICKET_LIFETIME_MS, Ticket};
+use bursar_wire::{
+    Secret,
+    archives::{ArchiveTicket, RequestDeviceTicket, RequestTicket, TicketAccess},
+    query::ReadQuery,
+    times::rfc3339,
+};
+use tracing::info;
+use utoipa_axum::{router::OpenApiRouter, routes};
+
+use super::reference::ArchiveRef;
+use crate::{
+    api::Service,
+    authentication::Caller,
+    failure::Failure,
+    mutation::Mutation,
+    response::{self, HandlerResult},
+};
+
+pub(super) fn routes() -> OpenApiRouter<Service> {
+    OpenApiRouter::new().routes(routes!(issue))
+}
+
+pub(in crate::nouns) fn device_routes() -> OpenApiRouter<Service> {
+    OpenApiRouter::new().routes(routes!(issue_to_device))
+}
+
+/// Issue a ticket for an archive.
+///
+/// With it, a client uses the archive on its storage server for 15 minutes, even while no authority node is reachable. A ticket
+/// cannot be revoked. The archive must be active, or for a restore also cold or expired. This changes nothing, so a retry issues
+/// another ticket.
+#[utoipa::path(post, path = "/api/v1/archives/{id}/tickets", tag = "archives", operation_id = "issue_archive_ticket",
+    params(("id" = String, Path, description = "The number or the GUID of the archive.")), request_body = RequestTicket,
+    security(("token" = ["storage.store_point.read"])),
+    responses((status = 200, description = "The ticket.", body = ArchiveTicket),
+        (status = 403, description = "The caller lacks the permission, `cpd.login` for a backup, or `cpd.restore` for a restore.")))]
+async fn issue(
+    State(service): State<Service>,
+    archive: ArchiveRef,
+    caller: Caller,
+    mutation: Mutation<RequestTicket>,
+) -> HandlerResult {
+    let Mutation { call, body: RequestTicket { access, consistency } } = mutation;
+    if call.if_match.is_some() {
+        return Err(Failure::malformed("If-Match is not supported: this request changes no existing object."));
+    }
+    let view = service.read(caller, &ReadQuery { consistency: Some(consistency), ..ReadQuery::default() }).await?;
+    let archive = archive.find(&view)?;
+    let permission = match access {
+        TicketAccess::Backup => Permission::DeviceLogin,
+        TicketAccess::Restore => Permission::DeviceRestore,
+    };
+    caller.check_permission(permission, view.place_of(archive.id.into()), &view)?;
+    let ticket = service.ticket(&view, archive, access).map_err(|rejection| Failure::refused(&rejection, &view))?;
+    if call.dry_run {
+        return Ok(response::dry_run_response(&view, Reply::unchanged(archive.id), &[], Vec::new()));
+    }
+    info!(archive = %archive.guid, access = access.as_str(), actor = %call.actor, "archive ticket issued");
+    Ok(response::secret(&view, &ticket))
+}
+
+/// Issue a backup ticket to a device, for its own archive in a destination.
+///
+/// If the device has no archive there, one is placed first. The secret of a device never allows a restore.
+#[utoipa::path(post, path = "/api/v1/devices/archive-tickets", tag = "devices", operation_id = "issue_device_archive_ticket",
+    request_body = RequestDeviceTicket,
+    security(("device" = [])),
+    responses(
+        (status = 200, description = "The ticket.", body = ArchiveTicket),
+        (status = 401, description = "The device is unknown. It must be enrolled again.")))]
+async fn issue_to_device(State(service): State<Service>, request: Request) -> HandlerResult {
+    let client = service.authenticate_device(request.headers()).await?;
+    let Mutation { call, body } = Mutation::<RequestDeviceTicket>::receive(request, &service, Actor::Founder).await?;
+    let placed = service.place_archive(service.device_call(&call), client.device, DestinationId(body.destination)).await?;
+    client.find(&placed.state)?;
+    let (Ok(reply), false) = (&placed.outcome, call.dry_run) else { return service.respond(placed) };
+    let (state, id) = (&placed.state, ArchiveId(reply.object.number()));
+    let refused = |rejection| Failure::refused(&rejection, state);
+    let archive = state.archives().get(id).ok_or(Rejection::ArchiveUnavailable { archive: id }).map_err(refused)?;
+    if archive.status == Status::Creating {
+        return Err(Failure::archive_not_created(archive));
+    }
+    Ok(response::secret(state, &service.ticket(state, archive, TicketAccess::Backup).map_err(refused)?))
+}
+
+impl Service {
+    /// A store point that is offline gets tickets, too: clients may reach a server that the authority cannot reach.
+    fn ticket(&self, state: &domain::State, archive: &Archive, access: TicketAccess) -> Result<ArchiveTicket, Rejection> {
+        let Archive { id, guid, device, destination, home, status, .. } = *archive;
+        let unavailable = || Rejection::ArchiveUnavailable { archive: id };
+        if !status.is_stored() || store_point::is_retired(state, home.store_point) {
+            return Err(unavailable());
+        }
+        // A stored archive is active exactly while its device is.
+        if access == TicketAccess::Backup && status != Status::Active {
+            return Err(Rejection::DeviceDeactivated { device });
+        }
+        let cluster = state.cluster().ok_or(Rejection::NotFounded)?;
+        let server = state.servers().get(home.server).ok_or_else(unavailable)?;
+        let reserve_percent = state.destinations().get(destination).ok_or_else(unavailable)?.free_space.critical_percent;
+        let expires_at = Timestamp(self.clock.now_unix_ms()).plus_ms(TICKET_LIFETIME_MS);
+        let claims =
+            Ticket { archive: id, home, access: access.into(), fence: archive.fence(state), reserve_percent, expires_at };
+        Ok(ArchiveTicket {
+            ticket: Secret::new(self.ticket_signer.sign(&claims).as_str()),
+            access,
+            expires_at: rfc3339(expires_at),
+            archive: id.0,
+            guid: guid.to_string(),
+            server: server.id.0,
+            cluster: cluster.id.to_string(),
+            addresses: device_addresses(server),
+            ca_certificates: cluster.trusted_cas().collect(),
+        })
+    }
+}
+
+/// The device port of a server, or else its transfer port at each of its hosts.
+fn device_addresses(server: &Server) -> Vec<String> {
+    if let Some(address) = &server.device_address {
+        return vec![address.to_string()];
+    }
+    let addresses = &server.facts.addresses;
+    let hosts =
+        [&addresses.primary].into_iter().chain(&addresses.secondary).filter_map(|address| address.as_str().rsplit_once(':'));
+    hosts.map(|(host, _)| format!("{host}:{}", addresses.ports.transfer)).collect()
+}
