@@ -80,6 +80,41 @@ def get(fleet, path, **parameters):
     )
 
 
+def change(fleet, method, path, body, **parameters):
+    """Changes the fleet, checks the response against the document, and returns its body."""
+    case = SCHEMA[path][method].Case(path_parameters=parameters, body=body, media_type="application/json")
+    response = case.call_and_validate(
+        base_url=fleet.url, headers=fleet.headers, checks=CONFORMANCE, timeout=REQUEST_SECONDS
+    )
+    assert response.status_code in (200, 201), response.text
+    return response.json()
+
+
+@pytest.fixture(scope="session")
+def archive(fleet):
+    """An archive in the fleet, with a move and a drain, so that reads have one of each to show."""
+    destination = get(fleet, "/api/v1/destinations").json()["items"][0]["id"]
+    # The disk of a test machine can be almost full.
+    change(fleet, "PATCH", "/api/v1/destinations/{id}", {"free_space": {"critical_percent": 0}}, id=destination)
+    group = change(fleet, "POST", "/api/v1/device-groups", {"name": "contract"})["id"]
+    key = "k" * 32
+    change(fleet, "PUT", "/api/v1/device-groups/{id}/enrollment-key", {"key": key}, id=group)
+    enrollment = {"key": key, "guid": "contract", "name": "contract", "platform": "Linux", "apps": [], "secret": "s" * 32}
+    device = change(fleet, "POST", "/api/v1/devices/enroll", enrollment)["id"]
+    placed = change(fleet, "POST", "/api/v1/archives", {"device": device, "destination": destination})
+    home = placed["home"]["store_point"]
+    target = next(each["id"] for each in get(fleet, "/api/v1/store-points").json()["items"] if each["id"] != home)
+    change(fleet, "POST", "/api/v1/moves", {"archive": placed["id"], "to": target})
+    change(fleet, "POST", "/api/v1/drains", {"store_point": home})
+    return placed
+
+
+def test_ticket_gets_the_declared_response(fleet, archive):
+    ticket = change(fleet, "POST", "/api/v1/archives/{id}/tickets", {"access": "restore"}, id=archive["guid"])
+    assert ticket["archive"] == archive["id"]
+
+
+@pytest.mark.usefixtures("archive")
 @pytest.mark.parametrize("query", [{}, {"consistency": "stale"}, {"observed": "true"}], ids=str)
 def test_reads_of_a_fleet_get_declared_responses(fleet, query):
     shown = 0

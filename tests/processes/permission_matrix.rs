@@ -28,7 +28,8 @@ use crate::support::{
 };
 
 /// The collections whose objects belong to a site. All others belong to the whole fleet.
-const AT_A_SITE: [&str; 7] = ["alerts", "destinations", "events", "operations", "servers", "sites", "store-points"];
+const AT_A_SITE: [&str; 10] =
+    ["alerts", "archives", "destinations", "drains", "events", "moves", "operations", "servers", "sites", "store-points"];
 /// The collections of the whole fleet whose objects can be read at any scope. Clients of all sites connect to all authority nodes,
 /// and the machines of all sites take part in upgrades.
 const READ_ANYWHERE: [&str; 5] = ["alert-settings", "cluster/members", "release-keys", "releases", "upgrades"];
@@ -190,10 +191,14 @@ impl Route {
             _ if permission == "own" => return true,
             // A dry run of an inspection contacts no machine.
             "POST servers/inspect" => (permission, RequiredScope::Anywhere),
-            // The body names the site or its alert.
-            "POST destinations" | "POST alerts/acknowledge" | "POST alerts/mute" | "POST alerts/unmute" => {
-                (permission, RequiredScope::Site)
-            }
+            // The body names the site or one of its objects.
+            "POST destinations"
+            | "POST alerts/acknowledge"
+            | "POST alerts/mute"
+            | "POST alerts/unmute"
+            | "POST archives"
+            | "POST moves"
+            | "POST drains" => (permission, RequiredScope::Site),
             _ => match self.collection() {
                 Some(collection) if AT_A_SITE.contains(&collection) => (permission, RequiredScope::Site),
                 Some(collection) if self.method == "GET" && READ_ANYWHERE.contains(&collection) => {
@@ -208,7 +213,20 @@ impl Route {
             RequiredScope::Site => caller.scope != Scope::OtherSite,
             RequiredScope::Fleet => caller.scope == Scope::Fleet,
         };
-        is_covered && caller.role.permissions.iter().any(|group| includes(group, permission))
+        let is_held = |permission| caller.role.permissions.iter().any(|group| includes(group, permission));
+        is_covered && is_held(permission) && self.second_permission().is_none_or(is_held)
+    }
+
+    /// What the request requires besides the declared permission, at the same scope.
+    fn second_permission(&self) -> Option<&'static str> {
+        match self.to_string().as_str() {
+            "POST archives" => Some("storage.store_point.read"),
+            "POST archives/{id}/tickets" => Some("cpd.restore"),
+            "POST drains" => Some("storage.store_point.drain"),
+            "POST drains/{id}/cancel" => Some("storage.store_point.activate"),
+            "POST store-points/{id}/abandon" | "PUT destinations/{id}/archive-policy" => Some("storage.archive.purge"),
+            _ => None,
+        }
     }
 
     /// The smallest body with which the permission is checked.
@@ -226,6 +244,13 @@ impl Route {
             "POST servers/{id}/store-points" => json!({ "name": "", "path": "/" }),
             "POST destinations/{id}/servers" | "POST servers/{id}/replace" | "POST servers/inspect" => {
                 json!({ "connection_string": objects.connection_string })
+            }
+            "POST archives" => json!({ "device": numbers["devices"], "destination": numbers["destinations"] }),
+            "POST archives/{id}/tickets" => json!({ "access": "restore" }),
+            "POST moves" => json!({ "archive": numbers["archives"], "to": numbers["store-points"] }),
+            "POST drains" => json!({ "store_point": numbers["store-points"] }),
+            "PUT destinations/{id}/archive-policy" => {
+                json!({ "cold_days": 1, "expired_days": 1, "cleanup_delay_seconds": 1, "move_timeout_seconds": 1 })
             }
             "POST cluster/backups" => json!({ "revision": "1-1", "location": "a file" }),
             "POST cluster/certificates/renew" => json!({ "all": true }),
@@ -281,7 +306,9 @@ impl Objects {
         let client = fleet.client();
         let own_site: Site =
             client.post("sites", &site("here"), Change::default()).await.expect("a site").json().expect("a site");
-        let destination = create(fleet, "destinations", &json!({ "name": "vault", "site": own_site.id })).await;
+        // The disk of a test machine can be almost full.
+        let destination = json!({ "name": "vault", "site": own_site.id, "free_space": { "critical_percent": 0 } });
+        let destination = create(fleet, "destinations", &destination).await;
         let server = StorageServer::join(fleet, "store").await;
         let store_point = server.create_store_point(fleet, "shelf", &server.disk()).await;
         fs::rename(server.disk(), server.dir.with_extension("unplugged")).expect("the disk is removed");
@@ -298,16 +325,21 @@ impl Objects {
         let role = create(fleet, "roles", &json!({ "name": "copy", "copy_of": 1 })).await;
         let device_group = create(fleet, "device-groups", &json!({ "name": "laptops" })).await;
         let (channel, message) = disabled_channel_with_message(fleet).await;
+        let device = enroll_device(fleet, device_group).await;
+        let (archive, archive_move, drain) = archive_with_move_and_drain(fleet, &server, device, destination).await;
         let numbers = BTreeMap::from([
             ("alerts", alert),
+            ("archives", archive),
             ("channels", channel),
             ("notifications/messages", message),
             ("cluster/invitations", create(fleet, "cluster/members", &json!({})).await),
             ("cluster/members", 1),
             ("destinations", destination),
             ("device-groups", device_group),
-            ("devices", enroll_device(fleet, device_group).await),
+            ("devices", device),
+            ("drains", drain),
             ("events", revision_of(&own_site.created.revision)),
+            ("moves", archive_move),
             ("operations", operations[0].id),
             ("release-keys", key.id),
             ("releases", release.id),
@@ -394,6 +426,24 @@ async fn enroll_device(fleet: &Fleet, group: u64) -> u64 {
     fleet.client().put(&path, &json!({ "key": key }), Change::default()).await.expect("an enrollment key");
     let device = json!({ "key": key, "guid": "1", "name": "ann", "platform": "Linux", "apps": [], "secret": "s".repeat(32) });
     create(fleet, "devices/enroll", &device).await
+}
+
+/// Places an archive on a new store point, moves it to another, and drains the first. Returns the three numbers.
+async fn archive_with_move_and_drain(fleet: &Fleet, server: &StorageServer, device: u64, destination: u64) -> (u64, u64, u64) {
+    let store_point = async |name: &str| {
+        let path = server.dir.with_extension(name);
+        fs::create_dir(&path).expect("a directory");
+        server.create_store_point(fleet, name, &path).await
+    };
+    let attic = store_point("attic").await;
+    let archive = create(fleet, "archives", &json!({ "device": device, "destination": destination })).await;
+    until("the archive is created", async || {
+        let shown: Value = fleet.client().get(&format!("archives/{archive}"), &()).await.ok()?.json().ok()?;
+        (shown["state"] == "active").then_some(())
+    })
+    .await;
+    let archive_move = create(fleet, "moves", &json!({ "archive": archive, "to": store_point("cellar").await })).await;
+    (archive, archive_move, create(fleet, "drains", &json!({ "store_point": attic })).await)
 }
 
 /// Starts an upgrade to a broken program, and waits until all machines have reported that they cannot install it.
