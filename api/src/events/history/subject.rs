@@ -29,7 +29,6 @@ fn creation(state: &State, kind: &str, number: u64) -> Option<(ObjectRef, Revisi
     match kind {
         "alert" => find_in!(state.alerts()),
         "archive" => find_in!(state.archives()),
-        "archive_move" => find_in!(state.moves()),
         "authority_node" => find_in!(state.authority_nodes()),
         "channel" => find_in!(state.channels()),
         "destination" => find_in!(state.destinations()),
@@ -37,6 +36,7 @@ fn creation(state: &State, kind: &str, number: u64) -> Option<(ObjectRef, Revisi
         "device_group" => find_in!(state.device_groups()),
         "drain" => find_in!(state.drains()),
         "join_token" => find_in!(state.join_tokens()),
+        "move" => find_in!(state.moves()),
         "notification" => find_in!(state.notifications()),
         "operation" => find_in!(state.operations()),
         "release" => find_in!(state.releases()),
