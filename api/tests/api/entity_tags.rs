@@ -88,6 +88,12 @@ async fn world_of_everything() -> World {
     world.device_group().await;
     let device = world.enroll("laptop").await;
     world.patch(&format!("/api/v1/devices/{device}"), &json!({ "name": "notebook" })).send().await;
+    let server = world.server(vault, "bee");
+    let attic = world.store_point(server, "attic");
+    let archive = world.archive(device, vault).await;
+    let cellar = world.store_point(server, "cellar");
+    world.start_move(archive, cellar).await;
+    assert_eq!(world.post("/api/v1/drains", &json!({ "store_point": attic.0 })).send().await.status, StatusCode::CREATED);
     world
 }
 

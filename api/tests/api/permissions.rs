@@ -23,7 +23,7 @@ const OPEN: [&str; 8] = [
 const SITE_OPERATOR: RoleId = RoleId(3);
 
 /// Issues a service token with a role at the first site, and returns its secret.
-fn token_at_first_site(world: &World, role: RoleId) -> String {
+pub fn token_at_first_site(world: &World, role: RoleId) -> String {
     let secret = format!("token with {role}");
     let issue = token::Command::Issue {
         name: "operator".into(),

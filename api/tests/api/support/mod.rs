@@ -1,5 +1,6 @@
 //! An in-memory cluster with a single node, and requests to its router.
 
+pub mod archives;
 pub mod authority;
 pub mod devices;
 mod diagnostics;
