@@ -3,7 +3,8 @@
 use std::collections::BTreeMap;
 
 use bursar_domain::{
-    Cursor, Level, Revision, StorePointId, Timestamp, UpgradeId, Version,
+    ArchiveId, Cursor, Level, Revision, StorePointId, Timestamp, UpgradeId, Version,
+    archive::{self, CopyId, Damage, Size, Status},
     server::{ProgramFacts, ProjectionState},
     store_point::Report,
     upgrade,
@@ -11,6 +12,9 @@ use bursar_domain::{
 use serde::{Deserialize, Serialize};
 
 use crate::{Assignment, CertificateCheck, CertificateResponse, ProbeReport, SignedRelease};
+
+/// The maximum number of archives in an [`ArchivePage`].
+pub const ARCHIVES_PER_PAGE: usize = 1_000;
 
 /// A request from a storage server to an authority node.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -37,6 +41,18 @@ pub enum ServerRequest {
     Release { version: Version },
     /// Sent from [`Level::FIFTH`] on.
     Certificate(Box<CertificateCheck>),
+    /// At most [`archive::REPORTS_MAX`] reports, answered like a status update. Sent only if the projection has a ticket key.
+    ArchiveReports {
+        /// The request id, which is the same for every retry.
+        request: String,
+        reports: Vec<archive::Report>,
+    },
+    /// Requests the archives that the ledger has on a store point of the server. Sent only if the projection has a ticket key.
+    Archives {
+        store_point: StorePointId,
+        /// [`ArchivePage::next`] of the previous page.
+        after: Option<ArchiveId>,
+    },
 }
 
 /// A storage server's heartbeat with its current observations.
@@ -129,4 +145,25 @@ pub enum ServerResponse {
     Unavailable { detail: String },
     /// The response to [`ServerRequest::Certificate`].
     Certificate(CertificateResponse),
+    /// The response to [`ServerRequest::Archives`].
+    Archives(ArchivePage),
+}
+
+/// Archives whose home is a store point, in the order of their ids.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct ArchivePage {
+    pub archives: Vec<ListedArchive>,
+    /// `None` on the last page.
+    pub next: Option<ArchiveId>,
+}
+
+/// An archive as the ledger has it.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct ListedArchive {
+    pub copy: CopyId,
+    pub status: Status,
+    pub size: Size,
+    pub damage: Option<Damage>,
 }
