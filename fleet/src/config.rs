@@ -3,7 +3,7 @@
 use std::{sync::Arc, time::Duration};
 
 use bursar_domain::plan::failure_detection;
-use bursar_net::{Dialer, PinnedConnector};
+use bursar_net::{Blocking, Dialer, PinnedConnector};
 
 use crate::{failure_detection::DataDisk, heartbeats::Observations, join::Issuer};
 
@@ -59,4 +59,6 @@ pub struct FleetParts {
     pub observations: Arc<Observations>,
     /// The disk of this node's data directory.
     pub disk: DataDisk,
+    /// Runs the work that takes long with many archives: plans and lists.
+    pub blocking: Arc<dyn Blocking>,
 }

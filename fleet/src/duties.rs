@@ -6,7 +6,7 @@ use bursar_domain::{Actor, Command, Duty, ObjectRef, State};
 use bursar_raft::internal_submission;
 use tokio::time::{Duration, Instant};
 
-use crate::{failure_detection, fleet::Shared, heartbeats::ObservationGuard, join, upgrades};
+use crate::{archives, failure_detection, fleet::Shared, heartbeats::ObservationGuard, join, upgrades};
 
 /// The tasks of one term, with what the leader observes in it. Nothing here is authoritative: the ledger is.
 pub(crate) struct LeaderTasks<'f> {
@@ -25,6 +25,7 @@ pub(crate) async fn run(fleet: &Shared) -> Infallible {
             never = failure_detection::monitor_health(&tasks) => match never {},
             never = join::run(&tasks) => match never {},
             never = upgrades::run(&tasks) => match never {},
+            never = archives::run(fleet) => match never {},
             () = fleet.node.wait_for_leadership_loss(term) => {
                 tracing::info!(term, "lost leadership, dropping observations of storage servers");
             }

@@ -3,7 +3,7 @@
 use std::{collections::BTreeMap, convert::Infallible, sync::Arc};
 
 use bursar_domain::{AuthorityNodeId, DestinationId, ServerGuid, ServerId};
-use bursar_net::{Address, Admission, Cloned, Dialer, Instance, LaneHandler, WallClock};
+use bursar_net::{Address, Admission, Blocking, Cloned, Dialer, Instance, LaneHandler, WallClock};
 use bursar_protocol::Examined;
 use bursar_raft::Node;
 use bursar_wire::{
@@ -42,6 +42,7 @@ pub(crate) struct Shared {
     pub(crate) node: Node,
     pub(crate) config: FleetConfig,
     pub(crate) clock: Arc<dyn WallClock>,
+    pub(crate) blocking: Arc<dyn Blocking>,
     pub(crate) dialer: Arc<Dialer>,
     pub(crate) instance: Instance,
     pub(crate) members: MemberClient,
@@ -56,17 +57,19 @@ pub(crate) struct Shared {
     pub(crate) disks: NodeDisks,
     pub(crate) losses: LossReporter,
     pub(crate) report_budget: ReportBudget,
+    pub(crate) archive_report_budget: ReportBudget,
     pub(crate) renewals: Semaphore,
 }
 
 impl Fleet {
     /// Creates the handle for the storage servers of a node's cluster.
     pub fn new(node: Node, config: FleetConfig, parts: FleetParts) -> Self {
-        let FleetParts { dialer, pinned, issuer, observations, disk } = parts;
+        let FleetParts { dialer, pinned, issuer, observations, disk, blocking } = parts;
         Self(Arc::new(Shared {
             node,
             config,
             clock: Arc::clone(&issuer.clock),
+            blocking,
             instance: Instance::new(Dialer::clone(&dialer), &*issuer.entropy),
             members: MemberClient { dialer: Arc::clone(&dialer) },
             joining_servers: JoiningServerClient { network: Arc::clone(&dialer.network), pinned },
@@ -79,7 +82,8 @@ impl Fleet {
             broadcasts: watch::Sender::new(()),
             disks: NodeDisks::new(disk),
             losses: LossReporter::default(),
-            report_budget: ReportBudget::default(),
+            report_budget: ReportBudget::for_status_updates(),
+            archive_report_budget: ReportBudget::for_archives(),
             renewals: Semaphore::new(RENEWALS_MAX),
         }))
     }

@@ -6,7 +6,7 @@
 //!                                        ── status updates ─> the ledger
 //!
 //! every node probes the servers' ports and reports the results to the leader
-//! tasks of the leader: admit joining servers, detect failed servers, run upgrades
+//! tasks of the leader: admit joining servers, detect failed servers, run upgrades, move archives
 //! ```
 //!
 //! | module | purpose |
@@ -23,12 +23,14 @@
 //! | `join` | inspection of a machine, its admission, its certificate |
 //! | `renewal` | renewal of the certificates of storage servers |
 //! | `upgrades` | upgrades: the leader's task, and what each machine is assigned |
+//! | `archives` | archives: the reports and lists of storage servers, and the leader's task |
 //! | `duties` | background tasks of the leader, dropped when it loses leadership |
 //! | `leader_rpc`, `leader_queries` | messages between authority nodes and the leader |
 //! | `member_client` | requests to storage servers that are members |
 //!
 //! Observations in memory are lost with the leadership, and the next leader collects them again. Durable facts are in the ledger.
 
+mod archives;
 mod clones;
 mod config;
 mod control_port;
@@ -61,5 +63,5 @@ pub use incidents::report_corruption;
 pub use join::{CertificateStep, IssueError, Issuer};
 pub use lost_history::{ServerPosition, server_positions};
 pub use renewal::submit_certificate_command;
-pub use report_budget::{REPORT_BURST, REPORT_UNIT_BYTES, REPORTS_PER_SECOND};
+pub use report_budget::{ARCHIVE_REPORT_BURST, ARCHIVE_REPORTS_PER_SECOND, REPORT_BURST, REPORT_UNIT_BYTES, REPORTS_PER_SECOND};
 pub use upgrades::{assignment, is_needed, missing_release, server_assignment, signed_release};

@@ -45,6 +45,8 @@ impl Shared {
             ServerRequest::StatusUpdate { request, update } => self.record_status_update(server, &request, update).await,
             ServerRequest::Release { version } => self.release_for(server, &version),
             ServerRequest::Certificate(check) => ServerResponse::Certificate(self.check_certificate(server, &check).await),
+            ServerRequest::ArchiveReports { request, reports } => self.record_archive_reports(server, &request, reports).await,
+            ServerRequest::Archives { store_point, after } => self.list_archives(server, store_point, after).await,
         }
     }
 

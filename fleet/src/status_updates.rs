@@ -12,7 +12,7 @@ use bursar_domain::{
 use bursar_protocol::{ServerResponse, StatusUpdate};
 use tokio::time::Instant;
 
-use crate::{fleet::Shared, requests::refused};
+use crate::{fleet::Shared, report_budget::ReportBudget, requests::refused};
 
 /// How long committing a status update may take.
 const COMMIT_TIMEOUT: Duration = Duration::from_secs(10);
@@ -20,20 +20,24 @@ const COMMIT_TIMEOUT: Duration = Duration::from_secs(10);
 impl Shared {
     /// Commits a server's status update to the ledger.
     pub(crate) async fn record_status_update(&self, server: ServerId, request: &str, update: StatusUpdate) -> ServerResponse {
+        self.record(server, request, command(server, update), &self.report_budget).await
+    }
+
+    /// Commits a command of a server, if `budget` allows it.
+    pub(crate) async fn record(
+        &self,
+        server: ServerId,
+        request: &str,
+        command: Command,
+        budget: &ReportBudget,
+    ) -> ServerResponse {
         let Ok(request) = RequestId::minted(request) else {
             return refused("invalid_field", "the request id is not valid".to_owned());
         };
         let actor = Actor::Server(server);
-        let mut submission = Submission {
-            actor,
-            request,
-            fingerprint: Hash::ZERO,
-            expected: None,
-            planned_on: None,
-            command: command(server, update),
-        };
+        let mut submission = Submission { actor, request, fingerprint: Hash::ZERO, expected: None, planned_on: None, command };
         let encoded = encode(&submission);
-        if let Err(exhausted) = self.report_budget.charge(server, encoded.len(), Instant::now()) {
+        if let Err(exhausted) = budget.charge(server, encoded.len(), Instant::now()) {
             // Not `Refused`: the server would drop the update.
             return ServerResponse::Unavailable { detail: exhausted.to_string() };
         }

@@ -332,6 +332,7 @@ fn fleet_parts(
 ) -> FleetParts {
     FleetParts {
         dialer,
+        blocking: Arc::clone(&world.blocking),
         pinned: world.transport.connect_to_pinned(),
         issuer: issuer(world, cluster_key),
         observations,

@@ -123,7 +123,8 @@ impl Cluster {
         };
         let pinned = Arc::new(TlsPinnedConnector::new(clock));
         let disk = DataDisk { path: "/".into(), volumes: Arc::new(DiskVolumes), detached: Arc::new(TaskBlocking) };
-        let fleet = Fleet::new(node.clone(), config, FleetParts { dialer, pinned, issuer, observations, disk });
+        let parts = FleetParts { dialer, pinned, issuer, observations, disk, blocking: Arc::new(TaskBlocking) };
+        let fleet = Fleet::new(node.clone(), config, parts);
 
         let (peers, control) = (address_of(id, 4283), address_of(id, 4288));
         let (trigger, peers) = self.serve(&peers, &credentials, me.clone(), node.admission(), node.lanes()).await;

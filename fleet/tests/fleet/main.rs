@@ -4,6 +4,7 @@
 #![allow(clippy::unwrap_used, reason = "a test may panic")]
 
 mod admission;
+mod archives;
 mod cluster;
 mod failure_detection;
 mod feed;

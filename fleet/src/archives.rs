@@ -1,0 +1,6 @@
+//! Archives on the authority's side: the requests of storage servers, and the leader's task.
+
+mod leader;
+mod requests;
+
+pub(crate) use leader::run;

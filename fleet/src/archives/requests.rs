@@ -1,0 +1,59 @@
+//! The requests of storage servers about their archives.
+
+use std::time::Duration;
+
+use bursar_domain::{
+    ArchiveId, Command, Rejection, ServerId, State, StorePointId,
+    archive::{self, Archive, Report},
+};
+use bursar_protocol::{ARCHIVES_PER_PAGE, ArchivePage, ListedArchive, ServerResponse};
+use bursar_raft::Consistency;
+use tokio::time::Instant;
+
+use crate::{fleet::Shared, requests::refused};
+
+/// Timeout for confirming that this node's state is current.
+const READ_TIMEOUT: Duration = Duration::from_secs(5);
+
+impl Shared {
+    pub(crate) async fn record_archive_reports(&self, server: ServerId, request: &str, reports: Vec<Report>) -> ServerResponse {
+        let command = Command::Archive(archive::Command::Report { server, reports });
+        self.record(server, request, command, &self.archive_report_budget).await
+    }
+
+    pub(crate) async fn list_archives(
+        &self,
+        server: ServerId,
+        store_point: StorePointId,
+        after: Option<ArchiveId>,
+    ) -> ServerResponse {
+        // The server reports only differences, so a stale list could hide one.
+        let state = match self.node.read(Consistency::Linearizable, None, Instant::now() + READ_TIMEOUT).await {
+            Ok(state) => state,
+            Err(error) => return ServerResponse::Unavailable { detail: error.to_string() },
+        };
+        if state.store_points().get(store_point).is_none_or(|row| row.server != server) {
+            let rejection = Rejection::NotFound { object: store_point.into() };
+            return refused(rejection.code(), rejection.to_string());
+        }
+        match self.blocking.run(move || page(&state, store_point, after)).await {
+            Ok(page) => ServerResponse::Archives(page),
+            Err(lost) => ServerResponse::Unavailable { detail: lost.to_string() },
+        }
+    }
+}
+
+/// Visits all archives of the store point: the index is ordered by size, which can change between two pages.
+fn page(state: &State, store_point: StorePointId, after: Option<ArchiveId>) -> ArchivePage {
+    let mut rows: Vec<_> = archive::on_store_point(state, store_point).filter(|row| Some(row.id) > after).collect();
+    let has_more = rows.len() > ARCHIVES_PER_PAGE;
+    if has_more {
+        rows.select_nth_unstable_by_key(ARCHIVES_PER_PAGE, |row| row.id);
+        rows.truncate(ARCHIVES_PER_PAGE);
+    }
+    rows.sort_unstable_by_key(|row| row.id);
+    let next = rows.last().map(|row| row.id).filter(|_| has_more);
+    let listed =
+        |row: &Archive| ListedArchive { copy: row.home.copy, status: row.status, size: row.size, damage: row.damage.clone() };
+    ArchivePage { archives: rows.into_iter().map(listed).collect(), next }
+}
