@@ -258,6 +258,9 @@ pub struct InitStorageServer {
     /// Second address of its control port, used when the primary one does not answer, host:port
     #[arg(long, value_name = "ADDRESS")]
     pub secondary_address: Option<Address>,
+    /// Address at which devices reach its device port, host:port [default: the primary host, the port of --listen-devices]
+    #[arg(long, value_name = "ADDRESS", requires = "listen_devices")]
+    pub device_address: Option<Address>,
     /// Master license key file of the fleet; the key is not stored in the data directory
     #[arg(long, value_name = "FILE")]
     pub license_key_file: PathBuf,
@@ -280,6 +283,9 @@ pub struct Listening {
     /// Listening address for the authority [default: all interfaces, the port of --primary-address]
     #[arg(long, value_name = "ADDRESS")]
     pub listen_control: Option<Address>,
+    /// Listening address for devices; the usual port is 4287 [default: none, devices use the transfer port]
+    #[arg(long, value_name = "ADDRESS")]
+    pub listen_devices: Option<Address>,
 }
 
 /// `bursar storage-server connection-string`

@@ -104,8 +104,8 @@ fn print_connection_string(issued: &Issued, directory: &Path, format: Format) {
 }
 
 fn settings(arguments: &InitStorageServer) -> Settings {
-    let InitStorageServer { name, primary_address, secondary_address, listening, .. } = arguments;
-    let Listening { listen_peer, listen_transfer, listen_control } = listening;
+    let InitStorageServer { name, primary_address, secondary_address, device_address, listening, .. } = arguments;
+    let Listening { listen_peer, listen_transfer, listen_control, listen_devices } = listening;
     let or_everywhere = |chosen: &Option<Address>, port| {
         let advertised = secondary_address.iter().chain([primary_address]);
         chosen.clone().unwrap_or_else(|| Address::on_all_interfaces(port, advertised))
@@ -116,8 +116,14 @@ fn settings(arguments: &InitStorageServer) -> Settings {
             peer: or_everywhere(listen_peer, PEER_PORT),
             transfer: or_everywhere(listen_transfer, TRANSFER_PORT),
             control: or_everywhere(listen_control, primary_address.port()),
+            devices: listen_devices.clone(),
         },
-        advertised: Advertised { primary: primary_address.clone(), secondary: secondary_address.clone() },
+        advertised: Advertised {
+            primary: primary_address.clone(),
+            secondary: secondary_address.clone(),
+            devices: device_address.clone(),
+        },
         authority: Default::default(),
+        scrub: Default::default(),
     }
 }

@@ -83,9 +83,19 @@ fn settings_file_matches_the_corpus() {
     let address = |host: &str, port| Address::new(host, port).unwrap();
     let settings = Settings {
         name: "store-7".into(),
-        listen: Listen { peer: address("0.0.0.0", 4283), transfer: address("0.0.0.0", 4286), control: address("0.0.0.0", 4288) },
-        advertised: Advertised { primary: address("store-7.example", 4288), secondary: Some(address("10.0.0.7", 4288)) },
+        listen: Listen {
+            peer: address("0.0.0.0", 4283),
+            transfer: address("0.0.0.0", 4286),
+            control: address("0.0.0.0", 4288),
+            devices: None,
+        },
+        advertised: Advertised {
+            primary: address("store-7.example", 4288),
+            secondary: Some(address("10.0.0.7", 4288)),
+            devices: None,
+        },
         authority: Default::default(),
+        scrub: Default::default(),
     };
     assert_eq!(settings_to_toml(&settings), SETTINGS);
     assert_eq!(toml::from_str::<Settings>(SETTINGS).unwrap(), settings);

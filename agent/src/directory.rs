@@ -11,6 +11,7 @@
 //! membership.toml         cluster and server id; written last of these three
 //! projection              state of the fleet as known to the server, with its journal position
 //! made.toml               ids of the store points whose directories were created
+//! scrub.toml              how far each store point is scrubbed, once the cluster has archives
 //! removed                 present if the authority has removed or replaced the server
 //! releases/               during an upgrade: the file of the release that is being installed
 //! program.toml            after a switch to another version: which version runs; see `bursar_installer`
@@ -28,7 +29,7 @@ mod error;
 use std::{
     collections::BTreeSet,
     path::{Path, PathBuf},
-    sync::Arc,
+    sync::{Arc, Mutex},
 };
 
 use bursar_artifacts::ArtifactStore;
@@ -42,7 +43,7 @@ use tokio::sync::watch;
 
 use crate::{
     identity::Identity,
-    member::FleetProjection,
+    member::{FleetProjection, ScrubPositions},
     membership::{Membership, MembershipFault, MembershipFile},
     projection_file::ProjectionFile,
     settings::{Settings, SettingsFault},
@@ -78,6 +79,7 @@ const CA_FILE: &str = "ca.crt";
 const MEMBERSHIP_FILE: &str = "membership.toml";
 const PROJECTION_FILE: &str = "projection";
 const CREATED_STORE_POINTS_FILE: &str = "made.toml";
+const SCRUB_FILE: &str = "scrub.toml";
 const EXCLUDED_FILE: &str = "removed";
 const RELEASES_DIRECTORY: &str = "releases";
 /// The lock file in the data directory. It has the pid of the process that initialises or runs the server.
@@ -281,6 +283,15 @@ impl DataDirectory {
             server.identity.store,
             fleet_projection,
         )
+    }
+
+    pub(crate) fn scrub_positions(
+        &self,
+        blocking: Arc<dyn Blocking>,
+        fleet_projection: watch::Receiver<FleetProjection>,
+    ) -> ScrubPositions {
+        let (files, path) = (Arc::clone(&self.files), self.root.join(SCRUB_FILE));
+        ScrubPositions { files, path, blocking, fleet_projection, update_lock: Mutex::default() }
     }
 
     /// Reads the ids of the store points whose directories were created, as far as the server still knows them.

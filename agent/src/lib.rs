@@ -6,7 +6,8 @@
 //!
 //! A running server is a [`JoiningServer`] until the authority adopts it: it answers clients that know its connection string. The
 //! adoption writes its [`Membership`] to the data directory. As a [`Member`] it follows the authority's events, creates and
-//! monitors the directories of its store points, and reports their state.
+//! monitors the directories of its store points, and reports their state. It serves the archives in them to devices, and
+//! creates, moves, verifies and deletes them.
 //!
 //! The state received with the events is saved in a [`ProjectionFile`] together with the journal position. Both are replaced
 //! atomically.
@@ -42,7 +43,7 @@ pub use member::{Member, MemberError, dial_known_or_newer_node};
 pub use membership::{Membership, MembershipFault};
 pub use ports::{ListenError, Ports};
 pub use projection_file::{PROJECTION_BYTES_MAX, ProjectionFile, ProjectionFileError, Saved};
-pub use settings::{Advertised, AuthoritySettings, Listen, Settings, SettingsFault};
+pub use settings::{Advertised, AuthoritySettings, Listen, ScrubSettings, Settings, SettingsFault};
 pub use store_points::{CreatedStorePointsError, StorePointLocation};
 pub use tasks::TaskStopped;
 pub use valid_connection_string::{ConnectionStringRefusal, ValidConnectionString};

@@ -11,6 +11,7 @@
 //! to one node at a time, with two connections, and fails over by itself. The answers to its heartbeats assign it its part in
 //! upgrades.
 
+mod archives;
 mod authority_connection;
 mod clone_check;
 mod control_port;
@@ -31,11 +32,12 @@ mod upgrades;
 
 use std::{convert::Infallible, future::pending, sync::Arc, time::Duration};
 
+use bursar_archives::ArchiveService;
 use bursar_domain::encoding::DecodeError;
 use bursar_installer::{MachineUpgrade, Programs};
 use bursar_net::{
-    ActiveCredentials, Cloned, ConnectionLimits, ConnectionMeter, Dialer, FRAME_BYTES_MAX, Instance, Listener, PeerPort,
-    serve_peers, shutdown_channel,
+    ActiveCredentials, Admission, Cloned, ConnectionLimits, ConnectionMeter, Dialer, FRAME_BYTES_MAX, Instance, LaneHandler,
+    PeerPort, serve_peers, shutdown_channel,
 };
 use bursar_protocol::StatusUpdate;
 use tokio::{
@@ -54,10 +56,15 @@ use crate::{
 };
 
 pub use self::search::dial_known_or_newer_node;
+pub(crate) use self::{
+    archives::ScrubPositions, disk_usage::DiskUsage, fleet_projection::FleetProjection, level::AgreedLevel,
+    status_updates::Outbox,
+};
 use self::{
+    archives::{Archives, Reporter, Stores},
     authority_connection::AuthorityConnection,
     clone_check::CloneCheck,
-    control_port::{Lanes, PortAdmission, RequestHandler},
+    control_port::{Lanes, RequestHandler},
     follow::Follower,
     heartbeats::HeartbeatSender,
     probe_results::ProbeResults,
@@ -65,7 +72,6 @@ use self::{
     search::Search,
     upgrades::{AuthorityCoordinator, HeartbeatAnswer},
 };
-pub(crate) use self::{disk_usage::DiskUsage, fleet_projection::FleetProjection, level::AgreedLevel, status_updates::Outbox};
 
 /// Payload limit for the event feed: a full copy of the projection and some overhead.
 const FOLLOW_FRAME_BYTES_MAX: usize = PROJECTION_BYTES_MAX + 64 * 1024;
@@ -136,16 +142,26 @@ impl Member {
             Arc::clone(&level),
             instance.clone(),
         ));
-        let limits = ConnectionLimits::of_process([ConnectionLimits::default(); 3], &*environment.network);
-        for ((name, listener, lanes), limits) in [
-            ("control port listener", ports.control, Lanes::Requests(handler)),
-            ("peer port listener", ports.peer, Lanes::ProbesOnly),
-            ("transfer port listener", ports.transfer, Lanes::ProbesOnly),
+        let stores =
+            Arc::new(Stores::new(self.owner(), environment.clone(), fleet_projection.subscribe(), Arc::clone(&disk_usage)));
+        let service = ArchiveService::new(membership.server, Arc::clone(&stores) as _, Arc::clone(&environment.clock));
+        let (wanted, network) = (ConnectionLimits::default(), &*environment.network);
+        let limits = match ports.devices {
+            Some(_) => ConnectionLimits::of_process([wanted; 4], network).to_vec(),
+            None => ConnectionLimits::of_process([wanted; 3], network).to_vec(),
+        };
+        let devices = ports.devices.map(|listener| ("device port listener", listener, self.port(service.for_devices())));
+        for ((name, listener, port), limits) in [
+            ("control port listener", ports.control, self.port(Lanes::Requests(handler))),
+            ("peer port listener", ports.peer, self.port(Lanes::ProbesOnly)),
+            ("transfer port listener", ports.transfer, self.port(service)),
         ]
         .into_iter()
+        .chain(devices)
         .zip(limits)
         {
-            let serving = self.serve(listener, limits, lanes, shutdown.clone());
+            let acceptor = self.credentials.member_acceptor();
+            let serving = serve_peers(listener, acceptor, limits, ConnectionMeter::new(), port, shutdown.clone());
             tasks.spawn(name, async move {
                 serving.await;
                 MemberError::from(TaskStopped { name, detail: "the task returned".to_owned() })
@@ -173,6 +189,18 @@ impl Member {
         let (programs, connections) = (Arc::clone(&environment.programs), [reporting.works(), following.works()]);
         tasks.spawn("program confirmation", confirm_program(programs, server.upgrades.probation, connections));
         let answers = watch::Sender::new(HeartbeatAnswer::default());
+        let search = self.search(FRAME_BYTES_MAX, fleet_projection.subscribe(), successes.clone());
+        let reporter = Reporter::new(search, answers.subscribe(), Arc::clone(&environment.entropy));
+        let archives = Arc::new(Archives {
+            settings: server.settings.clone(),
+            clock: Arc::clone(&environment.clock),
+            dialer: self.dialer(FRAME_BYTES_MAX),
+            stores,
+            reports: Arc::clone(&reporter.reports),
+            scrub_positions: Arc::new(directory.scrub_positions(Arc::clone(&environment.blocking), fleet_projection.subscribe())),
+        });
+        tasks.spawn("archive reporter", async move { never(reporter.run().await) });
+        tasks.spawn("archives", async move { never(archives.run().await) });
         let search = self.search(FRAME_BYTES_MAX, fleet_projection.subscribe(), successes);
         let upgrade = self.upgrade(answers.subscribe(), search, Arc::clone(&outbox));
         tasks.spawn("upgrades", async move { never(upgrade.run().await) });
@@ -239,21 +267,14 @@ impl Member {
         Owner { cluster: self.membership.cluster, server: self.membership.server }
     }
 
-    fn serve(
-        &self,
-        listener: Box<dyn Listener>,
-        limits: ConnectionLimits,
-        lanes: Lanes,
-        shutdown: bursar_net::Shutdown,
-    ) -> impl Future<Output = ()> + Send + use<> {
-        let port = PeerPort {
+    fn port(&self, handler: impl Admission + LaneHandler) -> PeerPort {
+        let handler = Arc::new(handler);
+        PeerPort {
             me: self.membership.me.clone(),
-            admission: Arc::new(PortAdmission::of(&lanes)),
-            lanes: Arc::new(lanes),
+            admission: Arc::clone(&handler) as _,
+            lanes: handler,
             frame_bytes_max: REQUEST_BYTES_MAX,
-        };
-        let acceptor = self.credentials.member_acceptor();
-        serve_peers(listener, acceptor, limits, ConnectionMeter::new(), port, shutdown)
+        }
     }
 
     fn dialer(&self, frame_bytes_max: usize) -> Dialer {

@@ -6,7 +6,7 @@ use bursar_net::{Address, Listener, Network};
 
 use crate::settings::Listen;
 
-/// The three listeners of a storage server.
+/// The listeners of a storage server.
 pub struct Ports {
     /// For port probes.
     pub peer: Box<dyn Listener>,
@@ -14,6 +14,8 @@ pub struct Ports {
     pub transfer: Box<dyn Listener>,
     /// For the authority.
     pub control: Box<dyn Listener>,
+    /// For devices, if they have their own port.
+    pub devices: Option<Box<dyn Listener>>,
 }
 
 /// A port could not be opened.
@@ -25,7 +27,7 @@ pub struct ListenError {
 }
 
 impl Ports {
-    /// Opens all three ports, or none.
+    /// Opens all ports, or none.
     pub async fn bind(network: &dyn Network, listen: &Listen) -> Result<Self, ListenError> {
         let bind = async |address: &Address| {
             network.bind(address).await.map_err(|source| ListenError { address: address.clone(), source })
@@ -34,6 +36,10 @@ impl Ports {
             peer: bind(&listen.peer).await?,
             transfer: bind(&listen.transfer).await?,
             control: bind(&listen.control).await?,
+            devices: match &listen.devices {
+                Some(address) => Some(bind(address).await?),
+                None => None,
+            },
         })
     }
 }

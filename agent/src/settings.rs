@@ -1,6 +1,8 @@
 //! The settings of a storage server: `bursar.toml` in its data directory. Operators may edit them.
 
-use bursar_domain::text::Name;
+use std::num::{NonZeroU32, NonZeroU64};
+
+use bursar_domain::text::{self, Name};
 use bursar_installer::UpgradeSettings;
 use bursar_net::{Address, CheckedSettings};
 use serde::{Deserialize, Serialize};
@@ -13,10 +15,45 @@ pub struct Settings {
     pub name: String,
     /// The listening addresses.
     pub listen: Listen,
-    /// The addresses under which other machines reach the control port.
+    /// The addresses under which other machines reach this server.
     pub advertised: Advertised,
     #[serde(default, skip_serializing_if = "AuthoritySettings::is_empty")]
     pub authority: AuthoritySettings,
+    #[serde(default, skip_serializing_if = "ScrubSettings::is_default")]
+    pub scrub: ScrubSettings,
+}
+
+impl Settings {
+    /// The address under which devices reach the device port, if the server has one.
+    pub fn device_address(&self) -> Option<Address> {
+        let port = self.listen.devices.as_ref()?.port();
+        self.advertised.devices.clone().or_else(|| Address::new(self.advertised.primary.host(), port).ok())
+    }
+}
+
+/// The verification of stored objects in the background.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields, default)]
+pub struct ScrubSettings {
+    /// The read rate on each store point.
+    pub rate_bytes_per_second: NonZeroU64,
+    /// The time from the start of one round to the start of the next.
+    pub interval_seconds: NonZeroU32,
+}
+
+impl Default for ScrubSettings {
+    fn default() -> Self {
+        Self {
+            rate_bytes_per_second: const { NonZeroU64::new(8 << 20).expect("it is not 0") },
+            interval_seconds: const { NonZeroU32::new(7 * 86_400).expect("it is not 0") },
+        }
+    }
+}
+
+impl ScrubSettings {
+    fn is_default(&self) -> bool {
+        *self == Self::default()
+    }
 }
 
 /// How a storage server finds the authority.
@@ -44,16 +81,22 @@ pub struct Listen {
     pub transfer: Address,
     /// Port for requests from the authority, by default 4288.
     pub control: Address,
+    /// Port for devices, conventionally 4287. Without it, devices use the transfer port.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub devices: Option<Address>,
 }
 
-/// The addresses under which other machines reach a storage server's control port.
+/// The addresses under which other machines reach a storage server.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Advertised {
-    /// The address to try first.
+    /// The address of the control port to try first.
     pub primary: Address,
     /// The address to try if the primary one does not answer.
     pub secondary: Option<Address>,
+    /// The address of the device port, by default the host of `primary` with the port of [`Listen::devices`].
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub devices: Option<Address>,
 }
 
 /// Invalid or contradictory settings.
@@ -67,12 +110,14 @@ pub enum SettingsFault {
     #[error("invalid port 0 in {0}: use a fixed port, by default 4283, 4286 and 4288")]
     NoPort(Address),
     /// Two of the listening addresses have the same port.
-    #[error("{0} and {1} have the same port: the peer, transfer and control ports must differ")]
+    #[error("{0} and {1} have the same port: the peer, transfer, control and device ports must differ")]
     SamePort(Address, Address),
     #[error("{0} is both the primary and the secondary address: change or remove the secondary address")]
     SameAddress(Address),
     #[error("cannot connect to {0} in authority.addresses: use advertised.control from the settings of an authority node")]
     AuthorityAddress(Address),
+    #[error("{0} is advertised for devices, but there is no device port: set listen.devices, or remove advertised.devices")]
+    NoDevicePort(Address),
 }
 
 impl CheckedSettings for Settings {
@@ -81,21 +126,29 @@ impl CheckedSettings for Settings {
     const OTHER_TABLES: &'static [&'static str] = &[UpgradeSettings::TABLE];
 
     fn check(&self) -> Result<(), SettingsFault> {
-        let Self { name, listen: Listen { peer, transfer, control }, advertised: Advertised { primary, secondary }, authority } =
-            self;
+        let Self { name, listen, advertised: Advertised { primary, secondary, devices }, authority, scrub: _ } = self;
+        let listening: Vec<_> = [&listen.peer, &listen.transfer, &listen.control].into_iter().chain(&listen.devices).collect();
         if Name::parse("name", name).is_err() {
             return Err(SettingsFault::Name(name.clone()));
         }
-        let advertised = || [primary].into_iter().chain(secondary);
+        let advertised = || [primary].into_iter().chain(secondary).chain(devices);
         if let Some(address) = advertised().find(|address| address.is_unspecified()) {
             return Err(SettingsFault::Unspecified(address.clone()));
         }
-        if let Some(address) = advertised().chain([peer, transfer, control]).find(|address| address.port() == 0) {
+        if let Some(address) = advertised().chain(listening.iter().copied()).find(|address| address.port() == 0) {
             return Err(SettingsFault::NoPort(address.clone()));
         }
-        let pairs = [(peer, transfer), (peer, control), (transfer, control)];
-        if let Some((one, other)) = pairs.into_iter().find(|(one, other)| one.port() == other.port()) {
-            return Err(SettingsFault::SamePort(one.clone(), other.clone()));
+        for (index, &one) in listening.iter().enumerate() {
+            if let Some(&other) = listening[index + 1..].iter().find(|other| other.port() == one.port()) {
+                return Err(SettingsFault::SamePort(one.clone(), other.clone()));
+            }
+        }
+        if let (Some(address), None) = (devices, &listen.devices) {
+            return Err(SettingsFault::NoDevicePort(address.clone()));
+        }
+        // The ledger would ignore it, and no archive could be created.
+        if let Some(address) = self.device_address().filter(|address| text::Address::parse("", &address.to_string()).is_err()) {
+            return Err(SettingsFault::Unspecified(address));
         }
         if secondary.as_ref() == Some(primary) {
             return Err(SettingsFault::SameAddress(primary.clone()));
@@ -119,9 +172,19 @@ mod tests {
         let address = |text: &str| text.parse().unwrap();
         Settings {
             name: "store-7".into(),
-            listen: Listen { peer: address("[::]:4283"), transfer: address("[::]:4286"), control: address("[::]:4288") },
-            advertised: Advertised { primary: address("store-7.example:4288"), secondary: Some(address("10.0.0.7:4288")) },
+            listen: Listen {
+                peer: address("[::]:4283"),
+                transfer: address("[::]:4286"),
+                control: address("[::]:4288"),
+                devices: None,
+            },
+            advertised: Advertised {
+                primary: address("store-7.example:4288"),
+                secondary: Some(address("10.0.0.7:4288")),
+                devices: None,
+            },
             authority: Default::default(),
+            scrub: Default::default(),
         }
     }
 
@@ -132,6 +195,29 @@ mod tests {
         alone.advertised.secondary = None;
         assert_eq!(alone.check(), Ok(()));
         assert_eq!(toml::from_str::<Settings>(&settings_to_toml(&alone)).unwrap(), alone);
+    }
+
+    #[test]
+    fn device_address_defaults_to_the_primary_host() {
+        let (address, mut settings) = (|text: &str| -> Address { text.parse().unwrap() }, settings());
+        assert_eq!(settings.device_address(), None);
+        settings.listen.devices = Some(address("[::]:4287"));
+        assert_eq!(settings.device_address(), Some(address("store-7.example:4287")));
+        settings.advertised.devices = Some(address("backup.example:443"));
+        assert_eq!((settings.device_address(), settings.check()), (Some(address("backup.example:443")), Ok(())));
+
+        settings.listen.devices = Some(address("10.0.0.7:4286"));
+        assert_eq!(settings.check(), Err(SettingsFault::SamePort(address("[::]:4286"), address("10.0.0.7:4286"))));
+        settings.listen.devices = None;
+        assert_eq!(settings.check(), Err(SettingsFault::NoDevicePort(address("backup.example:443"))));
+    }
+
+    #[test]
+    fn scrub_settings_are_optional_and_positive() {
+        let parse = |line| toml::from_str::<Settings>(&format!("{}\n[scrub]\n{line}", settings_to_toml(&settings())));
+        let scrub = parse("interval_seconds = 1").unwrap().scrub;
+        assert_eq!(scrub, ScrubSettings { interval_seconds: NonZeroU32::MIN, ..ScrubSettings::default() });
+        assert!(parse("interval_seconds = 0").is_err() && parse("rate_bytes_per_second = 0").is_err());
     }
 
     #[test]

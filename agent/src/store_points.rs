@@ -9,10 +9,10 @@ mod created;
 mod identity;
 mod monitor;
 
-use std::{collections::BTreeMap, convert::Infallible, path::PathBuf, sync::Arc};
+use std::{collections::BTreeMap, convert::Infallible, io, path::PathBuf, sync::Arc};
 
 use bursar_domain::{ClusterId, ServerId, StorePointId, projection, store_point::OfflineReason};
-use bursar_net::{TaskSet, Volumes};
+use bursar_net::{Folder, TaskSet, Volumes};
 use tokio::{sync::watch, task::AbortHandle};
 
 use crate::{
@@ -66,10 +66,16 @@ impl StorePointLocation {
     /// # Errors
     /// The reason for which the server considers the store point offline. A read-only disk is not detected.
     pub fn verify(&self, volumes: &dyn Volumes) -> Result<(), OfflineReason> {
-        check::verify(volumes, self)
+        check::open(volumes, self).map(drop)
     }
 
-    fn of_owner(owner: Owner, store_point: StorePointId, config: &projection::StorePoint) -> Self {
+    /// Opens the directory if it belongs to this store point. Blocks while the disk hangs.
+    pub(crate) fn open(&self, volumes: &dyn Volumes) -> io::Result<Box<dyn Folder>> {
+        // Not `NotFound`, which a caller could take for a missing archive.
+        check::open(volumes, self).map_err(|reason| io::Error::other(format!("{} is offline: {reason}", self.store_point)))
+    }
+
+    pub(crate) fn of_owner(owner: Owner, store_point: StorePointId, config: &projection::StorePoint) -> Self {
         Self { owner, store_point, path: PathBuf::from(config.path.as_str()), directory: config.directory.clone() }
     }
 }

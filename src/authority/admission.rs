@@ -89,6 +89,8 @@ impl LaneHandler for Lanes {
             Lane::Probe => {}
             // Admission rejects these lanes here and names their own port.
             Lane::Follow | Lane::Control => {}
+            // Only storage servers admit these lanes.
+            Lane::Archive | Lane::Copy => {}
             // `WithFiles` serves them on both ports.
             Lane::Files => {}
         }

@@ -94,7 +94,7 @@ impl Process {
     /// Starts a storage server. Its id is that of its directory until the authority has assigned one.
     pub fn start_server(server: &Server) -> Result<Self, DemoError> {
         let Server { instance, settings, .. } = server;
-        let bursar_agent::Listen { peer, transfer, control } = settings.listen.clone();
+        let bursar_agent::Listen { peer, transfer, control, .. } = settings.listen.clone();
         Self::start(instance, instance.number, Addresses::StorageServer { peer, transfer, control })
     }
 

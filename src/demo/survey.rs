@@ -203,9 +203,10 @@ fn new_settings(instance: &Instance, ports: [u16; 3]) -> agent::Settings {
     let [peer, transfer, control] = ports.map(on_loopback);
     agent::Settings {
         name: instance.server_name(),
-        advertised: agent::Advertised { primary: control.clone(), secondary: None },
+        advertised: agent::Advertised { primary: control.clone(), secondary: None, devices: None },
         authority: Default::default(),
-        listen: agent::Listen { peer, transfer, control },
+        scrub: Default::default(),
+        listen: agent::Listen { peer, transfer, control, devices: None },
     }
 }
 

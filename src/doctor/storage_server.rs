@@ -208,8 +208,8 @@ async fn check_store_point(
 }
 
 async fn examine_ports(world: &World, listen: &Listen, is_running: bool, report: &mut Report) {
-    for (check, address) in [("peer port", &listen.peer), ("transfer port", &listen.transfer), ("control port", &listen.control)]
-    {
+    let ports = [("peer port", &listen.peer), ("transfer port", &listen.transfer), ("control port", &listen.control)];
+    for (check, address) in ports.into_iter().chain(listen.devices.iter().map(|address| ("device port", address))) {
         report.add(if is_running {
             check_port_in_use(&*world.network, check, address).await
         } else {

@@ -41,9 +41,15 @@ fn settings() -> Settings {
     let address = |text: &str| text.parse().unwrap();
     Settings {
         name: "store-7".into(),
-        listen: Listen { peer: address("[::]:4283"), transfer: address("[::]:4286"), control: address("[::]:4288") },
-        advertised: Advertised { primary: address("store-7.example:4288"), secondary: None },
+        listen: Listen {
+            peer: address("[::]:4283"),
+            transfer: address("[::]:4286"),
+            control: address("[::]:4288"),
+            devices: None,
+        },
+        advertised: Advertised { primary: address("store-7.example:4288"), secondary: None, devices: None },
         authority: Default::default(),
+        scrub: Default::default(),
     }
 }
 

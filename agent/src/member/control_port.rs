@@ -1,4 +1,4 @@
-//! Serves the ports of a storage server that is a member.
+//! Serves the control port and the peer port of a storage server that is a member.
 
 use std::{
     path::{Path, PathBuf},
@@ -55,24 +55,15 @@ impl LaneHandler for Lanes {
 }
 
 /// Admits cluster members for port probes, and authority nodes for requests if the port serves them.
-pub(super) struct PortAdmission {
-    serves_requests: bool,
-}
-
-impl PortAdmission {
-    pub(super) fn of(lanes: &Lanes) -> Self {
-        Self { serves_requests: matches!(lanes, Lanes::Requests(_)) }
-    }
-}
-
-impl Admission for PortAdmission {
+impl Admission for Lanes {
     fn admit(&self, hello: &Hello, _certificate: Option<&VerifiedIdentity>) -> Result<(), Refusal> {
         let is_authority = hello.from.is_some_and(|from| from.role == Role::Authority);
         let is_admitted = match hello.lane {
             // The handshake has verified a certificate of the cluster.
             Lane::Probe => true,
-            Lane::Control | Lane::Instance => self.serves_requests && is_authority,
+            Lane::Control | Lane::Instance => matches!(self, Self::Requests(_)) && is_authority,
             Lane::Append | Lane::Vote | Lane::Snapshot | Lane::Forward | Lane::Join | Lane::Follow | Lane::Files => false,
+            Lane::Archive | Lane::Copy => false,
         };
         if is_admitted {
             return Ok(());

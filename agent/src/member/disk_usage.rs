@@ -1,23 +1,28 @@
-//! The last known capacity and usage of the store points.
+//! The last known capacity, usage and readability of the store points.
 
 use std::{
-    collections::BTreeMap,
+    collections::{BTreeMap, BTreeSet},
     sync::{Mutex, MutexGuard, PoisonError},
 };
 
-use bursar_domain::{Level, StorePointId};
+use bursar_domain::{Level, StorePointId, store_point};
 use bursar_net::Space;
 use bursar_protocol::Capacity;
+use tokio::sync::watch;
 
 #[derive(Debug, Default)]
 pub(crate) struct DiskUsage {
     store_points: Mutex<BTreeMap<StorePointId, Usage>>,
+    /// The store points whose last check could read their directory.
+    readable: watch::Sender<BTreeSet<StorePointId>>,
 }
 
 #[derive(Clone, Copy, Debug, Default)]
 struct Usage {
     space: Option<Space>,
     used: Option<u64>,
+    /// The bytes that the archive store counts. They replace `used`, whose measurement visits every file.
+    counted: Option<u64>,
 }
 
 impl DiskUsage {
@@ -31,9 +36,42 @@ impl DiskUsage {
         self.store_points().entry(store_point).or_default().used = Some(used);
     }
 
+    /// Sets the first complete count of the archive store.
+    pub(super) fn start_counting(&self, store_point: StorePointId, bytes: u64) {
+        self.store_points().entry(store_point).and_modify(|usage| usage.counted = Some(bytes));
+    }
+
+    /// Has no effect before [`start_counting`](Self::start_counting).
+    pub(super) fn update_counted(&self, store_point: StorePointId, bytes: u64) {
+        self.store_points().entry(store_point).and_modify(|usage| usage.counted = usage.counted.and(Some(bytes)));
+    }
+
+    pub(crate) fn is_counted(&self, store_point: StorePointId) -> bool {
+        self.store_points().get(&store_point).is_some_and(|usage| usage.counted.is_some())
+    }
+
+    pub(super) fn space(&self, store_point: StorePointId) -> Option<store_point::Space> {
+        let Space { total, free, device, .. } = self.store_points().get(&store_point)?.space?;
+        Some(store_point::Space { total_bytes: total, free_bytes: free, file_system: device })
+    }
+
+    pub(crate) fn set_readable(&self, store_point: StorePointId, is_readable: bool) {
+        self.readable.send_if_modified(|ids| if is_readable { ids.insert(store_point) } else { ids.remove(&store_point) });
+    }
+
+    pub(super) fn is_readable(&self, store_point: StorePointId) -> bool {
+        self.readable.borrow().contains(&store_point)
+    }
+
+    pub(super) async fn wait_for_readable(&self, store_point: StorePointId, expected: bool) {
+        // `self` holds the sender, so waiting cannot fail.
+        let _ = self.readable.subscribe().wait_for(|ids| ids.contains(&store_point) == expected).await;
+    }
+
     /// Removes a store point.
     pub(crate) fn remove_store_point(&self, store_point: StorePointId) {
         self.store_points().remove(&store_point);
+        self.set_readable(store_point, false);
     }
 
     /// The capacities that are completely known, in the form for a cluster at `level`.
@@ -41,7 +79,7 @@ impl DiskUsage {
         let complete = |usage: &Usage| {
             let Space { total, free, device, .. } = usage.space?;
             let device = (level >= Level::SECOND).then_some(device);
-            Some(Capacity { total, free, used: usage.used?, device })
+            Some(Capacity { total, free, used: usage.counted.or(usage.used)?, device })
         };
         self.store_points().iter().filter_map(|(store_point, usage)| Some((*store_point, complete(usage)?))).collect()
     }

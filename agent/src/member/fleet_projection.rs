@@ -20,6 +20,9 @@ use crate::{
 #[derive(Clone, Debug, Default)]
 pub(crate) struct FleetProjection {
     pub projection: Option<(Arc<Projection>, Cursor)>,
+    /// Whether this process has received a full copy or a matching digest, and no mismatch since. Archives are deleted only
+    /// then: the saved projection may have been distrusted before a restart, or be from before a restore of the authority.
+    pub is_confirmed: bool,
 }
 
 impl FleetProjection {
@@ -44,7 +47,7 @@ impl FleetProjection {
             warn!(was = %projection.server, "saved projection belongs to another server id, fetching a full copy");
             return Ok(Self::default());
         }
-        Ok(Self { projection: Some((Arc::new(projection), position)) })
+        Ok(Self { projection: Some((Arc::new(projection), position)), is_confirmed: false })
     }
 
     /// Saves the state durably.

@@ -68,6 +68,7 @@ impl Follower {
                 FeedEnd::Mismatch(reason) => {
                     warn!(%node, reason, "projection mismatch, fetching a full copy");
                     self.trusts_projection = false;
+                    self.set_confirmed(false);
                 }
                 FeedEnd::Stopped(error) => return error,
             }
@@ -108,9 +109,15 @@ impl Follower {
 
     /// Saves the new state before publishing it.
     async fn commit(&mut self, fold: Fold) -> Result<(), FeedEnd> {
-        let Fold { projection, changed: true, .. } = fold else { return Ok(()) };
-        let fleet_projection =
-            FleetProjection { projection: projection.map(|(projection, position)| (Arc::new(projection), position)) };
+        let Fold { projection, changed, is_confirmed, .. } = fold;
+        if !changed {
+            self.set_confirmed(is_confirmed);
+            return Ok(());
+        }
+        let fleet_projection = FleetProjection {
+            projection: projection.map(|(projection, position)| (Arc::new(projection), position)),
+            is_confirmed,
+        };
         match fleet_projection.save(&self.blocking, &self.file).await {
             Ok(()) => {
                 bursar_net::point!("projection.saved");
@@ -122,6 +129,11 @@ impl Follower {
                 Err(FeedEnd::TryNextNode(error.to_string()))
             }
         }
+    }
+
+    fn set_confirmed(&self, is_confirmed: bool) {
+        self.fleet_projection
+            .send_if_modified(|current| std::mem::replace(&mut current.is_confirmed, is_confirmed) != is_confirmed);
     }
 
     /// Reports the result of the digest check if it changed.
@@ -156,6 +168,8 @@ struct Fold {
     changed: bool,
     /// Result and revision of the last digest check.
     digest_check: Option<(bool, Revision)>,
+    /// See [`FleetProjection::is_confirmed`].
+    is_confirmed: bool,
     /// Whether the feed delivered more than a full copy.
     made_progress: bool,
 }
@@ -164,7 +178,14 @@ impl Fold {
     fn of(me: ServerId, fleet_projection: &FleetProjection) -> Self {
         let projection =
             fleet_projection.projection.as_ref().map(|(projection, position)| (Projection::clone(projection), *position));
-        Self { me, projection, changed: false, digest_check: None, made_progress: false }
+        Self {
+            me,
+            projection,
+            changed: false,
+            digest_check: None,
+            is_confirmed: fleet_projection.is_confirmed,
+            made_progress: false,
+        }
     }
 
     /// Applies one item. If the projection is not trusted, only a full copy is accepted.
@@ -173,6 +194,7 @@ impl Fold {
             FeedItem::Anew { cursor, projection } if projection.server == self.me => {
                 info!(%cursor, "received a full copy of the projection");
                 (self.projection, self.changed, self.digest_check) = (Some((*projection, cursor)), true, None);
+                self.is_confirmed = true;
                 Ok(())
             }
             FeedItem::Anew { projection, .. } => {
@@ -224,6 +246,7 @@ impl Fold {
         self.changed |= cursor != *position;
         *position = cursor;
         self.digest_check = digest.map(|digest| (digest == projection.digest(), cursor.revision));
+        self.is_confirmed = self.digest_check.map_or(self.is_confirmed, |(matches, _)| matches);
         self.made_progress = true;
         Ok(())
     }

@@ -66,7 +66,12 @@ impl HeartbeatSender {
                     search.set_heartbeat_interval(self.interval);
                 }
                 Ok(ServerResponse::Unavailable { detail } | ServerResponse::Refused { detail, .. }) => return detail,
-                Ok(ServerResponse::StatusUpdateRecorded { .. } | ServerResponse::Release(_) | ServerResponse::Certificate(_)) => {
+                Ok(
+                    ServerResponse::StatusUpdateRecorded { .. }
+                    | ServerResponse::Release(_)
+                    | ServerResponse::Certificate(_)
+                    | ServerResponse::Archives(_),
+                ) => {
                     return "unexpected answer to a heartbeat".to_owned();
                 }
                 Err(error) => return error.to_string(),

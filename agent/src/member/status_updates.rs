@@ -133,7 +133,12 @@ impl Outbox {
                     debug!(?update, detail, "status update not accepted, retrying");
                     sleep(RETRY_DELAY).await;
                 }
-                Ok(ServerResponse::HeartbeatReceived { .. } | ServerResponse::Release(_) | ServerResponse::Certificate(_)) => {
+                Ok(
+                    ServerResponse::HeartbeatReceived { .. }
+                    | ServerResponse::Release(_)
+                    | ServerResponse::Certificate(_)
+                    | ServerResponse::Archives(_),
+                ) => {
                     return "unexpected answer to a status update".to_owned();
                 }
                 Err(error) => return error.to_string(),

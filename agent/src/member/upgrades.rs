@@ -115,7 +115,8 @@ impl AuthorityCoordinator {
             ServerResponse::Unavailable { detail } | ServerResponse::Refused { detail, .. } => Err(detail),
             ServerResponse::HeartbeatReceived { .. }
             | ServerResponse::StatusUpdateRecorded { .. }
-            | ServerResponse::Certificate(_) => Err("unexpected answer to a request for a release".to_owned()),
+            | ServerResponse::Certificate(_)
+            | ServerResponse::Archives(_) => Err("unexpected answer to a request for a release".to_owned()),
         }
     }
 

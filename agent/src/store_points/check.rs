@@ -46,9 +46,9 @@ pub(super) fn check(volumes: &dyn Volumes, location: &StorePointLocation) -> Che
     Checked { space: space.ok(), ..report.into() }
 }
 
-/// Checks that the directory exists and belongs to the store point, without any change.
-pub(super) fn verify(volumes: &dyn Volumes, location: &StorePointLocation) -> Result<(), OfflineReason> {
-    open_verified(volumes, location, open_temporary).map(drop).map_err(|unverified| unverified.reason)
+/// Opens the directory if it belongs to the store point, without any change.
+pub(super) fn open(volumes: &dyn Volumes, location: &StorePointLocation) -> Result<Box<dyn Folder>, OfflineReason> {
+    open_verified(volumes, location, open_temporary).map_err(|unverified| unverified.reason)
 }
 
 /// Disk usage in bytes; `None` if the directory cannot be verified.

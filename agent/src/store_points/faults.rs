@@ -9,7 +9,7 @@ use std::{
     },
 };
 
-use bursar_net::{DiskVolumes, Folder, Space, Volumes};
+use bursar_net::{DiskVolumes, Folder, OpenFile, Space, Volumes};
 
 use crate::faults::CrashPoint;
 
@@ -125,6 +125,22 @@ impl Folder for FaultyFolder {
 
     fn sync(&self) -> io::Result<()> {
         self.disks.change(Operation::Sync, "", || self.inner.sync())
+    }
+
+    fn open_file(&self, name: &str) -> io::Result<Box<dyn OpenFile>> {
+        self.disks.run(Operation::Open, name, || self.inner.open_file(name))
+    }
+
+    fn append_file(&self, name: &str) -> io::Result<Box<dyn OpenFile>> {
+        self.disks.run(Operation::Write, name, || self.inner.append_file(name))
+    }
+
+    fn rename(&self, from: &str, to: &str) -> io::Result<()> {
+        self.disks.change(Operation::Name, to, || self.inner.rename(from, to))
+    }
+
+    fn sync_file_system(&self) -> io::Result<()> {
+        self.disks.change(Operation::Sync, "", || self.inner.sync_file_system())
     }
 
     fn names(&self, prefix: &str) -> io::Result<Vec<String>> {

@@ -194,6 +194,8 @@ impl StorePointMonitor {
 
     fn handle_result(&self, Checked { report, first_level_report, space }: Checked) {
         self.disk_usage.set_space(self.location.store_point, space);
+        let is_readable = matches!(report, Report::Online | Report::Offline(OfflineReason::ReadOnly));
+        self.disk_usage.set_readable(self.location.store_point, is_readable);
         self.is_online.send_replace(report == Report::Online);
         self.log_change(report);
         match self.level.known() {
@@ -222,10 +224,10 @@ impl StorePointMonitor {
         self.outbox.queue(StatusUpdate::StorePoint { store_point, report });
     }
 
-    /// Measures the disk usage periodically while the store point is online.
+    /// Measures the disk usage periodically while the store point is online, until its archive store counts the bytes.
     async fn measure(&self) -> Infallible {
         let mut is_online = self.is_online.subscribe();
-        loop {
+        while !self.disk_usage.is_counted(self.location.store_point) {
             // `self` holds the sender, so this cannot fail.
             let _ = is_online.wait_for(|is_online| *is_online).await;
             let (volumes, location) = (Arc::clone(&self.volumes), Arc::clone(&self.location));
@@ -234,5 +236,6 @@ impl StorePointMonitor {
             }
             sleep(MEASUREMENT_INTERVAL).await;
         }
+        std::future::pending().await
     }
 }

@@ -24,7 +24,7 @@ use tempfile::TempDir;
 use tokio::time::sleep;
 
 use super::{
-    check::{check, verify},
+    check::check,
     create::prepare,
     created::{CreatedStorePoints, CreatedStorePointsError},
     faults::{FaultyVolumes, Operation},
@@ -303,7 +303,7 @@ fn inspection_agrees_with_check_and_changes_nothing() {
             assert!(!changes.contains(&operation), "{operation:?}");
             None
         });
-        verify(&volumes, of)
+        of.verify(&volumes)
     };
     assert_eq!(verify_unchanged(&location), Ok(()));
     let directory = folder.path().join(&location.directory);
@@ -360,8 +360,12 @@ fn projection_with(store_points: &[u64]) -> FleetProjection {
         authority: BTreeMap::new(),
         peers: BTreeMap::new(),
         store_points: store_points.iter().map(|id| (StorePointId(*id), desired(&location, DirectoryStatus::Done))).collect(),
+        tasks: Default::default(),
     };
-    FleetProjection { projection: Some((Arc::new(projection), Cursor { epoch: Epoch(1), revision: Revision(9) })) }
+    FleetProjection {
+        projection: Some((Arc::new(projection), Cursor { epoch: Epoch(1), revision: Revision(9) })),
+        is_confirmed: true,
+    }
 }
 
 #[test]

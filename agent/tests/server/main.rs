@@ -4,6 +4,7 @@
 
 mod addresses;
 mod adoption;
+mod archives;
 mod event_feed;
 mod failover;
 mod heartbeats;

@@ -11,8 +11,8 @@ use crate::support::*;
 
 const MINUTE: Duration = Duration::from_secs(60);
 /// All lanes except `Join`, which needs no certificate.
-const LANES: [Lane; 8] =
-    [Lane::Append, Lane::Vote, Lane::Snapshot, Lane::Forward, Lane::Follow, Lane::Control, Lane::Probe, Lane::Files];
+const LANES: [Lane; 9] =
+    [Lane::Append, Lane::Vote, Lane::Snapshot, Lane::Forward, Lane::Follow, Lane::Control, Lane::Probe, Lane::Files, Lane::Copy];
 
 async fn dial(machine: &Machine, cluster: &Cluster, from: Member, port: &str, lane: Lane) -> Result<Link, DialError> {
     let dialer = cluster.dialer(from, StoreId([0; 16]));
@@ -28,7 +28,9 @@ async fn members_can_probe_but_only_authority_can_request() {
     for port in [peer, transfer, control] {
         for from in [node, other] {
             for lane in LANES {
-                let is_admitted = lane == Lane::Probe || (lane == Lane::Control && port == control && from == node);
+                let is_admitted = lane == Lane::Probe
+                    || (lane == Lane::Control && port == control && from == node)
+                    || (lane == Lane::Copy && port == transfer && from == other);
                 match dial(&machine, &cluster, from, port, lane).await {
                     Ok(_) => assert!(is_admitted, "{from} on {lane:?} at {port}"),
                     Err(DialError::Refused { refusal, .. }) => {

@@ -187,15 +187,13 @@ async fn report_is_repeated_if_the_authority_state_differs() {
                 let ledger_differs = reported.contains(&report_update(3, Report::Online));
                 control.answer(number, heartbeat_answer(5_000, Level::FIRST, ledger_differs)).await;
             }
-            (_, request @ (ServerRequest::Release { .. } | ServerRequest::Certificate(_))) => {
-                panic!("unexpected request: {request:?}")
-            }
             (number, ServerRequest::StatusUpdate { request, update }) => {
                 control.answer(number, update_recorded()).await;
                 if update == report_update(3, Report::Online) {
                     break request;
                 }
             }
+            (_, request) => panic!("unexpected request: {request:?}"),
         }
     };
     assert_ne!(again, first, "a repeated report needs a new request id");

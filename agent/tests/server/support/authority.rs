@@ -2,6 +2,7 @@
 
 use std::{
     collections::BTreeMap,
+    future::ready,
     sync::{Arc, Mutex},
 };
 
@@ -9,9 +10,9 @@ use async_trait::async_trait;
 use bursar_domain::{AuthorityNodeId, Cursor, Level, Revision, ServerId, projection::DirectoryStatus};
 use bursar_net::{
     Address, Admission, Credentials, Dialer, FrameReader, FrameWriter, Hello, Lane, LaneHandler, Member, Network, NodeKey,
-    Refusal, RefusalCode, ShutdownTrigger, StoreId, SystemClock, VerifiedIdentity, frame,
+    Refusal, RefusalCode, ShutdownTrigger, StoreId, SystemClock, VerifiedIdentity, answer, frame,
 };
-use bursar_protocol::{FeedItem, Follow, Heartbeat, Membership, ServerRequest, ServerResponse, StatusUpdate};
+use bursar_protocol::{CALLS_MAX, FeedItem, Follow, Heartbeat, Membership, ServerRequest, ServerResponse, StatusUpdate};
 use bursar_testing::ClusterCa;
 use bytes::{Buf, Bytes};
 use tokio::{sync::mpsc, task::JoinHandle};
@@ -113,6 +114,18 @@ impl Node {
         call
     }
 
+    /// Answers the requests of all further connections with `handler`.
+    pub fn answer_all_requests(&mut self, handler: impl Fn(ServerRequest) -> ServerResponse + Clone + Send + Sync + 'static) {
+        let mut connections = std::mem::replace(&mut self.control_connections, mpsc::unbounded_channel().1);
+        tokio::spawn(async move {
+            while let Some(Connection { reader, writer, .. }) = connections.recv().await {
+                let handler = handler.clone();
+                let respond = move |request: Bytes| ready(frame::encode(&handler(frame::decode(&request).unwrap())).unwrap());
+                tokio::spawn(answer(reader, writer, CALLS_MAX, respond));
+            }
+        });
+    }
+
     /// The next connection for heartbeats and status updates.
     pub async fn control_connection(&mut self) -> Connection {
         within_an_hour(self.control_connections.recv()).await.unwrap()
@@ -150,7 +163,7 @@ impl Connection {
             match self.next_request().await {
                 (number, ServerRequest::Heartbeat { .. }) => self.answer(number, heartbeat_received()).await,
                 (number, ServerRequest::StatusUpdate { request, update }) => return (number, request, update),
-                (_, request @ (ServerRequest::Release { .. } | ServerRequest::Certificate(_))) => {
+                (_, request) => {
                     panic!("unexpected request: {request:?}")
                 }
             }

@@ -55,6 +55,7 @@ pub fn fleet(numbers: &[u64]) -> Projection {
         authority: numbers.iter().map(|node| (AuthorityNodeId(*node), listens(*node))).collect(),
         peers: BTreeMap::new(),
         store_points: BTreeMap::new(),
+        tasks: Default::default(),
     }
 }
 

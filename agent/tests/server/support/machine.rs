@@ -39,6 +39,11 @@ pub struct Running<E> {
 }
 
 impl<E> Running<E> {
+    pub async fn stop(mut self) {
+        self.task.abort();
+        assert!((&mut self.task).await.is_err_and(|error| error.is_cancelled()), "the server had ended");
+    }
+
     /// Waits until the server ends by itself.
     pub async fn ended(mut self) -> E {
         within_an_hour(&mut self.task).await.unwrap()
@@ -64,9 +69,15 @@ impl Machine {
         let folder = tempfile::tempdir().unwrap();
         let settings = Settings {
             name: "store-7".into(),
-            listen: Listen { peer: address("0.0.0.0:4283"), transfer: address("0.0.0.0:4286"), control: address("0.0.0.0:4288") },
-            advertised: Advertised { primary: address("store-7.example:4288"), secondary: None },
+            listen: Listen {
+                peer: address("0.0.0.0:4283"),
+                transfer: address("0.0.0.0:4286"),
+                control: address("0.0.0.0:4288"),
+                devices: None,
+            },
+            advertised: Advertised { primary: address("store-7.example:4288"), secondary: None, devices: None },
             authority: Default::default(),
+            scrub: Default::default(),
         };
         let options = InitOptions {
             directory: &folder.path().join("server"),

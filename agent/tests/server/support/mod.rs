@@ -1,5 +1,6 @@
 //! Test environment: a machine and a test authority.
 
+mod archives;
 mod authority;
 mod blocking;
 mod feed;
@@ -9,6 +10,7 @@ use std::time::Duration;
 
 use tokio::time::timeout;
 
+pub use archives::{ArchiveServer, FIRST, SECOND, location};
 pub use authority::{Cluster, heartbeat_answer, heartbeat_received, update_recorded};
 pub use blocking::HeldBlocking;
 pub use bursar_testing::{CLUSTER, MemoryNetwork, TestClock, server_program};

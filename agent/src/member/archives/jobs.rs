@@ -1,0 +1,133 @@
+//! The work on single copies that the tasks of the projection require. Every job can be stopped and repeated at any time.
+
+use std::{collections::BTreeMap, convert::Infallible, fmt::Display, future::pending, sync::Arc, time::Duration};
+
+use bursar_domain::{
+    Epoch, MoveId, Projection, StorePointId,
+    archive::{Action, ArchiveTask, CleanupTask, CopyId, Location, MoveTask, Report},
+    archive_move::{Progress, Route},
+};
+use bursar_protocol::ArchiveRefusal;
+use tokio::time::sleep;
+use tracing::{debug, warn};
+
+use super::{Archives, stores::LocalStore, transfer};
+
+/// The first retry is early: the source of a move often learns of it a moment after the target.
+const BACKOFF_MIN: Duration = Duration::from_millis(20);
+const BACKOFF_MAX: Duration = Duration::from_secs(5);
+/// How often a result is reported while its task remains. A restore of the authority can lose an acknowledged report.
+const REPEAT_INTERVAL: Duration = Duration::from_secs(30);
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Job {
+    Create(Location),
+    Delete(Location),
+    Clean(MoveId, CleanupTask),
+    /// As the target of a move.
+    Copy(MoveId, Route),
+    /// As the source of a move.
+    Confirm(MoveId, Route),
+}
+
+impl Job {
+    /// The required job for each copy.
+    pub(super) fn all(fleet: &Projection, epoch: Epoch, may_delete: bool) -> BTreeMap<(StorePointId, CopyId), Self> {
+        let (tasks, me) = (&fleet.tasks, fleet.server);
+        let cleanups = tasks.cleanups.iter().filter(|_| may_delete).map(|(id, task)| Self::Clean(*id, *task));
+        let archives = tasks.archives.values().filter_map(|&ArchiveTask { action, home }| match action {
+            Action::Create => Some(Self::Create(home)),
+            Action::Delete => may_delete.then_some(Self::Delete(home)),
+        });
+        let moves = tasks.moves.iter().filter(|(_, task)| task.route.to.copy.generation.epoch == epoch);
+        let moves = moves.filter_map(|(&id, &MoveTask { route, verified })| match verified {
+            None => (route.to.server == me).then_some(Self::Copy(id, route)),
+            Some(_) => (route.from.server == me).then_some(Self::Confirm(id, route)),
+        });
+        cleanups.chain(archives).chain(moves).map(|job| ((job.location().store_point, job.location().copy), job)).collect()
+    }
+
+    const fn location(self) -> Location {
+        match self {
+            Self::Create(home) | Self::Delete(home) => home,
+            Self::Clean(_, task) => task.leftover,
+            Self::Copy(_, route) => route.to,
+            Self::Confirm(_, route) => route.from,
+        }
+    }
+
+    /// Does the work, and reports its result until the job is stopped.
+    pub(super) async fn run(self, archives: Arc<Archives>) -> Infallible {
+        // Without a store, the store point was abandoned, and the leader ends the task.
+        let Some(local) = archives.stores.get(self.location().store_point) else { return pending().await };
+        let mut backoff = Backoff::new(self);
+        let report = loop {
+            match self.attempt(&archives, &local).await {
+                Ok(report) => break report,
+                Err(error) => backoff.wait(&error).await,
+            }
+        };
+        debug!(?report, "archive job finished");
+        loop {
+            archives.reports.queue(report.clone());
+            sleep(REPEAT_INTERVAL).await;
+        }
+    }
+
+    async fn attempt(self, archives: &Archives, local: &LocalStore) -> Result<Report, ArchiveRefusal> {
+        let copy = self.location().copy;
+        match self {
+            Self::Create(_) => {
+                let _permit = local.short_jobs.acquire().await;
+                local.store.create(copy).await?;
+                Ok(Report::Created { copy })
+            }
+            Self::Delete(_) => {
+                let _permit = local.deletions.acquire().await;
+                local.store.delete(copy).await?;
+                Ok(Report::Deleted { copy })
+            }
+            Self::Clean(id, CleanupTask { generation, .. }) => {
+                let _permit = local.deletions.acquire().await;
+                local.store.delete(copy).await?;
+                bursar_net::point!("move.cleaned");
+                Ok(Report::Move { id, generation, progress: Progress::Cleaned })
+            }
+            Self::Copy(id, route) => Ok(move_report(id, &route, transfer::run(archives, local, id, route).await)),
+            Self::Confirm(id, route) => {
+                let _permit = local.short_jobs.acquire().await;
+                let progress = local.store.confirm(&route).await?;
+                bursar_net::point!("move.confirmed");
+                Ok(move_report(id, &route, progress))
+            }
+        }
+    }
+}
+
+pub(super) const fn move_report(id: MoveId, route: &Route, progress: Progress) -> Report {
+    Report::Move { id, generation: route.to.copy.generation, progress }
+}
+
+/// Exponential delays between the attempts of a job.
+pub(super) struct Backoff {
+    job: Job,
+    delay: Duration,
+}
+
+impl Backoff {
+    pub(super) const fn new(job: Job) -> Self {
+        Self { job, delay: BACKOFF_MIN }
+    }
+
+    /// Waits after a failure. Warns once, when the delay reaches its maximum.
+    pub(super) async fn wait(&mut self, error: &(impl Display + Sync)) {
+        let (Location { store_point, copy, .. }, delay) = (self.job.location(), self.delay);
+        self.delay = (delay * 2).min(BACKOFF_MAX);
+        if delay < BACKOFF_MAX && self.delay == BACKOFF_MAX {
+            warn!(%store_point, %copy, %error, "archive job keeps failing, retrying");
+        } else {
+            debug!(job = ?self.job, %error, "archive job failed, retrying");
+        }
+        sleep(delay).await;
+    }
+}

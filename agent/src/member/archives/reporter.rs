@@ -1,0 +1,167 @@
+//! Sends the reports about archives, and the requests for the ledger's lists.
+//!
+//! Only the latest report of each subject is sent. One batch is in flight at a time, and it is repeated with the same request id
+//! until it is answered, so the ledger applies the reports in order.
+
+use std::{
+    collections::BTreeMap,
+    convert::Infallible,
+    future::pending,
+    iter::from_fn,
+    sync::{Arc, Mutex, MutexGuard, PoisonError},
+    time::Duration,
+};
+
+use bursar_domain::{
+    ArchiveId, MoveId, StorePointId,
+    archive::{CopyId, Generation, REPORTS_MAX, Report},
+    hash::hex,
+};
+use bursar_net::{Caller, Entropy, Lane};
+use bursar_protocol::{ArchivePage, ServerRequest, ServerResponse};
+use tokio::{
+    sync::{Notify, mpsc, oneshot, watch},
+    time::{Instant, sleep, sleep_until},
+};
+use tracing::{debug, warn};
+
+use crate::member::{search::Search, upgrades::HeartbeatAnswer};
+
+const ANSWER_TIMEOUT: Duration = Duration::from_secs(10);
+/// The minimum time from one batch to the next, which keeps small batches within the authority's budget.
+const BATCH_INTERVAL: Duration = Duration::from_millis(10);
+/// How long an idle connection stays open, so that the steps of a move share a handshake.
+const IDLE_TIMEOUT: Duration = Duration::from_secs(2);
+
+type Query = (ServerRequest, oneshot::Sender<ServerResponse>);
+
+/// The input of the [`Reporter`].
+pub(in crate::member) struct Reports {
+    /// At most a few for each copy on the disks and for each task.
+    unsent: Mutex<BTreeMap<Subject, Report>>,
+    queued: Notify,
+    queries: mpsc::Sender<Query>,
+}
+
+/// The subject of a report, in sending order.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+enum Subject {
+    DeviceAddress,
+    Space(StorePointId),
+    Directory(CopyId),
+    // Before the moves, because damage keeps a leftover copy from being deleted.
+    Integrity(CopyId),
+    Move(MoveId, Generation),
+    Size(CopyId),
+}
+
+impl Reports {
+    /// Replaces an unsent report of the same subject.
+    pub(super) fn queue(&self, report: Report) {
+        let subject = match report {
+            Report::DeviceAddress(_) => Subject::DeviceAddress,
+            Report::Space { store_point, .. } => Subject::Space(store_point),
+            Report::Created { copy } | Report::Deleted { copy } => Subject::Directory(copy),
+            Report::Integrity { copy, .. } => Subject::Integrity(copy),
+            Report::Move { id, generation, .. } => Subject::Move(id, generation),
+            Report::Size { copy, .. } => Subject::Size(copy),
+        };
+        self.unsent().insert(subject, report);
+        self.queued.notify_one();
+    }
+
+    /// Waits until an authority node has answered. Fails with the reason of a refusal.
+    pub(super) async fn list(&self, store_point: StorePointId, after: Option<ArchiveId>) -> Result<ArchivePage, String> {
+        let (sender, answer) = oneshot::channel();
+        // A failure drops `sender`, which ends the wait for the answer.
+        let _ = self.queries.send((ServerRequest::Archives { store_point, after }, sender)).await;
+        match answer.await.map_err(|_| "the server is shutting down")? {
+            ServerResponse::Archives(page) => Ok(page),
+            ServerResponse::Refused { detail, .. } => Err(detail),
+            _ => Err("unexpected answer to a request for archives".to_owned()),
+        }
+    }
+
+    /// Cancel safe.
+    async fn next_batch(&self) -> Vec<Report> {
+        while self.unsent().is_empty() {
+            self.queued.notified().await;
+        }
+        let mut unsent = self.unsent();
+        from_fn(|| unsent.pop_first()).map(|(_, report)| report).take(REPORTS_MAX as usize).collect()
+    }
+
+    fn unsent(&self) -> MutexGuard<'_, BTreeMap<Subject, Report>> {
+        // Every statement leaves the entries consistent, so a poisoned lock can be used.
+        self.unsent.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+/// Has a connection to the authority only while there is something to send.
+pub(in crate::member) struct Reporter {
+    pub reports: Arc<Reports>,
+    queries: mpsc::Receiver<Query>,
+    search: Search,
+    heartbeat_answers: watch::Receiver<HeartbeatAnswer>,
+    entropy: Arc<dyn Entropy>,
+    connection: Option<Caller>,
+}
+
+impl Reporter {
+    pub(in crate::member) fn new(
+        search: Search,
+        heartbeat_answers: watch::Receiver<HeartbeatAnswer>,
+        entropy: Arc<dyn Entropy>,
+    ) -> Self {
+        let (sender, queries) = mpsc::channel(1);
+        let reports = Arc::new(Reports { unsent: Mutex::default(), queued: Notify::new(), queries: sender });
+        Self { reports, queries, search, heartbeat_answers, entropy, connection: None }
+    }
+
+    pub(in crate::member) async fn run(mut self) -> Infallible {
+        loop {
+            tokio::select! {
+                biased;
+                Some((request, answer)) = self.queries.recv() => drop(answer.send(self.call(&request).await)),
+                batch = self.reports.next_batch() => self.send(batch).await,
+                () = sleep(IDLE_TIMEOUT), if self.connection.is_some() => self.connection = None,
+            }
+        }
+    }
+
+    async fn send(&mut self, reports: Vec<Report>) {
+        let (request, next_batch) = (hex::encode(&self.entropy.array::<16>()), Instant::now() + BATCH_INTERVAL);
+        if let ServerResponse::Refused { code, detail } = self.call(&ServerRequest::ArchiveReports { request, reports }).await {
+            warn!(code, detail, "archive reports rejected by the authority");
+        }
+        sleep_until(next_batch).await;
+    }
+
+    /// Tries the nodes in turn until one gives a final answer. The search delays the rounds.
+    async fn call(&mut self, request: &ServerRequest) -> ServerResponse {
+        if self.connection.is_none() {
+            self.search.start_with(self.heartbeat_answers.borrow().node);
+        }
+        loop {
+            let caller = match self.connection.take() {
+                Some(caller) => caller,
+                None => match self.search.connect(Lane::Control).await {
+                    Ok(link) => Caller::new(link.reader, link.writer, 1),
+                    // The other connections are refused as well, which ends the server.
+                    Err(_excluded) => pending().await,
+                },
+            };
+            let error = match caller.call(request, Instant::now() + ANSWER_TIMEOUT).await {
+                Ok(ServerResponse::Unavailable { detail }) => detail,
+                Err(error) => error.to_string(),
+                Ok(answer) => {
+                    self.search.mark_useful();
+                    self.connection = Some(caller);
+                    return answer;
+                }
+            };
+            debug!(error, "request about archives failed, trying another node");
+            self.search.record_error(error);
+        }
+    }
+}

@@ -1,0 +1,127 @@
+//! The target's part of a move: copies with retries, and reports the progress.
+
+use std::{
+    convert::Infallible,
+    sync::atomic::{AtomicU64, Ordering::Relaxed},
+    time::Duration,
+};
+
+use bursar_archives::{Copied, CopyError, Source, copy};
+use bursar_domain::{
+    MoveId, Projection,
+    archive_move::{Failure, Progress, Route},
+};
+use bursar_net::Address;
+use tokio::time::{Instant, sleep};
+use tracing::warn;
+
+use super::{
+    Archives,
+    jobs::{Backoff, Job, move_report},
+    stores::LocalStore,
+};
+use crate::member::fleet_projection::dial_address;
+
+const PROGRESS_INTERVAL: Duration = Duration::from_secs(30);
+/// A move fails after its attempts have made no progress for this long.
+const STALL_TIMEOUT: Duration = Duration::from_secs(15 * 60);
+
+/// Returns [`Progress::Verified`] or [`Progress::Failed`].
+pub(super) async fn run(archives: &Archives, target: &LocalStore, id: MoveId, route: Route) -> Progress {
+    let transfer = Transfer { archives, target, id, route, copied_bytes: AtomicU64::new(0) };
+    let result = tokio::select! {
+        biased;
+        never = transfer.report_progress() => match never {},
+        result = transfer.copy_with_retries() => result,
+    };
+    match result {
+        Ok(Copied { digest, size }) => {
+            bursar_net::point!("move.verified");
+            Progress::Verified { digest, size }
+        }
+        Err(CopyError { failure, detail, .. }) => {
+            warn!(%id, copy = %route.to.copy, ?failure, detail, "move failed");
+            Progress::Failed(failure)
+        }
+    }
+}
+
+struct Transfer<'t> {
+    archives: &'t Archives,
+    target: &'t LocalStore,
+    id: MoveId,
+    route: Route,
+    /// The highest value so far, so that repeating the same part is no progress.
+    copied_bytes: AtomicU64,
+}
+
+impl Transfer<'_> {
+    async fn report_progress(&self) -> Infallible {
+        let mut reported = 0;
+        loop {
+            sleep(PROGRESS_INTERVAL).await;
+            let bytes = self.copied_bytes.load(Relaxed);
+            if std::mem::replace(&mut reported, bytes) != bytes {
+                self.report(bytes);
+            }
+        }
+    }
+
+    fn report(&self, bytes: u64) {
+        self.archives.reports.queue(move_report(self.id, &self.route, Progress::Copied { bytes }));
+    }
+
+    async fn copy_with_retries(&self) -> Result<Copied, CopyError> {
+        let mut backoff = Backoff::new(Job::Copy(self.id, self.route));
+        // The time of the first failure with the present number of bytes.
+        let mut stall: Option<(u64, Instant)> = None;
+        let mut attempts = 0;
+        loop {
+            let error = match self.attempt(attempts).await {
+                Err(error) if error.is_retryable => error,
+                result => return result,
+            };
+            attempts += 1;
+            let bytes = self.copied_bytes.load(Relaxed);
+            stall.take_if(|(stalled_at, _)| *stalled_at != bytes);
+            let (_, since) = stall.get_or_insert((bytes, Instant::now()));
+            if since.elapsed() >= STALL_TIMEOUT {
+                return Err(error);
+            }
+            backoff.wait(&error).await;
+        }
+    }
+
+    async fn attempt(&self, attempts: usize) -> Result<Copied, CopyError> {
+        let Self { archives, target, id, route, copied_bytes } = self;
+        let _permit = target.copies.acquire().await;
+        if attempts == 0 {
+            self.report(0);
+        }
+        let ends = archives
+            .stores
+            .fleet()
+            .and_then(|fleet| Some((self.source(&fleet, attempts)?, fleet.store_points.get(&route.to.store_point)?.quota)));
+        let (source, quota) = ends.ok_or_else(|| CopyError {
+            failure: Failure::SourceUnavailable,
+            is_retryable: true,
+            detail: format!("the projection lacks a store point of the move, or an address of {}", route.from.server),
+        })?;
+        let progress = |bytes| {
+            copied_bytes.fetch_max(bytes, Relaxed);
+        };
+        copy(*id, *route, source, &target.store, quota, progress).await
+    }
+
+    /// The attempts alternate between the addresses of a remote source.
+    fn source(&self, fleet: &Projection, attempts: usize) -> Option<Source> {
+        let from = self.route.from;
+        if from.server == fleet.server {
+            return Some(Source::Local(self.archives.stores.get(from.store_point)?.store.clone()));
+        }
+        let known = &fleet.peers.get(&from.server)?.addresses;
+        let control = [&known.primary].into_iter().chain(&known.secondary).filter_map(dial_address).cycle().nth(attempts)?;
+        let address = Address::new(control.host(), known.ports.transfer).ok()?;
+        Some(Source::Remote { dialer: self.archives.dialer.clone(), address })
+    }
+}

@@ -1,0 +1,203 @@
+//! The tasks of the projection, the inventory and the scrub.
+
+use std::{convert::identity, fs, time::Duration};
+
+use bursar_domain::{
+    Cursor, Epoch, Hash, MoveId,
+    archive::{Action, CleanupTask, Damage, Location, MoveTask, Report, Size, Status},
+    archive_move::{Failure, Progress, Route},
+};
+use bursar_net::RefusalCode;
+use bursar_protocol::{Access, ByteRange, FeedItem, ListedArchive, ObjectInfo};
+use tokio::time::{Instant, timeout};
+
+use crate::support::*;
+
+const CONTENTS: &[u8] = b"a block of a backup";
+const SIZE: Size = Size { bytes: CONTENTS.len() as u64, objects: 1 };
+const MOVE: MoveId = MoveId(1);
+
+fn object() -> ObjectInfo {
+    ObjectInfo::of("block-1".parse().unwrap(), CONTENTS)
+}
+
+/// Creates an archive with one object.
+async fn fill(server: &mut ArchiveServer, number: u8) -> Location {
+    let home = server.create(number).await;
+    server.client(4286, home, Access::Backup).await.put(&object(), CONTENTS).await.unwrap();
+    let stored_at = Instant::now();
+    server.expect(Report::Size { copy: home.copy, size: SIZE }).await;
+    assert!(stored_at.elapsed() <= Duration::from_secs(2));
+    home
+}
+
+async fn read(server: &ArchiveServer, port: u16, home: Location) -> Vec<u8> {
+    let mut contents = Vec::new();
+    server.client(port, home, Access::Restore).await.get(&object().name, ByteRange::ALL, &mut contents).await.unwrap();
+    contents
+}
+
+fn damage_object(server: &ArchiveServer, home: Location) {
+    let path = server.path(home).join("object.block-1");
+    let mut bytes = fs::read(&path).unwrap();
+    *bytes.last_mut().unwrap() ^= 1;
+    fs::write(path, bytes).unwrap();
+}
+
+fn route(from: Location, to: Location) -> Route {
+    Route { from, to, bytes: SIZE.bytes, rate_bytes_per_second: None, reserve_percent: 0 }
+}
+
+async fn publish_move(server: &mut ArchiveServer, route: Route, verified: Option<Hash>) {
+    server.publish(|tasks| tasks.moves = [(MOVE, MoveTask { route, verified })].into()).await;
+}
+
+fn move_result(report: &Report) -> Option<Progress> {
+    let Report::Move { progress, .. } = *report else { return None };
+    (!matches!(progress, Progress::Copied { .. })).then_some(progress)
+}
+
+fn found_damage(report: &Report) -> Option<Damage> {
+    if let Report::Integrity { damage, .. } = report { damage.clone() } else { None }
+}
+
+#[tokio::test(start_paused = true)]
+async fn nothing_is_reported_without_a_ticket_key() {
+    let mut server = ArchiveServer::start(identity).await;
+    server.publish(|tasks| tasks.ticket_key = None).await;
+    assert!(timeout(Duration::from_secs(60), server.until(|_| Some(()))).await.is_err(), "{:?}", server.seen);
+    assert!(!server.machine.root().join("scrub.toml").exists());
+}
+
+#[tokio::test(start_paused = true)]
+async fn device_port_is_reported_first_and_needs_no_authority() {
+    let mut server =
+        ArchiveServer::start(|settings| settings.replace("[listen]\n", "[listen]\ndevices = \"0.0.0.0:4287\"\n")).await;
+    let home = fill(&mut server, 1).await;
+    assert_eq!(server.seen[0], Report::DeviceAddress(Some("store-7.example:4287".into())));
+    server.restart().await;
+    server.until(|report| matches!(report, Report::Space { store_point: FIRST, .. }).then_some(())).await;
+    server.node.refuse(RefusalCode::Unavailable);
+    assert_eq!(read(&server, 4287, home).await, CONTENTS);
+}
+
+#[tokio::test(start_paused = true)]
+async fn result_is_repeated_while_its_task_remains() {
+    let (mut server, home) = (ArchiveServer::start(identity).await, location(FIRST, 1, 1));
+    server.request(Action::Create, home).await;
+    server.expect(Report::Created { copy: home.copy }).await;
+    server.expect(Report::Created { copy: home.copy }).await;
+    assert!(server.path(home).is_dir());
+}
+
+#[tokio::test(start_paused = true)]
+async fn move_is_verified_confirmed_and_cleaned() {
+    let mut server = ArchiveServer::start(identity).await;
+    let route = route(fill(&mut server, 1).await, location(SECOND, 1, 5));
+    publish_move(&mut server, route, None).await;
+    let Progress::Verified { digest, size: SIZE } = server.until(move_result).await else { panic!("{:?}", server.seen) };
+    publish_move(&mut server, route, Some(digest)).await;
+    assert_eq!(server.until(move_result).await, Progress::Confirmed { digest });
+
+    let cleanup = CleanupTask { leftover: route.from, generation: route.to.copy.generation };
+    server.publish(|tasks| tasks.cleanups = [(MOVE, cleanup)].into()).await;
+    assert_eq!(server.until(move_result).await, Progress::Cleaned);
+    assert!(!server.path(route.from).exists());
+    assert_eq!(read(&server, 4286, route.to).await, CONTENTS);
+}
+
+#[tokio::test(start_paused = true)]
+async fn move_of_another_epoch_is_ignored() {
+    let mut server = ArchiveServer::start(identity).await;
+    let mut route = route(fill(&mut server, 1).await, location(SECOND, 1, 5));
+    route.to.copy.generation = Cursor { epoch: Epoch(0), ..route.to.copy.generation };
+    publish_move(&mut server, route, None).await;
+    assert!(timeout(Duration::from_secs(60), server.until(move_result)).await.is_err(), "{:?}", server.seen);
+}
+
+#[tokio::test(start_paused = true)]
+async fn move_fails_after_15_minutes_without_its_source() {
+    let mut server = ArchiveServer::start(identity).await;
+    server.projection.peers.insert(OTHER, other());
+    let started_at = Instant::now();
+    publish_move(&mut server, route(Location { server: OTHER, ..location(SECOND, 1, 1) }, location(FIRST, 1, 5)), None).await;
+    assert_eq!(server.until(move_result).await, Progress::Failed(Failure::SourceUnavailable));
+    assert_eq!(started_at.elapsed().as_secs() / 60, 15);
+    assert!(server.seen.contains(&Report::Move { id: MOVE, generation: at(5), progress: Progress::Copied { bytes: 0 } }));
+}
+
+#[tokio::test(start_paused = true)]
+async fn distrusted_projection_causes_no_deletion() {
+    let mut server = ArchiveServer::start(identity).await;
+    let home = server.create(1).await;
+    // The disk is unmounted until the server has saved the task and found the mismatch.
+    let (disk, unmounted) = (server.machine.disk(), server.machine.root().with_file_name("unmounted"));
+    fs::rename(&disk, &unmounted).unwrap();
+    server.request(Action::Delete, home).await;
+    server.feed.send(FeedItem::Head { cursor: at(101), digest: Some(Hash::ZERO) }).await;
+    (server.feed, _) = server.node.follower().await;
+    fs::rename(&unmounted, &disk).unwrap();
+    let deleted = Report::Deleted { copy: home.copy };
+    assert!(timeout(Duration::from_secs(10), server.expect(deleted.clone())).await.is_err());
+    server.restart().await;
+    assert!(timeout(Duration::from_secs(10), server.expect(deleted.clone())).await.is_err());
+    assert!(server.path(home).exists());
+
+    server.feed.send(head(101, &server.projection)).await;
+    server.expect(deleted).await;
+    assert!(!server.path(home).exists());
+}
+
+#[tokio::test(start_paused = true)]
+async fn comparison_corrects_the_ledger() {
+    let mut server = ArchiveServer::start(identity).await;
+    let present = fill(&mut server, 9).await.copy;
+    let [creating, deleting, missing] = [1, 2, 3].map(|number| location(FIRST, number, 1).copy);
+    let listed = |copy, status, damage| ListedArchive { copy, status, size: Size::default(), damage };
+    *server.listed.lock().unwrap() = vec![
+        listed(creating, Status::Creating, None),
+        listed(deleting, Status::Deleting, None),
+        listed(missing, Status::Active, None),
+        listed(present, Status::Active, Some(Damage::Missing)),
+    ];
+    server.restart().await;
+    server.seen.clear();
+    let expected =
+        [Report::Integrity { copy: missing, damage: Some(Damage::Missing) }, Report::Integrity { copy: present, damage: None }];
+    let size = Report::Size { copy: present, size: SIZE };
+    while !expected.iter().chain([&size]).all(|report| server.seen.contains(report)) {
+        server.until(|_| Some(())).await;
+    }
+    assert_eq!(server.seen.iter().filter_map(found_damage).count(), 1, "{:?}", server.seen);
+}
+
+#[tokio::test(start_paused = true)]
+async fn scrub_reports_damage_and_a_put_repairs_it() {
+    let mut server = ArchiveServer::start(|settings| settings + "\n[scrub]\ninterval_seconds = 5\n").await;
+    let home = fill(&mut server, 1).await;
+    damage_object(&server, home);
+    assert_eq!(server.until(found_damage).await, Damage::Objects { count: 1, first: "block-1".into() });
+    server.client(4286, home, Access::Backup).await.put(&object(), CONTENTS).await.unwrap();
+    server.expect(Report::Integrity { copy: home.copy, damage: None }).await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn scrub_continues_after_a_restart() {
+    // An object counts as 4 KiB, so each archive takes 16 seconds.
+    let mut server = ArchiveServer::start(|settings| settings + "\n[scrub]\nrate_bytes_per_second = 256\n").await;
+    let homes = [fill(&mut server, 1).await, fill(&mut server, 2).await, fill(&mut server, 3).await];
+    damage_object(&server, homes[1]);
+    // Starts a new round.
+    fs::remove_file(server.machine.root().join("scrub.toml")).unwrap();
+    server.restart().await;
+    server.until(found_damage).await;
+
+    damage_object(&server, homes[0]);
+    damage_object(&server, homes[2]);
+    server.restart().await;
+    let damaged = |report: &Report| match report {
+        Report::Integrity { copy, damage: Some(_) } if *copy != homes[1].copy => Some(*copy),
+        _ => None,
+    };
+    assert_eq!(server.until(damaged).await, homes[2].copy);
+}

@@ -1,0 +1,144 @@
+//! A server with two store points in a cluster that has archives.
+
+use std::{
+    fs,
+    path::PathBuf,
+    sync::{Arc, Mutex},
+};
+
+use bursar_agent::MemberError;
+use bursar_archives::{ArchiveClient, Endpoint};
+use bursar_domain::{
+    ArchiveGuid, ArchiveId, Projection, StorePointId, Timestamp,
+    archive::{Action, ArchiveTask, CopyId, Location, Report, Tasks},
+    projection::DirectoryStatus,
+    store_point::directory_name,
+};
+use bursar_net::{ClusterKey, SystemClock, SystemEntropy, TlsTransport};
+use bursar_protocol::{Access, ArchivePage, ListedArchive, ServerRequest, ServerResponse, Ticket, TicketSigner};
+use tokio::sync::mpsc;
+
+use super::{
+    authority::{Connection, Node},
+    machine::Running,
+    *,
+};
+
+pub const FIRST: StorePointId = StorePointId(3);
+pub const SECOND: StorePointId = StorePointId(4);
+
+/// Copy `generation` of archive `number`, on the server under test.
+pub fn location(store_point: StorePointId, number: u8, generation: u64) -> Location {
+    Location { server: ME, store_point, copy: CopyId { guid: ArchiveGuid([number; 16]), generation: at(generation) } }
+}
+
+pub struct ArchiveServer {
+    running: Option<Running<MemberError>>,
+    pub machine: Machine,
+    cluster: Cluster,
+    pub node: Node,
+    pub feed: Connection,
+    pub projection: Projection,
+    /// The archives that the authority lists for the first store point.
+    pub listed: Arc<Mutex<Vec<ListedArchive>>>,
+    /// The reports that [`Self::until`] has read.
+    pub seen: Vec<Report>,
+    reports: mpsc::UnboundedReceiver<Report>,
+    signer: TicketSigner,
+}
+
+impl ArchiveServer {
+    /// Starts a server whose `bursar.toml` is changed by `edit`. It has no projection until [`Self::publish`].
+    pub async fn start(edit: impl FnOnce(String) -> String) -> Self {
+        let (cluster, machine) = adopted(&[1]).await;
+        let settings = machine.root().join("bursar.toml");
+        fs::write(&settings, edit(fs::read_to_string(&settings).unwrap())).unwrap();
+        let mut node = cluster.node(1).await;
+        let (listed, (sender, reports)) = (Arc::<Mutex<Vec<_>>>::default(), mpsc::unbounded_channel());
+        let archives = Arc::clone(&listed);
+        node.answer_all_requests(move |request| match request {
+            ServerRequest::Heartbeat { .. } => heartbeat_received(),
+            ServerRequest::Archives { store_point, .. } => {
+                let archives = if store_point == FIRST { archives.lock().unwrap().clone() } else { Vec::new() };
+                ServerResponse::Archives(ArchivePage { archives, next: None })
+            }
+            ServerRequest::ArchiveReports { reports, .. } => {
+                // The test may have ended.
+                let _ = reports.into_iter().try_for_each(|report| sender.send(report));
+                update_recorded()
+            }
+            _ => update_recorded(),
+        });
+        let running = Some(machine.run().await);
+        let (feed, _) = node.follower().await;
+        let signer = TicketSigner::new(&ClusterKey::generate(&SystemEntropy::new()));
+        let mut projection = fleet(&[1]);
+        projection.store_points = [FIRST, SECOND].map(|id| store_point(id.0, &machine.disk(), DirectoryStatus::Wanted)).into();
+        projection.tasks.ticket_key = Some(signer.public_key());
+        Self { running, machine, cluster, node, feed, projection, listed, seen: Vec::new(), reports, signer }
+    }
+
+    /// Restarts the server. The authority sends it no events until [`Self::publish`].
+    pub async fn restart(&mut self) {
+        self.running.take().unwrap().stop().await;
+        self.feed.wait_until_closed().await;
+        self.running = Some(self.machine.run().await);
+        (self.feed, _) = self.node.follower().await;
+    }
+
+    /// Replaces the tasks, and sends a full copy of the projection.
+    pub async fn publish(&mut self, add: impl FnOnce(&mut Tasks)) {
+        let tasks = &mut self.projection.tasks;
+        *tasks = Tasks { ticket_key: tasks.ticket_key, ..Tasks::default() };
+        add(tasks);
+        self.feed.send(full_copy(100, &self.projection)).await;
+    }
+
+    pub async fn request(&mut self, action: Action, home: Location) {
+        self.publish(|tasks| tasks.archives = [(ArchiveId(1), ArchiveTask { action, home })].into()).await;
+    }
+
+    /// Has the server create an archive on the first store point.
+    pub async fn create(&mut self, number: u8) -> Location {
+        let home = location(FIRST, number, 1);
+        self.request(Action::Create, home).await;
+        self.expect(Report::Created { copy: home.copy }).await;
+        self.publish(|_| {}).await;
+        home
+    }
+
+    /// Reads reports until `find` returns a value.
+    pub async fn until<T>(&mut self, find: impl Fn(&Report) -> Option<T>) -> T {
+        within_an_hour(async {
+            loop {
+                self.seen.push(self.reports.recv().await.unwrap());
+                if let Some(found) = self.seen.last().and_then(&find) {
+                    return found;
+                }
+            }
+        })
+        .await
+    }
+
+    pub async fn expect(&mut self, expected: Report) {
+        self.until(|report| (*report == expected).then_some(())).await;
+    }
+
+    pub async fn client(&self, port: u16, home: Location, access: Access) -> ArchiveClient {
+        let expires_at = Timestamp(u64::MAX);
+        let ticket = Ticket { archive: ArchiveId(1), home, access, fence: at(2), reserve_percent: 0, expires_at };
+        let endpoint = Endpoint {
+            addresses: vec![address(&format!("0.0.0.0:{port}"))],
+            cluster: bursar_net::ClusterId::new(&CLUSTER.to_string()).unwrap(),
+            server: ME,
+            authorities_pem: fs::read_to_string(self.machine.root().join("ca.crt")).unwrap(),
+        };
+        let (network, transport) = (Arc::new(self.cluster.network.clone()), TlsTransport::new(Arc::new(SystemClock)));
+        ArchiveClient::connect(network, &transport, endpoint, self.signer.sign(&ticket)).await.unwrap()
+    }
+
+    /// The directory of a copy.
+    pub fn path(&self, location: Location) -> PathBuf {
+        self.machine.disk().join(directory_name(ME, location.store_point)).join(location.copy.to_string())
+    }
+}
