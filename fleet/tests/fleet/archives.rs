@@ -116,8 +116,12 @@ async fn pages_are_complete_although_sizes_change() {
     let mut copies = Vec::new();
     for number in 1..=ARCHIVES_PER_PAGE as u64 + 1 {
         copies.push(fixture.place(number).await);
+        // A server with too many tasks gets no new archives.
+        if let Some(batch) = copies.chunks(100).last().filter(|batch| batch.len() == 100) {
+            fixture.report(&number.to_string(), batch.iter().map(|&copy| Report::Created { copy }).collect()).await;
+        }
     }
-    fixture.report("grown", vec![Report::Created { copy: copies[0] }, size(copies[0], 10)]).await;
+    fixture.report("grown", vec![size(copies[0], 10)]).await;
     let first = fixture.page(None).await;
     fixture.report("shrunk", vec![size(copies[0], 0)]).await;
     let second = fixture.page(first.next).await;
