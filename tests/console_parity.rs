@@ -10,9 +10,11 @@ use clap::CommandFactory;
 type Exceptions = &'static [(&'static str, &'static [&'static str])];
 
 const LICENSE_KEY: &str = "the master license key must not reach a node, and only the command line derives its public part";
+const ARCHIVE_CLIENTS: &str = "tickets and the transfer of objects are for clients, which connect to the storage server";
 
 const OPERATIONS_WITHOUT_PAGE: Exceptions = &[
-    ("devices call these", &["enroll_device", "check_in_device", "download_device_file"]),
+    ("devices call these", &["enroll_device", "check_in_device", "download_device_file", "issue_device_archive_ticket"]),
+    (ARCHIVE_CLIENTS, &["issue_archive_ticket"]),
     ("these are for programs and monitoring systems", &["openapi", "livez", "readyz", "metrics"]),
     (LICENSE_KEY, &["replace_license_key"]),
 ];
@@ -39,6 +41,7 @@ const COMMANDS_WITHOUT_PAGE: Exceptions = &[
         "these configure the command line",
         &["completion", "context list", "context show", "context use", "context edit", "context remove"],
     ),
+    (ARCHIVE_CLIENTS, &["archive ticket", "archive put", "archive get", "archive objects", "archive delete", "archive verify"]),
     ("these run on a device", &["device enroll", "device run", "device simulate"]),
     (
         "these need secret keys or files that stay on the operator's machine",

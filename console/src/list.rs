@@ -11,7 +11,7 @@ use crate::{
 };
 
 /// The rows on a page. With this many, the first load of the widest list stays below 100 kB.
-const ROWS: u32 = 50;
+pub(crate) const ROWS: u32 = 50;
 
 /// The objects or events that an export or a dialog loads. It holds all of them in memory.
 pub const LOADED_MAX: usize = 20_000;

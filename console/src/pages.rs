@@ -3,6 +3,7 @@
 pub(crate) mod account;
 mod alert_settings;
 pub(crate) mod alerts;
+mod archives;
 mod authority;
 mod backups;
 mod certificates;
@@ -10,9 +11,11 @@ mod channels;
 mod destinations;
 mod device_groups;
 mod devices;
+mod drains;
 mod grants;
 pub(crate) mod history;
 mod invitations;
+mod moves;
 mod notifications;
 mod operations;
 mod overview;
@@ -35,6 +38,7 @@ pub(crate) const AREAS: &[Area] = &[
     account::AREA,
     alert_settings::AREA,
     alerts::AREA,
+    archives::AREA,
     authority::AREA,
     backups::AREA,
     certificates::AREA,
@@ -42,8 +46,10 @@ pub(crate) const AREAS: &[Area] = &[
     destinations::AREA,
     device_groups::AREA,
     devices::AREA,
+    drains::AREA,
     history::AREA,
     invitations::AREA,
+    moves::AREA,
     notifications::AREA,
     operations::AREA,
     overview::AREA,

@@ -1,6 +1,8 @@
 //! Storage > Destinations.
 
+mod balance;
 mod dialogs;
+mod policy;
 
 use bursar_domain::Permission;
 use bursar_wire::{
@@ -14,7 +16,7 @@ pub(super) use dialogs::ADD;
 use dialogs::{EDIT, REMOVE};
 
 use super::{
-    servers,
+    archives, servers,
     storage::{self, Space},
 };
 use crate::{
@@ -37,9 +39,13 @@ pub(super) const AREA: Area = Area {
             .needs(Permission::DestinationRead)
             .with_past()
             .shows("destination")
-            .covers(&[("read_destination", "destination show")]),
+            .covers(&[("read_destination", "destination show"), ("read_archive_policy", "")]),
+        Route::new("/storage/destinations/{id}/balance", |context| Box::pin(balance::show(context)))
+            .needs(Permission::StorePointRead)
+            .with_past()
+            .covers(&[("read_balance_plan", "destination balance")]),
     ],
-    actions: &[&ADD, &EDIT, &REMOVE],
+    actions: &[&ADD, &EDIT, &policy::EDIT, &REMOVE],
 };
 
 async fn list(context: &Context) -> Result<Page> {
@@ -98,7 +104,8 @@ async fn show(context: &Context) -> Result<Page> {
         .button(servers::ADD.button().with("destination", id).primary())
         .button(EDIT.on(id))
         .button_if(destination.roll_up.servers == 0, REMOVE.on(id))
-        .section(Section::untitled("destination").facts(facts(context, &destination, space).await?));
+        .section(Section::untitled("destination").facts(facts(context, &destination, space).await?))
+        .section(policy::section(context, id).await?);
     if !context.can(Permission::ServerRead) {
         return Ok(page);
     }
@@ -111,6 +118,7 @@ async fn show(context: &Context) -> Result<Page> {
 async fn facts(context: &Context, destination: &Destination, space: Option<Space>) -> Result<Facts> {
     let Destination { id, site, free_space, .. } = destination;
     let thresholds = format!("Warning below {} %, critical below {} %", free_space.warning_percent, free_space.critical_percent);
+    let plan = context.can(Permission::StorePointRead).then(|| Cell::link(format!("{LIST}/{id}/balance"), "Balance plan"));
     Ok(Facts::new()
         .fact("Alerts", storage::firing_alerts(context, "destination", *id).await?)
         .fact("ID", id.to_string())
@@ -118,10 +126,11 @@ async fn facts(context: &Context, destination: &Destination, space: Option<Space
         .fact("Site", context.names("site", "sites", vec![*site]).await.link(*site))
         .fact("Offered to users", Cell::yes_or_no(destination.offered))
         .fact("Store points", Cell::number(destination.roll_up.store_points))
+        .fact("Archives", archives::totals("destination", *id, destination.archives))
         .fact("Stored", space.map(Space::stored))
         .fact("Disk space", space.map(Space::bar_with_summary))
         .fact("Free space alerts", thresholds)
-        .fact("Balancing", balancing(&destination.balancing))
+        .fact("Balancing", balancing(&destination.balancing).line(plan))
         .fact("Created", &destination.created))
 }
 

@@ -4,7 +4,7 @@ use bursar_domain::Permission;
 use bursar_wire::devices::{Device, DeviceStep, DeviceUpgrade};
 use hyper::Method;
 
-use super::device_groups;
+use super::{archives, device_groups};
 use crate::{
     context::{Context, Names},
     dialog::{Dialog, Field},
@@ -16,7 +16,8 @@ use crate::{
 
 const LIST: &str = "/devices";
 
-const VIEWS: &[(&str, &str)] = &[("All", ""), ("Upgrading", "upgrade=offered"), ("Failed", "upgrade=failed")];
+const VIEWS: &[(&str, &str)] =
+    &[("All", ""), ("Upgrading", "upgrade=offered"), ("Failed", "upgrade=failed"), ("Deactivated", "deactivated=true")];
 
 pub(super) const AREA: Area = Area {
     routes: &[
@@ -30,12 +31,18 @@ pub(super) const AREA: Area = Area {
             .shows("device")
             .covers(&[("read_device", "device show")]),
     ],
-    actions: &[&EDIT, &REMOVE],
+    actions: &[&EDIT, &DEACTIVATE, &REACTIVATE, &REMOVE],
 };
 
 const EDIT: Action = Action::new("edit-device", "Edit", |context| Box::pin(edit(context)))
     .needs(Permission::DeviceEdit)
     .covers(&[("edit_device", "device edit")]);
+const DEACTIVATE: Action = Action::new("deactivate-device", "Deactivate", |context| Box::pin(deactivate(context)))
+    .needs(Permission::DeviceEdit)
+    .covers(&[("deactivate_device", "device deactivate")]);
+const REACTIVATE: Action = Action::new("reactivate-device", "Reactivate", |context| Box::pin(reactivate(context)))
+    .needs(Permission::DeviceEdit)
+    .covers(&[("reactivate_device", "device reactivate")]);
 const REMOVE: Action = Action::new("remove-device", "Remove", |context| Box::pin(remove(context)))
     .needs(Permission::DeviceEdit)
     .covers(&[("remove_device", "device remove")]);
@@ -60,6 +67,8 @@ fn table(devices: &[Device], groups: Option<&Names>, controls: Controls) -> Tabl
         table = table.column("Group", |device| groups.link(device.group));
     }
     table
+        .column("State", |device| if device.deactivated { "Deactivated" } else { "Active" })
+        .minor()
         .column("Upgrade", |device| device.upgrade.as_ref().map(|upgrade| step(upgrade).and(Cell::muted(&upgrade.version))))
         .column("Apps", apps)
         .minor()
@@ -84,9 +93,12 @@ async fn show(context: &Context) -> Result<Page> {
         .fact("Enrolled", Cell::time(&device.created.at));
     Ok(Page::new(&device.name)
         .history_until(&device.changed)
+        .state(device.deactivated.then(|| Cell::status(Tone::Neutral, "Deactivated")).into())
         .button(EDIT.on(device.id))
+        .button(if device.deactivated { REACTIVATE.on(device.id) } else { DEACTIVATE.on(device.id) })
         .button(REMOVE.on(device.id))
         .section(Section::untitled("device").facts(facts))
+        .optional_section(archives::of_device(context, &device).await?)
         .optional_section(device.upgrade.as_ref().map(last_upgrade)))
 }
 
@@ -101,14 +113,26 @@ fn last_upgrade(upgrade: &DeviceUpgrade) -> Section {
 
 async fn edit(context: &Context) -> Result<Dialog> {
     let device = read(context).await?;
-    Ok(dialog("Edit", Method::PATCH, &device)
+    Ok(dialog("Edit", Method::PATCH, "", &device)
         .field(Field::text("/name", "Name").required().option("--name"))
         .field(Field::choice("/group", "Group", device_groups::choices(context).await?).required().option("--group"))
         .edits(&device))
 }
 
+async fn deactivate(context: &Context) -> Result<Dialog> {
+    Ok(dialog("Deactivate", Method::POST, "/deactivate", &read(context).await?).description(
+        "Its archives accept no more backups. They become cold, expire, and are then deleted. Until then, they can be restored \
+         and the device can be reactivated.",
+    ))
+}
+
+async fn reactivate(context: &Context) -> Result<Dialog> {
+    Ok(dialog("Reactivate", Method::POST, "/reactivate", &read(context).await?)
+        .description("Its cold and expired archives accept backups again, and are not deleted."))
+}
+
 async fn remove(context: &Context) -> Result<Dialog> {
-    Ok(dialog("Remove", Method::DELETE, &read(context).await?)
+    Ok(dialog("Remove", Method::DELETE, "", &read(context).await?)
         .description("The device must be enrolled again to check in.")
         .destructive()
         .then_go(LIST))
@@ -122,9 +146,11 @@ async fn group_names(context: &Context, devices: &[Device]) -> Names {
     context.names("device_group", "device-groups", devices.iter().map(|device| device.group).collect()).await
 }
 
-fn dialog(verb: &str, method: Method, device: &Device) -> Dialog {
+/// `route` continues the path of the device in the API.
+fn dialog(verb: &str, method: Method, route: &str, device: &Device) -> Dialog {
     let id = device.id;
-    Dialog::new(format!("{verb} device “{}”", device.name), method, format!("devices/{id}"), format!("{LIST}/{id}")).argument(id)
+    Dialog::new(format!("{verb} device “{}”", device.name), method, format!("devices/{id}{route}"), format!("{LIST}/{id}"))
+        .argument(id)
 }
 
 fn apps(device: &Device) -> Cell {

@@ -12,9 +12,10 @@ use bursar_wire::{
 };
 
 pub(super) use dialogs::ADD;
-use dialogs::{ACTIVATE, DRAIN, EDIT, MAINTAIN, REMOVE, REPLACE};
+use dialogs::{ACTIVATE, DRAIN, EDIT, MAINTAIN, REMOVE, REPLACE, RETIRE};
 
 use super::{
+    archives, drains,
     storage::{self, Space},
     store_points,
 };
@@ -44,7 +45,7 @@ pub(super) const AREA: Area = Area {
                 ("server_reachability", "server reachability"),
             ]),
     ],
-    actions: &[&ADD, &EDIT, &MAINTAIN, &DRAIN, &ACTIVATE, &REPLACE, &REMOVE],
+    actions: &[&ADD, &EDIT, &MAINTAIN, &DRAIN, &ACTIVATE, &REPLACE, &RETIRE, &REMOVE],
 };
 
 const VIEWS: &[(&str, &str)] = &[
@@ -113,6 +114,7 @@ async fn show(context: &Context) -> Result<Page> {
     }
     Ok(with_buttons(page, server)
         .optional_section(store_points::of_server(context, server.id).await?)
+        .optional_section(drains::of_source(context, "server", server.id).await?)
         .optional_section(stopping::section(context, server).await?)
         .optional_section(reachability::section(context, server.id).await?))
 }
@@ -125,6 +127,7 @@ fn with_buttons(page: Page, server: &Server) -> Page {
         .button_if(*intent != ServerIntent::Draining, DRAIN.on(id))
         .button_if(*intent != ServerIntent::Active, ACTIVATE.on(id))
         .button_if(condition == ServerCondition::Offline, REPLACE.on(id))
+        .button_if(server.store_points > 0, RETIRE.on(id))
         .button_if(server.store_points == 0, REMOVE.on(id))
 }
 
@@ -139,7 +142,9 @@ async fn summary(context: &Context, details: &ServerDetails) -> Result<Section> 
         .fact("Maintenance", maintenance(&server.intent))
         .fact("Primary address", Cell::code(&server.primary_address))
         .fact("Secondary address", server.secondary_address.as_ref().map(Cell::code))
+        .fact("Device address", server.device_address.as_ref().map(Cell::code))
         .fact("Version", format!("{}, {}, feature level {}", server.version, server.platform, server.supported_level))
+        .fact("Archives", archives::totals("server", server.id, server.archives))
         .fact("Disk space", space(details).map(Space::bar_with_summary))
         .fact("Last heartbeat", (context.as_of().is_none() && server.intent != ServerIntent::Removed).then(|| heartbeat(details)))
         .fact("Applied revision", observed.as_ref().and_then(|observed| observed.position.as_ref()))

@@ -1,20 +1,28 @@
 //! Storage > Store points.
 
+mod capacity;
 mod dialogs;
+
+use std::collections::BTreeMap;
 
 use bursar_domain::Permission;
 use bursar_wire::{
+    capacity::StorePointCapacity,
     objects::NamedObject,
-    servers::StorePointObserved,
+    servers::{Server, StorePointObserved},
     store_points::{StorePoint, StorePointCondition, StorePointDetails, StorePointIntent},
 };
 
 pub(super) use dialogs::ADD;
-use dialogs::{ACTIVATE, DRAIN, EDIT, REMOVE};
+use dialogs::{ABANDON, ACTIVATE, DRAIN, EDIT, REMOVE, REPLACE, RETIRE};
 
-use super::storage::{self, Space, with_reason};
+use super::{
+    archives, drains,
+    storage::{self, Space, with_reason},
+};
 use crate::{
     context::Context,
+    dialog::Choice,
     error::Result,
     list::{Controls, List},
     routes::{Area, Route},
@@ -33,9 +41,9 @@ pub(super) const AREA: Area = Area {
             .needs(Permission::StorePointRead)
             .with_past()
             .shows("store_point")
-            .covers(&[("read_store_point", "store-point show")]),
+            .covers(&[("read_store_point", "store-point show"), ("read_store_point_capacity", "store-point capacity")]),
     ],
-    actions: &[&ADD, &EDIT, &DRAIN, &ACTIVATE, &REMOVE],
+    actions: &[&ADD, &EDIT, &DRAIN, &ACTIVATE, &RETIRE, &REPLACE, &ABANDON, &REMOVE],
 };
 
 const VIEWS: &[(&str, &str)] = &[
@@ -65,6 +73,15 @@ pub(super) async fn of_server(context: &Context, server: u64) -> Result<Option<S
     Ok(Some(Section::new("store-points", "Store points").table(table)))
 }
 
+/// The store points of a destination that the user can select as the target for archives on `source`.
+pub(super) async fn targets(context: &Context, destination: u64, source: u64) -> Result<Vec<Choice>> {
+    let servers: Vec<Server> = context.all("servers", &format!("destination={destination}")).await?;
+    let servers: BTreeMap<_, _> = servers.into_iter().map(|server| (server.id, server.name)).collect();
+    let store_points: Vec<StorePoint> = context.all("store-points", "intent=active").await?;
+    let choice = |row: &StorePoint| Some(Choice::new(row.id, format!("{} on {}", row.name, servers.get(&row.server)?)));
+    Ok(store_points.iter().filter(|row| row.id != source).filter_map(choice).collect())
+}
+
 fn store_points() -> List {
     List::of("store-points").sorted_by("name").observed()
 }
@@ -74,7 +91,7 @@ fn table(context: &Context, rows: &[StorePointDetails], controls: Controls, loca
     let mut table = Table::of(rows, |row| row.store_point.id)
         .column("Name", |row| Cell::object("store_point", row.store_point.id, &row.store_point.name))
         .sorts("name")
-        .column("State", |row| state(&row.store_point))
+        .column("State", |row| state(&row.store_point).and(archives::damaged(row.store_point.archives)))
         .column(location.0, |row| location.1(&row.store_point));
     if !context.is_read_only() {
         table = table
@@ -84,12 +101,15 @@ fn table(context: &Context, rows: &[StorePointDetails], controls: Controls, loca
             .numeric()
             .column("Size", |row| space(row).map(Space::total))
             .numeric()
-            .minor()
-            .column("Stored", |row| space(row).map(Space::stored))
-            .numeric()
             .minor();
     }
     table
+        .column("Archives", |row| Cell::number(row.store_point.archives.count))
+        .numeric()
+        .minor()
+        .column("Stored", |row| Cell::size(row.store_point.archives.stored_bytes))
+        .numeric()
+        .minor()
         .column("Accepting data", |row| Cell::yes_or_no(row.store_point.accepting_data))
         .minor()
         .column("New archives", |row| Cell::yes_or_no(row.store_point.accepting_new_archives))
@@ -106,6 +126,9 @@ async fn show(context: &Context) -> Result<Page> {
     let store_point = &details.store_point;
     let (id, intent) = (store_point.id, store_point.intent);
     let is_present = intent != StorePointIntent::Retired;
+    let capacity: Option<StorePointCapacity> =
+        if is_present { Some(context.read(format!("store-points/{id}/capacity")).await?) } else { None };
+    let is_in_use = capacity.as_ref().is_some_and(|capacity| !capacity::is_empty(&capacity.holdings));
     let section = Section::untitled("store-point")
         .notice(tone(store_point), problem(&store_point.condition).filter(|_| is_present))
         .facts(facts(context, &details).await?);
@@ -114,8 +137,13 @@ async fn show(context: &Context) -> Result<Page> {
         .button_if(is_present, EDIT.on(id))
         .button_if(intent == StorePointIntent::Active, DRAIN.on(id))
         .button_if(intent == StorePointIntent::Draining, ACTIVATE.on(id))
-        .button_if(is_present, REMOVE.on(id))
-        .section(section))
+        .button_if(is_in_use, RETIRE.on(id))
+        .button_if(is_in_use, REPLACE.on(id))
+        .button_if(is_in_use && store_point.condition != StorePointCondition::Online, ABANDON.on(id))
+        .button_if(is_present && !is_in_use, REMOVE.on(id))
+        .section(section)
+        .optional_section(drains::of_source(context, "store_point", id).await?)
+        .optional_section(capacity.and_then(|capacity| capacity::section(context, &capacity))))
 }
 
 async fn facts(context: &Context, details: &StorePointDetails) -> Result<Facts> {
@@ -127,6 +155,7 @@ async fn facts(context: &Context, details: &StorePointDetails) -> Result<Facts> 
         .fact("Server", server(store_point).and(Cell::muted(server_state)))
         .fact("Path", Cell::code(&store_point.path))
         .fact("Directory", Cell::code(&store_point.directory))
+        .fact("Archives", archives::totals("store_point", store_point.id, store_point.archives))
         .fact("Stored", space(details).map(Space::stored))
         .fact("Disk space", disk_space(context, details))
         .fact("Quota", store_point.quota_bytes.map_or_else(|| Cell::text("Unlimited"), Cell::size))

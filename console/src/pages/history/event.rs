@@ -48,7 +48,7 @@ fn states(context: &Context, event: &EventLine) -> Option<Cell> {
     Route::of_kind(&event.subject.kind).filter(|route| route.has_past && context.require(route.permission).is_ok())?;
     let object = object_url(&event.subject.kind, event.subject.id)?;
     let link = |revision: u64, label| Cell::link(object.clone().with("as_of", revision), label);
-    let is_removal = event.kind.ends_with(".removed") || event.kind.ends_with(".revoked");
+    let is_removal = [".removed", ".revoked", ".forgotten"].iter().any(|verb| event.kind.ends_with(verb));
     let before = (is_removal || event.kind.ends_with(".edited")).then(|| link(event.decision.first_revision - 1, "State before"));
     Some(Cell::from(before).line((!is_removal).then(|| link(last_revision(event.decision), "State at this revision"))))
 }
@@ -79,7 +79,7 @@ fn value(name: &str, field: &Value) -> Cell {
         Value::String(text) => Cell::text(text),
         Value::Number(number) => match number.as_u64() {
             Some(bytes) if name.ends_with("bytes") => Cell::size(bytes),
-            Some(time) if name == "until" || name.ends_with("_at") => Cell::time(&rfc3339(Timestamp(time))),
+            Some(time) if matches!(name, "at" | "until") || name.ends_with("_at") => Cell::time(&rfc3339(Timestamp(time))),
             _ => Cell::text(number.to_string()),
         },
         Value::Array(items) if items.is_empty() => Cell::muted("None"),

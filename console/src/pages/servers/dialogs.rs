@@ -5,10 +5,10 @@ use bursar_wire::{
     FieldError,
     destinations::Destination,
     problem::code,
-    servers::{Server, ServerCondition},
+    servers::{Server, ServerCondition, ServerIntent},
 };
 use hyper::Method;
-use serde_json::Value;
+use serde_json::{Value, json};
 
 use super::{LIST, inspection};
 use crate::{
@@ -37,6 +37,9 @@ pub(super) const ACTIVATE: Action = Action::new("activate-server", "Activate", |
 pub(super) const REPLACE: Action = Action::new("replace-server", "Replace", |context| Box::pin(replace(context)))
     .needs(Permission::ServerReplace)
     .covers(&[("replace_server", "server replace")]);
+pub(super) const RETIRE: Action = Action::new("retire-server", "Retire", |context| Box::pin(retire(context)))
+    .needs(Permission::ServerRemove)
+    .covers(&[("start_drain", "server retire")]);
 pub(super) const REMOVE: Action = Action::new("remove-server", "Remove", |context| Box::pin(remove(context)))
     .needs(Permission::ServerRemove)
     .covers(&[("remove_server", "server remove")]);
@@ -140,6 +143,23 @@ async fn replace(context: &Context) -> Result<Dialog> {
         .options(CONNECTION_STRING_FILE)
         .destructive()
         .then_open("operation"))
+}
+
+async fn retire(context: &Context) -> Result<Dialog> {
+    let Server { id, name, destination, .. } = read(context).await?;
+    let servers: Vec<Server> = context.all("servers", &format!("destination={destination}")).await?;
+    let others = servers.into_iter().filter(|row| row.id != id && row.intent != ServerIntent::Removed && row.store_points > 0);
+    let successor = Field::choice("/successor_server", "Successor", others.map(|row| Choice::new(row.id, row.name)).collect())
+        .placeholder("None")
+        .help("Receives all archives. Without one, they are spread over the destination.")
+        .option("--successor");
+    Ok(Dialog::new(format!("Retire server “{name}”"), Method::POST, "drains", format!("{LIST}/{id}"))
+        .description("Its archives move to other servers. When it is empty, it is removed permanently with its store points.")
+        .body(json!({ "server": id, "retire": true }))
+        .argument(id)
+        .field(successor)
+        .destructive()
+        .then_open("drain"))
 }
 
 async fn remove(context: &Context) -> Result<Dialog> {

@@ -3,9 +3,9 @@
 use bursar_domain::Permission;
 use bursar_wire::{problem::code, servers::Server, store_points::StorePoint};
 use hyper::Method;
-use serde_json::Value;
+use serde_json::{Value, json};
 
-use super::LIST;
+use super::{LIST, targets};
 use crate::{
     context::Context,
     dialog::{Choice, Dialog, Field},
@@ -25,6 +25,15 @@ pub(super) const DRAIN: Action = Action::new("drain-store-point", "Drain", |cont
 pub(super) const ACTIVATE: Action = Action::new("activate-store-point", "Activate", |context| Box::pin(activate(context)))
     .needs(Permission::StorePointActivate)
     .covers(&[("activate_store_point", "store-point activate")]);
+pub(super) const RETIRE: Action = Action::new("retire-store-point", "Retire", |context| Box::pin(retire(context)))
+    .needs(Permission::StorePointRemove)
+    .covers(&[("start_drain", "store-point retire")]);
+pub(super) const REPLACE: Action = Action::new("replace-store-point", "Replace", |context| Box::pin(replace(context)))
+    .needs(Permission::StorePointRemove)
+    .covers(&[("start_drain", "store-point replace")]);
+pub(super) const ABANDON: Action = Action::new("abandon-store-point", "Abandon", |context| Box::pin(abandon(context)))
+    .needs(Permission::ArchivePurge)
+    .covers(&[("abandon_store_point", "store-point abandon")]);
 pub(super) const REMOVE: Action = Action::new("remove-store-point", "Remove", |context| Box::pin(remove(context)))
     .needs(Permission::StorePointRemove)
     .covers(&[("remove_store_point", "store-point remove")]);
@@ -82,6 +91,40 @@ async fn drain(context: &Context) -> Result<Dialog> {
 
 async fn activate(context: &Context) -> Result<Dialog> {
     Ok(dialog("Activate", Method::POST, "/activate", &read(context).await?).description("It keeps archives again."))
+}
+
+async fn retire(context: &Context) -> Result<Dialog> {
+    Ok(retirement("Retire", &read(context).await?)
+        .description("Its archives move to other store points. When it is empty, it is removed permanently."))
+}
+
+async fn replace(context: &Context) -> Result<Dialog> {
+    let store_point = read(context).await?;
+    let server: Server = context.read(format!("servers/{}", store_point.server)).await?;
+    let successors = targets(context, server.destination, store_point.id).await?;
+    Ok(retirement("Replace", &store_point)
+        .description("Its archives move to the successor. When it is empty, it is removed permanently.")
+        .field(Field::choice("/successor_store_point", "Successor", successors).required().option("--successor")))
+}
+
+/// Starts a drain that removes the store point in the end.
+fn retirement(verb: &str, store_point: &StorePoint) -> Dialog {
+    let StorePoint { id, name, .. } = store_point;
+    Dialog::new(format!("{verb} store point “{name}”"), Method::POST, "drains", format!("{LIST}/{id}"))
+        .body(json!({ "store_point": id, "retire": true }))
+        .argument(id)
+        .destructive()
+        .then_open("drain")
+}
+
+async fn abandon(context: &Context) -> Result<Dialog> {
+    Ok(dialog("Abandon", Method::POST, "/abandon", &read(context).await?)
+        .description(
+            "Only for a disk that will never return. The store point is retired permanently, and its archives are lost. \
+             Their devices get new, empty archives.",
+        )
+        .destructive()
+        .then_go(LIST))
 }
 
 async fn remove(context: &Context) -> Result<Dialog> {
