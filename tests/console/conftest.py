@@ -42,6 +42,7 @@ def ordinary_fleet(tmp_path_factory):
     """The demo with objects of every kind."""
     with Receivers() as receivers, fleets.demo(tmp_path_factory.mktemp("ordinary"), storage_servers=3) as fleet:
         contents.fill_ordinary(fleet, receivers)
+        contents.add_archives(fleet)
         yield fleet
 
 

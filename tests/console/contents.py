@@ -107,15 +107,56 @@ def add_ended_upgrade(fleet):
 
 
 def add_devices(fleet):
-    group, key = fleet.post("device-groups", name="Laptops")["id"], secrets.token_hex(32)
-    fleet.post("device-groups", name=MARKUP)
-    fleet.put(f"device-groups/{group}/enrollment-key", key=key)
     current = fleet.get("version")["version"]
-    for name, version in {"laptop-1": current, MARKUP: "0.0.9", RIGHT_TO_LEFT: "0.0.9"}.items():
+    group = enroll_devices(fleet, {"laptop-1": current, MARKUP: "0.0.9", RIGHT_TO_LEFT: "0.0.9"})
+    fleet.post("device-groups", name=MARKUP)
+    fleet.post(f"device-groups/{group}/upgrade", release=current)
+
+
+def enroll_devices(fleet, versions):
+    """Enrolls devices in a new group, and returns the group. `versions` has the version of the app by the name of the device."""
+    group, key = fleet.post("device-groups", name="Laptops")["id"], secrets.token_hex(32)
+    fleet.put(f"device-groups/{group}/enrollment-key", key=key)
+    for name, version in versions.items():
         identity = {"guid": secrets.token_hex(16), "secret": secrets.token_hex(32)}
         apps = [{"component": APP, "version": version}]
         fleet.post("devices/enroll", key=key, name=name, platform=APP_PLATFORM, apps=apps, **identity)
-    fleet.post(f"device-groups/{group}/upgrade", release=current)
+    return group
+
+
+def prepare_for_archives(fleet, cleanup_delay_seconds=24 * 3600):
+    """Archives then move only on request, and also to a nearly full disk."""
+    fleet.patch(f"destinations/{MAIN}", balancing={"enabled": False}, free_space={"critical_percent": 0})
+    policy = {"cold_days": 365, "expired_days": 20, "move_timeout_seconds": 900}
+    fleet.put(f"destinations/{MAIN}/archive-policy", cleanup_delay_seconds=cleanup_delay_seconds, **policy)
+    wait_for("the end of critical alerts", lambda: not any(map(is_critically_full, fleet.items("alerts"))))
+
+
+def is_critically_full(alert):
+    return (alert["kind"], alert["severity"], alert["condition"]["state"]) == ("free_space_low", "critical", "firing")
+
+
+def wait_for_archive(fleet, id):
+    """Returns an archive once it is active and not moving."""
+
+    def settled():
+        archive = fleet.get(f"archives/{id}")
+        return archive["state"] == "active" and not archive["moving"] and archive
+
+    return wait_for(f"archive {id} to be active", settled)
+
+
+def add_archives(fleet):
+    """Adds active and cold archives to the ordinary fleet, with finished moves and a drain that waits for their cleanup.
+
+    `fill_ordinary` adds none, because archives keep their store points and devices from being removed.
+    """
+    prepare_for_archives(fleet)
+    archives = [fleet.post("archives", device=device, destination=MAIN)["id"] for device in (1, 2, 3)]
+    homes = [wait_for_archive(fleet, id)["home"] for id in archives]
+    drain = fleet.post("drains", store_point=homes[0]["store_point"], retire=True)["id"]
+    wait_for("the moves of the drain", lambda: fleet.get(f"drains/{drain}")["remaining"]["archives"] == 0)
+    fleet.post("devices/2/deactivate")
 
 
 def add_authority_objects(fleet):

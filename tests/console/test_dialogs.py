@@ -234,6 +234,40 @@ def member_cases(fleet):
     wait_for("the removal", lambda: not fleet.get("status")["counts"]["operations_running"])
 
 
+def archive_cases(fleet):
+    """The leftover copy of the first move keeps the drains of its store point and server running, with nothing to move."""
+    contents.prepare_for_archives(fleet)
+    contents.enroll_devices(fleet, {TEXT: "0.0.9"})
+    # With a single choice, a dialog selects it, and no case could change the field.
+    fleet.post("destinations", name="Other", site=DUBLIN)
+    fleet.wait_for_state(f"store-points/{contents.add_store_point(fleet, 1, 'Spare')}", "online")
+
+    policy = {"cold_days": 30, "expired_days": 7, "cleanup_delay_seconds": "2h", "move_timeout_seconds": "20m"}
+    yield Case(f"edit-archive-policy?id={MAIN}", policy)
+    yield Case("place-archive?id=1", {"destination": MAIN}, random=["copy"])
+    home = contents.wait_for_archive(fleet, 1)["home"]
+    source, server = home["store_point"], home["server"]
+    target = next(each for each in fleet.items("store-points") if each["server"] != server)
+    yield Case("move-archive?id=1", {"to": target["id"]}, random=["generation"])
+    assert contents.wait_for_archive(fleet, 1)["home"]["store_point"] == target["id"]
+
+    yield Case(f"retire-store-point?id={source}")
+    yield Case(f"replace-store-point?id={source}", {"successor_store_point": target["id"]})
+    yield Case("cancel-drain?id=1")
+    yield Case(f"retire-server?id={server}", {"successor_server": target["server"]})
+    yield Case("cancel-drain?id=2")
+
+    # The move cannot proceed without its target, which counts as online for a few more seconds.
+    next(each for each in fleet.servers if each.id == server).kill()
+    yield Case(f"cancel-move?id={fleet.post('moves', archive=1, to=source)['id']}")
+    yield Case("deactivate-device?id=1", clock=["until"])
+    yield Case("reactivate-device?id=1")
+    fleet.wait_for_state(f"servers/{server}", "offline")
+    yield Case(f"abandon-store-point?id={source}")
+    fleet.post("devices/1/deactivate")
+    yield Case("purge-archive?id=1")
+
+
 def all_cases(fleet, receivers):
     """Later cases use the objects of earlier ones. Servers go offline and certificates are renewed while other cases run."""
     yield from alert_cases(fleet, receivers)
@@ -397,18 +431,25 @@ def compare(operator, case, values):
     assert [(each["kind"], each["data"]) for each in recorded] == expected, preview.command
 
 
-def test_each_dialog_equals_its_command(tmp_path, receivers, subtests):
+def test_each_dialog_equals_its_command(tmp_path, tmp_path_factory, receivers, subtests):
     inputs, changed = collections.defaultdict(set), collections.defaultdict(set)
-    with fleets.demo(tmp_path, storage_servers=3) as fleet:
-        contents.fill_ordinary(fleet, receivers)
+
+    def run(fleet, cases):
         operator = Operator(fleet)
-        for case in all_cases(fleet, receivers):
+        for case in cases:
             with subtests.test(case.path):
                 form, action = operator.open(case.path), case.path.partition("?")[0]
                 values = form.fill(case.values)
                 inputs[action] |= form.inputs
                 changed[action] |= {name for name in values if values[name] != form.values[name]}
                 compare(operator, case, values)
+
+    with fleets.demo(tmp_path, storage_servers=3) as fleet:
+        contents.fill_ordinary(fleet, receivers)
+        run(fleet, all_cases(fleet, receivers))
+    # Archives need their own fleet: the cases above stop and remove servers, store points and devices.
+    with fleets.demo(tmp_path_factory.mktemp("archives")) as fleet:
+        run(fleet, archive_cases(fleet))
 
     actions = {name for file in PAGES.rglob("*.rs") for name in re.findall(r'Action::new\(\s*"([^"]+)"', file.read_text())}
     assert actions - inputs.keys() == WITHOUT_CASE.keys(), "each action needs either a case or a reason"

@@ -1,0 +1,41 @@
+"""The life of an archive: placement, the retirement of its store point, and cold storage."""
+
+import contents
+from playwright.sync_api import expect
+
+
+def test_archive_outlives_its_store_point_and_becomes_cold(fleet, open_console):
+    contents.prepare_for_archives(fleet, cleanup_delay_seconds=0)
+    contents.enroll_devices(fleet, {"laptop-1": "0.0.9"})
+    console = open_console(fleet)
+    state = console.main.locator("#heading .status")
+
+    console.menu("Devices")
+    console.follow("laptop-1")
+    console.open_dialog("Place archive")
+    console.apply()
+    expect(console.heading).to_have_text("Archive 1")
+    expect(state).to_have_text("Active")
+
+    former = fleet.get("archives/1")["home"]
+    console.follow(former["store_point_name"])
+    expect(console.main.locator("#store-point")).to_contain_text("1 archive")
+    console.open_dialog("Retire")
+    console.apply()
+    expect(console.heading).to_have_text("Drain 1")
+    expect(state).to_have_text("Finished")
+    assert fleet.get(f"store-points/{former['store_point']}")["intent"] == "retired"
+    console.menu("Storage", "Moves")
+    expect(console.row("Archive 1")).to_contain_text("Cleaned")
+
+    console.follow("Archive 1")
+    console.follow("laptop-1")
+    console.open_dialog("Deactivate")
+    expect(console.dialog.locator("#preview")).to_contain_text("cold until")
+    console.apply()
+    console.menu("Storage", "Archives")
+    console.follow("Cold")
+    archive = fleet.get("archives/1")
+    assert archive["home"]["server"] != former["server"]
+    expect(console.row("laptop-1")).to_contain_text(archive["home"]["server_name"])
+    expect(console.row("laptop-1")).to_contain_text(archive["deletes_at"][:10])
