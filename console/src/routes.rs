@@ -161,8 +161,7 @@ mod tests {
     #[test]
     fn subject_of_every_event_has_a_page() {
         let nouns: BTreeSet<_> = bursar_domain::Event::kinds().filter_map(|kind| Some(kind.split_once('.')?.0)).collect();
-        let kinds = nouns.into_iter().map(|noun| if noun == "archive_move" { "move" } else { noun });
-        let missing: Vec<_> = kinds.filter(|kind| Route::of_kind(kind).is_none()).collect();
+        let missing: Vec<_> = nouns.into_iter().filter(|noun| Route::of_kind(noun).is_none()).collect();
         assert!(missing.is_empty(), "{missing:?}");
     }
 

@@ -36,7 +36,7 @@ async fn place(context: &Context) -> Result<Dialog> {
     Ok(Dialog::new(format!("Place an archive for device “{name}”"), Method::POST, "archives", format!("/devices/{id}"))
         .description("Creates an empty archive on the best store point of the destination, unless the device has one there.")
         .body(json!({ "device": id }))
-        .options(&["--device", &id.to_string()])
+        .argument(id)
         .field(Field::choice("/destination", "Destination", offered).required().option("--destination"))
         .then_open("archive"))
 }

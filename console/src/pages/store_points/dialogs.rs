@@ -104,7 +104,7 @@ async fn replace(context: &Context) -> Result<Dialog> {
     let successors = targets(context, server.destination, store_point.id).await?;
     Ok(retirement("Replace", &store_point)
         .description("Its archives move to the successor. When it is empty, it is removed permanently.")
-        .field(Field::choice("/successor_store_point", "Successor", successors).required().option("--successor")))
+        .field(Field::choice("/successor_store_point", "Successor", successors).required().option("--with")))
 }
 
 /// Starts a drain that removes the store point in the end.
