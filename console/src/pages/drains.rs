@@ -89,6 +89,7 @@ async fn show(context: &Context) -> Result<Page> {
         .fact("Progress", is_running.then(|| progress(&drain).line(moves::of_destination(drain.destination))))
         .fact("Moved", amount(drain.moved))
         .fact("Remaining", is_running.then(|| amount(drain.remaining)))
+        .fact("Left over from moves", (drain.leftovers.archives > 0).then(|| amount(drain.leftovers)))
         .fact("Time left", estimate(&drain))
         .fact("Started", &drain.created)
         .fact("Ended", (!is_running).then(|| Cell::time(&drain.changed.at)));

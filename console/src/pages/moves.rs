@@ -111,9 +111,10 @@ async fn cancel(context: &Context) -> Result<Dialog> {
 
 /// What a move or a drain waits for, and what to do about it.
 pub(super) fn waits(waits: &[ArchiveWait]) -> Option<Section> {
+    let until = |wait: &ArchiveWait| wait.until.as_deref().map(|until| Cell::muted("Until").and(Cell::time(until)));
     let table = Table::of(waits, |wait| format!("{}-{}-{}", wait.code, wait.object.kind, wait.object.id))
         .column("Object", |wait| &wait.object)
-        .column("Condition", |wait| Cell::text(sentence(&wait.reason)).line(Cell::prose(&wait.remedy)))
+        .column("Condition", |wait| Cell::text(sentence(&wait.reason)).and(until(wait)).line(Cell::prose(&wait.remedy)))
         .wraps();
     (!waits.is_empty()).then(|| Section::new("waits", "Waiting for").table(table))
 }

@@ -20,7 +20,7 @@ pub(super) async fn show(context: &Context) -> Result<Page> {
         .fact("Destination", Cell::object("destination", destination.id, &destination.name))
         .fact("Balancing", balancing(&destination.balancing))
         .fact("Difference in usage", spread);
-    let idle = plan.idle.as_ref().map(|idle| with_reason("No balancing move starts now", &idle.detail));
+    let idle = plan.idle.as_ref().map(|idle| with_reason("No move starts now", &idle.detail));
     Ok(Page::new("Balance plan")
         .section(Section::untitled("plan").notice(Tone::Neutral, idle).facts(facts).text(moves::of_destination(destination.id)))
         .section(usage(context, &plan))
@@ -52,7 +52,8 @@ fn planned_moves(context: &Context, plan: &BalancePlan) -> Section {
         .column("To", |row| &row.to)
         .column("Size", |row| Cell::size(row.bytes))
         .numeric()
-        .column("Reason", |row| capitalized(row.reason.as_str()));
+        .column("Reason", |row| capitalized(row.reason.as_str()))
+        .column("Starts now", |row| Cell::yes_or_no(row.starts_now));
     let truncated = plan.truncated.then(|| Cell::muted("The plan has reached its maximum length. More moves may follow."));
     Section::new("planned-moves", "Planned moves").table(table).text(more).text(truncated)
 }
