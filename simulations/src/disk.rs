@@ -25,6 +25,7 @@ use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use bursar_storage::engine::{Direction, Engine, Engines, KeyRange, MemoryEngines, Space};
+use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 use tokio::sync::oneshot;
 
@@ -265,6 +266,14 @@ impl Disks {
                 scanned.expect("reading an engine in memory never fails");
             }
         }
+    }
+
+    /// The durable entries of a directory, each file with its contents. The path refers to the original mount points, also while
+    /// disks are removed or swapped.
+    pub fn durable_entries(&self, directory: &Path) -> Option<BTreeMap<String, Option<Bytes>>> {
+        let machine = self.machine();
+        let (mount, volume) = directory.ancestors().find_map(|above| machine.original_mounts.get_key_value(above))?;
+        machine.volumes[volume].durable_entries(directory.strip_prefix(mount).ok()?)
     }
 
     /// Lists files that were written to bare mount points while their disks were missing.

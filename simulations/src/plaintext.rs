@@ -36,6 +36,10 @@ impl Transport for Plaintext {
         Ok(Arc::new(StatedIdentity::of(credentials)))
     }
 
+    fn connect_as_device(&self, authorities_pem: &str) -> Result<Arc<dyn Connector>, CertificateError> {
+        Ok(Arc::new(StatedIdentity { trusted: Fingerprint::all_from_pem(authorities_pem)?, ..StatedIdentity::default() }))
+    }
+
     fn connect_to_pinned(&self) -> Arc<dyn PinnedConnector> {
         Arc::new(StatedIdentity::default())
     }

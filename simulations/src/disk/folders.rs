@@ -4,11 +4,11 @@ use std::ffi::OsStr;
 use std::io;
 use std::path::{Path, PathBuf};
 
-use bursar_net::{Folder, Space, Volumes};
+use bursar_net::{Folder, OpenFile, Space, Volumes};
 use bytes::Bytes;
 
-use super::volume::Volume;
-use super::{Disks, FileId, normalize};
+use super::volume::{Inode, Volume};
+use super::{DiskOperation, Disks, FileId, normalize};
 
 /// [`Volumes`] of a machine, until the machine loses power.
 #[derive(Clone, Debug)]
@@ -52,6 +52,11 @@ impl OpenFolder {
     fn act<T>(&self, act: impl FnOnce(&mut Volume) -> io::Result<T>) -> io::Result<T> {
         self.disks.act(self.boot, |machine| act(machine.volume(self.directory.volume)))
     }
+
+    fn handle_of(&self, inode: Inode) -> io::Result<Box<dyn OpenFile>> {
+        self.act(|volume| volume.open_file(inode))?;
+        Ok(Box::new(FileHandle { disks: self.disks.clone(), boot: self.boot, file: FileId { inode, ..self.directory } }))
+    }
 }
 
 impl Folder for OpenFolder {
@@ -81,6 +86,18 @@ impl Folder for OpenFolder {
         self.disks.act(self.boot, |machine| machine.sync(FileId { inode, ..self.directory }))
     }
 
+    fn open_file(&self, name: &str) -> io::Result<Box<dyn OpenFile>> {
+        self.handle_of(self.act(|volume| volume.lookup(self.directory.inode, entry(name)?))?)
+    }
+
+    fn append_file(&self, name: &str) -> io::Result<Box<dyn OpenFile>> {
+        let inode = self.act(|volume| match volume.lookup(self.directory.inode, entry(name)?) {
+            Err(error) if error.kind() == io::ErrorKind::NotFound => volume.create_file(self.directory.inode, entry(name)?),
+            found => volume.check(DiskOperation::Write).and(found),
+        })?;
+        self.handle_of(inode)
+    }
+
     fn remove(&self, name: &str) -> io::Result<()> {
         self.act(|volume| volume.remove_file(self.directory.inode, entry(name)?))
     }
@@ -97,6 +114,17 @@ impl Folder for OpenFolder {
                 Err(error) if error.kind() == io::ErrorKind::NotFound => volume.rename(self.directory.inode, from, to),
                 Err(error) => Err(error),
             }
+        })
+    }
+
+    fn rename(&self, from: &str, to: &str) -> io::Result<()> {
+        self.act(|volume| volume.rename(self.directory.inode, entry(from)?, entry(to)?))
+    }
+
+    fn sync_file_system(&self) -> io::Result<()> {
+        self.disks.act(self.boot, |machine| {
+            machine.count_sync()?;
+            machine.volume(self.directory.volume).sync_all()
         })
     }
 
@@ -117,6 +145,50 @@ impl Folder for OpenFolder {
 
     fn used_bytes(&self) -> io::Result<u64> {
         self.act(|volume| volume.used_within(self.directory.inode))
+    }
+}
+
+/// An open file, independent of its name.
+struct FileHandle {
+    disks: Disks,
+    boot: u32,
+    file: FileId,
+}
+
+impl FileHandle {
+    fn act<T>(&self, act: impl FnOnce(&mut Volume, Inode) -> io::Result<T>) -> io::Result<T> {
+        self.disks.act(self.boot, |machine| act(machine.volume(self.file.volume), self.file.inode))
+    }
+}
+
+impl OpenFile for FileHandle {
+    fn size(&self) -> io::Result<u64> {
+        self.act(|volume, file| Ok(volume.read(file)?.len() as u64))
+    }
+
+    fn read_at(&self, offset: u64, bytes: usize) -> io::Result<Vec<u8>> {
+        let contents = self.act(|volume, file| volume.read(file))?;
+        let start = usize::try_from(offset).unwrap_or(usize::MAX);
+        let found = contents.get(start..start.saturating_add(bytes));
+        found.map(<[u8]>::to_vec).ok_or_else(|| io::ErrorKind::UnexpectedEof.into())
+    }
+
+    fn append(&mut self, bytes: &[u8]) -> io::Result<()> {
+        self.act(|volume, file| volume.replace_tail(file, volume.read(file)?.len() as u64, Bytes::copy_from_slice(bytes)))
+    }
+
+    fn sync(&self) -> io::Result<()> {
+        self.disks.act(self.boot, |machine| machine.sync(self.file))
+    }
+}
+
+impl Drop for FileHandle {
+    fn drop(&mut self) {
+        let mut machine = self.disks.machine();
+        // A power loss has closed all files.
+        if machine.boot == self.boot {
+            machine.volume(self.file.volume).close_file(self.file.inode);
+        }
     }
 }
 

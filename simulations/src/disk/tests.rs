@@ -121,6 +121,19 @@ fn folder_results(volumes: &dyn Volumes, root: &Path) -> Vec<String> {
     record(folder.sync().map(done));
     record(folder.remove("file").map(done));
     record(folder.names("").map(|names| format!("{names:?}")));
+    let text = |bytes| String::from_utf8(bytes).unwrap();
+    record(folder.open_file("none").map(|_| "opened".to_owned()));
+    for (name, part) in [("old", "some"), ("old", " parts"), ("new", "others")] {
+        record(folder.append_file(name).and_then(|mut file| file.append(part.as_bytes())).map(done));
+    }
+    let replaced = folder.open_file("old").unwrap();
+    record(folder.rename("new", "old").map(done));
+    record(folder.rename("new", "old").map(done));
+    record(folder.sync_file_system().map(done));
+    record(folder.read("old", 10).map(text));
+    record(replaced.size().map(|size| size.to_string()));
+    record(replaced.read_at(5, 5).map(text));
+    record(replaced.read_at(5, 6).map(text));
     results
 }
 
@@ -130,6 +143,29 @@ async fn simulated_disk_behaves_like_a_real_one() {
     let disks = disks();
     assert_eq!(file_results(&files(&disks), Path::new("/")), file_results(&DiskFiles, of_files.path()));
     assert_eq!(folder_results(&disks.volumes(), Path::new("/srv/a")), folder_results(&DiskVolumes, of_folders.path()));
+}
+
+#[tokio::test]
+async fn contents_and_names_need_their_own_syncs() {
+    let (disks, root) = (disks(), Path::new("/srv/a"));
+    let folder = disks.volumes().open(root).unwrap();
+    let durable = |name: &str| disks.durable_entries(root).unwrap().remove(name).flatten().map(Vec::from);
+    let mut file = folder.append_file("first").unwrap();
+    file.append(b"synced").and_then(|()| file.sync()).and_then(|()| file.append(b", and more")).unwrap();
+    assert_eq!(durable("first"), None);
+    folder.sync().unwrap();
+    folder.rename("first", "second").unwrap();
+    assert_eq!((durable("first"), durable("second")), (Some(b"synced".to_vec()), None));
+    folder.sync_file_system().unwrap();
+    assert_eq!((durable("first"), durable("second")), (None, Some(b"synced, and more".to_vec())));
+
+    file.append(b", and lost").unwrap();
+    drop(file);
+    let fault = disks.inject(root, DiskFault::Fails(DiskOperation::Sync));
+    folder.sync_file_system().unwrap_err();
+    disks.end_fault(&fault);
+    folder.sync_file_system().unwrap();
+    assert_eq!(durable("second"), Some(b"synced, and more".to_vec()));
 }
 
 #[tokio::test]

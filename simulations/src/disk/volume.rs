@@ -28,6 +28,8 @@ pub struct Volume {
     /// The changes between the two, oldest first.
     unsynced: VecDeque<Change>,
     next_inode: u64,
+    /// The number of handles of each open file. Such a file outlives its name.
+    open_files: BTreeMap<Inode, usize>,
     /// Injected faults, by number.
     pub faults: BTreeMap<u64, DiskFault>,
     /// The disk was removed from the machine.
@@ -91,6 +93,7 @@ impl Volume {
             durable: tree,
             unsynced: VecDeque::new(),
             next_inode: 1,
+            open_files: BTreeMap::new(),
             faults: BTreeMap::new(),
             pulled: false,
             powered: true,
@@ -123,6 +126,17 @@ impl Volume {
             Kind::File(contents) => Ok(contents.clone()),
             Kind::Directory(_) => Err(io::ErrorKind::IsADirectory.into()),
         }
+    }
+
+    pub fn open_file(&mut self, file: Inode) -> io::Result<()> {
+        self.read(file)?;
+        *self.open_files.entry(file).or_default() += 1;
+        Ok(())
+    }
+
+    pub fn close_file(&mut self, file: Inode) {
+        self.open_files.entry(file).and_modify(|handles| *handles -= 1);
+        self.open_files.retain(|_, handles| *handles > 0);
     }
 
     /// Creates an empty file. Fails if the name exists.
@@ -216,6 +230,21 @@ impl Volume {
         Ok(())
     }
 
+    /// Makes all changes durable.
+    pub fn sync_all(&mut self) -> io::Result<()> {
+        if let Err(error) = self.check(DiskOperation::Sync) {
+            // The contents of closed files are dropped. The other changes have a sync of their own that can report the error.
+            let Self { unsynced, open_files, .. } = self;
+            let is_contents = |change: &Change| matches!(change.kind, ChangeKind::Contents(_) | ChangeKind::Tail { .. });
+            unsynced.retain(|change| !is_contents(change) || open_files.contains_key(&change.to));
+            return Err(error);
+        }
+        for change in self.unsynced.drain(..) {
+            apply(&mut self.durable, change);
+        }
+        Ok(())
+    }
+
     /// Returns the capacity and the free space, in bytes.
     pub fn space(&self) -> io::Result<(u64, u64)> {
         self.check(DiskOperation::Read)?;
@@ -243,6 +272,20 @@ impl Volume {
             }
         }
         files
+    }
+
+    /// The entries of a directory that are certain to survive a power loss, regardless of disk faults. Files have their contents.
+    pub fn durable_entries(&self, path: &Path) -> Option<BTreeMap<String, Option<Bytes>>> {
+        let entries = |inode: Inode| match &self.durable.get(&inode)?.kind {
+            Kind::Directory(entries) => Some(entries),
+            Kind::File(_) => None,
+        };
+        let contents = |inode: &Inode| match &self.durable.get(inode)?.kind {
+            Kind::File(contents) => Some(contents.clone()),
+            Kind::Directory(_) => None,
+        };
+        let directory = path.iter().try_fold(Self::ROOT, |inode, name| entries(inode)?.get(name).copied())?;
+        Some(entries(directory)?.iter().map(|(name, inode)| (name.to_string_lossy().into_owned(), contents(inode))).collect())
     }
 
     /// Flips one bit of a file, in the visible and in the durable state.
@@ -285,12 +328,13 @@ impl Volume {
     /// many of how many changes were kept.
     pub fn power_off(&mut self, rng: &mut RandomStream) -> String {
         self.powered = false;
+        self.open_files.clear();
         let unsynced = std::mem::take(&mut self.unsynced);
         let kept = rng.index(unsynced.len() + 1);
         let summary = format!("{kept} of {}", unsynced.len());
         for (index, change) in unsynced.into_iter().enumerate() {
             match change.kind {
-                _ if index < kept => apply(&mut self.durable, change),
+                _ if index < kept => drop(apply(&mut self.durable, change)),
                 ChangeKind::Contents(contents) if index == kept => {
                     let torn = contents.slice(..rng.index(contents.len() + 1));
                     apply(&mut self.durable, Change { to: change.to, kind: ChangeKind::Contents(torn) });
@@ -336,7 +380,8 @@ impl Volume {
     fn change(&mut self, to: Inode, kind: ChangeKind) {
         let change = Change { to, kind };
         self.unsynced.push_back(change.clone());
-        apply(&mut self.visible, change);
+        let unlinked = apply(&mut self.visible, change);
+        self.visible.extend(unlinked.filter(|(inode, _)| self.open_files.contains_key(inode)));
     }
 
     /// Fails if the disk cannot take a write of any size.
@@ -379,9 +424,10 @@ fn blocks(length: u64) -> u64 {
     length.next_multiple_of(BLOCK_BYTES)
 }
 
-/// Applies a change to `tree`. Does nothing if the tree no longer has the changed file or directory.
-fn apply(tree: &mut Tree, Change { to, kind }: Change) {
-    let Some(node) = tree.get_mut(&to) else { return };
+/// Applies a change to `tree`, and returns the node that has lost its name. Does nothing if the tree no longer has the changed
+/// file or directory.
+fn apply(tree: &mut Tree, Change { to, kind }: Change) -> Option<(Inode, Node)> {
+    let node = tree.get_mut(&to)?;
     let replaced = match (kind, &mut node.kind) {
         (ChangeKind::Contents(contents), Kind::File(held)) => {
             *held = contents;
@@ -402,9 +448,7 @@ fn apply(tree: &mut Tree, Change { to, kind }: Change) {
         }
         (kind, node) => unreachable!("{kind:?} was done to {node:?}"),
     };
-    if let Some(replaced) = replaced {
-        tree.remove(&replaced);
-    }
+    tree.remove_entry(&replaced?)
 }
 
 /// The part of a tree that can be reached from its root.

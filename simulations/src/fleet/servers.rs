@@ -82,9 +82,11 @@ impl StorageServer {
                 peer: location.listen_address(PEER_PORT),
                 transfer: location.listen_address(TRANSFER_PORT),
                 control: location.listen_address(CONTROL_PORT),
+                devices: None,
             },
-            advertised: bursar_agent::Advertised { primary: location.address(CONTROL_PORT), secondary: None },
+            advertised: bursar_agent::Advertised { primary: location.address(CONTROL_PORT), secondary: None, devices: None },
             authority: Default::default(),
+            scrub: Default::default(),
         };
         let (license_key, connection_details, root) =
             (Arc::clone(license_key), Arc::clone(&self.connection_details), location.root());

@@ -266,8 +266,9 @@ fn settings() -> Settings {
     let [peer, transfer, control] = [4283, 4286, 4288].map(|port| address(&format!("10.0.1.1:{port}")));
     Settings {
         name: "store-1".into(),
-        listen: bursar_agent::Listen { peer, transfer, control: control.clone() },
-        advertised: bursar_agent::Advertised { primary: control, secondary: None },
+        listen: bursar_agent::Listen { peer, transfer, control: control.clone(), devices: None },
+        advertised: bursar_agent::Advertised { primary: control, secondary: None, devices: None },
         authority: Default::default(),
+        scrub: Default::default(),
     }
 }
