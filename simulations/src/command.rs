@@ -68,6 +68,9 @@ enum Action {
         /// Add notification channels that fail, and an operator who changes the settings of alerts
         #[arg(long, conflicts_with = "emergencies")]
         notifications: bool,
+        /// Replace the clients with devices that use archives, and an operator who moves them
+        #[arg(long, conflicts_with_all = ["emergencies", "notifications"])]
+        archives: bool,
         /// File to write the expanded plan to
         #[arg(long, value_name = "FILE")]
         plan: Option<PathBuf>,
@@ -115,6 +118,14 @@ struct Seeds {
     /// Number of seeds to run in parallel
     #[arg(long, value_name = "COUNT", default_value = "1", value_parser = parse_positive)]
     jobs: u64,
+    /// Run the seeds with archives, like `run --archives`
+    #[arg(long)]
+    archives: bool,
+}
+
+/// The plan of a seed in a sweep.
+fn plan_of(seed: u64, archives: bool) -> Plan {
+    if archives { Plan::of_seed_with_archives(seed, FleetOverrides::default()) } else { Plan::of_seed(seed) }
 }
 
 impl Seeds {
@@ -220,11 +231,13 @@ impl CommandError {
 /// Runs a command.
 pub fn run(arguments: Arguments, system: Arc<dyn SystemUnderTest>) -> ExitCode {
     let done = shim::fix_addresses().map_err(CommandError::AddressRandomization).and_then(|()| match arguments.command {
-        Action::Run { seed, overrides, emergencies, notifications, plan, keep, bug, options } => {
+        Action::Run { seed, overrides, emergencies, notifications, archives, plan, keep, bug, options } => {
             let planned = if emergencies {
                 Plan::of_seed_with_emergencies(seed, overrides.tls)
             } else if notifications {
                 Plan::of_seed_with_notifications(seed, overrides)
+            } else if archives {
+                Plan::of_seed_with_archives(seed, overrides)
             } else {
                 Plan::of_seed_as(seed, overrides)
             };
@@ -385,7 +398,8 @@ fn print_result(
 
 async fn check_determinism(chosen: &Seeds) -> Result<(), CommandError> {
     let child_runner = ChildRunner::new(DETERMINISM_LIMIT_SECONDS)?;
-    let runs = stream::iter(chosen.seeds.clone().flat_map(|seed| [seed, seed])).map(|seed| child_runner.run_seed(seed, None));
+    let runs = stream::iter(chosen.seeds.clone().flat_map(|seed| [seed, seed]))
+        .map(|seed| child_runner.run_seed(seed, chosen.archives, None));
     let mut pairs = pin!(runs.buffered(chosen.parallel_runs()).try_chunks(2));
     while let Some(pair) = pairs.next().await {
         let pair = pair.map_err(|TryChunksError(_, error)| error)?;

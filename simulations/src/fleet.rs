@@ -16,8 +16,10 @@ use std::time::Duration;
 
 use bursar::authority::{Checkpoints, FleetTiming, RaftTiming};
 use bursar_agent::{ProjectionFile, Saved};
+use bursar_archives::{ArchiveClient, ClientError as ArchiveError, Endpoint};
 use bursar_domain::{ServerId, State};
-use bursar_net::{Address, Files, MasterLicenseKey, Trust};
+use bursar_net::{Address, Files, MasterLicenseKey, Transport, Trust};
+use bursar_protocol::SignedTicket;
 use bursar_wire::Secret;
 use bursar_wire::client::{Change, Client, ClientConfig, ClientError, ClientParts, NodeUrl};
 use bursar_wire::destinations::{CreateDestination, Destination};
@@ -32,6 +34,7 @@ use tokio::sync::Mutex as AsyncMutex;
 use tokio::time::{Instant, sleep};
 
 use crate::clock::HostClock;
+use crate::disk::Disks;
 use crate::entropy::HostEntropy;
 use crate::host::Host;
 use crate::network::{HostId, Internet};
@@ -113,6 +116,8 @@ pub struct Fleet {
 pub struct ClientFactory {
     config: ClientConfig,
     parts: ClientParts,
+    /// For connections to storage servers.
+    transport: Arc<dyn Transport>,
 }
 
 impl ClientFactory {
@@ -124,6 +129,11 @@ impl ClientFactory {
     pub fn client_with(&self, token: Option<Secret>) -> Client {
         let config = ClientConfig { token, ..self.config.clone() };
         Client::new(config, self.parts.clone()).expect("there are nodes, and with TLS a trusted CA")
+    }
+
+    /// Connects to a storage server as a device.
+    pub async fn archive_client(&self, endpoint: Endpoint, ticket: SignedTicket) -> Result<ArchiveClient, ArchiveError> {
+        ArchiveClient::connect(Arc::clone(&self.parts.network), &*self.transport, endpoint, ticket).await
     }
 }
 
@@ -302,7 +312,8 @@ impl Fleet {
             trust,
         };
         let token = (!credentials.token.expose().is_empty()).then(|| credentials.token.clone());
-        ClientFactory { config: ClientConfig::new(nodes, token), parts }
+        let transport = environment::transport(self.shared.tls, Arc::new(self.clock.clone()));
+        ClientFactory { config: ClientConfig::new(nodes, token), parts, transport }
     }
 
     /// All processes, each with its machine.
@@ -315,6 +326,11 @@ impl Fleet {
     /// The name of the process that runs a storage server.
     pub fn process_of(&self, server: ServerId) -> &str {
         &self.location_of(server).process
+    }
+
+    /// The disks of the machine that runs a storage server.
+    pub fn disks_of(&self, server: ServerId) -> &Disks {
+        self.location_of(server).host.disks()
     }
 
     fn location_of(&self, server: ServerId) -> &ProcessLocation {

@@ -60,4 +60,9 @@ impl InjectedBug {
         let name = crate::former_names::current_bug_name(name);
         INJECTED_BUGS.iter().copied().find(|bug| bug.name == name)
     }
+
+    /// Reports whether only plans with archives can detect it.
+    pub fn needs_archives(self) -> bool {
+        self.name.starts_with("archive-")
+    }
 }

@@ -4,6 +4,7 @@
 //! everything is checked.
 
 mod alarms;
+mod archives;
 mod certificates;
 mod decisions;
 mod election_events;
@@ -36,7 +37,7 @@ use crate::fleet::Fleet;
 use crate::followers::Follower;
 use crate::overview::Overview;
 use crate::simulation::Simulation;
-use crate::workload::Claim;
+use crate::workload::{Backups, Claim};
 
 pub use alarms::Alarms;
 pub use decisions::Decisions;
@@ -83,6 +84,8 @@ pub struct Observers<'o> {
     pub overview: Option<&'o Overview>,
     /// The claims of the clients since the last check.
     pub claims: &'o [Claim],
+    /// What devices have written to their archives. `None` until the fleet is set up.
+    pub backups: Option<&'o Backups>,
 }
 
 #[derive(Debug, Default)]
@@ -137,6 +140,9 @@ impl Invariants {
         fleet.receivers.with_attempts(|attempts| self.notifications.check_new(&self.journals, attempts))?;
         self.preconditions.check_new(&self.journals, observers.claims)?;
         self.refusals.check_new(&self.journals, observers.claims)?;
+        if let Some(backups) = observers.backups {
+            archives::check_new(self.journals.state(), fleet, backups)?;
+        }
         leaks::check_new(&fleet.secrets)
     }
 
@@ -175,6 +181,11 @@ impl Invariants {
         fleet
             .receivers
             .with_attempts(|attempts| self.notifications.check_final(self.journals.state(), attempts, simulation.now()))
+    }
+
+    /// Checks that no move is active and no copy is left over, after a time without faults.
+    pub fn check_moves(&self, fleet: &Fleet, fault_context: &dyn FaultContext) -> Result<(), InvariantViolation> {
+        archives::check_final(self.journals.state(), fleet, fault_context)
     }
 
     /// Verifies everything stored on the nodes of the given processes.

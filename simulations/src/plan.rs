@@ -221,6 +221,11 @@ impl Plan {
         !self.time_steps.is_empty() || self.operations.iter().any(replaces)
     }
 
+    /// Reports whether the clients are devices with archives.
+    pub fn has_archives(&self) -> bool {
+        self.operations.iter().any(|operation| operation.action.needs_archives())
+    }
+
     pub fn duration(&self) -> Duration {
         Duration::from_millis(self.duration_ms)
     }

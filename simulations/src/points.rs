@@ -10,16 +10,20 @@ use crate::plan::Role;
 /// Passed before each file that a process writes. Counted separately for each process, and not traced.
 pub const FILE_WRITE: &str = "file.write";
 /// The number of [`POINTS`] that storage servers pass, at the end of the list.
-const OF_STORAGE_SERVERS: usize = 7;
+const OF_STORAGE_SERVERS: usize = 7 + WITH_ARCHIVES;
+/// The number of points that storage servers pass only if there are archives. They are the last ones.
+const WITH_ARCHIVES: usize = 14;
 /// The number of points that processes of each role pass only during upgrades. They are in the middle of the list.
 const IN_UPGRADES: usize = 2;
 /// The number of points that authority nodes pass only if there are notification channels. They are at the beginning of the list.
 const WITH_CHANNELS: usize = 1;
 /// The point between an attempt to send a notification and its record.
 pub const NOTIFICATION_SENT: &str = "notification.sent";
+/// The point after a node has applied a decision.
+pub const LEDGER_COMMITTED: &str = "ledger.committed";
 
 /// All points: first those of authority nodes, then those of storage servers. No process passes both.
-pub const POINTS: [&str; 27] = [
+pub const POINTS: [&str; 27 + WITH_ARCHIVES] = [
     NOTIFICATION_SENT,
     "log.written",
     "log.synced",
@@ -27,7 +31,7 @@ pub const POINTS: [&str; 27] = [
     "vote.durable",
     "vote.loaded",
     "leader.elected",
-    "ledger.committed",
+    LEDGER_COMMITTED,
     "checkpoint.written",
     "checkpoint.activated",
     "checkpoint.complete",
@@ -48,6 +52,20 @@ pub const POINTS: [&str; 27] = [
     "store-point.prepared",
     "store-point.recorded",
     "store-point.renamed",
+    "archive.create.created",
+    "archive.delete.renamed",
+    "archive.put.synced",
+    "archive.put.renamed",
+    "archive.object.removed",
+    "archive.seal.written",
+    "archive.seal.synced",
+    "archive.copy.started",
+    "archive.copy.written",
+    "archive.copy.synced",
+    "archive.copy.sealed",
+    "archive.copy.complete",
+    "archive.copy.renamed",
+    "archive.confirm.checked",
 ];
 
 /// The points that processes of a role pass.
@@ -65,9 +83,17 @@ pub fn divided_by_upgrades(role: Role) -> (&'static [&'static str], &'static [&'
     match role {
         Role::Authority => points[WITH_CHANNELS..].split_at(points.len() - WITH_CHANNELS - IN_UPGRADES),
         Role::StorageServer => {
-            let (in_upgrades, others) = points.split_at(IN_UPGRADES);
+            let (in_upgrades, others) = points[..points.len() - WITH_ARCHIVES].split_at(IN_UPGRADES);
             (others, in_upgrades)
         }
+    }
+}
+
+/// The points that processes of a role pass in the steps of archives and moves. On authority nodes, each step is a decision.
+pub fn with_archives(role: Role) -> &'static [&'static str] {
+    match role {
+        Role::Authority => &[LEDGER_COMMITTED],
+        Role::StorageServer => &POINTS[POINTS.len() - WITH_ARCHIVES..],
     }
 }
 
@@ -151,6 +177,13 @@ mod tests {
             assert!(in_upgrades.iter().all(|point| point.contains("upgrade.")), "{in_upgrades:?}");
             assert!(!others.iter().any(|point| point.contains("upgrade.")), "{others:?}");
         }
+    }
+
+    #[test]
+    fn points_of_archives_are_separate() {
+        let of_archives: Vec<&str> = POINTS.into_iter().filter(|point| point.starts_with("archive.")).collect();
+        assert_eq!(with_archives(Role::StorageServer), of_archives);
+        assert_eq!(divided_by_upgrades(Role::StorageServer).0.last(), Some(&"store-point.renamed"));
     }
 
     #[test]

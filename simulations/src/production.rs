@@ -1,5 +1,6 @@
 //! The production fleet in a simulation: sets it up, operates it, and checks it.
 
+mod archives;
 mod notifications;
 mod upgrades;
 
@@ -84,6 +85,9 @@ impl Production {
         });
         self.overview.get_or_init(|| Overview::start(fleet.client("overview", &credentials, 0), fleet.secrets.clone()));
         self.credentials.get_or_init(|| credentials);
+        if simulation.plan.has_archives() {
+            self.set_up_archives(simulation).await?;
+        }
         Ok(())
     }
 
@@ -216,7 +220,8 @@ impl SystemUnderTest for Production {
     fn check_new(&self, simulation: &Simulation) -> Result<(), InvariantViolation> {
         let followers = self.followers.get().map_or(&[][..], Vec::as_slice);
         let claims = self.workload.get().map(Workload::take_claims).unwrap_or_default();
-        let observers = Observers { followers, overview: self.overview.get(), claims: &claims };
+        let backups = self.workload.get().map(Workload::backups);
+        let observers = Observers { followers, overview: self.overview.get(), claims: &claims, backups: backups.as_deref() };
         let mut invariants = self.invariants();
         let checked = invariants.check_new(self.fleet(), observers, &InjectedFaults::of(simulation));
         self.fleet().update_new_machines(invariants.journals.state());
@@ -240,6 +245,7 @@ impl SystemUnderTest for Production {
         let is_complete = core.len() == self.fleet().processes().count();
         if is_complete {
             self.finish_upgrades(simulation).await?;
+            self.wait_for_moves(simulation).await?;
         } else {
             self.pause_upgrade(simulation).await?;
         }

@@ -3,8 +3,10 @@
 //! Each client sends one request at a time. It records every response for the checks in [`crate::history`]; without a response,
 //! the outcome stays unknown. Each name is used once, so that a name identifies the write that set it.
 
+mod backups;
 mod certificates;
 mod devices;
+mod moves;
 mod notifications;
 mod permissions;
 mod retention;
@@ -33,7 +35,10 @@ use crate::history::{
 use crate::plan::{Action, Operation};
 use crate::releases::Publisher;
 use crate::secrets::Secrets;
+use backups::Device;
 use permissions::{Account, Service, Session};
+
+pub use backups::{Acknowledged, Backups};
 
 /// The site of all destinations.
 const SITE: u64 = 1;
@@ -63,6 +68,7 @@ struct Shared {
     /// The users, by their number in the plan.
     accounts: Mutex<BTreeMap<u32, Account>>,
     claims: Mutex<Vec<Claim>>,
+    backups: Mutex<Backups>,
 }
 
 /// What must hold for a request. The invariants check it against the journal.
@@ -87,8 +93,8 @@ impl Workload {
     pub fn new(begun: Instant, token: u64, secrets: Secrets) -> Self {
         let actor = Actor::Token(TokenId(token));
         let (history, objects, claims) = (Mutex::default(), Mutex::default(), Mutex::default());
-        let (services, accounts) = (Mutex::default(), Mutex::default());
-        Self { shared: Arc::new(Shared { begun, actor, history, secrets, objects, services, accounts, claims }) }
+        let (services, accounts, backups) = (Mutex::default(), Mutex::default(), Mutex::default());
+        Self { shared: Arc::new(Shared { begun, actor, history, secrets, objects, services, accounts, claims, backups }) }
     }
 
     pub fn worker(&self, number: u32, clients: ClientFactory) -> Worker {
@@ -106,12 +112,18 @@ impl Workload {
             publisher: None,
             devices: BTreeMap::new(),
             installations: 0,
+            device: None,
         }
     }
 
     /// Returns the claims made since the last call.
     pub fn take_claims(&self) -> Vec<Claim> {
         std::mem::take(&mut *self.shared.claims())
+    }
+
+    /// What storage servers have acknowledged so far.
+    pub fn backups(&self) -> MutexGuard<'_, Backups> {
+        self.shared.backups()
     }
 
     /// Everything that the clients have observed so far.
@@ -139,6 +151,10 @@ impl Shared {
 
     fn claims(&self) -> MutexGuard<'_, Vec<Claim>> {
         self.claims.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    fn backups(&self) -> MutexGuard<'_, Backups> {
+        self.backups.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     fn objects(&self) -> MutexGuard<'_, BTreeMap<u32, u64>> {
@@ -176,6 +192,14 @@ impl OperationOutcome {
             ClientError::Problem { problem, .. } => Self::Unknown(Some(problem.code)),
             _ => Self::Unknown(None),
         }
+    }
+
+    fn into_result(self) -> Result<(), Self> {
+        if self == Self::Done { Ok(()) } else { Err(self) }
+    }
+
+    fn of_result(result: Result<(), Self>) -> Self {
+        result.err().unwrap_or(Self::Done)
     }
 }
 
@@ -216,6 +240,8 @@ pub struct Worker {
     devices: BTreeMap<u32, String>,
     /// The number of releases that devices have tried to install.
     installations: u32,
+    /// The device whose archive this client uses.
+    device: Option<Device>,
 }
 
 impl Worker {
@@ -295,6 +321,15 @@ impl Worker {
             (Action::MuteAlert, _) => self.mute_alert(subject).await,
             (Action::UnmuteAlert, _) => self.unmute_alert(subject).await,
             (Action::ReadOutbox, _) => self.read_outbox().await,
+            (Action::PutObject, _) => OperationOutcome::of_result(self.put_object(subject).await),
+            (Action::PutWithOldTicket, _) => OperationOutcome::of_result(self.put_with_old_ticket(subject).await),
+            (Action::GetObject, _) => OperationOutcome::of_result(self.get_object(subject).await),
+            (Action::DeleteObject, _) => OperationOutcome::of_result(self.delete_object(subject).await),
+            (Action::MoveArchive, _) => OperationOutcome::of_result(self.move_archive(subject.into()).await),
+            (Action::CancelMove, _) => OperationOutcome::of_result(self.cancel_move().await),
+            (Action::DrainStorePoint, _) => self.drain(Some(subject.into()), None).await,
+            (Action::DrainServer, _) => self.drain(None, Some(subject.into())).await,
+            (Action::CancelDrain, _) => OperationOutcome::of_result(self.cancel_drain().await),
             // The object does not exist yet.
             (
                 Action::Change | Action::ChangeIfMatch | Action::ReuseKey | Action::Remove | Action::Read | Action::ReadStale,

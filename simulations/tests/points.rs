@@ -9,7 +9,8 @@ use bursar_simulations::plan::Role;
 use bursar_simulations::points::{POINTS, passed_by};
 
 /// The directories with production code that runs in simulations.
-const FOLDERS: [&str; 8] = ["net/src", "artifacts/src", "storage/src", "raft/src", "fleet/src", "agent/src", "api/src", "src"];
+const FOLDERS: [&str; 9] =
+    ["net/src", "archives/src", "artifacts/src", "storage/src", "raft/src", "fleet/src", "agent/src", "api/src", "src"];
 const MARK: &str = "bursar_net::point!(\"";
 
 #[test]
@@ -35,13 +36,15 @@ fn crash_points_are_unique_and_known_with_their_role() {
     assert_eq!(locations.keys().cloned().collect::<Vec<_>>(), known);
     assert!(locations.values().all(|locations| locations.len() == 1), "{locations:?}");
 
-    // Storage servers run the agent crate. All other points belong to authority nodes, and the agent does not depend on their
-    // crates.
+    // Storage servers run the agent and archives crates. All other points belong to authority nodes, and the agent does not
+    // depend on their crates.
     let agent = Path::new(env!("CARGO_MANIFEST_DIR")).join("../agent");
     let needed = fs::read_to_string(agent.join("Cargo.toml")).unwrap();
     assert!(["bursar-storage", "bursar-raft", "bursar-fleet", "bursar-api"].iter().all(|other| !needed.contains(other)));
     for (name, locations) in &locations {
-        let role = if locations[0].starts_with(agent.join("src")) { Role::StorageServer } else { Role::Authority };
+        let is_of_servers =
+            [agent.join("src"), agent.with_file_name("archives")].iter().any(|root| locations[0].starts_with(root));
+        let role = if is_of_servers { Role::StorageServer } else { Role::Authority };
         assert!(passed_by(role).contains(&name.as_str()), "{role:?} does not pass {name}");
     }
     let passed = [Role::Authority, Role::StorageServer].map(|role| passed_by(role).len());

@@ -4,7 +4,12 @@
 use std::fs;
 use std::process::{Command, Output};
 
-use bursar_simulations::plan::{Action, Fault, FaultKind, FleetOverrides, Knobs, Operation, Plan, UPGRADE_OPERATOR};
+use bursar_simulations::network::Distances;
+use bursar_simulations::plan::{Action, Fault, FaultKind, FleetOverrides, Knobs, Operation, Plan, Role, UPGRADE_OPERATOR};
+use bursar_simulations::points::{Crash, LEDGER_COMMITTED, with_archives};
+
+/// The time for a move with a crash, and for its cleanup.
+const MOVE_MS: u64 = 8_000;
 
 fn simulate(arguments: &[&str]) -> Output {
     Command::new(env!("CARGO_BIN_EXE_bursar-simulate")).args(arguments).output().expect("the program starts")
@@ -64,6 +69,86 @@ fn node_catches_up_from_below_the_floor() {
     for expected in [" set_retention 5 done ", " cluster.floor_raised "] {
         assert!(trace.contains(expected), "{expected}");
     }
+}
+
+#[test]
+fn moves_survive_a_kill_at_every_point() {
+    crash_at_every_point(Crash::Exit);
+}
+
+#[test]
+fn moves_survive_a_power_loss_at_every_point() {
+    crash_at_every_point(Crash::PowerLoss);
+}
+
+/// The archive moves there and back for each point, so s1 is the source and the target. Its device keeps writing.
+fn crash_at_every_point(crash: Crash) {
+    let points = with_archives(Role::StorageServer);
+    // A trigger stays set until its point is passed, and the spare moves make up for slow ones.
+    let mut plan = plan_of_moves(2 * points.len() as u64 + 4);
+    for (round, point) in (0..).zip(points) {
+        plan.faults.push(crash_at(round * 2 * MOVE_MS, "s1", point, 1, crash));
+    }
+    // Only one of the servers creates the archive, at the beginning.
+    plan.faults.insert(0, crash_at(0, "s2", "archive.create.created", 1, crash));
+    let actions = [Action::PutObject, Action::PutWithOldTicket, Action::PutObject, Action::DeleteObject, Action::GetObject];
+    let times = (MOVE_MS..plan.duration_ms).step_by(700);
+    let backups =
+        times.zip(actions.into_iter().cycle()).map(|(at_ms, action)| Operation { at_ms, client: 0, action, subject: 500 });
+    plan.operations.extend(backups);
+    plan.operations.sort_by_key(|operation| operation.at_ms);
+
+    let trace = trace_of(&plan);
+    for point in points {
+        assert!(trace.contains(&format!(" ends at {point}\n")), "no crash at {point}");
+    }
+    assert!(trace.contains(" refused archive_moving "), "no write met a seal");
+    let switches = trace.matches(" archive_move.switched ").count();
+    assert!(switches >= points.len(), "only {switches} moves have switched the home");
+}
+
+/// The only node loses power after the first decision of one move, after the second one of the next move, and so on.
+#[test]
+fn moves_survive_a_leader_crash_at_every_step() {
+    const STEPS: u64 = 7;
+    let mut plan = plan_of_moves(STEPS + 2);
+    let crash = |step| crash_at((step + 2) * MOVE_MS - 1, "a1", LEDGER_COMMITTED, step, Crash::PowerLoss);
+    plan.faults = (1..=STEPS).map(crash).collect();
+    let trace = trace_of(&plan);
+    let [crashes, switches] =
+        [" ends at ledger.committed", " archive_move.switched "].map(|text| trace.matches(text).count() as u64);
+    assert!(crashes >= STEPS - 2 && switches >= STEPS / 2, "{crashes} crashes, {switches} switches");
+}
+
+#[test]
+fn archives_survive_random_faults() {
+    let overrides = FleetOverrides { authority_nodes: Some(3), ..FleetOverrides::default() };
+    // Seed 0 uses TLS.
+    let traces = [0, 1, 2].map(|seed| trace_of(&Plan::of_seed_with_archives(seed, overrides))).concat();
+    for expected in [" put_object 1 done ", " archive_move.switched ", " archive_move.cleaned "] {
+        assert!(traces.contains(expected), "{expected}");
+    }
+}
+
+/// One node, and two servers with one disk each. Device 0 fills its archive, which then moves to each store point in turn.
+fn plan_of_moves(moves: u64) -> Plan {
+    let overrides = FleetOverrides { authority_nodes: Some(1), storage_servers: Some(2), tls: Some(false) };
+    let mut plan = Plan::of_seed_with_archives(1, overrides).without_items();
+    plan.topology.distances = Distances { latency_ms: vec![vec![1]], jitter_ms: 1, buffer_bytes: 64 << 10 };
+    for host in &mut plan.topology.hosts {
+        (host.site, host.clock_offset_ms, host.clock_drift_ppm) = (0, 0, 0);
+        host.disks.truncate(1);
+    }
+    let knobs =
+        Knobs { job_ms: 1, clients: 1, followers: 0, heartbeat_ms: 100, detection_window_ms: 8_000, ..plan.knobs.clone() };
+    let puts = (1..=12).map(|number| Operation { at_ms: 500 * number, client: 0, action: Action::PutObject, subject: 4_000 });
+    let move_to = |(number, subject)| Operation { at_ms: number * MOVE_MS, client: 1, action: Action::MoveArchive, subject };
+    let operations = puts.chain((1..=moves).zip([1, 2].into_iter().cycle()).map(move_to)).collect();
+    Plan { duration_ms: (moves + 1) * MOVE_MS, knobs, operations, ..plan }
+}
+
+fn crash_at(at_ms: u64, host: &str, point: &str, nth: u64, crash: Crash) -> Fault {
+    Fault { at_ms, for_ms: 500, kind: FaultKind::CrashAtPoint { host: host.to_owned(), point: point.to_owned(), nth, crash } }
 }
 
 /// Replays a plan, which must pass.

@@ -6,9 +6,8 @@ use futures_util::{StreamExt, TryStreamExt, stream};
 
 use super::child_runner::ChildRunner;
 use super::output::{print, warn};
-use super::{CommandError, Seeds, failed_plans, parse_injected_bug, parse_positive, patched_program, save_plan};
+use super::{CommandError, Seeds, failed_plans, parse_injected_bug, parse_positive, patched_program, plan_of, save_plan};
 use crate::injected_bugs::{INJECTED_BUGS, InjectedBug};
-use crate::plan::Plan;
 use crate::report::ReplayCommand;
 
 const HEAD: &str = "| injected bug | what it breaks | found by | in seed | seeds | simulated time |\n|---|---|---|--:|--:|--:|\n";
@@ -54,11 +53,12 @@ pub(super) async fn run(arguments: &Arguments) -> Result<bool, CommandError> {
     let mut all_found = true;
     print(format_args!("{HEAD}"))?;
     for bug in INJECTED_BUGS.iter().copied().filter(|bug| arguments.only.is_empty() || arguments.only.contains(bug)) {
-        let result = search(&child_runner, bug, &arguments.seeds).await?;
+        let archives = arguments.seeds.archives || bug.needs_archives();
+        let result = search(&child_runner, bug, &arguments.seeds, archives).await?;
         all_found &= result.found.is_some();
         print(format_args!("{}\n", result.row(bug)))?;
         if let Some(Finding { seed, .. }) = result.found {
-            match save_plan(&failed_plans, &Plan::of_seed(seed).with_injected(Some(bug))) {
+            match save_plan(&failed_plans, &plan_of(seed, archives).with_injected(Some(bug))) {
                 Ok(plan) => warn(format_args!("replay: {}\n", ReplayCommand { plan: &plan, options: "" })),
                 Err(error) => warn(format_args!("error: {error}\n")),
             }
@@ -68,8 +68,13 @@ pub(super) async fn run(arguments: &Arguments) -> Result<bool, CommandError> {
 }
 
 /// Runs seed after seed until one fails. Runs in parallel of later seeds do not count.
-async fn search(child_runner: &ChildRunner, bug: InjectedBug, chosen: &Seeds) -> Result<SearchResult, CommandError> {
-    let runs = stream::iter(chosen.seeds.clone()).map(|seed| child_runner.run_seed(seed, Some(bug)));
+async fn search(
+    child_runner: &ChildRunner,
+    bug: InjectedBug,
+    chosen: &Seeds,
+    archives: bool,
+) -> Result<SearchResult, CommandError> {
+    let runs = stream::iter(chosen.seeds.clone()).map(|seed| child_runner.run_seed(seed, archives, Some(bug)));
     let mut reports = runs.buffered(chosen.parallel_runs());
     let mut result = SearchResult::default();
     while let (None, Some(report)) = (&result.found, reports.try_next().await?) {
@@ -77,7 +82,7 @@ async fn search(child_runner: &ChildRunner, bug: InjectedBug, chosen: &Seeds) ->
         result.virtual_ms += report.virtual_ms;
         let Some(broken) = report.failure else { continue };
         // A seed that also fails without the bug has not found it.
-        if child_runner.run_seed(report.seed, None).await?.failure.is_none() {
+        if child_runner.run_seed(report.seed, archives, None).await?.failure.is_none() {
             result.found = Some(Finding { invariant: broken.invariant, seed: report.seed });
         }
     }

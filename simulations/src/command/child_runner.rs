@@ -30,10 +30,11 @@ impl ChildRunner {
         Ok(Self { program, limit: Duration::from_secs(limit_seconds) })
     }
 
-    /// Runs a seed, optionally with an injected bug. Dropping the future kills the process.
-    pub(super) async fn run_seed(&self, seed: u64, bug: Option<InjectedBug>) -> Result<Report, CommandError> {
+    /// Runs a seed, optionally with archives or an injected bug. Dropping the future kills the process.
+    pub(super) async fn run_seed(&self, seed: u64, archives: bool, bug: Option<InjectedBug>) -> Result<Report, CommandError> {
         let mut command = Command::new(&self.program);
         command.args(["run", "--json", "--seed", &seed.to_string()]);
+        command.args(archives.then_some("--archives"));
         if let Some(bug) = bug {
             command.args(["--bug", bug.name]);
         }

@@ -11,9 +11,8 @@ use tokio::time::Instant;
 
 use super::child_runner::ChildRunner;
 use super::output::{print, warn};
-use super::{CommandError, Seeds, failed_plans, parse_positive, report_failure};
+use super::{CommandError, Seeds, failed_plans, parse_positive, plan_of, report_failure};
 use crate::coverage::{Coverage, Uncovered};
-use crate::plan::Plan;
 use crate::report::Report;
 
 /// The minimum number of seeds from which a sweep requires full coverage.
@@ -30,8 +29,8 @@ pub(super) struct Arguments {
     /// Run all seeds, instead of stopping at the first failure
     #[arg(long)]
     all: bool,
-    /// Also fail if coverage is incomplete; always on for 100 seeds or more
-    #[arg(long)]
+    /// Also fail if coverage is incomplete; always on for 100 seeds or more, except with archives
+    #[arg(long, conflicts_with = "archives")]
     coverage: bool,
     /// Directory for the plans that failed
     #[arg(long, value_name = "DIR", default_value = super::FAILED_PLANS_DIR)]
@@ -59,17 +58,18 @@ pub(super) async fn run(arguments: &Arguments) -> Result<bool, CommandError> {
     let (child_runner, failed_plans) = (ChildRunner::new(arguments.limit)?, failed_plans(&arguments.keep)?);
     let (begun, mut last_progress) = (Instant::now(), Instant::now());
     let (mut tally, has_failed) = (Tally::default(), Cell::new(false));
-    let seeds = &arguments.seeds.seeds;
+    let (seeds, archives) = (&arguments.seeds.seeds, arguments.seeds.archives);
     let count = seeds.end - seeds.start;
     let may_start =
         |seed: u64| (arguments.all || !has_failed.get()) && arguments.is_within_budget(seed - seeds.start, begun.elapsed());
     let chosen = stream::iter(seeds.clone()).take_while(|seed| ready(may_start(*seed)));
-    let mut reports = chosen.map(|seed| child_runner.run_seed(seed, None)).buffer_unordered(arguments.seeds.parallel_runs());
+    let mut reports =
+        chosen.map(|seed| child_runner.run_seed(seed, archives, None)).buffer_unordered(arguments.seeds.parallel_runs());
     while let Some(report) = reports.next().await {
         let report = report?;
         if report.failure.is_some() {
             has_failed.set(true);
-            report_failure(&report, &failed_plans, &Plan::of_seed(report.seed));
+            report_failure(&report, &failed_plans, &plan_of(report.seed, archives));
         }
         tally.add(&report);
         if last_progress.elapsed() >= PROGRESS_EVERY {
@@ -83,7 +83,7 @@ pub(super) async fn run(arguments: &Arguments) -> Result<bool, CommandError> {
         print(format_args!("The time budget ended the sweep: coverage is checked only if all seeds have run.\n"))?;
     }
     // The seeds that were skipped could have exercised more.
-    let checks_coverage = tally.runs == count && (arguments.coverage || count >= COVERING_SEEDS);
+    let checks_coverage = tally.runs == count && !archives && (arguments.coverage || count >= COVERING_SEEDS);
     Ok((!checks_coverage || print_coverage(&tally.coverage)?) && tally.failures.is_empty())
 }
 

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use bursar::World;
-use bursar_net::{HashCost, TlsTransport, Transport};
+use bursar_net::{HashCost, TlsTransport, Transport, WallClock};
 
 use super::ProcessLocation;
 use super::programs::RunningProgram;
@@ -24,10 +24,14 @@ where
     })
 }
 
+pub(super) fn transport(tls: bool, clock: Arc<dyn WallClock>) -> Arc<dyn Transport> {
+    if tls { Arc::new(TlsTransport::new(clock)) } else { Arc::new(Plaintext) }
+}
+
 /// Converts the environment of a simulated process to that of the production code.
 fn world_of(environment: ProcessEnvironment, program: &RunningProgram, receivers: &Receivers, tls: bool) -> World {
     let ProcessEnvironment { network, clock, entropy, blocking, detached, files, volumes, engines } = environment;
-    let transport: Arc<dyn Transport> = if tls { Arc::new(TlsTransport::new(Arc::clone(&clock))) } else { Arc::new(Plaintext) };
+    let transport = transport(tls, Arc::clone(&clock));
     let password_cost = HashCost::LOWEST;
     World {
         program: program.facts(),

@@ -133,6 +133,9 @@ impl Plan {
         if let Some((name, _)) = at_least_one.into_iter().find(|(_, value)| *value == 0) {
             refuse!("{name} is 0, and must be at least 1");
         }
+        if knobs.first_release == 0 && self.has_archives() {
+            refuse!("knobs.first_release is 0, and must be at least 1 for operations on archives");
+        }
         if knobs.detection_window_ms < DETECTION_WINDOW_MS_MIN {
             refuse!("knobs.detection_window_ms is {}, and must be at least {DETECTION_WINDOW_MS_MIN}", knobs.detection_window_ms);
         }

@@ -3,6 +3,7 @@
 //! Each seed draws its own fleet, which kinds of faults occur at all, and how often. A run with few kinds of faults explores them
 //! more deeply than a run with all of them (swarm testing; Groce and others 2012).
 
+mod archives;
 mod notifications;
 mod upgrades;
 
@@ -42,10 +43,13 @@ const UPGRADE_EVERY: u64 = 4;
 const FIRST_UPGRADE: u64 = 2;
 
 pub fn expand(seed: u64, overrides: FleetOverrides) -> Plan {
+    let topology = topology(&mut RandomStreams::of_seed(seed).stream("plan/topology"), overrides, SERVERS_PER_HOST);
+    expand_on(seed, topology, overrides.tls)
+}
+
+fn expand_on(seed: u64, topology: Topology, tls: Option<bool>) -> Plan {
     let random = RandomStreams::of_seed(seed);
-    let topology = topology(&mut random.stream("plan/topology"), overrides);
-    let knobs =
-        knobs(&mut random.stream("plan/knobs"), &topology.distances, overrides.tls.unwrap_or(seed.is_multiple_of(TLS_EVERY)));
+    let knobs = knobs(&mut random.stream("plan/knobs"), &topology.distances, tls.unwrap_or(seed.is_multiple_of(TLS_EVERY)));
     let mut faults = faults(&random, &topology);
     faults.extend(kills_at_writes(&mut random.stream("plan/faults/kill-at-write"), &topology));
     let upgrades = if seed % UPGRADE_EVERY == FIRST_UPGRADE {
@@ -85,7 +89,7 @@ pub fn expand(seed: u64, overrides: FleetOverrides) -> Plan {
     }
 }
 
-fn topology(rng: &mut RandomStream, overrides: FleetOverrides) -> Topology {
+fn topology(rng: &mut RandomStream, overrides: FleetOverrides, servers_per_host: usize) -> Topology {
     let sites = rng.within(1..=3) as usize;
     // The distance of each site to each site before it. Distances are symmetric.
     let distances_before: Vec<Vec<u64>> = (0..sites).map(|site| (0..site).map(|_| rng.within(2..=80)).collect()).collect();
@@ -105,7 +109,7 @@ fn topology(rng: &mut RandomStream, overrides: FleetOverrides) -> Topology {
         })
         .collect();
     let numbers: Vec<u64> = (1..=servers).collect();
-    for (index, chunk) in numbers.chunks(SERVERS_PER_HOST).enumerate() {
+    for (index, chunk) in numbers.chunks(servers_per_host).enumerate() {
         let process = |number| ProcessPlan { name: format!("storage-{number}"), role: Role::StorageServer };
         hosts.push(host(rng, format!("s{}", index + 1), sites, chunk.iter().map(process).collect()));
     }

@@ -128,6 +128,31 @@ pub enum Action {
     UnmuteAlert,
     /// List the channels and their messages.
     ReadOutbox,
+    /// Put a new object with this many bytes into the archive of the device that has the number of the client. Only plans with
+    /// archives draw it, and the actions below.
+    PutObject,
+    /// The same, with the last ticket that the device has given up.
+    PutWithOldTicket,
+    /// Read one of the objects of the device. The number wraps around.
+    GetObject,
+    /// Delete one of them.
+    DeleteObject,
+    /// Move an archive to this store point. The archives take turns.
+    MoveArchive,
+    /// Cancel the newest active move.
+    CancelMove,
+    /// Drain this store point.
+    DrainStorePoint,
+    /// Drain this storage server.
+    DrainServer,
+    /// Cancel the newest drain that is not cancelled. If it has finished, activate its source.
+    CancelDrain,
+}
+
+impl Action {
+    pub fn needs_archives(self) -> bool {
+        (Self::PutObject..=Self::CancelDrain).contains(&self)
+    }
 }
 
 impl fmt::Display for Action {

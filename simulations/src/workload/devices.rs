@@ -1,6 +1,6 @@
 //! Devices that check in, and install the releases that they are offered.
 
-use bursar_wire::client::Change;
+use bursar_wire::client::{Change, Client};
 use bursar_wire::device_groups::{CreateDeviceGroup, EditUpgradeRules, SetEnrollmentKey};
 use bursar_wire::devices::{App, CheckIn, CheckInAnswer, EnrollDevice, EnrolledDevice};
 use bursar_wire::{ClientError, Secret};
@@ -11,42 +11,51 @@ use crate::releases::{self, APP};
 /// The only device group. All devices may upgrade at once after the first one, but only two at a time.
 const GROUP: u64 = 1;
 const PARALLEL: u32 = 2;
+const ENROLLMENT_KEY: &str = "a simulated enrollment key with many characters";
 
 impl Worker {
     /// A device enrolls if it has not, checks in, and installs what it is offered. Every third installation fails.
     pub(super) async fn check_in_device(&mut self, number: u32) -> OperationOutcome {
-        let key = Secret::new("a simulated enrollment key with many characters");
         if !self.devices.contains_key(&number) {
-            let rules = EditUpgradeRules {
-                automatic: Some(true),
-                waves: Some(vec![100]),
-                wave_seconds: Some(0),
-                parallel: Some(PARALLEL),
-                // The upgrade must also continue after failures.
-                failure_percent: Some(100),
-                ..EditUpgradeRules::default()
-            };
-            let group = CreateDeviceGroup { name: "devices".to_owned(), upgrade_rules: rules };
-            self.send_write(async |client, change| client.post("device-groups", &group, change).await).await;
-            let set_key = SetEnrollmentKey { key: Some(key.clone()) };
-            let path = format!("device-groups/{GROUP}/enrollment-key");
-            let outcome = self.send_write(async |client, change| client.put(&path, &set_key, change).await).await;
+            let outcome = self.open_enrollment(number).await;
             // Before the first upgrade is finalized, the feature level is too low.
             if outcome != OperationOutcome::Done {
                 return outcome;
             }
-            self.devices.insert(number, releases::version(0).to_string());
         }
-        match self.use_device(number, key).await {
+        match self.use_device(number).await {
             Ok(()) => OperationOutcome::Done,
             Err(error) => OperationOutcome::of(error),
         }
     }
 
-    async fn use_device(&mut self, number: u32, key: Secret) -> Result<(), ClientError> {
+    /// Creates the group unless it exists, sets its enrollment key, and installs the first release on a device.
+    pub(super) async fn open_enrollment(&mut self, number: u32) -> OperationOutcome {
+        let rules = EditUpgradeRules {
+            automatic: Some(true),
+            waves: Some(vec![100]),
+            wave_seconds: Some(0),
+            parallel: Some(PARALLEL),
+            // The upgrade must also continue after failures.
+            failure_percent: Some(100),
+            ..EditUpgradeRules::default()
+        };
+        let group = CreateDeviceGroup { name: "devices".to_owned(), upgrade_rules: rules };
+        self.send_write(async |client, change| client.post("device-groups", &group, change).await).await;
+        let set_key = SetEnrollmentKey { key: Some(Secret::new(ENROLLMENT_KEY)) };
+        let path = format!("device-groups/{GROUP}/enrollment-key");
+        let outcome = self.send_write(async |client, change| client.put(&path, &set_key, change).await).await;
+        if outcome == OperationOutcome::Done {
+            self.devices.insert(number, releases::version(0).to_string());
+        }
+        outcome
+    }
+
+    /// Returns a client that sends the secret of the device.
+    pub(super) async fn enroll(&self, number: u32) -> Result<Client, ClientError> {
         let secret = Secret::new(format!("a simulated secret with many characters {number}"));
         let enroll = EnrollDevice {
-            key,
+            key: Secret::new(ENROLLMENT_KEY),
             guid: number.to_string(),
             name: format!("device {number}"),
             platform: bursar::program::facts().platform,
@@ -56,7 +65,11 @@ impl Worker {
         let enrolled = self.clients.client_with(None).post("devices/enroll", &enroll, Change::default()).await;
         self.shared.check_response(&enrolled);
         let EnrolledDevice { id, .. } = enrolled?.json()?;
-        let client = self.clients.client_with(Some(Secret::new(format!("{id}.{}", secret.expose()))));
+        Ok(self.clients.client_with(Some(Secret::new(format!("{id}.{}", secret.expose())))))
+    }
+
+    async fn use_device(&mut self, number: u32) -> Result<(), ClientError> {
+        let client = self.enroll(number).await?;
         let mut failure = None;
         // The second check-in reports the result of the installation.
         for _ in 0..2 {

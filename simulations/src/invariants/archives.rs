@@ -1,0 +1,110 @@
+//! `archives-intact`: the home of an archive has every acknowledged change, durably and at any time. So neither is a home
+//! switched before its copy is complete, nor deleted before the switch. `moves-finish`: without faults, each move ends, and only
+//! the homes remain on the disks.
+//!
+//! The disks are read without the production code, and only what is certain to survive a power loss counts.
+
+use std::collections::BTreeMap;
+use std::path::{Path, PathBuf};
+
+use bursar_domain::archive::Archive;
+use bursar_domain::store_point::StorePoint;
+use bursar_domain::{Hash, State};
+use bytes::Bytes;
+
+use super::{FaultContext, InvariantViolation, broken};
+use crate::fleet::Fleet;
+use crate::workload::Backups;
+
+const INTACT: &str = "archives-intact";
+const FINISH: &str = "moves-finish";
+/// The file of an object has this prefix, and a header with the hash before the contents.
+const OBJECT_PREFIX: &str = "object.";
+
+pub(super) fn check_new(state: &State, fleet: &Fleet, backups: &Backups) -> Result<(), InvariantViolation> {
+    if let Some(detail) = &backups.wrong_read {
+        return Err(broken(INTACT, detail));
+    }
+    let revision = state.revision();
+    let mut homes = BTreeMap::new();
+    for archive in state.archives().iter().filter(|archive| archive.status.is_stored()) {
+        let path = directory_of(home_of(state, archive)).join(archive.home.copy.to_string());
+        let missing = || format!("at revision {revision}, {} has no durable directory {}", archive.id, path.display());
+        let files = fleet.disks_of(archive.home.server).durable_entries(&path).ok_or_else(|| broken(INTACT, missing()))?;
+        homes.insert(archive.id, (path, files));
+    }
+    // A node can issue a ticket and stop before its newest records are compared.
+    for ((archive, name), acknowledged) in backups.objects.iter().filter(|(_, acknowledged)| acknowledged.since <= revision) {
+        let homeless = || broken(INTACT, format!("at revision {revision}, {archive} with the object {name} has no home"));
+        let (path, files) = homes.get(archive).ok_or_else(homeless)?;
+        let file = files.get(&format!("{OBJECT_PREFIX}{name}")).and_then(Option::as_ref);
+        check_object(acknowledged.stored.as_ref(), file).map_err(|fault| {
+            broken(INTACT, format!("at revision {revision}, the object {name} of {archive} {fault} in {}", path.display()))
+        })?;
+    }
+    Ok(())
+}
+
+fn check_object(stored: Option<&(Hash, Bytes)>, file: Option<&Bytes>) -> Result<(), &'static str> {
+    match (stored, file) {
+        (None, None) => Ok(()),
+        (None, Some(_)) => Err("was deleted, but exists"),
+        (Some(_), None) => Err("was acknowledged, but is not durable"),
+        (Some((hash, contents)), Some(file)) => {
+            let header = file.strip_suffix(&contents[..]).ok_or("has other contents")?;
+            if header.windows(hash.0.len()).any(|found| found == hash.0) { Ok(()) } else { Err("has another hash") }
+        }
+    }
+}
+
+pub(super) fn check_final(state: &State, fleet: &Fleet, fault_context: &dyn FaultContext) -> Result<(), InvariantViolation> {
+    // An object that could not be read counts as damaged until the next scrub, and so long its leftover copies are kept.
+    let keeps_copies = |archive: &Archive| {
+        let home = home_of(state, archive);
+        archive.damage.is_some() && fault_context.archive_disk_ever_failed(fleet.process_of(home.server), home.path.as_str())
+    };
+    for row in state.moves().iter() {
+        let is_kept = state.archives().get(row.archive).is_some_and(|archive| keeps_copies(archive));
+        if row.stage.is_active() || (row.cleanup.is_some() && !is_kept) {
+            return Err(broken(FINISH, format!("{} is {:?}, with the cleanup {:?}", row.id, row.stage, row.cleanup)));
+        }
+    }
+    for archive in state.archives().iter().filter(|archive| !keeps_copies(archive)) {
+        let (guid, home) = (archive.guid.to_string(), archive.home.copy.to_string());
+        for store_point in state.store_points().iter() {
+            let path = directory_of(store_point);
+            let entries = fleet.disks_of(store_point.server).durable_entries(&path).unwrap_or_default();
+            let is_home = |name: &str| store_point.id == archive.home.store_point && name == home;
+            if let Some(name) = entries.keys().find(|name| name.starts_with(&guid) && !is_home(name)) {
+                return Err(broken(FINISH, format!("{} has the copy {name} in {} besides its home", archive.id, path.display())));
+            }
+        }
+    }
+    Ok(())
+}
+
+fn home_of<'s>(state: &'s State, archive: &Archive) -> &'s StorePoint {
+    state.store_points().get(archive.home.store_point).expect("the journal has created it, and keeps removed ones")
+}
+
+fn directory_of(store_point: &StorePoint) -> PathBuf {
+    Path::new(store_point.path.as_str()).join(&store_point.directory)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn file_must_match_the_last_acknowledged_change() {
+        let stored = (Hash::of(b"contents"), Bytes::from_static(b"contents"));
+        let file = |hash: Hash, contents: &[u8]| Bytes::from([b"header", &hash.0[..], contents].concat());
+        let intact = file(stored.0, b"contents");
+        assert_eq!(check_object(Some(&stored), Some(&intact)), Ok(()));
+        assert_eq!(check_object(None, None), Ok(()));
+        assert_eq!(check_object(None, Some(&intact)), Err("was deleted, but exists"));
+        assert_eq!(check_object(Some(&stored), None), Err("was acknowledged, but is not durable"));
+        assert_eq!(check_object(Some(&stored), Some(&file(stored.0, b"cont"))), Err("has other contents"));
+        assert_eq!(check_object(Some(&stored), Some(&file(Hash::ZERO, b"contents"))), Err("has another hash"));
+    }
+}

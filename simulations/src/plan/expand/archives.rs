@@ -1,0 +1,118 @@
+//! Plans with devices that use their archives, an operator who moves them, and crashes at the steps of moves.
+
+use super::{
+    DURATION_MS, FAULTS_FROM_MS, FAULTS_UNTIL_MS, expand_on, processes_of, random_times, removals, storage_operations, topology,
+};
+use crate::plan::{Action, Fault, FaultKind, FleetOverrides, Operation, Plan, Role, Topology, UPGRADE_OPERATOR};
+use crate::points::{Crash, with_archives};
+use crate::random::{CERTAIN, RandomStream, RandomStreams};
+
+/// The number of clients. Each is a device.
+const DEVICES: u32 = 6;
+/// With more servers, few faults would affect a move.
+const STORAGE_SERVERS_DRAWN: u64 = 4;
+/// The maximum size of an object. It exceeds the smallest buffer of a connection.
+const OBJECT_BYTES_MAX: u64 = 12 << 10;
+
+impl Plan {
+    /// Like [`of_seed_as`](Self::of_seed_as), at the highest feature level, with one machine for each storage server, and with
+    /// devices in place of the other clients.
+    pub fn of_seed_with_archives(seed: u64, overrides: FleetOverrides) -> Self {
+        let random = RandomStreams::of_seed(seed);
+        let servers = random.stream("plan/archives/servers").within(2..=STORAGE_SERVERS_DRAWN);
+        let overrides = FleetOverrides { storage_servers: overrides.storage_servers.or(Some(servers)), ..overrides };
+        let mut plan = expand_on(seed, topology(&mut random.stream("plan/topology"), overrides, 1), overrides.tls);
+        (plan.knobs.first_release, plan.knobs.clients) = (1, DEVICES);
+        let fleet = &plan.topology;
+        plan.operations = [
+            backups(&mut random.stream("plan/archives/backups")),
+            moves(&mut random.stream("plan/archives/moves"), fleet),
+            storage_operations(&mut random.stream("plan/orders"), fleet, DEVICES),
+            removals(&mut random.stream("plan/removals"), fleet, DEVICES),
+        ]
+        .concat();
+        plan.operations.sort_by_key(|operation| (operation.at_ms, operation.client));
+        plan.faults.extend(crashes(&mut random.stream("plan/faults/archives"), fleet));
+        plan.faults.sort_by(|one, other| (one.at_ms, &one.kind).cmp(&(other.at_ms, &other.kind)));
+        plan
+    }
+}
+
+/// Each device has its own pace, so that the archives differ in size.
+fn backups(rng: &mut RandomStream) -> Vec<Operation> {
+    const ACTIONS: [Action; 8] = [
+        Action::PutObject,
+        Action::PutObject,
+        Action::PutObject,
+        Action::PutObject,
+        Action::PutWithOldTicket,
+        Action::GetObject,
+        Action::DeleteObject,
+        Action::DeleteObject,
+    ];
+    let mut operations = Vec::new();
+    for client in 0..DEVICES {
+        operations.push(Operation { at_ms: 0, client, action: Action::PutObject, subject: 1 });
+        for at_ms in random_times(rng, 0..DURATION_MS, 300..=2_000) {
+            let subject = u32::try_from(rng.within(0..=OBJECT_BYTES_MAX)).expect("small");
+            operations.push(Operation { at_ms, client, action: *rng.one_of(&ACTIONS), subject });
+        }
+    }
+    operations
+}
+
+/// Most moves take a few seconds, so a cancellation follows closely on what it cancels.
+fn moves(rng: &mut RandomStream, fleet: &Topology) -> Vec<Operation> {
+    let servers = processes_of(fleet, Role::StorageServer).len() as u64;
+    let store_points = fleet.hosts.iter().map(|host| host.disks.len() as u64).sum::<u64>();
+    let mut operations = Vec::new();
+    if servers == 0 {
+        return operations;
+    }
+    let client = DEVICES + UPGRADE_OPERATOR;
+    for at_ms in random_times(rng, 2_000..DURATION_MS, 1_000..=4_000) {
+        // Without cancellations, drains would soon leave no target.
+        let (action, subjects, cancel, probability, within_ms) = match rng.below(10) {
+            0 => (Action::DrainServer, servers, Action::CancelDrain, CERTAIN, 10_000),
+            1 => (Action::DrainStorePoint, store_points, Action::CancelDrain, CERTAIN / 4 * 3, 5_000),
+            _ => (Action::MoveArchive, store_points, Action::CancelMove, CERTAIN / 4, 2_000),
+        };
+        let subject = u32::try_from(rng.within(1..=subjects)).expect("few");
+        operations.push(Operation { at_ms, client, action, subject });
+        if rng.happens(probability) {
+            operations.push(Operation { at_ms: at_ms + rng.within(1..=within_ms), client, action: cancel, subject: 0 });
+        }
+    }
+    operations
+}
+
+/// Any machine can be the source, the target or the leader when the point is passed.
+fn crashes(rng: &mut RandomStream, fleet: &Topology) -> Vec<Fault> {
+    let mut faults = Vec::new();
+    for at_ms in random_times(rng, FAULTS_FROM_MS..FAULTS_UNTIL_MS, 2_000..=8_000) {
+        let host = rng.one_of(&fleet.hosts);
+        let (role, crash) = (host.processes[0].role, *rng.one_of(&[Crash::Exit, Crash::PowerLoss]));
+        let kind = if role == Role::Authority && rng.happens(CERTAIN / 2) {
+            FaultKind::KillLeader
+        } else {
+            let point = (*rng.one_of(with_archives(role))).to_owned();
+            FaultKind::CrashAtPoint { host: host.name.clone(), point, nth: rng.within(1..=2), crash }
+        };
+        faults.push(Fault { at_ms, for_ms: rng.within(100..=3_000), kind });
+    }
+    faults
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn plans_with_archives_are_valid() {
+        for seed in 0..20 {
+            let plan = Plan::of_seed_with_archives(seed, FleetOverrides::default());
+            assert!(plan.has_archives() && !Plan::of_seed(seed).has_archives());
+            assert_eq!(Plan::from_json(&plan.to_json()).unwrap(), plan);
+        }
+    }
+}

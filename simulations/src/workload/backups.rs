@@ -1,0 +1,175 @@
+//! Devices that put, read and delete objects, and what they may expect of their archives.
+//!
+//! A device keeps its ticket until a request fails, so many tickets are older than the last move. Each name is used once.
+
+use std::collections::BTreeMap;
+
+use bursar_archives::{ArchiveClient, ClientError as ArchiveError, Endpoint};
+use bursar_domain::{ArchiveId, Hash, Revision, ServerId};
+use bursar_net::ClusterId;
+use bursar_protocol::{ArchiveRefusalCode, ByteRange, ObjectInfo, ObjectName, SignedTicket};
+use bursar_wire::archives::{ArchiveTicket, RequestDeviceTicket, RequestTicket, TicketAccess};
+use bursar_wire::client::{Answer, Change, Client, ClientError};
+use bursar_wire::query::Consistency;
+use bytes::Bytes;
+
+use super::moves::DESTINATION;
+use super::{OperationOutcome, Worker, revision_of};
+use crate::random::RandomStreams;
+
+/// What the storage servers have acknowledged.
+#[derive(Debug, Default)]
+pub struct Backups {
+    /// Has no entry while the outcome of a put or a deletion is unknown.
+    pub objects: BTreeMap<(ArchiveId, ObjectName), Acknowledged>,
+    /// The first read that returned other bytes than were put.
+    pub wrong_read: Option<String>,
+}
+
+/// The last acknowledged change of an object.
+#[derive(Clone, Debug)]
+pub struct Acknowledged {
+    /// The revision of its ticket. A home before that revision need not have the change.
+    pub since: Revision,
+    /// The hash and the contents, or `None` after a deletion.
+    pub stored: Option<(Hash, Bytes)>,
+}
+
+pub(super) struct Device {
+    /// Sends the secret of the device.
+    client: Client,
+    ticket: Option<Ticket>,
+    /// The last ticket with which a request has failed.
+    old_ticket: Option<Ticket>,
+    /// The objects that it has put, and has not begun to delete.
+    objects: Vec<(ArchiveId, ObjectName, Bytes)>,
+    puts: u64,
+}
+
+#[derive(Clone)]
+struct Ticket {
+    archive: ArchiveId,
+    revision: Revision,
+    endpoint: Endpoint,
+    signed: SignedTicket,
+}
+
+impl Worker {
+    /// Enrolls the device that has the number of this client.
+    pub async fn enroll_for_backups(&mut self) -> Result<(), String> {
+        let outcome = self.open_enrollment(self.number).await;
+        if outcome != OperationOutcome::Done {
+            return Err(format!("setting the enrollment key: {outcome}"));
+        }
+        let client = self.enroll(self.number).await.map_err(|error| error.to_string())?;
+        self.device = Some(Device { client, ticket: None, old_ticket: None, objects: Vec::new(), puts: 0 });
+        Ok(())
+    }
+
+    pub(super) async fn put_object(&mut self, bytes: u32) -> Result<(), OperationOutcome> {
+        let ticket = self.backup_ticket().await?;
+        let put = self.put_with(&ticket, bytes).await;
+        put.map_err(|error| self.give_up(ticket, &error))
+    }
+
+    pub(super) async fn put_with_old_ticket(&mut self, bytes: u32) -> Result<(), OperationOutcome> {
+        let ticket = self.device()?.old_ticket.clone().ok_or(OperationOutcome::Skipped)?;
+        self.put_with(&ticket, bytes).await.map_err(|error| outcome_of(&error))
+    }
+
+    pub(super) async fn get_object(&mut self, number: u32) -> Result<(), OperationOutcome> {
+        let index = self.object_index(number)?;
+        let (archive, name, contents) = self.device()?.objects[index].clone();
+        let request = RequestTicket { access: TicketAccess::Restore, consistency: Consistency::default() };
+        let response = self.client.post(&format!("archives/{}/tickets", archive.0), &request, Change::default()).await;
+        let (ticket, mut read) = (self.ticket_in(response)?, Vec::new());
+        let got = async { self.connect(&ticket).await?.get(&name, ByteRange::ALL, &mut read).await }.await;
+        if matches!(got, Err(ArchiveError::Corrupted { .. })) || (got.is_ok() && read != contents) {
+            let detail = format!("a read of {name} in {archive} returned other bytes than were put");
+            self.shared.backups().wrong_read.get_or_insert(detail);
+        }
+        got.map(drop).map_err(|error| outcome_of(&error))
+    }
+
+    pub(super) async fn delete_object(&mut self, number: u32) -> Result<(), OperationOutcome> {
+        let (index, ticket) = (self.object_index(number)?, self.backup_ticket().await?);
+        let (archive, name, _) = self.device()?.objects.remove(index);
+        let key = (archive, name);
+        let before = self.shared.backups().objects.remove(&key);
+        let deleted = async { self.connect(&ticket).await?.delete(&key.1).await }.await;
+        let after = match &deleted {
+            Ok(()) => Some(Acknowledged { since: ticket.revision, stored: None }),
+            Err(error) if error.code() == Some(ArchiveRefusalCode::ArchiveMoving) => before,
+            Err(_) => None,
+        };
+        self.shared.backups().objects.extend(after.map(|after| (key, after)));
+        deleted.map_err(|error| self.give_up(ticket, &error))
+    }
+
+    async fn put_with(&mut self, ticket: &Ticket, bytes: u32) -> Result<(), ArchiveError> {
+        let device = self.device.as_mut().expect("it has a ticket");
+        device.puts += 1;
+        let name = format!("device-{}-put-{}", self.number, device.puts);
+        let mut contents = vec![0; bytes as usize];
+        RandomStreams::of_seed(0).stream(&name).fill(&mut contents);
+        let (name, contents) = (ObjectName::parse(&name).expect("a short name in lower case"), Bytes::from(contents));
+        let object = ObjectInfo::of(name.clone(), &contents);
+        self.connect(ticket).await?.put(&object, &contents[..]).await?;
+        let acknowledged = Acknowledged { since: ticket.revision, stored: Some((object.hash, contents.clone())) };
+        self.shared.backups().objects.insert((ticket.archive, name.clone()), acknowledged);
+        self.device.as_mut().expect("it has a ticket").objects.push((ticket.archive, name, contents));
+        Ok(())
+    }
+
+    /// The first request for a ticket places the archive.
+    async fn backup_ticket(&mut self) -> Result<Ticket, OperationOutcome> {
+        let device = self.device()?;
+        if let Some(ticket) = &device.ticket {
+            return Ok(ticket.clone());
+        }
+        let request = RequestDeviceTicket { destination: DESTINATION };
+        let response = device.client.post("devices/archive-tickets", &request, Change::default()).await;
+        let ticket = self.ticket_in(response)?;
+        Ok(self.device()?.ticket.insert(ticket).clone())
+    }
+
+    fn ticket_in(&self, response: Result<Answer, ClientError>) -> Result<Ticket, OperationOutcome> {
+        self.shared.check_response(&response);
+        let answer = response.map_err(OperationOutcome::of)?;
+        let issued: ArchiveTicket = answer.json().expect("the response contains a ticket");
+        self.shared.secrets.text(format_args!("a ticket for archive {}", issued.archive), issued.ticket.expose(), &[]);
+        let endpoint = Endpoint {
+            addresses: issued.addresses.iter().map(|address| address.parse().expect("a valid address")).collect(),
+            cluster: ClusterId::new(&issued.cluster).expect("a valid cluster name"),
+            server: ServerId(issued.server),
+            authorities_pem: issued.ca_certificates,
+        };
+        let revision = answer.revision.as_deref().map_or(Revision::ZERO, revision_of);
+        let signed = SignedTicket::new(issued.ticket.expose().to_owned());
+        Ok(Ticket { archive: ArchiveId(issued.archive), revision, endpoint, signed })
+    }
+
+    async fn connect(&self, ticket: &Ticket) -> Result<ArchiveClient, ArchiveError> {
+        self.clients.archive_client(ticket.endpoint.clone(), ticket.signed.clone()).await
+    }
+
+    fn give_up(&mut self, ticket: Ticket, error: &ArchiveError) -> OperationOutcome {
+        if let Some(device) = &mut self.device {
+            (device.ticket, device.old_ticket) = (None, Some(ticket));
+        }
+        outcome_of(error)
+    }
+
+    fn object_index(&mut self, number: u32) -> Result<usize, OperationOutcome> {
+        (number as usize).checked_rem(self.device()?.objects.len()).ok_or(OperationOutcome::Skipped)
+    }
+
+    /// Operators have no device.
+    fn device(&mut self) -> Result<&mut Device, OperationOutcome> {
+        self.device.as_mut().ok_or(OperationOutcome::Skipped)
+    }
+}
+
+fn outcome_of(error: &ArchiveError) -> OperationOutcome {
+    error.code().map_or(OperationOutcome::Unknown(None), |code| OperationOutcome::Refused(code.name().to_owned()))
+}

@@ -1,0 +1,77 @@
+//! The operator who moves archives, and drains store points and servers.
+
+use bursar_wire::archives::{Archive, SetArchivePolicy};
+use bursar_wire::destinations::{EditBalancing, EditDestination};
+use bursar_wire::drains::{Drain, DrainState, StartDrain};
+use bursar_wire::moves::{CreateMove, Move};
+use bursar_wire::store_points::EditStorePoint;
+
+use super::{OperationOutcome, Worker, path_of};
+
+/// The destination of all storage servers.
+pub(super) const DESTINATION: u64 = 1;
+/// Small enough that the balancer has work, and that some store points become full.
+const QUOTA_BYTES: u64 = 512 << 10;
+/// A move takes a few seconds, so that devices write and faults occur meanwhile.
+const RATE_BYTES_PER_SECOND: u64 = 128 << 10;
+const VARIANCE_PERCENT: u8 = 10;
+/// Some faults outlast the timeout, and others do not.
+const POLICY: SetArchivePolicy =
+    SetArchivePolicy { cold_days: 365, expired_days: 20, cleanup_delay_seconds: 2, move_timeout_seconds: 5 };
+
+impl Worker {
+    /// Sets the policy and the balancing of the destination, and the quotas of this many store points.
+    pub async fn configure_archives(&mut self, store_points: u64) -> Result<(), String> {
+        let balancing = EditBalancing {
+            allowed_variance_percent: Some(VARIANCE_PERCENT),
+            rate_bytes_per_second: Some(Some(RATE_BYTES_PER_SECOND)),
+            ..EditBalancing::default()
+        };
+        let (path, edit) = (path_of(DESTINATION), EditDestination { balancing, ..EditDestination::default() });
+        let quota = EditStorePoint { quota_bytes: Some(Some(QUOTA_BYTES)), ..EditStorePoint::default() };
+        let client = self.client.clone();
+        let configured = async {
+            client.put(&format!("{path}/archive-policy"), &POLICY, self.next_change()).await?;
+            for id in 1..=store_points {
+                client.patch(&format!("store-points/{id}"), &quota, self.next_change()).await?;
+            }
+            client.patch(&path, &edit, self.next_change()).await
+        };
+        configured.await.map(drop).map_err(|error| error.to_string())
+    }
+
+    pub(super) async fn move_archive(&mut self, to: u64) -> Result<(), OperationOutcome> {
+        let mut archives = self.list::<Archive>("archives", "state=active").await.map_err(OperationOutcome::of)?.items;
+        archives.retain(|archive| archive.home.store_point != to);
+        let turn = self.writes_sent.checked_rem(archives.len() as u64).ok_or(OperationOutcome::Skipped)?;
+        let body = CreateMove { archive: archives[usize::try_from(turn).expect("few")].id, to };
+        self.send_write(async |client, change| client.post("moves", &body, change).await).await.into_result()
+    }
+
+    pub(super) async fn cancel_move(&mut self) -> Result<(), OperationOutcome> {
+        let moves = self.list::<Move>("moves", "active=true").await.map_err(OperationOutcome::of)?.items;
+        self.cancel("moves", moves.last().map(|row| row.id)).await
+    }
+
+    pub(super) async fn drain(&mut self, store_point: Option<u64>, server: Option<u64>) -> OperationOutcome {
+        let body = StartDrain { store_point, server, ..StartDrain::default() };
+        self.send_write(async |client, change| client.post("drains", &body, change).await).await
+    }
+
+    /// A finished drain cannot be cancelled, so its source is activated.
+    pub(super) async fn cancel_drain(&mut self) -> Result<(), OperationOutcome> {
+        let drains = self.list::<Drain>("drains", &format!("destination={DESTINATION}")).await.map_err(OperationOutcome::of)?;
+        let newest = drains.items.iter().rfind(|drain| drain.state != DrainState::Cancelled).ok_or(OperationOutcome::Skipped)?;
+        if newest.state == DrainState::Running {
+            return self.cancel("drains", Some(newest.id)).await;
+        }
+        let collection = if newest.source.kind == "server" { "servers" } else { "store-points" };
+        let path = format!("{collection}/{}/activate", newest.source.id);
+        self.send_write(async |client, change| client.act(&path, change).await).await.into_result()
+    }
+
+    async fn cancel(&mut self, collection: &str, id: Option<u64>) -> Result<(), OperationOutcome> {
+        let path = format!("{collection}/{}/cancel", id.ok_or(OperationOutcome::Skipped)?);
+        self.send_write(async |client, change| client.act(&path, change).await).await.into_result()
+    }
+}
