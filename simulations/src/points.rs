@@ -12,26 +12,28 @@ pub const FILE_WRITE: &str = "file.write";
 /// The number of [`POINTS`] that storage servers pass, at the end of the list.
 const OF_STORAGE_SERVERS: usize = 7 + WITH_ARCHIVES;
 /// The number of points that storage servers pass only if there are archives. They are the last ones.
-const WITH_ARCHIVES: usize = 14;
+const WITH_ARCHIVES: usize = 17;
 /// The number of points that processes of each role pass only during upgrades. They are in the middle of the list.
 const IN_UPGRADES: usize = 2;
 /// The number of points that authority nodes pass only if there are notification channels. They are at the beginning of the list.
 const WITH_CHANNELS: usize = 1;
+/// The number of points that the leader passes only if there are archives. They come next.
+const LEADING_ARCHIVES: usize = 2;
 /// The point between an attempt to send a notification and its record.
 pub const NOTIFICATION_SENT: &str = "notification.sent";
-/// The point after a node has applied a decision.
-pub const LEDGER_COMMITTED: &str = "ledger.committed";
 
 /// All points: first those of authority nodes, then those of storage servers. No process passes both.
-pub const POINTS: [&str; 27 + WITH_ARCHIVES] = [
+pub const POINTS: [&str; 27 + LEADING_ARCHIVES + WITH_ARCHIVES] = [
     NOTIFICATION_SENT,
+    "archives.planned",
+    "archives.submitted",
     "log.written",
     "log.synced",
     "log.purge",
     "vote.durable",
     "vote.loaded",
     "leader.elected",
-    LEDGER_COMMITTED,
+    "ledger.committed",
     "checkpoint.written",
     "checkpoint.activated",
     "checkpoint.complete",
@@ -66,6 +68,9 @@ pub const POINTS: [&str; 27 + WITH_ARCHIVES] = [
     "archive.copy.complete",
     "archive.copy.renamed",
     "archive.confirm.checked",
+    "move.verified",
+    "move.confirmed",
+    "move.cleaned",
 ];
 
 /// The points that processes of a role pass.
@@ -81,7 +86,10 @@ pub fn passed_by(role: Role) -> &'static [&'static str] {
 pub fn divided_by_upgrades(role: Role) -> (&'static [&'static str], &'static [&'static str]) {
     let points = passed_by(role);
     match role {
-        Role::Authority => points[WITH_CHANNELS..].split_at(points.len() - WITH_CHANNELS - IN_UPGRADES),
+        Role::Authority => {
+            let points = &points[WITH_CHANNELS + LEADING_ARCHIVES..];
+            points.split_at(points.len() - IN_UPGRADES)
+        }
         Role::StorageServer => {
             let (in_upgrades, others) = points[..points.len() - WITH_ARCHIVES].split_at(IN_UPGRADES);
             (others, in_upgrades)
@@ -89,10 +97,10 @@ pub fn divided_by_upgrades(role: Role) -> (&'static [&'static str], &'static [&'
     }
 }
 
-/// The points that processes of a role pass in the steps of archives and moves. On authority nodes, each step is a decision.
+/// The points that processes of a role pass only if there are archives.
 pub fn with_archives(role: Role) -> &'static [&'static str] {
     match role {
-        Role::Authority => &[LEDGER_COMMITTED],
+        Role::Authority => &POINTS[WITH_CHANNELS..][..LEADING_ARCHIVES],
         Role::StorageServer => &POINTS[POINTS.len() - WITH_ARCHIVES..],
     }
 }
@@ -181,9 +189,11 @@ mod tests {
 
     #[test]
     fn points_of_archives_are_separate() {
-        let of_archives: Vec<&str> = POINTS.into_iter().filter(|point| point.starts_with("archive.")).collect();
-        assert_eq!(with_archives(Role::StorageServer), of_archives);
-        assert_eq!(divided_by_upgrades(Role::StorageServer).0.last(), Some(&"store-point.renamed"));
+        let is_of_archives = |point: &&str| point.starts_with("archive") || point.starts_with("move.");
+        for role in [Role::Authority, Role::StorageServer] {
+            assert_eq!(with_archives(role), passed_by(role).iter().copied().filter(is_of_archives).collect::<Vec<_>>());
+            assert!(!divided_by_upgrades(role).0.iter().any(is_of_archives));
+        }
     }
 
     #[test]

@@ -6,7 +6,7 @@ use std::process::{Command, Output};
 
 use bursar_simulations::network::Distances;
 use bursar_simulations::plan::{Action, Fault, FaultKind, FleetOverrides, Knobs, Operation, Plan, Role, UPGRADE_OPERATOR};
-use bursar_simulations::points::{Crash, LEDGER_COMMITTED, with_archives};
+use bursar_simulations::points::{Crash, with_archives};
 
 /// The time for a move with a crash, and for its cleanup.
 const MOVE_MS: u64 = 8_000;
@@ -89,8 +89,9 @@ fn crash_at_every_point(crash: Crash) {
     for (round, point) in (0..).zip(points) {
         plan.faults.push(crash_at(round * 2 * MOVE_MS, "s1", point, 1, crash));
     }
-    // Only one of the servers creates the archive, at the beginning.
-    plan.faults.insert(0, crash_at(0, "s2", "archive.create.created", 1, crash));
+    let of_leader = with_archives(Role::Authority);
+    plan.faults.extend((1..).zip(of_leader).map(|(round, point)| crash_at(round * 2 * MOVE_MS, "a1", point, 1, crash)));
+    plan.faults.sort_by_key(|fault| fault.at_ms);
     let actions = [Action::PutObject, Action::PutWithOldTicket, Action::PutObject, Action::DeleteObject, Action::GetObject];
     let times = (MOVE_MS..plan.duration_ms).step_by(700);
     let backups =
@@ -99,11 +100,11 @@ fn crash_at_every_point(crash: Crash) {
     plan.operations.sort_by_key(|operation| operation.at_ms);
 
     let trace = trace_of(&plan);
-    for point in points {
+    for point in points.iter().chain(of_leader) {
         assert!(trace.contains(&format!(" ends at {point}\n")), "no crash at {point}");
     }
     assert!(trace.contains(" refused archive_moving "), "no write met a seal");
-    let switches = trace.matches(" archive_move.switched ").count();
+    let switches = trace.matches(" move.switched ").count();
     assert!(switches >= points.len(), "only {switches} moves have switched the home");
 }
 
@@ -112,11 +113,10 @@ fn crash_at_every_point(crash: Crash) {
 fn moves_survive_a_leader_crash_at_every_step() {
     const STEPS: u64 = 7;
     let mut plan = plan_of_moves(STEPS + 2);
-    let crash = |step| crash_at((step + 2) * MOVE_MS - 1, "a1", LEDGER_COMMITTED, step, Crash::PowerLoss);
+    let crash = |step| crash_at((step + 2) * MOVE_MS - 1, "a1", "ledger.committed", step, Crash::PowerLoss);
     plan.faults = (1..=STEPS).map(crash).collect();
     let trace = trace_of(&plan);
-    let [crashes, switches] =
-        [" ends at ledger.committed", " archive_move.switched "].map(|text| trace.matches(text).count() as u64);
+    let [crashes, switches] = [" ends at ledger.committed", " move.switched "].map(|text| trace.matches(text).count() as u64);
     assert!(crashes >= STEPS - 2 && switches >= STEPS / 2, "{crashes} crashes, {switches} switches");
 }
 
@@ -125,7 +125,7 @@ fn archives_survive_random_faults() {
     let overrides = FleetOverrides { authority_nodes: Some(3), ..FleetOverrides::default() };
     // Seed 0 uses TLS.
     let traces = [0, 1, 2].map(|seed| trace_of(&Plan::of_seed_with_archives(seed, overrides))).concat();
-    for expected in [" put_object 1 done ", " archive_move.switched ", " archive_move.cleaned "] {
+    for expected in [" put_object 1 done ", " move.switched ", " move.cleaned "] {
         assert!(traces.contains(expected), "{expected}");
     }
 }
