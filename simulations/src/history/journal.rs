@@ -128,6 +128,9 @@ pub(super) fn object_at(state: &State, object: ObjectRef) -> Option<ReturnedObje
         | ObjectRef::JoinToken(_)
         | ObjectRef::Operation(_)
         | ObjectRef::Alert(_)
+        | ObjectRef::Archive(_)
+        | ObjectRef::Move(_)
+        | ObjectRef::Drain(_)
         | ObjectRef::Release(_)
         | ObjectRef::Upgrade(_) => None,
     };
