@@ -48,6 +48,8 @@ pub const INJECTED_BUGS: &[InjectedBug] = &[
     bug("two-nodes-upgraded-at-once", "one authority node at a time switches to another version"),
     bug("servers-before-authority", "storage servers are upgraded after the authority nodes"),
     bug("waiting-period-ignored", "an upgrade starts only after the waiting period of the last one"),
+    bug("archive-seal-ignored", "a sealed copy accepts no writes with older tickets"),
+    bug("archive-copy-not-synced", "a copy is durable before it becomes the home"),
 ];
 
 const fn bug(name: &'static str, breaks: &'static str) -> InjectedBug {
