@@ -72,9 +72,9 @@ simulate: setup ## Test the simulator, then simulate one fleet per seed (SEEDS=0
 released: setup ## Build the first release, and upgrade a running fleet of it to this version
 	scripts/test-released
 
-SOAK_TESTS ?= soak:: large_state:: many_servers::goals
+SOAK_TESTS ?= soak:: large_state:: many_servers::goals archive_balance:: archive_kills::
 
-soak: build ## Measure 30 minutes of load, a restart with a million records, and large fleets (SOAK_* set the tests and sizes)
+soak: build ## Measure 30 minutes of load, a restart with a million records, large fleets and moves of archives (SOAK_* set the tests and sizes)
 	ulimit -n "$$(ulimit -Hn)" && SOAK_PROGRAM=$${CARGO_TARGET_DIR:-target}/release/bursar \
 	    cargo test --locked -p bursar --test processes -- --ignored --nocapture --test-threads 1 $(SOAK_TESTS)
 

@@ -10,7 +10,7 @@ use std::{
 use serde_json::Value;
 
 /// Each crate of the workspace with the workspace crates on which it may depend.
-const ALLOWED_DEPENDENCIES: [(&str, &[&str]); 21] = [
+const ALLOWED_DEPENDENCIES: [(&str, &[&str]); 22] = [
     ("bursar-msgpack", &[]),
     ("bursar-domain", &["bursar-msgpack"]),
     ("bursar-net", &["bursar-msgpack"]),
@@ -18,6 +18,7 @@ const ALLOWED_DEPENDENCIES: [(&str, &[&str]); 21] = [
     ("bursar-protocol", &["bursar-domain", "bursar-net"]),
     ("bursar-backup", &["bursar-domain", "bursar-net"]),
     ("bursar-notify", &["bursar-domain", "bursar-net"]),
+    ("bursar-archives", &["bursar-domain", "bursar-net", "bursar-protocol"]),
     ("bursar-artifacts", &["bursar-domain", "bursar-net", "bursar-protocol"]),
     ("bursar-installer", &["bursar-domain", "bursar-net", "bursar-protocol", "bursar-artifacts", "bursar-releases"]),
     ("bursar-storage", &["bursar-msgpack", "bursar-domain", "bursar-net"]),
@@ -39,9 +40,32 @@ const ALLOWED_DEPENDENCIES: [(&str, &[&str]); 21] = [
             "bursar-wire",
         ],
     ),
-    ("bursar-agent", &["bursar-domain", "bursar-net", "bursar-protocol", "bursar-artifacts", "bursar-installer", "bursar-wire"]),
+    (
+        "bursar-agent",
+        &[
+            "bursar-domain",
+            "bursar-net",
+            "bursar-protocol",
+            "bursar-archives",
+            "bursar-artifacts",
+            "bursar-installer",
+            "bursar-wire",
+        ],
+    ),
     ("bursar-device", &["bursar-domain", "bursar-net", "bursar-releases", "bursar-wire"]),
-    ("bursar-cli", &["bursar-backup", "bursar-device", "bursar-domain", "bursar-net", "bursar-releases", "bursar-wire"]),
+    (
+        "bursar-cli",
+        &[
+            "bursar-archives",
+            "bursar-backup",
+            "bursar-device",
+            "bursar-domain",
+            "bursar-net",
+            "bursar-protocol",
+            "bursar-releases",
+            "bursar-wire",
+        ],
+    ),
     ("bursar-console", &["bursar-device", "bursar-domain", "bursar-net", "bursar-releases", "bursar-wire"]),
     (
         "bursar",
@@ -70,6 +94,8 @@ const ALLOWED_DEPENDENCIES: [(&str, &[&str]); 21] = [
             "bursar",
             "bursar-domain",
             "bursar-net",
+            "bursar-protocol",
+            "bursar-archives",
             "bursar-artifacts",
             "bursar-backup",
             "bursar-notify",

@@ -1,6 +1,9 @@
 //! Tests with real processes of the program. `scripts/test-programs` runs each module in its own process.
 
 mod addresses;
+mod archive_balance;
+mod archive_kills;
+mod archives;
 mod backups;
 mod certificates;
 mod clones_and_license;

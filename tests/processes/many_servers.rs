@@ -136,9 +136,10 @@ fn init_server(folder: &Path, number: usize, license: &MasterLicenseKey) -> ((Ar
     let root = folder.join(format!("server-{number}"));
     let settings = Settings {
         name: format!("server-{number}"),
-        listen: Listen { peer: at(4283), transfer: at(4286), control: at(4288) },
-        advertised: Advertised { primary: at(4288), secondary: None },
+        listen: Listen { peer: at(4283), transfer: at(4286), control: at(4288), devices: None },
+        advertised: Advertised { primary: at(4288), secondary: None, devices: None },
         authority: Default::default(),
+        scrub: Default::default(),
     };
     let (clock, entropy) = (SystemClock, SystemEntropy::new());
     let options = InitOptions {

@@ -1,5 +1,6 @@
 //! A cluster of real processes for the tests. `bursar demo` starts it; tests kill, pause and restart single nodes.
 
+pub mod archives;
 pub mod disk;
 pub mod disturbance;
 pub mod durable;
