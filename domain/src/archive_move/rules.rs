@@ -56,7 +56,8 @@ fn start(draft: &mut Draft<'_>, id: ArchiveId, to: StorePointId, reason: Reason)
     if let Some(by) = archive.moving {
         return Err(Rejection::ArchiveMoving { archive: id, by });
     }
-    if !archive.status.is_stored() || !store_point::is_readable(state, archive.home.store_point) {
+    // A read-only source cannot record the seal.
+    if !archive.status.is_stored() || !store_point::is_online(state, archive.home.store_point) {
         return Err(Rejection::ArchiveUnavailable { archive: id });
     }
     if archive.home.store_point == to {

@@ -95,7 +95,7 @@ fn planner_waits(state: &State, destination: &Destination, drain: &Drain, is_mov
     // The preview ends at the first archive that can move, but operators should learn of these early.
     for row in drain.source.store_points(state) {
         let holdings = archive::holdings(state, row.id);
-        if holdings.stored.archives > 0 && !store_point::is_readable(state, row.id) {
+        if holdings.stored.archives > 0 && !store_point::is_online(state, row.id) {
             waits.push(wait(WaitReason::SourceOffline, row.id.into(), None));
         } else if holdings.damaged.archives > 0 {
             let damaged = archive::on_store_point(state, row.id).find(|row| row.damage.is_some() && row.status.is_stored());
@@ -170,7 +170,7 @@ pub(super) fn outage(state: &State, row: &Move) -> Option<Wait> {
         Wait { reason, object: id.into(), until: Some(until) }
     };
     let (from, to) = (row.route.from.store_point, row.route.to.store_point);
-    let source = (!store_point::is_readable(state, from)).then(|| wait(WaitReason::SourceOffline, from));
+    let source = (!store_point::is_online(state, from)).then(|| wait(WaitReason::SourceOffline, from));
     let target = (!store_point::is_online(state, to)).then(|| wait(WaitReason::TargetOffline, to));
     source.into_iter().chain(target).min_by_key(|wait| wait.until)
 }

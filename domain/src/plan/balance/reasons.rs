@@ -74,7 +74,7 @@ impl fmt::Display for Obstacle {
             Self::BalancingOff => "its balancing flag is off",
             Self::CapacityUnknown => "it has no quota, and its server has not reported its size",
             Self::Successor => "it is reserved as the successor of a drain",
-            Self::SourceOffline => "its archives cannot be read, because it is offline",
+            Self::SourceOffline => "its archives cannot move, because it is offline or read-only",
             Self::NoTarget => "no suitable store point has room for its archives",
             Self::NoMovableArchive => "none of its archives can move",
             Self::ArchivesTooLarge => "its archives are too large to make the usage more even",

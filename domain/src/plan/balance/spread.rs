@@ -108,7 +108,7 @@ fn choose<'s>(
     capacity_max: u64,
 ) -> Result<(&'s Archive, usize), Obstacle> {
     let (state, row, usage) = (model.state, model.points[source].row, model.points[source].usage);
-    if !store_point::is_readable(state, row.id) {
+    if !store_point::is_online(state, row.id) {
         return Err(Obstacle::SourceOffline);
     }
     if state.servers().get(row.server).is_some_and(|server| matches!(server.intent, server::Intent::Maintenance { .. })) {
