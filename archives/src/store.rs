@@ -25,6 +25,7 @@ use tokio::{
     sync::{Mutex as AsyncMutex, Semaphore, watch},
     time::timeout,
 };
+use tracing::warn;
 
 use crate::{
     layout::{self, DAMAGED, DELETED, INCOMING, OBJECT, PART, SEAL, UPLOAD, file_name, if_found, incoming_name, object_names},
@@ -116,9 +117,9 @@ impl ArchiveStore {
         .await
     }
 
-    /// The complete copies. A copy is measured, and loses its temporary files, when it is first seen.
+    /// The complete copies that can be read. A copy is measured, and loses its temporary files, when it is first seen.
     pub async fn inventory(&self) -> Result<BTreeMap<CopyId, Size>, ArchiveRefusal> {
-        self.scan().await??;
+        self.scan().await?;
         Ok(self.account(|accounts| accounts.sizes()))
     }
 
@@ -198,27 +199,28 @@ impl ArchiveStore {
     /// A quota needs the sizes of all copies.
     pub(crate) async fn prepare_for(&self, quota: Quota) -> Result<(), ArchiveRefusal> {
         if quota != Quota::Unlimited && !self.account(|accounts| accounts.is_scanned) {
-            let _one_copy_does_not_stop_the_others = self.scan().await?;
+            self.scan().await?;
         }
         Ok(())
     }
 
-    /// Visits the directories that are new or gone. The inner error is that of a directory that was skipped.
-    async fn scan(&self) -> Result<Result<(), ArchiveRefusal>, ArchiveRefusal> {
+    /// Visits the directories that are new or gone. One that cannot be read does not stop the others.
+    async fn scan(&self) -> Result<(), ArchiveRefusal> {
         let names = self.run(|store| Ok(store.root()?.names("")?)).await?;
         let with_suffix = |suffix| names.iter().filter_map(move |name| CopyId::parse(name.strip_suffix(suffix)?));
         let known: BTreeSet<CopyId> = self.account(|accounts| accounts.sizes()).into_keys().collect();
         let mut copies = &with_suffix("").collect::<BTreeSet<_>>() ^ &known;
         copies.extend(with_suffix(INCOMING).chain(with_suffix(DELETED)));
-        let mut skipped = Ok(());
         for copy in copies {
             match self.locked(copy, move |store| store.discover(copy)).await {
-                Err(refusal) if refusal.code == Code::DiskError => skipped = Err(refusal),
+                Err(refusal) if refusal.code == Code::DiskError => {
+                    warn!(%copy, error = %refusal, "cannot read a copy, skipping it")
+                }
                 discovered => discovered?,
             }
         }
         self.account(|accounts| accounts.is_scanned = true);
-        Ok(skipped)
+        Ok(())
     }
 
     fn discover(&self, copy: CopyId) -> Result<(), StoreError> {

@@ -9,7 +9,7 @@ use bursar_protocol::{ObjectInfo, ObjectName};
 use super::Piece;
 use crate::{
     ArchiveStore,
-    layout::{self, OBJECT, PART, file_name, incoming_name},
+    layout::{self, DELETED, OBJECT, PART, file_name, incoming_name},
     object::{Checksum, ObjectWriter},
     store::Reservation,
 };
@@ -104,7 +104,8 @@ impl Batch {
 
 /// After a failed sync, an incoming copy can look complete although the disk does not have it. It must not be resumed.
 pub(super) fn discard(store: &ArchiveStore, root: &dyn Folder, copy: CopyId) {
-    // If this fails, too, the move still ends with the first error.
-    let _ = layout::retire(root, copy, &incoming_name(copy)).and_then(|()| layout::remove_deleted(root, copy));
+    // The rename must stay even if syncs keep failing. If a step fails, the move still ends with the first error.
+    let _ = layout::remove_deleted(root, copy);
+    let _ = root.rename_new(&incoming_name(copy), &format!("{copy}{DELETED}")).and_then(|()| layout::remove_deleted(root, copy));
     store.account(|accounts| accounts.set_incoming(copy, None));
 }
