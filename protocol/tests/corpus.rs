@@ -1,4 +1,4 @@
-//! Compares the encoding of all messages on the control port with stored bytes.
+//! Compares the encoding of all messages of storage servers with stored bytes.
 //!
 //! `corpus/messages.txt` has one line per message: its name and its bytes in hexadecimal. The file is written by hand. New
 //! variants add lines; released lines never change.
@@ -8,8 +8,9 @@
 use std::{collections::BTreeMap, fmt::Debug};
 
 use bursar_domain::{
-    AuthorityNodeId, ClusterId, Cursor, DestinationId, Epoch, Hash, Level, Projection, Revision, ServerGuid, ServerId,
-    StorePointId, Timestamp, UpgradeId, Version,
+    ArchiveGuid, ArchiveId, AuthorityNodeId, ClusterId, Cursor, DestinationId, Epoch, Hash, Level, MoveId, Projection, Revision,
+    ServerGuid, ServerId, StorePointId, Timestamp, UpgradeId, Version,
+    archive::{self, CopyId, Damage, Location, Size, Status},
     hash::hex,
     projection::NodeAddresses,
     release::File,
@@ -18,12 +19,13 @@ use bursar_domain::{
     text::{Address as DomainAddress, Name},
     upgrade,
 };
-use bursar_net::{Address, CertificateRequest, Fingerprint, frame};
+use bursar_net::{Address, CertificateRequest, ClusterKey, Fingerprint, frame};
 use bursar_protocol::{
-    AssignedStep, Assignment, AuthorityRequest, AuthorityResponse, Capacity, CertificateCheck, CertificateFiles,
-    CertificateResponse, Examined, FeedItem, FileRequest, FileResponse, Follow, Heartbeat, InstalledCertificate, Introduced,
-    JoinRequest, JoinResponse, MemberId, Membership, PathWarning, PortRole, ProbeOutcome, ProbeReport, Probed, ServerRequest,
-    ServerResponse, SignedRelease, StatusUpdate,
+    Access, ArchiveOperation, ArchivePage, ArchiveRefusalCode, ArchiveResponse, AssignedStep, Assignment, AuthorityRequest,
+    AuthorityResponse, ByteRange, Capacity, CertificateCheck, CertificateFiles, CertificateResponse, CopyOperation, CopyRequest,
+    DeviceRequest, Examined, FeedItem, FileRequest, FileResponse, Follow, Heartbeat, InstalledCertificate, Introduced,
+    JoinRequest, JoinResponse, ListedArchive, Listing, MemberId, Membership, ObjectInfo, ObjectName, PathWarning, PortRole,
+    ProbeOutcome, ProbeReport, Probed, ServerRequest, ServerResponse, SignedRelease, StatusUpdate, Ticket, TicketSigner,
 };
 use serde::{Serialize, de::DeserializeOwned};
 use serde_bytes::ByteBuf;
@@ -109,6 +111,7 @@ fn projection() -> Projection {
         .into(),
         peers: BTreeMap::new(),
         store_points: BTreeMap::new(),
+        tasks: archive::Tasks::default(),
     }
 }
 
@@ -200,6 +203,10 @@ fn samples() -> BTreeMap<&'static str, Sample> {
             },
             request: CertificateRequest::from_der(vec![0x30, 0x00]).unwrap(),
         })),
+        "server_question.archive_reports": ServerRequest::ArchiveReports { .. } =>
+            ServerRequest::ArchiveReports { request: "request-1".into(), reports: vec![archive::Report::Created { copy: copy() }] },
+        "server_question.archives": ServerRequest::Archives { .. } =>
+            ServerRequest::Archives { store_point: StorePointId(5), after: Some(ArchiveId(9)) },
     }
     let capacity = Capacity { total: 1 << 42, free: 1 << 40, used: 1 << 41, device: Some(64_769) };
     samples.insert("capacity.level_2", sample(&capacity));
@@ -235,6 +242,15 @@ fn samples() -> BTreeMap<&'static str, Sample> {
             ServerResponse::Unavailable { detail: "no node led".into() },
         "server_answer.certificate": ServerResponse::Certificate(_) =>
             ServerResponse::Certificate(CertificateResponse::Current { again_ms: 60_000 }),
+        "server_answer.archives": ServerResponse::Archives(_) => ServerResponse::Archives(ArchivePage {
+            archives: vec![ListedArchive {
+                copy: copy(),
+                status: Status::Active,
+                size: Size { bytes: 3, objects: 1 },
+                damage: Some(Damage::Missing),
+            }],
+            next: Some(ArchiveId(9)),
+        }),
     }
     every! { samples, CertificateResponse:
         "certificate_response.current": CertificateResponse::Current { .. } => CertificateResponse::Current { again_ms: 60_000 },
@@ -268,7 +284,57 @@ fn samples() -> BTreeMap<&'static str, Sample> {
             AuthorityResponse::Position(Some(Cursor { epoch: Epoch(1), revision: Revision(42) })),
         "authority_answer.failed": AuthorityResponse::Failed { .. } => AuthorityResponse::Failed { detail: "no".into() },
     }
+    add_data_path(&mut samples);
     samples
+}
+
+fn copy() -> CopyId {
+    CopyId { guid: ArchiveGuid([7; 16]), generation: cursor(5) }
+}
+
+fn add_data_path(samples: &mut BTreeMap<&'static str, Sample>) {
+    let name = || ObjectName::parse("a.tar").unwrap();
+    let object = || ObjectInfo::of(name(), b"abc");
+    let ticket = Ticket {
+        archive: ArchiveId(9),
+        home: Location { server: ServerId(7), store_point: StorePointId(5), copy: copy() },
+        access: Access::Backup,
+        fence: cursor(6),
+        reserve_percent: 5,
+        expires_at: Timestamp(1_900_000_000_000),
+    };
+    // The signature also shows a change in the derivation of the key.
+    let ticket = TicketSigner::new(&ClusterKey::from_bytes(&[9; 32]).unwrap()).sign(&ticket);
+    samples.insert("device_request", sample(&DeviceRequest { ticket, operation: ArchiveOperation::List }));
+    samples.insert("copy_request", sample(&CopyRequest { id: MoveId(3), generation: cursor(6), operation: CopyOperation::Seal }));
+    every! { samples, Access:
+        "access.backup": Access::Backup => Access::Backup,
+        "access.restore": Access::Restore => Access::Restore,
+    }
+    every! { samples, ArchiveOperation:
+        "archive_operation.put": ArchiveOperation::Put(_) => ArchiveOperation::Put(object()),
+        "archive_operation.get": ArchiveOperation::Get { .. } =>
+            ArchiveOperation::Get { name: name(), range: ByteRange { offset: 1, length: Some(2) } },
+        "archive_operation.list": ArchiveOperation::List => ArchiveOperation::List,
+        "archive_operation.delete": ArchiveOperation::Delete(_) => ArchiveOperation::Delete(name()),
+        "archive_operation.verify": ArchiveOperation::Verify(_) => ArchiveOperation::Verify(name()),
+    }
+    every! { samples, CopyOperation:
+        "copy_operation.list": CopyOperation::List => CopyOperation::List,
+        "copy_operation.seal": CopyOperation::Seal => CopyOperation::Seal,
+        "copy_operation.read": CopyOperation::Read(_) => CopyOperation::Read(vec![(object(), 1)]),
+        "copy_operation.verify": CopyOperation::Verify(_) => CopyOperation::Verify(name()),
+    }
+    every! { samples, ArchiveResponse:
+        "archive_response.working": ArchiveResponse::Working => ArchiveResponse::Working,
+        "archive_response.ready": ArchiveResponse::Ready => ArchiveResponse::Ready,
+        "archive_response.object": ArchiveResponse::Object(_) => ArchiveResponse::Object(object()),
+        "archive_response.page": ArchiveResponse::Page(_) =>
+            ArchiveResponse::Page(Listing { objects: vec![object()], unreadable: vec![name()] }),
+        "archive_response.done": ArchiveResponse::Done => ArchiveResponse::Done,
+        "archive_response.refused": ArchiveResponse::Refused(_) =>
+            ArchiveResponse::Refused(ArchiveRefusalCode::ArchiveMoving.because("sealed")),
+    }
 }
 
 #[test]

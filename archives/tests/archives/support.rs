@@ -1,0 +1,237 @@
+//! A storage server with one archive, and an empty store point as the target of its moves.
+
+use std::{
+    fmt::Debug,
+    fs,
+    path::PathBuf,
+    sync::{Arc, Mutex},
+};
+
+use bursar_archives::{
+    ArchiveClient, ArchiveService, ArchiveStore, ClientError, Copied, CopyError, Endpoint, Host, HostedStorePoint, Source, copy,
+};
+use bursar_domain::{
+    ArchiveGuid, ArchiveId, Cursor, Epoch, MoveId, Revision, ServerId, StorePointId,
+    archive::{CopyId, Generation, Location, TicketKey},
+    archive_move::Route,
+    store_point::Quota,
+};
+use bursar_net::{Address, Blocking, ClusterKey, DiskVolumes, Member, Network, NodeKey, ShutdownTrigger, TlsTransport, Volumes};
+use bursar_protocol::{
+    Access, ArchiveRefusalCode, ByteRange, ObjectInfo, SignedTicket, TICKET_LIFETIME_MS, Ticket, TicketSigner,
+};
+use bursar_testing::{ClusterCa, MemoryNetwork, TaskBlocking, TestClock};
+use tempfile::TempDir;
+use tokio::{
+    io::{AsyncWriteExt, DuplexStream, duplex},
+    task::JoinHandle,
+};
+
+pub const MIB: usize = 1 << 20;
+pub const MOVE: MoveId = MoveId(1);
+pub const HOME: Location = location(1, 5);
+pub const ROUTE: Route = Route { from: HOME, to: location(2, 10), bytes: 0, rate_bytes_per_second: None, reserve_percent: 0 };
+
+pub const fn generation(revision: u64) -> Generation {
+    Cursor { epoch: Epoch(1), revision: Revision(revision) }
+}
+
+pub const fn location(number: u64, revision: u64) -> Location {
+    let copy = CopyId { guid: ArchiveGuid([7; 16]), generation: generation(revision) };
+    Location { server: ServerId(number), store_point: StorePointId(number), copy }
+}
+
+pub fn signer(seed: u8) -> TicketSigner {
+    TicketSigner::new(&ClusterKey::from_bytes(&[seed; 32]).unwrap())
+}
+
+/// Bytes without a period, which depend on the name.
+pub fn object(name: &str, size: usize) -> (ObjectInfo, Vec<u8>) {
+    let mut contents = vec![0; size];
+    blake3::Hasher::new().update(name.as_bytes()).finalize_xof().fill(&mut contents);
+    (ObjectInfo::of(name.parse().unwrap(), &contents), contents)
+}
+
+#[track_caller]
+pub fn code<T: Debug>(result: Result<T, ClientError>) -> ArchiveRefusalCode {
+    let error = result.unwrap_err();
+    error.code().unwrap_or_else(|| panic!("not a refusal: {error}"))
+}
+
+pub struct Disk {
+    pub directory: TempDir,
+    pub store: ArchiveStore,
+}
+
+impl Disk {
+    pub fn new(blocking: Arc<dyn Blocking>) -> Self {
+        let directory = TempDir::new().unwrap();
+        Self { store: store_in(&directory, blocking), directory }
+    }
+
+    /// The store of a new process.
+    pub fn reopen(&self) -> ArchiveStore {
+        store_in(&self.directory, Arc::new(TaskBlocking))
+    }
+
+    pub fn path(&self, relative: &str) -> PathBuf {
+        self.directory.path().join(relative)
+    }
+
+    pub fn names(&self, relative: &str) -> Vec<String> {
+        DiskVolumes.open(&self.path(relative)).unwrap().names("").unwrap()
+    }
+
+    /// Inverts a byte of a file, whose header has 56 bytes.
+    pub fn damage(&self, relative: &str, offset: usize) {
+        let mut bytes = fs::read(self.path(relative)).unwrap();
+        bytes[offset] ^= 0xff;
+        fs::write(self.path(relative), bytes).unwrap();
+    }
+}
+
+fn store_in(directory: &TempDir, blocking: Arc<dyn Blocking>) -> ArchiveStore {
+    let path = directory.path().to_owned();
+    ArchiveStore::new(blocking, move || DiskVolumes.open(&path))
+}
+
+pub struct Projection {
+    pub hosted: Mutex<HostedStorePoint>,
+    pub route: Mutex<Option<Route>>,
+}
+
+impl Host for Projection {
+    fn ticket_key(&self) -> Option<TicketKey> {
+        Some(signer(1).public_key())
+    }
+
+    fn store_point(&self, id: StorePointId) -> Option<HostedStorePoint> {
+        (id == HOME.store_point).then(|| self.hosted.lock().unwrap().clone())
+    }
+
+    fn active_move(&self, id: MoveId) -> Option<Route> {
+        self.route.lock().unwrap().filter(|_| id == MOVE)
+    }
+}
+
+pub struct Server {
+    pub disk: Disk,
+    pub target: Disk,
+    pub projection: Arc<Projection>,
+    pub clock: Arc<TestClock>,
+    pub endpoint: Endpoint,
+    network: Arc<dyn Network>,
+    ca: ClusterCa,
+    _shutdown: ShutdownTrigger,
+}
+
+/// A put that waits for its last byte.
+pub struct PendingPut {
+    input: DuplexStream,
+    last: u8,
+    put: JoinHandle<Result<(), ClientError>>,
+}
+
+impl PendingPut {
+    pub async fn finish(mut self) -> Result<(), ClientError> {
+        self.input.write_all(&[self.last]).await.unwrap();
+        self.put.await.unwrap()
+    }
+}
+
+impl Server {
+    pub async fn start() -> Self {
+        let (network, blocking) = (Arc::new(MemoryNetwork::default()), Arc::new(TaskBlocking));
+        let (disk, target) = (Disk::new(blocking.clone()), Disk::new(blocking));
+        disk.store.create(HOME.copy).await.unwrap();
+        let hosted =
+            HostedStorePoint { store: disk.store.clone(), is_online: true, accepts_backups: true, quota: Quota::Unlimited };
+        let projection = Arc::new(Projection { hosted: Mutex::new(hosted), route: Mutex::default() });
+        let clock = Arc::new(TestClock::paused());
+        let (ca, me) = (ClusterCa::new(clock.clone()), Member::server(HOME.server.0));
+        let address: Address = "127.0.0.1:4286".parse().unwrap();
+        let listener = network.bind(&address).await.unwrap();
+        let service = Arc::new(ArchiveService::new(HOME.server, projection.clone(), clock.clone()));
+        let credentials = ca.credentials(me, &NodeKey::generate().unwrap());
+        let (_shutdown, _) = ca.serve(listener, &credentials, ca.local_node(me, [1; 16]), service.clone(), service);
+        let endpoint = Endpoint {
+            addresses: vec![address],
+            cluster: ca.authority.cluster().clone(),
+            server: HOME.server,
+            authorities_pem: ca.authority.certificate_pem().to_owned(),
+        };
+        Self { disk, target, projection, clock, endpoint, network, ca, _shutdown }
+    }
+
+    pub fn configure(&self, change: impl FnOnce(&mut HostedStorePoint)) {
+        change(&mut self.projection.hosted.lock().unwrap());
+    }
+
+    /// As the authority issues it during the move.
+    pub fn ticket(&self, access: Access) -> Ticket {
+        let expires_at = self.clock.now().plus_ms(TICKET_LIFETIME_MS);
+        Ticket { archive: ArchiveId(1), home: HOME, access, fence: ROUTE.to.copy.generation, reserve_percent: 0, expires_at }
+    }
+
+    pub async fn connect(&self, endpoint: Endpoint, ticket: SignedTicket) -> Result<ArchiveClient, ClientError> {
+        ArchiveClient::connect(Arc::clone(&self.network), &TlsTransport::new(self.clock.clone()), endpoint, ticket).await
+    }
+
+    pub async fn client_with(&self, ticket: Ticket) -> ArchiveClient {
+        self.connect(self.endpoint.clone(), signer(1).sign(&ticket)).await.unwrap()
+    }
+
+    pub async fn client(&self, access: Access) -> ArchiveClient {
+        self.client_with(self.ticket(access)).await
+    }
+
+    pub async fn put(&self, name: &str, size: usize) -> Result<ObjectInfo, ClientError> {
+        let (info, contents) = object(name, size);
+        self.client(Access::Backup).await.put(&info, &contents[..]).await.map(|()| info)
+    }
+
+    /// Returns when the server has accepted the upload.
+    pub async fn begin_put(&self, name: &str, size: usize) -> PendingPut {
+        let ((info, contents), (mut input, output)) = (object(name, size), duplex(size / 2));
+        let mut client = self.client(Access::Backup).await;
+        let put = tokio::spawn(async move { client.put(&info, output).await });
+        input.write_all(&contents[..size - 1]).await.unwrap();
+        PendingPut { input, last: contents[size - 1], put }
+    }
+
+    pub async fn get(&self, name: &str, range: ByteRange) -> Result<Vec<u8>, ClientError> {
+        let mut contents = Vec::new();
+        self.client(Access::Restore).await.get(&name.parse().unwrap(), range, &mut contents).await.map(|_| contents)
+    }
+
+    pub async fn delete(&self, name: &str) -> Result<(), ClientError> {
+        self.client(Access::Backup).await.delete(&name.parse().unwrap()).await
+    }
+
+    /// This server as the source for another one.
+    pub fn source_for(&self, server: ServerId) -> Source {
+        let me = Member::server(server.0);
+        let credentials = self.ca.credentials(me, &NodeKey::generate().unwrap());
+        let dialer = self.ca.dialer(Arc::clone(&self.network), &credentials, self.ca.local_node(me, [2; 16]));
+        Source::Remote { dialer, address: self.endpoint.addresses[0].clone() }
+    }
+
+    pub async fn copy_to(
+        &self,
+        target: &ArchiveStore,
+        route: Route,
+        progress: impl Fn(u64) + Send + Sync,
+    ) -> Result<Copied, CopyError> {
+        *self.projection.route.lock().unwrap() = Some(route);
+        copy(MOVE, route, self.source_for(route.to.server), target, Quota::Unlimited, progress).await
+    }
+
+    pub async fn copy(&self) -> Result<Copied, CopyError> {
+        self.copy_to(&self.target.store, ROUTE, |_| {}).await
+    }
+}
+
+/// The path of an object in the home.
+pub fn file(name: &str) -> String {
+    format!("{}/object.{name}", HOME.copy)
+}
