@@ -32,7 +32,10 @@ use std::{path::PathBuf, process::ExitCode};
 use clap::{ArgMatches, FromArgMatches, Subcommand, parser::ValueSource};
 use clap_complete::Shell;
 
-use commands::{CommandGroup, cluster::ClusterCommand, devices::DeviceCommand, events::EventCommand, releases::ReleaseCommand};
+use commands::{
+    CommandGroup, archives::ArchiveCommand, cluster::ClusterCommand, devices::DeviceCommand, events::EventCommand,
+    releases::ReleaseCommand,
+};
 use config::session_user;
 pub use console::{Console, OutputTarget};
 pub use environment::CommandEnvironment;
@@ -249,6 +252,9 @@ async fn execute(
             }
             CommandGroup::Cluster(WithOptions { options, command: ClusterCommand::Backup(backup) }) => {
                 backup.run(&options, needed, environment).await
+            }
+            CommandGroup::Archive(WithOptions { options, command: ArchiveCommand::Object(command) }) => {
+                command.run(&options, needed, environment).await
             }
             group => group.run(needed, environment).await,
         },

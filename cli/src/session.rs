@@ -4,6 +4,7 @@ mod changes;
 mod display;
 mod lookup;
 mod operations;
+pub(crate) mod polling;
 
 use std::{path::PathBuf, time::Duration};
 
@@ -20,6 +21,7 @@ use crate::{
 };
 pub(crate) use changes::{Confirmation, effect_of_edit};
 pub(crate) use lookup::ambiguous;
+pub(crate) use polling::Progress;
 
 /// The state of a running command.
 pub(crate) struct Session<'s> {

@@ -6,7 +6,7 @@ mod harness;
 
 use bursar_wire::{Fate, Problem, objects::ObjectRef, problem::FieldError};
 use clap::Parser;
-use harness::{Harness, Program, dry_run_response, page, problem, server, stamp, with};
+use harness::{Harness, Program, destination, dry_run_response, page, problem, server, stamp, store_point, with};
 use serde_json::{Value, json};
 
 const ARK: &str = "GET /api/v1/servers?filter=name%3Dark&limit=10";
@@ -16,15 +16,6 @@ const VAULT: &str = "GET /api/v1/destinations?filter=name%3Dvault&limit=10";
 /// A server that is joining with operation 4.
 fn joining_server() -> Value {
     with(server("joining"), json!({ "condition": { "state": "joining", "operation": 4 } }))
-}
-
-fn store_point(condition: Value) -> Value {
-    json!({
-        "id": 2, "name": "shelf", "server": 1, "server_name": "ark", "server_online": true, "path": "/srv/a",
-        "directory": "CrashPlanArchive_m1x2", "notes": "call 555-0100", "accepting_data": true, "accepting_new_archives": false,
-        "balancing": true, "quota_bytes": null, "intent": "active", "condition": condition, "created": stamp(5),
-        "changed": stamp(7), "etag": "1-7",
-    })
 }
 
 fn alert(id: u64, acknowledgement: Value) -> Value {
@@ -51,18 +42,6 @@ fn remedy() -> Value {
 async fn showing(alert: Value) -> Harness {
     let request = format!("GET /api/v1/alerts/{}", alert["id"]);
     Harness::start().await.expect(&request, 200, alert).expect(&format!("{request}/remedy"), 200, remedy())
-}
-
-fn destination() -> Value {
-    json!({
-        "id": 3, "name": "vault", "description": "", "site": 1, "offered": true,
-        "balancing": {
-            "enabled": true, "allowed_variance_percent": 20, "window": null, "rate_bytes_per_second": null, "concurrency": 2,
-        },
-        "free_space": { "warning_percent": 10, "critical_percent": 5 },
-        "roll_up": { "servers": 2, "offline_servers": 1, "store_points": 3, "accepting": "SOME" },
-        "created": stamp(5), "changed": stamp(7), "etag": "1-7",
-    })
 }
 
 fn joining(status: &str, revision: u64) -> Value {
@@ -633,11 +612,11 @@ async fn store_point_list_shows_why_one_is_not_online() {
     let harness = Harness::start().await.expect("GET /api/v1/store-points?limit=1000&observed=true", 200, page(list));
     let result = harness.run("store-point list").await;
     let expected = "\
-ID  NAME   SERVER  ONLINE                                       USED    FREE             ACCEPTING DATA  NEW ARCHIVES  BALANCING  QUOTA      INTENT  PATH
-2   shelf  ark     yes                                          4 kB    5 GB of 2 TiB    on              off           on         unlimited  active  /srv/a
-3   shelf  ark     offline: its directory is missing            ?       ?                on              off           on         2 TiB      active  /srv/a
-4   shelf  ark     unknown: its server is offline               (4 kB)  (5 GB of 2 TiB)  on              off           on         unlimited  active  /srv/a
-14  shelf  ark     offline: it can be read, but not written to  (4 kB)  (5 GB of 2 TiB)  on              off           on         unlimited  active  /srv/a
+ID  NAME   SERVER  ONLINE                                       USED    FREE             ARCHIVES  ACCEPTING DATA  NEW ARCHIVES  BALANCING  QUOTA      INTENT  PATH
+2   shelf  ark     yes                                          4 kB    5 GB of 2 TiB    0         on              off           on         unlimited  active  /srv/a
+3   shelf  ark     offline: its directory is missing            ?       ?                0         on              off           on         2 TiB      active  /srv/a
+4   shelf  ark     unknown: its server is offline               (4 kB)  (5 GB of 2 TiB)  0         on              off           on         unlimited  active  /srv/a
+14  shelf  ark     offline: it can be read, but not written to  (4 kB)  (5 GB of 2 TiB)  0         on              off           on         unlimited  active  /srv/a
 ";
     assert!(result.code == 0 && result.out.starts_with(expected), "{}", result.out);
     let reasons = "\

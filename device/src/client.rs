@@ -11,6 +11,7 @@ use bursar_net::{Entropy, Files};
 use bursar_releases::{Manifest, ReleaseFile};
 use bursar_wire::{
     ClientError, Secret,
+    archives::{ArchiveTicket, RequestDeviceTicket},
     client::{Change, Client, ClientConfig, ClientParts, NodeUrl, TrustError},
     devices::{App, CheckIn, CheckInAnswer, EnrollDevice, EnrolledDevice, OfferedUpgrade},
 };
@@ -174,6 +175,12 @@ impl DeviceClient {
                 (Ok(Outcome::Failed { version, reason }), next)
             }
         })
+    }
+
+    /// Requests a backup ticket for the device's archive in a destination. The authority creates the archive if necessary.
+    pub async fn backup_ticket(&self, destination: u64) -> Result<ArchiveTicket, DeviceError> {
+        let request = RequestDeviceTicket { destination };
+        Ok(self.client.post("devices/archive-tickets", &request, Change::default()).await?.json()?)
     }
 
     async fn report(&mut self) -> Result<CheckInAnswer, DeviceError> {

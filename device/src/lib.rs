@@ -11,7 +11,7 @@
 //! |---|---|
 //! | `enrollment` | the file with which devices enroll |
 //! | `directory` | what a device stores: its identity, its apps, and downloads |
-//! | `client` | enrolls, checks in, downloads and installs |
+//! | `client` | enrolls, checks in, downloads and installs; requests backup tickets |
 //! | `offer` | verifies an offered release |
 //! | `installer` | runs the program that installs an app |
 //! | `delays` | when a device contacts the authority again |

@@ -1,5 +1,8 @@
 //! `bursar destination`
 
+mod archive_policy;
+mod balance;
+
 use bursar_wire::{
     destinations::{CreateDestination, Destination, EditBalancing, EditDestination, EditFreeSpace, Window},
     sites::Site,
@@ -7,13 +10,15 @@ use bursar_wire::{
 };
 use clap::{Args, Subcommand};
 
-use super::{on_or_off, parse_in_range, stamped, switch_parser};
+use super::{archives::views::totals, on_or_off, parse_in_range, stamped, switch_parser};
 use crate::{
     failure::Failure,
     object::ApiObject,
     options::{ChangeOptions, ConfirmedOptions, EditOptions, ListOptions, VersionOptions},
     session::Session,
 };
+use archive_policy::ArchivePolicyCommand;
+use balance::Balance;
 
 /// Commands for destinations.
 #[derive(Subcommand, Clone, Debug)]
@@ -55,6 +60,10 @@ pub enum DestinationCommand {
         #[command(flatten)]
         options: EditOptions,
     },
+    /// Balance the archives of a destination across its store points, and show the progress until nothing more can move
+    Balance(Balance),
+    /// Show or change how long a destination keeps the archives of deactivated devices and the copies of moves
+    ArchivePolicy(ArchivePolicyCommand),
     /// Remove an unused destination
     Remove {
         /// ID or name of the destination
@@ -180,6 +189,8 @@ impl DestinationCommand {
                 let site = session.find_optional::<Site>(site.as_deref()).await?;
                 session.edit::<Destination>(&destination, &settings.into_edit(name, site), &options).await
             }
+            Self::Balance(balance) => balance.run(session).await,
+            Self::ArchivePolicy(policy) => policy.run(session).await,
             Self::Remove { destination, options } => {
                 session.remove::<Destination>(&destination, "Remove", "bursar destination remove", &options).await
             }
@@ -239,6 +250,7 @@ impl ApiObject for Destination {
             ("offered", on_or_off(self.offered).into()),
             ("servers", format!("{}, {} offline", self.roll_up.servers, self.roll_up.offline_servers)),
             ("store points", format!("{}, accepting {}", self.roll_up.store_points, self.roll_up.accepting.as_str())),
+            ("archives", totals(self.archives)),
             ("balancing", on_or_off(balancing.enabled).into()),
             ("  allowed variance", format!("{} %", balancing.allowed_variance_percent)),
             ("  window", window),

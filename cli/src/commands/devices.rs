@@ -4,20 +4,27 @@ mod client;
 mod simulate;
 
 use bursar_wire::{
+    Client,
+    archives::Archive,
     device_groups::DeviceGroup,
     devices::{Device, DeviceStep, DeviceUpgrade, EditDevice},
 };
 use clap::Subcommand;
+use serde::Serialize;
 
-use super::stamped;
+use super::{
+    archives::{lookup::of_device, views},
+    stamped, yes_or_no,
+};
 use crate::{
     Console,
-    failure::Failure,
+    failure::{Exit, Failure},
     object::ApiObject,
     options::{ConfirmedOptions, EditOptions, Format, ListOptions, VersionOptions},
-    output::or_dash,
-    session::Session,
+    output::{self, or_dash},
+    session::{Confirmation, Session, effect_of_edit},
 };
+pub(super) use client::explain as explain_device_error;
 use client::{Enroll, Run};
 use simulate::Simulate;
 
@@ -27,10 +34,10 @@ pub enum DeviceCommand {
     /// List all devices
     #[command(
         after_help = "Filter fields: id, name, guid, platform, device_group (ID or name), upgrade (none, offered, upgraded or \
-                      failed)\n\nSort fields: id, name"
+                      failed), deactivated (on or off)\n\nSort fields: id, name"
     )]
     List(ListOptions),
-    /// Show a device
+    /// Show a device and its archives
     Show {
         /// ID or name of the device
         device: String,
@@ -50,7 +57,21 @@ pub enum DeviceCommand {
         #[command(flatten)]
         options: EditOptions,
     },
-    /// Remove a device; it must be enrolled again to check in
+    /// Deactivate a device: its archives accept no backups, and are deleted after cold storage; --dry-run shows when
+    Deactivate {
+        /// ID or name of the device
+        device: String,
+        #[command(flatten)]
+        options: ConfirmedOptions,
+    },
+    /// Reactivate a device: its cold and expired archives become active again
+    Reactivate {
+        /// ID or name of the device
+        device: String,
+        #[command(flatten)]
+        options: EditOptions,
+    },
+    /// Remove a device without archives; it must be enrolled again to check in
     Remove {
         /// ID or name of the device
         device: String,
@@ -86,17 +107,51 @@ impl DeviceCommand {
     pub(crate) async fn run(self, session: &mut Session<'_>) -> Result<(), Failure> {
         match self {
             Self::List(options) => session.show_list::<Device>(&options).await.map(drop),
-            Self::Show { device, version } => session.show_found::<Device>(&version, &device).await,
+            Self::Show { device, version } => show(session, &version, &device).await,
             Self::Edit { device, name, group, options } => {
                 let group = session.find_optional::<DeviceGroup>(group.as_deref()).await?;
                 session.edit::<Device>(&device, &EditDevice { name, group }, &options).await
             }
+            Self::Deactivate { device, options } => deactivate(session, &device, &options).await,
+            Self::Reactivate { device, options } => session.run_action::<Device>(&device, "reactivate", &options).await,
             Self::Remove { device, options } => {
                 session.remove::<Device>(&device, "Remove", "bursar device remove", &options).await
             }
             Self::Local(command) => command.run(session.format, session.console).await,
         }
     }
+}
+
+#[derive(Serialize)]
+struct DeviceWithArchives {
+    #[serde(flatten)]
+    device: Device,
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    archives: Vec<Archive>,
+}
+
+async fn show(session: &mut Session<'_>, version: &VersionOptions, device: &str) -> Result<(), Failure> {
+    let device: Device = session.find_in(version, device).await?;
+    let archives = match of_device(session, version, device.id).await {
+        // Reading archives needs another permission, and nodes of older releases have no archives.
+        Err(failure) if matches!(failure.exit, Exit::Authentication | Exit::NotFound) => Vec::new(),
+        archives => archives?,
+    };
+    let mut details = device.details();
+    details.extend(archives.iter().map(|archive| ("archive", views::summary(archive))));
+    session.show(&DeviceWithArchives { device, archives }, || output::details(details))?;
+    session.show_version(version)
+}
+
+async fn deactivate(session: &mut Session<'_>, device: &str, options: &ConfirmedOptions) -> Result<(), Failure> {
+    let before: Device = session.find(device).await?;
+    // The warnings of the dry run say when each archive is deleted.
+    let question =
+        Confirmation::new(format!("Deactivate {}", before.described()), format!("bursar device deactivate {}", before.id));
+    let path = format!("{}/deactivate", before.api_path());
+    let answer =
+        session.confirmed(question, options, async |client: &Client, change| Ok(client.act(&path, change).await?)).await?;
+    session.show_changed::<Device>(&answer, options.dry_run(), effect_of_edit(&before, &answer, "deactivated"))
 }
 
 fn upgrade(upgrade: &DeviceUpgrade) -> String {
@@ -117,6 +172,7 @@ impl ApiObject for Device {
     const NAME_FIELD: Option<&'static str> = Some("name");
     const ARGUMENTS: &'static [&'static str] = &["device", "test_device"];
     const REFERENCE_FIELDS: &'static [&'static str] = &["device_group"];
+    const SWITCH_FIELDS: &'static [&'static str] = &["deactivated"];
     const OPTIONAL_COLUMNS: &'static [&'static str] = &["platform", "apps", "last seen"];
 
     fn id(&self) -> u64 {
@@ -150,6 +206,7 @@ impl ApiObject for Device {
             ("name", self.name.clone()),
             ("guid", self.guid.clone()),
             ("group", self.group.to_string()),
+            ("deactivated", yes_or_no(self.deactivated).into()),
             ("platform", self.platform.clone()),
             ("apps", apps(self)),
             ("upgrade", or_dash(self.upgrade.as_ref().map(|last| format!("{} at {}", upgrade(last), last.since)))),

@@ -1,13 +1,16 @@
 //! The command groups for API objects, one file each.
 
 pub(crate) mod alerts;
+pub(crate) mod archives;
 pub(crate) mod channels;
 pub(crate) mod cluster;
 pub(crate) mod destinations;
 pub(crate) mod device_groups;
 pub(crate) mod devices;
+pub(crate) mod drains;
 pub(crate) mod events;
 pub(crate) mod grants;
+pub(crate) mod moves;
 pub(crate) mod notifications;
 pub(crate) mod operations;
 pub(crate) mod release_keys;
@@ -24,11 +27,14 @@ use std::{ffi::OsStr, fmt::Display, str::FromStr};
 
 use bursar_wire::{
     alerts::Alert,
+    archives::Archive,
     channels::Channel,
     cluster::{Invitation, Member},
     destinations::Destination,
     device_groups::DeviceGroup,
     devices::Device,
+    drains::Drain,
+    moves::Move,
     notifications::Notification,
     numbers::parse_whole_number,
     objects::{NamedObject, ObjectRef, Stamp},
@@ -119,6 +125,12 @@ command_groups! {
     Server(servers::ServerCommand) for [Server],
     /// Manage store points, the archive directories on storage servers
     StorePoint(store_points::StorePointCommand) for [StorePoint],
+    /// Manage archives, and upload, download and verify their objects
+    Archive(archives::ArchiveCommand) for [Archive],
+    /// Track and cancel moves of archives between store points
+    Move(moves::MoveCommand) for [Move],
+    /// Track and cancel drains of store points and storage servers
+    Drain(drains::DrainCommand) for [Drain],
     /// List, acknowledge, mute and configure alerts
     Alert(alerts::AlertCommand) for [Alert],
     /// Manage channels: the mail servers and webhooks that receive notifications

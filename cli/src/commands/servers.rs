@@ -6,12 +6,17 @@ mod views;
 
 use bursar_wire::{
     destinations::Destination,
+    drains::StartDrain,
     durations,
     servers::{EditServer, MaintainServer, OkToStop, Reachability, Server, ServerCondition, ServerDetails, ServerIntent},
 };
 use clap::{ArgGroup, Subcommand};
 
-use super::stamped;
+use super::{
+    archives::views::totals,
+    drains::{self, RetireOptions},
+    stamped,
+};
 use crate::{
     failure::{Exit, Failure},
     object::ApiObject,
@@ -111,6 +116,16 @@ pub enum ServerCommand {
         #[command(flatten)]
         options: EditOptions,
     },
+    /// Retire a storage server: move its archives to other servers, then permanently remove it and its store points
+    Retire {
+        /// ID or name of the server
+        server: String,
+        /// ID or name of the server that receives all archives [default: they are spread over the destination]
+        #[arg(long = "successor", value_name = "SERVER")]
+        successor_server: Option<String>,
+        #[command(flatten)]
+        options: RetireOptions,
+    },
     /// Activate a storage server: end its maintenance or stop draining it
     Activate {
         /// ID or name of the server
@@ -172,7 +187,8 @@ impl ServerCommand {
             Self::Maintenance { server, span_seconds, until, reason, options } => {
                 maintain(session, &server, &MaintainServer { until, for_seconds: span_seconds, reason }, &options).await
             }
-            Self::Drain { server, options } => session.run_action::<Server>(&server, "drain", &options).await,
+            Self::Drain { server, options } => drains::drain::<Server>(session, &server, |row| row.archives, &options).await,
+            Self::Retire { server, successor_server, options } => retire(session, &server, successor_server, &options).await,
             Self::Activate { server, options } => session.run_action::<Server>(&server, "activate", &options).await,
             Self::Replace { server, string, wait, options } => {
                 let connection_string = string.read(session.console)?;
@@ -205,6 +221,24 @@ async fn maintain(
         }
         _ => Ok(()),
     }
+}
+
+async fn retire(
+    session: &mut Session<'_>,
+    server: &str,
+    successor: Option<String>,
+    options: &RetireOptions,
+) -> Result<(), Failure> {
+    let server: Server = session.find(server).await?;
+    let successor: Option<Server> = match successor {
+        Some(successor) => Some(session.find(&successor).await?),
+        None => None,
+    };
+    let successor_server = successor.as_ref().map(|successor| successor.id);
+    let request = StartDrain { server: Some(server.id), successor_server, ..StartDrain::default() };
+    let mut command = format!("bursar server retire {}", server.id);
+    command.extend(successor_server.map(|id| format!(" --successor {id}")));
+    options.retire(session, (&server, successor.as_ref()), request, command).await
 }
 
 async fn remove(session: &mut Session<'_>, server: &str, options: &ConfirmedOptions) -> Result<(), Failure> {
@@ -249,7 +283,7 @@ impl ApiObject for Server {
     const HEADING: &'static [&'static str] =
         &["id", "name", "destination", "condition", "intent", "store points", "version", "primary address"];
     const NAME_FIELD: Option<&'static str> = Some("name");
-    const ARGUMENTS: &'static [&'static str] = &["server", "exclude"];
+    const ARGUMENTS: &'static [&'static str] = &["server", "exclude", "successor_server"];
     const REFERENCE_FIELDS: &'static [&'static str] = &["destination"];
     const SWITCH_FIELDS: &'static [&'static str] = &["present"];
 
@@ -292,8 +326,10 @@ impl ApiObject for Server {
             ("intent", intent(&self.intent)),
             ("replicated state", self.projection.as_str().into()),
             ("store points", self.store_points.to_string()),
+            ("archives", totals(self.archives)),
             ("primary address", self.primary_address.clone()),
             ("secondary address", or_dash(self.secondary_address.as_ref())),
+            ("device address", or_dash(self.device_address.as_ref())),
             ("version", self.version.clone()),
             ("platform", self.platform.clone()),
             ("supported level", self.supported_level.to_string()),

@@ -1,13 +1,22 @@
 //! `bursar store-point`
 
+mod capacity;
+
 use bursar_wire::{
+    Client,
+    capacity::StorePointCapacity,
+    drains::StartDrain,
     servers::{Server, StorePointObserved},
     sizes::{self, SizeLimit},
     store_points::{CreateStorePoint, CreatedStorePoint, EditStorePoint, StorePoint, StorePointCondition, StorePointDetails},
 };
 use clap::{Args, Subcommand};
 
-use super::{on_or_off, stamped, switch_parser};
+use super::{
+    archives::views::totals,
+    drains::{self, RetireOptions},
+    on_or_off, stamped, switch_parser,
+};
 use crate::{
     failure::Failure,
     object::{ApiObject, ObservedObject},
@@ -36,6 +45,11 @@ pub enum StorePointCommand {
         store_point: String,
         #[command(flatten)]
         version: VersionOptions,
+    },
+    /// Show what a store point holds, its usage history, and the estimated time when it is full
+    Capacity {
+        /// ID or name of the store point
+        store_point: String,
     },
     /// Create a store point
     Add {
@@ -79,7 +93,31 @@ pub enum StorePointCommand {
         #[command(flatten)]
         options: EditOptions,
     },
-    /// Permanently remove a store point; its directory stays on the disk
+    /// Retire a store point: move its archives to other store points, then permanently remove it
+    Retire {
+        /// ID or name of the store point
+        store_point: String,
+        #[command(flatten)]
+        options: RetireOptions,
+    },
+    /// Replace a store point: move all its archives to another one, then permanently remove it
+    Replace {
+        /// ID or name of the store point
+        store_point: String,
+        /// ID or name of the store point that receives the archives
+        #[arg(long = "with", value_name = "STORE_POINT")]
+        target_store_point: String,
+        #[command(flatten)]
+        options: RetireOptions,
+    },
+    /// Permanently remove a store point that cannot be read; its archives are lost
+    Abandon {
+        /// ID or name of the store point
+        store_point: String,
+        #[command(flatten)]
+        options: ConfirmedOptions,
+    },
+    /// Permanently remove an empty store point; its directory stays on the disk
     Remove {
         /// ID or name of the store point
         store_point: String,
@@ -116,6 +154,10 @@ impl StorePointCommand {
         match self {
             Self::List(options) => session.show_list::<StorePointDetails>(&options).await.map(drop),
             Self::Show { store_point, version } => session.show_observed::<StorePointDetails>(&version, &store_point).await,
+            Self::Capacity { store_point } => {
+                let (_, capacity): (StorePoint, StorePointCapacity) = session.read_part(&store_point, "capacity").await?;
+                session.show(&capacity, || capacity::text(&capacity))
+            }
             Self::Add { name, server, path, notes, quota, options } => {
                 add(session, &server, &CreateStorePoint { name, path, notes, quota_bytes: quota.0 }, &options).await
             }
@@ -125,8 +167,24 @@ impl StorePointCommand {
                 let request = EditStorePoint { name, notes, accepting_data, accepting_new_archives, balancing, quota_bytes };
                 session.edit::<StorePoint>(&store_point, &request, &options).await
             }
-            Self::Drain { store_point, options } => session.run_action::<StorePoint>(&store_point, "drain", &options).await,
+            Self::Drain { store_point, options } => {
+                drains::drain::<StorePoint>(session, &store_point, |row| row.archives, &options).await
+            }
             Self::Activate { store_point, options } => session.run_action::<StorePoint>(&store_point, "activate", &options).await,
+            Self::Retire { store_point, options } => {
+                let source: StorePoint = session.find(&store_point).await?;
+                let request = StartDrain { store_point: Some(source.id), ..StartDrain::default() };
+                options.retire(session, (&source, None), request, format!("bursar store-point retire {}", source.id)).await
+            }
+            Self::Replace { store_point, target_store_point, options } => {
+                let source: StorePoint = session.find(&store_point).await?;
+                let target: StorePoint = session.find(&target_store_point).await?;
+                let request =
+                    StartDrain { store_point: Some(source.id), successor_store_point: Some(target.id), ..StartDrain::default() };
+                let command = format!("bursar store-point replace {} --with {}", source.id, target.id);
+                options.retire(session, (&source, Some(&target)), request, command).await
+            }
+            Self::Abandon { store_point, options } => abandon(session, &store_point, &options).await,
             Self::Remove { store_point, options } => {
                 let found: StorePoint = session.find(&store_point).await?;
                 let what = format!("Permanently remove {}", found.described());
@@ -152,6 +210,17 @@ async fn add(
     session.show_changed::<StorePoint>(&answer, options.dry_run, "created")
 }
 
+async fn abandon(session: &mut Session<'_>, store_point: &str, options: &ConfirmedOptions) -> Result<(), Failure> {
+    let found: StorePoint = session.find(store_point).await?;
+    // A warning of the dry run says which archives are lost.
+    let what = format!("Permanently abandon {} with all its archives", found.described());
+    let question = Confirmation::permanent(what, format!("bursar store-point abandon {}", found.id));
+    let path = format!("{}/abandon", found.api_path());
+    let answer =
+        session.confirmed(question, options, async |client: &Client, change| Ok(client.act(&path, change).await?)).await?;
+    if options.dry_run() { session.show_dry_run(&answer) } else { session.show_removed(&found, &answer, "abandoned") }
+}
+
 /// The condition, with the reason if something is wrong.
 pub(super) fn condition(condition: &StorePointCondition) -> String {
     match condition {
@@ -169,8 +238,9 @@ impl ApiObject for StorePoint {
     const LIST: &'static str = "bursar store-point list";
     const SHOW: Option<&'static str> = Some("bursar store-point show");
     const HEADING: &'static [&'static str] =
-        &["id", "name", "server", "online", "accepting data", "new archives", "balancing", "quota", "intent", "path"];
+        &["id", "name", "server", "online", "archives", "accepting data", "new archives", "balancing", "quota", "intent", "path"];
     const NAME_FIELD: Option<&'static str> = Some("name");
+    const ARGUMENTS: &'static [&'static str] = &["store_point", "target_store_point"];
     const REFERENCE_FIELDS: &'static [&'static str] = &["server"];
     const SWITCH_FIELDS: &'static [&'static str] = &["accepting_data", "present"];
 
@@ -195,6 +265,7 @@ impl ApiObject for StorePoint {
                 StorePointCondition::Online => "yes".into(),
                 other => condition(other),
             },
+            totals(self.archives),
             on_or_off(self.accepting_data).into(),
             on_or_off(self.accepting_new_archives).into(),
             on_or_off(self.balancing).into(),
@@ -216,6 +287,7 @@ impl ApiObject for StorePoint {
             ("path", self.path.clone()),
             ("directory", self.directory.clone()),
             ("notes", self.notes.clone()),
+            ("archives", totals(self.archives)),
             ("accepting data", on_or_off(self.accepting_data).into()),
             ("new archives", on_or_off(self.accepting_new_archives).into()),
             ("balancing", on_or_off(self.balancing).into()),
@@ -241,6 +313,7 @@ impl ObservedObject for StorePointDetails {
         "online",
         "used",
         "free",
+        "archives",
         "accepting data",
         "new archives",
         "balancing",
@@ -249,7 +322,7 @@ impl ObservedObject for StorePointDetails {
         "path",
     ];
     const OPTIONAL_COLUMNS: &'static [&'static str] =
-        &["balancing", "new archives", "quota", "accepting data", "path", "intent", "free", "used"];
+        &["balancing", "new archives", "quota", "accepting data", "path", "archives", "intent", "free", "used"];
     const USED_COLUMN: usize = 4;
 
     fn object(&self) -> &StorePoint {

@@ -11,6 +11,7 @@ use serde_json::json;
 
 use super::Session;
 use crate::{
+    Console,
     failure::{Exit, Failure, Next},
     object::ApiObject,
     options::{ChangeOptions, ConfirmedOptions, EditOptions, Format},
@@ -110,7 +111,12 @@ impl Session<'_> {
         if options.dry_run() {
             return self.show_dry_run(&answer);
         }
-        self.console.eprintln(&format!("removed {}", object.described()))?;
+        self.show_removed(object, &answer, "removed")
+    }
+
+    /// Shows that an object no longer exists.
+    pub fn show_removed<N: ApiObject>(&mut self, object: &N, answer: &Answer, effect: &str) -> Result<(), Failure> {
+        self.console.eprintln(&format!("{effect} {}", object.described()))?;
         if self.format == Format::Json {
             let done = Done { effect: Effect::Removed, object: ObjectRef { kind: N::KIND.into(), id: object.id() } };
             self.console.line(&output::json(&json!({ "outcome": done, "revision": answer.revision })))?;
@@ -137,25 +143,11 @@ impl Session<'_> {
         output::warnings(warnings).iter().try_for_each(|warning| self.console.eprintln(warning))
     }
 
-    /// Asks for confirmation. Without a terminal, `--yes` is required.
-    fn confirm(&mut self, question: Confirmation, warnings: &[Warning]) -> Result<(), Failure> {
-        let Confirmation { what, is_permanent, warning, retry_command, run_options } = question;
-        let what = if is_permanent { format!("{what} ({})", self.described_cluster()) } else { what };
-        let warnings = warning.map(|warning| format!("warning: {warning}")).into_iter().chain(output::warnings(warnings));
-        if !self.console.interactive {
-            let message = format!("Confirmation required: {what}? Repeat the command with --yes.");
-            return Err(Failure {
-                details: warnings.collect(),
-                ..Failure::usage(message, format!("{retry_command} --yes{run_options}"))
-            });
+    fn confirm(&mut self, mut question: Confirmation, warnings: &[Warning]) -> Result<(), Failure> {
+        if question.is_permanent {
+            question.what.push_str(&format!(" ({})", self.described_cluster()));
         }
-        for warning in warnings {
-            self.console.eprintln(&warning)?;
-        }
-        if self.console.confirms(&format!("{what}?"))? {
-            return Ok(());
-        }
-        Err(Failure::new(Exit::Failed, "Nothing was changed.", format!("{retry_command} --dry-run")))
+        question.ask(self.console, warnings)
     }
 
     /// Shows the result of an edit, and whether it has changed anything.
@@ -244,5 +236,25 @@ impl Confirmation {
     #[must_use]
     pub fn with_warning(self, warning: Option<String>) -> Self {
         Self { warning, ..self }
+    }
+
+    /// Asks for confirmation. Without a terminal, `--yes` is required.
+    pub fn ask(self, console: &mut Console, warnings: &[Warning]) -> Result<(), Failure> {
+        let Self { what, warning, retry_command, run_options, .. } = self;
+        let warnings = warning.map(|warning| format!("warning: {warning}")).into_iter().chain(output::warnings(warnings));
+        if !console.interactive {
+            let message = format!("Confirmation required: {what}? Repeat the command with --yes.");
+            return Err(Failure {
+                details: warnings.collect(),
+                ..Failure::usage(message, format!("{retry_command} --yes{run_options}"))
+            });
+        }
+        for warning in warnings {
+            console.eprintln(&warning)?;
+        }
+        if console.confirms(&format!("{what}?"))? {
+            return Ok(());
+        }
+        Err(Failure::new(Exit::Failed, "Nothing was changed.", format!("{retry_command} --dry-run")))
     }
 }

@@ -1,5 +1,7 @@
 //! Reads objects and finds them by ID or name.
 
+use std::fmt::Display;
+
 use bursar_domain::text::comparison_key;
 use bursar_wire::{
     ClientError,
@@ -83,7 +85,8 @@ impl Session<'_> {
         Ok(found.pop().map(|object| object.id()))
     }
 
-    async fn find_by_id<N: ApiObject>(&self, version: &VersionOptions, id: u64) -> Result<Option<N>, Failure> {
+    /// `id` becomes a segment of the path, so it must be a number or a GUID.
+    pub async fn find_by_id<N: ApiObject>(&self, version: &VersionOptions, id: impl Display) -> Result<Option<N>, Failure> {
         match self.client.get(&format!("{}/{id}", N::PATH), &version.query()).await {
             Ok(answer) => Ok(Some(answer.json()?)),
             Err(ClientError::Problem { problem, .. }) if problem.status == 404 => Ok(None),

@@ -19,12 +19,14 @@ use super::{
 };
 
 /// The path of each list in the API, its description, and whether the leader observes its objects.
-const LISTS: [(&str, &str, bool); 9] = [
+const LISTS: [(&str, &str, bool); 11] = [
     ("cluster/members", "authority nodes, including removed ones", false),
     ("sites", "sites", false),
     ("destinations", "destinations", false),
     ("servers", "storage servers", true),
     ("store-points", "store points", true),
+    ("moves", "moves of archives", false),
+    ("drains", "drains", false),
     ("alerts", "alerts", false),
     ("operations", "operations", false),
     ("releases", "releases", false),

@@ -42,6 +42,7 @@ pub fn parse(words: &[&str]) -> (Program, ArgMatches) {
 pub const QUORUM_PROBE: &str = "GET /api/v1/cluster/level";
 
 /// A response to a single expected request.
+#[derive(Clone)]
 struct Expected {
     request: String,
     status: u16,
@@ -53,6 +54,8 @@ struct Expected {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum When {
     AtOnce,
+    /// At once, to any number of requests.
+    Repeatedly,
     /// After the next expected request has arrived.
     AfterNext,
     Never,
@@ -112,6 +115,11 @@ impl Harness {
 
     pub fn expect_text(self, request: &str, status: u16, body: String) -> Self {
         self.expect_when(When::AtOnce, request, status, body)
+    }
+
+    /// Responds to all further requests, which must be `request`.
+    pub fn expect_repeated(self, request: &str, status: u16, body: Value) -> Self {
+        self.expect_when(When::Repeatedly, request, status, body.to_string())
     }
 
     /// Expects `request` and never responds.
@@ -185,7 +193,8 @@ impl Harness {
             },
         };
         let code = run_in(program.command, Program::command(), &matches, &mut environment).await;
-        assert!(self.expected.lock().unwrap().is_empty(), "not all expected requests were sent: {}", err.text());
+        let is_done = self.expected.lock().unwrap().iter().all(|next| next.when == When::Repeatedly);
+        assert!(is_done, "not all expected requests were sent: {}", err.text());
         CommandResult { code, out: out.text(), err: err.text() }
     }
 
@@ -225,6 +234,7 @@ async fn respond(
                 tokio::task::yield_now().await;
             }
         }
+        Some(When::Repeatedly) => expected.lock().unwrap().extend(next.clone()),
         _ => {}
     }
     let (status, body) = next.map_or((500, format!("“{line}” was not expected")), |next| (next.status, next.body));
@@ -270,6 +280,42 @@ pub fn server(condition: &str) -> Value {
         "condition": { "state": condition }, "projection": "matching", "store_points": 2, "primary_address": "ark.example:4288",
         "secondary_address": null, "version": "0.1.0", "platform": "x86_64-linux", "supported_level": 1, "guid": "07",
         "former_guids": [], "public_key_hash": "0b", "created": stamp(5), "changed": stamp(7), "etag": "1-7",
+    })
+}
+
+pub fn store_point(condition: Value) -> Value {
+    json!({
+        "id": 2, "name": "shelf", "server": 1, "server_name": "ark", "server_online": true, "path": "/srv/a",
+        "directory": "CrashPlanArchive_m1x2", "notes": "call 555-0100", "accepting_data": true, "accepting_new_archives": false,
+        "balancing": true, "quota_bytes": null, "intent": "active", "condition": condition, "created": stamp(5),
+        "changed": stamp(7), "etag": "1-7",
+    })
+}
+
+pub fn destination() -> Value {
+    json!({
+        "id": 3, "name": "vault", "description": "", "site": 1, "offered": true,
+        "balancing": {
+            "enabled": true, "allowed_variance_percent": 20, "window": null, "rate_bytes_per_second": null, "concurrency": 2,
+        },
+        "free_space": { "warning_percent": 10, "critical_percent": 5 },
+        "roll_up": { "servers": 2, "offline_servers": 1, "store_points": 3, "accepting": "SOME" },
+        "created": stamp(5), "changed": stamp(7), "etag": "1-7",
+    })
+}
+
+pub const GUID: &str = "07070707070707070707070707070707";
+
+/// A copy of archive 7 on store point `store_point` of server 1.
+pub fn location(store_point: u64, name: &str) -> Value {
+    json!({ "server": 1, "server_name": "ark", "store_point": store_point, "store_point_name": name, "directory": "copy" })
+}
+
+pub fn archive() -> Value {
+    json!({
+        "id": 7, "guid": GUID, "device": 5, "device_name": "laptop", "destination": 3, "destination_name": "vault",
+        "home": location(2, "shelf"), "state": "active", "bytes": 4_000, "objects": 2, "placement": [], "created": stamp(5),
+        "changed": stamp(7), "etag": "1-7",
     })
 }
 

@@ -128,7 +128,7 @@ fn described(outcome: &Outcome) -> String {
     }
 }
 
-fn explain(error: DeviceError) -> Failure {
+pub(crate) fn explain(error: DeviceError) -> Failure {
     match error {
         DeviceError::Client(error) if is_refused(&error) => {
             let failure = Failure::from(error).with_hint("Enroll the device with the current enrollment file of its group.");

@@ -1,6 +1,6 @@
 //! Watches an upgrade until it ends or needs a decision.
 
-use std::{collections::BTreeMap, future::pending, pin::pin, time::Duration};
+use std::{collections::BTreeMap, pin::pin, time::Duration};
 
 use bursar_domain::{
     plan::upgrade::{SWITCH_MS_MAX, WaitReason},
@@ -13,7 +13,7 @@ use bursar_wire::{
     query::{EventsQuery, ReadQuery},
     upgrades::{MachineStep, Upgrade, UpgradePhase, UpgradeWait},
 };
-use tokio::{select, signal::ctrl_c, time::Instant};
+use tokio::{select, time::Instant};
 
 use super::{lookup::UpgradeReader, views};
 use crate::{
@@ -22,7 +22,10 @@ use crate::{
     object::ApiObject,
     options::Format,
     output,
-    session::Session,
+    session::{
+        Session,
+        polling::{interrupted, is_temporary},
+    },
 };
 
 /// How long no authority node may answer. A single node does not answer while it switches.
@@ -91,14 +94,6 @@ async fn watch_until(
     }
 }
 
-/// Waits for Ctrl-C.
-async fn interrupted() {
-    if ctrl_c().await.is_err() {
-        // The signal ends the program as usual.
-        pending().await
-    }
-}
-
 /// The changes of an upgrade.
 struct Changes {
     client: Client,
@@ -131,15 +126,6 @@ impl Changes {
 
 fn events(client: &Client, subject: &str) -> EventReader {
     client.events(EventsQuery { since: client.newest_revision(), subject: Some(subject.to_owned()), ..EventsQuery::default() })
-}
-
-/// Whether a later request may succeed. During an upgrade, authority nodes restart one after another.
-fn is_temporary(error: &ClientError) -> bool {
-    match error {
-        ClientError::Unreachable { .. } => true,
-        ClientError::Problem { problem, .. } => matches!(problem.status, 429 | 502 | 503 | 504),
-        _ => false,
-    }
 }
 
 /// Whether the upgrade waits only for conditions that do not end by themselves.

@@ -1,0 +1,186 @@
+//! `bursar archive`
+
+mod connection;
+mod get;
+pub(super) mod lookup;
+mod objects;
+mod put;
+mod tickets;
+pub(super) mod views;
+
+use bursar_wire::{
+    Client,
+    archives::{Archive, ArchiveState, PlaceArchive},
+    destinations::Destination,
+    devices::Device,
+    moves::{CreateMove, Move},
+    sizes,
+    store_points::StorePoint,
+};
+use clap::Subcommand;
+
+use super::moves;
+use crate::{
+    CommandEnvironment,
+    failure::Failure,
+    object::ApiObject,
+    options::{ChangeOptions, ConfirmedOptions, ListOptions, Options, VersionOptions},
+    output::counted,
+    session::{Confirmation, NeededNodes, Session},
+};
+use connection::ArchiveAccess;
+use get::Get;
+use lookup::ArchiveReference;
+use objects::Delete;
+use put::Put;
+use tickets::SaveTicket;
+
+/// Commands for archives.
+#[derive(Subcommand, Clone, Debug)]
+pub enum ArchiveCommand {
+    /// List all archives
+    #[command(
+        after_help = "Filter fields: id, guid, device, destination, server and store_point (ID or name), state (creating, \
+                            active, cold, expired, deleting or lost), damaged and moving (on or off), bytes, deletes_at\n\n\
+                            Sort field: id\n\n\
+                            Example: bursar archive list --filter damaged=on"
+    )]
+    List(ListOptions),
+    /// Show an archive
+    Show {
+        #[command(flatten)]
+        archive: ArchiveReference,
+        #[command(flatten)]
+        version: VersionOptions,
+    },
+    /// Create the archive of a device in a destination, unless it has one
+    Place {
+        /// ID or name of the device
+        device: String,
+        /// ID or name of the destination
+        #[arg(long)]
+        destination: String,
+        #[command(flatten)]
+        options: ChangeOptions,
+    },
+    #[command(flatten)]
+    Object(ObjectCommand),
+    /// Save a ticket, which gives access to an archive for 15 minutes, also without an authority node
+    Ticket(SaveTicket),
+    /// Move an archive to another store point of its destination
+    Move {
+        #[command(flatten)]
+        archive: ArchiveReference,
+        /// ID or name of the store point
+        #[arg(long = "to", value_name = "STORE_POINT")]
+        target_store_point: String,
+        /// Wait until the archive has moved
+        #[arg(long)]
+        wait: bool,
+        #[command(flatten)]
+        options: ChangeOptions,
+    },
+    /// Permanently delete an archive that is cold, expired, missing or lost
+    Purge {
+        #[command(flatten)]
+        archive: ArchiveReference,
+        #[command(flatten)]
+        options: ConfirmedOptions,
+    },
+}
+
+/// Commands that use an archive on its storage server. With a ticket file or the directory of a device, they use no context.
+#[derive(Subcommand, Clone, Debug)]
+pub enum ObjectCommand {
+    /// Upload files as objects of an archive
+    Put(Put),
+    /// Download an object
+    Get(Get),
+    /// List the objects of an archive
+    Objects(ArchiveAccess),
+    /// Permanently delete an object
+    Delete(Delete),
+    /// Check the hashes of all objects on the storage server: exit code 1 if any object is damaged
+    Verify(ArchiveAccess),
+}
+
+/// What a command needs to open a session, if it uses one.
+struct CommandContext<'c> {
+    options: &'c Options,
+    needed: NeededNodes,
+    environment: &'c mut CommandEnvironment,
+}
+
+impl ArchiveCommand {
+    pub(crate) async fn run(self, session: &mut Session<'_>) -> Result<(), Failure> {
+        match self {
+            Self::List(options) => session.show_list::<Archive>(&options).await.map(drop),
+            Self::Show { archive, version } => {
+                let archive = archive.find(session, &version).await?;
+                session.show_one(&archive)?;
+                session.show_version(&version)
+            }
+            Self::Place { device, destination, options } => {
+                let device = session.find::<Device>(&device).await?.id;
+                let request = PlaceArchive { device, destination: session.find::<Destination>(&destination).await?.id };
+                let answer = session.client.post(Archive::PATH, &request, options.change()).await?;
+                let effect = if answer.status == 201 { "created" } else { "unchanged: found" };
+                session.show_changed::<Archive>(&answer, options.dry_run, effect)
+            }
+            Self::Object(_) => unreachable!("it opens its own session, if it needs one"),
+            Self::Ticket(save) => save.run(session).await,
+            Self::Move { archive, target_store_point, wait, options } => {
+                let archive = archive.find(session, &VersionOptions::default()).await?.id;
+                let request = CreateMove { archive, to: session.find::<StorePoint>(&target_store_point).await?.id };
+                let answer = session.client.post(Move::PATH, &request, options.change()).await?;
+                if wait && !options.dry_run {
+                    return moves::watch(session, answer.json()?).await;
+                }
+                session.show_changed::<Move>(&answer, options.dry_run, "started")
+            }
+            Self::Purge { archive, options } => {
+                let archive = archive.find(session, &VersionOptions::default()).await?;
+                purge(session, &archive, &options).await
+            }
+        }
+    }
+}
+
+impl ObjectCommand {
+    pub(crate) async fn run(
+        self,
+        options: &Options,
+        needed: NeededNodes,
+        environment: &mut CommandEnvironment,
+    ) -> Result<(), Failure> {
+        let context = CommandContext { options, needed, environment };
+        match self {
+            Self::Put(put) => put.run(context).await,
+            Self::Get(get) => get.run(context).await,
+            Self::Objects(access) => objects::list(access, context).await,
+            Self::Delete(delete) => delete.run(context).await,
+            Self::Verify(access) => objects::verify(access, context).await,
+        }
+    }
+}
+
+async fn purge(session: &mut Session<'_>, archive: &Archive, options: &ConfirmedOptions) -> Result<(), Failure> {
+    let contents = format!("{} ({})", counted(archive.objects, "object"), sizes::display(archive.bytes));
+    let loss = match archive.state {
+        ArchiveState::Lost => format!("The record of its {contents} is removed, and any copy that a move has left is deleted."),
+        _ => format!("Its {contents} on {} cannot be restored afterwards.", views::location(&archive.home)),
+    };
+    // Unlike the ID, the GUID never names another archive.
+    let command = format!("bursar archive purge {}", archive.guid);
+    let question = Confirmation::permanent(format!("Permanently delete {}", archive.described()), command);
+    let path = format!("{}/purge", archive.api_path());
+    let purge = async |client: &Client, change| Ok(client.act(&path, change).await?);
+    let answer = session.confirmed(question.with_warning(Some(loss.clone())), options, purge).await?;
+    if options.dry_run() {
+        session.console.eprintln(&format!("warning: {loss}"))?;
+    }
+    if answer.status == 204 {
+        return session.show_removed(archive, &answer, "removed");
+    }
+    session.show_changed::<Archive>(&answer, options.dry_run(), "deleting")
+}

@@ -1,0 +1,231 @@
+//! The connection to the storage server of an archive. It follows the archive when it moves.
+
+use std::{fmt::Display, path::PathBuf, sync::Arc, time::Duration};
+
+use bursar_archives::{ArchiveClient, ClientError, Endpoint};
+use bursar_device::DeviceClient;
+use bursar_domain::ServerId;
+use bursar_net::{
+    ClusterId, DiskFiles, SystemClock, SystemEntropy, TcpNetwork, TlsTransport,
+    shell::{quoted, quoted_path},
+};
+use bursar_protocol::{ArchiveRefusal, ArchiveRefusalCode, SignedTicket};
+use bursar_wire::archives::{ArchiveTicket, TicketAccess};
+use clap::Args;
+use serde::Serialize;
+use tokio::time::{Instant, sleep};
+
+use super::{CommandContext, lookup::ArchiveReference, tickets::TicketSource};
+use crate::{
+    Console,
+    commands::devices::explain_device_error,
+    failure::{Exit, Failure, Next, sentence},
+    offline_format,
+    options::Format,
+    output,
+    session::{
+        Session,
+        polling::{PAUSE_MAX, PAUSE_MIN},
+    },
+};
+
+/// How long a request is repeated after its first refusal, unless `--timeout` is set.
+const RETRY_TIMEOUT: Duration = Duration::from_secs(60);
+
+/// The arguments that name an archive, and the credentials for it.
+#[derive(Args, Clone, Debug)]
+pub struct ArchiveAccess {
+    /// GUID or ID of the archive, or its device: a name, or device:ID; omitted with --ticket-file or --device-dir
+    #[arg(required_unless_present_any = ["ticket_file", "device_dir"])]
+    archive: Option<String>,
+    /// ID or name of the destination, if the device has archives in several; its ID with --device-dir
+    #[arg(long)]
+    destination: Option<String>,
+    /// Ticket from `bursar archive ticket`, instead of an authority node and a login
+    #[arg(long, value_name = "FILE", conflicts_with_all = ["destination", "device_dir", "stale"])]
+    ticket_file: Option<PathBuf>,
+    /// Directory of an enrolled device, instead of a login; for put, objects and delete. Creates its archive if necessary
+    #[arg(long, value_name = "DIRECTORY", requires = "destination", conflicts_with = "stale")]
+    device_dir: Option<PathBuf>,
+    /// Allow stale reads when there is no quorum
+    #[arg(long)]
+    stale: bool,
+}
+
+impl ArchiveAccess {
+    /// The arguments after ARCHIVE. If an option names the archive, the parser has taken the first of them for ARCHIVE.
+    pub(super) fn operands(&mut self, parsed: impl IntoIterator<Item = String>) -> Vec<String> {
+        let is_named_by_option = self.ticket_file.is_some() || self.device_dir.is_some();
+        self.archive.take_if(|_| is_named_by_option).into_iter().chain(parsed).collect()
+    }
+
+    /// These arguments as text for another command.
+    pub(super) fn arguments(&self) -> String {
+        let given = [
+            self.archive.as_deref().map(|archive| format!(" {}", quoted(archive))),
+            self.ticket_file.as_deref().map(|file| format!(" --ticket-file {}", quoted_path(file))),
+            self.device_dir.as_deref().map(|directory| format!(" --device-dir {}", quoted_path(directory))),
+            self.destination.as_deref().map(|destination| format!(" --destination {}", quoted(destination))),
+        ];
+        given.into_iter().flatten().collect()
+    }
+
+    /// Finds the archive. The first request gets a ticket and connects.
+    pub(super) async fn open(self, access: TicketAccess, context: CommandContext<'_>) -> Result<Connection<'_>, Failure> {
+        let CommandContext { options, needed, environment } = context;
+        let (mut format, mut timeout) = (offline_format(options, environment), options.timeout.map(Duration::from_secs));
+        let source = match (self.archive, self.ticket_file, self.device_dir) {
+            (Some(archive), None, None) => {
+                let session = Session::open_for(needed, options, environment).await?;
+                (format, timeout) = (session.format, session.timeout);
+                TicketSource::of_operator(&session, &ArchiveReference { archive, destination: self.destination }, self.stale)
+                    .await?
+            }
+            (None, Some(file), None) => TicketSource::of_file(&file)?,
+            (None, None, Some(directory)) => {
+                let Some(destination) = self.destination.and_then(|destination| destination.parse().ok()) else {
+                    let message = "With --device-dir, --destination must be an ID: a device cannot look up names.";
+                    return Err(Failure::usage(message, "bursar destination list"));
+                };
+                let client = DeviceClient::open(&directory, Arc::new(DiskFiles), Arc::new(SystemEntropy::new()));
+                TicketSource::Device { client: Box::new(client.map_err(explain_device_error)?), destination }
+            }
+            _ => return Err(Failure::usage("Omit ARCHIVE: --ticket-file or --device-dir names the archive.", Next::Help)),
+        };
+        let retry_timeout = timeout.unwrap_or(RETRY_TIMEOUT);
+        Ok(Connection { console: &mut environment.console, format, source, access, retry_timeout, connected: None })
+    }
+
+    /// Like [`open`](Self::open), for reading the contents of objects.
+    pub(super) async fn open_to_restore(self, context: CommandContext<'_>) -> Result<Connection<'_>, Failure> {
+        if self.device_dir.is_some() {
+            let failure = Failure::usage("A device can back up, but cannot read its objects.", Next::Help);
+            return Err(failure.with_hint("Log in as a user with the permission cpd.restore, or use --ticket-file."));
+        }
+        self.open(TicketAccess::Restore, context).await
+    }
+}
+
+pub(super) struct Connection<'c> {
+    pub console: &'c mut Console,
+    format: Format,
+    source: TicketSource,
+    /// The access of the next ticket.
+    pub access: TicketAccess,
+    retry_timeout: Duration,
+    /// The client, with the ticket that it uses.
+    connected: Option<(ArchiveClient, ArchiveTicket)>,
+}
+
+impl Connection<'_> {
+    /// Sends a request, and repeats it for a limited time while a new ticket or a pause can help. `action` is for messages, for
+    /// instance `list the objects`.
+    pub async fn request<T>(
+        &mut self,
+        action: &str,
+        mut send: impl AsyncFnMut(&mut ArchiveClient, &mut Console) -> Result<T, ClientError>,
+    ) -> Result<T, Failure> {
+        let (mut first_refusal, mut pause) = (None, PAUSE_MIN);
+        loop {
+            let (mut client, ticket) = match self.connected.take() {
+                Some(connected) => connected,
+                None => self.connect().await?,
+            };
+            let error = match send(&mut client, self.console).await {
+                Ok(value) => {
+                    self.connected = Some((client, ticket));
+                    return Ok(value);
+                }
+                Err(error) => error,
+            };
+            let is_file = matches!(self.source, TicketSource::File(_));
+            let code =
+                error.code().filter(|code| *code == ArchiveRefusalCode::ServerBusy || (needs_new_ticket(*code) && !is_file));
+            let Some(code) = code.filter(|_| first_refusal.is_none_or(|at: Instant| at.elapsed() < self.retry_timeout)) else {
+                return Err(self.explain(action, &ticket, &error));
+            };
+            if first_refusal.is_none() {
+                first_refusal = Some(Instant::now());
+                let (code, seconds) = (code.name(), self.retry_timeout.as_secs());
+                self.console.eprintln(&format!("cannot {action} now ({code}), retrying for up to {seconds} s"))?;
+            }
+            sleep(pause).await;
+            pause = (pause * 2).min(PAUSE_MAX);
+        }
+    }
+
+    pub fn show(&mut self, document: &impl Serialize, text: impl FnOnce() -> String) -> Result<(), Failure> {
+        match self.format {
+            Format::Json => self.console.line(&output::json(document)),
+            Format::Table => self.console.text(&text()),
+        }
+    }
+
+    async fn connect(&self) -> Result<(ArchiveClient, ArchiveTicket), Failure> {
+        let ticket = self.source.ticket(self.access).await?;
+        let invalid = |error: &dyn Display| Failure::new(Exit::Failed, format!("Cannot use the ticket: {error}."), Next::Help);
+        let addresses = ticket.addresses.iter().map(|address| address.parse().map_err(|error| invalid(&error)));
+        let endpoint = Endpoint {
+            addresses: addresses.collect::<Result<_, _>>()?,
+            cluster: ClusterId::new(&ticket.cluster).map_err(|error| invalid(&error))?,
+            server: ServerId(ticket.server),
+            authorities_pem: ticket.ca_certificates.clone(),
+        };
+        let (transport, signed) =
+            (TlsTransport::new(Arc::new(SystemClock)), SignedTicket::new(ticket.ticket.expose().to_owned()));
+        match ArchiveClient::connect(Arc::new(TcpNetwork), &transport, endpoint, signed).await {
+            Ok(client) => Ok((client, ticket)),
+            Err(error) => Err(self.explain(&format!("connect to server {}", ticket.server), &ticket, &error)),
+        }
+    }
+
+    fn explain(&self, action: &str, ticket: &ArchiveTicket, error: &ClientError) -> Failure {
+        let message = format!("Cannot {action}: {error}.");
+        match error {
+            ClientError::Refused(refusal) => {
+                let (is_file, code) = (matches!(self.source, TicketSource::File(_)), refusal.code);
+                let next = if is_file && (needs_new_ticket(code) || exit_for(code) == Exit::Authentication) {
+                    format!("bursar archive ticket {} --access {} --out FILE", ticket.guid, self.access.as_str())
+                } else if matches!(code, ArchiveRefusalCode::ObjectExists | ArchiveRefusalCode::ObjectNotFound) {
+                    format!("bursar archive objects {}", ticket.guid)
+                } else {
+                    format!("bursar archive show {}", ticket.guid)
+                };
+                refused(action, refusal, next)
+            }
+            ClientError::Local(_) => Failure::new(Exit::Failed, message, Next::Help),
+            ClientError::Corrupted { .. } => {
+                Failure::new(Exit::Failed, message, format!("bursar archive verify {}", ticket.guid))
+            }
+            _ => Failure::new(Exit::Failed, message, format!("bursar server show {}", ticket.server)),
+        }
+    }
+}
+
+/// A refusal with its reason and its remedy.
+pub(super) fn refused(action: &str, ArchiveRefusal { code, detail }: &ArchiveRefusal, next: impl Into<Next>) -> Failure {
+    let message = format!("Cannot {action}: {detail}. ({})", code.name());
+    Failure::new(exit_for(*code), message, next).with_hint(sentence(code.remedy()))
+}
+
+const fn needs_new_ticket(code: ArchiveRefusalCode) -> bool {
+    matches!(code, ArchiveRefusalCode::ArchiveMoving | ArchiveRefusalCode::ArchiveNotHere | ArchiveRefusalCode::TicketExpired)
+}
+
+const fn exit_for(code: ArchiveRefusalCode) -> Exit {
+    use ArchiveRefusalCode as Code;
+    match code {
+        Code::InvalidName | Code::InvalidRange | Code::ObjectTooLarge => Exit::Usage,
+        Code::TicketExpired | Code::TicketInvalid | Code::AccessDenied => Exit::Authentication,
+        Code::ObjectNotFound => Exit::NotFound,
+        Code::InboundBackupOff
+        | Code::StorePointOffline
+        | Code::QuotaReached
+        | Code::FreeSpaceLimit
+        | Code::ArchiveMoving
+        | Code::ArchiveNotHere
+        | Code::ObjectExists
+        | Code::TooManyObjects => Exit::Conflict,
+        Code::ObjectDamaged | Code::HashMismatch | Code::InvalidRequest | Code::ServerBusy | Code::DiskError => Exit::Failed,
+    }
+}

@@ -1,0 +1,125 @@
+//! Archives as tables and details.
+
+use bursar_wire::{
+    archives::{Archive, ArchiveLocation, ArchiveState, ArchiveTotals},
+    sizes,
+};
+
+use crate::{
+    commands::stamped,
+    object::ApiObject,
+    output::{counted, or_dash},
+};
+
+/// For instance `3 archives (4 GB)`.
+pub(crate) fn amount(archives: u64, bytes: u64) -> String {
+    format!("{} ({})", counted(archives, "archive"), sizes::display(bytes))
+}
+
+/// For instance `3 (4 GB), 1 GB cold, 1 damaged`.
+pub(crate) fn totals(ArchiveTotals { count, stored_bytes, cold_bytes, damaged }: ArchiveTotals) -> String {
+    let mut text = if count == 0 { "0".to_owned() } else { format!("{count} ({})", sizes::display(stored_bytes)) };
+    text.extend((cold_bytes > 0).then(|| format!(", {} cold", sizes::display(cold_bytes))));
+    text.extend((damaged > 0).then(|| format!(", {damaged} damaged")));
+    text
+}
+
+/// For instance `ark/shelf`.
+pub(crate) fn short_location(at: &ArchiveLocation) -> String {
+    format!("{}/{}", name_or_id(at.server, &at.server_name), name_or_id(at.store_point, &at.store_point_name))
+}
+
+pub(crate) fn location(at: &ArchiveLocation) -> String {
+    format!("store point {} of server {}", named(at.store_point, &at.store_point_name), named(at.server, &at.server_name))
+}
+
+/// An archive in the details of its device.
+pub(crate) fn summary(archive: &Archive) -> String {
+    let destination = name_or_id(archive.destination, &archive.destination_name);
+    let deletion = archive.deletes_at.as_ref().map_or_else(String::new, |at| format!(", deleted after {at}"));
+    let (size, home) = (sizes::display(archive.bytes), short_location(&archive.home));
+    format!("{} in {destination} on {home}: {size}, {}{deletion}", archive.id, state(archive))
+}
+
+fn name_or_id(id: u64, name: &Option<String>) -> String {
+    name.clone().unwrap_or_else(|| id.to_string())
+}
+
+fn named(id: u64, name: &Option<String>) -> String {
+    name.as_ref().map_or_else(|| id.to_string(), |name| format!("{id} “{name}”"))
+}
+
+fn state(archive: &Archive) -> String {
+    let (damaged, moving) = (archive.damage.as_ref().map(|_| "damaged"), archive.moving.map(|_| "moving"));
+    [archive.state.as_str()].into_iter().chain(damaged).chain(moving).collect::<Vec<_>>().join(", ")
+}
+
+impl ApiObject for Archive {
+    const NOUN: &'static str = "archive";
+    const PATH: &'static str = "archives";
+    const LIST: &'static str = "bursar archive list";
+    const SHOW: Option<&'static str> = Some("bursar archive show");
+    const HEADING: &'static [&'static str] =
+        &["id", "device", "destination", "home", "state", "size", "objects", "deletion", "guid"];
+    const NAME_FIELD: Option<&'static str> = Some("guid");
+    const REFERENCE_FIELDS: &'static [&'static str] = &["device", "destination", "server", "store_point"];
+    const SWITCH_FIELDS: &'static [&'static str] = &["damaged", "moving"];
+    const OPTIONAL_COLUMNS: &'static [&'static str] = &["guid", "objects", "deletion", "home"];
+
+    fn id(&self) -> u64 {
+        self.id
+    }
+
+    fn name(&self) -> &str {
+        &self.guid
+    }
+
+    /// Its device may have a new archive in the same destination.
+    fn is_removed(&self) -> bool {
+        matches!(self.state, ArchiveState::Deleting | ArchiveState::Lost)
+    }
+
+    fn row(&self) -> Vec<String> {
+        vec![
+            self.id.to_string(),
+            name_or_id(self.device, &self.device_name),
+            name_or_id(self.destination, &self.destination_name),
+            short_location(&self.home),
+            state(self),
+            sizes::display(self.bytes),
+            self.objects.to_string(),
+            or_dash(self.deletes_at.as_ref()),
+            self.guid.clone(),
+        ]
+    }
+
+    fn details(&self) -> Vec<(&'static str, String)> {
+        let until = self.state_until.as_ref().map_or_else(String::new, |until| format!(" until {until}"));
+        let placement: Vec<_> = self.placement.iter().map(|reason| reason.detail.as_str()).collect();
+        vec![
+            ("id", self.id.to_string()),
+            ("guid", self.guid.clone()),
+            ("device", named(self.device, &self.device_name)),
+            ("destination", named(self.destination, &self.destination_name)),
+            ("home", location(&self.home)),
+            ("directory", self.home.directory.clone()),
+            ("state", format!("{}{until}", self.state.as_str())),
+            ("deletion", or_dash(self.deletes_at.as_ref())),
+            ("size", format!("{} in {}", sizes::display(self.bytes), counted(self.objects, "object"))),
+            ("damage", or_dash(self.damage.as_ref().map(|damage| &damage.detail))),
+            ("active move", or_dash(self.moving)),
+            ("placement", placement.join("\n")),
+            ("created", stamped(&self.created)),
+            ("changed", stamped(&self.changed)),
+            ("etag", self.etag.clone()),
+        ]
+    }
+
+    fn location(&self) -> Option<String> {
+        Some(format!("in destination {}, {}", named(self.destination, &self.destination_name), self.state.as_str()))
+    }
+
+    fn described(&self) -> String {
+        format!("archive {} of device {}", self.id, named(self.device, &self.device_name))
+    }
+}
