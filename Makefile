@@ -50,9 +50,10 @@ console: setup ## Test the web console in Chromium
 	scripts/console-tests
 
 SEEDS ?= 0..200
+ARCHIVE_SEEDS ?= 0..10
 JOBS ?= 2
 # The time limit of the sweep in seconds, and the number of seeds that run even if it is exceeded.
-SWEEP ?= --budget 200 --at-least 20
+SWEEP ?= --budget 150 --at-least 20
 
 SIMULATE = $${CARGO_TARGET_DIR:-target}/simulation/bursar-simulate
 SIMULATOR_TESTS = $(patsubst simulations/tests/%.rs,--test %,$(wildcard simulations/tests/*.rs)) --test composition
@@ -67,6 +68,7 @@ simulator: setup ## Build the simulator and its tests
 simulate: setup ## Test the simulator, then simulate one fleet per seed (SEEDS=0..200, JOBS=2), and five of them twice
 	$(TEST_SIMULATOR)
 	$(SIMULATE) sweep --seeds $(SEEDS) --jobs $(JOBS) --all $(SWEEP)
+	$(SIMULATE) sweep --archives --seeds $(ARCHIVE_SEEDS) --jobs $(JOBS) --all
 	$(SIMULATE) check-determinism --seeds 0..5 --jobs $(JOBS)
 
 released: setup ## Build the first release, and upgrade a running fleet of it to this version

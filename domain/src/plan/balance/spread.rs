@@ -34,9 +34,9 @@ pub(super) fn plan(model: &mut Model<'_>) {
     let mut targets = targets(model, &balanced);
     let capacity_max = targets.values().filter_map(|target| model.points[target.point].usage.capacity).max().unwrap_or(1);
     let mut sources: BTreeSet<_> = balanced.iter().map(|point| rank(model, *point)).collect();
-    let lowest_ppm = sources.first().map_or(0, |(ppm, _)| *ppm);
     // A source that cannot move anything is not considered again. If a later move changes that, the next plan finds it.
     while let Some((source_ppm, source)) = sources.pop_last() {
+        let lowest_ppm = sources.first().map_or(source_ppm, |(ppm, _)| *ppm);
         if model.is_complete() || source_ppm.saturating_sub(lowest_ppm) <= model.variance_ppm() {
             return;
         }
