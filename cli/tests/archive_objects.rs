@@ -247,7 +247,7 @@ async fn device_backs_up_with_its_own_secret_but_cannot_restore() {
     let (enrollment, directory) = (harness.secret_file("enrollment", &enrollment.to_toml()), harness.path("device"));
     let enrolled = json!({ "id": 5, "name": "laptop", "group_name": "all" });
     let harness = harness.expect("POST /api/v1/devices/enroll", 201, enrolled);
-    let result = harness.run(&format!("device enroll {enrollment} --dir {} --app app=1.0.0", directory.display())).await;
+    let result = harness.run(&format!("device enroll {enrollment} --dir {} --no-apps", directory.display())).await;
     assert_eq!(result.code, 0, "{result:?}");
 
     let device = format!("--device-dir {} --destination 3", directory.display());

@@ -39,7 +39,9 @@ pub enum DeviceError {
     Trust(#[from] TrustError),
     #[error(transparent)]
     Client(#[from] ClientError),
-    #[error("the device has no app, so it would never be upgraded: name its apps with --app")]
+    #[error(
+        "the device has no app, so it would never be upgraded: name its apps with --app, or use --no-apps if it only backs up"
+    )]
     NoApps,
 }
 
@@ -49,7 +51,7 @@ pub struct NewDevice {
     pub name: String,
     /// For instance `x86_64-linux`.
     pub platform: String,
-    /// The installed apps. `None` keeps those that are known.
+    /// The installed apps. `None` keeps those that are known, and needs at least one.
     pub apps: Option<Vec<App>>,
 }
 
@@ -94,10 +96,10 @@ pub async fn enroll(
             identity
         }
     };
-    let apps = apps.map_or_else(|| directory.apps(), Ok)?;
-    if apps.is_empty() {
-        return Err(DeviceError::NoApps);
-    }
+    let apps = match apps {
+        Some(apps) => apps,
+        None => Some(directory.apps()?).filter(|known| !known.is_empty()).ok_or(DeviceError::NoApps)?,
+    };
     let Identity { guid, platform, secret, .. } = identity.clone();
     let request = EnrollDevice { key, guid, name, platform, apps, secret };
     let client = connect(&identity.enrollment, &[], None)?;

@@ -21,7 +21,7 @@ use clap::{Args, Subcommand};
 
 use super::{on_or_off, parse_in_range, releases::find_release, stamped, switch_parser, yes_or_no};
 use crate::{
-    failure::{Exit, Failure},
+    failure::Failure,
     object::ApiObject,
     options::{ChangeOptions, ConfirmedOptions, EditOptions, ListOptions, SecretOptions, VersionOptions},
     output::or_dash,
@@ -205,8 +205,10 @@ async fn create_enrollment(
     let group: DeviceGroup = session.find(group).await?;
     let keys = session.client.page::<ReleaseKey>(ReleaseKey::PATH, &ListQuery::default()).await?.items;
     if keys.is_empty() {
-        let message = "Devices could not verify any release: the cluster has no release key.";
-        return Err(Failure::new(Exit::Conflict, message, "bursar release-key add --help"));
+        session.console.eprintln(
+            "warning: the cluster has no release key. Devices with this file can back up, but their upgrades fail until they \
+             enroll again with a file that has a key. Add one with `bursar release-key add`.",
+        )?;
     }
     let urls: Vec<_> = if urls.is_empty() { session.client.nodes() } else { &urls }.iter().map(ToString::to_string).collect();
     let ca_certificate = match session.ca_file.as_ref().filter(|_| urls.iter().any(|url: &String| url.starts_with("https://"))) {

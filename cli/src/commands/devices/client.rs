@@ -37,6 +37,9 @@ pub struct Enroll {
     /// Installed app with its version, for instance "backup app=4.3.5"; repeatable
     #[arg(long = "app", value_name = "APP=VERSION", value_parser = parse_app)]
     apps: Vec<App>,
+    /// Enroll a device that only backs up, and is never upgraded
+    #[arg(long, conflicts_with = "apps")]
+    no_apps: bool,
 }
 
 fn parse_app(text: &str) -> Result<App, String> {
@@ -53,7 +56,8 @@ impl Enroll {
         let host_name = || rustix::system::uname().nodename().to_string_lossy().into_owned();
         let name = self.name.unwrap_or_else(host_name);
         let platform = self.platform.unwrap_or_else(|| format!("{ARCH}-{OS}"));
-        let device = NewDevice { enrollment, name, platform, apps: Some(self.apps).filter(|apps| !apps.is_empty()) };
+        let apps = Some(self.apps).filter(|apps| self.no_apps || !apps.is_empty());
+        let device = NewDevice { enrollment, name, platform, apps };
         let enrolled = enroll(&self.dir, Arc::new(DiskFiles), Arc::new(SystemEntropy::new()), device).await.map_err(explain)?;
         match format {
             Format::Json => console.line(&output::json(&enrolled)),
