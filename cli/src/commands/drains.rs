@@ -17,7 +17,7 @@ use super::{
 use crate::{
     failure::{Exit, Failure},
     object::ApiObject,
-    options::{ConfirmedOptions, EditOptions, ListOptions, VersionOptions},
+    options::{ChangeOptions, ConfirmedOptions, EditOptions, ListOptions, VersionOptions},
     output::or_dash,
     session::{Confirmation, Progress, Session, effect_of_edit},
 };
@@ -72,8 +72,11 @@ pub struct RetireOptions {
     /// Return when the drain has started, instead of showing its progress
     #[arg(long)]
     no_wait: bool,
+    /// Skip the confirmation prompt
+    #[arg(short, long)]
+    yes: bool,
     #[command(flatten)]
-    confirmed: ConfirmedOptions,
+    change: ChangeOptions,
 }
 
 impl RetireOptions {
@@ -90,8 +93,9 @@ impl RetireOptions {
         let question = Confirmation::permanent(what, command).with_run_options(if self.no_wait { " --no-wait" } else { "" });
         let request = StartDrain { retire: true, ..request };
         let start = async |client: &Client, change| Ok(client.post(Drain::PATH, &request, change).await?);
-        let answer = session.confirmed(question, &self.confirmed, start).await?;
-        if self.confirmed.dry_run() {
+        let options = ConfirmedOptions { yes: self.yes, edit: EditOptions { if_match: None, change: self.change.clone() } };
+        let answer = session.confirmed(question, &options, start).await?;
+        if options.dry_run() {
             return session.show_dry_run(&answer);
         }
         let drain: Drain = answer.json()?;
