@@ -12,7 +12,7 @@ use super::{dialog, read};
 use crate::{
     context::Context,
     dialog::{Dialog, Field},
-    error::{Error, Result},
+    error::Result,
     routes::Action,
     view,
 };
@@ -26,12 +26,17 @@ pub(super) const CREATE_ENROLLMENT: Action =
 
 async fn create(context: &Context) -> Result<Dialog> {
     let group = read(context).await?;
-    let release_keys = release_keys(context).await?;
+    let release_keys: Vec<_> =
+        context.all::<ReleaseKey>("release-keys", "").await?.into_iter().map(|key| key.public_key).collect();
     let Certificates { ca_certificate, .. } = context.read("cluster/certificates").await?;
     let key = Secret::new(hex::encode(&context.entropy.array::<32>()));
-    let effect = "Earlier enrollment files of the group become invalid. Enrolled devices are not affected.";
+    let effects = [
+        group.enrollable.then_some("Earlier enrollment files of the group become invalid. Enrolled devices are not affected."),
+        release_keys.is_empty().then_some("The cluster has no release key, so these devices can back up, but not be upgraded."),
+    ];
+    let effects = effects.into_iter().flatten().collect::<Vec<_>>().join(" ");
     Ok(dialog("Create an enrollment file for", Method::PUT, &group, "/enrollment-key")
-        .description(group.enrollable.then_some(effect))
+        .description(Some(effects).filter(|effects| !effects.is_empty()))
         .body(json!({ "key": key }))
         .field(urls_field(context).await?)
         .adjust(move |change| {
@@ -46,14 +51,6 @@ async fn create(context: &Context) -> Result<Dialog> {
             Ok(())
         })
         .then_show(show_file))
-}
-
-async fn release_keys(context: &Context) -> Result<Vec<String>> {
-    let keys: Vec<ReleaseKey> = context.all("release-keys", "").await?;
-    if keys.is_empty() {
-        return Err(Error::not_possible("Devices could not verify any release: the cluster has no release key. Add one first."));
-    }
-    Ok(keys.into_iter().map(|key| key.public_key).collect())
 }
 
 async fn urls_field(context: &Context) -> Result<Field> {
