@@ -149,7 +149,9 @@ impl ArchiveStore {
         if self.account(|accounts| accounts.seal(copy)) != Some(route.to.copy.generation) {
             return Ok(Progress::Failed(Failure::DigestMismatch));
         }
-        if !listing.unreadable.is_empty() {
+        if let Some(name) = listing.unreadable.first() {
+            // This records the damage, which keeps the target's copy from being deleted.
+            let _recorded = self.verify(copy, name).await;
             return Ok(Progress::Failed(Failure::SourceDamaged));
         }
         bursar_net::point!("archive.confirm.checked");

@@ -56,7 +56,8 @@ impl Server {
         let path = folder.path().to_owned();
         let store = ArchiveStore::new(Arc::new(ThreadBlocking), move || DiskVolumes.open(&path));
         let copy = CopyId { guid: GUID.parse().unwrap(), generation: "1-5".parse().unwrap() };
-        store.create(copy).await.unwrap();
+        // Not by the store, which would not notice a seal that a test adds later.
+        fs::create_dir(folder.path().join(copy.to_string())).unwrap();
         let signer = TicketSigner::new(&ClusterKey::generate(&SystemEntropy::new()));
         let host = Arc::new(OneStorePoint(signer.public_key(), store));
         let service = Arc::new(ArchiveService::new(ServerId(1), host, Arc::new(SystemClock)));
@@ -191,7 +192,7 @@ async fn retries_end_after_the_timeout() {
 async fn refusal_is_shown_with_reason_and_remedy() {
     let (server, harness) = (Server::start().await, Harness::start().await);
     server.put(&harness, "one", "contents").await;
-    let result = server.run(Access::Backup, &format!("put {} --name one", harness.secret_file("Other File", "other"))).await;
+    let result = server.run(Access::Backup, &format!("put {} --name one", harness.secret_file("Other.TXT", "other"))).await;
     assert!(result.code == 5 && result.err.contains("(object_exists)\nhint: Choose another name"), "{result:?}");
 }
 

@@ -210,6 +210,7 @@ site                  1
 offered               on
 servers               0, 0 offline
 store points          0, accepting NONE
+archives              0
 balancing             on
   allowed variance    20 %
   window              22:00-06:00 UTC

@@ -887,7 +887,7 @@ async fn lists_fit_80_columns_unless_wide() {
     let result = Harness::start().await.with_variable("COLUMNS", "80").expect(list, 200, items()).run("store-point list").await;
     assert!(result.out.lines().all(|line| line.chars().count() <= 80), "{}", result.out);
     assert!(result.out.contains("2   shelf  ark     offline: its directory is missing"), "{}", result.out);
-    assert!(result.err.contains("not shown: balancing, new archives, quota, accepting data;"), "{}", result.err);
+    assert!(result.err.contains("not shown: balancing, new archives, quota, archives, accepting data;"), "{}", result.err);
     // Without a terminal, the table contains all columns.
     for (columns, words) in [("80", "store-point list --wide"), ("", "store-point list")] {
         let result = Harness::start().await.with_variable("COLUMNS", columns).expect(list, 200, items()).run(words).await;

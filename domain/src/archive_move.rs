@@ -17,7 +17,7 @@ mod rules;
 use serde::{Deserialize, Serialize};
 
 use crate::{
-    archive::{self, Generation, Location, Size, of_key},
+    archive::{self, Generation, Location, Policy, Size, of_key},
     drain,
     encoding::{Encoded, Kind},
     hash::Hash,
@@ -30,6 +30,9 @@ use crate::{
 pub(crate) use progress::record_progress;
 pub use rules::{ACTIVE_MAX, can_clean};
 pub(crate) use rules::{decide, end};
+
+/// The time that a server gets to report the damage that has made a move fail.
+const DAMAGE_REPORT_MS: u64 = 10_000;
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
@@ -356,9 +359,26 @@ pub(crate) fn evolve(state: &mut State, event: &Event, stamp: Stamp) {
     }
 }
 
+/// Restarts the cleanup delays, because the lost records may have had the new homes as damaged.
+pub(crate) fn epoch_started(state: &mut State, stamp: Stamp) {
+    let restarted = |row: &Move| {
+        let Some(Cleanup::Scheduled { at }) = row.cleanup else { return None };
+        Some((row.id, at.max(stamp.at.plus_ms(Policy::of(state, row.destination).cleanup_delay_ms()))))
+    };
+    let delayed: Vec<_> = with_due_leftover(state, Timestamp(u64::MAX)).filter_map(restarted).collect();
+    for (id, at) in delayed {
+        change(state, id, stamp, |row| row.cleanup = Some(Cleanup::Scheduled { at }));
+    }
+}
+
 fn ended(state: &mut State, id: MoveId, end: End, keeps_copy: bool, stamp: Stamp) {
-    let Some((archive, target)) = row(state, id).map(|row| (row.archive, row.route.to.store_point)) else { return };
-    let cleanup = (!keeps_copy).then_some(Cleanup::Scheduled { at: stamp.at });
+    let Some(&Move { archive, destination, route, stage, .. }) = row(state, id) else { return };
+    let target = route.to.store_point;
+    // A verified copy may be better than its source. It waits for the source's report of the damage, which then holds it back.
+    let is_source_in_doubt = matches!(end, End::Failed(Failure::SourceDamaged | Failure::DigestMismatch));
+    let waits = is_source_in_doubt && matches!(stage, Stage::Verified { .. });
+    let delay_ms = if waits { Policy::of(state, destination).cleanup_delay_ms().max(DAMAGE_REPORT_MS) } else { 0 };
+    let cleanup = (!keeps_copy).then_some(Cleanup::Scheduled { at: stamp.at.plus_ms(delay_ms) });
     change(state, id, stamp, |row| (row.stage, row.cleanup) = (Stage::Ended(end), cleanup));
     let blames_target = matches!(end, End::Failed(Failure::TargetFull | Failure::TargetUnavailable));
     archive::change(state, archive, stamp, |archive| {

@@ -93,7 +93,7 @@ permissions! {
     SiteRead = "site.read", "See sites";
     SiteRemove = "site.remove", "Remove sites";
     ArchiveMove = "storage.archive.move", "Move archives, and cancel moves";
-    ArchivePurge = "storage.archive.purge", "Delete cold archives early, set their periods, and abandon store points";
+    ArchivePurge = "storage.archive.purge", "Delete archives and their objects, set their periods, and abandon store points";
     ServerActivate = "storage.server.activate", "End the maintenance or draining of storage servers";
     ServerAdd = "storage.server.add", "Add storage servers";
     ServerDrain = "storage.server.drain", "Drain storage servers";

@@ -25,7 +25,7 @@ pub(crate) async fn run(fleet: &Shared) -> Infallible {
             never = failure_detection::monitor_health(&tasks) => match never {},
             never = join::run(&tasks) => match never {},
             never = upgrades::run(&tasks) => match never {},
-            never = archives::run(fleet) => match never {},
+            never = archives::run(&tasks) => match never {},
             () = fleet.node.wait_for_leadership_loss(term) => {
                 tracing::info!(term, "lost leadership, dropping observations of storage servers");
             }

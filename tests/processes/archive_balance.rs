@@ -1,6 +1,6 @@
 //! Balancing and draining with real processes, and the speed of a copy.
 
-use std::{process::Command, time::Duration};
+use std::{ops::Range, process::Command, time::Duration};
 
 use bursar_protocol::ArchiveRefusalCode;
 use bursar_testing::{Dice, until_with_backoff};
@@ -11,8 +11,9 @@ use bursar_wire::{
     moves::{Move, MoveStage},
     store_points::StorePoint,
 };
+use futures_util::{StreamExt, stream};
 use serde_json::json;
-use tokio::{task::JoinSet, time::Instant};
+use tokio::time::Instant;
 
 use crate::support::{
     Fleet,
@@ -47,7 +48,7 @@ async fn balance(fleet: Fleet, count: u64) {
                 .patch(&format!("store-points/{id}"), json!({ "accepting_new_archives": id == open, "quota_bytes": quota }))
                 .await;
         }
-        archives.extend(create_archives(&vault, numbers.collect()).await);
+        archives.extend(create_archives(&vault, numbers).await);
     }
     let total: u64 = archives.iter().flat_map(|(_, objects)| objects.values()).map(|object| object.size).sum();
     until("the sizes are reported", async || (stored_bytes(&vault).await.iter().sum::<u64>() == total).then_some(())).await;
@@ -81,22 +82,14 @@ async fn balance(fleet: Fleet, count: u64) {
 }
 
 /// Creates archives of one to three objects, several at a time.
-async fn create_archives(vault: &Vault, numbers: Vec<u64>) -> Vec<(u64, Objects)> {
-    let mut tasks = JoinSet::new();
-    for numbers in numbers.chunks(numbers.len().div_ceil(16)).map(<[u64]>::to_vec) {
-        let client = vault.fleet.client();
-        tasks.spawn(async move {
-            let mut archives = Vec::new();
-            for number in numbers {
-                let mut dice = Dice::of(&format!("archive {number}"));
-                let sizes: Vec<_> = (0..dice.within(1..4)).map(|_| dice.within(0..32 * KIB)).collect();
-                let archive = create_archive(&client, number).await.id;
-                archives.push((archive, fill(&client, archive, &sizes).await));
-            }
-            archives
-        });
-    }
-    tasks.join_all().await.concat()
+async fn create_archives(vault: &Vault, numbers: Range<u64>) -> Vec<(u64, Objects)> {
+    let create = |number| async move {
+        let mut dice = Dice::of(&format!("archive {number}"));
+        let sizes: Vec<_> = (0..dice.within(1..4)).map(|_| dice.within(0..32 * KIB)).collect();
+        let archive = create_archive(&vault.client, number).await.id;
+        (archive, fill(&vault.client, archive, &sizes).await)
+    };
+    stream::iter(numbers).map(create).buffer_unordered(16).collect().await
 }
 
 async fn stored_bytes(vault: &Vault) -> Vec<u64> {

@@ -73,8 +73,13 @@ async fn refused_backups_name_their_reason() {
     let vault = Vault::new(Fleet::single_node().await, 1, 1).await;
     let archive = create_archive(&vault.client, 1).await.id;
     let mut backup = connect(&vault.client, archive, TicketAccess::Backup).await;
+    // Puts succeed until the server has learnt of a change. Each has a new name, because a repeated one needs no quota.
+    let mut number = 0;
     let mut until_refused = async |expected| {
-        let refusal = async || (put(&mut backup, "object", 2_000).await.err()?.code() == Some(expected)).then_some(());
+        let refusal = async || {
+            number += 1;
+            (put(&mut backup, &format!("object-{number}"), 2_000).await.err()?.code() == Some(expected)).then_some(())
+        };
         until(&format!("a put is refused: {expected:?}"), refusal).await;
     };
 
@@ -105,8 +110,10 @@ async fn scrub_finds_a_flipped_bit_and_a_put_repairs_it() {
     assert!(verified.status.code() == Some(1) && String::from_utf8_lossy(&verified.stdout).contains("1.1"), "{verified:?}");
 
     fill(&vault.client, archive.id, &[5_000, 5_000]).await;
-    until("the alert is resolved", async || damage_alert().await.filter(|alert| alert.condition == AlertCondition::Resolved))
-        .await;
+    until("the alert is resolved", async || {
+        damage_alert().await.filter(|alert| matches!(alert.condition, AlertCondition::Resolved { .. }))
+    })
+    .await;
     assert_restorable(&vault.client, archive.id, &objects).await;
 }
 

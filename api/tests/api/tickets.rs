@@ -76,6 +76,8 @@ async fn ticket_without_a_quorum_must_be_requested_as_stale() {
     request(&world, "restore").send().await.refuses(503, "no_quorum");
     let stale = world.post(PATH, &json!({ "access": "restore", "consistency": "stale" })).send().await;
     assert_eq!(claims(&world, &stale).home, world.home(1));
+    let backup = world.post(PATH, &json!({ "access": "backup", "consistency": "stale" })).send().await;
+    assert_eq!(backup.status.as_u16(), 400, "{backup:?}");
 }
 
 #[tokio::test]

@@ -209,6 +209,16 @@ async fn damaged_source_fails_the_move_and_is_not_sealed() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn damage_that_the_confirmation_finds_is_recorded() {
+    let server = Server::start().await;
+    server.put("a", 10).await.unwrap();
+    server.copy().await.unwrap();
+    server.disk.damage(&file("a"), 20);
+    assert_eq!(server.disk.store.confirm(&ROUTE).await.unwrap(), Progress::Failed(Failure::SourceDamaged));
+    assert_eq!(server.disk.store.damage(HOME.copy).await.unwrap(), Some(Damage::Objects { count: 1, first: "a".into() }));
+}
+
+#[tokio::test(start_paused = true)]
 async fn complete_copy_is_never_synchronised_again() {
     let server = Server::start().await;
     server.put("a", 10).await.unwrap();

@@ -322,7 +322,7 @@ impl ObservedObject for StorePointDetails {
         "path",
     ];
     const OPTIONAL_COLUMNS: &'static [&'static str] =
-        &["balancing", "new archives", "quota", "accepting data", "path", "archives", "intent", "free", "used"];
+        &["balancing", "new archives", "quota", "archives", "accepting data", "path", "intent", "free", "used"];
     const USED_COLUMN: usize = 4;
 
     fn object(&self) -> &StorePoint {

@@ -10,7 +10,7 @@ use serde::{Deserialize, Serialize};
 use super::{Event, change, existing_cluster, retention::Policy};
 use crate::{
     alert::{self, Kind, Reason},
-    archive,
+    archive, archive_move,
     authority_node::{self, Facts},
     cursor::{Cursor, Epoch},
     decision::{Outcome, Reply},
@@ -109,6 +109,7 @@ pub(super) fn started(state: &mut State, epoch: Epoch, stamp: Stamp) {
     // The setup secret may have been used there, too.
     change(state, stamp, |cluster| (cluster.setup_secret, cluster.backups.scheduled_at) = (None, None));
     archive::epoch_started(state, stamp);
+    archive_move::epoch_started(state, stamp);
 }
 
 impl fmt::Display for EpochCause {

@@ -3,10 +3,11 @@
 use std::collections::BTreeSet;
 
 use crate::{
-    archive::{self, ADVANCED_MAX, DAY_MS, Status},
-    archive_move::{self, End, Failure, Move, Reason},
+    archive::{self, ADVANCED_MAX, DAY_MS, Policy, Status},
+    archive_move::{self, End, Failure, Move, Reason, Stage},
     drain,
     nouns::{ArchiveId, Command, DestinationId, MoveId},
+    server::Server,
     state::State,
     store_point::{self, SAMPLED_MAX},
     time::{LedgerTime, Timestamp},
@@ -57,6 +58,26 @@ pub fn plan(state: &State, time: LedgerTime) -> Vec<Command> {
     commands
 }
 
+/// Leaves out the cleanups of archives whose server has not answered this leader. After an outage of the authority, the state
+/// has a server that has failed meanwhile as online, and its leftover copy may be the last one.
+pub fn without_unsafe_cleanups(
+    state: &State,
+    mut commands: Vec<Command>,
+    is_answering: impl Fn(&Server) -> bool,
+) -> Vec<Command> {
+    let is_safe = |id: &MoveId| {
+        let row = state.moves().get(*id).filter(|row| !store_point::is_retired(state, row.leftover().store_point));
+        let archive = row.and_then(|row| state.archives().get(row.archive)).filter(|archive| archive.status.is_stored());
+        archive.and_then(|archive| state.servers().get(archive.home.server)).is_none_or(|server| is_answering(server))
+    };
+    commands.retain_mut(|command| {
+        let Command::Move(archive_move::Command::Clean { moves }) = command else { return true };
+        moves.retain(is_safe);
+        !moves.is_empty()
+    });
+    commands
+}
+
 fn batches<T: Clone, C: Into<Command>>(items: &[T], size: usize, command: impl Fn(Vec<T>) -> C) -> impl Iterator<Item = Command> {
     items.chunks(size).map(move |batch| command(batch.to_vec()).into())
 }
@@ -74,6 +95,11 @@ fn end_of(state: &State, row: &Move, now: Timestamp) -> Option<End> {
     if let Some(wait) = outage(state, row).filter(|wait| wait.until.is_some_and(|until| until <= now)) {
         let is_source = wait.reason == WaitReason::SourceOffline;
         return Some(End::Failed(if is_source { Failure::SourceUnavailable } else { Failure::TargetUnavailable }));
+    }
+    // The source is sealed, so one that is online but does not confirm would pause backups for ever.
+    let is_overdue = now.since_ms(row.changed.at) >= Policy::of(state, row.destination).move_timeout_ms();
+    if is_overdue && matches!(row.stage, Stage::Verified { .. }) && outage(state, row).is_none() {
+        return Some(End::Failed(Failure::SourceUnavailable));
     }
     let is_draining = |id| state.store_points().get(id).is_some_and(|row| store_point::is_draining(state, row));
     let is_drain_cancelled = row.reason == Reason::Drain && !is_draining(row.route.from.store_point);

@@ -2,12 +2,16 @@
 
 use std::{convert::Infallible, future::pending, sync::Arc, time::Duration};
 
-use bursar_domain::{Actor, Command, Duty, ObjectRef, RequestId, State, Timestamp, drain, plan::archives::plan};
+use bursar_domain::{
+    Actor, Command, Duty, ObjectRef, RequestId, State, Timestamp, drain,
+    plan::archives::{plan, without_unsafe_cleanups},
+    server::Server,
+};
 use bursar_raft::{Node, internal_submission};
 use tokio::time::{Instant, sleep, sleep_until, timeout_at};
 use tracing::{debug, error};
 
-use crate::fleet::Shared;
+use crate::duties::LeaderTasks;
 
 /// Minimum delay between two checks of the state. Waking for each write would slow the writes down.
 const CHECK_DELAY: Duration = Duration::from_millis(20);
@@ -19,8 +23,8 @@ const IDLE_PAUSE_FACTOR: u32 = 50;
 const CLOCK_CHECK_DELAY: Duration = Duration::from_millis(100);
 const PROPOSAL_TIMEOUT: Duration = Duration::from_secs(5);
 
-pub(crate) async fn run(fleet: &Shared) -> Infallible {
-    let node = &fleet.node;
+pub(crate) async fn run(tasks: &LeaderTasks<'_>) -> Infallible {
+    let (fleet, node) = (tasks.fleet, &tasks.fleet.node);
     loop {
         if node.wait_for_state(|state| has_work(state).then_some(())).await.is_none() {
             // The node has stopped.
@@ -36,7 +40,10 @@ pub(crate) async fn run(fleet: &Shared) -> Infallible {
         let commands = fleet.blocking.run(move || plan(&planned_on, time)).await;
         let (planned_at, duration) = (Instant::now(), started_at.elapsed());
         match commands {
-            Ok(commands) => propose(node, &state, time.ledger, commands).await,
+            Ok(commands) => {
+                let is_answering = |server: &Server| tasks.observations.has_heartbeat(server);
+                propose(node, &state, time.ledger, without_unsafe_cleanups(&state, commands, is_answering)).await;
+            }
             Err(lost) => error!(%lost, "cannot plan for archives, retrying"),
         }
         let planned_inputs = inputs(&state);

@@ -11,7 +11,7 @@ use bursar_protocol::{TICKET_LIFETIME_MS, Ticket};
 use bursar_wire::{
     Secret,
     archives::{ArchiveTicket, RequestDeviceTicket, RequestTicket, TicketAccess},
-    query::ReadQuery,
+    query::{Consistency, ReadQuery},
     times::rfc3339,
 };
 use tracing::info;
@@ -43,7 +43,7 @@ pub(in crate::nouns) fn device_routes() -> OpenApiRouter<Service> {
     params(("id" = String, Path, description = "The number or the GUID of the archive.")), request_body = RequestTicket,
     security(("token" = ["storage.store_point.read"])),
     responses((status = 200, description = "The ticket.", body = ArchiveTicket),
-        (status = 403, description = "The caller lacks the permission, `cpd.login` for a backup, or `cpd.restore` for a restore.")))]
+        (status = 403, description = "The caller lacks the permission, `cpd.login` or `storage.archive.purge` for a backup, or `cpd.restore` for a restore.")))]
 async fn issue(
     State(service): State<Service>,
     archive: ArchiveRef,
@@ -54,13 +54,20 @@ async fn issue(
     if call.if_match.is_some() {
         return Err(Failure::malformed("If-Match is not supported: this request changes no existing object."));
     }
+    if access == TicketAccess::Backup && consistency == Consistency::Stale {
+        // An isolated node would give a revoked token the right to delete.
+        return Err(Failure::malformed("A backup ticket cannot be issued from a stale read. Request it without one."));
+    }
     let view = service.read(caller, &ReadQuery { consistency: Some(consistency), ..ReadQuery::default() }).await?;
     let archive = archive.find(&view)?;
-    let permission = match access {
-        TicketAccess::Backup => Permission::DeviceLogin,
-        TicketAccess::Restore => Permission::DeviceRestore,
+    // A backup ticket can delete objects, and archives have no owner to whom `cpd.login` alone would limit it.
+    let permissions: &[_] = match access {
+        TicketAccess::Backup => &[Permission::DeviceLogin, Permission::ArchivePurge],
+        TicketAccess::Restore => &[Permission::DeviceRestore],
     };
-    caller.check_permission(permission, view.place_of(archive.id.into()), &view)?;
+    for permission in permissions {
+        caller.check_permission(*permission, view.place_of(archive.id.into()), &view)?;
+    }
     let ticket = service.ticket(&view, archive, access).map_err(|rejection| Failure::refused(&rejection, &view))?;
     if call.dry_run {
         return Ok(response::dry_run_response(&view, Reply::unchanged(archive.id), &[], Vec::new()));

@@ -1,10 +1,10 @@
 use bursar_domain::{
-    Actor, ArchiveId, AuthorityNodeId, DeviceId, Epoch, ServerId, State,
+    Actor, ArchiveId, AuthorityNodeId, DeviceId, Epoch, LedgerTime, ServerId, State,
     archive::{DAY_MS, Status},
-    archive_move::{End, Failure, Move},
+    archive_move::{self, End, Failure, Move},
     cluster, device,
     encoding::encode,
-    plan::archives::{FINISHED_MOVES_MAX, FINISHED_MS_MAX},
+    plan::archives::{FINISHED_MOVES_MAX, FINISHED_MS_MAX, plan, without_unsafe_cleanups},
 };
 
 use super::*;
@@ -40,6 +40,28 @@ fn only_destinations_with_archives_are_sampled() {
         assert_eq!(commands(&fleet), []);
         fleet.wait_ms(HOUR_MS);
     }
+}
+
+#[test]
+fn verified_move_fails_if_its_source_never_confirms() {
+    let (mut fleet, verified) = (moving(), Stage::Verified { digest: Fleet::DIGEST });
+    fleet.advance_move(MOVE, verified);
+    fleet.wait_ms(timeout_ms() - 1);
+    assert_eq!(next_stage(&mut fleet), verified);
+    fleet.wait_ms(1);
+    assert_eq!(next_stage(&mut fleet), Stage::Ended(End::Failed(Failure::SourceUnavailable)));
+}
+
+#[test]
+fn cleanup_waits_until_the_home_has_answered_the_leader() {
+    let mut fleet = moving();
+    fleet.advance_move(MOVE, Stage::Switched);
+    let (state, home) = (fleet.state(), fleet.archive(ARCHIVE).home.server);
+    let now = state.time().plus_ms(HOUR_MS);
+    let cleanup = archive_move::Command::Clean { moves: vec![MOVE] }.into();
+    let planned = || plan(state, LedgerTime { clock: now, ledger: now });
+    assert!(without_unsafe_cleanups(state, planned(), |server| server.id == home).contains(&cleanup));
+    assert!(!without_unsafe_cleanups(state, planned(), |server| server.id != home).contains(&cleanup));
 }
 
 #[test]

@@ -70,11 +70,13 @@ rules! {
         when(&an_archive(), Fleet::LEADER, Command::Plan { moves }).then([planned.into()]);
     }
 
-    fn move_needs_a_readable_archive_at_rest() {
+    fn move_needs_an_online_archive_at_rest() {
         let create = || Command::Create { archive: ARCHIVE, to: TARGET };
         when(&a_move(VERIFIED), ADMINISTRATOR, create()).refused("archive_moving");
         let mut fleet = an_archive();
         fleet.set_condition(SOURCE, MISSING);
+        when(&fleet, ADMINISTRATOR, create()).refused("archive_unavailable");
+        fleet.set_condition(SOURCE, store_point::Report::Offline(store_point::OfflineReason::ReadOnly));
         when(&fleet, ADMINISTRATOR, create()).refused("archive_unavailable");
     }
 
@@ -178,6 +180,25 @@ rules! {
         when_progress(&fleet, FIRST, Progress::Cleaned).then([MoveEvent::Cleaned { id: MOVE, server: FIRST }.into()]);
         let forget = when(&a_move(Stage::Cleaned), Fleet::LEADER, Command::Forget { moves: vec![MOVE, MoveId(9)] });
         forget.then([MoveEvent::Forgotten { moves: vec![MOVE] }.into()]);
+    }
+
+    fn verified_copy_outlives_a_source_in_doubt() {
+        for progress in [Progress::Failed(Failure::SourceDamaged), Progress::Confirmed { digest: Hash::ZERO }] {
+            let mut fleet = a_move(VERIFIED);
+            fleet.report(FIRST, report(&fleet, progress));
+            when_cleaned(&fleet).then([]);
+            fleet.wait_ms(HOUR_MS);
+            when_cleaned(&fleet).then([cleanup_requested(&fleet)]);
+        }
+    }
+
+    fn restore_restarts_the_cleanup_delay() {
+        let mut fleet = a_move(Stage::Switched);
+        fleet.wait_ms(HOUR_MS);
+        restore(&mut fleet);
+        when_cleaned(&fleet).then([]);
+        fleet.wait_ms(HOUR_MS);
+        when_cleaned(&fleet).then([cleanup_requested(&fleet)]);
     }
 
     fn leftover_is_kept_while_the_home_is_in_doubt() {
