@@ -54,7 +54,7 @@ fn switched(fleet: &Fleet) -> Event {
 
 fn cleanup_requested(fleet: &Fleet) -> Event {
     let row = fleet.archive_move(MOVE);
-    MoveEvent::CleanupRequested { id: MOVE, leftover: row.route.from, generation: row.generation() }.into()
+    MoveEvent::CleanupRequested { id: MOVE, leftover: row.leftover(), generation: row.generation() }.into()
 }
 
 fn fence(fleet: &Fleet) -> Generation {
