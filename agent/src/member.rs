@@ -95,7 +95,7 @@ pub enum MemberError {
     /// The authority has removed or replaced the server.
     #[error(
         "the authority has removed or replaced this server and ignores its reports. \
-         The archives remain on its disks. Stop this service. To use the machine again, create a new server with \
+         Archives that were not moved remain on its disks. Stop this service. To use the machine again, create a new server with \
          `bursar storage-server init` in an empty directory"
     )]
     Excluded,

@@ -151,7 +151,7 @@ async fn move_that_does_not_switch_fails_the_wait() {
 
 #[tokio::test]
 async fn retirement_shows_progress_estimate_and_waits() {
-    let wait = json!({ "code": "no_room", "object": named("archive", 7, "07"), "reason": "no room", "remedy": "Add a disk." });
+    let wait = json!({ "code": "no_room", "object": named("archive", 7, "07"), "reason": "archive 7 “07”: no room", "remedy": "Add a disk." });
     let waiting = with(drain("running", 1), json!({ "remaining_seconds": 300, "waiting_on": [wait] }));
     let harness = Harness::start().await.expect(SHELF, 200, page(vec![shelf()]));
     let harness = harness.expect("POST /api/v1/drains", 201, waiting.clone()).expect("GET /api/v1/drains/6", 200, waiting);

@@ -88,7 +88,7 @@ pub enum Stage {
     },
     /// The target is the home.
     Switched,
-    /// The former copy is deleted.
+    /// The leftover copy is deleted.
     Cleaned,
     /// The source stays the home.
     Ended(End),
@@ -356,6 +356,18 @@ pub(crate) fn evolve(state: &mut State, event: &Event, stamp: Stamp) {
             }
         }),
         Event::Forgotten { ref moves } => moves.iter().for_each(|id| state.tables.remove_move(*id)),
+    }
+}
+
+/// Applies a shorter cleanup delay to the moves of a destination that have switched, so that operators can free space.
+pub(crate) fn policy_changed(state: &mut State, destination: DestinationId, stamp: Stamp) {
+    let at = stamp.at.plus_ms(Policy::of(state, destination).cleanup_delay_ms());
+    let is_later = |row: &&Move| matches!(row.cleanup, Some(Cleanup::Scheduled { at: scheduled }) if scheduled > at);
+    let switched = with_due_leftover(state, Timestamp(u64::MAX))
+        .filter(|row| row.destination == destination && row.stage == Stage::Switched);
+    let later: Vec<_> = switched.filter(is_later).map(|row| row.id).collect();
+    for id in later {
+        change(state, id, stamp, |row| row.cleanup = Some(Cleanup::Scheduled { at }));
     }
 }
 

@@ -8,6 +8,7 @@ use crate::{
     access::{Place, Required},
     actor::Actor,
     archive::Policy,
+    archive_move,
     decision::{Outcome, Reply},
     draft::Draft,
     encoding::{Encoded, Kind},
@@ -388,6 +389,7 @@ pub(crate) fn evolve(state: &mut State, event: &Event, stamp: Stamp) {
         Event::Removed { destination } => state.tables.destinations.remove(destination),
         Event::ArchivePolicySet { destination, policy } => {
             state.tables.destinations.change(destination, |current| (current.archive_policy, current.changed) = (policy, stamp));
+            archive_move::policy_changed(state, destination, stamp);
         }
     }
 }

@@ -82,7 +82,7 @@ pub enum MoveStage {
     Verified,
     /// The target is the home of the archive.
     Switched,
-    /// The former copy is deleted.
+    /// The leftover copy is deleted.
     Cleaned,
     /// The move was cancelled. The source stays the home.
     Cancelled,

@@ -133,7 +133,9 @@ impl Accounts {
         if let Quota::Bytes(quota) = limits.quota
             && used.saturating_add(bytes) > quota
         {
-            return Err(Code::QuotaReached.because(format!("cannot store {bytes} bytes: {used} of {quota} bytes are used")));
+            let detail =
+                format!("cannot store {bytes} bytes: {used} of {quota} bytes are used, including leftover copies of moves");
+            return Err(Code::QuotaReached.because(detail));
         }
         let reserve = (space.total / 100).saturating_mul(limits.reserve_percent.into());
         if space.free < reserve.saturating_add(self.unwritten_bytes).saturating_add(bytes) {

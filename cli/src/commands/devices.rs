@@ -168,7 +168,7 @@ impl ApiObject for Device {
     const PATH: &'static str = "devices";
     const LIST: &'static str = "bursar device list";
     const SHOW: Option<&'static str> = Some("bursar device show");
-    const HEADING: &'static [&'static str] = &["id", "name", "group", "platform", "apps", "upgrade", "last seen"];
+    const HEADING: &'static [&'static str] = &["id", "name", "group", "platform", "apps", "upgrade", "last seen", "deactivated"];
     const NAME_FIELD: Option<&'static str> = Some("name");
     const ARGUMENTS: &'static [&'static str] = &["device", "test_device"];
     const REFERENCE_FIELDS: &'static [&'static str] = &["device_group"];
@@ -196,6 +196,7 @@ impl ApiObject for Device {
             apps(self),
             or_dash(self.upgrade.as_ref().map(upgrade)),
             self.last_seen.clone(),
+            yes_or_no(self.deactivated).into(),
         ]
     }
 

@@ -89,7 +89,7 @@ pub(super) fn wait_details(waiting_on: &[ArchiveWait]) -> impl Iterator<Item = (
 
 fn condition(wait: &ArchiveWait) -> String {
     let until = wait.until.as_ref().map_or_else(String::new, |until| format!(" (ends at {until})"));
-    format!("{}: {}{until}", wait.object, wait.reason)
+    format!("{}{until}", wait.reason)
 }
 
 pub(super) fn wait_codes(waiting_on: &[ArchiveWait]) -> String {

@@ -14,7 +14,7 @@ const DAYS_MAX: u64 = 36_500;
 /// 30 days.
 const SECONDS_MAX: u64 = 30 * DAY_MS / 1_000;
 
-/// A change applies to periods that start afterwards.
+/// A change applies to periods that start afterwards. Only a shorter cleanup delay also applies to earlier moves.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Policy {
@@ -22,7 +22,7 @@ pub struct Policy {
     pub cold_days: u32,
     /// How long it is expired after that, before it is deleted.
     pub expired_days: u32,
-    /// How long the former copy is kept after a move has switched the home.
+    /// How long the leftover copy is kept after a move has switched the home.
     pub cleanup_delay_seconds: u32,
     /// How long a move waits for a server or store point that is offline. Also the pause before the planner tries an archive or a
     /// target again after a failure.

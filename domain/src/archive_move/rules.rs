@@ -57,7 +57,7 @@ fn start(draft: &mut Draft<'_>, id: ArchiveId, to: StorePointId, reason: Reason)
         return Err(Rejection::ArchiveMoving { archive: id, by });
     }
     // A read-only source cannot record the seal.
-    if !archive.status.is_stored() || !store_point::is_online(state, archive.home.store_point) {
+    if !archive.status.is_stored() || archive.damage.is_some() || !store_point::is_online(state, archive.home.store_point) {
         return Err(Rejection::ArchiveUnavailable { archive: id });
     }
     if archive.home.store_point == to {

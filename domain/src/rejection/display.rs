@@ -87,7 +87,10 @@ impl fmt::Display for Rejection {
             Self::StorePointReadable { store_point } => write!(f, "{store_point} can still be read"),
             Self::ArchiveInUse { archive } => write!(f, "{archive} belongs to an active device"),
             Self::ArchiveUnavailable { archive } => {
-                write!(f, "{archive} is not available: it is being created or deleted, is lost, or its store point is offline")
+                write!(
+                    f,
+                    "{archive} is not available: it is being created or deleted, is damaged or lost, or its store point is offline"
+                )
             }
             Self::ArchiveMoving { archive, by } => write!(f, "{archive} is being moved by {by}"),
             Self::MoveSwitched { id } => write!(f, "{id} has switched the archive to its target already"),

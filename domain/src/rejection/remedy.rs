@@ -24,7 +24,7 @@ impl Rejection {
                 "Move its archives away with `bursar store-point retire`. If its disk is lost, use `bursar store-point abandon`."
             }
             Self::InUse { object: ObjectRef::Device(_), .. } => {
-                "Deactivate the device. Remove it after its archives are deleted."
+                "Deactivate the device. Remove it after its archives have expired, or after `bursar archive purge`."
             }
             Self::InUse { .. } => "Move or remove everything that uses it, then remove it again.",
             Self::RevisionMismatch { .. } => "Read the object again, and repeat the request with its new ETag.",

@@ -17,7 +17,7 @@ pub struct ArchivePolicy {
     pub cold_days: u32,
     /// Days for which it is expired after that, before it is deleted.
     pub expired_days: u32,
-    /// Seconds for which the former copy is kept after a move.
+    /// Seconds for which the leftover copy is kept after a move.
     pub cleanup_delay_seconds: u32,
     /// Seconds for which a move waits for a server or store point that is offline. Also the pause after a failed move.
     pub move_timeout_seconds: u32,
@@ -40,7 +40,7 @@ pub struct SetArchivePolicy {
     pub cold_days: u32,
     /// Days for which it is expired after that, before it is deleted: 0 to 36,500, initially 20.
     pub expired_days: u32,
-    /// Seconds for which the former copy is kept after a move: 0 to 30 days, initially 3,600.
+    /// Seconds for which the leftover copy is kept after a move: 0 to 30 days, initially 3,600.
     pub cleanup_delay_seconds: u32,
     /// Seconds for which a move waits for a server or store point that is offline: 1 second to 30 days, initially 900.
     pub move_timeout_seconds: u32,

@@ -15,7 +15,9 @@ const PART: &str = "archive-policy";
 
 /// `bursar destination archive-policy`
 #[derive(Args, Clone, Debug)]
-#[command(after_help = "Without an option, the policy is shown. A change applies to periods that start afterwards.")]
+#[command(
+    after_help = "Without an option, the policy is shown. A change applies to periods that start afterwards; a shorter cleanup delay applies at once."
+)]
 pub struct ArchivePolicyCommand {
     /// ID or name of the destination
     destination: String,
@@ -25,7 +27,7 @@ pub struct ArchivePolicyCommand {
     /// Days for which it is expired after that, before it is deleted
     #[arg(long, value_name = "DAYS", value_parser = parse_days)]
     expired_days: Option<u32>,
-    /// Time for which the former copy is kept after a move, for instance 1h; a number without a unit means seconds
+    /// Time for which the leftover copy is kept after a move, for instance 1h; a number without a unit means seconds
     #[arg(long, value_name = "SPAN", value_parser = parse_seconds)]
     cleanup_delay: Option<u32>,
     /// Time for which a move waits for an offline server or store point, for instance 15m; a number without a unit means seconds

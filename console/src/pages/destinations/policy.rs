@@ -39,7 +39,7 @@ async fn edit(context: &Context) -> Result<Dialog> {
             .help("Days for which it is expired after that. Then it is deleted.")
             .option("--expired-days"),
         Field::seconds("/cleanup_delay_seconds", "Cleanup delay")
-            .help("How long the former copy is kept after a move, for example 1h.")
+            .help("How long the leftover copy is kept after a move, for example 1h.")
             .option("--cleanup-delay"),
         Field::seconds("/move_timeout_seconds", "Move timeout")
             .help("How long a move waits for a server or store point that is offline, for example 15m.")

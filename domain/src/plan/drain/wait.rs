@@ -70,14 +70,18 @@ impl WaitReason {
                 "Upload or delete the damaged objects, then run `bursar archive verify`. Or deactivate the device and purge it."
             }
             Self::NoTarget | Self::NoRoom => {
-                "Add a store point, free space, or choose another successor. `bursar destination balance --dry-run` shows details."
+                "Add a store point, free space, or choose another successor. `bursar destination balance NAME --dry-run` shows details."
             }
             Self::CopyNeeded => "Repair the archive or bring its store point online, or delete it with `bursar archive purge`.",
-            Self::RecentFailure => "Wait for the retry. `bursar move list` shows why the move ended.",
+            Self::RecentFailure => {
+                "Wait for the retry, or use `bursar archive move`. `bursar move list` shows why the move ended."
+            }
             Self::OutsideWindow => "Wait, or change the window with `bursar destination edit`.",
             Self::ConcurrencyLimit => "Wait, or allow more moves at a time with `bursar destination edit`.",
             Self::ServerTask => "Wait. If it takes long, check the log of the server.",
-            Self::CleanupDelay => "Wait. `bursar destination archive-policy` sets the delay for later moves.",
+            Self::CleanupDelay => {
+                "Wait, or shorten the delay with `bursar destination archive-policy NAME --cleanup-delay SPAN`."
+            }
         }
     }
 }
@@ -105,7 +109,7 @@ impl fmt::Display for WaitReason {
             Self::OutsideWindow => "the time window for moves is closed",
             Self::ConcurrencyLimit => "the maximum number of moves is running",
             Self::ServerTask => "the server has yet to create or delete a directory",
-            Self::CleanupDelay => "the former copy is kept until the cleanup delay ends",
+            Self::CleanupDelay => "its leftover copy is not due for deletion yet",
         })
     }
 }

@@ -74,6 +74,9 @@ rules! {
         let create = || Command::Create { archive: ARCHIVE, to: TARGET };
         when(&a_move(VERIFIED), ADMINISTRATOR, create()).refused("archive_moving");
         let mut fleet = an_archive();
+        fleet.set_damage(ARCHIVE, Some(Damage::Missing));
+        when(&fleet, ADMINISTRATOR, create()).refused("archive_unavailable");
+        fleet.set_damage(ARCHIVE, None);
         fleet.set_condition(SOURCE, MISSING);
         when(&fleet, ADMINISTRATOR, create()).refused("archive_unavailable");
         fleet.set_condition(SOURCE, store_point::Report::Offline(store_point::OfflineReason::ReadOnly));
@@ -190,6 +193,13 @@ rules! {
             fleet.wait_ms(HOUR_MS);
             when_cleaned(&fleet).then([cleanup_requested(&fleet)]);
         }
+    }
+
+    fn shorter_cleanup_delay_applies_to_earlier_moves() {
+        let mut fleet = a_move(Stage::Switched);
+        let policy = archive::Policy { cleanup_delay_seconds: 0, ..Default::default() };
+        fleet.run(ADMINISTRATOR, bursar_domain::destination::Command::SetArchivePolicy { destination: DESTINATION, policy });
+        when_cleaned(&fleet).then([cleanup_requested(&fleet)]);
     }
 
     fn restore_restarts_the_cleanup_delay() {
