@@ -191,11 +191,13 @@ async fn copy_is_nearly_as_fast_as_cp() {
         let archive: Archive = read(&vault.client, &format!("archives/{id}")).await;
         let (source, target) = (vault.directory_of(&archive), vault.fleet.folder().join("copied"));
         let (source, target) = (source.display(), target.display());
-        shell(format!("sync -f {source}"));
+        // Both read from the disk, as they would with an archive that is larger than the memory.
+        let evict = format!("sync -f {source}; for file in {source}/*; do dd if=$file iflag=nocache count=0 status=none; done");
+        shell(evict.clone());
         let begun = Instant::now();
         shell(format!("cp -r --reflink=never {source} {target}; sync -f {target}"));
         let cp = begun.elapsed();
-        shell(format!("rm -r {target}; sync -f {source}"));
+        shell(format!("rm -r {target}; {evict}"));
 
         let begun = Instant::now();
         let moving = vault.start_move(id, 3 - archive.home.store_point).await;
