@@ -4,10 +4,11 @@ use std::{
     fs,
     path::PathBuf,
     sync::{Arc, Mutex},
+    time::Duration,
 };
 
 use bursar_agent::MemberError;
-use bursar_archives::{ArchiveClient, Endpoint};
+use bursar_archives::{ArchiveClient, ClientError, Endpoint};
 use bursar_domain::{
     ArchiveGuid, ArchiveId, Projection, StorePointId, Timestamp,
     archive::{Action, ArchiveTask, CopyId, Location, Report, Tasks},
@@ -15,7 +16,9 @@ use bursar_domain::{
     store_point::directory_name,
 };
 use bursar_net::{ClusterKey, SystemClock, SystemEntropy, TlsTransport};
-use bursar_protocol::{Access, ArchivePage, ListedArchive, ServerRequest, ServerResponse, Ticket, TicketSigner};
+use bursar_protocol::{
+    Access, ArchivePage, ArchiveRefusalCode, ListedArchive, ServerRequest, ServerResponse, Ticket, TicketSigner,
+};
 use tokio::sync::mpsc;
 
 use super::{
@@ -134,7 +137,12 @@ impl ArchiveServer {
             authorities_pem: fs::read_to_string(self.machine.root().join("ca.crt")).unwrap(),
         };
         let (network, transport) = (Arc::new(self.cluster.network.clone()), TlsTransport::new(Arc::new(SystemClock)));
-        ArchiveClient::connect(network, &transport, endpoint, self.signer.sign(&ticket)).await.unwrap()
+        let mut client = ArchiveClient::connect(network, &transport, endpoint, self.signer.sign(&ticket)).await.unwrap();
+        // A real authority places archives only after the server has reported the store point as online.
+        let is_offline = |error: ClientError| error.code() == Some(ArchiveRefusalCode::StorePointOffline);
+        let is_checked = async || (!client.list().await.is_err_and(is_offline)).then_some(());
+        bursar_testing::until(Duration::from_secs(60), "the store point is checked", is_checked).await;
+        client
     }
 
     /// The directory of a copy.

@@ -217,15 +217,15 @@ rules! {
     fn largest_batches_fit_into_a_decision() {
         let mut fleet = Fleet::new(2, 1);
         let archives: Vec<_> = (0..REPORTS_MAX).map(|_| fleet.add_archive(SOURCE, 100)).collect();
+        let advanced = archives[..ADVANCED_MAX as usize].to_vec();
+        for archive in &advanced {
+            fleet.start_move(*archive, TARGET);
+        }
         // The longest event, and then the most events: the alert gets worse, and has another reason.
         for damage in [Damage::Objects { count: u64::MAX, first: "🗄".repeat(1_000) }, Damage::Missing] {
             let report = |id: &ArchiveId| Report::Integrity { copy: fleet.archive(*id).home.copy, damage: Some(damage.clone()) };
             let reports = archives.iter().map(report).collect();
             fleet.run(Actor::Server(FIRST), archive::Command::Report { server: FIRST, reports });
-        }
-        let advanced = archives[..ADVANCED_MAX as usize].to_vec();
-        for archive in &advanced {
-            fleet.start_move(*archive, TARGET);
         }
         fleet.set_condition(SOURCE, MISSING);
         fleet.run(ADMINISTRATOR, store_point::Command::Abandon { store_point: SOURCE });
