@@ -17,5 +17,5 @@ pub use copy::{Copied, CopyError, Source, copy};
 pub use service::{ArchiveService, Host, HostedStorePoint};
 pub use store::ArchiveStore;
 
-/// How much one blocking job reads or writes. A transfer holds two chunks: one for the disk and one for the network.
+/// How much one blocking job reads or writes for a device or a scrub. A transfer holds two chunks: one for the disk and one for the network.
 const CHUNK_BYTES: usize = 1 << 20;

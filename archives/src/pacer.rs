@@ -4,10 +4,10 @@ use std::time::Duration;
 
 use tokio::time::{Instant, sleep_until};
 
-use crate::CHUNK_BYTES;
-
 /// An object counts at least as much as a block of the disk.
 pub(crate) const BLOCK_BYTES: usize = 4 << 10;
+/// A move overlaps its disk work with the network chunk by chunk. With chunks of 1 MiB, it took about a fifth longer.
+const MOVE_CHUNK_BYTES: usize = 4 << 20;
 /// How much lost time can be made up at full speed.
 const BURST: Duration = Duration::from_millis(250);
 
@@ -23,7 +23,8 @@ impl Pacer {
 
     /// Smaller at a low rate, so that the data flows evenly.
     pub(crate) fn chunk_bytes(&self) -> usize {
-        self.bytes_per_second.map_or(CHUNK_BYTES, |rate| (rate / 4).clamp(BLOCK_BYTES as u64, CHUNK_BYTES as u64) as usize)
+        self.bytes_per_second
+            .map_or(MOVE_CHUNK_BYTES, |rate| (rate / 4).clamp(BLOCK_BYTES as u64, MOVE_CHUNK_BYTES as u64) as usize)
     }
 
     /// Waits for the time that `bytes` take at the rate.

@@ -119,7 +119,7 @@ impl ArchiveStore {
     ) -> Result<io::Result<ObjectReader>, ArchiveRefusal> {
         loop {
             let read;
-            (reader, read) = self.try_read(reader, pacer.chunk_bytes()).await?;
+            (reader, read) = self.try_read(reader, pacer.chunk_bytes().min(CHUNK_BYTES)).await?;
             match read {
                 Ok(bytes) => pacer.pace(bytes.len().max(BLOCK_BYTES)).await,
                 Err(error) => return Ok(Err(error)),
