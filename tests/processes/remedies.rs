@@ -3,10 +3,18 @@
 use std::collections::BTreeSet;
 
 use bursar_domain::{
-    AuthorityNodeId, ChannelId, DestinationId, DeviceGroupId, ObjectRef, ServerId, StorePointId, UpgradeId, alert::Kind,
+    ArchiveId, AuthorityNodeId, ChannelId, DestinationId, DeviceGroupId, ObjectRef, ServerId, StorePointId, UpgradeId,
+    alert::Kind,
 };
+use serde_json::json;
 
-use crate::support::{Fleet, manual::Manual, receivers::WebhookReceiver, stderr_of, storage::StorageServer};
+use crate::support::{
+    Fleet,
+    archives::{Vault, create_archive},
+    manual::Manual,
+    receivers::WebhookReceiver,
+    stderr_of,
+};
 
 /// Commands that need a situation which this fleet is not in, and how they say so. The tests of upgrades and replaced
 /// servers run them in that situation.
@@ -19,21 +27,24 @@ const NOT_APPLICABLE: &[(&str, &str)] = &[
 
 #[tokio::test(flavor = "multi_thread")]
 async fn commands_of_all_remedies_run() {
-    let fleet = Fleet::start();
-    fleet.create_destination().await;
-    let server = StorageServer::join_with_store_point(&fleet, "store").await;
+    let vault = Vault::new(Fleet::start(), 1, 2).await;
+    // The first store point stays empty, so that it could be removed.
+    vault.patch("store-points/1", json!({ "accepting_new_archives": false })).await;
+    create_archive(&vault.client, 1).await;
+    vault.patch("destinations/1", json!({ "free_space": { "warning_percent": 10, "critical_percent": 5 } })).await;
+    let (fleet, server) = (&vault.fleet, &vault.servers[0]);
     let (_receiver, address) = WebhookReceiver::start().await;
-    let Manual { shell, .. } = Manual::of(&fleet, &[]);
+    let Manual { shell, .. } = Manual::of(fleet, &[]);
     shell.output_of(&format!(
         "set -e; umask 077; echo key > secret; mkdir path
          bursar channel add hook --webhook-url http://{address} --secret-file secret
-         bursar device-group add laptops
          bursar cluster backup configure --recipient \"$(bursar cluster backup keygen --out backup.key)\"
          bursar cluster backup --out taken"
     ));
 
     // Each placeholder gets the first object of its kind, as if that were the subject of the alert or one of its parents.
-    let objects: [ObjectRef; 7] = [
+    let objects: [ObjectRef; 8] = [
+        ArchiveId(1).into(),
         AuthorityNodeId(1).into(),
         ChannelId(1).into(),
         DestinationId(1).into(),
