@@ -210,18 +210,18 @@ fn nothing_depends_on_the_demo() {
 #[test]
 fn tasks_are_started_only_by_the_tasks_module() {
     let folders = [
-        "net/src",
-        "protocol/src",
-        "artifacts/src",
-        "installer/src",
-        "notify/src",
+        "libs/net/src",
+        "libs/protocol/src",
+        "libs/artifacts/src",
+        "libs/installer/src",
+        "libs/notify/src",
         "storage/src",
         "raft/src",
-        "fleet/src",
-        "agent/src",
+        "authority/fleet/src",
+        "storage-server/agent/src",
         "api/src",
         "api/wire/src",
-        "console/src",
+        "clients/console/src",
         "src",
     ];
     let violations: Vec<String> = folders
@@ -230,7 +230,7 @@ fn tasks_are_started_only_by_the_tasks_module() {
         .filter(|(path, source)| {
             let starts_tasks =
                 ["tokio::spawn(", "task::spawn(", "JoinSet", "TokioExecutor"].iter().any(|call| source.contains(call));
-            starts_tasks && !path.starts_with("net/src/tasks")
+            starts_tasks && !path.starts_with("libs/net/src/tasks")
         })
         .map(|(path, _)| path)
         .collect();

@@ -9,8 +9,17 @@ use bursar_simulations::plan::Role;
 use bursar_simulations::points::{POINTS, passed_by};
 
 /// The directories with production code that runs in simulations.
-const FOLDERS: [&str; 9] =
-    ["net/src", "archives/src", "artifacts/src", "storage/src", "raft/src", "fleet/src", "agent/src", "api/src", "src"];
+const FOLDERS: [&str; 9] = [
+    "libs/net/src",
+    "storage-server/archives/src",
+    "libs/artifacts/src",
+    "storage/src",
+    "raft/src",
+    "authority/fleet/src",
+    "storage-server/agent/src",
+    "api/src",
+    "src",
+];
 const MARK: &str = "bursar_net::point!(\"";
 
 #[test]
@@ -38,7 +47,7 @@ fn crash_points_are_unique_and_known_with_their_role() {
 
     // Storage servers run the agent and archives crates. All other points belong to authority nodes, and the agent does not
     // depend on their crates.
-    let agent = Path::new(env!("CARGO_MANIFEST_DIR")).join("../agent");
+    let agent = Path::new(env!("CARGO_MANIFEST_DIR")).join("../storage-server/agent");
     let needed = fs::read_to_string(agent.join("Cargo.toml")).unwrap();
     assert!(["bursar-storage", "bursar-raft", "bursar-fleet", "bursar-api"].iter().all(|other| !needed.contains(other)));
     for (name, locations) in &locations {

@@ -21,7 +21,7 @@ from contents import DUBLIN, FRANKFURT, HELP_DESK, MAIN, SITE_OPERATOR
 from processes import TIMEOUT_SECONDS, free_addresses, wait_for
 from releases import ReleaseKey, create_release
 
-PAGES = pathlib.Path(__file__).parents[2] / "console/src/pages"
+PAGES = pathlib.Path(__file__).parents[2] / "clients/console/src/pages"
 WITHOUT_CASE = {
     "change-password": "has no dry run, and the command changes the password of its own user",
     "record-backup": "shows no command: `bursar cluster backup` records its own backup",

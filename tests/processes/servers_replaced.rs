@@ -34,7 +34,7 @@ async fn server_joins_by_its_second_address_if_the_first_is_dead() {
     let first = dead.local_addr().expect("a port").to_string();
     let mut machine = StorageServer::with_license(&fleet, "store-1", &fleet.node(1).dir.join("license.key"), &[&first]);
     machine.start();
-    // `fleet/tests/fleet/joining.rs` tests the time limit, independent of the speed of the machine.
+    // `authority/fleet/tests/fleet/joining.rs` tests the time limit, independent of the speed of the machine.
     machine.join_fleet(&fleet).await;
     let joined = server(&fleet, machine.id).await;
     assert_eq!((joined.primary_address, joined.condition), (first, ServerCondition::Online));

@@ -54,7 +54,8 @@ mod tests {
 
     use super::*;
 
-    const BEGIN: &str = "<!-- Generated from cli/src/exit.rs: SNAPSHOTS=overwrite cargo test -p bursar-cli exit_codes -->\n";
+    const BEGIN: &str =
+        "<!-- Generated from clients/cli/src/exit.rs: SNAPSHOTS=overwrite cargo test -p bursar-cli exit_codes -->\n";
     const END: &str = "<!-- End of the generated table -->\n";
 
     fn markdown() -> String {
@@ -66,7 +67,7 @@ mod tests {
 
     #[test]
     fn manual_lists_all_exit_codes() {
-        let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("../docs/operations/exit-codes.md");
+        let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../docs/operations/exit-codes.md");
         let page = Data::read_from(&path, None).raw();
         let text = page.to_string();
         let (before, rest) = text.split_once(BEGIN).expect("the page has a generated table");

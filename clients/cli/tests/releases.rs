@@ -70,7 +70,7 @@ async fn overview_matches_golden_files() {
     let folder = Path::new(env!("CARGO_MANIFEST_DIR"));
     let harness = offline().await;
     for version in ["4.1.6", "4.3.0"] {
-        let manifest = folder.join(format!("../releases/tests/fixtures/{version}.json"));
+        let manifest = folder.join(format!("../../libs/releases/tests/fixtures/{version}.json"));
         let shown = harness.run(&format!("release show {}", manifest.display())).await;
         assert_eq!(shown.code, 0, "{}", shown.err);
         let golden = folder.join(format!("tests/golden/release_{version}.txt"));
@@ -210,7 +210,7 @@ fn only_release_files_follow_the_umask_of_the_user() {
 
 #[test]
 fn manual_contains_the_template() {
-    assert!(include_str!("../../docs/operations/releases.md").contains(TEMPLATE));
+    assert!(include_str!("../../../docs/operations/releases.md").contains(TEMPLATE));
 }
 
 #[tokio::test]
@@ -449,7 +449,7 @@ ID  VERSION  LEVEL  UPGRADE FROM  EXPIRES                   FILES  WITHDRAWN
 #[tokio::test]
 async fn release_of_the_cluster_is_shown_like_its_manifest() {
     let folder = Path::new(env!("CARGO_MANIFEST_DIR"));
-    let manifest = fs::read_to_string(folder.join("../releases/tests/fixtures/4.3.0.json")).unwrap();
+    let manifest = fs::read_to_string(folder.join("../../libs/releases/tests/fixtures/4.3.0.json")).unwrap();
     let signed = json!({ "manifest": manifest, "signature": "" });
     let found = with(release(), "version", "4.3.0");
     let harness = Harness::start().await.expect("GET /api/v1/releases/4.3.0?as_of=12", 200, found).expect(MANIFEST, 200, signed);
