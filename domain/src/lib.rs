@@ -20,63 +20,34 @@
 //! - the permissions of the commands, the names and readers of the events, and the texts of both.
 //!
 //! [`nouns`] lists the object types and generates the code that has a case for each. A new type needs its own file, an entry
-//! and a counter in `nouns`, and `pub mod` and the export of its id here. A missing part does not compile.
+//! and a counter in `nouns`, `pub mod` in its folder, and the exports of its module and its id here. A missing part does not compile.
 
-pub mod access;
-pub mod actor;
-pub mod alert;
-pub mod alert_settings;
-pub mod archive;
-pub mod archive_move;
-pub mod audience;
-pub mod authority_node;
-pub mod channel;
-pub mod cluster;
-pub mod cursor;
-pub mod decision;
-pub mod destination;
-pub mod device;
-pub mod device_group;
-pub mod digest;
-mod draft;
-pub mod drain;
-pub mod encoding;
-pub mod excerpt;
-pub mod export;
-pub mod hash;
-pub mod ids;
-pub mod invariants;
-pub mod join_token;
-pub mod level;
-pub mod migration;
-pub mod notification;
-mod noun;
+mod alerting;
+mod archiving;
+mod authority;
+mod identity;
+mod ledger;
 pub mod nouns;
-pub mod operation;
-pub mod path;
-pub mod permission;
 pub mod plan;
-pub mod projection;
-pub mod proposal;
-pub mod record;
-pub mod rejection;
-pub mod release;
-pub mod release_key;
-pub mod request_id;
-pub mod requests;
-pub mod role;
-pub mod server;
-pub mod site;
-pub mod state;
-pub mod store_point;
-pub mod table;
-pub mod text;
-pub mod time;
-pub mod token;
-mod unicode;
-pub mod upgrade;
-pub mod user;
-pub mod version;
+mod topology;
+mod upgrading;
+mod values;
+
+// The folders group the modules for readers. Their paths are flat: `bursar_domain::site`.
+pub use alerting::{alert, alert_settings, channel, notification};
+pub use archiving::{archive, archive_move, drain};
+pub use authority::{authority_node, cluster, join_token, operation};
+pub use identity::{access, actor, permission, role, token, user};
+pub use ledger::{
+    audience, cursor, decision, digest, encoding, export, invariants, level, projection, proposal, record, rejection, request_id,
+    requests, state, table,
+};
+pub use topology::{destination, server, site, store_point};
+pub use upgrading::{device, device_group, migration, release, release_key, upgrade};
+pub use values::{excerpt, hash, ids, path, text, time, version};
+
+use ledger::{draft, noun};
+use values::unicode;
 
 pub use access::{Grant, Place, Rights, Scope};
 pub use actor::{Actor, Duty};

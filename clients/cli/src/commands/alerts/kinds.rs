@@ -80,7 +80,7 @@ mod tests {
     use super::*;
 
     const BEGIN: &str =
-        "<!-- Generated from domain/src/alert/catalogue.rs: SNAPSHOTS=overwrite cargo test -p bursar-cli alert_kinds -->\n";
+        "<!-- Generated from domain/src/alerting/alert/catalogue.rs: SNAPSHOTS=overwrite cargo test -p bursar-cli alert_kinds -->\n";
     const END: &str = "<!-- End of the generated sections -->\n";
 
     fn overview_row(kind: &AlertKind) -> String {

@@ -10,7 +10,7 @@ use super::Kind;
 
 /// The text of an alert. It is part of the event, so all replicas must produce the same one. Changing it needs a new feature
 /// level.
-pub(in crate::alert) fn text(state: &State, kind: Kind, subject: ObjectRef) -> String {
+pub(in crate::alerting::alert) fn text(state: &State, kind: Kind, subject: ObjectRef) -> String {
     fill(kind.entry().text, &|placeholder| match placeholder {
         "NAME" => Some(name(state, subject).unwrap_or_else(|| subject.to_string())),
         "VERSION" => Some(version(state, subject).unwrap_or_default()),

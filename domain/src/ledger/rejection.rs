@@ -234,7 +234,7 @@ pub enum Rejection {
         upgrade: UpgradeId,
         phase: Phase,
     },
-    /// Checks fail that nobody has accepted.
+    /// A check has failed, and no operator has accepted that.
     UpgradeBlocked {
         findings: Excerpt<Finding>,
     },

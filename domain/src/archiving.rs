@@ -1,0 +1,5 @@
+//! Archives, and their moves between store points.
+
+pub mod archive;
+pub mod archive_move;
+pub mod drain;
