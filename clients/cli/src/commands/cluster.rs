@@ -2,18 +2,15 @@
 
 mod backups;
 mod certificates;
+mod level;
 mod license_key;
 mod provider;
 mod retention;
 
 use bursar_wire::{
     Client, ClientError,
-    cluster::{
-        AgreedLevel, EditMember, Invitation, InviteMember, IssuedInvitation, Leadership, Member, MemberIntent, RaiseLevel,
-        TransferLeadership,
-    },
+    cluster::{EditMember, Invitation, InviteMember, IssuedInvitation, Leadership, Member, MemberIntent, TransferLeadership},
     durations,
-    numbers::parse_whole_number,
     sites::Site,
 };
 use clap::Subcommand;
@@ -29,6 +26,7 @@ use crate::{
 };
 use backups::BackupCommand;
 use certificates::CertificatesCommand;
+use level::RaiseLevelCommand;
 use license_key::ReplaceLicenseKey;
 use provider::ProviderCommand;
 use retention::RetentionCommand;
@@ -88,13 +86,7 @@ pub enum ClusterCommand {
         options: ConfirmedOptions,
     },
     /// Raise the feature level of the cluster; it cannot be lowered again
-    RaiseLevel {
-        /// New level [default: the next one]
-        #[arg(value_parser = parse_whole_number::<u16>)]
-        level: Option<u16>,
-        #[command(flatten)]
-        options: ConfirmedOptions,
-    },
+    RaiseLevel(RaiseLevelCommand),
     /// Show or set the provider that manages the environment; others need its consent for upgrades
     Provider(ProviderCommand),
     /// Replace the master license key; existing storage servers are not affected
@@ -132,7 +124,7 @@ impl ClusterCommand {
             }
             Self::Remove { member, wait, options } => remove(session, &member, wait, &options).await,
             Self::TransferLeadership { to, options } => transfer(session, to, &options).await,
-            Self::RaiseLevel { level, options } => raise_level(session, level, &options).await,
+            Self::RaiseLevel(command) => command.run(session).await,
             Self::Provider(provider) => provider.run(session).await,
             Self::Certificates(certificates) => certificates.run(session).await,
             Self::ReplaceLicenseKey(replace) => replace.run(session).await,
@@ -206,22 +198,6 @@ fn transfer_failure(error: ClientError) -> Failure {
         }
         error => error.into(),
     }
-}
-
-async fn raise_level(session: &mut Session<'_>, level: Option<u16>, options: &ConfirmedOptions) -> Result<(), Failure> {
-    let level = match level {
-        Some(level) => level,
-        None => session.read::<AgreedLevel>("cluster/level").await?.level.saturating_add(1),
-    };
-    let what = format!("Permanently raise the feature level to {level}");
-    let question = Confirmation::permanent(what, format!("bursar cluster raise-level {level}"));
-    let raise = async |client: &Client, change| Ok(client.put("cluster/level", &RaiseLevel { level }, change).await?);
-    let answer = session.confirmed(question, options, raise).await?;
-    if options.dry_run() {
-        return session.show_dry_run(&answer);
-    }
-    let agreed: AgreedLevel = answer.json()?;
-    session.show(&agreed, || format!("the feature level is {}", agreed.level))
 }
 
 /// Finds a member by ID or by one of its addresses.
