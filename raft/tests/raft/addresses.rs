@@ -33,12 +33,12 @@ async fn restart(cluster: &mut Cluster, nodes: Vec<RunningNode>, addresses: &[Ad
         disks.push(running.stop().await);
     }
     for ((id, disk), address) in (1..).zip(disks).zip(addresses) {
-        started.push(cluster.try_start_on(listen_again(address).await, id, disk).await.unwrap());
+        started.push(cluster.try_start_on(cluster.listen(address).await, id, disk).await.unwrap());
     }
     started
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[tokio::test(start_paused = true)]
 async fn overrides_find_moved_nodes_and_wrong_ones_are_harmless() {
     let mut cluster = Cluster::new(|_| {});
     let nodes: Vec<_> = cluster.three().await.into();
@@ -61,7 +61,7 @@ async fn overrides_find_moved_nodes_and_wrong_ones_are_harmless() {
     stop_all(nodes).await;
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[tokio::test(start_paused = true)]
 async fn node_corrects_a_wrong_address_that_it_never_received() {
     let cluster = Cluster::new(|_| {});
     let (leader, mut others) = cluster.three_with_leader().await;

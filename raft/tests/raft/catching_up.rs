@@ -7,19 +7,12 @@ use bursar_storage::log::Vote;
 use tokio::time::{Instant, timeout};
 
 use crate::{
-    disturbance::{LeaderTerm, retry_disturbed},
     impersonation::{Sender, message},
     support::*,
 };
 
-#[tokio::test(flavor = "multi_thread")]
+#[tokio::test(start_paused = true)]
 async fn follower_behind_a_purge_gets_the_state_and_missing_records() {
-    retry_disturbed(restart_follower_after_a_purge).await;
-}
-
-/// Stops a follower until the entries after its last one are purged. Returns whether a single leader brought it up to date: a
-/// second leader would offer another snapshot, even to a node that has half of the first.
-async fn restart_follower_after_a_purge() -> bool {
     let cluster = Cluster::new(|config| {
         config.checkpoint_every = 50;
         config.log_kept = 10;
@@ -42,7 +35,7 @@ async fn restart_follower_after_a_purge() -> bool {
         let purged = running.node.status_when(soon(), |status| status.purged > Some(last_entry)).await;
         assert!(purged.is_some(), "the entries that the stopped node lacks are purged");
     }
-    let leader_term = LeaderTerm::of(&nodes[leader_index(&nodes).await]);
+    leader_index(&nodes).await;
     let back = cluster.start(id, disk).await;
     let state = back.node.read(Consistency::Linearizable, None, soon()).await.unwrap();
     assert_eq!(state.sites().len(), 220);
@@ -52,13 +45,9 @@ async fn restart_follower_after_a_purge() -> bool {
     assert!(covered > last_entry);
     let snapshot = back.node.journal().latest_checkpoint().unwrap().manifest().applied.revision;
     let sent: u64 = nodes.iter().map(|running| running.node.counters().snapshot_records_sent).sum();
-    let is_stable = leader_term.is_leading();
-    if is_stable {
-        assert_eq!(received.snapshots_installed, 1);
-        assert!(received.snapshot_records_received <= snapshot.0 - had.0, "{received:?}, it had {had}");
-        assert_eq!(sent, received.snapshot_records_received);
-    }
-    assert!(received.snapshots_installed > 0);
+    assert_eq!(received.snapshots_installed, 1);
+    assert!(received.snapshot_records_received <= snapshot.0 - had.0, "{received:?}, it had {had}");
+    assert_eq!(sent, received.snapshot_records_received);
     assert!(received.snapshot_records_received > 0);
     assert!(received.snapshot_chunks_received > 0);
 
@@ -68,7 +57,6 @@ async fn restart_follower_after_a_purge() -> bool {
     assert_eq!(ours.len() as u64, state.revision().0);
     assert_eq!(ours, theirs);
     stop_all(nodes.into_iter().chain([back])).await;
-    is_stable
 }
 
 /// Offers a snapshot and waits until the receiver accepts it.
@@ -80,7 +68,7 @@ async fn offer_snapshot(cluster: &Cluster, leader: (u64, [u8; 16]), to: &Running
     link
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[tokio::test(start_paused = true)]
 async fn silent_snapshot_sender_does_not_block_a_newer_one() {
     let cluster = Cluster::new(|config| {
         config.checkpoint_every = 20;
@@ -122,7 +110,7 @@ async fn silent_snapshot_sender_does_not_block_a_newer_one() {
     stop_all(others.into_iter().chain([back])).await;
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[tokio::test(start_paused = true)]
 async fn node_that_joins_after_a_purge_becomes_a_voter() {
     let cluster = Cluster::new(|config| {
         config.checkpoint_every = 20;
@@ -144,7 +132,7 @@ async fn node_that_joins_after_a_purge_becomes_a_voter() {
     second.stop().await;
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[tokio::test(start_paused = true)]
 async fn node_that_lags_serves_only_stale_reads() {
     let cluster = Cluster::new(|_| {});
     let nodes = cluster.three().await;
@@ -170,7 +158,7 @@ async fn node_that_lags_serves_only_stale_reads() {
     stop_all(others.into_iter().chain([alone])).await;
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[tokio::test(start_paused = true)]
 async fn acknowledged_writes_survive_a_power_failure_of_all_nodes() {
     let cluster = Cluster::new(|config| config.checkpoint_every = 30);
     let nodes = cluster.three().await;

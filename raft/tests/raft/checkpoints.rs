@@ -7,7 +7,7 @@ use crate::support::*;
 /// Reached long before the default number of revisions.
 const DISTANCE_BYTES: u64 = 8 << 10;
 
-#[tokio::test(flavor = "multi_thread")]
+#[tokio::test(start_paused = true)]
 async fn checkpoint_is_written_after_the_configured_bytes() {
     let mut cluster = Cluster::new(|_| {});
     let running = cluster.found().await;
@@ -35,7 +35,7 @@ async fn checkpoint_is_written_after_the_configured_bytes() {
 
 /// A follower applies committed entries before its own log has synced them. After a power failure its ledger can be ahead of its
 /// log.
-#[tokio::test(flavor = "multi_thread")]
+#[tokio::test(start_paused = true)]
 async fn checkpoint_covers_applied_entries_that_the_log_lost() {
     let cluster = Cluster::new(|config| config.checkpoint_every = 20);
     let (leader, mut nodes) = cluster.three_with_leader().await;

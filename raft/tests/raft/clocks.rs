@@ -2,8 +2,6 @@
 
 use std::time::Duration;
 
-use bursar_domain::Timestamp;
-use bursar_net::{SystemClock, WallClock};
 use bursar_raft::Node;
 use tokio::time::Instant;
 
@@ -13,26 +11,26 @@ const DAY_MS: u64 = 24 * 3_600_000;
 const THREE_DAYS_MS: u64 = 3 * DAY_MS;
 
 /// How far the last record is ahead of the correct time.
-fn ahead_ms(node: &Node) -> u64 {
-    node.latest().time().since_ms(Timestamp(SystemClock.now_unix_ms()))
+fn ahead_ms(cluster: &Cluster, node: &Node) -> u64 {
+    node.latest().time().since_ms(cluster.now())
 }
 
 async fn create_site(cluster: &Cluster, node: &Node, name: &str) {
     cluster.create_site(node, name).await.unwrap().outcome.unwrap();
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[tokio::test(start_paused = true)]
 async fn write_after_a_clock_jump_has_the_correct_time() {
     let cluster = Cluster::new(|_| {});
     let (leader, nodes) = cluster.three_with_leader().await;
     create_site(&cluster, &leader.node, "Bern").await;
     cluster.set_clock_ahead(leader.node.id().0, THREE_DAYS_MS);
     create_site(&cluster, &leader.node, "Basel").await;
-    assert!(ahead_ms(&leader.node) < 5_000, "{} ms ahead", ahead_ms(&leader.node));
+    assert!(ahead_ms(&cluster, &leader.node) < 5_000, "{} ms ahead", ahead_ms(&cluster, &leader.node));
     stop_all(nodes.into_iter().chain([leader])).await;
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[tokio::test(start_paused = true)]
 async fn new_leader_with_a_wrong_clock_uses_the_correct_time() {
     let cluster = Cluster::new(|_| {});
     let (leader, nodes) = cluster.three_with_leader().await;
@@ -40,11 +38,11 @@ async fn new_leader_with_a_wrong_clock_uses_the_correct_time() {
     cluster.set_clock_ahead(wrong.0, THREE_DAYS_MS);
     leader.node.transfer_leadership(Some(wrong), soon()).await.unwrap();
     create_site(&cluster, &nodes[0].node, "Bern").await;
-    assert!(ahead_ms(&nodes[0].node) < 5_000, "{} ms ahead", ahead_ms(&nodes[0].node));
+    assert!(ahead_ms(&cluster, &nodes[0].node) < 5_000, "{} ms ahead", ahead_ms(&cluster, &nodes[0].node));
     stop_all(nodes.into_iter().chain([leader])).await;
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[tokio::test(start_paused = true)]
 async fn ledger_time_ahead_of_the_clocks_advances_by_elapsed_time() {
     let cluster = Cluster::new(|_| {});
     cluster.set_clock_ahead(1, THREE_DAYS_MS);
@@ -61,6 +59,7 @@ async fn ledger_time_ahead_of_the_clocks_advances_by_elapsed_time() {
     let mut number = 0;
     while begun.elapsed() < Duration::from_secs(1) {
         number += 1;
+        tokio::time::advance(Duration::from_millis(1)).await;
         create_site(&cluster, &running.node, &format!("Site {number}")).await;
     }
     let passed_ms = running.node.latest().time().since_ms(first);

@@ -11,7 +11,7 @@ fn without_timeouts(config: &mut bursar_raft::NodeConfig) {
     config.election_timeout = TIMEOUT * 2..TIMEOUT * 4;
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[tokio::test(start_paused = true)]
 async fn leader_with_a_closed_port_is_replaced_at_once() {
     let cluster = Cluster::new(without_timeouts);
     let (leader, followers) = cluster.three_with_leader().await;
@@ -22,7 +22,7 @@ async fn leader_with_a_closed_port_is_replaced_at_once() {
     stop_all(followers).await;
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[tokio::test(start_paused = true)]
 async fn closed_connection_of_a_live_leader_starts_no_election() {
     let cluster = Cluster::new(without_timeouts);
     let (leader, followers) = cluster.three_with_leader().await;

@@ -13,7 +13,7 @@ use tokio::time::Instant;
 
 use crate::support::*;
 
-#[tokio::test(flavor = "multi_thread")]
+#[tokio::test(start_paused = true)]
 async fn without_a_quorum_only_stale_reads_succeed() {
     let cluster = Cluster::new(|_| {});
     let (leader, nodes) = cluster.three_with_leader().await;
@@ -55,7 +55,7 @@ async fn without_a_quorum_only_stale_reads_succeed() {
     leader.stop().await;
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[tokio::test(start_paused = true)]
 async fn read_of_a_future_revision_fails_at_its_deadline() {
     let cluster = Cluster::new(|_| {});
     let first = cluster.found().await;
@@ -67,7 +67,7 @@ async fn read_of_a_future_revision_fails_at_its_deadline() {
     first.stop().await;
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[tokio::test(start_paused = true)]
 async fn submissions_beyond_the_limits_are_refused_at_once() {
     let cluster = Cluster::new(|config| {
         config.limits = Limits { proposals: 2, proposal_bytes: 1 << 20, one_proposal_bytes: 4_096 };
@@ -93,7 +93,7 @@ async fn submissions_beyond_the_limits_are_refused_at_once() {
     leader.stop().await;
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[tokio::test(start_paused = true)]
 async fn failed_log_sync_stops_the_node() {
     let cluster = Cluster::new(|_| {});
     let first = cluster.found().await;
@@ -107,7 +107,7 @@ async fn failed_log_sync_stops_the_node() {
     first.stop().await;
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[tokio::test(start_paused = true)]
 async fn panic_in_the_log_stops_the_node_at_once() {
     let cluster = Cluster::new(|_| {});
     let first = cluster.found().await;
@@ -120,7 +120,7 @@ async fn panic_in_the_log_stops_the_node_at_once() {
     first.stop().await;
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[tokio::test(start_paused = true)]
 async fn failed_journal_write_stops_the_node() {
     let cluster = Cluster::new(|_| {});
     let first = cluster.found().await;
@@ -153,7 +153,7 @@ fn long_journal(config: &mut bursar_raft::NodeConfig) {
     config.log_kept = 0;
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[tokio::test(start_paused = true)]
 async fn damage_found_by_a_journal_reader_stops_the_node() {
     let cluster = Cluster::new(long_journal);
     let running = with_a_long_journal(&cluster).await;
@@ -165,7 +165,7 @@ async fn damage_found_by_a_journal_reader_stops_the_node() {
     running.stop().await;
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[tokio::test(start_paused = true)]
 async fn damage_found_while_sending_a_snapshot_stops_the_sender() {
     let cluster = Cluster::new(long_journal);
     let running = with_a_long_journal(&cluster).await;
@@ -177,7 +177,7 @@ async fn damage_found_while_sending_a_snapshot_stops_the_sender() {
     running.stop().await;
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[tokio::test(start_paused = true)]
 async fn rejection_is_an_outcome_with_a_reason() {
     let cluster = Cluster::new(|_| {});
     let nodes = cluster.three().await;

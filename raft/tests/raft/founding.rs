@@ -7,7 +7,7 @@ use bursar_raft::{Consistency, RaftRole};
 
 use crate::support::*;
 
-#[tokio::test(flavor = "multi_thread")]
+#[tokio::test(start_paused = true)]
 async fn single_node_founds_a_cluster_and_accepts_writes() {
     let cluster = Cluster::new(|_| {});
     let first = cluster.found().await;

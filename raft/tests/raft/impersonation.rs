@@ -81,7 +81,7 @@ impl Cluster {
     }
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[tokio::test(start_paused = true)]
 async fn unreadable_and_impersonated_submissions_are_not_logged() {
     let cluster = Cluster::new(|_| {});
     let (leader, nodes) = cluster.three_with_leader().await;
@@ -114,7 +114,7 @@ async fn unreadable_and_impersonated_submissions_are_not_logged() {
     stop_all(nodes.into_iter().chain([leader])).await;
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[tokio::test(start_paused = true)]
 async fn submission_that_the_leader_rejects_fails_without_retries() {
     let cluster = Cluster::new(|_| {});
     let (leader, nodes) = cluster.three_with_leader().await;
@@ -130,7 +130,7 @@ async fn submission_that_the_leader_rejects_fails_without_retries() {
     stop_all(nodes.into_iter().chain([leader])).await;
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[tokio::test(start_paused = true)]
 async fn node_cannot_vote_or_append_on_behalf_of_another() {
     let cluster = Cluster::new(|_| {});
     let (leader, nodes) = cluster.three_with_leader().await;

@@ -5,16 +5,13 @@ use bursar_raft::{ReadError, RequestOutcome, SubmitError, Unavailability, intern
 use bytes::Bytes;
 use tokio::time::Instant;
 
-use crate::{
-    disturbance::{LeaderTerm, equal_if_stable, retry_disturbed},
-    support::*,
-};
+use crate::support::*;
 
-#[tokio::test(flavor = "multi_thread")]
+#[tokio::test(start_paused = true)]
 async fn leader_answers_messages_relayed_by_any_node() {
     let cluster = Cluster::new(|_| {});
     let mut nodes: Vec<RunningNode> = cluster.three().await.into();
-    retry_disturbed(async || relay_through_all_nodes(&nodes).await).await;
+    relay_through_all_nodes(&nodes).await;
     let leader = take_leader(&mut nodes).await;
 
     // A partitioned leader does not answer, even if it does not know of its successor yet.
@@ -42,68 +39,49 @@ fn expected_answer(text: &str, by: &RunningNode) -> Bytes {
     Bytes::from(format!("{text} {}", by.node.id().0))
 }
 
-/// Relays a message through each node. Returns whether one leader answered them all.
-async fn relay_through_all_nodes(nodes: &[RunningNode]) -> bool {
+/// Relays a message through each node. The leader must respond to all of them.
+async fn relay_through_all_nodes(nodes: &[RunningNode]) {
     let leader = &nodes[leader_index(nodes).await];
-    let leader_term = LeaderTerm::of(leader);
     let relayed = || -> Vec<u64> { nodes.iter().map(|running| running.node.counters().messages_relayed).collect() };
     let before = relayed();
     let mut answers = Vec::new();
     for running in nodes {
         answers.push(running.node.relay(Bytes::from_static(b"hello"), soon()).await);
     }
-    let (after, is_stable) = (relayed(), leader_term.is_leading());
-    let all_answered = equal_if_stable(answers, vec![Ok(expected_answer("hello", leader)); nodes.len()], is_stable);
+    assert_eq!(answers, vec![Ok(expected_answer("hello", leader)); nodes.len()]);
     // Each follower relayed the message once, and the leader answered its own.
     let once = |(before, running): (&u64, &RunningNode)| before + u64::from(running.node.id() != leader.node.id());
     let expected: Vec<u64> = before.iter().zip(nodes).map(once).collect();
-    // If no quorum has confirmed the leader recently, the message is sent again.
-    all_answered && equal_if_stable(after, expected, is_stable && leader_term.is_within_lease())
+    assert_eq!(relayed(), expected);
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[tokio::test(start_paused = true)]
 async fn any_node_reads_the_status_of_the_leader() {
     let cluster = Cluster::new(|_| {});
     let nodes = cluster.three().await;
-    retry_disturbed(async || read_leader_status_on_all_nodes(&nodes).await).await;
+    let leader = nodes[leader_index(&nodes).await].node.id();
+    for running in &nodes {
+        let status = running.node.leader_status(soon()).await.unwrap();
+        assert_eq!((status.id, status.peers.len()), (leader, 2));
+    }
     stop_all(nodes).await;
 }
 
-/// Returns whether each node got the status of the same leader, with both of its peers.
-async fn read_leader_status_on_all_nodes(nodes: &[RunningNode]) -> bool {
-    let leader = &nodes[leader_index(nodes).await];
-    let leader_term = LeaderTerm::of(leader);
-    let mut answers = Vec::new();
-    for running in nodes {
-        answers.push(running.node.leader_status(soon()).await.map(|status| (status.id, status.peers.len())));
-    }
-    equal_if_stable(answers, vec![Ok((leader.node.id(), 2)); nodes.len()], leader_term.is_leading())
-}
-
-#[tokio::test(flavor = "multi_thread")]
+#[tokio::test(start_paused = true)]
 async fn only_the_leader_submits_duty_commands() {
     let cluster = Cluster::new(|_| {});
     let nodes = cluster.three().await;
-    retry_disturbed(async || submit_on_leader_and_follower(&nodes).await).await;
-    stop_all(nodes).await;
-}
-
-/// Submits the membership duty's command on the leader and on another node. Returns whether it was decided on the leader only,
-/// which must have led throughout.
-async fn submit_on_leader_and_follower(nodes: &[RunningNode]) -> bool {
-    let index = leader_index(nodes).await;
+    let index = leader_index(&nodes).await;
     let (leader, follower) = (&nodes[index], &nodes[(index + 1) % nodes.len()]);
-    let leader_term = LeaderTerm::of(leader);
     let mut settled = Vec::new();
     for (running, node) in [(leader, 1), (leader, 9), (follower, 1)] {
         let applied = running.node.submit_as_leader(&settle(running, AuthorityNodeId(node)), soon()).await;
         settled.push(applied.map(|applied| applied.outcome.map(|_| ())).map_err(without_waiting));
     }
-    // A leader that no quorum has confirmed recently decides nothing.
-    let is_stable = leader_term.is_leading() && leader_term.is_within_lease();
     let no_such_node = Rejection::NotFound { object: AuthorityNodeId(9).into() };
     let not_done = SubmitError::Unavailable { waited_ms: 0, reason: Unavailability::NoLeader, fate: RequestOutcome::NotDone };
-    equal_if_stable(settled, vec![Ok(Ok(())), Ok(Err(no_such_node)), Err(not_done)], is_stable)
+    assert_eq!(settled, vec![Ok(Ok(())), Ok(Err(no_such_node)), Err(not_done)]);
+    stop_all(nodes).await;
 }
 
 /// The submission with which the duty of `running` settles `node`.
@@ -119,7 +97,7 @@ fn without_waiting(error: SubmitError) -> SubmitError {
     }
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[tokio::test(start_paused = true)]
 async fn node_is_notified_when_it_gains_and_loses_leadership() {
     let cluster = Cluster::new(|_| {});
     let (leader, nodes) = cluster.three_with_leader().await;

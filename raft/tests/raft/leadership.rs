@@ -12,11 +12,9 @@ use bursar_domain::{AuthorityNodeId, Revision};
 use bursar_raft::{Consistency, RaftRole, ReadError, SubmitError, TransferError};
 use tokio::time::Instant;
 
-use crate::{
-    disturbance::{LeaderTerm, equal_if_stable, retry_disturbed},
-    support::*,
-};
+use crate::support::*;
 
+// Real time: paused time would stand still while the writers are busy.
 #[tokio::test(flavor = "multi_thread")]
 async fn failover_loses_and_duplicates_no_write() {
     let cluster = Arc::new(Cluster::new(|_| {}));
@@ -76,7 +74,7 @@ async fn failover_loses_and_duplicates_no_write() {
     stop_all(nodes).await;
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn concurrent_submissions_are_batched() {
     let cluster = Cluster::new(|_| {});
     let first = cluster.found().await;
@@ -94,7 +92,7 @@ fn third_id(others: &[RunningNode]) -> u64 {
     6 - others.iter().map(|running| running.node.id().0).sum::<u64>()
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[tokio::test(start_paused = true)]
 async fn leadership_is_transferred_from_any_node() {
     let cluster = Cluster::new(|_| {});
     let (leader, nodes) = cluster.three_with_leader().await;
@@ -118,45 +116,29 @@ async fn leadership_is_transferred_from_any_node() {
     stop_all(nodes.into_iter().chain([leader])).await;
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[tokio::test(start_paused = true)]
 async fn leadership_is_not_transferred_to_an_unreachable_node() {
-    retry_disturbed(transfer_with_an_isolated_node).await;
-}
-
-/// Transfers the leadership while one node is cut off. Returns whether no other election interfered.
-async fn transfer_with_an_isolated_node() -> bool {
     let cluster = Cluster::new(|_| {});
     let (leader, nodes) = cluster.three_with_leader().await;
-    let leader_term = LeaderTerm::of(&leader);
     // Both have the same log; among equal candidates the last one is chosen.
     let (target, away) = (&nodes[0], &nodes[1]);
     cluster.partitions.isolate(away.node.id().0);
     let silent = |status: &bursar_raft::NodeStatus| {
         let peer = status.peers.iter().find(|peer| peer.id == away.node.id());
-        let is_silent = peer.is_some_and(|peer| peer.last_ack_ms.is_none_or(|ago| ago > 2_000));
-        // A node that no longer leads reports no peers.
-        is_silent || status.role != RaftRole::Leader
+        peer.is_some_and(|peer| peer.last_ack_ms.is_none_or(|ago| ago > 2_000))
     };
     assert!(leader.node.status_when(soon(), silent).await.is_some());
 
-    let mut refused = Vec::new();
     for running in [&leader, target] {
-        refused.push(running.node.transfer_leadership(Some(away.node.id()), soon()).await);
+        let refused = running.node.transfer_leadership(Some(away.node.id()), soon()).await;
+        assert_eq!(refused, Err(TransferError::Silent { node: away.node.id() }));
     }
-    let is_stable = leader_term.is_leading();
-    let silent = TransferError::Silent { node: away.node.id() };
-    let requests_failed = equal_if_stable(refused, vec![Err(silent); 2], is_stable);
-
-    let taken = leader.node.transfer_leadership(None, soon()).await;
-    // The transfer raises the term by one; another election would raise it further.
-    let term = leader.node.status().term.max(target.node.status().term);
-    let target_leads = equal_if_stable(taken, Ok(target.node.id()), is_stable && term <= leader_term.term() + 1);
+    assert_eq!(leader.node.transfer_leadership(None, soon()).await, Ok(target.node.id()));
     cluster.partitions.heal(away.node.id().0);
     stop_all(nodes.into_iter().chain([leader])).await;
-    requests_failed && target_leads
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[tokio::test(start_paused = true)]
 async fn single_node_cannot_transfer_its_leadership() {
     let cluster = Cluster::new(|_| {});
     let first = cluster.found().await;
@@ -164,7 +146,7 @@ async fn single_node_cannot_transfer_its_leadership() {
     first.stop().await;
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[tokio::test(start_paused = true)]
 async fn linearizable_read_on_any_node_sees_acknowledged_writes() {
     let cluster = Cluster::new(|_| {});
     let nodes = cluster.three().await;
@@ -189,7 +171,7 @@ async fn linearizable_read_on_any_node_sees_acknowledged_writes() {
     stop_all(nodes).await;
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[tokio::test(start_paused = true)]
 async fn repeated_request_returns_the_first_outcome_on_any_node() {
     let cluster = Cluster::new(|_| {});
     let nodes = cluster.three().await;
@@ -205,7 +187,7 @@ async fn repeated_request_returns_the_first_outcome_on_any_node() {
     stop_all(nodes).await;
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[tokio::test(start_paused = true)]
 async fn partitioned_leader_serves_no_stale_read_and_rejoins() {
     let cluster = Cluster::new(|_| {});
     let (former, nodes) = cluster.three_with_leader().await;
@@ -236,7 +218,7 @@ async fn partitioned_leader_serves_no_stale_read_and_rejoins() {
     stop_all(nodes.into_iter().chain([former])).await;
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[tokio::test(start_paused = true)]
 async fn leader_that_reaches_one_follower_does_not_block_elections() {
     let cluster = Cluster::new(|_| {});
     let mut nodes: Vec<RunningNode> = cluster.three().await.into();
@@ -260,16 +242,11 @@ async fn leader_that_reaches_one_follower_does_not_block_elections() {
     stop_all(nodes.into_iter().chain([leader])).await;
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[tokio::test(start_paused = true)]
 async fn returning_follower_does_not_disturb_the_leader() {
-    retry_disturbed(reconnect_a_follower).await;
-}
-
-/// Cuts a follower off and reconnects it. Returns whether the leader kept its leadership throughout.
-async fn reconnect_a_follower() -> bool {
     let cluster = Cluster::new(|_| {});
     let (leader, nodes) = cluster.three_with_leader().await;
-    let leader_term = LeaderTerm::of(&leader);
+    let term = leader.node.status().term;
     let away = &nodes[0];
     let elections = || away.node.counters().elections_started;
     let before = elections();
@@ -278,26 +255,16 @@ async fn reconnect_a_follower() -> bool {
     let read = away.node.read(Consistency::Linearizable, None, Instant::now() + Duration::from_secs(4)).await;
     assert!(read.is_err());
     assert_eq!(elections(), before, "without the others it only sends pre-vote requests");
-    let at_the_return = LeaderTerm::of(&leader);
     cluster.partitions.heal(away.node.id().0);
     let applied = cluster.create_site(&away.node, "Bern").await.unwrap();
     applied.outcome.unwrap();
-    let is_stable = leader_term.is_leading() && away.node.status().term == leader_term.term();
-    // Another election may have happened, but the returning node may win one only if the leader's lease had expired.
-    let excused = elections() == before || !at_the_return.is_within_lease();
-    assert!(is_stable || excused, "the returning node was elected although the leader was confirmed just before");
+    assert_eq!((leader.node.status().role, leader.node.status().term), (RaftRole::Leader, term));
+    assert_eq!((away.node.status().term, elections()), (term, before));
     stop_all(nodes.into_iter().chain([leader])).await;
-    is_stable
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[tokio::test(start_paused = true)]
 async fn leader_with_a_wrong_clock_transfers_its_leadership() {
-    // On a busy machine an election may happen before the clocks are compared. That run does not count.
-    retry_disturbed(set_the_leaders_clock_ahead).await;
-}
-
-/// Sets the leader's clock wrong and waits for another leader. Returns whether the leadership was transferred.
-async fn set_the_leaders_clock_ahead() -> bool {
     let cluster = Cluster::new(|_| {});
     let (leader, nodes) = cluster.three_with_leader().await;
     let id = leader.node.id();
@@ -307,8 +274,7 @@ async fn set_the_leaders_clock_ahead() -> bool {
     let another = |status: &bursar_raft::NodeStatus| status.leader.is_some_and(|leader| leader != id);
     assert!(nodes[0].node.status_when(soon(), another).await.is_some(), "another node becomes the leader");
     // The target receives the transfer before it requests votes.
-    let handed_over = received() > before;
+    assert!(received() > before, "the leadership is transferred, not lost in an election");
     cluster.create_site(&leader.node, "Bern").await.unwrap().outcome.unwrap();
     stop_all(nodes.into_iter().chain([leader])).await;
-    handed_over
 }

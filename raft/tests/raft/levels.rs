@@ -38,7 +38,7 @@ async fn stopped(running: &RunningNode) -> StopReason {
     tokio::time::timeout(TIMEOUT, running.node.stopped()).await.unwrap()
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[tokio::test(start_paused = true)]
 async fn program_too_old_for_the_level_stops_and_does_not_start() {
     let mut cluster = Cluster::new(older_program);
     let first = cluster.found().await;
@@ -76,7 +76,7 @@ async fn program_too_old_for_the_level_stops_and_does_not_start() {
     assert_eq!(refused, Some(StartError::Outdated(TOO_OLD)));
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[tokio::test(start_paused = true)]
 async fn program_too_old_for_a_snapshot_stops() {
     let mut cluster = Cluster::new(newer_program);
     let mut nodes: Vec<RunningNode> = cluster.three().await.into();

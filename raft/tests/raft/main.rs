@@ -1,4 +1,5 @@
-//! Clusters of nodes in one process, with real sockets and TLS and in-memory engines.
+//! Clusters of nodes in one process, with TLS over an in-memory network, and in-memory engines. Time is paused, so a busy
+//! machine causes no election.
 
 #![allow(clippy::unwrap_used, reason = "a failed unwrap fails the test")]
 
@@ -6,7 +7,6 @@ mod addresses;
 mod catching_up;
 mod checkpoints;
 mod clocks;
-mod disturbance;
 mod failover;
 mod failures;
 mod founding;
@@ -14,6 +14,7 @@ mod impersonation;
 mod leader_requests;
 mod leadership;
 mod levels;
+mod openraft_suite;
 mod partitions;
 mod readiness;
 mod removal;

@@ -9,12 +9,17 @@ use std::{
 };
 
 use async_trait::async_trait;
-use bursar_net::{Address, BoxedStream, Listener, Network, TcpNetwork};
+use bursar_net::{Address, BoxedStream, Listener, Network};
+use bursar_testing::MemoryNetwork;
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 
 /// The cut nodes and links, and the port of each node. Clones share it.
 #[derive(Clone, Default)]
-pub struct Partitions(Arc<Mutex<Map>>);
+pub struct Partitions {
+    /// The network without cuts.
+    pub ports: MemoryNetwork,
+    map: Arc<Mutex<Map>>,
+}
 
 #[derive(Default)]
 struct Map {
@@ -26,20 +31,20 @@ struct Map {
 
 impl Partitions {
     pub fn register(&self, id: u64, address: &Address) {
-        self.0.lock().unwrap().by_port.insert(address.port(), id);
+        self.map.lock().unwrap().by_port.insert(address.port(), id);
     }
 
     pub fn isolate(&self, id: u64) {
-        self.0.lock().unwrap().isolated.insert(id);
+        self.map.lock().unwrap().isolated.insert(id);
     }
 
     pub fn heal(&self, id: u64) {
-        self.0.lock().unwrap().isolated.remove(&id);
+        self.map.lock().unwrap().isolated.remove(&id);
     }
 
     /// Cuts the link between two nodes in both directions.
     pub fn disconnect(&self, one: u64, other: u64) {
-        self.0.lock().unwrap().cut_links.insert((one.min(other), one.max(other)));
+        self.map.lock().unwrap().cut_links.insert((one.min(other), one.max(other)));
     }
 
     /// The network for connections from node `id`. Each connection is dialled by one of its ends, so this covers all of them.
@@ -50,7 +55,7 @@ impl Partitions {
     /// Fails if the connection from `from` to `port` is cut. The node behind the port is looked up each time, because a joining
     /// node is contacted before its id is known.
     fn check(&self, from: u64, port: u16) -> io::Result<()> {
-        let map = self.0.lock().unwrap();
+        let map = self.map.lock().unwrap();
         let to = map.by_port.get(&port);
         let is_cut = to.is_some_and(|to| map.cut_links.contains(&(from.min(*to), from.max(*to))));
         let is_partitioned = is_cut || [Some(&from), to].into_iter().flatten().any(|end| map.isolated.contains(end));
@@ -68,12 +73,12 @@ impl Network for PartitionedNetwork {
     async fn connect(&self, address: &Address) -> io::Result<BoxedStream> {
         let (from, port) = (self.id, address.port());
         self.partitions.check(from, port)?;
-        let stream = TcpNetwork.connect(address).await?;
+        let stream = self.partitions.ports.connect(address).await?;
         Ok(Box::new(PartitionedStream { stream, partitions: self.partitions.clone(), from, port }))
     }
 
     async fn bind(&self, address: &Address) -> io::Result<Box<dyn Listener>> {
-        TcpNetwork.bind(address).await
+        self.partitions.ports.bind(address).await
     }
 }
 

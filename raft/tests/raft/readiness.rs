@@ -9,7 +9,7 @@ use bursar_raft::NodeStatus;
 
 use crate::support::*;
 
-#[tokio::test(flavor = "multi_thread")]
+#[tokio::test(start_paused = true)]
 async fn leader_without_a_quorum_reports_not_ready() {
     let cluster = Cluster::new(|_| {});
     let (former, nodes) = cluster.three_with_leader().await;
@@ -32,7 +32,7 @@ async fn leader_without_a_quorum_reports_not_ready() {
     stop_all(nodes.into_iter().chain([former])).await;
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[tokio::test(start_paused = true)]
 async fn follower_without_a_leader_reports_not_ready() {
     let cluster = Cluster::new(|_| {});
     let (leader, nodes) = cluster.three_with_leader().await;
@@ -50,6 +50,7 @@ const WRITERS: u64 = 256;
 /// How many writes may pass before a restarted node has recovered. The search for the leader takes a few hundred.
 const WRITES_MAX: u64 = 8_000;
 
+// Real time: paused time would stand still while the writers are busy.
 #[tokio::test(flavor = "multi_thread")]
 async fn node_recovers_while_writes_continue() {
     let cluster = Arc::new(Cluster::new(|_| {}));

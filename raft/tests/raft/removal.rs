@@ -16,7 +16,7 @@ fn remove(running: &RunningNode) -> Command {
     Command::AuthorityNode(authority_node::Command::Remove { node: running.node.id() })
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[tokio::test(start_paused = true)]
 async fn removed_node_is_refused_and_stops() {
     let cluster = Cluster::new(|_| {});
     let (leader, mut nodes) = cluster.three_with_leader().await;
@@ -37,7 +37,7 @@ async fn removed_node_is_refused_and_stops() {
     stop_all(nodes.into_iter().chain([leader])).await;
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[tokio::test(start_paused = true)]
 async fn removal_waits_while_the_remaining_voters_lack_a_quorum() {
     let cluster = Cluster::new(|_| {});
     let (leader, nodes) = cluster.three_with_leader().await;
@@ -81,7 +81,7 @@ async fn removal_waits_while_the_remaining_voters_lack_a_quorum() {
     stop_all([healthy, leader]).await;
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[tokio::test(start_paused = true)]
 async fn removed_leader_transfers_its_leadership_first() {
     let cluster = Cluster::new(|_| {});
     let (leader, nodes) = cluster.three_with_leader().await;
@@ -94,7 +94,7 @@ async fn removed_leader_transfers_its_leadership_first() {
     stop_all(nodes).await;
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[tokio::test(start_paused = true)]
 async fn node_with_a_new_data_directory_is_refused_under_its_old_id() {
     let cluster = Cluster::new(|_| {});
     let nodes = cluster.three().await;
@@ -109,15 +109,13 @@ async fn node_with_a_new_data_directory_is_refused_under_its_old_id() {
     stop_all([first, second, wiped]).await;
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[tokio::test(start_paused = true)]
 async fn node_with_a_new_address_announces_it_and_is_reached() {
     let cluster = Cluster::new(|_| {});
     let [first, second, third] = cluster.three().await;
     let (id, old) = (third.node.id(), third.address.clone());
     let disk = third.stop().await;
     cluster.forget_address(id.0);
-    // Keeps the old port in use. Another process may have taken it already.
-    let taken = tokio::net::TcpListener::bind((old.host(), old.port())).await;
     let moved = cluster.start(id.0, disk).await;
     assert_ne!(moved.address, old);
     let announced =
@@ -126,7 +124,6 @@ async fn node_with_a_new_address_announces_it_and_is_reached() {
     let applied = cluster.create_site(&first.node, "Bern").await.unwrap();
     let state = moved.node.read(Consistency::Linearizable, Some(applied.revision), soon()).await.unwrap();
     assert_eq!(state.sites().len(), 1);
-    drop(taken);
     stop_all([first, second, moved]).await;
 }
 

@@ -1,31 +1,36 @@
-//! Test clusters: real loopback sockets and TLS, and in-memory engines that survive a restart of their node.
+//! Test clusters: TLS over an in-memory network, and in-memory engines that survive a restart of their node.
 
 use std::{
     collections::BTreeMap,
     ops::Range,
-    sync::{Arc, Mutex},
+    sync::{
+        Arc, Mutex,
+        atomic::{AtomicU16, Ordering},
+    },
     time::Duration,
 };
 
 use async_trait::async_trait;
-use bursar_domain::{Actor, AuthorityNodeId, Command, Outcome, authority_node::Facts};
+use bursar_domain::{Actor, AuthorityNodeId, Command, Outcome, Timestamp, authority_node::Facts};
 use bursar_net::{
-    Address, Blocking, Credentials, Dialer, Lane, Link, Listener, Member, Network, NodeKey, ShutdownTrigger, StoreId,
-    SystemClock, TcpNetwork, ThreadBlocking, Worker,
+    Address, Blocking, Credentials, Dialer, Lane, Link, Listener, Member, Network, NodeKey, ShutdownTrigger, StoreId, Worker,
 };
 use bursar_raft::{AddressOverride, Applied, LeaderRpc, Node, NodeConfig, NodeStatus, RaftRole, StartError, SubmitError};
 pub use bursar_testing::{ADMINISTRATOR, Disk, create_site, submission, until_state};
-use bursar_testing::{ClusterCa, Founding, TestClock, admit, init_logging, node_facts, until, until_voting};
+use bursar_testing::{ClusterCa, Founding, TaskBlocking, TestClock, admit, init_logging, node_facts, until, until_voting};
 use bytes::Bytes;
 use tokio::{task::JoinHandle, time::Instant};
 
-use crate::{disturbance::LEASE, partitions::Partitions};
+use crate::partitions::Partitions;
 
 /// Sufficient for every step on a busy machine. No test waits for it to elapse.
 pub const TIMEOUT: Duration = Duration::from_secs(60);
 
 /// Election timeout of the test nodes.
 pub const ELECTION_TIMEOUT: Range<Duration> = Duration::from_millis(500)..Duration::from_millis(1_000);
+
+/// How long a leader that a quorum has confirmed accepts changes, while no node votes for another one.
+const LEASE: Duration = ELECTION_TIMEOUT.end;
 
 /// The deadline for a step that must succeed.
 pub fn soon() -> Instant {
@@ -41,6 +46,8 @@ pub struct Cluster {
     pub overrides: Vec<AddressOverride>,
     pub partitions: Partitions,
     addresses: Mutex<BTreeMap<u64, Address>>,
+    next_port: AtomicU16,
+    correct_clock: Arc<TestClock>,
     clocks: Mutex<BTreeMap<u64, Arc<TestClock>>>,
 }
 
@@ -93,12 +100,15 @@ impl RunningNode {
 impl Cluster {
     pub fn new(configure: fn(&mut NodeConfig)) -> Self {
         init_logging();
+        let correct_clock = Arc::new(TestClock::paused());
         Self {
-            ca: ClusterCa::new(Arc::new(SystemClock)),
+            ca: ClusterCa::new(correct_clock.clone()),
             configure,
             overrides: Vec::new(),
             partitions: Partitions::default(),
             addresses: Mutex::default(),
+            next_port: AtomicU16::new(20_000),
+            correct_clock,
             clocks: Mutex::default(),
         }
     }
@@ -124,7 +134,22 @@ impl Cluster {
     }
 
     fn clock(&self, id: u64) -> Arc<TestClock> {
-        Arc::clone(self.clocks.lock().unwrap().entry(id).or_default())
+        let new_clock = || Arc::new(TestClock::following(Arc::clone(&self.correct_clock)));
+        Arc::clone(self.clocks.lock().unwrap().entry(id).or_insert_with(new_clock))
+    }
+
+    /// The correct time.
+    pub fn now(&self) -> Timestamp {
+        self.correct_clock.now()
+    }
+
+    /// An address that no node has had.
+    pub fn unused_address(&self) -> Address {
+        format!("127.0.0.1:{}", self.next_port.fetch_add(1, Ordering::Relaxed)).parse().unwrap()
+    }
+
+    pub async fn listen(&self, address: &Address) -> Box<dyn Listener> {
+        self.partitions.ports.bind(address).await.unwrap()
     }
 
     /// Forgets the address of node `id`, so that its next start uses another port.
@@ -140,10 +165,7 @@ impl Cluster {
     /// Like [`Self::start`], but returns the error if the node does not start.
     pub async fn try_start(&self, id: u64, disk: Disk) -> Result<RunningNode, StartError> {
         let known = self.addresses.lock().unwrap().get(&id).cloned();
-        let listener = match known {
-            Some(known) => listen_again(&known).await,
-            None => listen_on_free_port().await,
-        };
+        let listener = self.listen(&known.unwrap_or_else(|| self.unused_address())).await;
         self.try_start_on(listener, id, disk).await
     }
 
@@ -159,9 +181,9 @@ impl Cluster {
         config.overrides.clone_from(&self.overrides);
         (self.configure)(&mut config);
         let dialer = Arc::new(self.dialer(id, disk.store));
-        let log_writer = ThreadBlocking.worker("raft-log");
+        let log_writer = TaskBlocking.worker("raft-log");
         let parts =
-            disk.open(self.clock(id), Arc::new(ThreadBlocking), Arc::clone(&log_writer), dialer, Arc::new(AppendNodeId(id)));
+            disk.open(self.clock(id), Arc::new(TaskBlocking), Arc::clone(&log_writer), dialer, Arc::new(AppendNodeId(id)));
         let node = Node::start(config, parts).await?;
         let me = self.ca.local_node(Member::authority(id), disk.store);
         let (trigger, serving) = self.ca.serve(listener, &self.credentials(id), me, node.admission(), node.lanes());
@@ -178,11 +200,10 @@ impl Cluster {
     /// Admits and starts a new node. The membership duty makes it a voter.
     pub async fn join(&self, through: &Node, store: u8) -> RunningNode {
         let disk = Disk::new(store);
-        // The id is assigned by the admission, which already needs the address. So the listener is opened first and kept, or
-        // another process could take the port. Early callers wait until the node is running.
-        let listener = listen_on_free_port().await;
-        let address = Address::from(listener.local_address().unwrap());
-        let id = admit(through, facts(&address, disk.store), TestClock::default().now()).await;
+        // The id is assigned by the admission, which already needs the address. Early callers wait until the node is running.
+        let address = self.unused_address();
+        let listener = self.listen(&address).await;
+        let id = admit(through, facts(&address, disk.store), self.now()).await;
         self.try_start_on(listener, id.0, disk).await.unwrap()
     }
 
@@ -222,16 +243,6 @@ impl Cluster {
 /// The facts of a node with this peer address.
 pub fn facts(peer: &Address, store: [u8; 16]) -> Facts {
     Facts { peer_address: peer.to_string(), ..node_facts(store[0]) }
-}
-
-/// Listens on a free port.
-async fn listen_on_free_port() -> Box<dyn Listener> {
-    TcpNetwork.bind(&"127.0.0.1:0".parse().unwrap()).await.unwrap()
-}
-
-/// Listens on the previous address of a node. Another process may hold the port for a while.
-pub async fn listen_again(address: &Address) -> Box<dyn Listener> {
-    until(TIMEOUT, &format!("{address} is free again"), async || TcpNetwork.bind(address).await.ok()).await
 }
 
 pub async fn stop_all(nodes: impl IntoIterator<Item = RunningNode>) {

@@ -57,7 +57,7 @@ async fn submit(running: &RunningNode, actor: Actor, command: impl Into<Command>
 }
 
 /// The leader confirms that a version works only if its node has not restarted for a while.
-#[tokio::test(flavor = "multi_thread")]
+#[tokio::test(start_paused = true)]
 async fn each_restart_on_probation_is_announced() {
     let mut cluster = Cluster::new(former_version);
     let mut running = cluster.found().await;
