@@ -4,6 +4,7 @@ use std::{sync::atomic::Ordering, time::Duration};
 
 use axum::http::StatusCode;
 use bursar_api::Config;
+use bursar_testing::scaled;
 use serde_json::{Value, json};
 
 use crate::support::{TestRequest, World, stream::Reader};
@@ -282,8 +283,8 @@ async fn slow_client_uses_a_few_pages_and_misses_nothing() {
     let world = World::with(config).await;
     let mut reader = reader(&world, "?since=1-0").await;
     let before = world.authority.bytes_read.load(Ordering::SeqCst);
-    // While the client reads nothing, a hundred thousand events are appended.
-    for batch in 0..100 {
+    // While the client reads nothing, many pages of events are appended.
+    for batch in 0..scaled(5, 100) {
         world.authority.append_sites((0..1_000).map(|number| format!("site {batch} {number}")));
         tokio::task::yield_now().await;
     }

@@ -24,6 +24,7 @@ use bursar_domain::{
     upgrade::Upgrade,
     user::User,
 };
+use bursar_testing::scaled;
 use proptest::{collection::vec, prelude::*, sample::Index};
 
 use crate::specimens::{self, Specimen};
@@ -32,7 +33,7 @@ use crate::specimens::{self, Specimen};
 static SPECIMENS: LazyLock<Vec<Specimen>> = LazyLock::new(specimens::all);
 
 fn config() -> ProptestConfig {
-    ProptestConfig { cases: 4_000, failure_persistence: None, ..ProptestConfig::default() }
+    ProptestConfig { cases: scaled(200, 4_000), failure_persistence: None, ..ProptestConfig::default() }
 }
 
 /// Decodes `bytes` as every type.

@@ -11,7 +11,7 @@ use bursar_domain::{
     operation::{self, Status, Step, Task, WaitCode},
     plan::membership::{Action, CAUGHT_UP_ENTRIES, ObservedMembership, missing_quorum_after_removal, plan},
 };
-use bursar_testing::{Dice, Founding, Ledger, first_token};
+use bursar_testing::{Dice, Founding, Ledger, first_token, scaled};
 use proptest::prelude::*;
 
 const FIRST: AuthorityNodeId = AuthorityNodeId(1);
@@ -485,7 +485,7 @@ fn voter_missing_in_raft_is_added_again() {
 }
 
 proptest! {
-    #![proptest_config(ProptestConfig { cases: 256, failure_persistence: None, ..ProptestConfig::default() })]
+    #![proptest_config(ProptestConfig { cases: scaled(24, 256), failure_persistence: None, ..ProptestConfig::default() })]
 
     #[test]
     fn membership_converges_to_the_intents(seed: u64) {

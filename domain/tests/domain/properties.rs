@@ -10,14 +10,14 @@ use bursar_domain::{
     encoding::{decode, encode},
     evolve, invariants, seal,
 };
-use bursar_testing::{History, Ledger};
+use bursar_testing::{History, Ledger, scaled};
 use proptest::prelude::*;
 
 /// The maximum number of proposals in a history.
 const LENGTH_MAX: usize = 250;
 
 fn config() -> ProptestConfig {
-    ProptestConfig { cases: 48, failure_persistence: None, ..ProptestConfig::default() }
+    ProptestConfig { cases: scaled(6, 48), failure_persistence: None, ..ProptestConfig::default() }
 }
 
 /// A third of the histories are about archives.

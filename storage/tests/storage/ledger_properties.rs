@@ -4,6 +4,7 @@ use std::sync::Arc;
 
 use bursar_domain::{Revision, Sealed, State, evolve};
 use bursar_storage::engine::MemoryEngine;
+use bursar_testing::scaled;
 use proptest::prelude::*;
 
 use crate::common::history_builder::{Decided, history};
@@ -102,7 +103,7 @@ impl Node<'_> {
 }
 
 proptest! {
-    #![proptest_config(ProptestConfig { failure_persistence: None, ..ProptestConfig::with_cases(100) })]
+    #![proptest_config(ProptestConfig { failure_persistence: None, ..ProptestConfig::with_cases(scaled(20, 100)) })]
 
     #[test]
     fn journal_checkpoint_and_state_agree(test_entries in test_entries(1..60), steps in steps()) {

@@ -5,6 +5,7 @@ use std::sync::{Arc, Mutex};
 
 use bursar_storage::engine::MemoryEngine;
 use bursar_storage::log::{Bounds, LogEntry, LogPosition, RaftLog, Vote};
+use bursar_testing::scaled;
 use proptest::prelude::*;
 
 use crate::support::{Fixture, HookedEngine, InlineWorker, ManualWorker, Memory, STORE, empty_log, entry, position};
@@ -122,7 +123,7 @@ fn check_against_model<F: Fixture>(histories: Vec<Vec<Step>>, cache_bytes: u64) 
 }
 
 proptest! {
-    #![proptest_config(ProptestConfig { failure_persistence: None, ..ProptestConfig::with_cases(300) })]
+    #![proptest_config(ProptestConfig { failure_persistence: None, ..ProptestConfig::with_cases(scaled(60, 300)) })]
 
     #[test]
     fn log_in_memory_matches_the_model(
@@ -140,7 +141,7 @@ proptest! {
 
 #[cfg(feature = "rocksdb")]
 proptest! {
-    #![proptest_config(ProptestConfig { failure_persistence: None, ..ProptestConfig::with_cases(12) })]
+    #![proptest_config(ProptestConfig { failure_persistence: None, ..ProptestConfig::with_cases(scaled(3, 12)) })]
 
     #[test]
     fn log_in_rocksdb_matches_the_model(

@@ -6,6 +6,7 @@ use bursar_domain::{
     site,
 };
 use bursar_protocol::FeedItem;
+use bursar_testing::scaled;
 use futures_util::future::join_all;
 
 use crate::{
@@ -13,13 +14,13 @@ use crate::{
     machine::Joined,
 };
 
-/// Revisions written while the member is away.
-const REVISIONS: u64 = 100_000;
 /// Revisions submitted concurrently.
 const AT_A_TIME: u64 = 1_000;
 
 #[tokio::test(start_paused = true)]
-async fn server_catches_up_on_100_000_revisions_from_the_journal() {
+async fn server_catches_up_on_many_revisions_from_the_journal() {
+    // Written while the server is away.
+    let revisions = scaled(5_000, 100_000);
     let cluster = Cluster::new();
     let first = cluster.found().await;
     let (own, peer) =
@@ -30,7 +31,7 @@ async fn server_catches_up_on_100_000_revisions_from_the_journal() {
     drop(feed);
 
     // Most revisions concern no server.
-    for part in 0..REVISIONS / AT_A_TIME {
+    for part in 0..revisions / AT_A_TIME {
         let of_a_site = |number| {
             let name = Some(format!("Lyon {part}-{number}"));
             Command::Site(site::Command::Edit { site: SiteId(1), name, expected_latency_ms: None })
@@ -40,7 +41,7 @@ async fn server_catches_up_on_100_000_revisions_from_the_journal() {
         first.administer(Command::Server(server::Command::Edit { server: peer.server, change })).await;
     }
     let end = first.node.latest().cursor();
-    assert_eq!(end.revision, Revision(begin.revision.0 + REVISIONS));
+    assert_eq!(end.revision, Revision(begin.revision.0 + revisions));
 
     let mut resumed = own.open_feed(1, Some(begin)).await;
     resumed.known = known;
@@ -52,7 +53,7 @@ async fn server_catches_up_on_100_000_revisions_from_the_journal() {
             item => panic!("expected records or a head: {item:?}"),
         }
     }
-    assert_eq!(received, REVISIONS / AT_A_TIME, "only records that concern the server");
+    assert_eq!(received, revisions / AT_A_TIME, "only records that concern the server");
     let expected = Projection::of(&first.node.latest(), own.server).unwrap();
     assert_eq!(resumed.wait_for_head(end).await, Some(expected.digest()));
     assert_eq!(resumed.known, Some(expected), "the folded records equal the authority's projection");

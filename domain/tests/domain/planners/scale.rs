@@ -71,7 +71,7 @@ fn timed<T>(what: &str, work: impl FnOnce() -> T) -> T {
 }
 
 #[test]
-#[ignore = "takes a minute to build the states"]
+#[ignore = "slow: runs in make test-full"]
 fn million_archives_are_planned_in_two_seconds() {
     let mut fleet = Fleet::new(1, 1);
     fleet.add_archive(A, 0);

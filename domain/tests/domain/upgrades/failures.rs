@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use bursar_domain::{Version, authority_node::Intent, invariants, server::Condition, upgrade::Step};
-use bursar_testing::Dice;
+use bursar_testing::{Dice, scaled};
 use proptest::prelude::*;
 
 use super::*;
@@ -348,7 +348,7 @@ impl RandomFleet {
 }
 
 proptest! {
-    #![proptest_config(ProptestConfig { cases: 32, failure_persistence: None, ..ProptestConfig::default() })]
+    #![proptest_config(ProptestConfig { cases: scaled(8, 32), failure_persistence: None, ..ProptestConfig::default() })]
 
     /// Whatever happens, the machines keep their order. Once all faults have ended, every upgrade finishes.
     #[test]
