@@ -198,19 +198,23 @@ fn invalid_request_id_is_rejected() {
 /// The first byte of a string, binary, array, map and extension whose length follows, here four billion elements.
 const LENGTH_MARKERS: [u8; 5] = [0xdb, 0xc6, 0xdd, 0xdf, 0xc9];
 
-#[test]
-#[ignore = "runs in a process with little memory, started by `decoding_uses_little_memory`"]
-fn excessive_lengths_are_rejected() {
-    for specimen in specimens::all() {
-        for position in 2..specimen.bytes.len() {
-            for marker in LENGTH_MARKERS {
-                let claim = [&specimen.bytes[..position], &[marker, 0xff, 0xff, 0xff, 0xff], &[1; 64]].concat();
-                assert!((specimen.read)(&claim).is_err(), "{} with an excessive length at {position}", specimen.path());
+mod child_process {
+    use super::*;
+
+    #[test]
+    #[ignore = "runs in a process with little memory, started by `decoding_uses_little_memory`"]
+    fn excessive_lengths_are_rejected() {
+        for specimen in specimens::all() {
+            for position in 2..specimen.bytes.len() {
+                for marker in LENGTH_MARKERS {
+                    let claim = [&specimen.bytes[..position], &[marker, 0xff, 0xff, 0xff, 0xff], &[1; 64]].concat();
+                    assert!((specimen.read)(&claim).is_err(), "{} with an excessive length at {position}", specimen.path());
+                }
             }
-        }
-        for nest in [0x91, 0x81] {
-            let nested = [&specimen.bytes[..2], &[nest; 1 << 20]].concat();
-            assert!((specimen.read)(&nested).is_err(), "{} with deep nesting", specimen.path());
+            for nest in [0x91, 0x81] {
+                let nested = [&specimen.bytes[..2], &[nest; 1 << 20]].concat();
+                assert!((specimen.read)(&nested).is_err(), "{} with deep nesting", specimen.path());
+            }
         }
     }
 }
@@ -221,7 +225,7 @@ fn decoding_uses_little_memory() {
     let output = Command::new("sh")
         .args(["-c", r#"ulimit -v "$0" && exec "$@""#, KIBIBYTES])
         .arg(env::current_exe().expect("path of the test program"))
-        .args(["--exact", "decoding::excessive_lengths_are_rejected", "--ignored", "--test-threads", "1"])
+        .args(["--exact", "decoding::child_process::excessive_lengths_are_rejected", "--ignored", "--test-threads", "1"])
         .output()
         .expect("start a shell");
     let printed = String::from_utf8_lossy(&output.stdout);
