@@ -54,8 +54,7 @@ mod tests {
 
     use super::*;
 
-    const BEGIN: &str =
-        "<!-- Generated from clients/cli/src/exit.rs: SNAPSHOTS=overwrite cargo test -p bursar-cli exit_codes -->\n";
+    const BEGIN: &str = "<!-- Generated from clients/cli/src/exit.rs: SNAPSHOTS=overwrite scripts/test cli exit_codes -->\n";
     const END: &str = "<!-- End of the generated table -->\n";
 
     fn markdown() -> String {

@@ -4,7 +4,7 @@
 //! encoded record after it. Comparing both states after each decision is equivalent to a crash and a replay at every step.
 //! Sometimes the crash is real: both states are dropped, and the test continues from the checkpoint and the journal.
 //!
-//! To print statistics and the speed, run `cargo test -p bursar-domain --test domain replay:: -- --nocapture`.
+//! To print statistics and the speed, run `scripts/test domain replay:: --no-capture`.
 
 use std::{
     collections::{BTreeMap, BTreeSet},

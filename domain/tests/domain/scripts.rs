@@ -1,6 +1,6 @@
 //! Golden tests: scripts with one command per line, followed by its indented result.
 //!
-//! `SNAPSHOTS=overwrite cargo test -p bursar-domain --test domain scripts::` updates the results. Review the
+//! `SNAPSHOTS=overwrite scripts/test domain scripts::` updates the results. Review the
 //! changes before you commit them.
 //!
 //! ```text

@@ -79,7 +79,8 @@ mod tests {
 
     use super::*;
 
-    const BEGIN: &str = "<!-- Generated from domain/src/alerting/alert/catalogue.rs: SNAPSHOTS=overwrite cargo test -p bursar-cli alert_kinds -->\n";
+    const BEGIN: &str =
+        "<!-- Generated from domain/src/alerting/alert/catalogue.rs: SNAPSHOTS=overwrite scripts/test cli alert_kinds -->\n";
     const END: &str = "<!-- End of the generated sections -->\n";
 
     fn overview_row(kind: &AlertKind) -> String {
