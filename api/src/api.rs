@@ -24,29 +24,33 @@ use tokio::{
 };
 
 use crate::{
-    authentication::{Caller, TokenRefresh},
-    authority::{Authority, Consistency},
-    channel_tests::CHANNEL_TESTS_MAX,
+    auth::{
+        authentication::{Caller, TokenRefresh},
+        passwords::Passwords,
+        refusals::Refusals,
+        route_permissions::RoutePermissions,
+        session::Sessions,
+        visibility::Visibility,
+    },
+    backends::{
+        authority::{Authority, Consistency},
+        fleet::Fleet,
+        release_files::ReleaseFiles,
+    },
     config::Config,
     events::{JOURNAL_PAGES_MAX, RecentEvents},
-    failure::Failure,
-    fleet::Fleet,
-    listing::NameIndexes,
+    http::{
+        failure::Failure,
+        parameters::{self, Moment},
+    },
+    limits::{
+        quota::{Quota, QuotaLimits},
+        transfers::Transfers,
+    },
     metrics::Metrics,
-    nouns::{BALANCE_PLANS_MAX, devices::Contacts},
-    parameters::{self, Moment},
-    passwords::Passwords,
-    past_versions::PastVersions,
-    quota::{Quota, QuotaLimits},
-    refusals::Refusals,
-    release_files::ReleaseFiles,
-    request_ids::RequestIds,
-    resource::View,
-    route_permissions::RoutePermissions,
-    session::Sessions,
-    support_bundle::Diagnostics,
-    transfers::Transfers,
-    visibility::Visibility,
+    read::{listing::NameIndexes, past_versions::PastVersions, resource::View},
+    routes::{BALANCE_PLANS_MAX, devices::Contacts, support_bundle::Diagnostics, test_messages::CHANNEL_TESTS_MAX},
+    write::request_ids::RequestIds,
 };
 
 /// The dependencies of the API.

@@ -22,11 +22,13 @@ use utoipa_axum::{router::OpenApiRouter, routes};
 
 use crate::{
     api::Service,
-    authentication::Caller,
-    authority::JournalError,
-    failure::Failure,
-    parameters::{self, Parameters},
-    response,
+    auth::authentication::Caller,
+    backends::authority::JournalError,
+    http::{
+        failure::Failure,
+        parameters::{self, Parameters},
+        response,
+    },
 };
 use filter::EventFilter;
 use format::Format;

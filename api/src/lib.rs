@@ -1,66 +1,50 @@
 //! The HTTP API: REST and the event stream. The only crate that depends on axum.
 //!
-//! A request passes through: the [listener](serve) → [`router`] → authentication and authorization → the handler → the
-//! `mutation_handler` module, which submits changes to the ledger, or a read of the part of the state that the caller may see →
-//! the response. All errors are converted into problem documents by the `failure` module.
+//! ```text
+//! listener ──> router ──> authentication ──> handler ──┬─ read of the state that the caller may see ──┬──> response or problem
+//!                                                      └─ submission to the ledger ───────────────────┘
+//! ```
 //!
-//! Each object kind has one file in `nouns/`: an implementation of the `Resource` trait and handlers of a line or two.
-//!
-//! The API accesses the cluster through the trait [`Authority`], storage servers through the trait [`Fleet`], and the files of
-//! releases through the trait [`ReleaseFiles`].
+//! | module | contents |
+//! |---|---|
+//! | `http` | the [listener](serve) and the [`router`]; parameters, bodies, responses; `failure` turns every error into a problem |
+//! | `auth` | tokens, sessions and passwords; the permission of each route; which objects a caller may see |
+//! | `routes` | the handlers. Each object kind has one file, with an implementation of the `Resource` trait |
+//! | `read` | the `Resource` trait; lists; past versions of the state |
+//! | `write` | change requests: idempotency, preconditions, dry runs, submission |
+//! | `events` | the event stream and the history |
+//! | `limits` | limits on memory, transfers and objects |
+//! | `backends` | the traits [`Authority`] (the cluster), [`Fleet`] (storage servers) and [`ReleaseFiles`] |
+//! | `api`, `config` | the dependencies and the state that all handlers share; settings |
+//! | `metrics`, `openapi` | the Prometheus metrics; the OpenAPI document |
 
 mod api;
-mod authentication;
-mod authority;
-mod buffers;
-mod channel_tests;
+mod auth;
+mod backends;
 mod config;
-mod console;
-mod etag;
 mod events;
-mod failure;
-mod fleet;
-mod health;
-mod listing;
+mod http;
+mod limits;
 mod metrics;
-mod mutation;
-mod mutation_handler;
-mod node;
-mod nouns;
-mod object_limit;
 mod openapi;
-mod parameters;
-mod parsing;
-mod passwords;
-mod past_versions;
-mod quota;
-mod refusals;
-mod release_files;
-mod request_ids;
-mod resource;
-mod response;
-mod route_permissions;
-mod router;
-mod secrets;
-mod serve;
-mod session;
-mod sign_in_delays;
-mod support_bundle;
-mod transfers;
-mod visibility;
+mod read;
+mod routes;
+mod write;
 
 pub use api::Api;
-pub use authority::{
-    Applied, Authority, BelowFloor, Consistency, JournalError, LeaderStatus, NodeStatus, PeerStatus, RaftRole, ReadError,
-    RequestOutcome, StateAtError, SubmitError, TransferError, Unavailability,
+pub use backends::{
+    authority::{
+        Applied, Authority, BelowFloor, Consistency, JournalError, LeaderStatus, NodeStatus, PeerStatus, RaftRole, ReadError,
+        RequestOutcome, StateAtError, SubmitError, TransferError, Unavailability,
+    },
+    fleet::Fleet,
+    release_files::{ReleaseFileError, ReleaseFiles},
 };
-pub use channel_tests::CHANNEL_TESTS_MAX;
 pub use config::{Config, PASSWORD_HASHES_MAX, ServeLimits};
-pub use console::with_console;
-pub use fleet::Fleet;
-pub use health::RemoteAddress;
+pub use http::{
+    console::with_console,
+    router::{Routers, router, routers},
+    serve::serve,
+};
 pub use openapi::openapi;
-pub use release_files::{ReleaseFileError, ReleaseFiles};
-pub use router::{Routers, router, routers};
-pub use serve::serve;
-pub use support_bundle::Diagnostics;
+pub use routes::{health::RemoteAddress, support_bundle::Diagnostics, test_messages::CHANNEL_TESTS_MAX};

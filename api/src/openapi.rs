@@ -25,8 +25,8 @@ use utoipa_axum::{router::OpenApiRouter, routes};
 
 use crate::{
     api::Service,
-    route_permissions,
-    router::{self, Routes},
+    auth::route_permissions,
+    http::router::{self, Routes},
 };
 use responses::OperationKind;
 

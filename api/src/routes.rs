@@ -1,6 +1,6 @@
-//! The object kinds of the API, and the paths of objects.
+//! The handlers of the routes, the registry of object kinds, and the paths of objects.
 //!
-//! Each kind has a file in `nouns/` that implements [`Resource`], and a line in the registry below. The cluster is not in the
+//! Each kind has a file in `routes/` that implements [`Resource`], and a line in the registry below. The cluster is not in the
 //! registry, because it has no table: [`path`] and [`show`] handle it separately.
 
 mod alert_settings;
@@ -16,6 +16,7 @@ mod destinations;
 mod device_groups;
 pub(crate) mod devices;
 mod drains;
+pub(crate) mod health;
 mod license;
 mod moves;
 mod node_disks;
@@ -29,6 +30,8 @@ mod servers;
 mod sites;
 pub(crate) mod status;
 mod store_points;
+pub(crate) mod support_bundle;
+pub(crate) mod test_messages;
 pub(crate) mod tokens;
 mod upgrades;
 mod users;
@@ -39,9 +42,9 @@ use utoipa_axum::router::OpenApiRouter;
 
 use crate::{
     api::Service,
-    resource::{Resource, View},
-    response::encode,
-    visibility::Visible,
+    auth::visibility::Visible,
+    http::response::encode,
+    read::resource::{Resource, View},
 };
 
 pub(crate) use balance::BALANCE_PLANS_MAX;
@@ -169,7 +172,7 @@ pub(crate) fn show(view: &View, object: ObjectRef) -> Option<Vec<u8>> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::resource::Field;
+    use crate::read::resource::Field;
 
     /// The names and fixed values of the filter fields.
     pub(super) fn filter_terms<R: Resource>() -> Vec<&'static str> {

@@ -17,10 +17,10 @@ use tokio::{
 
 use crate::{
     api::Service,
-    authority::{Consistency, ReadError},
-    failure::Failure,
-    nouns, session,
-    visibility::can_see,
+    auth::{session, visibility::can_see},
+    backends::authority::{Consistency, ReadError},
+    http::failure::Failure,
+    routes,
 };
 
 /// An authenticated client. Its token was valid when the request arrived, and is validated again by every read and decision.
@@ -176,7 +176,7 @@ impl Service {
         caller.check_token(&state, self.now())?;
         let Some(permission) = caller.lacked_permission(&state) else { return Ok(caller) };
         // The place of a hidden object would reveal that the object exists.
-        let object = nouns::object_in_path(path, request.uri().path(), &state);
+        let object = routes::object_in_path(path, request.uri().path(), &state);
         let visible = object.filter(|object| can_see(caller.actor(), *object, &state));
         let place = visible.map_or(Place::FLEET, |object| state.place_of(object));
         Err(caller.permission_missing(permission, place, &state))

@@ -11,10 +11,10 @@ use tokio::{
 };
 
 use crate::{
+    auth::sign_in_delays::ClientNetwork,
     config::{PASSWORD_HASHES_MAX, PASSWORD_HASHES_RUNNING_MAX},
-    failure::Failure,
-    mutation::Call,
-    sign_in_delays::ClientNetwork,
+    http::failure::Failure,
+    write::mutation::Call,
 };
 
 /// The number of groups of client networks.

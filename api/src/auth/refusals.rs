@@ -14,7 +14,7 @@ use bursar_domain::{Actor, Hash, Level, Submission, Timestamp, token};
 use tokio::time::sleep;
 use tracing::warn;
 
-use crate::{api::Service, authentication::Caller, authority::SubmitError};
+use crate::{api::Service, auth::authentication::Caller, backends::authority::SubmitError};
 
 /// The problem codes of refusals because of a missing permission.
 pub(crate) const CODES: [&str; 2] = ["permission_missing", "not_permitted"];

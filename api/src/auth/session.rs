@@ -32,16 +32,22 @@ use utoipa_axum::{router::OpenApiRouter, routes};
 
 use crate::{
     api::Service,
-    authentication::Caller,
+    auth::{
+        authentication::Caller,
+        secrets,
+        sign_in_delays::{Client, ClientNetwork, SignInDelays},
+    },
     config::{SESSION_IDLE_MS, SESSION_MS},
-    failure::Failure,
-    health::RemoteAddress,
-    mutation::{Bodiless, Call, Mutation},
-    mutation_handler::{MutationResult, OutcomeSource},
-    resource::View,
-    response::{self, HandlerResult},
-    secrets,
-    sign_in_delays::{Client, ClientNetwork, SignInDelays},
+    http::{
+        failure::Failure,
+        response::{self, HandlerResult},
+    },
+    read::resource::View,
+    routes::health::RemoteAddress,
+    write::{
+        mutation::{Bodiless, Call, Mutation},
+        mutation_handler::{MutationResult, OutcomeSource},
+    },
 };
 
 /// The part of the service that only sessions need.

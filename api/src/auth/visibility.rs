@@ -8,7 +8,7 @@ use bursar_domain::{
 };
 use tokio::time::Instant;
 
-use crate::{authentication::Caller, nouns, resource::Resource};
+use crate::{auth::authentication::Caller, read::resource::Resource, routes};
 
 /// The part of a version of the state that a caller may see. The rights are always those of the latest version, and the places of
 /// objects those of the version shown.
@@ -64,7 +64,7 @@ impl Visible<'_> {
     }
 
     pub(crate) fn includes_object(&self, object: ObjectRef) -> bool {
-        self.limits.is_none() || nouns::is_visible(self, object)
+        self.limits.is_none() || routes::is_visible(self, object)
     }
 }
 

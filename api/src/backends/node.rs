@@ -9,7 +9,7 @@ use bursar_raft::{Node, NodeHistory};
 use bytes::Bytes;
 use tokio::{sync::watch, time::Instant};
 
-use crate::authority::{
+use crate::backends::authority::{
     Applied, Authority, Consistency, Counters, JournalError, LeaderStatus, MissingQuorum, NodeStatus, ReadError, StateAtError,
     SubmitError, TransferError,
 };

@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use bursar_domain::{Actor, Event, ObjectRef, Place, Record, State, archive, archive_move};
 use bursar_wire::{FieldError, objects, query::EventsQuery};
 
-use crate::{authentication::Caller, failure::Failure};
+use crate::{auth::authentication::Caller, http::failure::Failure};
 
 pub(super) struct EventFilter {
     /// `noun` or `noun.event`.

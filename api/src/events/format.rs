@@ -3,7 +3,7 @@
 use axum::http::{HeaderMap, HeaderValue, header};
 use bursar_wire::{events::StreamItem, media};
 
-use crate::failure::Failure;
+use crate::http::failure::Failure;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Format {

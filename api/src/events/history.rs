@@ -17,10 +17,12 @@ use utoipa_axum::{router::OpenApiRouter, routes};
 use super::EventFilter;
 use crate::{
     api::Service,
-    authentication::Caller,
-    failure::Failure,
-    parameters::{self, Moment, Parameters},
-    response,
+    auth::authentication::Caller,
+    http::{
+        failure::Failure,
+        parameters::{self, Moment, Parameters},
+        response,
+    },
 };
 use search::Search;
 

@@ -6,7 +6,7 @@ use bursar_wire::{FieldError, events::EventLine, query::EventsQuery};
 use bytes::Bytes;
 
 use super::Format;
-use crate::{api::Service, authentication::Caller, authority::JournalError, failure::Failure};
+use crate::{api::Service, auth::authentication::Caller, backends::authority::JournalError, http::failure::Failure};
 
 /// The stored records of a page, if the client requested them.
 #[derive(Default)]

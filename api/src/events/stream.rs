@@ -28,11 +28,10 @@ use tracing::debug;
 use super::{EventFilter, Format, GONE_HINT, recent::RenderedEvent};
 use crate::{
     api::Service,
-    authentication::Caller,
-    authority::JournalError,
-    failure::Failure,
-    quota::{QuotaPermit, Reached},
-    response::header_value,
+    auth::authentication::Caller,
+    backends::authority::JournalError,
+    http::{failure::Failure, response::header_value},
+    limits::quota::{QuotaPermit, Reached},
 };
 
 /// A stream that has sent all events pauses for one millisecond for each this many open streams.

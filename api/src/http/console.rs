@@ -2,7 +2,7 @@
 
 use axum::{Router, extract::Request, response::IntoResponse, routing::any};
 
-use crate::health::RemoteAddress;
+use crate::routes::health::RemoteAddress;
 
 /// Adds the web console to the HTTP service of the API: `console` answers the root, and all paths below `/console`.
 pub fn with_console<F>(api: Router, console: impl Fn(Request) -> F + Clone + Send + Sync + 'static) -> Router

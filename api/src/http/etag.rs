@@ -12,7 +12,7 @@
 use axum::http::{HeaderMap, HeaderValue, header};
 use bursar_domain::{Cursor, Hash, hash::hex};
 
-use crate::failure::Failure;
+use crate::http::failure::Failure;
 
 /// Separates the cursor and the digest.
 const SEPARATOR: char = '.';

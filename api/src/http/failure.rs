@@ -21,8 +21,8 @@ use bursar_wire::{
 };
 
 use crate::{
-    authority::{JournalError, MissingQuorum, ReadError, RequestOutcome, SubmitError, TransferError, Unavailability},
-    refusals::{self, Refused},
+    auth::refusals::{self, Refused},
+    backends::authority::{JournalError, MissingQuorum, ReadError, RequestOutcome, SubmitError, TransferError, Unavailability},
 };
 
 /// The page token belongs to another list, filter or sort order. Status 400.

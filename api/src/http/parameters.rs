@@ -8,7 +8,7 @@ use bursar_domain::{Cursor, Revision, State, Timestamp};
 use bursar_wire::{FieldError, page::PAGE_ITEMS_MAX, times};
 use serde::de::DeserializeOwned;
 
-use crate::{
+use crate::http::{
     failure::Failure,
     parsing::{ParseError, abridged},
 };

@@ -7,7 +7,7 @@ use bursar_wire::{FieldError, text};
 use serde::de::{DeserializeOwned, IgnoredAny};
 use serde_path_to_error::{Path, Segment};
 
-use crate::failure::Failure;
+use crate::http::failure::Failure;
 
 /// A parse error, without its location.
 #[derive(Debug, PartialEq, Eq)]

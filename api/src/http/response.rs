@@ -13,7 +13,11 @@ use bursar_wire::{
 };
 use serde::Serialize;
 
-use crate::{etag, failure::Failure, nouns, resource::View};
+use crate::{
+    http::{etag, failure::Failure},
+    read::resource::View,
+    routes,
+};
 
 /// The initial capacity for a response body. It fits most objects.
 const USUAL_BYTES: usize = 1 << 10;
@@ -107,7 +111,7 @@ pub(crate) fn header_value(cursor: Cursor) -> HeaderValue {
 }
 
 fn location(object: ObjectRef) -> HeaderValue {
-    HeaderValue::try_from(nouns::path(object)).expect("paths are visible ASCII")
+    HeaderValue::try_from(routes::path(object)).expect("paths are visible ASCII")
 }
 
 fn with_entity_tag(status: StatusCode, state: &State, Representation { body, changed }: Representation) -> Response {

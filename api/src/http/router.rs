@@ -13,14 +13,14 @@ use utoipa_axum::router::OpenApiRouter;
 
 use crate::{
     api::{Api, Service},
-    authentication::{admit_device, admit_unauthenticated, guard},
-    channel_tests, events,
-    failure::Failure,
-    health, nouns, openapi,
-    parsing::abridged,
-    response::header_value,
-    route_permissions::RoutePermissions,
-    support_bundle,
+    auth::{
+        authentication::{admit_device, admit_unauthenticated, guard},
+        route_permissions::RoutePermissions,
+    },
+    events,
+    http::{failure::Failure, parsing::abridged, response::header_value},
+    openapi,
+    routes::{self, health, support_bundle, test_messages},
 };
 
 /// The HTTP services of a node, which share their limits.
@@ -69,13 +69,13 @@ pub(crate) struct Routes {
 }
 
 pub(crate) fn documented() -> Routes {
-    let guarded = nouns::routes().merge(nouns::status::routes()).merge(events::routes()).merge(support_bundle::routes());
-    let guarded = guarded.merge(channel_tests::routes());
+    let guarded = routes::routes().merge(routes::status::routes()).merge(events::routes()).merge(support_bundle::routes());
+    let guarded = guarded.merge(test_messages::routes());
     let open = OpenApiRouter::new()
-        .merge(nouns::tokens::open_routes())
-        .merge(nouns::status::open_routes())
+        .merge(routes::tokens::open_routes())
+        .merge(routes::status::open_routes())
         .merge(openapi::open_routes());
-    Routes { guarded, open, devices: nouns::device_routes(), health: health::routes() }
+    Routes { guarded, open, devices: routes::device_routes(), health: health::routes() }
 }
 
 async fn no_such_path(uri: Uri) -> Failure {

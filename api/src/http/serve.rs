@@ -32,7 +32,7 @@ use tokio::{
 use tower::ServiceExt;
 use tracing::debug;
 
-use crate::{config::ServeLimits, health::RemoteAddress};
+use crate::{config::ServeLimits, routes::health::RemoteAddress};
 
 /// Serves `router` until shutdown is requested and the last request is complete. Uses plain text if there is no acceptor.
 pub async fn serve(

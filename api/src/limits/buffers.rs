@@ -14,9 +14,9 @@ use http_body_util::BodyExt;
 
 use crate::{
     api::Service,
-    authentication::Caller,
-    failure::Failure,
-    quota::{QuotaPermit, Reached},
+    auth::authentication::Caller,
+    http::failure::Failure,
+    limits::quota::{QuotaPermit, Reached},
 };
 
 /// What a request counts besides its body and its response. This limits the number of small unread responses.

@@ -9,7 +9,7 @@ use bursar_domain::{
 };
 use tokio::time::Instant;
 
-use crate::{api::Service, failure::Failure};
+use crate::{api::Service, http::failure::Failure};
 
 impl Service {
     /// Refuses a submission that would create an object above the limit.

@@ -7,7 +7,7 @@ use std::{
 
 use bursar_domain::ObjectRef;
 
-use crate::failure::Failure;
+use crate::http::failure::Failure;
 
 /// A caller can use one of this many shares of the transfers. Another one is reserved for uploads, because the machines cannot
 /// install a release before its files are uploaded.
@@ -88,7 +88,7 @@ mod tests {
     use tokio::time::Instant;
 
     use super::*;
-    use crate::authentication::Caller;
+    use crate::auth::authentication::Caller;
 
     fn caller(token: u64, user: Option<u64>) -> ObjectRef {
         Caller { token: TokenId(token), user: user.map(UserId), permission: None, deadline: Instant::now() }.owner()

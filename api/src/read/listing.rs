@@ -23,9 +23,8 @@ use bursar_wire::{
 pub(crate) use self::cache::NameIndexes;
 use self::index::NameIndex;
 use crate::{
-    failure::Failure,
-    parsing::abridged,
-    resource::{Field, PRESENT, Resource, View},
+    http::{failure::Failure, parsing::abridged},
+    read::resource::{Field, PRESENT, Resource, View},
 };
 
 /// The filter, sort order and page of a list request.

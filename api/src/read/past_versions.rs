@@ -14,8 +14,8 @@ use tokio::{
 };
 
 use crate::{
-    authority::{Authority, BelowFloor, JournalError, StateAtError},
-    failure::Failure,
+    backends::authority::{Authority, BelowFloor, JournalError, StateAtError},
+    http::failure::Failure,
 };
 
 /// How long an unused version is cached.

@@ -25,18 +25,22 @@ use utoipa_axum::router::OpenApiRouter;
 
 use crate::{
     api::{OBSERVATION_TIMEOUT, Service},
-    authentication::Caller,
-    authority::{Authority, NodeStatus},
-    failure::Failure,
-    listing::Selection,
-    nouns,
-    parameters::Parameters,
-    parsing::abridged,
-    response::{self, HandlerResult, Representation, encode},
-    visibility::{Visibility, Visible},
+    auth::{
+        authentication::Caller,
+        visibility::{Visibility, Visible},
+    },
+    backends::authority::{Authority, NodeStatus},
+    http::{
+        failure::Failure,
+        parameters::Parameters,
+        parsing::abridged,
+        response::{self, HandlerResult, Representation, encode},
+    },
+    read::listing::Selection,
+    routes,
 };
 
-/// An object kind with its own routes. Each is registered in [`nouns`].
+/// An object kind with its own routes. Each is registered in [`crate::routes`].
 pub(crate) trait Resource:
     Row<Id: Into<ObjectRef> + From<u64> + Send + Sync, Key: Send + Sync> + Send + Sync + 'static
 {
@@ -239,7 +243,7 @@ impl View {
 
     /// The representation of an object, or `None` if it does not exist or is not visible.
     pub(crate) fn show(&self, object: ObjectRef) -> Option<Representation> {
-        let body = nouns::show(self, object)?;
+        let body = routes::show(self, object)?;
         let changed = Cursor { epoch: self.epoch(), revision: self.changed_at(object)? };
         Some(Representation { body, changed })
     }

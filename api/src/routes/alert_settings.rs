@@ -17,11 +17,13 @@ use utoipa_axum::{router::OpenApiRouter, routes};
 
 use crate::{
     api::Service,
-    failure::Failure,
-    mutation::{Call, Mutation},
-    parsing::abridged,
-    resource::ReadRequest,
-    response::{self, HandlerResult, Representation},
+    http::{
+        failure::Failure,
+        parsing::abridged,
+        response::{self, HandlerResult, Representation},
+    },
+    read::resource::ReadRequest,
+    write::mutation::{Call, Mutation},
 };
 
 pub(super) fn routes() -> OpenApiRouter<Service> {

@@ -24,13 +24,19 @@ use utoipa_axum::{router::OpenApiRouter, routes};
 
 use crate::{
     api::Service,
-    failure::Failure,
-    listing,
-    mutation::Mutation,
-    mutation_handler::{MutationResult, OutcomeSource},
-    parameters::Id,
-    resource::{Field, ReadRequest, Resource, View},
-    response::{self, HandlerResult},
+    http::{
+        failure::Failure,
+        parameters::Id,
+        response::{self, HandlerResult},
+    },
+    read::{
+        listing,
+        resource::{Field, ReadRequest, Resource, View},
+    },
+    write::{
+        mutation::Mutation,
+        mutation_handler::{MutationResult, OutcomeSource},
+    },
 };
 
 /// The default filter of the list.

@@ -16,11 +16,10 @@ use utoipa_axum::{router::OpenApiRouter, routes};
 
 use crate::{
     api::Service,
-    authentication::Caller,
-    mutation::{Bodiless, Mutation},
-    resource::{Field, ReadRequest, Resource, View},
-    response::HandlerResult,
-    visibility::Visibility,
+    auth::{authentication::Caller, visibility::Visibility},
+    http::response::HandlerResult,
+    read::resource::{Field, ReadRequest, Resource, View},
+    write::mutation::{Bodiless, Mutation},
 };
 use reference::ArchiveRef;
 

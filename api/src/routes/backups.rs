@@ -20,13 +20,15 @@ use utoipa_axum::{router::OpenApiRouter, routes};
 
 use crate::{
     api::Service,
-    authentication::Caller,
-    failure::Failure,
-    mutation::Mutation,
+    auth::authentication::Caller,
+    http::{
+        failure::Failure,
+        parameters::Parameters,
+        response::{self, HandlerResult, Representation},
+    },
     openapi::Contents,
-    parameters::Parameters,
-    resource::ReadRequest,
-    response::{self, HandlerResult, Representation},
+    read::resource::ReadRequest,
+    write::mutation::Mutation,
 };
 
 pub(super) fn routes() -> OpenApiRouter<Service> {

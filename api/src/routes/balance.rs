@@ -15,10 +15,12 @@ use utoipa_axum::{router::OpenApiRouter, routes};
 
 use crate::{
     api::Service,
-    authentication::Caller,
-    failure::Failure,
-    parameters::{Id, Parameters},
-    response::{self, HandlerResult},
+    auth::authentication::Caller,
+    http::{
+        failure::Failure,
+        parameters::{Id, Parameters},
+        response::{self, HandlerResult},
+    },
 };
 
 /// Plans that a node computes at the same time. Each can occupy a core for a second.

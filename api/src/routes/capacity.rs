@@ -19,12 +19,16 @@ use utoipa_axum::{router::OpenApiRouter, routes};
 
 use crate::{
     api::Service,
-    authentication::Caller,
-    failure::Failure,
-    parameters::{Id, Parameters},
-    resource::{self, ReadRequest},
-    response::{self, HandlerResult},
-    visibility::{Visibility, Visible},
+    auth::{
+        authentication::Caller,
+        visibility::{Visibility, Visible},
+    },
+    http::{
+        failure::Failure,
+        parameters::{Id, Parameters},
+        response::{self, HandlerResult},
+    },
+    read::resource::{self, ReadRequest},
 };
 
 pub(super) fn routes() -> OpenApiRouter<Service> {

@@ -16,12 +16,16 @@ use utoipa_axum::{router::OpenApiRouter, routes};
 
 use crate::{
     api::Service,
-    authentication::Caller,
-    failure::Failure,
-    mutation::{Call, Mutation},
-    resource::ReadRequest,
-    response::{self, HandlerResult, Representation},
-    visibility::{Visibility, can_see},
+    auth::{
+        authentication::Caller,
+        visibility::{Visibility, can_see},
+    },
+    http::{
+        failure::Failure,
+        response::{self, HandlerResult, Representation},
+    },
+    read::resource::ReadRequest,
+    write::mutation::{Call, Mutation},
 };
 
 pub(super) fn routes() -> OpenApiRouter<Service> {

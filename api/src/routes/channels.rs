@@ -20,11 +20,9 @@ use utoipa_axum::{router::OpenApiRouter, routes};
 
 use crate::{
     api::Service,
-    failure::Failure,
-    mutation::{Bodiless, Mutation},
-    parameters::Id,
-    resource::{Field, NameOf, ReadRequest, Resource, View},
-    response::HandlerResult,
+    http::{failure::Failure, parameters::Id, response::HandlerResult},
+    read::resource::{Field, NameOf, ReadRequest, Resource, View},
+    write::mutation::{Bodiless, Mutation},
 };
 
 /// The maximum length of a password or secret.

@@ -27,15 +27,18 @@ use utoipa_axum::{router::OpenApiRouter, routes};
 
 use crate::{
     api::Service,
-    authentication::Caller,
-    authority::NodeStatus,
-    failure::Failure,
-    mutation::{Bodiless, Call, Mutation},
-    mutation_handler::{Edit, MutationResult, OutcomeSource},
-    parameters::Id,
-    resource::{Field, ReadRequest, Resource, View},
-    response::{self, HandlerResult, Representation},
-    secrets,
+    auth::{authentication::Caller, secrets},
+    backends::authority::NodeStatus,
+    http::{
+        failure::Failure,
+        parameters::Id,
+        response::{self, HandlerResult, Representation},
+    },
+    read::resource::{Field, ReadRequest, Resource, View},
+    write::{
+        mutation::{Bodiless, Call, Mutation},
+        mutation_handler::{Edit, MutationResult, OutcomeSource},
+    },
 };
 
 /// Warning of a dry run: the cluster would tolerate fewer failures after the change.

@@ -18,12 +18,16 @@ use utoipa_axum::{router::OpenApiRouter, routes};
 
 use crate::{
     api::Service,
-    failure::Failure,
-    mutation::{Bodiless, Call, Mutation},
-    mutation_handler::Edit,
-    parameters::Id,
-    resource::{Field, NameOf, ReadRequest, Resource, View},
-    response::{self, HandlerResult, Representation},
+    http::{
+        failure::Failure,
+        parameters::Id,
+        response::{self, HandlerResult, Representation},
+    },
+    read::resource::{Field, NameOf, ReadRequest, Resource, View},
+    write::{
+        mutation::{Bodiless, Call, Mutation},
+        mutation_handler::Edit,
+    },
 };
 
 impl Resource for Destination {

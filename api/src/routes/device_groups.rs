@@ -11,12 +11,10 @@ use utoipa_axum::{router::OpenApiRouter, routes};
 
 use crate::{
     api::Service,
-    failure::Failure,
-    mutation::{Bodiless, Mutation},
-    nouns::releases::find_release,
-    parameters::Id,
-    resource::{Field, NameOf, ReadRequest, Resource, View},
-    response::HandlerResult,
+    http::{failure::Failure, parameters::Id, response::HandlerResult},
+    read::resource::{Field, NameOf, ReadRequest, Resource, View},
+    routes::releases::find_release,
+    write::mutation::{Bodiless, Mutation},
 };
 
 impl Resource for DeviceGroup {

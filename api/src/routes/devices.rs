@@ -21,10 +21,9 @@ use utoipa_axum::{router::OpenApiRouter, routes};
 
 use crate::{
     api::Service,
-    mutation::{Bodiless, Mutation},
-    parameters::Id,
-    resource::{Field, NameOf, ReadRequest, Resource, View},
-    response::HandlerResult,
+    http::{parameters::Id, response::HandlerResult},
+    read::resource::{Field, NameOf, ReadRequest, Resource, View},
+    write::mutation::{Bodiless, Mutation},
 };
 
 pub(crate) use check_in::{Contacts, routes as client_routes};

@@ -18,12 +18,10 @@ use utoipa_axum::{router::OpenApiRouter, routes};
 
 use crate::{
     api::Service,
-    authentication::Caller,
-    authority::{Counters, RaftRole},
-    failure::Failure,
+    auth::authentication::Caller,
+    backends::authority::{Counters, RaftRole},
+    http::{failure::Failure, parameters::Parameters, response},
     metrics::{self, Page},
-    parameters::Parameters,
-    response,
 };
 
 /// The client's address. The listener adds it to every request.

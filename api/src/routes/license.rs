@@ -6,8 +6,8 @@ use utoipa_axum::{router::OpenApiRouter, routes};
 
 use crate::{
     api::Service,
-    mutation::Mutation,
-    response::{self, HandlerResult},
+    http::response::{self, HandlerResult},
+    write::mutation::Mutation,
 };
 
 pub(super) fn routes() -> OpenApiRouter<Service> {

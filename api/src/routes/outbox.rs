@@ -10,9 +10,8 @@ use utoipa_axum::{router::OpenApiRouter, routes};
 
 use crate::{
     api::Service,
-    parameters::Id,
-    resource::{Field, ReadRequest, Resource, View},
-    response::HandlerResult,
+    http::{parameters::Id, response::HandlerResult},
+    read::resource::{Field, ReadRequest, Resource, View},
 };
 
 impl Resource for Notification {

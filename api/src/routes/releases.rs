@@ -19,12 +19,14 @@ use utoipa_axum::{router::OpenApiRouter, routes};
 
 use crate::{
     api::Service,
-    authentication::Caller,
-    failure::Failure,
-    mutation::Mutation,
-    parsing::abridged,
-    resource::{Field, ReadRequest, Resource, View},
-    response::{self, HandlerResult},
+    auth::authentication::Caller,
+    http::{
+        failure::Failure,
+        parsing::abridged,
+        response::{self, HandlerResult},
+    },
+    read::resource::{Field, ReadRequest, Resource, View},
+    write::mutation::Mutation,
 };
 
 pub(crate) use download::{Client, respond as respond_with_file};

@@ -10,10 +10,12 @@ use utoipa_axum::{router::OpenApiRouter, routes};
 
 use crate::{
     api::Service,
-    failure::Failure,
-    mutation::Mutation,
-    resource::ReadRequest,
-    response::{self, HandlerResult, Representation},
+    http::{
+        failure::Failure,
+        response::{self, HandlerResult, Representation},
+    },
+    read::resource::ReadRequest,
+    write::mutation::Mutation,
 };
 
 pub(super) fn routes() -> OpenApiRouter<Service> {

@@ -18,10 +18,12 @@ use utoipa_axum::{router::OpenApiRouter, routes};
 
 use crate::{
     api::Service,
-    mutation::{Bodiless, Mutation},
-    parameters::Id,
-    resource::{Field, NameOf, PRESENT, ReadRequest, Resource, View},
-    response::{self, HandlerResult},
+    http::{
+        parameters::Id,
+        response::{self, HandlerResult},
+    },
+    read::resource::{Field, NameOf, PRESENT, ReadRequest, Resource, View},
+    write::mutation::{Bodiless, Mutation},
 };
 
 impl Resource for Server {

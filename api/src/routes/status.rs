@@ -24,13 +24,10 @@ use utoipa_axum::{router::OpenApiRouter, routes};
 
 use crate::{
     api::{OBSERVATION_TIMEOUT, Service},
-    authentication::Caller,
-    authority::{LeaderStatus, NodeStatus, RaftRole},
-    failure::Failure,
-    nouns::{backups, cluster::role, node_disks},
-    parameters::Parameters,
-    response,
-    visibility::Visibility,
+    auth::{authentication::Caller, visibility::Visibility},
+    backends::authority::{LeaderStatus, NodeStatus, RaftRole},
+    http::{failure::Failure, parameters::Parameters, response},
+    routes::{backups, cluster::role, node_disks},
 };
 
 /// The permissions to read the objects that are counted.
@@ -333,7 +330,7 @@ mod tests {
     use bursar_storage::log::LogCounters;
 
     use super::*;
-    use crate::authority::PeerStatus;
+    use crate::backends::authority::PeerStatus;
 
     fn leader_of(voters: &[u64], quorum_last_ack_ms: Option<u64>) -> NodeStatus {
         NodeStatus {

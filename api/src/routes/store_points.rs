@@ -24,13 +24,17 @@ use utoipa_axum::{router::OpenApiRouter, routes};
 
 use crate::{
     api::Service,
-    failure::Failure,
-    mutation::{Bodiless, Mutation},
-    mutation_handler::OutcomeSource,
-    nouns::servers::NOT_REPORTED,
-    parameters::Id,
-    resource::{Field, NameOf, PRESENT, ReadRequest, Resource, View},
-    response::{self, HandlerResult},
+    http::{
+        failure::Failure,
+        parameters::Id,
+        response::{self, HandlerResult},
+    },
+    read::resource::{Field, NameOf, PRESENT, ReadRequest, Resource, View},
+    routes::servers::NOT_REPORTED,
+    write::{
+        mutation::{Bodiless, Mutation},
+        mutation_handler::OutcomeSource,
+    },
 };
 
 /// Timeout for a server's inspection of a path. The rest of the request's time is for the decision.

@@ -8,8 +8,8 @@ use utoipa_axum::{router::OpenApiRouter, routes};
 
 use crate::{
     api::Service,
-    authentication::Caller,
-    response::{self, HandlerResult},
+    auth::authentication::Caller,
+    http::response::{self, HandlerResult},
 };
 
 /// Examines this node.

@@ -18,10 +18,12 @@ use utoipa_axum::{router::OpenApiRouter, routes};
 
 use crate::{
     api::Service,
-    authentication::Caller,
-    failure::Failure,
-    mutation::Mutation,
-    response::{self, HandlerResult},
+    auth::authentication::Caller,
+    http::{
+        failure::Failure,
+        response::{self, HandlerResult},
+    },
+    write::mutation::Mutation,
 };
 
 /// Test messages that a node sends at the same time.

@@ -22,14 +22,17 @@ use utoipa_axum::{router::OpenApiRouter, routes};
 
 use crate::{
     api::Service,
-    authentication::Caller,
-    failure::Failure,
-    mutation::{Bodiless, Call, Mutation},
-    mutation_handler::{DryRunDecision, MutationResult, OutcomeSource},
-    parameters::{Id, Parameters},
-    resource::{Field, NameOf, ReadRequest, Resource, View},
-    response::{self, HandlerResult},
-    secrets, session,
+    auth::{authentication::Caller, secrets, session},
+    http::{
+        failure::Failure,
+        parameters::{Id, Parameters},
+        response::{self, HandlerResult},
+    },
+    read::resource::{Field, NameOf, ReadRequest, Resource, View},
+    write::{
+        mutation::{Bodiless, Call, Mutation},
+        mutation_handler::{DryRunDecision, MutationResult, OutcomeSource},
+    },
 };
 
 /// The routes that accept the setup secret or a password instead of a token.

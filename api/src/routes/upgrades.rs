@@ -13,10 +13,9 @@ use utoipa_axum::{router::OpenApiRouter, routes};
 
 use crate::{
     api::Service,
-    mutation::{Bodiless, Mutation},
-    parameters::Id,
-    resource::{Field, ReadRequest, Resource, View},
-    response::HandlerResult,
+    http::{parameters::Id, response::HandlerResult},
+    read::resource::{Field, ReadRequest, Resource, View},
+    write::mutation::{Bodiless, Mutation},
 };
 
 impl Resource for Upgrade {

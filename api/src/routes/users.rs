@@ -1,4 +1,4 @@
-//! Users. Their sessions are in [`crate::session`].
+//! Users. Their sessions are in [`crate::auth::session`].
 
 use axum::extract::State;
 use bursar_domain::{
@@ -20,13 +20,15 @@ use utoipa_axum::{router::OpenApiRouter, routes};
 
 use crate::{
     api::Service,
-    authentication::Caller,
-    failure::Failure,
-    mutation::{Bodiless, Mutation},
-    parameters::{Id, Parameters},
-    parsing::abridged,
-    resource::{Field, NameOf, PRESENT, ReadRequest, Resource, View},
-    response::{self, HandlerResult},
+    auth::authentication::Caller,
+    http::{
+        failure::Failure,
+        parameters::{Id, Parameters},
+        parsing::abridged,
+        response::{self, HandlerResult},
+    },
+    read::resource::{Field, NameOf, PRESENT, ReadRequest, Resource, View},
+    write::mutation::{Bodiless, Mutation},
 };
 
 impl Resource for User {

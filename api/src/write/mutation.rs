@@ -12,8 +12,11 @@ use serde::de::DeserializeOwned;
 use tokio::time::{Instant, timeout};
 
 use crate::{
-    api::Service, authentication::Caller, buffers::Buffer, config::Config, etag, failure::Failure, parameters::Parameters,
-    parsing,
+    api::Service,
+    auth::authentication::Caller,
+    config::Config,
+    http::{etag, failure::Failure, parameters::Parameters, parsing},
+    limits::buffers::Buffer,
 };
 
 /// The caller, idempotency key, precondition and deadline of a change request.

@@ -11,11 +11,13 @@ use tokio::time::Instant;
 
 use crate::{
     api::Service,
-    failure::Failure,
-    mutation::Call,
-    resource::{Resource, View},
-    response::{self, HandlerResult, Representation},
-    visibility::{Attempt, can_see},
+    auth::visibility::{Attempt, can_see},
+    http::{
+        failure::Failure,
+        response::{self, HandlerResult, Representation},
+    },
+    read::resource::{Resource, View},
+    write::mutation::Call,
 };
 
 /// The result of a change request.

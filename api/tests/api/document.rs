@@ -69,7 +69,7 @@ fn every_route_is_documented() {
                 folders.push(path);
                 continue;
             }
-            if path.ends_with("src/console.rs") {
+            if path.ends_with("src/http/console.rs") {
                 continue;
             }
             let source = fs::read_to_string(&path).unwrap();

@@ -6,7 +6,9 @@ use bytes::Bytes;
 use tokio::time::{Instant, timeout_at};
 
 use super::subject;
-use crate::{api::Service, authentication::Caller, authority::JournalError, events::EventFilter, failure::Failure};
+use crate::{
+    api::Service, auth::authentication::Caller, backends::authority::JournalError, events::EventFilter, http::failure::Failure,
+};
 
 /// The records in the first chunk. Most pages need few, so chunks start small and grow.
 const CHUNK_RECORDS_FIRST: u64 = 64;

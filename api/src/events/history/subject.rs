@@ -2,7 +2,7 @@
 
 use bursar_domain::{ObjectRef, Revision, State};
 
-use crate::authentication::Caller;
+use crate::auth::authentication::Caller;
 
 /// The revisions of the events of an object.
 #[derive(Clone, Copy)]

@@ -9,7 +9,7 @@ use bursar_releases::VerifyError;
 use bursar_wire::{Fate, FieldError, problem::code};
 
 use super::{DEFAULT_RETRY_AFTER_MS, Failure};
-use crate::{parsing::abridged, release_files::ReleaseFileError};
+use crate::{backends::release_files::ReleaseFileError, http::parsing::abridged};
 
 impl Failure {
     pub(crate) fn no_such_version(version: &Version, state: &State) -> Self {

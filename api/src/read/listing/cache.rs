@@ -9,7 +9,7 @@ use std::{
 use bursar_domain::table::Table;
 
 use super::index::NameIndex;
-use crate::resource::{NameOf, Resource};
+use crate::read::resource::{NameOf, Resource};
 
 /// Lists build and update the indexes, so writes do no work for them.
 #[derive(Default)]

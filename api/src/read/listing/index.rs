@@ -12,7 +12,7 @@ use super::{
     names::{Names, SortKeyRef, sorted},
     number,
 };
-use crate::resource::{NameOf, Resource};
+use crate::read::resource::{NameOf, Resource};
 
 /// Every search scans the changes, so the index is rebuilt if there are more than one for this number of rows.
 const ROWS_PER_CHANGE: usize = 128;

@@ -8,7 +8,7 @@ use bursar_testing::{ADMINISTRATOR, Dice, Founding, History, Ledger, create_site
 use bursar_wire::query::ListQuery;
 
 use super::{NameIndexes, Selection, index::NameIndex, number};
-use crate::resource::{Resource, View};
+use crate::read::resource::{Resource, View};
 
 /// Few pieces, so that names overlap. Some differ only in their comparison keys, or only in their folded names.
 const PIECES: &[&str] = &["a", "A", "b", "ab", "east", "EAST", "-", "1", "12", "é", "É", "e\u{301}", "ß", "ss", "\u{200b}", "東"];

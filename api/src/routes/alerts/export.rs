@@ -15,12 +15,13 @@ use utoipa_axum::{router::OpenApiRouter, routes};
 use super::DEFAULT_FILTER;
 use crate::{
     api::Service,
-    authentication::Caller,
-    failure::Failure,
-    listing,
-    parameters::Parameters,
-    resource::Resource,
-    response::{self, HandlerResult},
+    auth::authentication::Caller,
+    http::{
+        failure::Failure,
+        parameters::Parameters,
+        response::{self, HandlerResult},
+    },
+    read::{listing, resource::Resource},
 };
 
 pub(super) fn routes() -> OpenApiRouter<Service> {

@@ -5,8 +5,8 @@ use utoipa_axum::{router::OpenApiRouter, routes};
 
 use crate::{
     api::Service,
-    resource::ReadRequest,
-    response::{self, HandlerResult},
+    http::response::{self, HandlerResult},
+    read::resource::ReadRequest,
 };
 
 pub(super) fn routes() -> OpenApiRouter<Service> {

@@ -15,9 +15,11 @@ use utoipa_axum::{router::OpenApiRouter, routes};
 use super::checks::{Checker, Observations};
 use crate::{
     api::{OBSERVATION_TIMEOUT, Service},
-    authentication::Caller,
-    parameters::{Id, Parameters},
-    response::{self, HandlerResult},
+    auth::authentication::Caller,
+    http::{
+        parameters::{Id, Parameters},
+        response::{self, HandlerResult},
+    },
 };
 
 pub(super) fn routes() -> OpenApiRouter<Service> {

@@ -11,9 +11,11 @@ use tokio::time::{Instant, timeout};
 
 use crate::{
     api::Service,
-    failure::Failure,
-    mutation::Call,
-    mutation_handler::{MutationResult, OutcomeSource},
+    http::failure::Failure,
+    write::{
+        mutation::Call,
+        mutation_handler::{MutationResult, OutcomeSource},
+    },
 };
 
 /// How often a store point is chosen, if each one becomes unsuitable before the decision.

@@ -9,7 +9,10 @@ use bursar_domain::{
     archive::{self, Archive},
 };
 
-use crate::{failure::Failure, parsing::abridged, resource::View};
+use crate::{
+    http::{failure::Failure, parsing::abridged},
+    read::resource::View,
+};
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum ArchiveRef {

@@ -20,17 +20,19 @@ use utoipa_axum::{router::OpenApiRouter, routes};
 use super::reference::ArchiveRef;
 use crate::{
     api::Service,
-    authentication::Caller,
-    failure::Failure,
-    mutation::Mutation,
-    response::{self, HandlerResult},
+    auth::authentication::Caller,
+    http::{
+        failure::Failure,
+        response::{self, HandlerResult},
+    },
+    write::mutation::Mutation,
 };
 
 pub(super) fn routes() -> OpenApiRouter<Service> {
     OpenApiRouter::new().routes(routes!(issue))
 }
 
-pub(in crate::nouns) fn device_routes() -> OpenApiRouter<Service> {
+pub(in crate::routes) fn device_routes() -> OpenApiRouter<Service> {
     OpenApiRouter::new().routes(routes!(issue_to_device))
 }
 

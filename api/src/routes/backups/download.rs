@@ -19,10 +19,12 @@ use tracing::{info, warn};
 
 use crate::{
     api::Service,
-    authentication::Caller,
-    failure::Failure,
-    response::{HandlerResult, header_value},
-    transfers::Direction,
+    auth::authentication::Caller,
+    http::{
+        failure::Failure,
+        response::{HandlerResult, header_value},
+    },
+    limits::transfers::Direction,
 };
 
 /// The next part of the body, or `None` after the last one.

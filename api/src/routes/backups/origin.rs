@@ -4,7 +4,7 @@ use bursar_backup::key_proof;
 use bursar_domain::{Cursor, Hash, Revision, State};
 use bursar_wire::FieldError;
 
-use crate::{api::Service, failure::Failure};
+use crate::{api::Service, http::failure::Failure};
 
 /// Checks the key of the backup, and that the history has a record with the hash `head` at the cursor.
 pub(super) async fn check(

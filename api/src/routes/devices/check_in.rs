@@ -29,12 +29,16 @@ use utoipa_axum::{router::OpenApiRouter, routes};
 use super::offers::{available_release, notice, offered_upgrade};
 use crate::{
     api::Service,
-    failure::Failure,
-    mutation::{Call, Mutation},
-    mutation_handler::MutationResult,
-    nouns::releases::{Client, respond_with_file},
-    parsing::abridged,
-    response::{self, HandlerResult},
+    http::{
+        failure::Failure,
+        parsing::abridged,
+        response::{self, HandlerResult},
+    },
+    routes::releases::{Client, respond_with_file},
+    write::{
+        mutation::{Call, Mutation},
+        mutation_handler::MutationResult,
+    },
 };
 
 /// How long contacts are collected, so that one change of the ledger records many of them.
@@ -148,7 +152,7 @@ impl Contacts {
 
 impl Service {
     /// The call with which this node submits what a device reports.
-    pub(in crate::nouns) fn device_call(&self, call: &Call) -> Call {
+    pub(in crate::routes) fn device_call(&self, call: &Call) -> Call {
         let actor = Actor::AuthorityNode(self.authority.status().id);
         Call { actor, request: self.request_ids.next(), ..call.clone() }
     }

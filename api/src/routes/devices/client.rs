@@ -5,7 +5,7 @@ use bursar_domain::{DeviceId, Hash, State, device::Device};
 use bursar_wire::Secret;
 use tokio::time::Instant;
 
-use crate::{api::Service, failure::Failure};
+use crate::{api::Service, http::failure::Failure};
 
 /// An authenticated device.
 #[derive(Clone, Copy, Debug)]
@@ -28,7 +28,7 @@ impl DeviceClient {
 
 impl Service {
     /// Authenticates a device by the header `Authorization: Bearer <number>.<secret>`.
-    pub(in crate::nouns) async fn authenticate_device(&self, headers: &HeaderMap) -> Result<DeviceClient, Failure> {
+    pub(in crate::routes) async fn authenticate_device(&self, headers: &HeaderMap) -> Result<DeviceClient, Failure> {
         let deadline = self.deadline_of(headers)?;
         let credential = headers.get(header::AUTHORIZATION).and_then(|value| value.to_str().ok()).and_then(parse);
         let (device, secret) = credential.ok_or_else(|| {

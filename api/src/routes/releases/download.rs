@@ -21,13 +21,11 @@ use tracing::{debug, warn};
 use super::{PART_BYTES, ranges::Requested};
 use crate::{
     api::Service,
-    authentication::Caller,
-    etag,
-    failure::Failure,
-    nouns::devices::DeviceClient,
-    release_files::ReleaseFileError,
-    response::HandlerResult,
-    transfers::{Direction, TransferPermit},
+    auth::authentication::Caller,
+    backends::release_files::ReleaseFileError,
+    http::{etag, failure::Failure, response::HandlerResult},
+    limits::transfers::{Direction, TransferPermit},
+    routes::devices::DeviceClient,
 };
 
 /// The client of a download.

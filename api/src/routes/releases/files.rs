@@ -19,13 +19,15 @@ use super::{
 };
 use crate::{
     api::Service,
-    authentication::Caller,
-    failure::Failure,
+    auth::authentication::Caller,
+    http::{
+        failure::Failure,
+        parameters::Parameters,
+        response::{self, HandlerResult},
+    },
+    limits::transfers::Direction,
     openapi::Contents,
-    parameters::Parameters,
-    resource::ReadRequest,
-    response::{self, HandlerResult},
-    transfers::Direction,
+    read::resource::ReadRequest,
 };
 
 pub(super) fn routes() -> OpenApiRouter<Service> {

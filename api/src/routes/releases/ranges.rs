@@ -6,7 +6,7 @@ use axum::http::{HeaderMap, HeaderValue, header};
 use bursar_domain::release::File;
 use bursar_wire::FieldError;
 
-use crate::failure::Failure;
+use crate::http::failure::Failure;
 
 /// The bytes that a client requests.
 #[derive(Clone, Debug, PartialEq, Eq)]

@@ -10,11 +10,11 @@ use bursar_domain::{
 };
 use bursar_wire::FieldError;
 
-use crate::{failure::Failure, parsing::abridged};
+use crate::http::{failure::Failure, parsing::abridged};
 
 /// A release in a path.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(in crate::nouns) enum ReleaseRef {
+pub(in crate::routes) enum ReleaseRef {
     Number(ReleaseId),
     /// Written with at least one dot, so that it differs from a number.
     Version(Version),
@@ -27,7 +27,7 @@ pub(super) struct FileRef {
 }
 
 impl ReleaseRef {
-    pub(in crate::nouns) fn parse(text: &str) -> Option<Self> {
+    pub(in crate::routes) fn parse(text: &str) -> Option<Self> {
         if text.contains('.') {
             return text.parse().ok().map(Self::Version);
         }
@@ -43,7 +43,7 @@ impl ReleaseRef {
     }
 
     /// The release, or an error if it does not exist.
-    pub(in crate::nouns) fn find<'s>(&self, state: &'s State) -> Result<&'s Release, Failure> {
+    pub(in crate::routes) fn find<'s>(&self, state: &'s State) -> Result<&'s Release, Failure> {
         self.look_up(state).ok_or_else(|| match self {
             Self::Number(id) => Failure::not_found((*id).into(), state),
             Self::Version(version) => Failure::no_such_version(version, state),

@@ -13,7 +13,7 @@ use http_body_util::BodyExt;
 use tokio::time::{Instant, timeout_at};
 
 use super::{PART_BYTES, ranges};
-use crate::{api::Service, authentication::Caller, failure::Failure, release_files::ReleaseFileError};
+use crate::{api::Service, auth::authentication::Caller, backends::release_files::ReleaseFileError, http::failure::Failure};
 
 /// What to do after an interruption.
 const CONTINUE: &str = "Continue the upload after the stored bytes.";

@@ -4,7 +4,7 @@ use bursar_domain::{Command, ReleaseKeyId, State, release};
 use bursar_releases::{Manifest, PublicKey, Signed, VerifyError, verify};
 use bursar_wire::releases::SignedManifest;
 
-use crate::failure::Failure;
+use crate::http::failure::Failure;
 
 /// Verifies a manifest with the trusted keys, and creates the command that adds its release.
 pub(super) fn command(signed: SignedManifest, state: &State) -> Result<Command, Failure> {

@@ -16,12 +16,16 @@ use utoipa_axum::{router::OpenApiRouter, routes};
 
 use crate::{
     api::Service,
-    authentication::Caller,
-    failure::Failure,
-    mutation::{Call, Mutation},
-    mutation_handler::DryRunDecision,
-    parameters::Id,
-    response::{self, HandlerResult},
+    auth::authentication::Caller,
+    http::{
+        failure::Failure,
+        parameters::Id,
+        response::{self, HandlerResult},
+    },
+    write::{
+        mutation::{Call, Mutation},
+        mutation_handler::DryRunDecision,
+    },
 };
 
 /// Timeout for contacting a machine at both of its addresses. The rest of the request's time is for the decision.

@@ -16,12 +16,14 @@ use utoipa_axum::{router::OpenApiRouter, routes};
 
 use crate::{
     api::Service,
-    authentication::Caller,
-    failure::Failure,
-    mutation::{Call, Mutation},
-    nouns::{devices::incompatible_apps, releases::find_release},
-    parameters,
-    response::{self, HandlerResult},
+    auth::authentication::Caller,
+    http::{
+        failure::Failure,
+        parameters,
+        response::{self, HandlerResult},
+    },
+    routes::{devices::incompatible_apps, releases::find_release},
+    write::mutation::{Call, Mutation},
 };
 
 /// The number of incompatible apps that a start command contains. One suffices to refuse it.

@@ -1,0 +1,10 @@
+//! Identifies the caller of a request, and determines what the caller may do and see.
+
+pub(crate) mod authentication;
+pub(crate) mod passwords;
+pub(crate) mod refusals;
+pub(crate) mod route_permissions;
+pub(crate) mod secrets;
+pub(crate) mod session;
+mod sign_in_delays;
+pub(crate) mod visibility;
