@@ -11,6 +11,7 @@ use bursar_domain::{Cursor, Permission, Place, Rejection, Revision, State, Times
 use bursar_net::{Blocking, ClusterKey, Entropy, PasswordHasher, Shutdown, WallClock};
 use bursar_notify::Sender;
 use bursar_protocol::TicketSigner;
+use bursar_raft::DecisionReader;
 use bursar_wire::{
     FieldError,
     header::{TIMEOUT_MS, TIMEOUT_MS_FORMER},
@@ -38,7 +39,7 @@ use crate::{
         release_files::ReleaseFiles,
     },
     config::Config,
-    events::{JOURNAL_PAGES_MAX, RecentEvents},
+    events::RecentEvents,
     http::{
         failure::Failure,
         parameters::{self, Moment},
@@ -106,8 +107,8 @@ pub(crate) struct Shared {
     /// Open event streams.
     pub(crate) streams: Arc<Quota>,
     pub(crate) recent_events: RecentEvents,
-    /// Pages that streams and searches of the history read from the journal and render at the same time.
-    pub(crate) journal_pages: Semaphore,
+    /// Reads the journal for streams. Searches of the history share its limit.
+    pub(crate) decisions: DecisionReader,
     /// Bytes of request bodies and unread responses.
     pub(crate) buffers: Arc<Quota>,
     pub(crate) transfers: Arc<Transfers>,
@@ -154,7 +155,7 @@ impl Service {
                 guaranteed: 0,
             }),
             recent_events: RecentEvents::default(),
-            journal_pages: Semaphore::new(JOURNAL_PAGES_MAX),
+            decisions: DecisionReader::default(),
             buffers: Quota::new(QuotaLimits {
                 node: api.config.buffer_bytes_max,
                 caller: api.config.buffer_bytes_per_caller_max,

@@ -7,17 +7,20 @@ mod recent;
 mod records;
 mod stream;
 
+use async_trait::async_trait;
 use axum::{
     extract::{Path, State},
     http::HeaderMap,
     response::Response,
 };
 use bursar_domain::{Cursor, Record, Revision, encoding::decode};
+use bursar_raft::RecordSource;
 use bursar_wire::{
     FieldError,
     events::{EventLine, ServerSentEvent, StreamItem},
     query::{CurrentQuery, EventsQuery},
 };
+use bytes::Bytes;
 use utoipa_axum::{router::OpenApiRouter, routes};
 
 use crate::{
@@ -33,7 +36,6 @@ use crate::{
 use filter::EventFilter;
 use format::Format;
 pub(crate) use recent::RecentEvents;
-pub(crate) use stream::JOURNAL_PAGES_MAX;
 
 /// How to resynchronize after the client's cursor is no longer retained.
 pub(crate) const GONE_HINT: &str =
@@ -130,5 +132,12 @@ impl Service {
     pub(crate) async fn records(&self, after: Revision, upto: Revision, bytes_max: usize) -> Result<Vec<Record>, JournalError> {
         let encoded = self.authority.records(after, upto, bytes_max).await?;
         encoded.iter().map(|bytes| decode(bytes).map_err(|error| JournalError(error.to_string()))).collect()
+    }
+}
+
+#[async_trait]
+impl RecordSource for Service {
+    async fn encoded_records(&self, after: Revision, upto: Revision, bytes_max: usize) -> Result<Vec<Bytes>, String> {
+        self.authority.records(after, upto, bytes_max).await.map_err(|JournalError(detail)| detail)
     }
 }

@@ -19,6 +19,7 @@
 //! | `state_machine` | applies committed entries; publishes the state; builds checkpoints |
 //! | `network` | connections between nodes, both sides, and their messages |
 //! | `leader` | work of the leader |
+//! | `decisions` | reads the journal in whole decisions, for event streams and feeds |
 //! | `offline` | makes a stopped node the only member, for a restore or a recovery |
 //! | `config`, `error`, `stop`, `counters` | configuration, errors, stop reasons, counters |
 //! | `types`, `convert`, `runtime` | openraft's types, conversions to our own, and its async runtime |
@@ -26,6 +27,7 @@
 mod config;
 mod convert;
 mod counters;
+mod decisions;
 mod error;
 mod leader;
 mod log;
@@ -40,6 +42,7 @@ mod types;
 pub use config::{Limits, NodeConfig, Parts};
 pub use convert::net_store;
 pub use counters::Counters;
+pub use decisions::{DecisionReader, DecisionsError, DecodedRecord, ReadPriority, RecordSource};
 pub use error::{ReadError, RequestOutcome, StartError, SubmitError, TransferError, Unavailability};
 pub use leader::duty::internal_submission;
 pub use leader::rpc::LeaderRpc;

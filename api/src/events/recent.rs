@@ -3,6 +3,7 @@
 use std::{collections::VecDeque, sync::Arc, time::Duration};
 
 use bursar_domain::{Cursor, Record, State};
+use bursar_raft::DecodedRecord;
 use bursar_wire::events::{EventLine, StreamItem};
 use tokio::{sync::Mutex, time::Instant};
 
@@ -72,7 +73,7 @@ impl Window {
     pub(super) fn extend(
         &mut self,
         position: Cursor,
-        records: Vec<Record>,
+        records: Vec<DecodedRecord>,
         format: Format,
         latest: &State,
     ) -> Vec<Arc<RenderedEvent>> {
@@ -80,7 +81,7 @@ impl Window {
             *self = Self { start: Some(position), ..Self::default() };
         }
         self.extended_at = Some(Instant::now());
-        let render = |record: Record| {
+        let render = |DecodedRecord { record, .. }| {
             let mut line = Vec::new();
             format.write(&mut line, &StreamItem::Event(EventLine::of(latest, &record)));
             Arc::new(RenderedEvent { record, line })

@@ -14,7 +14,8 @@ use axum::{
     http::{HeaderValue, header},
     response::Response,
 };
-use bursar_domain::{Cursor, Record, Revision};
+use bursar_domain::{Cursor, Revision};
+use bursar_raft::{DecisionsError, DecodedRecord, ReadPriority};
 use bursar_wire::{
     events::{Bookmark, EventLine, Gone, StreamItem},
     header::REVISION,
@@ -25,7 +26,7 @@ use tokio::{
 };
 use tracing::debug;
 
-use super::{EventFilter, Format, GONE_HINT, recent::RenderedEvent};
+use super::{EventFilter, Format, GONE_HINT, recent::RenderedEvent, records};
 use crate::{
     api::Service,
     auth::authentication::Caller,
@@ -36,9 +37,6 @@ use crate::{
 
 /// A stream that has sent all events pauses for one millisecond for each this many open streams.
 const STREAMS_PER_MILLISECOND: usize = 10;
-/// The number of pages that streams read from the journal at the same time. If hundreds of streams fall behind, each would
-/// otherwise occupy a thread, and hold its records in three forms while it waits for a processor.
-pub(crate) const JOURNAL_PAGES_MAX: usize = 4;
 
 /// Opens a stream of the events after `start`.
 pub(super) fn open(
@@ -240,7 +238,7 @@ impl Stream {
         if !kept.is_empty() {
             return Ok(Some(kept));
         }
-        let records = self.complete_decisions(head).await?;
+        let records = self.read_decisions(head, ReadPriority::Head).await?;
         Ok(Some(window.extend(self.position, records, self.format, &self.service.authority.latest())))
     }
 
@@ -253,45 +251,34 @@ impl Stream {
         Page { bytes: lines.concat(), events: lines.len() as u64, last }
     }
 
+    /// Nothing waits between the read and the rendering, so the reader's limit also bounds the pages that are held as records.
     async fn page_of_journal(&self, head: Revision) -> Result<Page, End> {
-        let _permit = self.service.journal_pages.acquire().await.map_err(|_| End::Shutdown)?;
-        let records = self.complete_decisions(head).await?;
-        let last = records.last().ok_or(End::Gone)?.revision;
-        let stored = self.service.stored_records(self.with_records, self.caller, self.position.revision, last);
-        let stored = stored.await.map_err(End::Refused)?;
+        let records = self.read_decisions(head, ReadPriority::CatchUp).await?;
+        let last = records.last().ok_or(End::Gone)?.record.revision;
         let (mut bytes, latest) = (Vec::new(), self.service.authority.latest());
+        if self.with_records {
+            // The rights may have changed since the stream was opened.
+            records::check_rights(self.caller, &latest).map_err(End::Refused)?;
+        }
         let admits = self.filter.for_caller(self.caller, &latest);
-        let admitted = records.iter().filter(|&record| admits(record));
-        let line = |record| StreamItem::Event(stored.add_to(EventLine::of(&latest, record)));
-        let events = admitted.map(|record| self.format.write(&mut bytes, &line(record))).count() as u64;
+        let mut events = 0;
+        for read in records.iter().filter(|read| admits(&read.record)) {
+            let line = if self.with_records { records::line(&latest, read) } else { EventLine::of(&latest, &read.record) };
+            self.format.write(&mut bytes, &StreamItem::Event(line));
+            events += 1;
+        }
         Ok(Page { bytes, events, last })
     }
 
-    /// The next records: about one page, with complete decisions only.
-    async fn complete_decisions(&self, head: Revision) -> Result<Vec<Record>, End> {
-        let bytes_max = self.service.config.stream_page_bytes;
-        let mut records = Vec::new();
-        let mut behind = self.position.revision;
-        loop {
-            let more = self.service.records(behind, head, bytes_max).await.map_err(End::Journal)?;
-            match more.first() {
-                Some(first) if first.revision == behind.next() => {}
-                _ if behind < self.service.authority.floor() => return Err(End::Gone),
-                _ => return Err(End::Journal(JournalError(format!("revision {} is missing", behind.next())))),
-            }
-            records.extend(more);
-            let last: &Record = records.last().expect("records were added");
-            behind = last.revision;
-            let last_decision = last.decision;
-            if behind == last_decision.last() {
-                return Ok(records);
-            }
-            let complete = records.iter().take_while(|record| record.decision != last_decision).count();
-            if complete > 0 {
-                records.truncate(complete);
-                return Ok(records);
-            }
-        }
+    /// The next page of records.
+    async fn read_decisions(&self, head: Revision, priority: ReadPriority) -> Result<Vec<DecodedRecord>, End> {
+        let service = &self.service;
+        let after = self.position.revision;
+        let read = service.decisions.read(service, after, head, service.config.stream_page_bytes, priority).await;
+        read.map_err(|error| match error {
+            DecisionsError::MissingAfter(last) if last < service.authority.floor() => End::Gone,
+            error => End::Journal(JournalError(error.to_string())),
+        })
     }
 
     /// Sends the current position to the client.

@@ -187,7 +187,7 @@ impl Feed<'_> {
         let destination = state.servers().get(self.server).ok_or(End::Excluded)?.destination;
         let reader = Reader::Server { server: self.server, destination };
         let page = self.fleet.journal.page(self.node(), self.position, head, reader).await;
-        let Page { records, last } = page.map_err(|detail| End::Broken(format!("cannot read the journal: {detail}")))?;
+        let Page { records, last } = page.map_err(|error| End::Broken(format!("cannot read the journal: {error}")))?;
         if last == head {
             self.read_at = Instant::now() + self.pace().read_interval;
         }

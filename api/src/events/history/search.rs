@@ -69,8 +69,7 @@ impl<'s> Search<'s> {
         let deadline = started + self.caller.deadline.saturating_duration_since(started) * 3 / 4;
         while self.remaining() > 0 && !self.is_page_full() && !self.is_exhausted() && Instant::now() < deadline {
             // One permit for each chunk, so that a long search does not delay event streams.
-            let Ok(permit) = timeout_at(deadline, service.journal_pages.acquire()).await else { break };
-            let _permit = permit.map_err(|_| Failure::stopping())?;
+            let Ok(_permit) = timeout_at(deadline, service.decisions.permit()).await else { break };
             let chunk = self.read_chunk().await?;
             self.search_chunk(&chunk)?;
         }

@@ -2,8 +2,8 @@
 
 use std::collections::BTreeMap;
 
-use bursar_domain::{Audience, Cursor, DecisionSpan, Reader, Record, Revision, encoding::decode};
-use bursar_raft::Node;
+use bursar_domain::{Audience, Cursor, DecisionSpan, Reader, Record, Revision};
+use bursar_raft::{DecisionReader, DecisionsError, DecodedRecord, Node, ReadPriority};
 use bytes::Bytes;
 use serde_bytes::ByteBuf;
 use tokio::sync::Mutex;
@@ -18,6 +18,7 @@ const CACHE_BYTES_MAX: usize = 8 << 20;
 pub(crate) struct JournalReader {
     /// Locked during a read: all feeds need a new record at the same time, and only the first one must read it.
     cache: Mutex<Cache>,
+    decisions: DecisionReader,
 }
 
 /// The records of some whole decisions that concern one server.
@@ -29,16 +30,21 @@ pub(super) struct Page {
 
 impl JournalReader {
     /// The page for `reader` that follows `after` and ends at `head` at the latest. `after` must be before `head`.
-    pub(super) async fn page(&self, node: &Node, after: Cursor, head: Revision, reader: Reader) -> Result<Page, String> {
+    pub(super) async fn page(&self, node: &Node, after: Cursor, head: Revision, reader: Reader) -> Result<Page, DecisionsError> {
         let mut cache = self.cache.lock().await;
         if cache.last_evicted.is_some_and(|evicted| after < evicted) {
             // These records would be evicted again at once, and reading them must not delay the other feeds.
             drop(cache);
-            return Cache::default().read_page(node, after, head, reader).await;
+            let mut own = Cache::default();
+            own.extend(after, self.decisions.read(node, after.revision, head, PAGE_BYTES, ReadPriority::CatchUp).await?);
+            return Ok(own.page(after, head, reader));
         }
-        let page = cache.read_page(node, after, head, reader).await;
+        if !cache.entries.contains_key(&Cursor { revision: after.revision.next(), ..after }) {
+            cache.extend(after, self.decisions.read(node, after.revision, head, PAGE_BYTES, ReadPriority::Head).await?);
+        }
+        let page = cache.page(after, head, reader);
         cache.evict_oldest(CACHE_BYTES_MAX);
-        page
+        Ok(page)
     }
 }
 
@@ -58,14 +64,11 @@ struct Entry {
 }
 
 impl Cache {
-    /// Like [`Cache::page`], but reads the journal if the first record is missing.
-    async fn read_page(&mut self, node: &Node, after: Cursor, head: Revision, reader: Reader) -> Result<Page, String> {
-        if !self.entries.contains_key(&Cursor { revision: after.revision.next(), ..after }) {
-            for entry in read_decisions(node, after.revision, head).await? {
-                self.insert(Cursor { revision: entry.revision, ..after }, entry);
-            }
+    /// Adds the records that follow `after`.
+    fn extend(&mut self, after: Cursor, records: Vec<DecodedRecord>) {
+        for DecodedRecord { record: Record { revision, decision, audience, .. }, bytes } in records {
+            self.insert(Cursor { revision, ..after }, Entry { revision, decision, audience, bytes });
         }
-        Ok(self.page(after, head, reader))
     }
 
     fn insert(&mut self, position: Cursor, entry: Entry) {
@@ -100,33 +103,6 @@ impl Cache {
             }
         }
         page
-    }
-}
-
-/// The next records: about a page, and only whole decisions.
-async fn read_decisions(node: &Node, mut after: Revision, head: Revision) -> Result<Vec<Entry>, String> {
-    let mut entries: Vec<Entry> = Vec::new();
-    loop {
-        let more = node.records(after, head, PAGE_BYTES).await.map_err(|error| error.to_string())?;
-        if more.first().is_none_or(|first| first.revision != after.next()) {
-            return Err(format!("revision {} is missing", after.next()));
-        }
-        for stored in more {
-            let record: Record = decode(&stored.bytes).map_err(|error| error.to_string())?;
-            let Record { decision, audience, .. } = record;
-            entries.push(Entry { revision: stored.revision, decision, audience, bytes: stored.bytes });
-        }
-        let last = entries.last().expect("records were added");
-        after = last.revision;
-        let last_decision = last.decision;
-        if after == last_decision.last() {
-            return Ok(entries);
-        }
-        let complete = entries.iter().take_while(|entry| entry.decision != last_decision).count();
-        if complete > 0 {
-            entries.truncate(complete);
-            return Ok(entries);
-        }
     }
 }
 
