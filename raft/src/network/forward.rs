@@ -102,23 +102,13 @@ impl Forwarder {
         Err(ForwardError::Leader(error))
     }
 
-    /// Relays a message to `leader` and returns its answer.
+    /// Relays a message to `leader` and returns its response.
     pub(crate) async fn relay(&self, leader: u64, message: &Bytes, deadline: Instant) -> Result<Bytes, RelayError> {
         self.meter.messages_relayed.increment();
-        let remaining_ms = wire::remaining_ms(deadline);
-        let request = wire::encode(&ForwardRequest::Relay { remaining_ms, message: Cow::Borrowed(message) });
-        let Ok(answer) = self.peers.call(leader, Lane::Forward, request, deadline).await else {
-            return Err(RelayError::Unreachable);
-        };
-        match wire::decode(&answer) {
-            Ok(ForwardResponse::Relayed { message }) => Ok(message.into()),
-            Ok(ForwardResponse::NotLeader { leader }) => Err(RelayError::NotLeader { leader }),
-            Ok(ForwardResponse::NoQuorum) => Err(RelayError::NoQuorum),
-            Ok(_) => Err(RelayError::NotUnderstood),
-            Err(error) => {
-                tracing::warn!(leader, %error, "cannot decode the leader's answer to a relayed message");
-                Err(RelayError::NotUnderstood)
-            }
+        let request = ForwardRequest::Relay { remaining_ms: wire::remaining_ms(deadline), message: Cow::Borrowed(message) };
+        match self.call_leader(leader, "relayed message", &request, deadline).await? {
+            ForwardResponse::Relayed { message } => Ok(message.into()),
+            _ => Err(RelayError::NotUnderstood),
         }
     }
 
@@ -129,53 +119,48 @@ impl Forwarder {
         node: AuthorityNodeId,
         deadline: Instant,
     ) -> Result<Option<MissingQuorum>, RelayError> {
-        let request = wire::encode(&ForwardRequest::CheckRemoval { node, remaining_ms: wire::remaining_ms(deadline) });
-        let Ok(answer) = self.peers.call(leader, Lane::Forward, request, deadline).await else {
-            return Err(RelayError::Unreachable);
-        };
-        match wire::decode(&answer) {
-            Ok(ForwardResponse::Removable) => Ok(None),
-            Ok(ForwardResponse::TooFewVoters { voters, silent }) => Ok(Some(MissingQuorum { voters, silent })),
-            Ok(ForwardResponse::NotLeader { leader }) => Err(RelayError::NotLeader { leader }),
-            Ok(ForwardResponse::NoQuorum) => Err(RelayError::NoQuorum),
-            Ok(_) => Err(RelayError::NotUnderstood),
-            Err(error) => {
-                tracing::warn!(leader, %error, "cannot decode the leader's answer to the removal check");
-                Err(RelayError::NotUnderstood)
-            }
+        let request = ForwardRequest::CheckRemoval { node, remaining_ms: wire::remaining_ms(deadline) };
+        match self.call_leader(leader, "removal check", &request, deadline).await? {
+            ForwardResponse::Removable => Ok(None),
+            ForwardResponse::TooFewVoters { voters, silent } => Ok(Some(MissingQuorum { voters, silent })),
+            _ => Err(RelayError::NotUnderstood),
         }
     }
 
     /// Asks `leader` which voters respond to it.
     pub(crate) async fn responding_nodes(&self, leader: u64, deadline: Instant) -> Result<BTreeSet<AuthorityNodeId>, RelayError> {
-        let request = wire::encode(&ForwardRequest::RespondingNodes { remaining_ms: wire::remaining_ms(deadline) });
-        let Ok(answer) = self.peers.call(leader, Lane::Forward, request, deadline).await else {
-            return Err(RelayError::Unreachable);
-        };
-        match wire::decode(&answer) {
-            Ok(ForwardResponse::Responding { nodes }) => Ok(nodes),
-            Ok(ForwardResponse::NotLeader { leader }) => Err(RelayError::NotLeader { leader }),
-            Ok(ForwardResponse::NoQuorum) => Err(RelayError::NoQuorum),
-            Ok(_) => Err(RelayError::NotUnderstood),
-            Err(error) => {
-                tracing::warn!(leader, %error, "cannot decode the leader's answer about responding nodes");
-                Err(RelayError::NotUnderstood)
-            }
+        let request = ForwardRequest::RespondingNodes { remaining_ms: wire::remaining_ms(deadline) };
+        match self.call_leader(leader, "responding nodes", &request, deadline).await? {
+            ForwardResponse::Responding { nodes } => Ok(nodes),
+            _ => Err(RelayError::NotUnderstood),
         }
     }
 
     /// Asks `leader` for its view of the members.
     pub(crate) async fn leader_status(&self, leader: u64, deadline: Instant) -> Result<LeaderStatus, RelayError> {
-        let request = wire::encode(&ForwardRequest::LeaderStatus);
-        let Ok(answer) = self.peers.call(leader, Lane::Forward, request, deadline).await else {
+        match self.call_leader(leader, "leader status", &ForwardRequest::LeaderStatus, deadline).await? {
+            ForwardResponse::LeaderStatus { status } => Ok(status),
+            _ => Err(RelayError::NotUnderstood),
+        }
+    }
+
+    /// Sends a request that is safe to retry, and converts the failures that all such requests share. `name` is for the log.
+    async fn call_leader(
+        &self,
+        leader: u64,
+        name: &str,
+        request: &ForwardRequest<'_>,
+        deadline: Instant,
+    ) -> Result<ForwardResponse, RelayError> {
+        let Ok(response) = self.peers.call(leader, Lane::Forward, wire::encode(request), deadline).await else {
             return Err(RelayError::Unreachable);
         };
-        match wire::decode(&answer) {
-            Ok(ForwardResponse::LeaderStatus { status }) => Ok(status),
+        match wire::decode(&response) {
             Ok(ForwardResponse::NotLeader { leader }) => Err(RelayError::NotLeader { leader }),
-            Ok(_) => Err(RelayError::NotUnderstood),
+            Ok(ForwardResponse::NoQuorum) => Err(RelayError::NoQuorum),
+            Ok(response) => Ok(response),
             Err(error) => {
-                tracing::warn!(leader, %error, "cannot decode the leader's status");
+                tracing::warn!(leader, request = name, %error, "cannot decode the leader's response");
                 Err(RelayError::NotUnderstood)
             }
         }
