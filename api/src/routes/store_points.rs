@@ -111,7 +111,6 @@ async fn list(read_request: ReadRequest<ListQuery>) -> HandlerResult {
     responses((status = 201, description = "The new store point.", body = store_points::CreatedStorePoint)))]
 async fn create(State(service): State<Service>, Id(id): Id, mutation: Mutation<CreateStorePoint>) -> HandlerResult {
     let (Mutation { call, body }, server) = (mutation, ServerId(id));
-    let body = body.with_plain_path();
     let best_case = body.clone().command(server, best_findings(&body.path));
     if let Some(response) = service.precheck(&call, best_case, |_| Ok(())).await? {
         return Ok(response);
