@@ -7,7 +7,7 @@ use std::{
 };
 
 use axum::http::HeaderMap;
-use bursar_domain::{Cursor, Permission, Place, Rejection, Revision, State, Timestamp, server::ProgramFacts};
+use bursar_domain::{Cursor, ObjectRef, Permission, Place, Rejection, Revision, State, Timestamp, server::ProgramFacts};
 use bursar_net::{Blocking, ClusterKey, Entropy, PasswordHasher, Shutdown, WallClock};
 use bursar_notify::Sender;
 use bursar_protocol::TicketSigner;
@@ -15,6 +15,7 @@ use bursar_raft::DecisionReader;
 use bursar_wire::{
     FieldError,
     header::{TIMEOUT_MS, TIMEOUT_MS_FORMER},
+    limits::{Quota, QuotaLimits},
     query::{self as wire, CurrentQuery, ReadQuery, Version},
     servers::ObservationsError,
 };
@@ -44,10 +45,7 @@ use crate::{
         failure::Failure,
         parameters::{self, Moment},
     },
-    limits::{
-        quota::{Quota, QuotaLimits},
-        transfers::Transfers,
-    },
+    limits::transfers::Transfers,
     metrics::Metrics,
     read::{listing::NameIndexes, past_versions::PastVersions, resource::View},
     routes::{BALANCE_PLANS_MAX, devices::Contacts, support_bundle::Diagnostics, test_messages::CHANNEL_TESTS_MAX},
@@ -105,12 +103,12 @@ pub(crate) struct Shared {
     pub(crate) balance_plans: Arc<Semaphore>,
     pub(crate) ticket_signer: TicketSigner,
     /// Open event streams.
-    pub(crate) streams: Arc<Quota>,
+    pub(crate) streams: Arc<Quota<ObjectRef>>,
     pub(crate) recent_events: RecentEvents,
     /// Reads the journal for streams. Searches of the history share its limit.
     pub(crate) decisions: DecisionReader,
     /// Bytes of request bodies and unread responses.
-    pub(crate) buffers: Arc<Quota>,
+    pub(crate) buffers: Arc<Quota<ObjectRef>>,
     pub(crate) transfers: Arc<Transfers>,
     pub(crate) route_permissions: RoutePermissions,
     pub(crate) refusals: Refusals,

@@ -2,5 +2,4 @@
 
 pub(crate) mod buffers;
 mod objects;
-pub(crate) mod quota;
 pub(crate) mod transfers;

@@ -14,11 +14,12 @@ use axum::{
     http::{HeaderValue, header},
     response::Response,
 };
-use bursar_domain::{Cursor, Revision};
+use bursar_domain::{Cursor, ObjectRef, Revision};
 use bursar_raft::{DecisionsError, DecodedRecord, ReadPriority};
 use bursar_wire::{
     events::{Bookmark, EventLine, Gone, StreamItem},
     header::REVISION,
+    limits::{QuotaPermit, Reached},
 };
 use tokio::{
     sync::{mpsc, watch},
@@ -32,7 +33,6 @@ use crate::{
     auth::authentication::Caller,
     backends::authority::JournalError,
     http::{failure::Failure, response::header_value},
-    limits::quota::{QuotaPermit, Reached},
 };
 
 /// A stream that has sent all events pauses for one millisecond for each this many open streams.
@@ -128,7 +128,7 @@ enum End {
 }
 
 impl Stream {
-    async fn run(mut self, permit: QuotaPermit) {
+    async fn run(mut self, permit: QuotaPermit<ObjectRef>) {
         let Err(end) = self.follow().await;
         let position = self.position;
         match end {

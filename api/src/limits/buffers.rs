@@ -5,42 +5,27 @@
 use std::sync::Arc;
 
 use axum::{
-    body::{Body, Bytes, HttpBody},
+    body::{Body, HttpBody},
     extract::Request,
     middleware::Next,
     response::Response,
 };
+use bursar_domain::ObjectRef;
+use bursar_wire::limits::{QuotaPermit, Reached, hold_until_read};
 use http_body_util::BodyExt;
 
-use crate::{
-    api::Service,
-    auth::authentication::Caller,
-    http::failure::Failure,
-    limits::quota::{QuotaPermit, Reached},
-};
+use crate::{api::Service, auth::authentication::Caller, http::failure::Failure};
 
 /// What a request counts besides its body and its response. This limits the number of small unread responses.
 const OVERHEAD_BYTES: usize = 4 << 10;
 
 /// The memory of one request. Handlers find it in the request's extensions.
 #[derive(Clone)]
-pub(crate) struct Buffer(Arc<QuotaPermit>);
+pub(crate) struct Buffer(Arc<QuotaPermit<ObjectRef>>);
 
 impl Buffer {
     pub(crate) fn grow(&self, bytes: usize) -> Result<(), Failure> {
         self.0.grow(bytes).map_err(refusal)
-    }
-}
-
-/// A response body that counts until the listener has written its last byte, or the connection has ended.
-struct Unread {
-    bytes: Bytes,
-    _buffer: Buffer,
-}
-
-impl AsRef<[u8]> for Unread {
-    fn as_ref(&self) -> &[u8] {
-        &self.bytes
     }
 }
 
@@ -63,7 +48,7 @@ impl Service {
             // The change is made, so its response must be sent.
             buffer.0.set(OVERHEAD_BYTES + bytes.len());
         }
-        Ok(Response::from_parts(parts, Body::from(Bytes::from_owner(Unread { bytes, _buffer: buffer }))))
+        Ok(Response::from_parts(parts, Body::from(hold_until_read(bytes, buffer))))
     }
 }
 

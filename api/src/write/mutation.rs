@@ -6,10 +6,13 @@ use axum::{
     http::{HeaderMap, Method, Uri, header},
 };
 use bursar_domain::{Actor, Command, Cursor, ExpectedRevision, Hash, RequestId, Submission};
-use bursar_wire::{header::IDEMPOTENCY_KEY, query::MutationQuery};
-use http_body_util::BodyExt;
+use bursar_wire::{
+    header::IDEMPOTENCY_KEY,
+    limits::{self, BodyError},
+    query::MutationQuery,
+};
 use serde::de::DeserializeOwned;
-use tokio::time::{Instant, timeout};
+use tokio::time::Instant;
 
 use crate::{
     api::Service,
@@ -99,7 +102,7 @@ async fn receive(request: Request, service: &Service, actor: Actor) -> Result<(C
     // The founder is not authenticated, so the lower limit applies.
     let Config { body_bytes_max, unauthenticated_body_bytes_max, .. } = service.config;
     let bytes_max = if actor == Actor::Founder { unauthenticated_body_bytes_max } else { body_bytes_max };
-    let bytes = collect(body, bytes_max, parts.extensions.get(), service).await?;
+    let bytes = read_body(body, bytes_max, parts.extensions.get(), service).await?;
     let fingerprint = fingerprint(&parts.method, &parts.uri, &parts.headers, &bytes);
     Ok((Call { actor, request, fingerprint, if_match, dry_run, deadline }, bytes))
 }
@@ -126,29 +129,19 @@ fn fingerprint(method: &Method, uri: &Uri, headers: &HeaderMap, body: &[u8]) -> 
 }
 
 /// Reads a body. Requests without a token have no `buffer`: they are few, and their bodies are small.
-async fn collect(mut body: Body, bytes_max: usize, buffer: Option<&Buffer>, service: &Service) -> Result<Bytes, Failure> {
+async fn read_body(body: Body, bytes_max: usize, buffer: Option<&Buffer>, service: &Service) -> Result<Bytes, Failure> {
     let too_large = || Failure::too_large(bytes_max as u64);
     // A declared size is checked before the body is read.
     if body.size_hint().lower() > bytes_max as u64 {
         return Err(too_large());
     }
-    let read = async {
-        // Frames are copied, because a small one can keep a whole read buffer of the connection in memory.
-        let mut bytes = Vec::new();
-        while let Some(frame) = body.frame().await {
-            let frame = frame.map_err(|error| Failure::malformed(format!("Cannot read the request body: {error}.")))?;
-            let Some(data) = frame.data_ref() else { continue };
-            if bytes.len() + data.len() > bytes_max {
-                return Err(too_large());
-            }
-            if let Some(buffer) = buffer {
-                buffer.grow(data.len())?;
-            }
-            bytes.extend_from_slice(data);
-        }
-        Ok(Bytes::from(bytes))
-    };
-    timeout(service.config.body_timeout, read).await.map_err(|_elapsed| Failure::too_slow())?
+    let reserve = |bytes| buffer.map_or(Ok(()), |buffer| buffer.grow(bytes));
+    limits::collect(body, bytes_max, service.config.body_timeout, reserve).await.map_err(|error| match error {
+        BodyError::TooLarge => too_large(),
+        BodyError::TimedOut => Failure::too_slow(),
+        BodyError::Unreadable(error) => Failure::malformed(format!("Cannot read the request body: {error}.")),
+        BodyError::Refused(failure) => failure,
+    })
 }
 
 fn is_json(headers: &HeaderMap) -> bool {

@@ -36,6 +36,7 @@ pub mod export;
 pub mod history;
 pub mod invitation;
 pub mod license;
+pub mod limits;
 pub mod moves;
 pub mod notifications;
 pub mod numbers;

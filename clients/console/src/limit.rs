@@ -1,83 +1,55 @@
 //! Limits on the requests that are in progress, or whose response has not been read.
 
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 
-use bytes::Bytes;
+use bursar_wire::limits::{Quota, QuotaLimits, QuotaPermit, Reached, hold_until_read};
 
 use crate::{
     error::{Error, Result},
     response::Response,
 };
 
-/// A user can take at most half of the permits, so that others can still work.
+/// A number of permits. All requests without a user count as those of one user.
 pub(crate) struct Limit {
-    holders: Holders,
+    quota: Arc<Quota<Option<u64>>>,
     max: usize,
     what: &'static str,
 }
 
-/// The user of each permit, if it is known.
-#[derive(Clone, Default)]
-struct Holders(Arc<Mutex<Vec<Option<u64>>>>);
-
-impl Holders {
-    fn lock(&self) -> MutexGuard<'_, Vec<Option<u64>>> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-}
-
-pub(crate) struct Permit {
-    holders: Holders,
-    user: Option<u64>,
-}
+pub(crate) struct Permit(QuotaPermit<Option<u64>>);
 
 impl Limit {
+    /// A user can take at most half of the permits, so that others can still work.
     pub(crate) fn new(max: usize, what: &'static str) -> Self {
-        Self { holders: Holders::default(), max, what }
+        Self { quota: Quota::new(QuotaLimits { node: max, caller: max / 2, guaranteed: 0 }), max, what }
+    }
+
+    /// For requests whose user is not known yet. They can take all permits.
+    pub(crate) fn anonymous(max: usize, what: &'static str) -> Self {
+        Self { quota: Quota::new(QuotaLimits { node: max, caller: max, guaranteed: 0 }), max, what }
     }
 
     pub(crate) fn acquire(&self, user: Option<u64>) -> Result<Permit> {
-        let mut holders = self.holders.lock();
-        if holders.len() >= self.max {
-            return Err(Error::overloaded(self.max, self.what));
-        }
-        if user.is_some() && holders.iter().filter(|holder| **holder == user).count() >= self.max / 2 {
-            return Err(Error::overloaded(self.max / 2, &format!("{} for one user", self.what)));
-        }
-        holders.push(user);
-        Ok(Permit { holders: self.holders.clone(), user })
+        self.quota.acquire(user, 1).map(Permit).map_err(|reached| match reached {
+            Reached::Caller(max) if max < self.max && self.quota.total() < self.max => {
+                Error::overloaded(max, &format!("{} for one user", self.what))
+            }
+            Reached::Caller(_) | Reached::Node(_) => Error::overloaded(self.max, self.what),
+        })
     }
 }
 
 impl Permit {
     /// Keeps the permit until the listener has written the last byte of the response, or the connection has ended.
     pub(crate) fn hold(self, response: Response) -> Response {
-        response.map(|bytes| Bytes::from_owner(Unread { bytes, _permit: self }))
-    }
-}
-
-impl Drop for Permit {
-    fn drop(&mut self) {
-        let mut holders = self.holders.lock();
-        if let Some(index) = holders.iter().position(|holder| *holder == self.user) {
-            holders.swap_remove(index);
-        }
-    }
-}
-
-struct Unread {
-    bytes: Bytes,
-    _permit: Permit,
-}
-
-impl AsRef<[u8]> for Unread {
-    fn as_ref(&self) -> &[u8] {
-        &self.bytes
+        response.map(|bytes| hold_until_read(bytes, self.0))
     }
 }
 
 #[cfg(test)]
 mod tests {
+    use bytes::Bytes;
+
     use super::*;
 
     #[test]

@@ -4,7 +4,11 @@ use std::{convert::Infallible, fmt::Display, sync::Arc, time::Duration};
 
 use bursar_domain::Timestamp;
 use bursar_net::{Entropy, WallClock};
-use bursar_wire::{Problem, cookie, problem::code};
+use bursar_wire::{
+    Problem, cookie,
+    limits::{self, BodyError},
+    problem::code,
+};
 use bytes::Bytes;
 use http_body_util::{BodyExt, Full, combinators::UnsyncBoxBody};
 use hyper::{Method, Request, StatusCode, body::Body, http::request::Parts};
@@ -67,7 +71,7 @@ impl Console {
             entropy,
             requests: Limit::new(REQUESTS_MAX, "concurrent console requests"),
             exports: Limit::new(EXPORTS_MAX, "concurrent exports"),
-            sign_ins: Limit::new(SIGN_INS_MAX, "concurrent attempts to sign in"),
+            sign_ins: Limit::anonymous(SIGN_INS_MAX, "concurrent attempts to sign in"),
         }))
     }
 
@@ -121,7 +125,7 @@ impl Shared {
     async fn signed_in(&self, api: ApiClient, url: Url, body: Option<RequestBody>, is_script: bool) -> Result<Response> {
         let mut context = Context::open(api, url, Timestamp(self.clock.now_unix_ms()), Arc::clone(&self.entropy)).await?;
         let limit = if context.exported_section().is_some() && body.is_none() { &self.exports } else { &self.requests };
-        let permit = limit.acquire(Some(context.caller.user.as_ref().map_or(0, |user| user.id)))?;
+        let permit = limit.acquire(context.caller.user.as_ref().map(|user| user.id))?;
         let action = Action::find(&context.url.path);
         if action.is_none() || !is_script {
             context.load_status().await?;
@@ -161,20 +165,15 @@ async fn page(context: &Context) -> Result<Response> {
     }
 }
 
-async fn read_form(mut body: RequestBody, bytes_max: usize) -> Result<Parameters> {
-    let read = async {
-        // Frames are copied, because a small one can keep a whole read buffer of the connection in memory.
-        let mut bytes = Vec::new();
-        while let Some(frame) = body.frame().await {
-            let frame = frame.map_err(|error| Error::malformed(format!("Cannot read the form: {error}.")))?;
-            let data = frame.data_ref().map_or(&[][..], |data| data);
-            if bytes.len() + data.len() > bytes_max {
-                let detail = format!("The form has more than {bytes_max} bytes.");
-                return Err(Problem::new(413, code::TOO_LARGE, "Request too large", detail).into());
-            }
-            bytes.extend_from_slice(data);
+async fn read_form(body: RequestBody, bytes_max: usize) -> Result<Parameters> {
+    // The limits on the number of requests bound the memory of all forms, so there is nothing to reserve.
+    match limits::collect(body, bytes_max, FORM_TIMEOUT, |_| Ok::<_, Infallible>(())).await {
+        Ok(bytes) => Ok(Parameters::parse(&bytes)),
+        Err(BodyError::TooLarge) => {
+            let detail = format!("The form has more than {bytes_max} bytes.");
+            Err(Problem::new(413, code::TOO_LARGE, "Request too large", detail).into())
         }
-        Ok(Parameters::parse(&bytes))
-    };
-    tokio::time::timeout(FORM_TIMEOUT, read).await.map_err(|_| Error::malformed("The form did not arrive in time."))?
+        Err(BodyError::TimedOut) => Err(Error::malformed("The form did not arrive in time.")),
+        Err(BodyError::Unreadable(error)) => Err(Error::malformed(format!("Cannot read the form: {error}."))),
+    }
 }
