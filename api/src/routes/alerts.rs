@@ -1,6 +1,5 @@
 //! Alerts.
 
-mod checks;
 mod export;
 mod kinds;
 mod remedy;

@@ -11,6 +11,7 @@ mod flapping;
 mod mute;
 mod noun;
 mod reason;
+pub mod remedy;
 mod update;
 
 use serde::{Deserialize, Serialize};

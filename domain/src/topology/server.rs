@@ -11,6 +11,7 @@ mod display;
 mod index;
 mod noun;
 mod rules;
+mod stop_check;
 mod stopping;
 
 use std::{mem, ops::Not};
@@ -38,6 +39,7 @@ use crate::{
 pub use index::with_identity;
 pub(crate) use index::{DestinationTotals, ServerIndex, ServerKey, with_key};
 pub(crate) use rules::{cancel_join, decide, online, record_device_address};
+pub use stop_check::{PredictedAlert, StopCheck};
 pub use stopping::{Redundancy, StopEffect, usable_store_points};
 
 /// A storage server, or the tombstone of a removed one.

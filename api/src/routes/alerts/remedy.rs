@@ -2,17 +2,20 @@
 
 use axum::extract::State;
 use bursar_domain::{
-    AlertId, ObjectRef,
-    alert::{Alert, Check, Step},
+    AlertId, ObjectRef, ServerId, StorePointId,
+    alert::{
+        Alert, Check, Step,
+        remedy::{Checker, FileSystemSpace, Observations, ProbeCounts, ServerReport},
+    },
 };
 use bursar_wire::{
     alerts::{AlertRemedy, CheckedStep, CheckedStepStatus},
     query::{Consistency, ReadQuery},
+    servers::{PathState, PortProbes, ServerObserved},
 };
 use tokio::time::Instant;
 use utoipa_axum::{router::OpenApiRouter, routes};
 
-use super::checks::{Checker, Observations};
 use crate::{
     api::{OBSERVATION_TIMEOUT, Service},
     auth::authentication::Caller,
@@ -50,7 +53,12 @@ async fn read(
     };
     let checker = Checker { state: &view, alert, observations: &observations, now: view.ledger_time().clock };
     let checked = |step: &Step| {
-        let (status, finding) = step.check.map_or((CheckedStepStatus::Manual, None), |check| checker.run(check));
+        let (status, finding) = match step.check.map(|check| checker.run(check)) {
+            None => (CheckedStepStatus::Manual, None),
+            Some(Ok((true, finding))) => (CheckedStepStatus::Passed, finding),
+            Some(Ok((false, finding))) => (CheckedStepStatus::Failed, finding),
+            Some(Err(reason)) => (CheckedStepStatus::Unknown, Some(reason)),
+        };
         CheckedStep { text: step.text.into(), status, finding, command: step.command_for(&view, alert.subject) }
     };
     let entry = alert.kind.entry();
@@ -62,16 +70,34 @@ async fn read(
 async fn observe(service: &Service, alert: &Alert, deadline: Instant) -> Observations {
     let needs = |check: Check| alert.kind.entry().remedy.iter().any(|step| step.check == Some(check));
     let mut observations = Observations::absent("the leader was not asked");
-    if needs(Check::ServerOnline) || needs(Check::FreeSpace) {
-        observations.servers = service.fleet.observations(deadline).await.map_err(|error| error.to_string());
+    if (needs(Check::ServerOnline) || needs(Check::FreeSpace))
+        && let Ok(observed) = service.fleet.observations(deadline).await
+    {
+        observations.servers = observed.by_server.iter().map(|(id, server)| (ServerId(*id), server_report(server))).collect();
     }
     if let (true, ObjectRef::Server(server)) = (needs(Check::PortsOpen), alert.subject) {
-        observations.probes = service.fleet.port_probes(server, deadline).await.map_err(|error| error.to_string());
+        let probes = service.fleet.port_probes(server, deadline).await;
+        observations.probes = probes.map(|probes| probe_counts(&probes, alert.subject)).map_err(|error| error.to_string());
     }
     if needs(Check::NodeResponds) || needs(Check::VotersRespond) {
         observations.responding = service.authority.responding_nodes(deadline).await.map_err(|error| error.to_string());
     }
     observations
+}
+
+fn server_report(server: &ServerObserved) -> ServerReport {
+    let spaces = server.store_points.iter().map(|(id, observed)| {
+        (StorePointId(*id), FileSystemSpace { free_bytes: observed.free_bytes, total_bytes: observed.total_bytes })
+    });
+    ServerReport { heard_ms_ago: server.heard_ms_ago, store_points: spaces.collect() }
+}
+
+fn probe_counts(probes: &PortProbes, server: ObjectRef) -> ProbeCounts {
+    let states = || probes.found.iter().filter(|probe| probe.of == server).map(|probe| probe.found.state);
+    ProbeCounts {
+        reached: states().filter(|state| *state == PathState::Reached).count(),
+        failed: states().filter(|state| state.is_blocked()).count(),
+    }
 }
 
 /// The last step of every remedy.

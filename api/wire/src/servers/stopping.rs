@@ -1,11 +1,8 @@
-//! Checks whether a storage server can be stopped, and predicts the consequences with the rules of the ledger.
+//! The result of the check whether a storage server can be stopped.
 
 use bursar_domain::{
-    Actor, Command, Duty, Event, Hash, ObjectRef, Proposal, RequestId, State, Submission,
-    alert::{self, Raised},
-    decide,
-    server::{self, Redundancy, Server, StopEffect, usable_store_points},
-    store_point,
+    State,
+    server::{PredictedAlert, Server, StopCheck},
 };
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
@@ -46,126 +43,23 @@ pub struct ExpectedAlert {
 }
 
 impl OkToStop {
-    /// Predicts the consequences by deciding, without proposing, what the failure detector would submit.
+    /// Checks whether `server` can be stopped, and predicts the consequences.
     pub fn of(state: &State, server: &Server) -> Self {
-        let raised = expected_alerts(state, server);
-        let expected = |alert: &Raised| ExpectedAlert {
-            kind: alert.kind.code().into(),
-            severity: alert.severity.into(),
-            subject: NamedObject::of(state, alert.subject),
-            text: alert.text.clone(),
-            covered_by: alert.inhibited_by.map(|by| NamedObject::of(state, cause(state, &raised, by))),
+        let expected = |PredictedAlert { raised, covered_by }| ExpectedAlert {
+            kind: raised.kind.code().into(),
+            severity: raised.severity.into(),
+            subject: NamedObject::of(state, raised.subject),
+            text: raised.text,
+            covered_by: covered_by.map(|object| NamedObject::of(state, object)),
         };
-        let effect = Redundancy::of(state).stop_effect(server);
+        let check = StopCheck::of(state, server);
         Self {
             server: NamedObject::of(state, server.id.into()),
-            ok: remedy(effect).is_none(),
-            reason: reason(effect, state, server),
-            pauses: pauses(state, server),
-            remedy: remedy(effect).map(str::to_owned),
-            alerts: raised.iter().map(expected).collect(),
+            ok: check.is_ok(),
+            reason: check.reason,
+            pauses: check.pauses,
+            remedy: check.remedy.map(str::to_owned),
+            alerts: check.alerts.into_iter().map(expected).collect(),
         }
     }
-}
-
-fn reason(effect: StopEffect, state: &State, server: &Server) -> String {
-    let name = &server.name;
-    let destination = NamedObject::of(state, server.destination.into());
-    let has_store_points = store_point::of_server(state, server.id).next().is_some();
-    match (effect, server.condition) {
-        (StopEffect::StopsDestination { .. }, _) => {
-            format!("{name} is the last online server of {destination}: without it, backups and restores are not possible there")
-        }
-        (StopEffect::StopsBackups, _) => {
-            format!("no other online server of {destination} accepts backups: without {name}, backups are not possible there")
-        }
-        (StopEffect::StopsArchives, _) => format!(
-            "no other online server of {destination} has a usable store point: without {name}, backups and restores are not \
-             possible there"
-        ),
-        (StopEffect::OthersOnline { others: 1 }, _) => format!("{destination} has another server online"),
-        (StopEffect::OthersOnline { others }, _) => format!("{destination} has {others} other servers online"),
-        (StopEffect::Idle, _) if has_store_points => {
-            format!("{name} is not in use: none of its store points can be read")
-        }
-        (StopEffect::Idle, _) => format!("{name} is not in use: it has no store points"),
-        (StopEffect::NotOnline, server::Condition::Joining { .. }) if server.is_replacement() => {
-            format!("{name} is not in use: the machine that replaces it has not joined yet")
-        }
-        (StopEffect::NotOnline, server::Condition::Joining { .. }) => format!("{name} is not in use: it has not joined yet"),
-        (StopEffect::NotOnline, server::Condition::Excluded) => {
-            format!("{name} is not in use: it was removed")
-        }
-        (StopEffect::NotOnline, _) => format!("{name} is already offline"),
-    }
-}
-
-/// What to do before stopping the server, if it should not be stopped now.
-const fn remedy(effect: StopEffect) -> Option<&'static str> {
-    match effect {
-        StopEffect::StopsDestination { has_others: true } => Some(
-            "Bring another server of the destination online first. If you must stop this one, announce the interruption: \
-             archives wait for the server.",
-        ),
-        StopEffect::StopsDestination { has_others: false } => Some(
-            "Add another server to the destination first: it has only this one. If you must stop it, announce the \
-             interruption: archives wait for the server.",
-        ),
-        StopEffect::StopsBackups => Some(
-            "Make sure that another server accepts backups first: bring one of its store points online, or run \
-             `bursar store-point edit STORE_POINT --accepting-data on`.",
-        ),
-        StopEffect::StopsArchives => Some(
-            "Make sure that another server of the destination has an online store point first. If you must stop this one, \
-             announce the interruption: archives wait for the server.",
-        ),
-        StopEffect::NotOnline | StopEffect::Idle | StopEffect::OthersOnline { .. } => None,
-    }
-}
-
-/// The maximum number of store points listed by name.
-const NAMED_MAX: usize = 8;
-
-/// Every archive is stored in a single store point, so the archives of a stopped server are unavailable.
-fn pauses(state: &State, server: &Server) -> Option<String> {
-    if server.condition != server::Condition::Online {
-        return None;
-    }
-    let names: Vec<_> = usable_store_points(state, server).map(|row| format!("“{}”", row.name)).collect();
-    let noun = match names.len() {
-        0 => return None,
-        1 => "store point",
-        _ => "store points",
-    };
-    let mut named = names[..names.len().min(NAMED_MAX)].join(", ");
-    if let Some(further @ 1..) = names.len().checked_sub(NAMED_MAX) {
-        named.push_str(&format!(" and {further} more"));
-    }
-    Some(format!("backups to and restores from {noun} {named} are not possible until {} is running again", server.name))
-}
-
-/// The alerts that fire when a server goes offline. Empty if it is not online.
-fn expected_alerts(state: &State, server: &Server) -> Vec<Raised> {
-    let submission = Submission {
-        actor: Actor::Duty(Duty::FailureDetection),
-        request: RequestId::minted("ok-to-stop").expect("the id is visible ASCII"),
-        fingerprint: Hash::ZERO,
-        expected: None,
-        planned_on: Some(state.revision()),
-        command: Command::Server(server::Command::WentOffline { server: server.id }),
-    };
-    let decision = decide(state, &Proposal { time: state.time(), submission });
-    assert_eq!(decision.defect, None, "the decision panicked, so the alerts are unknown");
-    let raised = decision.events.into_iter().filter_map(|event| match event {
-        Event::Alert(alert::Event::Raised { alerts }) => Some(alerts),
-        _ => None,
-    });
-    raised.flatten().collect()
-}
-
-/// The subject of the alert that suppresses others, or the server in maintenance.
-fn cause(state: &State, raised: &[Raised], by: ObjectRef) -> ObjectRef {
-    let ObjectRef::Alert(id) = by else { return by };
-    let new = raised.iter().find(|alert| alert.alert == id).map(|alert| alert.subject);
-    new.or_else(|| state.alerts().get(id).map(|alert| alert.subject)).unwrap_or(by)
 }

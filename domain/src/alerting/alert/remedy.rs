@@ -1,56 +1,79 @@
-//! The checks of remedies.
+//! Evaluates the checks of an alert's remedy from the state and the leader's observations.
 //!
 //! The caller may only have the permission to read the alert. So findings describe its subject, and only count other objects.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
-use bursar_domain::{
-    AuthorityNodeId, ObjectRef, State, Timestamp,
-    alert::{Alert, Check},
+use crate::{
     authority_node,
     cluster::{backups::Backups, certificates::Certificate},
     destination,
+    nouns::{AuthorityNodeId, ObjectRef, ServerId, StorePointId},
     server::{self, Server},
+    state::State,
     store_point::{self, OfflineReason, StorePoint},
+    time::Timestamp,
     upgrade::Machine,
 };
-use bursar_wire::{
-    alerts::CheckedStepStatus::{self, Failed, Passed, Unknown},
-    servers::{PathState, PortProbes, ServerObservations, ServerObserved},
-};
+
+use super::{Alert, Check};
 
 const SERVER_REMOVED: &str = "the server was removed";
 const NO_CLUSTER: &str = "the cluster does not exist yet";
 
-/// What the leader observes, or why that is not known.
-pub(super) struct Observations {
-    pub(super) servers: Result<ServerObservations, String>,
-    /// The probes of the alert's server.
-    pub(super) probes: Result<PortProbes, String>,
+/// What the leader observes. An error is the reason why an observation is missing.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Observations {
+    /// The servers that have reported to the leader.
+    pub servers: BTreeMap<ServerId, ServerReport>,
+    /// The probes of the ports of the alert's server.
+    pub probes: Result<ProbeCounts, String>,
     /// The voters that respond.
-    pub(super) responding: Result<BTreeSet<AuthorityNodeId>, String>,
+    pub responding: Result<BTreeSet<AuthorityNodeId>, String>,
 }
 
 impl Observations {
-    pub(super) fn absent(reason: &str) -> Self {
-        Self { servers: Err(reason.into()), probes: Err(reason.into()), responding: Err(reason.into()) }
+    pub fn absent(reason: &str) -> Self {
+        Self { servers: BTreeMap::new(), probes: Err(reason.into()), responding: Err(reason.into()) }
     }
 }
 
-/// Whether a check has passed and what it found, or why it cannot be carried out.
-type CheckResult = Result<(bool, Option<String>), String>;
+/// The last heartbeat of a server.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct ServerReport {
+    pub heard_ms_ago: u64,
+    pub store_points: BTreeMap<StorePointId, FileSystemSpace>,
+}
 
-pub(super) struct Checker<'c> {
-    pub(super) state: &'c State,
-    pub(super) alert: &'c Alert,
-    pub(super) observations: &'c Observations,
-    pub(super) now: Timestamp,
+/// The space on the file system of a store point.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct FileSystemSpace {
+    pub free_bytes: u64,
+    pub total_bytes: u64,
+}
+
+/// The number of probes that have a result.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct ProbeCounts {
+    pub reached: usize,
+    pub failed: usize,
+}
+
+/// Whether a check has passed and what it found, or why it cannot be carried out.
+pub type CheckResult = Result<(bool, Option<String>), String>;
+
+/// Evaluates the checks for one alert.
+pub struct Checker<'c> {
+    pub state: &'c State,
+    pub alert: &'c Alert,
+    pub observations: &'c Observations,
+    /// The time by the clock, which the expiry of certificates is compared with.
+    pub now: Timestamp,
 }
 
 impl Checker<'_> {
-    /// The status and the finding.
-    pub(super) fn run(&self, check: Check) -> (CheckedStepStatus, Option<String>) {
-        let result = match check {
+    pub fn run(&self, check: Check) -> CheckResult {
+        match check {
             Check::Ended => Ok(self.ended()),
             Check::InboundBackup => self.store_point().map(|row| (row.flags.accepting_data, None)),
             Check::DirectoryPresent | Check::DirectoryOwn | Check::DirectoryWritable | Check::VolumeResponds => {
@@ -70,11 +93,6 @@ impl Checker<'_> {
             Check::ReleaseWorks => self.release_works(),
             Check::BackupsScheduled => self.backups().map(|backups| (backups.settings.directory.is_some(), None)),
             Check::BackupSucceeded => self.backup_succeeded(),
-        };
-        match result {
-            Ok((true, finding)) => (Passed, finding),
-            Ok((false, finding)) => (Failed, finding),
-            Err(reason) => (Unknown, Some(reason)),
         }
     }
 
@@ -115,7 +133,7 @@ impl Checker<'_> {
         if !matches!(row.condition, store_point::Condition::Online | store_point::Condition::Offline(OfflineReason::ReadOnly)) {
             return Err("the store point is offline".into());
         }
-        let space = self.observed(self.server()?).and_then(|observed| observed.store_points.get(&row.id.0));
+        let space = self.observed(self.server()?).and_then(|observed| observed.store_points.get(&row.id));
         let percent = space.and_then(|space| (u128::from(space.free_bytes) * 100).checked_div(u128::from(space.total_bytes)));
         Ok((row.low_space.is_none(), percent.map(|percent| format!("{percent} % of the file system is free"))))
     }
@@ -138,11 +156,10 @@ impl Checker<'_> {
     }
 
     fn ports_open(&self) -> CheckResult {
-        let server = ObjectRef::Server(self.server()?.id);
-        let probes = self.observations.probes.as_ref().map_err(String::clone)?;
-        let states = || probes.found.iter().filter(|probe| probe.of == server).map(|probe| probe.found.state);
-        let failed = states().filter(|state| state.is_blocked()).count();
-        match failed + states().filter(|state| *state == PathState::Reached).count() {
+        // The probes of a removed server do not count.
+        self.server()?;
+        let ProbeCounts { reached, failed } = self.observations.probes.clone()?;
+        match reached + failed {
             0 => Err("the leader has no probe results".into()),
             probed => Ok((failed == 0, Some(format!("failed probes: {failed} of {probed}")))),
         }
@@ -216,8 +233,8 @@ impl Checker<'_> {
         server.map(|server| &**server).ok_or_else(|| SERVER_REMOVED.to_owned())
     }
 
-    fn observed(&self, server: &Server) -> Option<&ServerObserved> {
-        self.observations.servers.as_ref().ok()?.by_server.get(&server.id.0)
+    fn observed(&self, server: &Server) -> Option<&ServerReport> {
+        self.observations.servers.get(&server.id)
     }
 
     fn voters(&self) -> BTreeSet<AuthorityNodeId> {
