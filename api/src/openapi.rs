@@ -100,7 +100,7 @@ pub fn openapi() -> OpenApi {
         let scheme = SecurityScheme::Http(Http::new(HttpAuthScheme::Bearer));
         components.security_schemes.insert(BEARER.to_owned(), RefOr::T(scheme));
         let mut device = Http::new(HttpAuthScheme::Bearer);
-        device.description = Some("For devices: `<device number>.<secret>`.".to_owned());
+        device.description = Some("For devices: `<device ID>.<secret>`.".to_owned());
         components.security_schemes.insert(DEVICE.to_owned(), RefOr::T(SecurityScheme::Http(device)));
     }
     document
@@ -137,7 +137,7 @@ fn require_token(operation: &mut Operation) {
 
 /// Describes the timeout header of all authenticated requests.
 fn describe_timeout(operation: &mut Operation) {
-    let description = "Timeout of the request in milliseconds. If the node needs other nodes and they do not answer in time, \
+    let description = "Timeout of the request in milliseconds. If the node needs other nodes and they do not respond in time, \
                        the request fails with an error. The default and the maximum are 10000.";
     let former = "Former name of `x-bursar-timeout-ms`. It still works.";
     let parameters = operation.parameters.get_or_insert_default();
@@ -152,7 +152,7 @@ fn header(name: &str, kind: Type, description: &str) -> RefOr<Parameter> {
 
 /// Describes the conditional read of an object.
 fn describe_conditional_read(operation: &mut Operation) {
-    let description = "The `ETag` of a previous response. If the response has not changed, the node answers 304 without a body.";
+    let description = "The `ETag` of a previous response. If the response has not changed, the node returns 304 without a body.";
     operation.parameters.get_or_insert_default().push(header("if-none-match", Type::String, description));
     responses::describe_conditional_read(operation);
 }
@@ -166,7 +166,7 @@ fn describe_change(operation: &mut Operation) {
     parameters.push(text(
         IDEMPOTENCY_KEY,
         "Identifies the request, 1 to 128 visible ASCII characters. A retry with the same key within an hour returns the \
-         original outcome and is not carried out again. A different request with the same key is rejected.",
+         original outcome and is not carried out again. A different request with the same key is refused.",
     ));
     parameters.push(text(
         "if-match",

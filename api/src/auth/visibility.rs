@@ -68,7 +68,7 @@ impl Visible<'_> {
     }
 }
 
-/// A client's command, as far as it matters for the error if a permission is missing.
+/// The actor and the targets of a client's command. If a permission is missing, they determine which error the client gets.
 pub(crate) struct Attempt {
     pub(crate) actor: Actor,
     /// The existing objects that the command is about.

@@ -67,7 +67,7 @@ impl Resource for Archive {
 
 /// List archives.
 ///
-/// Supported `filter` fields: `id`, `guid`, `device`, `destination`, `server` and `store_point` (their numbers), `state`
+/// Supported `filter` fields: `id`, `guid`, `device`, `destination`, `server` and `store_point` (their IDs), `state`
 /// (`creating`, `active`, `cold`, `expired`, `deleting` or `lost`), `damaged` and `moving` (`true` or `false`), `bytes`, and
 /// `deletes_at` (for example `deletes_at~2031-05` for a month). Supported `sort` fields: `id`.
 #[utoipa::path(get, path = "/api/v1/archives", tag = "archives", operation_id = "list_archives", params(ListQuery),
@@ -93,7 +93,7 @@ async fn place(State(service): State<Service>, mutation: Mutation<PlaceArchive>)
 
 /// Get an archive.
 #[utoipa::path(get, path = "/api/v1/archives/{id}", tag = "archives", operation_id = "read_archive",
-    params(("id" = String, Path, description = "The number or the GUID of the archive."), ReadQuery),
+    params(("id" = String, Path, description = "The ID or the GUID of the archive."), ReadQuery),
     security(("token" = ["storage.store_point.read"])),
     responses((status = 200, description = "The archive.", body = archives::Archive)))]
 async fn read(archive: ArchiveRef, read_request: ReadRequest<ReadQuery>) -> HandlerResult {
@@ -104,7 +104,7 @@ async fn read(archive: ArchiveRef, read_request: ReadRequest<ReadQuery>) -> Hand
 ///
 /// This cannot be undone.
 #[utoipa::path(post, path = "/api/v1/archives/{id}/purge", tag = "archives", operation_id = "purge_archive",
-    params(("id" = String, Path, description = "The number or the GUID of the archive.")),
+    params(("id" = String, Path, description = "The ID or the GUID of the archive.")),
     security(("token" = ["storage.archive.purge"])),
     responses((status = 200, description = "The archive, which its server is deleting.", body = archives::Archive),
         (status = 204, description = "The archive was lost, and its record was removed.")))]

@@ -30,7 +30,7 @@ pub(super) fn routes() -> OpenApiRouter<Service> {
     OpenApiRouter::new().routes(routes!(read))
 }
 
-/// Get the next moves that would balance a destination and empty its draining store points, and the rejected candidates.
+/// Get the next moves that would balance a destination and empty its draining store points, and the refused candidates.
 ///
 /// This changes nothing. The leader starts moves by itself, as the settings of the destination allow.
 #[utoipa::path(get, path = "/api/v1/destinations/{id}/balance", tag = "destinations", operation_id = "read_balance_plan",

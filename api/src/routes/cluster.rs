@@ -119,30 +119,30 @@ pub(crate) fn role(status: &NodeStatus, id: AuthorityNodeId) -> Option<MemberRol
     }
 }
 
-/// List cluster members, including removed ones.
+/// List authority nodes, including removed ones.
 ///
-/// Supported `filter` fields: `id`, `site` (site number), `present` (`true` or `false`). Supported `sort` field: `id`.
+/// Supported `filter` fields: `id`, `site` (site ID), `present` (`true` or `false`). Supported `sort` field: `id`.
 #[utoipa::path(get, path = "/api/v1/cluster/members", tag = "cluster", operation_id = "list_members", params(ListQuery),
     security(("token" = ["cluster.read"])),
-    responses((status = 200, description = "A page of members.", body = Page<Member>)))]
+    responses((status = 200, description = "A page of authority nodes.", body = Page<Member>)))]
 async fn list_members(read_request: ReadRequest<ListQuery>) -> HandlerResult {
     read_request.list::<AuthorityNode>().await
 }
 
-/// Get a cluster member.
+/// Get an authority node.
 #[utoipa::path(get, path = "/api/v1/cluster/members/{id}", tag = "cluster", operation_id = "read_member",
     params(("id" = u64, Path), ReadQuery),
     security(("token" = ["cluster.read"])),
-    responses((status = 200, description = "The member.", body = Member)))]
+    responses((status = 200, description = "The authority node.", body = Member)))]
 async fn read_member(Id(id): Id, read_request: ReadRequest<ReadQuery>) -> HandlerResult {
     read_request.object(AuthorityNodeId(id)).await
 }
 
-/// Change the site of a cluster member.
+/// Change the site of an authority node.
 #[utoipa::path(patch, path = "/api/v1/cluster/members/{id}", tag = "cluster", operation_id = "edit_member",
     params(("id" = u64, Path)), request_body = EditMember,
     security(("token" = ["cluster.member.edit"])),
-    responses((status = 200, description = "The updated member.", body = Member)))]
+    responses((status = 200, description = "The updated authority node.", body = Member)))]
 async fn edit_member(State(service): State<Service>, Id(id): Id, mutation: Mutation<EditMember>) -> HandlerResult {
     let edit = |current: &AuthorityNode| {
         Ok(Edit { command: mutation.body.clone().command(current), depends_on_current: mutation.body.site.is_none() })
@@ -150,15 +150,15 @@ async fn edit_member(State(service): State<Service>, Id(id): Id, mutation: Mutat
     service.edit(mutation.call, AuthorityNodeId(id), edit).await
 }
 
-/// Remove a cluster member.
+/// Remove an authority node.
 ///
-/// Fails with `too_few_voters` if the remaining reachable members would not form a quorum. Unreachable members can be removed.
+/// Fails with `too_few_voters` if the remaining reachable nodes would not form a quorum. Unreachable nodes can be removed.
 #[utoipa::path(delete, path = "/api/v1/cluster/members/{id}", tag = "cluster", operation_id = "remove_member",
     params(("id" = u64, Path)),
     security(("token" = ["cluster.member.remove"])),
     responses(
-        (status = 200, description = "The operation that is already removing the member.", body = Operation),
-        (status = 202, description = "The operation that removes the member.", body = Operation)))]
+        (status = 200, description = "The operation that is already removing the node.", body = Operation),
+        (status = 202, description = "The operation that removes the node.", body = Operation)))]
 async fn remove_member(State(service): State<Service>, Id(id): Id, Bodiless(call): Bodiless) -> HandlerResult {
     let node = AuthorityNodeId(id);
     service.remove_node(call, cluster::remove(node), node).await
@@ -207,24 +207,24 @@ fn reduced_tolerance(state: &domain::State, node: AuthorityNodeId) -> Option<War
     Some(Warning { code: FAULT_TOLERANCE_REDUCED.into(), detail })
 }
 
-/// List invitations of new cluster members, without their join tokens.
+/// List the join tokens for new authority nodes, without their secrets.
 ///
 /// Supported `filter` fields: `id`, `used` (`true` or `false`). Supported `sort` field: `id`.
 #[utoipa::path(get, path = "/api/v1/cluster/invitations", tag = "cluster", operation_id = "list_invitations", params(ListQuery),
     security(("token" = ["cluster.read"])),
-    responses((status = 200, description = "A page of invitations.", body = Page<cluster::Invitation>)))]
+    responses((status = 200, description = "A page of join tokens.", body = Page<cluster::Invitation>)))]
 async fn list_invitations(read_request: ReadRequest<ListQuery>) -> HandlerResult {
     read_request.list::<JoinToken>().await
 }
 
-/// Invite a new cluster member.
+/// Issue a join token for a new authority node.
 ///
 /// The join token is shown only in this response; a retry fails with `already_issued`. A join token cannot expire later than the
-/// API token that issues it: that is the default limit, and a later expiry is rejected.
+/// API token that issues it: that is the default limit, and a later expiry is refused.
 #[utoipa::path(post, path = "/api/v1/cluster/members", tag = "cluster", operation_id = "invite_member",
     request_body = InviteMember,
     security(("token" = ["cluster.member.invite"])),
-    responses((status = 201, description = "The invitation with its join token.", body = IssuedInvitation)))]
+    responses((status = 201, description = "The new join token.", body = IssuedInvitation)))]
 async fn invite(State(service): State<Service>, mutation: Mutation<InviteMember>) -> HandlerResult {
     let latest = service.authority.latest();
     let present = latest.authority_nodes().iter().filter(|node| node.intent.is_present());
@@ -259,25 +259,25 @@ async fn invite(State(service): State<Service>, mutation: Mutation<InviteMember>
     }
 }
 
-/// Get an invitation, without its join token.
+/// Get a join token, without its secret.
 #[utoipa::path(get, path = "/api/v1/cluster/invitations/{id}", tag = "cluster", operation_id = "read_invitation",
     params(("id" = u64, Path), ReadQuery),
     security(("token" = ["cluster.read"])),
-    responses((status = 200, description = "The invitation.", body = cluster::Invitation)))]
+    responses((status = 200, description = "The join token, without its secret.", body = cluster::Invitation)))]
 async fn read_invitation(Id(id): Id, read_request: ReadRequest<ReadQuery>) -> HandlerResult {
     read_request.object(JoinTokenId(id)).await
 }
 
-/// Revoke an unused invitation.
+/// Revoke an unused join token.
 #[utoipa::path(delete, path = "/api/v1/cluster/invitations/{id}", tag = "cluster", operation_id = "revoke_invitation",
     params(("id" = u64, Path)),
     security(("token" = ["cluster.member.invite"])),
-    responses((status = 204, description = "The invitation was revoked.")))]
+    responses((status = 204, description = "The join token was revoked.")))]
 async fn revoke_invitation(State(service): State<Service>, Id(id): Id, Bodiless(call): Bodiless) -> HandlerResult {
     service.change(call, cluster::revoke(JoinTokenId(id))).await
 }
 
-/// Transfer the leadership to another member.
+/// Transfer the leadership to another authority node.
 ///
 /// The transfer is not recorded in the history: a dry run shows no events, and a retry transfers the leadership again, even with
 /// the same `Idempotency-Key`.
@@ -320,7 +320,7 @@ async fn read_level(read_request: ReadRequest<ReadQuery>) -> HandlerResult {
 
 /// Raise the feature level of the cluster.
 ///
-/// All members must support the new level. A level cannot be lowered.
+/// All authority nodes must support the new level. A level cannot be lowered.
 #[utoipa::path(put, path = "/api/v1/cluster/level", tag = "cluster", operation_id = "raise_level", request_body = RaiseLevel,
     security(("token" = ["cluster.level.raise"])),
     responses((status = 200, description = "The new feature level.", body = AgreedLevel)))]

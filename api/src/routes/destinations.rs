@@ -64,7 +64,7 @@ impl Resource for Destination {
 
 /// List destinations.
 ///
-/// Supported `filter` fields: `id`, `name`, `site` (site number), `offered` (`true` or `false`). Supported `sort` fields: `id`,
+/// Supported `filter` fields: `id`, `name`, `site` (site ID), `offered` (`true` or `false`). Supported `sort` fields: `id`,
 /// `name`.
 #[utoipa::path(get, path = "/api/v1/destinations", tag = "destinations", operation_id = "list_destinations", params(ListQuery),
     security(("token" = ["destination.read"])),

@@ -79,7 +79,7 @@ const fn upgrade_step(device: &Device) -> &'static str {
 
 /// List devices.
 ///
-/// Supported `filter` fields: `id`, `name`, `guid`, `platform`, `device_group` (device group number), `upgrade` (`none`,
+/// Supported `filter` fields: `id`, `name`, `guid`, `platform`, `device_group` (device group ID), `upgrade` (`none`,
 /// `offered`, `upgraded` or `failed`) and `deactivated` (`true` or `false`). Supported `sort` fields: `id`, `name`.
 #[utoipa::path(get, path = "/api/v1/devices", tag = "devices", operation_id = "list_devices", params(ListQuery),
     security(("token" = ["device.read"])),

@@ -56,7 +56,7 @@ impl Resource for Drain {
 
 /// List drains, including those that have ended.
 ///
-/// Supported `filter` fields: `id`, `destination` (its number), `store_point` and `server` (the number of the source), and
+/// Supported `filter` fields: `id`, `destination` (its ID), `store_point` and `server` (the ID of the source), and
 /// `state` (`running`, `finished` or `cancelled`). Supported `sort` fields: `id`.
 #[utoipa::path(get, path = "/api/v1/drains", tag = "drains", operation_id = "list_drains", params(ListQuery),
     security(("token" = ["storage.store_point.read"])),

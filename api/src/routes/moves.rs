@@ -56,7 +56,7 @@ impl Resource for Move {
 
 /// List moves, including recently finished ones.
 ///
-/// Supported `filter` fields: `id`, `archive` and `destination` (their numbers), `from` and `to` (store point numbers),
+/// Supported `filter` fields: `id`, `archive` and `destination` (their IDs), `from` and `to` (store point IDs),
 /// `store_point` (the store point that holds the new or the leftover copy), `stage` (`planned`, `copying`, `verified`,
 /// `switched`, `cleaned`, `cancelled` or `failed`), `reason` (`balance`, `drain` or `manual`) and `active` (`true` until the move
 /// has switched the home or ended, then `false`). Supported `sort` fields: `id`.

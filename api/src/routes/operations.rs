@@ -70,7 +70,7 @@ async fn read(Id(id): Id, read_request: ReadRequest<ReadQuery>) -> HandlerResult
 
 /// Cancel an operation.
 ///
-/// If the cancellation needs work of its own, the response is the operation that does it. A member whose removal is cancelled
+/// If the cancellation needs work of its own, the response is the operation that does it. A node whose removal is cancelled
 /// becomes a voter again, which requires feature level 2.
 #[utoipa::path(post, path = "/api/v1/operations/{id}/cancel", tag = "operations", operation_id = "cancel_operation",
     params(("id" = u64, Path)),

@@ -36,7 +36,7 @@ pub(super) use reference::ReleaseRef;
 const PART_BYTES: usize = 1 << 20;
 
 /// The description of the path parameter.
-const ID: &str = "The number of the release, or its version, for example `4.3.5`. Version 12 is written `12.0`.";
+const ID: &str = "The ID of the release, or its version, for example `4.3.5`. Version 12 is written `12.0`.";
 
 impl Resource for Release {
     type Representation = releases::Release;
@@ -95,7 +95,7 @@ pub(super) fn find_release<'s>(text: &str, state: &'s domain::State) -> Result<&
 
 /// List releases.
 ///
-/// Supported `filter` fields: `id`, `version`, `release_key` (release key number) and `withdrawn` (`true` or `false`). Supported
+/// Supported `filter` fields: `id`, `version`, `release_key` (release key ID) and `withdrawn` (`true` or `false`). Supported
 /// `sort` field: `id`.
 #[utoipa::path(get, path = "/api/v1/releases", tag = "releases", operation_id = "list_releases", params(ListQuery),
     security(("token" = ["release.read"])),

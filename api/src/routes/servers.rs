@@ -82,7 +82,7 @@ impl Resource for Server {
 
 /// List storage servers. Removed ones are listed only with the filter `present=false`.
 ///
-/// Supported `filter` fields: `id`, `name`, `destination` (destination number), `condition` (`joining`, `online`, `offline` or
+/// Supported `filter` fields: `id`, `name`, `destination` (destination ID), `condition` (`joining`, `online`, `offline` or
 /// `excluded`), `intent` (`active`, `maintenance`, `draining` or `removed`), `version` and `present` (`true` or `false`).
 /// Supported `sort` fields: `id`, `name`. With `observed=true`, each server includes its disk usage and the time of its last
 /// report.
@@ -128,7 +128,7 @@ async fn edit(State(service): State<Service>, Id(id): Id, mutation: Mutation<Edi
 
 /// Remove a storage server that has no store points.
 ///
-/// Its number and identity are never accepted again. Removing a server that is still joining cancels the join.
+/// Its ID and identity are never accepted again. Removing a server that is still joining cancels the join.
 #[utoipa::path(delete, path = "/api/v1/servers/{id}", tag = "servers", operation_id = "remove_server", params(("id" = u64, Path)),
     security(("token" = ["storage.server.remove"])),
     responses((status = 204, description = "The server was removed.")))]

@@ -55,8 +55,8 @@ pub(crate) fn open_routes() -> OpenApiRouter<Service> {
 
 /// Show the status of the cluster.
 ///
-/// Use `consistency=stale` to read the status from a node that has no quorum. Only the leader observes the members: with
-/// `observed=true`, another node asks it for its observations, and omits them if it does not answer.
+/// Use `consistency=stale` to read the status from a node that has no quorum. Only the leader observes the nodes: with
+/// `observed=true`, another node asks it for its observations, and omits them if it does not respond.
 #[utoipa::path(get, path = "/api/v1/status", tag = "status", operation_id = "status", params(StatusQuery),
     security(("token" = ["cluster.read"])),
     responses((status = 200, description = "The status of the cluster, as observed by this node.", body = Status)))]

@@ -89,7 +89,7 @@ impl Resource for StorePoint {
 
 /// List store points. Retired ones are listed only with the filter `present=false`.
 ///
-/// Supported `filter` fields: `id`, `name`, `server` (server number), `path`, `condition` (`creating`, `failed`, `online`,
+/// Supported `filter` fields: `id`, `name`, `server` (server ID), `path`, `condition` (`creating`, `failed`, `online`,
 /// `offline` or `unknown`), `intent` (`active`, `draining` or `retired`), `accepting_data` and `present` (`true` or `false`).
 /// Supported `sort` fields: `id`, `name`. With `observed=true`, each store point includes its disk usage.
 #[utoipa::path(get, path = "/api/v1/store-points", tag = "store points", operation_id = "list_store_points",
@@ -103,7 +103,7 @@ async fn list(read_request: ReadRequest<ListQuery>) -> HandlerResult {
 /// Create a store point.
 ///
 /// The server inspects the path first. It must be an existing, writable directory outside the server's data directory. The
-/// request fails if the server does not answer. The server then creates the store point's directory directly below the path,
+/// request fails if the server does not respond. The server then creates the store point's directory directly below the path,
 /// once. A path in memory, on a disk that is not mounted, or on the root file system causes a warning, in a dry run as well.
 #[utoipa::path(post, path = "/api/v1/servers/{id}/store-points", tag = "store points", operation_id = "create_store_point",
     params(("id" = u64, Path)), request_body = CreateStorePoint,

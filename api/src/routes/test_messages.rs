@@ -37,7 +37,7 @@ pub(crate) fn routes() -> OpenApiRouter<Service> {
 
 /// Send a test message through a channel.
 ///
-/// The node that receives the request sends it at once, also if the channel is disabled, and responds with the server's answer.
+/// The node that receives the request sends it at once, also if the channel is disabled, and returns the server's response.
 /// The message is neither retried nor recorded. A dry run sends nothing.
 #[utoipa::path(post, path = "/api/v1/notifications/test", tag = "notifications", operation_id = "test_channel",
     request_body = TestChannel,

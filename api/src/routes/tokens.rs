@@ -100,7 +100,7 @@ async fn list(read_request: ReadRequest<ListQuery>) -> HandlerResult {
 /// out all administrators.
 ///
 /// A token cannot expire later than the token that issues it: without `expires_at` they expire together, and a later time is
-/// rejected. Sessions do not limit the tokens that they issue.
+/// refused. Sessions do not limit the tokens that they issue.
 ///
 /// A user can issue tokens with at most the user's own permissions. Tokens for services require the permission `token.issue`.
 #[utoipa::path(post, path = "/api/v1/tokens", tag = "tokens", operation_id = "issue_token", request_body = IssueToken,

@@ -69,7 +69,7 @@ fn in_context<S>(view: &View, show: impl FnOnce(&UpgradeContext<'_>) -> S) -> S 
 
 /// List upgrades, without their machines.
 ///
-/// Supported `filter` fields: `id`, `release` (release number), `version`, `phase` (`installing`, `installed`, `finalized`,
+/// Supported `filter` fields: `id`, `release` (release ID), `version`, `phase` (`installing`, `installed`, `finalized`,
 /// `reverting` or `reverted`) and `paused` (`true` or `false`). Supported `sort` field: `id`.
 #[utoipa::path(get, path = "/api/v1/upgrades", tag = "upgrades", operation_id = "list_upgrades", params(ListQuery),
     security(("token" = ["upgrade.read"])),

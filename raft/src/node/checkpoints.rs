@@ -13,8 +13,8 @@ use crate::{
 
 /// How long to wait for a checkpoint before it is requested again. The core ignores a request while it writes an older one.
 const REQUEST_INTERVAL: Duration = Duration::from_millis(200);
-/// Each this many objects in the state add the configured distance once more. A checkpoint writes all objects, so its cost per
-/// change would otherwise grow with the state.
+/// The distance between checkpoints grows with the state: it is the configured distance up to this number of objects, twice that
+/// up to twice as many, and so on. A checkpoint writes all objects, so its cost per change would otherwise grow with the state.
 const OBJECTS_PER_DISTANCE: u64 = 100_000;
 
 /// When to write the next checkpoint: at the first limit that is reached.

@@ -34,7 +34,7 @@ pub(super) fn routes() -> OpenApiRouter<Service> {
 /// spreadsheet would evaluate as a formula is prefixed with an apostrophe.
 #[utoipa::path(get, path = "/api/v1/alerts/export", tag = "alerts", operation_id = "export_alerts", params(AlertExportQuery),
     security(("token" = ["alert.read"])),
-    responses((status = 200, description = "The alerts, ordered by number.", body = String, content_type = "text/csv")))]
+    responses((status = 200, description = "The alerts, ordered by ID.", body = String, content_type = "text/csv")))]
 async fn export(
     State(service): State<Service>,
     caller: Caller,

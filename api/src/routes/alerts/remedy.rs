@@ -32,7 +32,7 @@ pub(super) fn routes() -> OpenApiRouter<Service> {
 /// Get the remedy of an alert, and check its steps.
 ///
 /// The checks show the situation at the time of the request, also for a resolved alert. They use the ledger and the leader's
-/// observations, and change nothing. A check that needs observations is `unknown` if the leader does not answer within two
+/// observations, and change nothing. A check that needs observations is `unknown` if the leader does not respond within two
 /// seconds, and in stale reads and reads of a past state.
 #[utoipa::path(get, path = "/api/v1/alerts/{id}/remedy", tag = "alerts", operation_id = "read_alert_remedy",
     params(("id" = u64, Path), ReadQuery),

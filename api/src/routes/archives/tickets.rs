@@ -42,7 +42,7 @@ pub(in crate::routes) fn device_routes() -> OpenApiRouter<Service> {
 /// cannot be revoked. The archive must be active, or for a restore also cold or expired. This changes nothing, so a retry issues
 /// another ticket.
 #[utoipa::path(post, path = "/api/v1/archives/{id}/tickets", tag = "archives", operation_id = "issue_archive_ticket",
-    params(("id" = String, Path, description = "The number or the GUID of the archive.")), request_body = RequestTicket,
+    params(("id" = String, Path, description = "The ID or the GUID of the archive.")), request_body = RequestTicket,
     security(("token" = ["storage.store_point.read"])),
     responses((status = 200, description = "The ticket.", body = ArchiveTicket),
         (status = 403, description = "The caller lacks the permission, `cpd.login` or `storage.archive.purge` for a backup, or `cpd.restore` for a restore.")))]

@@ -51,11 +51,11 @@ pub(crate) fn routes() -> OpenApiRouter<Service> {
 
 /// Enroll a device, or enroll it again.
 ///
-/// The device chooses its own secret, so it can repeat the request if it does not get the answer.
+/// The device chooses its own secret, so it can repeat the request if it does not get the response.
 #[utoipa::path(post, path = "/api/v1/devices/enroll", tag = "devices", operation_id = "enroll_device", request_body = EnrollDevice,
     security(()),
     responses(
-        (status = 200, description = "The number of the device.", body = EnrolledDevice),
+        (status = 200, description = "The ID of the device.", body = EnrolledDevice),
         (status = 401, description = "No device group has this enrollment key.")))]
 async fn enroll(State(service): State<Service>, request: Request) -> HandlerResult {
     let Mutation { call, body } = Mutation::<EnrollDevice>::receive(request, &service, Actor::Founder).await?;

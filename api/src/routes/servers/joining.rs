@@ -86,7 +86,7 @@ async fn inspect(State(service): State<Service>, caller: Caller, mutation: Mutat
 
 /// Add a storage server to a destination.
 ///
-/// The machine is contacted first. If it does not answer, it is added anyway, and the operation waits until it does. A dry run
+/// The machine is contacted first. If it does not respond, it is added anyway, and the operation waits until it does. A dry run
 /// shows the same warnings as an inspection.
 #[utoipa::path(post, path = "/api/v1/destinations/{id}/servers", tag = "servers", operation_id = "add_server",
     params(("id" = u64, Path)), request_body = AddServer,
@@ -101,8 +101,8 @@ async fn add(State(service): State<Service>, Id(id): Id, mutation: Mutation<AddS
 
 /// Replace a failed storage server by another machine.
 ///
-/// The new machine takes over the number, the name and the store points of the server, which must be offline. The old identity is
-/// never accepted again. If the new machine reports that its connection string was voided, the replacement is undone.
+/// The new machine takes over the ID, the name and the store points of the server, which must be offline. The old identity is
+/// never accepted again. If the new machine reports that its connection string was revoked, the replacement is undone.
 #[utoipa::path(post, path = "/api/v1/servers/{id}/replace", tag = "servers", operation_id = "replace_server",
     params(("id" = u64, Path)), request_body = ReplaceServer,
     security(("token" = ["storage.server.replace"])),
