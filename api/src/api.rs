@@ -7,13 +7,15 @@ use std::{
 };
 
 use axum::http::HeaderMap;
-use bursar_domain::{Cursor, Permission, Place, Rejection, Revision, State, Timestamp, server::ProgramFacts};
+use bursar_domain::{Cursor, ObjectRef, Permission, Place, Rejection, Revision, State, Timestamp, server::ProgramFacts};
 use bursar_net::{Blocking, ClusterKey, Entropy, PasswordHasher, Shutdown, WallClock};
 use bursar_notify::Sender;
 use bursar_protocol::TicketSigner;
+use bursar_raft::DecisionReader;
 use bursar_wire::{
     FieldError,
     header::{TIMEOUT_MS, TIMEOUT_MS_FORMER},
+    limits::{Quota, QuotaLimits},
     query::{self as wire, CurrentQuery, ReadQuery, Version},
     servers::ObservationsError,
 };
@@ -24,29 +26,30 @@ use tokio::{
 };
 
 use crate::{
-    authentication::{Caller, TokenRefresh},
-    authority::{Authority, Consistency},
-    channel_tests::CHANNEL_TESTS_MAX,
+    auth::{
+        authentication::{Caller, TokenRefresh},
+        passwords::Passwords,
+        refusals::Refusals,
+        route_permissions::RoutePermissions,
+        session::Sessions,
+        visibility::Visibility,
+    },
+    backends::{
+        authority::{Authority, Consistency},
+        fleet::Fleet,
+        release_files::ReleaseFiles,
+    },
     config::Config,
-    events::{JOURNAL_PAGES_MAX, RecentEvents},
-    failure::Failure,
-    fleet::Fleet,
-    listing::NameIndexes,
+    events::RecentEvents,
+    http::{
+        failure::Failure,
+        parameters::{self, Moment},
+    },
+    limits::transfers::Transfers,
     metrics::Metrics,
-    nouns::{BALANCE_PLANS_MAX, devices::Contacts},
-    parameters::{self, Moment},
-    passwords::Passwords,
-    past_versions::PastVersions,
-    quota::{Quota, QuotaLimits},
-    refusals::Refusals,
-    release_files::ReleaseFiles,
-    request_ids::RequestIds,
-    resource::View,
-    route_permissions::RoutePermissions,
-    session::Sessions,
-    support_bundle::Diagnostics,
-    transfers::Transfers,
-    visibility::Visibility,
+    read::{listing::NameIndexes, past_versions::PastVersions, resource::View},
+    routes::{BALANCE_PLANS_MAX, devices::Contacts, support_bundle::Diagnostics, test_messages::CHANNEL_TESTS_MAX},
+    write::request_ids::RequestIds,
 };
 
 /// The dependencies of the API.
@@ -100,12 +103,12 @@ pub(crate) struct Shared {
     pub(crate) balance_plans: Arc<Semaphore>,
     pub(crate) ticket_signer: TicketSigner,
     /// Open event streams.
-    pub(crate) streams: Arc<Quota>,
+    pub(crate) streams: Arc<Quota<ObjectRef>>,
     pub(crate) recent_events: RecentEvents,
-    /// Pages that streams and searches of the history read from the journal and render at the same time.
-    pub(crate) journal_pages: Semaphore,
+    /// Reads the journal for streams. Searches of the history share its limit.
+    pub(crate) decisions: DecisionReader,
     /// Bytes of request bodies and unread responses.
-    pub(crate) buffers: Arc<Quota>,
+    pub(crate) buffers: Arc<Quota<ObjectRef>>,
     pub(crate) transfers: Arc<Transfers>,
     pub(crate) route_permissions: RoutePermissions,
     pub(crate) refusals: Refusals,
@@ -150,7 +153,7 @@ impl Service {
                 guaranteed: 0,
             }),
             recent_events: RecentEvents::default(),
-            journal_pages: Semaphore::new(JOURNAL_PAGES_MAX),
+            decisions: DecisionReader::default(),
             buffers: Quota::new(QuotaLimits {
                 node: api.config.buffer_bytes_max,
                 caller: api.config.buffer_bytes_per_caller_max,

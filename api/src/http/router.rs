@@ -1,0 +1,103 @@
+//! All routes and their middleware.
+
+use axum::{
+    Router,
+    extract::{Request, State},
+    http::{HeaderValue, Method, Uri},
+    middleware::{Next, from_fn_with_state},
+    response::Response,
+};
+use bursar_wire::header::{LEADER, REVISION};
+use tokio::time::Instant;
+use utoipa_axum::router::OpenApiRouter;
+
+use crate::{
+    api::{Api, Service},
+    auth::{
+        authentication::{admit_device, admit_unauthenticated, guard},
+        route_permissions::RoutePermissions,
+    },
+    events,
+    http::{failure::Failure, parsing::abridged, response::header_value},
+    openapi,
+    routes::{self, health, support_bundle, test_messages},
+};
+
+/// The HTTP services of a node, which share their limits.
+pub struct Routers {
+    pub api: Router,
+    /// Only the routes that devices use, for a port of their own.
+    pub devices: Router,
+}
+
+/// The HTTP service of the API.
+pub fn router(api: Api) -> Router {
+    routers(api).api
+}
+
+/// The HTTP services. All routes need a token and the permission that they declare, except those listed as open.
+pub fn routers(api: Api) -> Routers {
+    let Routes { guarded, open, devices, health } = documented();
+    let (guarded, document) = guarded.split_for_parts();
+    let service = Service::new(api, RoutePermissions::of(&document));
+    let (open, _) = open.split_for_parts();
+    let (health, _) = health.split_for_parts();
+    let (devices, _) = devices.split_for_parts();
+    let devices = devices.route_layer(from_fn_with_state(service.clone(), admit_device));
+    let open = open.route_layer(from_fn_with_state(service.clone(), admit_unauthenticated));
+    let complete = |routes: Router<Service>| {
+        routes
+            .fallback(no_such_path)
+            .method_not_allowed_fallback(method_not_allowed)
+            .layer(from_fn_with_state(service.clone(), add_headers_and_metrics))
+            .with_state(service.clone())
+    };
+    let guarded = guarded.route_layer(from_fn_with_state(service.clone(), guard));
+    Routers { api: complete(guarded.merge(open).merge(devices.clone()).merge(health)), devices: complete(devices) }
+}
+
+/// The routes with their descriptions.
+pub(crate) struct Routes {
+    /// Routes that need a token. They have many permits for concurrent requests.
+    pub(crate) guarded: OpenApiRouter<Service>,
+    /// Routes that need no token. Requests without a known token have few permits.
+    pub(crate) open: OpenApiRouter<Service>,
+    /// Routes for devices, which have their own credentials and permits.
+    pub(crate) devices: OpenApiRouter<Service>,
+    /// Health routes. They need no permits, so the node can be monitored even if it is overloaded.
+    pub(crate) health: OpenApiRouter<Service>,
+}
+
+pub(crate) fn documented() -> Routes {
+    let guarded = routes::routes().merge(routes::status::routes()).merge(events::routes()).merge(support_bundle::routes());
+    let guarded = guarded.merge(test_messages::routes());
+    let open = OpenApiRouter::new()
+        .merge(routes::tokens::open_routes())
+        .merge(routes::status::open_routes())
+        .merge(openapi::open_routes());
+    Routes { guarded, open, devices: routes::device_routes(), health: health::routes() }
+}
+
+async fn no_such_path(uri: Uri) -> Failure {
+    Failure::no_such_path(&abridged(uri.path()))
+}
+
+async fn method_not_allowed(method: Method) -> Failure {
+    Failure::method_not_allowed(&abridged(method.as_str()))
+}
+
+/// Records metrics and adds the headers with this node's revision and leader.
+async fn add_headers_and_metrics(State(service): State<Service>, request: Request, next: Next) -> Response {
+    let started = Instant::now();
+    let method = request.method().clone();
+    let mut response = next.run(request).await;
+    let headers = response.headers_mut();
+    if !headers.contains_key(REVISION) {
+        headers.insert(REVISION, header_value(service.authority.latest().cursor()));
+    }
+    if let Some(leader) = service.authority.leader() {
+        headers.insert(LEADER, HeaderValue::from(leader.0));
+    }
+    service.metrics.record_request(&method, response.status(), started.elapsed());
+    response
+}

@@ -1,0 +1,150 @@
+//! Devices: their administration, and the requests that they send themselves.
+
+mod check_in;
+mod client;
+mod offers;
+
+use axum::extract::State;
+use bursar_domain::{
+    self as domain, DeviceId, Event, LedgerTime, Permission, Record,
+    archive::{self, Archive},
+    device::Device,
+    table::Table,
+};
+use bursar_wire::{
+    devices::{self, EditDevice},
+    objects::NamedObject,
+    page::{Page, Warning},
+    query::{ListQuery, ReadQuery},
+};
+use utoipa_axum::{router::OpenApiRouter, routes};
+
+use crate::{
+    api::Service,
+    http::{parameters::Id, response::HandlerResult},
+    read::resource::{Field, NameOf, ReadRequest, Resource, View},
+    write::mutation::{Bodiless, Mutation},
+};
+
+pub(crate) use check_in::{Contacts, routes as client_routes};
+pub(crate) use client::DeviceClient;
+pub(crate) use offers::incompatible_apps;
+
+impl Resource for Device {
+    type Representation = devices::Device;
+
+    const COLLECTION: &'static str = "devices";
+
+    const READ: Permission = Permission::DeviceRead;
+
+    const FIELDS: &'static [Field<Self>] = &[
+        Field::number("id", |device| device.id.0.to_string()),
+        Field::text("name", |device| device.name.to_string()),
+        Field::text("guid", |device| device.guid.to_string()),
+        Field::text("platform", |device| device.platform.to_string()),
+        Field::number("device_group", |device| device.group.0.to_string()),
+        Field::one_of("upgrade", &["none", "offered", "upgraded", "failed"], |device| upgrade_step(device).to_owned()),
+        Field::flag("deactivated", |device| device.deactivated.to_string()),
+    ];
+
+    const NAME: Option<NameOf<Self>> = Some(|device| &device.name);
+
+    fn routes() -> OpenApiRouter<Service> {
+        OpenApiRouter::new()
+            .routes(routes!(list))
+            .routes(routes!(read, edit, remove))
+            .routes(routes!(deactivate))
+            .routes(routes!(reactivate))
+    }
+
+    fn table(state: &domain::State) -> &Table<Self> {
+        state.devices()
+    }
+
+    fn show(&self, view: &View) -> Self::Representation {
+        devices::Device::of(view, self, view.ledger_time())
+    }
+}
+
+const fn upgrade_step(device: &Device) -> &'static str {
+    match &device.upgrade {
+        None => "none",
+        Some(upgrade) => match upgrade.step {
+            domain::device::Step::Offered => "offered",
+            domain::device::Step::Upgraded => "upgraded",
+            domain::device::Step::Failed { .. } => "failed",
+        },
+    }
+}
+
+/// List devices.
+///
+/// Supported `filter` fields: `id`, `name`, `guid`, `platform`, `device_group` (device group ID), `upgrade` (`none`,
+/// `offered`, `upgraded` or `failed`) and `deactivated` (`true` or `false`). Supported `sort` fields: `id`, `name`.
+#[utoipa::path(get, path = "/api/v1/devices", tag = "devices", operation_id = "list_devices", params(ListQuery),
+    security(("token" = ["device.read"])),
+    responses((status = 200, description = "A page of devices.", body = Page<devices::Device>)))]
+async fn list(read_request: ReadRequest<ListQuery>) -> HandlerResult {
+    read_request.list::<Device>().await
+}
+
+/// Get a device.
+#[utoipa::path(get, path = "/api/v1/devices/{id}", tag = "devices", operation_id = "read_device",
+    params(("id" = u64, Path), ReadQuery), security(("token" = ["device.read"])),
+    responses((status = 200, description = "The device.", body = devices::Device)))]
+async fn read(Id(id): Id, read_request: ReadRequest<ReadQuery>) -> HandlerResult {
+    read_request.object(DeviceId(id)).await
+}
+
+/// Change a device.
+#[utoipa::path(patch, path = "/api/v1/devices/{id}", tag = "devices", operation_id = "edit_device", params(("id" = u64, Path)),
+    request_body = EditDevice, security(("token" = ["device.edit"])),
+    responses((status = 200, description = "The updated device.", body = devices::Device)))]
+async fn edit(State(service): State<Service>, Id(id): Id, mutation: Mutation<EditDevice>) -> HandlerResult {
+    service.change(mutation.call, mutation.body.command(DeviceId(id))).await
+}
+
+/// Remove a device that has no archives. It must be enrolled again to check in.
+#[utoipa::path(delete, path = "/api/v1/devices/{id}", tag = "devices", operation_id = "remove_device", params(("id" = u64, Path)),
+    security(("token" = ["device.edit"])),
+    responses((status = 204, description = "The device was removed.")))]
+async fn remove(State(service): State<Service>, Id(id): Id, Bodiless(call): Bodiless) -> HandlerResult {
+    service.change(call, devices::remove(DeviceId(id))).await
+}
+
+/// Deactivate a device: put its archives into cold storage.
+///
+/// They accept no more backups, and are deleted after the periods of their destination's archive policy unless the device is
+/// reactivated. Tickets that were issued earlier stay valid until they expire. A dry run gives the dates of each archive in a
+/// warning with the code `archive_deletion`.
+#[utoipa::path(post, path = "/api/v1/devices/{id}/deactivate", tag = "devices", operation_id = "deactivate_device",
+    params(("id" = u64, Path)), security(("token" = ["device.edit"])),
+    responses((status = 200, description = "The updated device.", body = devices::Device)))]
+async fn deactivate(State(service): State<Service>, Id(id): Id, Bodiless(call): Bodiless) -> HandlerResult {
+    let now = service.authority.time();
+    let preview =
+        |state: &_, records: &[Record]| records.iter().filter_map(|record| deletion_warning(state, record, now)).collect();
+    service.change_with_preview(call, devices::deactivate(DeviceId(id)), preview).await
+}
+
+/// The dates of an archive that `record` makes cold.
+fn deletion_warning(state: &domain::State, record: &Record, now: LedgerTime) -> Option<Warning> {
+    let Event::Archive(archive::Event::StatusChanged { archive, status }) = record.event else { return None };
+    let cold = Archive { status, ..Archive::clone(state.archives().get(archive)?) };
+    let detail = format!(
+        "Archive {} in {} will be cold until {}, then expired, and deleted at {} at the earliest.",
+        cold.guid,
+        NamedObject::of(state, cold.destination.into()),
+        now.to_clock_time(status.until()?),
+        now.to_clock_time(cold.deletion_time(state)?),
+    );
+    Some(Warning { code: "archive_deletion".to_owned(), detail })
+}
+
+/// Reactivate a device: make its cold and expired archives active again.
+#[utoipa::path(post, path = "/api/v1/devices/{id}/reactivate", tag = "devices", operation_id = "reactivate_device",
+    params(("id" = u64, Path)), security(("token" = ["device.edit"])),
+    responses((status = 200, description = "The updated device.", body = devices::Device)))]
+async fn reactivate(State(service): State<Service>, Id(id): Id, Bodiless(call): Bodiless) -> HandlerResult {
+    service.change(call, devices::reactivate(DeviceId(id))).await
+}
