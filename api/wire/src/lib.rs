@@ -2,6 +2,7 @@
 //!
 //! Each object kind has its own module. Response types are created from the state by `of`; request types are converted into
 //! commands of the domain by `command`. The doc comments of the types and fields are the descriptions in the OpenAPI document.
+//! The files are grouped by subject, like those of the domain, but every module is exported at the root of the crate.
 //!
 //! Conventions: times are RFC 3339 strings in UTC with milliseconds; positions in the history are cursors, `<epoch>-<revision>`;
 //! secrets are of type [`Secret`], which logs never show.
@@ -10,57 +11,31 @@ use std::{fmt, marker::PhantomData};
 
 use serde::de::{MapAccess, Visitor, value::MapAccessDeserializer};
 
-pub mod access;
-pub mod alert_settings;
-pub mod alerts;
-pub mod archives;
-pub mod backups;
-pub mod balance;
-pub mod capacity;
-pub mod certificates;
-pub mod channel_tests;
-pub mod channels;
+mod alerting;
+mod archiving;
+mod authority;
 pub mod client;
-pub mod cluster;
-pub mod connection_string;
-pub mod cookie;
-pub mod credentials;
-pub mod csv;
-pub mod destinations;
-pub mod device_groups;
-pub mod devices;
-pub mod drains;
-pub mod durations;
-pub mod events;
-pub mod export;
-pub mod history;
-pub mod invitation;
-pub mod license;
-pub mod moves;
-pub mod notifications;
-pub mod numbers;
-pub mod objects;
-pub mod operations;
-pub mod page;
-pub mod password;
-pub mod problem;
-pub mod query;
-pub mod release_keys;
-pub mod releases;
-pub mod retention;
-pub mod roles;
-pub mod secret;
-pub mod servers;
-pub mod session;
-pub mod sites;
-pub mod sizes;
-pub mod status;
-pub mod store_points;
-pub mod support_bundle;
-pub mod times;
-pub mod tokens;
-pub mod upgrades;
-pub mod users;
+mod format;
+mod http;
+mod identity;
+mod ledger;
+mod topology;
+mod upgrading;
+mod values;
+
+pub use alerting::{alert_settings, alerts, channels, notifications, test_messages};
+pub use archiving::{archives, balance, drains, moves};
+pub use authority::{backups, certificates, cluster, invitation, license, operations, retention, status, support_bundle};
+pub use format::{csv, durations, numbers, sizes, times};
+pub use http::{cookie, page, problem, query};
+pub use identity::{access, credentials, roles, session, tokens, users};
+pub use ledger::{events, export, history, objects};
+pub use topology::{capacity, connection_string, destinations, servers, sites, store_points};
+pub use upgrading::{device_groups, devices, release_keys, releases, upgrades};
+pub use values::{password, secret};
+
+/// The former name of [`test_messages`].
+pub use alerting::test_messages as channel_tests;
 
 pub use bursar_net::text;
 pub use client::{Client, ClientError};

@@ -1,0 +1,6 @@
+//! Archives, and their moves between store points.
+
+pub mod archives;
+pub mod balance;
+pub mod drains;
+pub mod moves;

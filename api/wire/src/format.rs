@@ -1,0 +1,7 @@
+//! Values as people write and read them.
+
+pub mod csv;
+pub mod durations;
+pub mod numbers;
+pub mod sizes;
+pub mod times;

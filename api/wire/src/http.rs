@@ -1,0 +1,6 @@
+//! The conventions that all routes share.
+
+pub mod cookie;
+pub mod page;
+pub mod problem;
+pub mod query;

@@ -1,0 +1,8 @@
+//! Where archives are stored: sites, destinations, storage servers and store points.
+
+pub mod capacity;
+pub mod connection_string;
+pub mod destinations;
+pub mod servers;
+pub mod sites;
+pub mod store_points;

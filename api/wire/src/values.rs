@@ -1,0 +1,4 @@
+//! Values that logs never show.
+
+pub mod password;
+pub mod secret;
