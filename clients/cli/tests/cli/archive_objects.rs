@@ -1,9 +1,5 @@
 //! The reference client for archives, against the archive service of a storage server and a scripted authority.
 
-#![allow(clippy::unwrap_used, reason = "a test fails on unexpected values")]
-
-mod harness;
-
 use std::{fs, os::unix::fs::PermissionsExt, path::PathBuf, sync::Arc};
 
 use bursar_archives::{ArchiveService, ArchiveStore, Host, HostedStorePoint};
@@ -19,8 +15,9 @@ use bursar_net::{
 };
 use bursar_protocol::{Access, Ticket, TicketSigner};
 use bursar_testing::ClusterCa;
-use harness::{CommandResult, GUID, Harness, archive, problem};
 use serde_json::{Value, json};
+
+use crate::harness::{CommandResult, GUID, Harness, archive, problem};
 
 const TICKETS: &str = "POST /api/v1/archives/7/tickets";
 

@@ -1,7 +1,5 @@
 //! The client with scripted nodes, in-memory connections and a paused clock.
 
-#![allow(clippy::unwrap_used, reason = "test code")]
-
 use std::{
     collections::{BTreeMap, VecDeque},
     convert::Infallible,

@@ -1,13 +1,10 @@
 //! Commands for servers, store points, destinations and alerts.
 
-#![allow(clippy::unwrap_used, reason = "a test fails on unexpected values")]
-
-mod harness;
-
 use bursar_wire::{Fate, Problem, objects::ObjectRef, problem::FieldError};
 use clap::Parser;
-use harness::{Harness, Program, destination, dry_run_response, page, problem, server, stamp, store_point, with};
 use serde_json::{Value, json};
+
+use crate::harness::{Harness, Program, destination, dry_run_response, page, problem, server, stamp, store_point, with};
 
 const ARK: &str = "GET /api/v1/servers?filter=name%3Dark&limit=10";
 const SHELF: &str = "GET /api/v1/store-points?filter=name%3Dshelf&limit=10";

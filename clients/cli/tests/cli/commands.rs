@@ -1,9 +1,5 @@
 //! Runs commands against a scripted node and checks requests, output and exit codes.
 
-#![allow(clippy::unwrap_used, reason = "a test fails on unexpected values")]
-
-mod harness;
-
 use std::{
     fs,
     io::{self, Write},
@@ -22,12 +18,13 @@ use bursar_wire::{
     problem::{Blocker, FieldError},
 };
 use clap::{CommandFactory, Parser};
-use harness::{
+use serde_json::{Value, json};
+use tokio::net::TcpListener;
+
+use crate::harness::{
     Harness, Program, QUORUM_PROBE, dry_run_response, event, operation, page, parse, problem, site, stamp, status,
     status_with_members,
 };
-use serde_json::{Value, json};
-use tokio::net::TcpListener;
 
 const STATUS: &str = "GET /api/v1/status?consistency=stale";
 const LIST: &str = "GET /api/v1/sites?limit=1000";
@@ -904,8 +901,8 @@ async fn list_shows_site_names_and_reports_truncation() {
 /// Lists and details show the enum values of the API, so the API description contains all of them.
 #[test]
 fn glossary_contains_every_state_of_the_output() {
-    let document: Value = serde_json::from_str(include_str!("../../../docs/openapi.json")).unwrap();
-    let page = include_str!("../../../docs/operations/glossary.md");
+    let document: Value = serde_json::from_str(include_str!("../../../../docs/openapi.json")).unwrap();
+    let page = include_str!("../../../../docs/operations/glossary.md");
     let rows = page.lines().filter_map(|line| line.strip_prefix("| ")).filter_map(|line| line.split_once(" | "));
     let explained: Vec<&str> = rows.flat_map(|(words, _)| words.split(", ")).collect();
     for shown in [

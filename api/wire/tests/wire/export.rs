@@ -1,7 +1,5 @@
 //! Verification of exported events: intact files, and one alteration at a time.
 
-#![allow(clippy::unwrap_used, reason = "test code")]
-
 use bursar_domain::{
     Actor, Audience, Cursor, DecisionSpan, Epoch, Hash, Place, Record, RequestId, Revision, Sealed, Timestamp, TokenId,
     encoding::encode, token,

@@ -1,9 +1,5 @@
 //! Commands for users, roles, sessions and grants.
 
-#![allow(clippy::unwrap_used, reason = "a test fails on unexpected values")]
-
-mod harness;
-
 use std::fs;
 
 use bursar_wire::{
@@ -11,8 +7,9 @@ use bursar_wire::{
     objects::ObjectRef,
     problem::{FieldError, MissingPermission},
 };
-use harness::{CommandResult, Harness, event, page, problem, site, stamp, status};
 use serde_json::{Value, json};
+
+use crate::harness::{CommandResult, Harness, event, page, problem, site, stamp, status};
 
 const STATUS: &str = "GET /api/v1/status?consistency=stale";
 const ADA: &str = "GET /api/v1/users?filter=name%3Dada&limit=10";

@@ -1,11 +1,10 @@
 //! Commands for archives, moves, drains and balancing that need only the authority.
 
-#![allow(clippy::unwrap_used, reason = "a test fails on unexpected values")]
-
-mod harness;
-
-use harness::{GUID, Harness, archive, destination, dry_run_response, location, page, problem, server, stamp, store_point, with};
 use serde_json::{Value, json};
+
+use crate::harness::{
+    GUID, Harness, archive, destination, dry_run_response, location, page, problem, server, stamp, store_point, with,
+};
 
 const LAPTOP: &str = "GET /api/v1/devices?filter=name%3Dlaptop&limit=10";
 const OF_LAPTOP: &str = "GET /api/v1/archives?filter=device%3D5&limit=1000";

@@ -1,17 +1,14 @@
 //! `bursar release`. Set `SNAPSHOTS=overwrite` to update the golden files.
 
-#![allow(clippy::unwrap_used, reason = "a test fails on unexpected values")]
-
-mod harness;
-
 use std::{fs, path::Path};
 
 use bursar_releases::TEMPLATE;
 use bursar_wire::{Problem, objects::ObjectRef, problem::FieldError};
-use harness::{Harness, dry_run_response, page, parse, problem, stamp, status_with_members};
 use minisign::KeyPair;
 use serde_json::{Value, json};
 use snapbox::{Data, assert_data_eq};
+
+use crate::harness::{Harness, dry_run_response, page, parse, problem, stamp, status_with_members};
 
 const FILE: &str = "bursar-4.3.5-linux.tar.gz";
 const ADD: &str = "POST /api/v1/releases";
@@ -210,7 +207,7 @@ fn only_release_files_follow_the_umask_of_the_user() {
 
 #[test]
 fn manual_contains_the_template() {
-    assert!(include_str!("../../../docs/operations/releases.md").contains(TEMPLATE));
+    assert!(include_str!("../../../../docs/operations/releases.md").contains(TEMPLATE));
 }
 
 #[tokio::test]

@@ -1,5 +1,4 @@
 //! A scripted API server and a runner for commands.
-#![allow(dead_code, reason = "each test file uses only a part of this module")]
 
 use std::{
     collections::VecDeque,

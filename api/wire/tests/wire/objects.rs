@@ -1,7 +1,5 @@
 //! The JSON of each object kind, created from a state that the domain has decided.
 
-#![allow(clippy::unwrap_used, reason = "test code")]
-
 use bursar_domain::{
     Actor, ClusterId, Command, Hash, Level, OperationId, Proposal, Record, RequestId, State, StoreId, Submission, Timestamp,
     authority_node, cluster, decide, evolve, seal,

@@ -1,9 +1,5 @@
 //! `bursar event export` and `bursar event verify`.
 
-#![allow(clippy::unwrap_used, reason = "a test fails on unexpected values")]
-
-mod harness;
-
 use std::{fs, os::unix::fs::PermissionsExt};
 
 use bursar_domain::{
@@ -11,8 +7,9 @@ use bursar_domain::{
     token,
 };
 use bursar_wire::export::event_line;
-use harness::{Harness, status};
 use serde_json::{Value, json};
+
+use crate::harness::{Harness, status};
 
 /// The records 1 to 9. The status of the harness is at revision 9.
 fn chain() -> Vec<Sealed> {

@@ -1,13 +1,10 @@
 //! Runs the completion script in bash.
 
-#![allow(clippy::unwrap_used, reason = "a test fails on unexpected values")]
-
-mod harness;
-
 use std::{fs, os::unix::fs::PermissionsExt, process::Command};
 
-use harness::{Harness, page, problem, site};
 use serde_json::{Value, json};
+
+use crate::harness::{Harness, operation, page, problem, site, stamp};
 
 /// Completes the last word of a line in bash. A fake `bursar` records its arguments and
 /// prints `names`. Returns the arguments and the completions of bash.
@@ -128,14 +125,14 @@ async fn versions_are_completed() {
 
 #[tokio::test]
 async fn ids_and_contexts_are_completed() {
-    let operation = harness::operation("running", 21);
+    let operation = operation("running", 21);
     let request = "GET /api/v1/operations?consistency=stale&limit=1000";
     let harness = Harness::start().await.expect(request, 200, page(vec![operation]));
     assert_eq!(harness.run_words(&["complete", "--", "operation", "wait", ""]).await.out, "4\n");
     let member = json!({
         "id": 3, "store": "00", "site": null, "peer_address": "a:4283", "api_address": "a:4285", "control_address": "a:4288",
         "version": "0.1.0", "supported_level": 1, "intent": "voting", "operation": null, "role": Value::Null,
-        "created": harness::stamp(1), "changed": harness::stamp(2), "etag": "1-2",
+        "created": stamp(1), "changed": stamp(2), "etag": "1-2",
     });
     let harness =
         Harness::start().await.expect("GET /api/v1/cluster/members?consistency=stale&limit=1000", 200, page(vec![member]));

@@ -1,7 +1,7 @@
 //! Compares the event stream and the join token with stored lines.
 //!
-//! `corpus/stream.txt` has one line for each kind of event, each actor and each stream item; `corpus/invitation.txt` is a join
-//! token. The files are written by hand. New variants add lines; existing lines never change.
+//! In `tests/corpus`, `stream.txt` has one line for each kind of event, each actor and each stream item; `invitation.txt` is a
+//! join token. The files are written by hand. New variants add lines; existing lines never change.
 
 use std::{collections::BTreeMap, fs, path::Path};
 
@@ -17,8 +17,8 @@ use bursar_wire::{
     problem::{Blocker, FieldError},
 };
 
-const STREAM: &str = include_str!("corpus/stream.txt");
-const INVITATION: &str = include_str!("corpus/invitation.txt");
+const STREAM: &str = include_str!("../corpus/stream.txt");
+const INVITATION: &str = include_str!("../corpus/invitation.txt");
 
 /// The events of the domain's corpus, which contains all kinds.
 fn events() -> Vec<Event> {

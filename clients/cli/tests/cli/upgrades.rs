@@ -1,9 +1,5 @@
 //! `bursar upgrade` and `bursar cluster provider`
 
-#![allow(clippy::unwrap_used, reason = "a test fails on unexpected values")]
-
-mod harness;
-
 use std::{collections::BTreeSet, fs};
 
 use bursar_domain::{
@@ -11,8 +7,9 @@ use bursar_domain::{
     upgrade::{Check, Failure},
 };
 use clap::Parser;
-use harness::{Harness, Program, QUORUM_PROBE, dry_run_response, event, page, problem, server, stamp, status, with};
 use serde_json::{Value, json};
+
+use crate::harness::{Harness, Program, QUORUM_PROBE, dry_run_response, event, page, problem, server, stamp, status, with};
 
 const RELEASE: &str = "GET /api/v1/releases/4.3.5";
 const PLAN: &str = "POST /api/v1/upgrades/plan";
@@ -600,7 +597,7 @@ fn rows<'p>(page: &'p str, header: &str) -> Vec<(&'p str, &'p str)> {
 
 #[test]
 fn manual_explains_all_checks_waits_and_failures() {
-    let page = include_str!("../../../docs/operations/upgrades.md");
+    let page = include_str!("../../../../docs/operations/upgrades.md");
     let codes = |header: &str| -> BTreeSet<&str> { rows(page, header).into_iter().map(|(code, _)| code).collect() };
     assert_eq!(codes("| waits for |"), WaitReason::ALL.iter().map(|reason| reason.code()).collect::<BTreeSet<_>>());
     assert_eq!(codes("| failure |"), Failure::ALL.iter().map(|failure| failure.code()).collect::<BTreeSet<_>>());
