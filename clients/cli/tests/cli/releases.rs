@@ -183,9 +183,9 @@ async fn program_is_copied_with_another_version() {
     let stamp = |program: &Path, version: &str| {
         format!("release stamp --program {} --version {version} --out {} -o json", program.display(), copy.display())
     };
-    let stamped = harness.run(&stamp(&program, "0.2.0")).await;
+    let stamped = harness.run(&stamp(&program, "9.2.0")).await;
     assert_eq!(stamped.code, 0, "{}", stamped.err);
-    assert_eq!(serde_json::from_str::<Value>(&stamped.out).unwrap()["version"], "0.2.0");
+    assert_eq!(serde_json::from_str::<Value>(&stamped.out).unwrap()["version"], "9.2.0");
     let (original, changed) = (fs::read(&program).unwrap(), fs::read(&copy).unwrap());
     assert!(original.len() == changed.len() && original != changed);
 
