@@ -10,7 +10,7 @@ use std::{
 use serde_json::Value;
 
 /// Each crate of the workspace with the workspace crates on which it may depend.
-const ALLOWED_DEPENDENCIES: [(&str, &[&str]); 22] = [
+const ALLOWED_DEPENDENCIES: &[(&str, &[&str])] = &[
     ("bursar-msgpack", &[]),
     ("bursar-domain", &["bursar-msgpack"]),
     ("bursar-net", &["bursar-msgpack"]),
@@ -25,7 +25,8 @@ const ALLOWED_DEPENDENCIES: [(&str, &[&str]); 22] = [
     ("bursar-raft", &["bursar-msgpack", "bursar-domain", "bursar-net", "bursar-storage"]),
     ("bursar-testing", &["bursar-domain", "bursar-net", "bursar-storage", "bursar-raft"]),
     ("bursar-fleet", &["bursar-domain", "bursar-net", "bursar-protocol", "bursar-raft", "bursar-wire"]),
-    ("bursar-wire", &["bursar-domain", "bursar-net", "bursar-protocol"]),
+    ("bursar-wire-macros", &[]),
+    ("bursar-wire", &["bursar-domain", "bursar-net", "bursar-protocol", "bursar-wire-macros"]),
     (
         "bursar-api",
         &[
@@ -155,7 +156,7 @@ fn crates_depend_only_on_lower_layers() {
         known,
         "each crate needs an entry in ALLOWED_DEPENDENCIES"
     );
-    for (package, allowed) in ALLOWED_DEPENDENCIES {
+    for &(package, allowed) in ALLOWED_DEPENDENCIES {
         let internal: BTreeSet<&str> =
             dependencies[package].iter().map(String::as_str).filter(|name| known.contains(name)).collect();
         let allowed: BTreeSet<&str> = allowed.iter().copied().collect();

@@ -5,6 +5,7 @@ use bursar_domain::{
     alert::{self, Kind, Severity},
     alert_settings::{self, Change, Settings},
 };
+use bursar_wire_macros::omit_none;
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
@@ -59,6 +60,7 @@ impl AlertSettings {
 }
 
 /// Changes to the settings of a kind of alert. Fields that are absent or null keep their values.
+#[omit_none]
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
 pub struct ConfigureAlerts {
@@ -66,25 +68,18 @@ pub struct ConfigureAlerts {
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub reset: bool,
     /// Whether the list of alerts shows the kind when it has no filter.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub overview: Option<bool>,
     /// Whether mail channels get the alerts.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub email: Option<bool>,
     /// Whether webhooks get the alerts.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub webhook: Option<bool>,
     /// Severity of new alerts.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub severity: Option<AlertSeverity>,
     /// How long an alert fires before it is notified, in milliseconds: at most 30 days.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub delay_ms: Option<u64>,
     /// Time between reminders, in milliseconds: 1 minute to 30 days, or 0 for never.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub reminder_ms: Option<u64>,
     /// Threshold above which the alert fires, in milliseconds: 1 second to 30 days. Only for kinds that have one.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub threshold_ms: Option<u64>,
 }
 

@@ -9,6 +9,7 @@ use bursar_domain::{
     alert::{self, Extent},
     store_point::LowSpace,
 };
+use bursar_wire_macros::{AsStr, omit_none};
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
@@ -83,7 +84,7 @@ pub struct Alert {
 }
 
 /// Severity of an alert.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize, ToSchema)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize, ToSchema, AsStr)]
 #[serde(rename_all = "snake_case")]
 pub enum AlertSeverity {
     /// Needs attention.
@@ -92,17 +93,8 @@ pub enum AlertSeverity {
     Critical,
 }
 
-impl AlertSeverity {
-    pub const fn as_str(self) -> &'static str {
-        match self {
-            Self::Warning => "warning",
-            Self::Critical => "critical",
-        }
-    }
-}
-
 /// How much of the subject of an alert is affected.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema, AsStr)]
 #[serde(rename_all = "snake_case")]
 pub enum AlertExtent {
     /// Part of the subject still works, for example a store point that is read-only.
@@ -111,18 +103,10 @@ pub enum AlertExtent {
     Whole,
 }
 
-impl AlertExtent {
-    pub const fn as_str(self) -> &'static str {
-        match self {
-            Self::Partial => "partial",
-            Self::Whole => "whole",
-        }
-    }
-}
-
 /// Whether an alert is firing.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema, AsStr)]
 #[serde(tag = "state", rename_all = "snake_case")]
+#[as_str(by_ref)]
 pub enum AlertCondition {
     /// The problem exists.
     Firing {
@@ -136,15 +120,6 @@ pub enum AlertCondition {
         /// End of the last occurrence, RFC 3339 in UTC.
         at: String,
     },
-}
-
-impl AlertCondition {
-    pub const fn as_str(&self) -> &'static str {
-        match self {
-            Self::Firing { .. } => "firing",
-            Self::Resolved { .. } => "resolved",
-        }
-    }
 }
 
 /// The acknowledgement of an alert.
@@ -244,17 +219,14 @@ impl From<alert::Condition> for AlertCondition {
 }
 
 /// Selects the alerts to acknowledge: either by number, or all open, unacknowledged alerts that match a filter.
+#[omit_none(refuse_null)]
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
 pub struct AcknowledgeAlerts {
     /// Numbers of 1 to 1,000 alerts.
-    #[serde(default, deserialize_with = "crate::given", skip_serializing_if = "Option::is_none")]
-    #[schema(nullable = false)]
     pub ids: Option<Vec<u64>>,
     /// A single filter condition, as in the list of alerts: `field=value` for equality or `field~value` for a substring, for
     /// example `subject=server:3` or `kind=store_point_offline`. An empty string matches all alerts.
-    #[serde(default, deserialize_with = "crate::given", skip_serializing_if = "Option::is_none")]
-    #[schema(nullable = false)]
     pub filter: Option<String>,
     /// Note on the alerts: at most 4,096 characters, by default empty. An existing note cannot be replaced: the request fails if
     /// an alert selected by number has a different one. If an alert was acknowledged without a note, the note is added, with its

@@ -5,6 +5,7 @@ use bursar_domain::{
     channel::{self, Endpoint, Medium, SealedSecret, SealedUrl, Security},
     notification,
 };
+use bursar_wire_macros::{AsStr, omit_none};
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
@@ -61,7 +62,7 @@ pub struct MailChannel {
 }
 
 /// Encryption of the connection to a mail server.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema, AsStr)]
 #[serde(rename_all = "snake_case")]
 pub enum MailSecurity {
     /// The connection is upgraded with `STARTTLS`, or fails.
@@ -70,16 +71,6 @@ pub enum MailSecurity {
     Tls,
     /// No encryption.
     None,
-}
-
-impl MailSecurity {
-    pub const fn as_str(self) -> &'static str {
-        match self {
-            Self::Starttls => "starttls",
-            Self::Tls => "tls",
-            Self::None => "none",
-        }
-    }
 }
 
 /// Consecutive failed attempts of a channel.
@@ -139,48 +130,36 @@ impl Channel {
 
 /// Values of a channel. A new webhook needs `name`, `url` and `secret`. A new mail channel needs `name`, `host`, `from`, and
 /// `addresses` or `roles`. In a change, fields that are absent or null keep their values.
+#[omit_none]
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
 pub struct ChannelValues {
     /// Name of the channel: 1 to 128 characters. Must be unique among the channels, ignoring case.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub name: Option<String>,
     /// Whether the channel gets messages; by default true.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub enabled: Option<bool>,
     /// Host name or IP address of the mail server.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub host: Option<String>,
     /// Port of the mail server; by default 587 for `starttls`, 465 for `tls` and 25 for `none`.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schema(maximum = 65535)]
     pub port: Option<u16>,
     /// Encryption of the connection to the mail server; by default `starttls`. With `none`, only a loopback host gets a password.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub security: Option<MailSecurity>,
     /// User name at the mail server. An empty string removes it, and the password.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub user: Option<String>,
     /// Password of the user. Required again when `host`, `port`, `security`, `user` or `ca_certificate` changes.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub password: Option<Password>,
     /// Address of the sender.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub from: Option<String>,
     /// Numbers of at most 100 roles. Their users get the alerts at the places where they have the role and may read alerts.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub roles: Option<Vec<u64>>,
     /// At most 100 addresses that get all alerts.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub addresses: Option<Vec<String>>,
     /// URL of the webhook, `http` or `https`. Required again when `ca_certificate` changes.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub url: Option<Secret>,
     /// Key that signs the requests to the webhook. Required whenever `url` is given.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub secret: Option<Secret>,
     /// Certificates to trust besides those of the system, in PEM format. An empty string removes them.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub ca_certificate: Option<String>,
 }
 

@@ -5,6 +5,7 @@ use bursar_domain::{
     alert_settings::{self, General},
     notification::{self, AlertSnapshot, Status},
 };
+use bursar_wire_macros::{AsStr, omit_none};
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
@@ -31,14 +32,13 @@ impl NotificationSettings {
 }
 
 /// Changes to the settings of all notifications. Fields that are absent or null keep their values.
+#[omit_none]
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
 pub struct ConfigureNotifications {
     /// Whether messages are sent.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub enabled: Option<bool>,
     /// URL at which recipients reach the API, for instance `https://bursar.example:4285`. An empty string removes it.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub base_url: Option<String>,
 }
 
@@ -99,7 +99,7 @@ pub struct NotifiedAlert {
 }
 
 /// Status of the delivery of a message.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema, AsStr)]
 #[serde(rename_all = "snake_case")]
 pub enum NotificationStatus {
     /// The message waits to be sent, or to be sent again.
@@ -108,16 +108,6 @@ pub enum NotificationStatus {
     Delivered,
     /// The server has refused the message permanently.
     Refused,
-}
-
-impl NotificationStatus {
-    pub const fn as_str(self) -> &'static str {
-        match self {
-            Self::Pending => "pending",
-            Self::Delivered => "delivered",
-            Self::Refused => "refused",
-        }
-    }
 }
 
 impl From<Status> for NotificationStatus {

@@ -1,16 +1,17 @@
 //! Test messages for notification channels.
 
+use bursar_wire_macros::omit_none;
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
 /// Request to send a test message.
+#[omit_none]
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
 pub struct TestChannel {
     /// Number of the channel.
     pub channel: u64,
     /// Recipient of a mail. By default, those recipients of the channel that get the alerts of the whole fleet.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub to: Option<String>,
 }
 

@@ -5,6 +5,7 @@ mod policy;
 mod tickets;
 
 use bursar_domain::{ArchiveId, Command, LedgerTime, State, archive};
+use bursar_wire_macros::AsStr;
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
@@ -74,7 +75,7 @@ pub struct ArchiveLocation {
 }
 
 /// Current state of an archive.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema, AsStr)]
 #[serde(rename_all = "snake_case")]
 pub enum ArchiveState {
     /// The server has not created the directory yet.
@@ -114,19 +115,6 @@ pub struct CodedReason {
 impl CodedReason {
     pub(crate) fn new(code: &str, detail: impl ToString) -> Self {
         Self { code: code.to_owned(), detail: detail.to_string() }
-    }
-}
-
-impl ArchiveState {
-    pub const fn as_str(self) -> &'static str {
-        match self {
-            Self::Creating => "creating",
-            Self::Active => "active",
-            Self::Cold => "cold",
-            Self::Expired => "expired",
-            Self::Deleting => "deleting",
-            Self::Lost => "lost",
-        }
     }
 }
 

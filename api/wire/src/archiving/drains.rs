@@ -5,6 +5,7 @@ use bursar_domain::{
     drain::{self, Options, Storage},
     plan,
 };
+use bursar_wire_macros::{AsStr, omit_none};
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
@@ -52,7 +53,7 @@ pub struct Drain {
 }
 
 /// Current state of a drain.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema, AsStr)]
 #[serde(rename_all = "snake_case")]
 pub enum DrainState {
     /// The archives are being moved.
@@ -86,16 +87,6 @@ impl Drain {
     }
 }
 
-impl DrainState {
-    pub const fn as_str(self) -> &'static str {
-        match self {
-            Self::Running => "running",
-            Self::Finished => "finished",
-            Self::Cancelled => "cancelled",
-        }
-    }
-}
-
 impl From<drain::Status> for DrainState {
     fn from(status: drain::Status) -> Self {
         match status {
@@ -107,24 +98,17 @@ impl From<drain::Status> for DrainState {
 }
 
 /// A new drain, or new options for the running drain of its source.
+#[omit_none(refuse_null)]
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
 pub struct StartDrain {
     /// Number of the store point to empty. Either this or `server` is required.
-    #[serde(default, deserialize_with = "crate::given", skip_serializing_if = "Option::is_none")]
-    #[schema(nullable = false)]
     pub store_point: Option<u64>,
     /// Number of the storage server to empty.
-    #[serde(default, deserialize_with = "crate::given", skip_serializing_if = "Option::is_none")]
-    #[schema(nullable = false)]
     pub server: Option<u64>,
     /// Number of the store point that receives all archives. By default they are spread over the destination.
-    #[serde(default, deserialize_with = "crate::given", skip_serializing_if = "Option::is_none")]
-    #[schema(nullable = false)]
     pub successor_store_point: Option<u64>,
     /// Number of the storage server that receives all archives. Cannot be combined with `successor_store_point`.
-    #[serde(default, deserialize_with = "crate::given", skip_serializing_if = "Option::is_none")]
-    #[schema(nullable = false)]
     pub successor_server: Option<u64>,
     /// Whether to remove the source when it holds nothing. The default is false.
     #[serde(default)]

@@ -5,6 +5,7 @@ use bursar_domain::{
     archive_move::{self, Cleanup, End, Stage},
     plan::drain::{Wait, move_waiting_on},
 };
+use bursar_wire_macros::AsStr;
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
@@ -59,7 +60,7 @@ pub struct Move {
 }
 
 /// Why an archive is moved.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema, AsStr)]
 #[serde(rename_all = "snake_case")]
 pub enum MoveReason {
     /// The destination is being balanced.
@@ -71,7 +72,7 @@ pub enum MoveReason {
 }
 
 /// Stage of a move.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema, AsStr)]
 #[serde(rename_all = "snake_case")]
 pub enum MoveStage {
     /// The target has not reported progress yet.
@@ -157,16 +158,6 @@ impl ArchiveWait {
     }
 }
 
-impl MoveReason {
-    pub const fn as_str(self) -> &'static str {
-        match self {
-            Self::Balance => "balance",
-            Self::Drain => "drain",
-            Self::Manual => "manual",
-        }
-    }
-}
-
 impl From<archive_move::Reason> for MoveReason {
     fn from(reason: archive_move::Reason) -> Self {
         match reason {
@@ -178,18 +169,6 @@ impl From<archive_move::Reason> for MoveReason {
 }
 
 impl MoveStage {
-    pub const fn as_str(self) -> &'static str {
-        match self {
-            Self::Planned => "planned",
-            Self::Copying => "copying",
-            Self::Verified => "verified",
-            Self::Switched => "switched",
-            Self::Cleaned => "cleaned",
-            Self::Cancelled => "cancelled",
-            Self::Failed => "failed",
-        }
-    }
-
     /// Whether the move can still switch the home, and can be cancelled.
     pub const fn is_active(self) -> bool {
         matches!(self, Self::Planned | Self::Copying | Self::Verified)

@@ -4,6 +4,7 @@ use bursar_domain::{
     Command, State,
     cluster::{self, Cluster, backups},
 };
+use bursar_wire_macros::omit_none;
 use serde::{Deserialize, Serialize};
 use utoipa::{IntoParams, ToSchema};
 
@@ -87,28 +88,19 @@ impl BackupStatus {
 }
 
 /// Changes to the settings of backups. Absent fields keep their values.
+#[omit_none(refuse_null)]
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
 pub struct ConfigureBackups {
     /// Up to 10 X25519 public keys in the format of age. Each of their secret keys opens a backup, including the cluster key.
-    #[serde(default, deserialize_with = "crate::given", skip_serializing_if = "Option::is_none")]
-    #[schema(nullable = false)]
     pub recipients: Option<Vec<String>>,
     /// Absolute path of a directory that exists on all authority nodes. Null ends the scheduled backups.
-    #[serde(default, deserialize_with = "crate::given", skip_serializing_if = "Option::is_none")]
-    #[schema(value_type = Option<String>)]
     pub directory: Option<Option<String>>,
     /// Time between two backups: 1 second to 366 days, initially one day.
-    #[serde(default, deserialize_with = "crate::given", skip_serializing_if = "Option::is_none")]
-    #[schema(nullable = false)]
     pub interval_seconds: Option<u64>,
     /// Number of scheduled backups that stay in the directory: 1 to 10,000, initially 14.
-    #[serde(default, deserialize_with = "crate::given", skip_serializing_if = "Option::is_none")]
-    #[schema(nullable = false)]
     pub keep: Option<u64>,
     /// Time after which a verification is overdue: up to 366 days, initially 30 days; 0 means never.
-    #[serde(default, deserialize_with = "crate::given", skip_serializing_if = "Option::is_none")]
-    #[schema(nullable = false)]
     pub verify_interval_seconds: Option<u64>,
 }
 
@@ -126,6 +118,7 @@ impl ConfigureBackups {
 }
 
 /// A report that a downloaded backup was stored, or that a backup was verified.
+#[omit_none(refuse_null)]
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
 pub struct RecordBackup {
@@ -134,17 +127,14 @@ pub struct RecordBackup {
     /// Where the file is, for people. The first 1,000 characters are kept.
     pub location: String,
     /// Only for a verification: the hash of the backup's last record, 64 hexadecimal digits. It must match the history.
-    #[serde(default, deserialize_with = "crate::given", skip_serializing_if = "Option::is_none")]
-    #[schema(nullable = false)]
     pub verified_head: Option<String>,
     /// Only for a verification: a hash that shows that the backup has the key of this cluster, 64 hexadecimal digits. Required if
     /// the backup's last record is no longer retained.
-    #[serde(default, deserialize_with = "crate::given", skip_serializing_if = "Option::is_none")]
-    #[schema(nullable = false)]
     pub key_proof: Option<String>,
 }
 
 /// The parameters of the download of a backup.
+#[omit_none]
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, IntoParams)]
 #[into_params(parameter_in = Query)]
 #[serde(deny_unknown_fields)]
@@ -155,6 +145,5 @@ pub struct BackupQuery {
     pub consistency: Consistency,
     /// Public keys to encrypt to instead of those in the settings, separated by commas. This also requires the permission
     /// `cluster.backup.configure`.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub recipients: Option<String>,
 }

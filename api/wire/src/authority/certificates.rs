@@ -8,6 +8,7 @@ use bursar_domain::{
     },
     upgrade::Machine,
 };
+use bursar_wire_macros::omit_none;
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
@@ -89,16 +90,13 @@ impl CertificateStatus {
 }
 
 /// A request for new certificates. Exactly one field must be set.
+#[omit_none(refuse_null)]
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
 pub struct RenewCertificates {
     /// Number of an authority node.
-    #[serde(default, deserialize_with = "crate::given", skip_serializing_if = "Option::is_none")]
-    #[schema(nullable = false)]
     pub member: Option<u64>,
     /// Number of a storage server.
-    #[serde(default, deserialize_with = "crate::given", skip_serializing_if = "Option::is_none")]
-    #[schema(nullable = false)]
     pub server: Option<u64>,
     /// Whether to renew the certificates of all machines.
     #[serde(default)]

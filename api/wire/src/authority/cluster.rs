@@ -5,6 +5,7 @@ use bursar_domain::{
     authority_node::{self, AuthorityNode, Intent},
     cluster, join_token,
 };
+use bursar_wire_macros::{AsStr, omit_none};
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
@@ -55,7 +56,7 @@ pub struct Member {
 }
 
 /// Target state of a member.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema, AsStr)]
 #[serde(rename_all = "snake_case")]
 pub enum MemberIntent {
     /// The member is being added and will become a voter.
@@ -69,7 +70,7 @@ pub enum MemberIntent {
 }
 
 /// Role of a member in the Raft group.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema, AsStr)]
 #[serde(rename_all = "snake_case")]
 pub enum MemberRole {
     /// The leader.
@@ -112,34 +113,12 @@ pub(crate) const fn intent(intent: Intent) -> (MemberIntent, Option<u64>) {
     }
 }
 
-impl MemberIntent {
-    pub const fn as_str(self) -> &'static str {
-        match self {
-            Self::Joining => "joining",
-            Self::Voting => "voting",
-            Self::Leaving => "leaving",
-            Self::Removed => "removed",
-        }
-    }
-}
-
-impl MemberRole {
-    pub const fn as_str(self) -> &'static str {
-        match self {
-            Self::Leader => "leader",
-            Self::Voter => "voter",
-            Self::Learner => "learner",
-        }
-    }
-}
-
 /// Changes to a member, as a JSON merge patch: absent fields are not changed.
+#[omit_none(refuse_null)]
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
 pub struct EditMember {
     /// Number of the member's site; null removes it.
-    #[serde(default, deserialize_with = "crate::given", skip_serializing_if = "Option::is_none")]
-    #[schema(value_type = Option<u64>)]
     pub site: Option<Option<u64>>,
 }
 
@@ -155,13 +134,12 @@ pub fn remove(node: AuthorityNodeId) -> Command {
 }
 
 /// A new invitation.
+#[omit_none(refuse_null)]
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
 pub struct InviteMember {
     /// Lifetime in seconds: 60 to 2,592,000 (30 days), by default 86,400 (one day). The invitation cannot expire later than the
     /// token that issues it.
-    #[serde(default, deserialize_with = "crate::given", skip_serializing_if = "Option::is_none")]
-    #[schema(nullable = false)]
     pub expires_in_seconds: Option<u64>,
 }
 
@@ -227,12 +205,11 @@ pub fn revoke(token: JoinTokenId) -> Command {
 }
 
 /// A leadership transfer.
+#[omit_none(refuse_null)]
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
 pub struct TransferLeadership {
     /// Number of the new leader. The default is the member with the most complete log.
-    #[serde(default, deserialize_with = "crate::given", skip_serializing_if = "Option::is_none")]
-    #[schema(nullable = false)]
     pub to: Option<u64>,
 }
 

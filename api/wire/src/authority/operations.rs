@@ -5,6 +5,7 @@ use bursar_domain::{
     operation::{self, Task, Wait, WaitCode},
     server::JoinFailure,
 };
+use bursar_wire_macros::AsStr;
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
@@ -41,7 +42,7 @@ pub struct OperationTask {
 }
 
 /// Status of an operation.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema, AsStr)]
 #[serde(rename_all = "snake_case")]
 pub enum OperationStatus {
     /// The operation is in progress.
@@ -52,17 +53,6 @@ pub enum OperationStatus {
     Failed,
     /// The operation was cancelled.
     Cancelled,
-}
-
-impl OperationStatus {
-    pub const fn as_str(self) -> &'static str {
-        match self {
-            Self::Running => "running",
-            Self::Succeeded => "succeeded",
-            Self::Failed => "failed",
-            Self::Cancelled => "cancelled",
-        }
-    }
 }
 
 /// Why an operation failed.

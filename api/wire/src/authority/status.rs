@@ -7,6 +7,7 @@ use bursar_domain::{
     operation, server,
     store_point::{self, StorePoint},
 };
+use bursar_wire_macros::{AsStr, omit_none};
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
@@ -82,7 +83,7 @@ pub struct Staleness {
 }
 
 /// Health of the cluster or severity of a check.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize, ToSchema)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize, ToSchema, AsStr)]
 pub enum Grade {
     /// Healthy.
     #[default]
@@ -100,15 +101,6 @@ pub enum Grade {
 }
 
 impl Grade {
-    pub const fn as_str(self) -> &'static str {
-        match self {
-            Self::Ok => "OK",
-            Self::Unknown => "UNKNOWN",
-            Self::Warn => "WARN",
-            Self::Err => "ERR",
-        }
-    }
-
     /// The worst of the checks.
     pub fn worst_of(checks: &[Check]) -> Self {
         checks.iter().map(|check| check.severity).max().unwrap_or_default()
@@ -356,7 +348,7 @@ pub struct NodeFigures {
 }
 
 /// Role of a node in the Raft group.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema, AsStr)]
 #[serde(rename_all = "snake_case")]
 pub enum NodeRole {
     /// The leader.
@@ -371,18 +363,6 @@ pub enum NodeRole {
     Stopped,
 }
 
-impl NodeRole {
-    pub const fn as_str(self) -> &'static str {
-        match self {
-            Self::Leader => "leader",
-            Self::Follower => "follower",
-            Self::Learner => "learner",
-            Self::Candidate => "candidate",
-            Self::Stopped => "stopped",
-        }
-    }
-}
-
 /// Version of the program.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 pub struct Version {
@@ -395,13 +375,13 @@ pub struct Version {
 }
 
 /// Result of the readiness check.
+#[omit_none]
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 pub struct Readiness {
     /// Whether all checks have passed.
     pub ready: bool,
     /// Random id of the cluster, 32 hexadecimal digits. Absent without `verbose`, and if the node does not belong to a cluster
     /// yet.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub cluster: Option<String>,
     /// Individual checks; empty without `verbose`.
     pub checks: Vec<ReadinessCheck>,

@@ -3,12 +3,14 @@
 use std::fmt;
 
 use bursar_domain::{self as domain, Class, Cursor, Excerpt, Rejection};
+use bursar_wire_macros::omit_none;
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
 use crate::objects::ObjectRef;
 
 /// An error response, sent as `application/problem+json`.
+#[omit_none]
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 pub struct Problem {
     /// Identifier of the kind of problem: `urn:bursar:problem:<code>`.
@@ -23,7 +25,6 @@ pub struct Problem {
     /// Stable code for programs.
     pub code: String,
     /// Object that the problem is about.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub object: Option<ObjectRef>,
     /// Invalid fields and parameters of the request.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
@@ -32,40 +33,32 @@ pub struct Problem {
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub blockers: Vec<Blocker>,
     /// Number of additional objects that prevent the change. `hint` says how to list them.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub unlisted_blockers: Option<u64>,
     /// Permission that the caller lacks.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub missing_permission: Option<MissingPermission>,
     /// What to do next.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub hint: Option<String>,
     /// Outcome of the requested change. Present for temporary errors (status 429, 503 and 504), and if the result of an earlier
     /// request cannot be repeated. If absent, nothing was changed.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub fate: Option<Fate>,
     /// Seconds after which a retry may succeed. Same value as the `Retry-After` header.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub retry_after_seconds: Option<u64>,
     /// Bytes that the node has, from the start of the file. Present if an upload failed that can be continued there.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub stored_bytes: Option<u64>,
     /// Cursor of the state that the error is based on. If an object has changed since the client read it, the cursor of its last
     /// change.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub revision: Option<String>,
 }
 
 /// A permission that the caller of a request lacks.
+#[omit_none]
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 pub struct MissingPermission {
     /// Name of the permission.
     pub permission: String,
     /// Number of the user; absent if the token belongs to a service.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub user: Option<u64>,
     /// Site or destination where the permission is needed; absent for the whole fleet.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub scope: Option<ObjectRef>,
 }
 

@@ -1,6 +1,7 @@
 //! Query parameters. Unknown parameters are rejected.
 
 use bursar_domain::text::comparison_key;
+use bursar_wire_macros::omit_none;
 use serde::{Deserialize, Serialize};
 use utoipa::{IntoParams, ToSchema};
 
@@ -21,6 +22,7 @@ pub enum Consistency {
 }
 
 /// Parameters of a read that supports only the current state.
+#[omit_none]
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, IntoParams)]
 #[serde(deny_unknown_fields)]
 #[into_params(parameter_in = Query)]
@@ -30,11 +32,11 @@ pub struct CurrentQuery {
     #[param(inline)]
     pub consistency: Consistency,
     /// Cursor that the response must include, for example the `X-Bursar-Revision` of a previous response.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub min_revision: Option<String>,
 }
 
 /// Parameters of the status.
+#[omit_none]
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, IntoParams)]
 #[serde(deny_unknown_fields)]
 #[into_params(parameter_in = Query)]
@@ -44,65 +46,54 @@ pub struct StatusQuery {
     #[param(inline)]
     pub consistency: Consistency,
     /// Cursor that the response must include, for example the `X-Bursar-Revision` of a previous response.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub min_revision: Option<String>,
     /// Include the leader's observations of the members even if the responding node is not the leader. Ignored in a stale read.
-    #[serde(skip_serializing_if = "Option::is_none")]
     #[param(default = false)]
     pub observed: Option<bool>,
 }
 
 /// Parameters of a read.
+#[omit_none]
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, IntoParams)]
 #[serde(deny_unknown_fields)]
 #[into_params(parameter_in = Query)]
 pub struct ReadQuery {
     /// Consistency of the read. The default is `linearizable`.
-    #[serde(skip_serializing_if = "Option::is_none")]
     #[param(inline)]
     pub consistency: Option<Consistency>,
     /// Cursor that the response must include, for example the `X-Bursar-Revision` of a previous response.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub min_revision: Option<String>,
     /// Read a past state within the retained history. Either a revision (number or cursor), or an RFC 3339 time for the last
     /// revision at that time. Cannot be combined with `consistency` or `min_revision`.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub as_of: Option<String>,
 }
 
 /// Parameters of a list.
+#[omit_none]
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, IntoParams)]
 #[serde(deny_unknown_fields)]
 #[into_params(parameter_in = Query)]
 pub struct ListQuery {
     /// Maximum number of items on the page.
-    #[serde(skip_serializing_if = "Option::is_none")]
     #[param(minimum = 1, maximum = 1000, default = 100)]
     pub limit: Option<u32>,
     /// `next_page_token` of the previous page.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub page_token: Option<String>,
     /// A single condition: `field=value` for equality or `field~value` for a substring, for example `name~east`. Case, invisible
     /// characters and the encoding of accents are ignored. The description of each list names the supported fields.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub filter: Option<String>,
     /// Field to sort by, with the prefix `-` for descending order, for example `-name`. The default is `id`.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub sort: Option<String>,
     /// See [`ObservedQuery`].
-    #[serde(skip_serializing_if = "Option::is_none")]
     #[param(ignore)]
     pub observed: Option<bool>,
     /// Consistency of the read. The default is `linearizable`.
-    #[serde(skip_serializing_if = "Option::is_none")]
     #[param(inline)]
     pub consistency: Option<Consistency>,
     /// Cursor that the response must include, for example the `X-Bursar-Revision` of a previous response.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub min_revision: Option<String>,
     /// Read a past state within the retained history. Either a revision (number or cursor), or an RFC 3339 time for the last
     /// revision at that time. Cannot be combined with `consistency` or `min_revision`.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub as_of: Option<String>,
 }
 
@@ -127,6 +118,7 @@ pub struct MutationQuery {
 }
 
 /// Parameters of the explanation of a user's permission. Without a site or destination, it is for the whole fleet.
+#[omit_none]
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, IntoParams)]
 #[serde(deny_unknown_fields)]
 #[into_params(parameter_in = Query)]
@@ -134,48 +126,41 @@ pub struct ExplainQuery {
     /// Name of the permission, for example `storage.server.add`.
     pub permission: String,
     /// Number of the site where the user needs the permission.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub site: Option<u64>,
     /// Number of the destination where the user needs the permission.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub destination: Option<u64>,
 }
 
 /// Parameters of the event stream.
+#[omit_none]
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, IntoParams)]
 #[serde(deny_unknown_fields)]
 #[into_params(parameter_in = Query)]
 pub struct EventsQuery {
     /// Cursor after which the stream starts. The default is the last event. A `Last-Event-ID` header takes precedence.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub since: Option<String>,
     /// Only events of this kind, for example `destination.edited`, or of this object kind, for example `destination`.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub kind: Option<String>,
     /// Only events of this object, `<kind>:<id>`, for example `destination:3`.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub subject: Option<String>,
     /// Only events caused by this actor, `<kind>:<id>`, for example `user:3`.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub actor: Option<String>,
     /// Keep the stream open and wait for new events. If false, the stream ends with a bookmark after the last event.
-    #[serde(skip_serializing_if = "Option::is_none")]
     #[param(default = true)]
     pub follow: Option<bool>,
     /// Include the stored record of each event, to verify the hash chain. Requires `event.read` for the whole fleet and NDJSON,
     /// and cannot be combined with `kind`, `subject` or `actor`.
-    #[serde(skip_serializing_if = "Option::is_none")]
     #[param(default = false)]
     pub records: Option<bool>,
 }
 
 /// Parameters of the readiness check.
+#[omit_none]
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, IntoParams)]
 #[serde(deny_unknown_fields)]
 #[into_params(parameter_in = Query)]
 pub struct ReadinessQuery {
     /// Include the individual checks. The value is ignored.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub verbose: Option<String>,
 }
 

@@ -6,6 +6,7 @@ use bursar_domain::{
     DestinationId, Grant as DomainGrant, ObjectRef, RoleId, SiteId, State,
     access::{CheckedGrant, Scope},
 };
+use bursar_wire_macros::omit_none;
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
@@ -38,16 +39,15 @@ impl fmt::Display for Grant {
 }
 
 /// A role to grant. Without a site or destination, it applies to the whole fleet.
+#[omit_none]
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
 pub struct GrantRequest {
     /// Number of the role.
     pub role: u64,
     /// Number of the site where the role applies.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub site: Option<u64>,
     /// Number of the destination where the role applies.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub destination: Option<u64>,
 }
 

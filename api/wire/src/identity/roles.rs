@@ -1,6 +1,7 @@
 //! Roles: named sets of permissions.
 
 use bursar_domain::{Command, Permission, RoleId, State, role};
+use bursar_wire_macros::omit_none;
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
@@ -44,6 +45,7 @@ impl Role {
 }
 
 /// A new role, as a copy of another one.
+#[omit_none(refuse_null)]
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
 pub struct CreateRole {
@@ -53,12 +55,8 @@ pub struct CreateRole {
     /// Number of the role to copy.
     pub copy_of: u64,
     /// Description, at most 4,096 characters. The default is that of the copied role.
-    #[serde(default, deserialize_with = "crate::given", skip_serializing_if = "Option::is_none")]
-    #[schema(nullable = false)]
     pub description: Option<String>,
     /// Permissions and groups of permissions. The default are those of the copied role.
-    #[serde(default, deserialize_with = "crate::given", skip_serializing_if = "Option::is_none")]
-    #[schema(nullable = false)]
     pub permissions: Option<Vec<String>>,
 }
 
@@ -70,20 +68,15 @@ impl CreateRole {
 }
 
 /// Changes to a role, as a JSON merge patch: absent fields are not changed.
+#[omit_none(refuse_null)]
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
 pub struct EditRole {
     /// New name.
-    #[serde(default, deserialize_with = "crate::given", skip_serializing_if = "Option::is_none")]
-    #[schema(nullable = false)]
     pub name: Option<String>,
     /// New description.
-    #[serde(default, deserialize_with = "crate::given", skip_serializing_if = "Option::is_none")]
-    #[schema(nullable = false)]
     pub description: Option<String>,
     /// New permissions and groups of permissions; they replace the current ones.
-    #[serde(default, deserialize_with = "crate::given", skip_serializing_if = "Option::is_none")]
-    #[schema(nullable = false)]
     pub permissions: Option<Vec<String>>,
 }
 

@@ -1,5 +1,6 @@
 //! Sessions: signing in with a name and a password.
 
+use bursar_wire_macros::omit_none;
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
@@ -19,6 +20,7 @@ pub struct SignIn {
 }
 
 /// A session that was started.
+#[omit_none]
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 pub struct StartedSession {
     /// Number of the token that the session uses.
@@ -26,7 +28,6 @@ pub struct StartedSession {
     /// The user.
     pub user: NamedObject,
     /// The secret. Send it as `Authorization: Bearer <secret>`. Absent if it is in a cookie.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub secret: Option<Secret>,
     /// When the session expires in any case, RFC 3339 in UTC.
     pub expires_at: String,

@@ -3,6 +3,7 @@
 use std::ops::Not;
 
 use bursar_domain::{Command, Hash, State, TokenId, token};
+use bursar_wire_macros::omit_none;
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
@@ -73,6 +74,7 @@ impl From<&token::Session> for Session {
 }
 
 /// A new API token.
+#[omit_none]
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
 pub struct IssueToken {
@@ -80,18 +82,15 @@ pub struct IssueToken {
     /// spaces.
     pub name: String,
     /// Expiry time, RFC 3339. Must not be later than the expiry of the token that issues it, which is the default.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub expires_at: Option<String>,
     /// The setup secret printed when the cluster was created. It replaces the credential of the first request for a token, and
     /// can be used only once.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub setup_secret: Option<Secret>,
     /// Whether the token belongs to a service instead of the user who issues it. It then stays valid if the user is removed. The
     /// default is false.
     #[serde(default, skip_serializing_if = "Not::not")]
     pub service: bool,
     /// Roles that limit the token, at most the caller's own permissions. A user who issues a token for a service must set them.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub grants: Option<Vec<GrantRequest>>,
 }
 
@@ -129,6 +128,7 @@ impl IssuedToken {
 }
 
 /// The caller of the request.
+#[omit_none]
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 pub struct WhoAmI {
     /// The actor that changes by this caller are recorded with.
@@ -136,7 +136,6 @@ pub struct WhoAmI {
     /// The token used by the request.
     pub token: Token,
     /// The user that the token belongs to; absent if it belongs to a service.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub user: Option<User>,
     /// Permissions that the caller has for the fleet, or at any site or destination.
     #[serde(default)]

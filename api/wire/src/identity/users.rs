@@ -4,6 +4,7 @@ use bursar_domain::{
     Command, State, UserId,
     user::{self, PasswordHash},
 };
+use bursar_wire_macros::omit_none;
 use serde::{Deserialize, Deserializer, Serialize};
 use utoipa::ToSchema;
 
@@ -61,6 +62,7 @@ const fn enabled() -> bool {
 }
 
 /// A new user.
+#[omit_none]
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
 pub struct CreateUser {
@@ -68,10 +70,8 @@ pub struct CreateUser {
     /// users, ignoring case.
     pub name: String,
     /// E-mail address.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub email: Option<String>,
     /// Password: 10 to 256 characters. Without one, the user cannot sign in.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub password: Option<Password>,
     /// Roles of the user. They must not exceed the caller's own permissions.
     #[serde(default)]
@@ -91,28 +91,21 @@ impl CreateUser {
 }
 
 /// Changes to a user, as a JSON merge patch: absent fields are not changed.
+#[omit_none(refuse_null)]
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
 pub struct EditUser {
     /// New name.
-    #[serde(default, deserialize_with = "crate::given", skip_serializing_if = "Option::is_none")]
-    #[schema(nullable = false)]
     pub name: Option<String>,
     /// New e-mail address; null removes it.
     #[serde(default, deserialize_with = "text_or_null", skip_serializing_if = "Option::is_none")]
     #[schema(value_type = Option<String>)]
     pub email: Option<Option<String>>,
     /// New password. The user's sessions end.
-    #[serde(default, deserialize_with = "crate::given", skip_serializing_if = "Option::is_none")]
-    #[schema(nullable = false)]
     pub password: Option<Password>,
     /// New roles; they replace the current ones.
-    #[serde(default, deserialize_with = "crate::given", skip_serializing_if = "Option::is_none")]
-    #[schema(nullable = false)]
     pub grants: Option<Vec<GrantRequest>>,
     /// Whether the user can sign in and use tokens.
-    #[serde(default, deserialize_with = "crate::given", skip_serializing_if = "Option::is_none")]
-    #[schema(nullable = false)]
     pub enabled: Option<bool>,
 }
 

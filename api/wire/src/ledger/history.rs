@@ -1,29 +1,26 @@
 //! Pages of the history, newest events first.
 
+use bursar_wire_macros::omit_none;
 use serde::{Deserialize, Serialize};
 use utoipa::{IntoParams, ToSchema};
 
 use crate::{events::EventLine, query::Consistency};
 
 /// Parameters of a page of the history.
+#[omit_none]
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, IntoParams)]
 #[serde(deny_unknown_fields)]
 #[into_params(parameter_in = Query)]
 pub struct HistoryQuery {
     /// Newest event to include: a revision (number or cursor), or an RFC 3339 time. The default is the last event.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub until: Option<String>,
     /// Only events of this kind, for example `destination.edited`, or of this object kind, for example `destination`.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub kind: Option<String>,
     /// Only events of this object, `<kind>:<id>`, for example `destination:3`.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub subject: Option<String>,
     /// Only events caused by this actor, `<kind>:<id>`, for example `user:3`.
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub actor: Option<String>,
     /// Maximum number of events on the page.
-    #[serde(skip_serializing_if = "Option::is_none")]
     #[param(minimum = 1, maximum = 1000, default = 100)]
     pub limit: Option<u32>,
     /// Consistency of the read.

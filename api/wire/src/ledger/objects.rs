@@ -3,6 +3,7 @@
 use std::fmt;
 
 use bursar_domain::{self as domain, State};
+use bursar_wire_macros::omit_none;
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
@@ -57,19 +58,17 @@ impl fmt::Display for NamedObject {
 }
 
 /// The actor that made a change.
+#[omit_none]
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 pub struct Actor {
     /// Kind of the actor: `founder`, `token`, `user`, `joiner`, `authority_node`, `server` or `duty`.
     pub kind: String,
     /// Number of the token, user, authority node or server.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub id: Option<u64>,
     /// Current name of the actor; for the kind `duty`, the name of the background task. Absent if the actor has no name or no
     /// longer exists.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub name: Option<String>,
     /// Number of the token or session that a user made the request with.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub token: Option<u64>,
 }
 

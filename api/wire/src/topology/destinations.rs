@@ -6,6 +6,7 @@ use bursar_domain::{
     destination::{self, Change, DailyWindow},
     drain::Storage,
 };
+use bursar_wire_macros::{AsStr, omit_none};
 use serde::{Deserialize, Deserializer, Serialize};
 use utoipa::ToSchema;
 
@@ -95,7 +96,7 @@ pub struct RollUp {
 }
 
 /// How many store points currently accept backups, which requires that they are online.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema, AsStr)]
 #[serde(rename_all = "UPPERCASE")]
 pub enum Accepting {
     /// All store points.
@@ -104,16 +105,6 @@ pub enum Accepting {
     Some,
     /// No store points, or there are none.
     None,
-}
-
-impl Accepting {
-    pub const fn as_str(self) -> &'static str {
-        match self {
-            Self::All => "ALL",
-            Self::Some => "SOME",
-            Self::None => "NONE",
-        }
-    }
 }
 
 impl From<destination::RollUp> for RollUp {
@@ -194,6 +185,7 @@ fn window_or_null<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Option<O
 }
 
 /// A new destination.
+#[omit_none(refuse_null)]
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
 pub struct CreateDestination {
@@ -205,12 +197,8 @@ pub struct CreateDestination {
     pub description: String,
     /// Number of the site where the destination's servers are located. The default is the only site. If there is no site yet, a
     /// site named “Default” is created as well, which requires feature level 2.
-    #[serde(default, deserialize_with = "crate::given", skip_serializing_if = "Option::is_none")]
-    #[schema(nullable = false)]
     pub site: Option<u64>,
     /// Whether users can select the destination. The default is true.
-    #[serde(default, deserialize_with = "crate::given", skip_serializing_if = "Option::is_none")]
-    #[schema(nullable = false)]
     pub offered: Option<bool>,
     /// Balancing of archives between the store points. Absent fields have their default value.
     #[serde(default, deserialize_with = "crate::object", skip_serializing_if = "EditBalancing::is_empty")]
@@ -234,24 +222,17 @@ impl CreateDestination {
 }
 
 /// Changes to a destination, as a JSON merge patch: absent fields are not changed.
+#[omit_none(refuse_null)]
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
 pub struct EditDestination {
     /// New name.
-    #[serde(default, deserialize_with = "crate::given", skip_serializing_if = "Option::is_none")]
-    #[schema(nullable = false)]
     pub name: Option<String>,
     /// New description.
-    #[serde(default, deserialize_with = "crate::given", skip_serializing_if = "Option::is_none")]
-    #[schema(nullable = false)]
     pub description: Option<String>,
     /// Number of the new site.
-    #[serde(default, deserialize_with = "crate::given", skip_serializing_if = "Option::is_none")]
-    #[schema(nullable = false)]
     pub site: Option<u64>,
     /// Whether users can select the destination.
-    #[serde(default, deserialize_with = "crate::given", skip_serializing_if = "Option::is_none")]
-    #[schema(nullable = false)]
     pub offered: Option<bool>,
     /// Balancing of archives between the store points.
     #[serde(default, deserialize_with = "crate::object", skip_serializing_if = "EditBalancing::is_empty")]
@@ -262,42 +243,32 @@ pub struct EditDestination {
 }
 
 /// Changes to the balancing. Absent fields are not changed, or have their default value in a new destination.
+#[omit_none(refuse_null)]
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
 pub struct EditBalancing {
     /// Whether balancing is enabled. The default is true.
-    #[serde(default, deserialize_with = "crate::given", skip_serializing_if = "Option::is_none")]
-    #[schema(nullable = false)]
     pub enabled: Option<bool>,
     /// Allowed difference in disk usage between store points, in percent of their size: 1 to 100, by default 20.
-    #[serde(default, deserialize_with = "crate::given", skip_serializing_if = "Option::is_none")]
-    #[schema(nullable = false)]
     pub allowed_variance_percent: Option<u8>,
     /// Daily time window in which archives may be moved; null, the default, removes the restriction.
     #[serde(default, deserialize_with = "window_or_null", skip_serializing_if = "Option::is_none")]
     #[schema(value_type = Option<Window>)]
     pub window: Option<Option<Window>>,
     /// Maximum total transfer rate in bytes per second, at least 1; null, the default, removes the limit.
-    #[serde(default, deserialize_with = "crate::given", skip_serializing_if = "Option::is_none")]
-    #[schema(value_type = Option<u64>)]
     pub rate_bytes_per_second: Option<Option<u64>>,
     /// Maximum number of archives that are moved at the same time: 1 to 64, by default 2.
-    #[serde(default, deserialize_with = "crate::given", skip_serializing_if = "Option::is_none")]
-    #[schema(nullable = false)]
     pub concurrency: Option<u16>,
 }
 
 /// Changes to the thresholds for low free space. Absent fields are not changed, or have their default value in a new destination.
+#[omit_none(refuse_null)]
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
 pub struct EditFreeSpace {
     /// Free space in percent below which a warning is appropriate: 1 to 99, by default 10.
-    #[serde(default, deserialize_with = "crate::given", skip_serializing_if = "Option::is_none")]
-    #[schema(nullable = false)]
     pub warning_percent: Option<u8>,
     /// Free space in percent below which the situation is critical: 0 to 98 and less than the warning threshold, by default 5.
-    #[serde(default, deserialize_with = "crate::given", skip_serializing_if = "Option::is_none")]
-    #[schema(nullable = false)]
     pub critical_percent: Option<u8>,
 }
 

@@ -13,6 +13,7 @@ use bursar_domain::{
     server::{self, Change, Facts, Introduction, MaintenancePeriod, Ports, ProgramFacts},
     store_point,
 };
+use bursar_wire_macros::{AsStr, omit_none};
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
@@ -99,8 +100,9 @@ pub struct ServerDetails {
 }
 
 /// Target state of a server.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema, AsStr)]
 #[serde(tag = "state", rename_all = "snake_case")]
+#[as_str(by_ref)]
 pub enum ServerIntent {
     /// The server stores archives.
     Active,
@@ -117,17 +119,6 @@ pub enum ServerIntent {
     Removed,
 }
 
-impl ServerIntent {
-    pub const fn as_str(&self) -> &'static str {
-        match self {
-            Self::Active => "active",
-            Self::Maintenance { .. } => "maintenance",
-            Self::Draining => "draining",
-            Self::Removed => "removed",
-        }
-    }
-}
-
 impl From<&server::Intent> for ServerIntent {
     fn from(intent: &server::Intent) -> Self {
         match intent {
@@ -142,7 +133,7 @@ impl From<&server::Intent> for ServerIntent {
 }
 
 /// Current state of a server.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema, AsStr)]
 #[serde(tag = "state", rename_all = "snake_case")]
 pub enum ServerCondition {
     /// The server is joining.
@@ -158,17 +149,6 @@ pub enum ServerCondition {
     Excluded,
 }
 
-impl ServerCondition {
-    pub const fn as_str(self) -> &'static str {
-        match self {
-            Self::Joining { .. } => "joining",
-            Self::Online => "online",
-            Self::Offline => "offline",
-            Self::Excluded => "excluded",
-        }
-    }
-}
-
 impl From<server::Condition> for ServerCondition {
     fn from(condition: server::Condition) -> Self {
         match condition {
@@ -181,22 +161,13 @@ impl From<server::Condition> for ServerCondition {
 }
 
 /// Whether a server's copy of its configuration matches the ledger.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema, AsStr)]
 #[serde(rename_all = "snake_case")]
 pub enum ProjectionState {
     /// No mismatch is known.
     Matching,
     /// The server reported a different digest than the authority.
     Mismatched,
-}
-
-impl ProjectionState {
-    pub const fn as_str(self) -> &'static str {
-        match self {
-            Self::Matching => "matching",
-            Self::Mismatched => "mismatched",
-        }
-    }
 }
 
 impl Server {
@@ -233,6 +204,7 @@ impl Server {
 }
 
 /// A machine to add to a destination.
+#[omit_none(refuse_null)]
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
 pub struct AddServer {
@@ -240,8 +212,6 @@ pub struct AddServer {
     pub connection_string: Secret,
     /// Name of the server: 1 to 128 characters, without invisible characters or surrounding spaces. Must be unique among the
     /// servers, ignoring case. The default is the name in the connection string.
-    #[serde(default, deserialize_with = "crate::given", skip_serializing_if = "Option::is_none")]
-    #[schema(nullable = false)]
     pub name: Option<String>,
 }
 
@@ -290,20 +260,15 @@ fn introduction(connection_string: &ConnectionString, supported: Level) -> Intro
 }
 
 /// Changes to a server, as a JSON merge patch: absent fields are not changed.
+#[omit_none(refuse_null)]
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
 pub struct EditServer {
     /// New name.
-    #[serde(default, deserialize_with = "crate::given", skip_serializing_if = "Option::is_none")]
-    #[schema(nullable = false)]
     pub name: Option<String>,
     /// New primary address of the control port, `host:port`.
-    #[serde(default, deserialize_with = "crate::given", skip_serializing_if = "Option::is_none")]
-    #[schema(nullable = false)]
     pub primary_address: Option<String>,
     /// New secondary address of the control port, `host:port`; null removes it.
-    #[serde(default, deserialize_with = "crate::given", skip_serializing_if = "Option::is_none")]
-    #[schema(value_type = Option<String>)]
     pub secondary_address: Option<Option<String>>,
 }
 
@@ -323,16 +288,13 @@ impl EditServer {
 }
 
 /// Duration of a maintenance: either an end time or a number of seconds.
+#[omit_none(refuse_null)]
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
 pub struct MaintainServer {
     /// End of the maintenance, RFC 3339.
-    #[serde(default, deserialize_with = "crate::given", skip_serializing_if = "Option::is_none")]
-    #[schema(nullable = false)]
     pub until: Option<String>,
     /// Duration of the maintenance in seconds: 1 to 2,592,000 (30 days).
-    #[serde(default, deserialize_with = "crate::given", skip_serializing_if = "Option::is_none")]
-    #[schema(nullable = false)]
     pub for_seconds: Option<u64>,
     /// Reason for the maintenance: at most 4,096 characters, by default empty.
     #[serde(default, skip_serializing_if = "String::is_empty")]

@@ -1,6 +1,7 @@
 //! Sites: locations that fail independently of each other.
 
 use bursar_domain::{Command, SiteId, State, site};
+use bursar_wire_macros::omit_none;
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
@@ -56,16 +57,13 @@ impl CreateSite {
 }
 
 /// Changes to a site, as a JSON merge patch: absent fields are not changed.
+#[omit_none(refuse_null)]
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
 pub struct EditSite {
     /// New name.
-    #[serde(default, deserialize_with = "crate::given", skip_serializing_if = "Option::is_none")]
-    #[schema(nullable = false)]
     pub name: Option<String>,
     /// New expected one-way network latency, in milliseconds.
-    #[serde(default, deserialize_with = "crate::given", skip_serializing_if = "Option::is_none")]
-    #[schema(nullable = false)]
     pub expected_latency_ms: Option<u32>,
 }
 

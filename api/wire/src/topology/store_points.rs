@@ -4,6 +4,7 @@ use bursar_domain::{
     Command, ServerId, State, StorePointId, archive, server,
     store_point::{self, Change, CreationFailure, Findings, Quota},
 };
+use bursar_wire_macros::{AsStr, omit_none};
 use serde::{Deserialize, Deserializer, Serialize};
 use utoipa::ToSchema;
 
@@ -111,7 +112,7 @@ impl OfflineStorePoint {
 }
 
 /// Target state of a store point.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema, AsStr)]
 #[serde(rename_all = "snake_case")]
 pub enum StorePointIntent {
     /// The store point stores archives.
@@ -120,16 +121,6 @@ pub enum StorePointIntent {
     Draining,
     /// The store point is no longer used. The contents of its directory stay on the disk.
     Retired,
-}
-
-impl StorePointIntent {
-    pub const fn as_str(self) -> &'static str {
-        match self {
-            Self::Active => "active",
-            Self::Draining => "draining",
-            Self::Retired => "retired",
-        }
-    }
 }
 
 impl From<store_point::Intent> for StorePointIntent {
@@ -143,8 +134,9 @@ impl From<store_point::Intent> for StorePointIntent {
 }
 
 /// Current state of a store point.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema, AsStr)]
 #[serde(tag = "state", rename_all = "snake_case")]
+#[as_str(by_ref)]
 pub enum StorePointCondition {
     /// The server has not created the directory yet.
     Creating,
@@ -174,16 +166,6 @@ pub enum StorePointCondition {
 }
 
 impl StorePointCondition {
-    pub const fn as_str(&self) -> &'static str {
-        match self {
-            Self::Creating => "creating",
-            Self::Failed { .. } => "failed",
-            Self::Online => "online",
-            Self::Offline { .. } => "offline",
-            Self::Unknown { .. } => "unknown",
-        }
-    }
-
     /// Converts a condition. `server` explains an unknown one.
     pub fn of(condition: store_point::Condition, server: Option<&server::Server>) -> Self {
         match condition {
@@ -249,6 +231,7 @@ impl StorePoint {
 }
 
 /// A new store point.
+#[omit_none(refuse_null)]
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
 pub struct CreateStorePoint {
@@ -262,8 +245,6 @@ pub struct CreateStorePoint {
     #[serde(default, skip_serializing_if = "String::is_empty")]
     pub notes: String,
     /// Maximum size in bytes, at least 1. By default limited only by the disk.
-    #[serde(default, deserialize_with = "crate::given", skip_serializing_if = "Option::is_none")]
-    #[schema(nullable = false)]
     pub quota_bytes: Option<u64>,
 }
 
@@ -298,32 +279,21 @@ impl CreateStorePoint {
 }
 
 /// Changes to a store point, as a JSON merge patch: absent fields are not changed.
+#[omit_none(refuse_null)]
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
 pub struct EditStorePoint {
     /// New name.
-    #[serde(default, deserialize_with = "crate::given", skip_serializing_if = "Option::is_none")]
-    #[schema(nullable = false)]
     pub name: Option<String>,
     /// New notes for administrators.
-    #[serde(default, deserialize_with = "crate::given", skip_serializing_if = "Option::is_none")]
-    #[schema(nullable = false)]
     pub notes: Option<String>,
     /// Whether the store point accepts backups.
-    #[serde(default, deserialize_with = "crate::given", skip_serializing_if = "Option::is_none")]
-    #[schema(nullable = false)]
     pub accepting_data: Option<bool>,
     /// Whether the store point accepts new archives.
-    #[serde(default, deserialize_with = "crate::given", skip_serializing_if = "Option::is_none")]
-    #[schema(nullable = false)]
     pub accepting_new_archives: Option<bool>,
     /// Whether archives may be moved to and from this store point for balancing.
-    #[serde(default, deserialize_with = "crate::given", skip_serializing_if = "Option::is_none")]
-    #[schema(nullable = false)]
     pub balancing: Option<bool>,
     /// Maximum size in bytes, at least 1; null removes the limit.
-    #[serde(default, deserialize_with = "crate::given", skip_serializing_if = "Option::is_none")]
-    #[schema(value_type = Option<u64>)]
     pub quota_bytes: Option<Option<u64>>,
 }
 

@@ -3,6 +3,7 @@
 mod waits;
 
 use bursar_domain::{Command, DeviceGroupId, DeviceId, LedgerTime, ReleaseId, State, device_group};
+use bursar_wire_macros::omit_none;
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
@@ -149,12 +150,11 @@ pub struct CreateDeviceGroup {
 }
 
 /// Changes to a device group, as a JSON merge patch: absent fields are not changed.
+#[omit_none(refuse_null)]
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
 pub struct EditDeviceGroup {
     /// New name.
-    #[serde(default, deserialize_with = "crate::given", skip_serializing_if = "Option::is_none")]
-    #[schema(nullable = false)]
     pub name: Option<String>,
     /// Changes to the rules.
     #[serde(default, deserialize_with = "crate::object", skip_serializing_if = "EditUpgradeRules::is_empty")]
@@ -162,32 +162,21 @@ pub struct EditDeviceGroup {
 }
 
 /// Changes to the rules for upgrades. Absent fields are not changed.
+#[omit_none(refuse_null)]
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
 pub struct EditUpgradeRules {
     /// Whether the devices are upgraded automatically after the authority; by default false.
-    #[serde(default, deserialize_with = "crate::given", skip_serializing_if = "Option::is_none")]
-    #[schema(nullable = false)]
     pub automatic: Option<bool>,
     /// Rising percentages of the devices that can upgrade in each wave. The last one must be 100. By default 10, 50 and 100.
-    #[serde(default, deserialize_with = "crate::given", skip_serializing_if = "Option::is_none")]
-    #[schema(nullable = false)]
     pub waves: Option<Vec<u8>>,
     /// Minimum duration of a wave in seconds: at most 30 days, by default a day.
-    #[serde(default, deserialize_with = "crate::given", skip_serializing_if = "Option::is_none")]
-    #[schema(nullable = false)]
     pub wave_seconds: Option<u64>,
     /// Maximum number of devices that upgrade at the same time: 1 to 1,000, by default 100.
-    #[serde(default, deserialize_with = "crate::given", skip_serializing_if = "Option::is_none")]
-    #[schema(nullable = false)]
     pub parallel: Option<u32>,
     /// The upgrade is paused if it fails on a larger percentage of the devices: 0 to 100, by default 5.
-    #[serde(default, deserialize_with = "crate::given", skip_serializing_if = "Option::is_none")]
-    #[schema(nullable = false)]
     pub failure_percent: Option<u8>,
     /// Daily time window in which devices can begin to upgrade. `00:00` to `24:00`, the default, means at any time.
-    #[serde(default, deserialize_with = "crate::given", skip_serializing_if = "Option::is_none")]
-    #[schema(nullable = false)]
     pub window: Option<Window>,
 }
 
@@ -247,14 +236,13 @@ impl SetEnrollmentKey {
 }
 
 /// The upgrade of the devices of a group to a release.
+#[omit_none(refuse_null)]
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
 pub struct UpgradeDevices {
     /// Number of the release, or its version, for example `4.3.5`. Version 12 is written `12.0`.
     pub release: String,
     /// Number of the device that is upgraded first. By default, it is the first one that checks in.
-    #[serde(default, deserialize_with = "crate::given", skip_serializing_if = "Option::is_none")]
-    #[schema(nullable = false)]
     pub test_device: Option<u64>,
 }
 

@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 
 use bursar_domain::{Command, DeviceGroupId, DeviceId, LedgerTime, Name, State, device};
+use bursar_wire_macros::omit_none;
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
@@ -139,16 +140,13 @@ impl Device {
 }
 
 /// Changes to a device, as a JSON merge patch: absent fields are not changed.
+#[omit_none(refuse_null)]
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
 pub struct EditDevice {
     /// New name.
-    #[serde(default, deserialize_with = "crate::given", skip_serializing_if = "Option::is_none")]
-    #[schema(nullable = false)]
     pub name: Option<String>,
     /// Number of the new device group.
-    #[serde(default, deserialize_with = "crate::given", skip_serializing_if = "Option::is_none")]
-    #[schema(nullable = false)]
     pub group: Option<u64>,
 }
 
@@ -225,14 +223,13 @@ impl EnrolledDevice {
 }
 
 /// The regular report of a device.
+#[omit_none(refuse_null)]
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
 pub struct CheckIn {
     /// Installed apps, at most 32.
     pub apps: Vec<App>,
     /// Why the device could not install the release that it was offered.
-    #[serde(default, deserialize_with = "crate::given", skip_serializing_if = "Option::is_none")]
-    #[schema(nullable = false)]
     pub failure: Option<String>,
 }
 

@@ -13,6 +13,7 @@ use bursar_domain::{
     plan::upgrade::ObservedNodes,
     upgrade::{self, Pause, Phase},
 };
+use bursar_wire_macros::AsStr;
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
@@ -76,7 +77,7 @@ pub struct UpgradeSummary {
 }
 
 /// Phase of an upgrade.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema, AsStr)]
 #[serde(rename_all = "snake_case")]
 pub enum UpgradePhase {
     /// The machines switch to the release, one after another.
@@ -92,16 +93,6 @@ pub enum UpgradePhase {
 }
 
 impl UpgradePhase {
-    pub const fn as_str(self) -> &'static str {
-        match self {
-            Self::Installing => "installing",
-            Self::Installed => "installed",
-            Self::Finalized => "finalized",
-            Self::Reverting => "reverting",
-            Self::Reverted => "reverted",
-        }
-    }
-
     /// Whether the upgrade can change no versions any more.
     pub const fn is_finished(self) -> bool {
         matches!(self, Self::Finalized | Self::Reverted)
@@ -120,7 +111,7 @@ pub struct UpgradePause {
 }
 
 /// An action on an upgrade.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema, AsStr)]
 #[serde(rename_all = "snake_case")]
 pub enum UpgradeAction {
     /// Let no further machine switch.
@@ -131,17 +122,6 @@ pub enum UpgradeAction {
     Abort,
     /// Raise the feature level, after which the former version cannot be restored.
     Finalize,
-}
-
-impl UpgradeAction {
-    pub const fn as_str(self) -> &'static str {
-        match self {
-            Self::Pause => "pause",
-            Self::Resume => "resume",
-            Self::Abort => "abort",
-            Self::Finalize => "finalize",
-        }
-    }
 }
 
 /// How an upgrade proceeds.

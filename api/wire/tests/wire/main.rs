@@ -5,4 +5,5 @@
 mod client;
 mod corpus;
 mod export;
+mod macros;
 mod objects;

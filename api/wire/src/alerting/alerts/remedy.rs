@@ -1,5 +1,6 @@
 //! The remedy of an alert, with the results of its checks.
 
+use bursar_wire_macros::AsStr;
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
@@ -29,7 +30,7 @@ pub struct CheckedStep {
 }
 
 /// Result of the check of a step.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema, AsStr)]
 #[serde(rename_all = "snake_case")]
 pub enum CheckedStepStatus {
     /// The step is not necessary.
@@ -40,15 +41,4 @@ pub enum CheckedStepStatus {
     Unknown,
     /// Only an operator can tell whether the step is necessary.
     Manual,
-}
-
-impl CheckedStepStatus {
-    pub const fn as_str(self) -> &'static str {
-        match self {
-            Self::Passed => "passed",
-            Self::Failed => "failed",
-            Self::Unknown => "unknown",
-            Self::Manual => "manual",
-        }
-    }
 }

@@ -1,28 +1,20 @@
 //! Tickets: short-lived permissions to use one archive on its storage server.
 
 use bursar_protocol::Access;
+use bursar_wire_macros::AsStr;
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
 use crate::{Secret, query::Consistency};
 
 /// What a ticket allows.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema, AsStr)]
 #[serde(rename_all = "snake_case")]
 pub enum TicketAccess {
     /// Put, list and delete objects.
     Backup,
     /// List, get and verify objects.
     Restore,
-}
-
-impl TicketAccess {
-    pub const fn as_str(self) -> &'static str {
-        match self {
-            Self::Backup => "backup",
-            Self::Restore => "restore",
-        }
-    }
 }
 
 impl From<TicketAccess> for Access {

@@ -1,5 +1,6 @@
 //! Inspection of a connection string before its server is added.
 
+use bursar_wire_macros::omit_none;
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
@@ -7,6 +8,7 @@ use super::{PathState, PortRole};
 use crate::{ConnectionString, Secret, page::Warning};
 
 /// A connection string to inspect.
+#[omit_none(refuse_null)]
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
 pub struct InspectServer {
@@ -14,12 +16,8 @@ pub struct InspectServer {
     pub connection_string: Secret,
     /// Number of the intended destination. Without it, obstacles specific to a destination are not reported, and ports between
     /// the machine and the destination's servers are not probed.
-    #[serde(default, deserialize_with = "crate::given", skip_serializing_if = "Option::is_none")]
-    #[schema(nullable = false)]
     pub destination: Option<u64>,
     /// Intended name of the server. The default is the name in the connection string.
-    #[serde(default, deserialize_with = "crate::given", skip_serializing_if = "Option::is_none")]
-    #[schema(nullable = false)]
     pub name: Option<String>,
 }
 

@@ -3,6 +3,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use bursar_wire_macros::omit_none;
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
@@ -59,6 +60,7 @@ impl ServerObserved {
 }
 
 /// Disk usage of a store point.
+#[omit_none]
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 pub struct StorePointObserved {
     /// Free bytes on the file system.
@@ -69,7 +71,6 @@ pub struct StorePointObserved {
     pub used_bytes: u64,
     /// Device id of the file system; absent if the server does not report it. Store points of a server with the same device share
     /// `free_bytes` and `total_bytes`, so count these only once in a sum.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub device: Option<u64>,
 }
 

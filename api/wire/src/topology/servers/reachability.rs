@@ -6,6 +6,7 @@ use bursar_domain::{
     ObjectRef, ServerId, State, destination,
     server::{Condition, Server},
 };
+use bursar_wire_macros::AsStr;
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
@@ -73,7 +74,7 @@ pub struct PortPath {
 }
 
 /// Whether a port was reached.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema, AsStr)]
 #[serde(rename_all = "snake_case")]
 pub enum PathState {
     /// The port was reached.
@@ -94,18 +95,6 @@ pub enum PathState {
 }
 
 impl PathState {
-    pub const fn as_str(self) -> &'static str {
-        match self {
-            Self::Reached => "reached",
-            Self::Refused => "refused",
-            Self::TimedOut => "timed_out",
-            Self::Failed => "failed",
-            Self::Unheard => "unheard",
-            Self::NotTried => "not_tried",
-            Self::NoSuchPort => "no_such_port",
-        }
-    }
-
     /// Whether the port is known to be unreachable.
     pub const fn is_blocked(self) -> bool {
         matches!(self, Self::Refused | Self::TimedOut | Self::Failed | Self::Unheard)

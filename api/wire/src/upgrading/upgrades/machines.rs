@@ -4,6 +4,7 @@ use bursar_domain::{
     State, Timestamp,
     upgrade::{self, Machine, Phase, Step},
 };
+use bursar_wire_macros::AsStr;
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
@@ -24,8 +25,9 @@ pub struct UpgradeMachine {
 }
 
 /// Step of a machine on its way to the other version. That is the release, or the former version after the upgrade was aborted.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema, AsStr)]
 #[serde(tag = "state", rename_all = "snake_case")]
+#[as_str(by_ref)]
 pub enum MachineStep {
     /// The machine downloads and tests the release.
     Preparing,
@@ -52,17 +54,6 @@ pub enum MachineStep {
 }
 
 impl MachineStep {
-    pub const fn as_str(&self) -> &'static str {
-        match self {
-            Self::Preparing => "preparing",
-            Self::Prepared => "prepared",
-            Self::Switching => "switching",
-            Self::Done => "done",
-            Self::Failed { .. } => "failed",
-            Self::Excluded { .. } => "excluded",
-        }
-    }
-
     /// The step of a machine, and when the machine reached it. A machine that runs the target is done, whatever it reported.
     fn of(state: &State, upgrade: &upgrade::Upgrade, machine: Machine) -> (Self, Option<Timestamp>) {
         let status = upgrade.status_of(machine);

@@ -6,6 +6,7 @@ use bursar_domain::{
     Command, ReleaseId, Revision, ServerId, UpgradeId,
     upgrade::{self, Check, FINALIZE_AFTER_MS_MAX, Observed, Options, PARALLEL_MAX, PAUSE_MS_MAX},
 };
+use bursar_wire_macros::omit_none;
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
@@ -42,21 +43,16 @@ pub struct StartUpgrade {
 }
 
 /// How an upgrade proceeds. Absent fields have their default value.
+#[omit_none(refuse_null)]
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
 pub struct StartOptions {
     /// Maximum number of storage servers of a destination that switch at the same time: 1 to 1,000, by default 1.
-    #[serde(default, deserialize_with = "crate::given", skip_serializing_if = "Option::is_none")]
-    #[schema(nullable = false)]
     pub parallel: Option<u32>,
     /// Pause after each storage server in seconds: 0 to 86,400 (one day), by default 0.
-    #[serde(default, deserialize_with = "crate::given", skip_serializing_if = "Option::is_none")]
-    #[schema(nullable = false)]
     pub pause_seconds: Option<u64>,
     /// Finalize the upgrade automatically this long after the installation, in seconds: 0 to 2,592,000 (30 days). By default, an
     /// administrator finalizes it.
-    #[serde(default, deserialize_with = "crate::given", skip_serializing_if = "Option::is_none")]
-    #[schema(nullable = false)]
     pub finalize_after_seconds: Option<u64>,
 }
 
