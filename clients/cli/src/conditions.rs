@@ -4,6 +4,7 @@
 use crate::{
     commands::{alerts, find_id, find_removed_id, parse_switch},
     failure::{Exit, Failure, Next},
+    fields::{Values, values_of},
     object::ApiObject,
     options::VersionOptions,
     session::Session,
@@ -20,15 +21,14 @@ impl Session<'_> {
         let Some(condition) = condition else { return Ok(None) };
         let equals = condition.split_once('=').filter(|(field, _)| !field.contains('~'));
         let Some((field, value)) = equals else { return Ok(Some(condition)) };
-        let value = if N::REFERENCE_FIELDS.contains(&field) {
-            self.number_of(version, field, value).await?
-        } else if N::SWITCH_FIELDS.contains(&field) {
-            parse_switch(value).map_or_else(|| value.to_owned(), |is_on| is_on.to_string())
-        } else if field == "subject" {
-            check_alert_subject(value)?;
-            self.subject(version, value).await?
-        } else {
-            return Ok(Some(condition));
+        let value = match values_of(N::FIELDS, field) {
+            Some(Values::Reference) => self.number_of(version, field, value).await?,
+            Some(Values::Switch) => parse_switch(value).map_or_else(|| value.to_owned(), |is_on| is_on.to_string()),
+            _ if field == "subject" => {
+                check_alert_subject(value)?;
+                self.subject(version, value).await?
+            }
+            _ => return Ok(Some(condition)),
         };
         Ok(Some(format!("{field}={value}")))
     }

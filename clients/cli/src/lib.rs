@@ -13,6 +13,7 @@ mod console;
 mod environment;
 mod exit;
 mod failure;
+mod fields;
 mod flags;
 mod login;
 mod member_urls;

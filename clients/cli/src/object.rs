@@ -4,6 +4,8 @@ use std::fmt::Display;
 
 use serde::{Serialize, de::DeserializeOwned};
 
+use crate::fields::Fields;
+
 /// A kind of API objects, for instance sites.
 pub(crate) trait ApiObject: Serialize + DeserializeOwned {
     /// The singular, for instance `store point`.
@@ -20,15 +22,11 @@ pub(crate) trait ApiObject: Serialize + DeserializeOwned {
     const HEADING: &'static [&'static str];
     /// The field with the object's name, if the API can filter by it.
     const NAME_FIELD: Option<&'static str>;
+    /// The filter fields, in the order of the help.
+    const FIELDS: &'static [Fields];
 
     /// The command line arguments that refer to such an object.
     const ARGUMENTS: &'static [&'static str] = &[Self::KIND];
-
-    /// The filter fields that refer to another object. Each has the name of that object's kind.
-    const REFERENCE_FIELDS: &'static [&'static str] = &[];
-
-    /// The filter fields that are either on or off.
-    const SWITCH_FIELDS: &'static [&'static str] = &[];
 
     /// The columns that a narrow table omits, in this order.
     const OPTIONAL_COLUMNS: &'static [&'static str] = &[];
@@ -133,8 +131,7 @@ impl<O: ObservedObject> ApiObject for O {
     const HEADING: &'static [&'static str] = O::COLUMNS;
     const NAME_FIELD: Option<&'static str> = O::Object::NAME_FIELD;
     const ARGUMENTS: &'static [&'static str] = O::Object::ARGUMENTS;
-    const REFERENCE_FIELDS: &'static [&'static str] = O::Object::REFERENCE_FIELDS;
-    const SWITCH_FIELDS: &'static [&'static str] = O::Object::SWITCH_FIELDS;
+    const FIELDS: &'static [Fields] = O::Object::FIELDS;
     const OPTIONAL_COLUMNS: &'static [&'static str] = O::OPTIONAL_COLUMNS;
     const IS_OBSERVED: bool = true;
 

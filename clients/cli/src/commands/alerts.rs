@@ -15,17 +15,12 @@ use clap::Subcommand;
 use super::{stamped, suppressing_object};
 use crate::{
     failure::Failure,
+    fields::{Fields, filter_help, list_help},
     object::ApiObject,
     options::{EditOptions, ListOptions, VersionOptions},
     output::or_dash,
     session::Session,
 };
-
-/// The filter fields, as listed in the help.
-const FILTER_FIELDS: &str = "Filter fields: id, kind (see bursar alert kinds), \
-                             reason (as in the JSON output, for instance missing), severity (critical or warning), condition \
-                             (firing or resolved), open, acknowledged, muted and needs_attention (on or off), subject \
-                             (for instance server:3 or server:store-1), text";
 
 /// The kinds of objects that alerts are about.
 pub(crate) const SUBJECTS: [&str; 7] =
@@ -37,8 +32,8 @@ pub enum AlertCommand {
     /// List open alerts: those that are firing or not acknowledged
     #[command(
         after_help = format!(
-            "Without --filter, only open alerts are listed. UNTIL is the time when an alert was resolved.\n\n{FILTER_FIELDS}\n\n\
-             Sort field: id"
+            "Without --filter, only open alerts are listed. UNTIL is the time when an alert was resolved.\n\n{}",
+            list_help(Alert::FIELDS)
         )
     )]
     List(ListOptions),
@@ -50,7 +45,10 @@ pub enum AlertCommand {
         version: VersionOptions,
     },
     /// Acknowledge alerts; resolved alerts are then no longer listed
-    #[command(after_help = format!("{FILTER_FIELDS}\n\nExample: bursar alert acknowledge --filter condition=resolved"))]
+    #[command(after_help = format!(
+        "{}\n\nExample: bursar alert acknowledge --filter condition=resolved",
+        filter_help(Alert::FIELDS)
+    ))]
     Acknowledge {
         /// IDs of the alerts
         #[arg(required_unless_present = "filter", conflicts_with = "filter", value_name = "ALERT", value_parser = parse_whole_number::<u64>)]
@@ -67,7 +65,7 @@ pub enum AlertCommand {
     /// List the kinds of alerts, or show the cause, effects and remedy of one
     Kinds(kinds::Kinds),
     /// Export alerts as CSV; without --filter, the same ones as in the list
-    #[command(after_help = format!("{FILTER_FIELDS}\n\nSort field: id"))]
+    #[command(after_help = list_help(Alert::FIELDS))]
     Export(export::Export),
     #[command(flatten)]
     Settings(settings::SettingsCommand),
@@ -158,8 +156,17 @@ impl ApiObject for Alert {
     const HEADING: &'static [&'static str] =
         &["id", "severity", "condition", "since", "until", "alert", "server", "reason", "covered by", "acknowledged by"];
     const NAME_FIELD: Option<&'static str> = None;
+    const FIELDS: &'static [Fields] = &[
+        Fields::ID,
+        Fields::plain(&["kind"]).hint("see bursar alert kinds"),
+        Fields::plain(&["reason"]).hint("as in the JSON output, for instance missing"),
+        Fields::one_of(&["severity"], &["critical", "warning"]),
+        Fields::one_of(&["condition"], AlertCondition::NAMES),
+        Fields::switch(&["open", "acknowledged", "muted", "needs_attention"]),
+        Fields::plain(&["subject"]).hint("for instance server:3 or server:store-1"),
+        Fields::plain(&["text"]),
+    ];
     const ARGUMENTS: &'static [&'static str] = &["alert", "alerts"];
-    const SWITCH_FIELDS: &'static [&'static str] = &["open", "acknowledged", "muted", "needs_attention"];
     const OPTIONAL_COLUMNS: &'static [&'static str] =
         &["covered by", "acknowledged by", "until", "server", "reason", "condition", "since", "severity"];
 

@@ -23,6 +23,7 @@ use super::moves;
 use crate::{
     CommandEnvironment,
     failure::Failure,
+    fields::list_help,
     object::ApiObject,
     options::{ChangeOptions, ConfirmedOptions, ListOptions, Options, VersionOptions},
     output::counted,
@@ -39,12 +40,10 @@ use tickets::SaveTicket;
 #[derive(Subcommand, Clone, Debug)]
 pub enum ArchiveCommand {
     /// List all archives
-    #[command(
-        after_help = "Filter fields: id, guid, device, destination, server and store_point (ID or name), state (creating, \
-                            active, cold, expired, deleting or lost), damaged and moving (on or off), bytes, deletes_at\n\n\
-                            Sort field: id\n\n\
-                            Example: bursar archive list --filter damaged=on"
-    )]
+    #[command(after_help = format!(
+        "{}\n\nExample: bursar archive list --filter damaged=on",
+        list_help(Archive::FIELDS)
+    ))]
     List(ListOptions),
     /// Show an archive
     Show {

@@ -19,6 +19,7 @@ use super::{on_or_off, stamped, switch_parser};
 use crate::{
     config::{read_password, read_private_text, read_secret},
     failure::{Failure, Next},
+    fields::{Fields, list_help},
     object::ApiObject,
     options::{ChangeOptions, ConfirmedOptions, EditOptions, ListOptions, VersionOptions},
     output::{counted, or_dash},
@@ -34,7 +35,7 @@ const EXAMPLES: &str = "Examples:\n  \
 #[derive(Subcommand, Clone, Debug)]
 pub enum ChannelCommand {
     /// List all channels
-    #[command(after_help = "Filter fields: id, name, enabled (on or off)\n\nSort fields: id, name")]
+    #[command(after_help = list_help(Channel::FIELDS))]
     List(ListOptions),
     /// Show a channel
     Show {
@@ -231,7 +232,7 @@ impl ApiObject for Channel {
     const SHOW: Option<&'static str> = Some("bursar channel show");
     const HEADING: &'static [&'static str] = &["id", "name", "kind", "server", "enabled", "pending", "last error"];
     const NAME_FIELD: Option<&'static str> = Some("name");
-    const SWITCH_FIELDS: &'static [&'static str] = &["enabled"];
+    const FIELDS: &'static [Fields] = &[Fields::ID, Fields::NAME, Fields::switch(&["enabled"])];
     const OPTIONAL_COLUMNS: &'static [&'static str] = &["server", "kind", "last error"];
 
     fn id(&self) -> u64 {

@@ -18,6 +18,7 @@ use clap::Subcommand;
 use super::stamped;
 use crate::{
     failure::{Exit, Failure},
+    fields::{Fields, list_help},
     object::ApiObject,
     options::{ChangeOptions, ConfirmedOptions, EditOptions, ListOptions, SecretOptions},
     output::or_dash,
@@ -35,7 +36,7 @@ use retention::RetentionCommand;
 #[derive(Subcommand, Clone, Debug)]
 pub enum ClusterCommand {
     /// List all members, including former ones
-    #[command(after_help = "Filter fields: id, site (ID or name), present (on or off)\n\nSort field: id")]
+    #[command(after_help = list_help(Member::FIELDS))]
     Members(ListOptions),
     /// Issue a single-use join token for a new authority node
     Invite {
@@ -48,7 +49,7 @@ pub enum ClusterCommand {
         options: ChangeOptions,
     },
     /// List invitations without their join tokens
-    #[command(after_help = "Filter fields: id, used (on or off)\n\nSort field: id")]
+    #[command(after_help = list_help(Invitation::FIELDS))]
     Invitations(ListOptions),
     /// Revoke an unused invitation
     RevokeInvitation {
@@ -220,9 +221,8 @@ impl ApiObject for Member {
     const LIST: &'static str = "bursar cluster members";
     const HEADING: &'static [&'static str] = &["id", "role", "intent", "version", "site", "api address", "peer address"];
     const NAME_FIELD: Option<&'static str> = None;
+    const FIELDS: &'static [Fields] = &[Fields::ID, Fields::reference(&["site"]), Fields::switch(&["present"])];
     const ARGUMENTS: &'static [&'static str] = &["member", "to"];
-    const REFERENCE_FIELDS: &'static [&'static str] = &["site"];
-    const SWITCH_FIELDS: &'static [&'static str] = &["present"];
     const OPTIONAL_COLUMNS: &'static [&'static str] = &["peer address", "version", "site", "intent"];
     const SITE_COLUMN: Option<usize> = Some(4);
 
@@ -277,8 +277,8 @@ impl ApiObject for Invitation {
     const LIST: &'static str = "bursar cluster invitations";
     const HEADING: &'static [&'static str] = &["id", "expires", "used by", "issued"];
     const NAME_FIELD: Option<&'static str> = None;
+    const FIELDS: &'static [Fields] = &[Fields::ID, Fields::switch(&["used"])];
     const ARGUMENTS: &'static [&'static str] = &["invitation"];
-    const SWITCH_FIELDS: &'static [&'static str] = &["used"];
 
     fn id(&self) -> u64 {
         self.id

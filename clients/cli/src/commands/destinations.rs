@@ -13,6 +13,7 @@ use clap::{Args, Subcommand};
 use super::{archives::views::totals, on_or_off, parse_in_range, stamped, switch_parser};
 use crate::{
     failure::Failure,
+    fields::{Fields, list_help},
     object::ApiObject,
     options::{ChangeOptions, ConfirmedOptions, EditOptions, ListOptions, VersionOptions},
     session::Session,
@@ -24,7 +25,7 @@ use balance::Balance;
 #[derive(Subcommand, Clone, Debug)]
 pub enum DestinationCommand {
     /// List all destinations
-    #[command(after_help = "Filter fields: id, name, site (ID or name), offered (on or off)\n\nSort fields: id, name")]
+    #[command(after_help = list_help(Destination::FIELDS))]
     List(ListOptions),
     /// Show a destination
     Show {
@@ -206,8 +207,7 @@ impl ApiObject for Destination {
     const HEADING: &'static [&'static str] =
         &["id", "name", "site", "offered", "servers", "offline", "store points", "accepting", "balancing", "changed"];
     const NAME_FIELD: Option<&'static str> = Some("name");
-    const REFERENCE_FIELDS: &'static [&'static str] = &["site"];
-    const SWITCH_FIELDS: &'static [&'static str] = &["offered"];
+    const FIELDS: &'static [Fields] = &[Fields::ID, Fields::NAME, Fields::reference(&["site"]), Fields::switch(&["offered"])];
     const OPTIONAL_COLUMNS: &'static [&'static str] = &["changed", "balancing", "store points", "offered", "accepting"];
     const SITE_COLUMN: Option<usize> = Some(2);
 

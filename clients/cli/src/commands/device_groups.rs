@@ -22,6 +22,7 @@ use clap::{Args, Subcommand};
 use super::{on_or_off, parse_in_range, releases::find_release, stamped, switch_parser, yes_or_no};
 use crate::{
     failure::Failure,
+    fields::{Fields, list_help},
     object::ApiObject,
     options::{ChangeOptions, ConfirmedOptions, EditOptions, ListOptions, SecretOptions, VersionOptions},
     output::or_dash,
@@ -33,7 +34,7 @@ use crate::{
 #[derive(Subcommand, Clone, Debug)]
 pub enum DeviceGroupCommand {
     /// List all device groups
-    #[command(after_help = "Filter fields: id, name, automatic (on or off)\n\nSort fields: id, name")]
+    #[command(after_help = list_help(DeviceGroup::FIELDS))]
     List(ListOptions),
     /// Show a device group and the upgrade of its devices
     Show {
@@ -262,8 +263,8 @@ impl ApiObject for DeviceGroup {
     const SHOW: Option<&'static str> = Some("bursar device-group show");
     const HEADING: &'static [&'static str] = &["id", "name", "devices", "automatic", "upgrade"];
     const NAME_FIELD: Option<&'static str> = Some("name");
+    const FIELDS: &'static [Fields] = &[Fields::ID, Fields::NAME, Fields::switch(&["automatic"])];
     const ARGUMENTS: &'static [&'static str] = &["device_group", "group"];
-    const SWITCH_FIELDS: &'static [&'static str] = &["automatic"];
 
     fn id(&self) -> u64 {
         self.id

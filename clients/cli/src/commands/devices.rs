@@ -19,6 +19,7 @@ use super::{
 use crate::{
     Console,
     failure::{Exit, Failure},
+    fields::{Fields, list_help},
     object::ApiObject,
     options::{ConfirmedOptions, EditOptions, Format, ListOptions, VersionOptions},
     output::{self, or_dash},
@@ -32,10 +33,7 @@ use simulate::Simulate;
 #[derive(Subcommand, Clone, Debug)]
 pub enum DeviceCommand {
     /// List all devices
-    #[command(
-        after_help = "Filter fields: id, name, guid, platform, device_group (ID or name), upgrade (none, offered, upgraded or \
-                      failed), deactivated (on or off)\n\nSort fields: id, name"
-    )]
+    #[command(after_help = list_help(Device::FIELDS))]
     List(ListOptions),
     /// Show a device and its archives
     Show {
@@ -170,9 +168,16 @@ impl ApiObject for Device {
     const SHOW: Option<&'static str> = Some("bursar device show");
     const HEADING: &'static [&'static str] = &["id", "name", "group", "platform", "apps", "upgrade", "last seen", "deactivated"];
     const NAME_FIELD: Option<&'static str> = Some("name");
+    const FIELDS: &'static [Fields] = &[
+        Fields::ID,
+        Fields::NAME,
+        Fields::plain(&["guid"]),
+        Fields::plain(&["platform"]),
+        Fields::reference(&["device_group"]),
+        Fields::one_of(&["upgrade"], &["none", "offered", "upgraded", "failed"]),
+        Fields::switch(&["deactivated"]),
+    ];
     const ARGUMENTS: &'static [&'static str] = &["device", "test_device"];
-    const REFERENCE_FIELDS: &'static [&'static str] = &["device_group"];
-    const SWITCH_FIELDS: &'static [&'static str] = &["deactivated"];
     const OPTIONAL_COLUMNS: &'static [&'static str] = &["platform", "apps", "last seen"];
 
     fn id(&self) -> u64 {

@@ -16,6 +16,7 @@ use super::{
 };
 use crate::{
     failure::{Exit, Failure},
+    fields::{Fields, list_help},
     object::ApiObject,
     options::{ChangeOptions, ConfirmedOptions, EditOptions, ListOptions, VersionOptions},
     output::or_dash,
@@ -26,8 +27,7 @@ use crate::{
 #[derive(Subcommand, Clone, Debug)]
 pub enum DrainCommand {
     /// List all drains
-    #[command(after_help = "Filter fields: id, destination, store_point and server (ID or name), state (running, finished or \
-                            cancelled)\n\nSort field: id")]
+    #[command(after_help = list_help(Drain::FIELDS))]
     List(ListOptions),
     /// Show a drain and what it is waiting for
     Show {
@@ -173,7 +173,11 @@ impl ApiObject for Drain {
     const HEADING: &'static [&'static str] =
         &["id", "source", "successor", "retire", "state", "moved", "remaining", "estimate", "waits on"];
     const NAME_FIELD: Option<&'static str> = None;
-    const REFERENCE_FIELDS: &'static [&'static str] = &["destination", "store_point", "server"];
+    const FIELDS: &'static [Fields] = &[
+        Fields::ID,
+        Fields::reference(&["destination", "store_point", "server"]),
+        Fields::one_of(&["state"], DrainState::NAMES),
+    ];
     const OPTIONAL_COLUMNS: &'static [&'static str] = &["successor", "retire", "moved", "waits on", "estimate"];
 
     fn id(&self) -> u64 {

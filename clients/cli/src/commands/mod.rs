@@ -57,6 +57,7 @@ use clap::{
 use crate::{
     CommandEnvironment,
     failure::Failure,
+    fields::values_of,
     object::{ApiObject, ObjectKind},
     options::{VersionOptions, WithOptions},
     session::{NeededNodes, Session},
@@ -106,7 +107,7 @@ macro_rules! command_groups {
             name: &str,
         ) -> Result<Option<u64>, Failure> {
             $($(
-                if kind == <$object>::KIND && <$object>::NAME_FIELD.is_some() && <$object>::SWITCH_FIELDS.contains(&"present") {
+                if kind == <$object>::KIND && <$object>::NAME_FIELD.is_some() && values_of(<$object>::FIELDS, "present").is_some() {
                     return session.find_removed::<$object>(version, name).await;
                 }
             )*)*

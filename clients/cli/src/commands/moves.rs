@@ -2,7 +2,7 @@
 
 use bursar_wire::{
     Client,
-    moves::{ArchiveWait, Move, MoveStage},
+    moves::{ArchiveWait, Move, MoveReason, MoveStage},
     query::ReadQuery,
     sizes,
 };
@@ -14,6 +14,7 @@ use super::{
 };
 use crate::{
     failure::{Exit, Failure},
+    fields::{Fields, list_help},
     object::ApiObject,
     options::{EditOptions, ListOptions, VersionOptions},
     output::or_dash,
@@ -24,10 +25,7 @@ use crate::{
 #[derive(Subcommand, Clone, Debug)]
 pub enum MoveCommand {
     /// List active and recent moves
-    #[command(after_help = "Filter fields: id, archive (ID or GUID), destination (ID or name), from and to (ID of a store \
-                            point), store_point (ID or name; that of the new or leftover copy), stage (planned, copying, \
-                            verified, switched, cleaned, cancelled or failed), reason (balance, drain or manual), active (on or \
-                            off)\n\nSort field: id")]
+    #[command(after_help = list_help(Move::FIELDS))]
     List(ListOptions),
     /// Show a move and what it is waiting for
     Show {
@@ -122,8 +120,16 @@ impl ApiObject for Move {
     const SHOW: Option<&'static str> = Some("bursar move show");
     const HEADING: &'static [&'static str] = &["id", "archive", "device", "from", "to", "reason", "stage", "copied", "waits on"];
     const NAME_FIELD: Option<&'static str> = None;
-    const REFERENCE_FIELDS: &'static [&'static str] = &["archive", "destination", "store_point"];
-    const SWITCH_FIELDS: &'static [&'static str] = &["active"];
+    const FIELDS: &'static [Fields] = &[
+        Fields::ID,
+        Fields::reference(&["archive"]).hint("ID or GUID"),
+        Fields::reference(&["destination"]),
+        Fields::plain(&["from", "to"]).hint("ID of a store point"),
+        Fields::reference(&["store_point"]).hint("ID or name; that of the new or leftover copy"),
+        Fields::one_of(&["stage"], MoveStage::NAMES),
+        Fields::one_of(&["reason"], MoveReason::NAMES),
+        Fields::switch(&["active"]),
+    ];
     const OPTIONAL_COLUMNS: &'static [&'static str] = &["device", "reason", "waits on", "copied"];
 
     fn id(&self) -> u64 {

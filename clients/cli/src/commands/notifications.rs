@@ -1,11 +1,12 @@
 //! `bursar notification`
 
-use bursar_wire::notifications::{ConfigureNotifications, Notification, NotificationSettings, NotifiedAlert};
+use bursar_wire::notifications::{ConfigureNotifications, Notification, NotificationSettings, NotificationStatus, NotifiedAlert};
 use clap::Subcommand;
 
 use super::{on_or_off, short_name, switch_parser};
 use crate::{
     failure::{Failure, Next},
+    fields::{Fields, list_help},
     object::ApiObject,
     options::{ChangeOptions, ListOptions, VersionOptions},
     output::{self, or_dash},
@@ -19,7 +20,7 @@ const SETTINGS: &str = "notifications";
 #[derive(Subcommand, Clone, Debug)]
 pub enum NotificationCommand {
     /// List pending and recent messages
-    #[command(after_help = "Filter fields: id, channel, alert, status (pending, delivered or refused)\n\nSort field: id")]
+    #[command(after_help = list_help(Notification::FIELDS))]
     List(ListOptions),
     /// Show a message and the last answer of the server
     Show {
@@ -84,7 +85,12 @@ impl ApiObject for Notification {
     const SHOW: Option<&'static str> = Some("bursar notification show");
     const HEADING: &'static [&'static str] = &["id", "channel", "topic", "alert", "status", "attempts", "enqueued", "answer"];
     const NAME_FIELD: Option<&'static str> = None;
-    const REFERENCE_FIELDS: &'static [&'static str] = &["channel"];
+    const FIELDS: &'static [Fields] = &[
+        Fields::ID,
+        Fields::reference(&["channel"]).hint(""),
+        Fields::plain(&["alert"]),
+        Fields::one_of(&["status"], NotificationStatus::NAMES),
+    ];
     const OPTIONAL_COLUMNS: &'static [&'static str] = &["answer", "enqueued", "attempts", "topic"];
 
     fn id(&self) -> u64 {

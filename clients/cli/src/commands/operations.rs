@@ -13,6 +13,7 @@ use super::{
 };
 use crate::{
     failure::Failure,
+    fields::{Fields, list_help},
     object::ApiObject,
     options::{ConfirmedOptions, ListOptions, VersionOptions},
     session::{Confirmation, Session},
@@ -22,7 +23,7 @@ use crate::{
 #[derive(Subcommand, Clone, Debug)]
 pub enum OperationCommand {
     /// List all operations
-    #[command(after_help = "Filter fields: id, status, kind (of the task)\n\nSort field: id")]
+    #[command(after_help = list_help(Operation::FIELDS))]
     List(ListOptions),
     /// Show an operation and what it is waiting for
     Show {
@@ -101,6 +102,7 @@ impl ApiObject for Operation {
     const SHOW: Option<&'static str> = Some("bursar operation show");
     const HEADING: &'static [&'static str] = &["id", "task", "object", "status", "waits on", "started"];
     const NAME_FIELD: Option<&'static str> = None;
+    const FIELDS: &'static [Fields] = &[Fields::ID, Fields::plain(&["status"]), Fields::plain(&["kind"]).hint("of the task")];
     const OPTIONAL_COLUMNS: &'static [&'static str] = &["started", "waits on"];
 
     fn id(&self) -> u64 {

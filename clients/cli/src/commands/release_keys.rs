@@ -6,6 +6,7 @@ use clap::Subcommand;
 use super::{releases::public_key, stamped};
 use crate::{
     failure::Failure,
+    fields::{Fields, list_help},
     object::ApiObject,
     options::{ChangeOptions, ConfirmedOptions, ListOptions, VersionOptions},
     session::Session,
@@ -15,7 +16,7 @@ use crate::{
 #[derive(Subcommand, Clone, Debug)]
 pub enum ReleaseKeyCommand {
     /// List all release keys
-    #[command(after_help = "Filter fields: id, name\n\nSort fields: id, name")]
+    #[command(after_help = list_help(ReleaseKey::FIELDS))]
     List(ListOptions),
     /// Show a release key
     Show {
@@ -67,6 +68,7 @@ impl ApiObject for ReleaseKey {
     const SHOW: Option<&'static str> = Some("bursar release-key show");
     const HEADING: &'static [&'static str] = &["id", "name", "public key", "added", "by"];
     const NAME_FIELD: Option<&'static str> = Some("name");
+    const FIELDS: &'static [Fields] = &[Fields::ID, Fields::NAME];
     const OPTIONAL_COLUMNS: &'static [&'static str] = &["by", "added"];
 
     fn id(&self) -> u64 {

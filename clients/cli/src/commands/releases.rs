@@ -22,7 +22,14 @@ use bursar_wire::releases::Release;
 use clap::Subcommand;
 
 use super::stamped;
-use crate::{failure::Failure, object::ApiObject, options::ListOptions, output::or_dash, session::Session};
+use crate::{
+    failure::Failure,
+    fields::{Fields, list_help},
+    object::ApiObject,
+    options::ListOptions,
+    output::or_dash,
+    session::Session,
+};
 use add::Add;
 use download::Download;
 pub(super) use files::{public_key, write as write_file};
@@ -36,8 +43,10 @@ use withdraw::Withdraw;
 #[derive(Subcommand, Clone, Debug)]
 pub enum ReleaseCommand {
     /// List the releases of the cluster
-    #[command(after_help = "UPGRADE FROM is the lowest version that can be upgraded to the release.\n\n\
-                      Filter fields: id, version, withdrawn (on or off)\n\nSort field: id")]
+    #[command(after_help = format!(
+        "UPGRADE FROM is the lowest version that can be upgraded to the release.\n\n{}",
+        list_help(Release::FIELDS)
+    ))]
     List(ListOptions),
     /// Show the compatible versions, the files and the notes of a release
     Show(Show),
@@ -72,7 +81,7 @@ impl ApiObject for Release {
     const SHOW: Option<&'static str> = Some("bursar release show");
     const HEADING: &'static [&'static str] = &["id", "version", "level", "upgrade from", "expires", "files", "withdrawn"];
     const NAME_FIELD: Option<&'static str> = Some("version");
-    const SWITCH_FIELDS: &'static [&'static str] = &["withdrawn"];
+    const FIELDS: &'static [Fields] = &[Fields::ID, Fields::plain(&["version"]), Fields::switch(&["withdrawn"])];
     const OPTIONAL_COLUMNS: &'static [&'static str] = &["files", "level", "expires", "upgrade from"];
 
     fn id(&self) -> u64 {

@@ -14,6 +14,7 @@ use serde::Deserialize;
 use super::{stamped, yes_or_no};
 use crate::{
     failure::{Exit, Failure},
+    fields::{Fields, list_help},
     object::ApiObject,
     options::{ChangeOptions, ConfirmedOptions, EditOptions, ListOptions, VersionOptions},
     session::Session,
@@ -23,7 +24,7 @@ use crate::{
 #[derive(Subcommand, Clone, Debug)]
 pub enum RoleCommand {
     /// List all roles
-    #[command(after_help = "Filter fields: id, name\n\nSort fields: id, name")]
+    #[command(after_help = list_help(Role::FIELDS))]
     List(ListOptions),
     /// Show a role with its permissions
     Show {
@@ -168,6 +169,7 @@ impl ApiObject for Role {
     const SHOW: Option<&'static str> = Some("bursar role show");
     const HEADING: &'static [&'static str] = &["id", "name", "built in", "description"];
     const NAME_FIELD: Option<&'static str> = Some("name");
+    const FIELDS: &'static [Fields] = &[Fields::ID, Fields::NAME];
     const ARGUMENTS: &'static [&'static str] = &["role", "copy_of", "grants", "revoke"];
     const OPTIONAL_COLUMNS: &'static [&'static str] = &["built in"];
 

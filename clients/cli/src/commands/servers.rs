@@ -19,6 +19,7 @@ use super::{
 };
 use crate::{
     failure::{Exit, Failure},
+    fields::{Fields, list_help},
     object::ApiObject,
     options::{ChangeOptions, ConfirmedOptions, EditOptions, ListOptions, VersionOptions},
     output::or_dash,
@@ -31,16 +32,12 @@ pub(super) use joining::{REINIT_HINT, REINIT_REQUIRED};
 #[derive(Subcommand, Clone, Debug)]
 pub enum ServerCommand {
     /// List all storage servers
-    #[command(
-        after_help = "USED is the size of the archives in its store points, FREE the free space of their disks; a disk shared \
-                      by store points counts once. Values in parentheses are from the last heartbeat of a server that is not \
-                      online. The reason for a ? is printed below the list.\n\n\
-                      Filter fields: id, name, destination (ID or name), condition (joining, online, offline or excluded), \
-                      intent (active, maintenance, draining or removed), version, present (on or off; removed servers are \
-                      listed only with present=off)\n\n\
-                      Sort fields: id, name\n\n\
-                      Example: bursar server list --filter destination=vault --sort name"
-    )]
+    #[command(after_help = format!(
+        "USED is the size of the archives in its store points, FREE the free space of their disks; a disk shared by store \
+         points counts once. Values in parentheses are from the last heartbeat of a server that is not online. The reason for a \
+         ? is printed below the list.\n\n{}\n\nExample: bursar server list --filter destination=vault --sort name",
+        list_help(Server::FIELDS)
+    ))]
     List(ListOptions),
     /// Show a storage server and its observed state
     Show {
@@ -283,9 +280,16 @@ impl ApiObject for Server {
     const HEADING: &'static [&'static str] =
         &["id", "name", "destination", "condition", "intent", "store points", "version", "primary address"];
     const NAME_FIELD: Option<&'static str> = Some("name");
+    const FIELDS: &'static [Fields] = &[
+        Fields::ID,
+        Fields::NAME,
+        Fields::reference(&["destination"]),
+        Fields::one_of(&["condition"], ServerCondition::NAMES),
+        Fields::one_of(&["intent"], ServerIntent::NAMES),
+        Fields::plain(&["version"]),
+        Fields::switch(&["present"]).hint("on or off; removed servers are listed only with present=off"),
+    ];
     const ARGUMENTS: &'static [&'static str] = &["server", "exclude", "successor_server"];
-    const REFERENCE_FIELDS: &'static [&'static str] = &["destination"];
-    const SWITCH_FIELDS: &'static [&'static str] = &["present"];
 
     fn id(&self) -> u64 {
         self.id

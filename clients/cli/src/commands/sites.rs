@@ -7,6 +7,7 @@ use clap::Subcommand;
 use super::{parse_in_range, stamped};
 use crate::{
     failure::Failure,
+    fields::{Fields, list_help},
     object::ApiObject,
     options::{ChangeOptions, ConfirmedOptions, EditOptions, ListOptions, VersionOptions},
     session::Session,
@@ -16,7 +17,7 @@ use crate::{
 #[derive(Subcommand, Clone, Debug)]
 pub enum SiteCommand {
     /// List all sites
-    #[command(after_help = "Filter fields: id, name\n\nSort fields: id, name")]
+    #[command(after_help = list_help(Site::FIELDS))]
     List(ListOptions),
     /// Show a site
     Show {
@@ -86,6 +87,7 @@ impl ApiObject for Site {
     const SHOW: Option<&'static str> = Some("bursar site show");
     const HEADING: &'static [&'static str] = &["id", "name", "latency", "changed"];
     const NAME_FIELD: Option<&'static str> = Some("name");
+    const FIELDS: &'static [Fields] = &[Fields::ID, Fields::NAME];
     const OPTIONAL_COLUMNS: &'static [&'static str] = &["changed", "latency"];
 
     fn id(&self) -> u64 {

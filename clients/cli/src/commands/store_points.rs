@@ -8,7 +8,9 @@ use bursar_wire::{
     drains::StartDrain,
     servers::{Server, StorePointObserved},
     sizes::{self, SizeLimit},
-    store_points::{CreateStorePoint, CreatedStorePoint, EditStorePoint, StorePoint, StorePointCondition, StorePointDetails},
+    store_points::{
+        CreateStorePoint, CreatedStorePoint, EditStorePoint, StorePoint, StorePointCondition, StorePointDetails, StorePointIntent,
+    },
 };
 use clap::{Args, Subcommand};
 
@@ -19,6 +21,7 @@ use super::{
 };
 use crate::{
     failure::Failure,
+    fields::{Fields, list_help},
     object::{ApiObject, ObservedObject},
     options::{ChangeOptions, ConfirmedOptions, EditOptions, ListOptions, VersionOptions},
     output::{self, or_dash},
@@ -29,15 +32,12 @@ use crate::{
 #[derive(Subcommand, Clone, Debug)]
 pub enum StorePointCommand {
     /// List all store points
-    #[command(
-        after_help = "USED is the size of its archives, FREE the free space of its disk. Values in parentheses are outdated: \
-                      the server is offline, or cannot write to the store point. The reason for a ? is printed below the list.\n\n\
-                      Filter fields: id, name, server (ID or name), path, condition (creating, failed, online, offline or \
-                      unknown), intent (active, draining or retired), accepting_data, present (on or off; retired store points \
-                      are listed only with present=off)\n\n\
-                      Sort fields: id, name\n\n\
-                      Example: bursar store-point list --filter server=store-1"
-    )]
+    #[command(after_help = format!(
+        "USED is the size of its archives, FREE the free space of its disk. Values in parentheses are outdated: the server is \
+         offline, or cannot write to the store point. The reason for a ? is printed below the list.\n\n{}\n\nExample: bursar \
+         store-point list --filter server=store-1",
+        list_help(StorePoint::FIELDS)
+    ))]
     List(ListOptions),
     /// Show a store point and its disk usage
     Show {
@@ -240,9 +240,17 @@ impl ApiObject for StorePoint {
     const HEADING: &'static [&'static str] =
         &["id", "name", "server", "online", "archives", "accepting data", "new archives", "balancing", "quota", "intent", "path"];
     const NAME_FIELD: Option<&'static str> = Some("name");
+    const FIELDS: &'static [Fields] = &[
+        Fields::ID,
+        Fields::NAME,
+        Fields::reference(&["server"]),
+        Fields::plain(&["path"]),
+        Fields::one_of(&["condition"], StorePointCondition::NAMES),
+        Fields::one_of(&["intent"], StorePointIntent::NAMES),
+        Fields::switch(&["accepting_data"]).hint(""),
+        Fields::switch(&["present"]).hint("on or off; retired store points are listed only with present=off"),
+    ];
     const ARGUMENTS: &'static [&'static str] = &["store_point", "target_store_point"];
-    const REFERENCE_FIELDS: &'static [&'static str] = &["server"];
-    const SWITCH_FIELDS: &'static [&'static str] = &["accepting_data", "present"];
 
     fn id(&self) -> u64 {
         self.id

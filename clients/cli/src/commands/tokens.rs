@@ -6,6 +6,7 @@ use clap::Subcommand;
 use super::{grants, stamped};
 use crate::{
     failure::Failure,
+    fields::{Fields, list_help},
     object::ApiObject,
     options::{ChangeOptions, ConfirmedOptions, ListOptions, SecretOptions, VersionOptions},
     output::or_dash,
@@ -17,7 +18,7 @@ use crate::{
 #[derive(Subcommand, Clone, Debug)]
 pub enum TokenCommand {
     /// List tokens without their secrets; sessions with `--filter session=on`
-    #[command(after_help = "Filter fields: id, name, user (ID or name), session (on or off)\n\nSort fields: id, name")]
+    #[command(after_help = list_help(Token::FIELDS))]
     List(ListOptions),
     /// Show a token without its secret
     Show {
@@ -107,9 +108,8 @@ impl ApiObject for Token {
     const SHOW: Option<&'static str> = Some("bursar token show");
     const HEADING: &'static [&'static str] = &["id", "name", "user", "grants", "session", "expires", "issued", "by"];
     const NAME_FIELD: Option<&'static str> = Some("name");
+    const FIELDS: &'static [Fields] = &[Fields::ID, Fields::NAME, Fields::reference(&["user"]), Fields::switch(&["session"])];
     const OPTIONAL_COLUMNS: &'static [&'static str] = &["by", "issued", "session", "expires", "grants"];
-    const REFERENCE_FIELDS: &'static [&'static str] = &["user"];
-    const SWITCH_FIELDS: &'static [&'static str] = &["session"];
 
     fn id(&self) -> u64 {
         self.id

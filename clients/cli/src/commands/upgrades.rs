@@ -23,6 +23,7 @@ use clap::Subcommand;
 use super::{parse_reason, stamped, yes_or_no};
 use crate::{
     failure::Failure,
+    fields::{Fields, list_help},
     object::ApiObject,
     options::{ConfirmedOptions, EditOptions, ListOptions},
     output::or_dash,
@@ -45,8 +46,7 @@ pub enum UpgradeCommand {
     /// Show the progress of an upgrade, what it waits for, and the next commands
     Show(Show),
     /// List all upgrades
-    #[command(after_help = "Filter fields: id, release (ID or version), version, phase (installing, installed, finalized, \
-                      reverting or reverted), paused (on or off)\n\nSort field: id")]
+    #[command(after_help = list_help(UpgradeSummary::FIELDS))]
     List(ListOptions),
     /// Pause an upgrade: no more machines switch to the other version
     Pause {
@@ -219,8 +219,13 @@ impl ApiObject for UpgradeSummary {
     const HEADING: &'static [&'static str] =
         &["id", "version", "former version", "phase", "paused", "authority nodes", "storage servers", "started"];
     const NAME_FIELD: Option<&'static str> = Some("version");
-    const REFERENCE_FIELDS: &'static [&'static str] = &["release"];
-    const SWITCH_FIELDS: &'static [&'static str] = &["paused"];
+    const FIELDS: &'static [Fields] = &[
+        Fields::ID,
+        Fields::reference(&["release"]).hint("ID or version"),
+        Fields::plain(&["version"]),
+        Fields::one_of(&["phase"], UpgradePhase::NAMES),
+        Fields::switch(&["paused"]),
+    ];
     const OPTIONAL_COLUMNS: &'static [&'static str] = &["former version", "started", "paused", "authority nodes"];
 
     fn id(&self) -> u64 {

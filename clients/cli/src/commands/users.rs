@@ -20,6 +20,7 @@ use serde::Serialize;
 use super::{grants, stamped, yes_or_no};
 use crate::{
     failure::{Failure, Next, TokenFault},
+    fields::{Fields, list_help},
     object::ApiObject,
     options::{ChangeOptions, ConfirmedOptions, EditOptions, ListOptions, VersionOptions},
     output::{self, or_dash},
@@ -31,7 +32,7 @@ use crate::{
 #[derive(Subcommand, Clone, Debug)]
 pub enum UserCommand {
     /// List all users
-    #[command(after_help = "Filter fields: id, name, email, enabled (on or off), present (on or off)\n\nSort fields: id, name")]
+    #[command(after_help = list_help(User::FIELDS))]
     List(ListOptions),
     /// Show a user
     Show {
@@ -246,7 +247,8 @@ impl ApiObject for User {
     const SHOW: Option<&'static str> = Some("bursar user show");
     const HEADING: &'static [&'static str] = &["id", "name", "email", "state", "grants", "changed"];
     const NAME_FIELD: Option<&'static str> = Some("name");
-    const SWITCH_FIELDS: &'static [&'static str] = &["enabled", "present"];
+    const FIELDS: &'static [Fields] =
+        &[Fields::ID, Fields::NAME, Fields::plain(&["email"]), Fields::switch(&["enabled"]), Fields::switch(&["present"])];
     const OPTIONAL_COLUMNS: &'static [&'static str] = &["changed", "email"];
 
     fn id(&self) -> u64 {

@@ -7,6 +7,7 @@ use bursar_wire::{
 
 use crate::{
     commands::stamped,
+    fields::Fields,
     object::ApiObject,
     output::{counted, or_dash},
 };
@@ -62,8 +63,15 @@ impl ApiObject for Archive {
     const HEADING: &'static [&'static str] =
         &["id", "device", "destination", "home", "state", "size", "objects", "deletion", "guid"];
     const NAME_FIELD: Option<&'static str> = Some("guid");
-    const REFERENCE_FIELDS: &'static [&'static str] = &["device", "destination", "server", "store_point"];
-    const SWITCH_FIELDS: &'static [&'static str] = &["damaged", "moving"];
+    const FIELDS: &'static [Fields] = &[
+        Fields::ID,
+        Fields::plain(&["guid"]),
+        Fields::reference(&["device", "destination", "server", "store_point"]),
+        Fields::one_of(&["state"], ArchiveState::NAMES),
+        Fields::switch(&["damaged", "moving"]),
+        Fields::plain(&["bytes"]),
+        Fields::plain(&["deletes_at"]),
+    ];
     const OPTIONAL_COLUMNS: &'static [&'static str] = &["guid", "objects", "deletion", "home"];
 
     fn id(&self) -> u64 {
