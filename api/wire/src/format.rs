@@ -5,3 +5,4 @@ pub mod durations;
 pub mod numbers;
 pub mod sizes;
 pub mod times;
+pub mod wording;

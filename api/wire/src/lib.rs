@@ -26,7 +26,7 @@ mod values;
 pub use alerting::{alert_settings, alerts, channels, notifications, test_messages};
 pub use archiving::{archives, balance, drains, moves};
 pub use authority::{backups, certificates, cluster, invitation, license, operations, retention, status, support_bundle};
-pub use format::{csv, durations, numbers, sizes, times};
+pub use format::{csv, durations, numbers, sizes, times, wording};
 pub use http::{cookie, page, problem, query};
 pub use identity::{access, credentials, roles, session, tokens, users};
 pub use ledger::{events, export, history, objects};

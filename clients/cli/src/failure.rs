@@ -11,6 +11,7 @@ use bursar_wire::{
     client::{NodeFailure, NodeUrl},
     objects::ObjectRef,
     problem::{MissingPermission, code},
+    wording::sentence,
 };
 
 use crate::{
@@ -298,11 +299,6 @@ fn is_untrusted(failed: &NodeFailure) -> bool {
 }
 
 pub(crate) const LOGIN: &str = "bursar login --url https://HOST:4285 --ca-file ca.crt --token-file FILE";
-
-pub(crate) fn sentence(text: &str) -> String {
-    let mut characters = text.chars();
-    characters.next().map_or_else(String::new, |first| format!("{}{}.", first.to_uppercase(), characters.as_str()))
-}
 
 fn exit_for(problem: &Problem) -> Exit {
     match problem.code.as_str() {

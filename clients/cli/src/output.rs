@@ -3,7 +3,7 @@
 use std::fmt::Write;
 
 use bursar_domain::text::{escape_control, escape_control_in_lines, is_terminal_control};
-use bursar_wire::page::Warning;
+use bursar_wire::{page::Warning, wording::counted};
 use comfy_table::{Cell, Table, presets::NOTHING};
 use serde::Serialize;
 
@@ -153,14 +153,6 @@ pub(crate) fn problems(problems: impl IntoIterator<Item = (String, Option<String
         }
     }
     text
-}
-
-/// Formats a count with the singular or plural of an object.
-pub(crate) fn counted(count: u64, object: &str) -> String {
-    match count {
-        1 => format!("1 {object}"),
-        count => format!("{count} {object}s"),
-    }
 }
 
 /// Formats warnings, one per line.

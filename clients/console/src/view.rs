@@ -11,11 +11,12 @@ mod page;
 mod table;
 mod text;
 
+pub(crate) use bursar_wire::{
+    numbers::with_separators as display_number,
+    wording::{counted_with_separators as count, with_capital},
+};
 pub(crate) use cell::{Button, Cell, Tone};
 pub(crate) use chart::Bar;
 pub(crate) use page::{Facts, Page, Section};
 pub(crate) use table::{Table, TableBuilder};
-pub(crate) use text::{
-    capitalized, copyable, count, display_number, display_time, notice, parse_time, problem, prose, secret, sentence,
-    with_capital,
-};
+pub(crate) use text::{capitalized, copyable, display_time, notice, parse_time, problem, prose, secret, sentence};

@@ -15,6 +15,10 @@ use bursar_domain::Hash;
 use bursar_net::{Address, Fingerprint, text::without_white_space};
 use serde::{Deserialize, Serialize};
 
+/// The command that uses a join token on the new machine, with placeholders.
+pub const JOIN_COMMAND: &str =
+    "bursar authority join --dir DIRECTORY --token-file FILE --peer-address HOST:4283 --api-address HOST:4285";
+
 const PREFIX: &str = "bursar-join1";
 const CHECK_DIGITS: usize = 8;
 /// The maximum length of a join token, in bytes.

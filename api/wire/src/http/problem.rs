@@ -7,7 +7,7 @@ use bursar_wire_macros::omit_none;
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
-use crate::objects::ObjectRef;
+use crate::{objects::ObjectRef, wording::sentence};
 
 /// An error response, sent as `application/problem+json`.
 #[omit_none]
@@ -320,14 +320,6 @@ fn pointer_to(field: &str) -> String {
 fn where_to_list_users(object: &ObjectRef) -> String {
     let ObjectRef { kind, id } = object;
     format!("To list all of them, use the lists of the kinds in `blockers` with ?filter={kind}={id}.")
-}
-
-fn sentence(text: &str) -> String {
-    let mut characters = text.chars();
-    match characters.next() {
-        Some(first) => format!("{}{}.", first.to_uppercase(), characters.as_str()),
-        None => String::new(),
-    }
 }
 
 #[cfg(test)]

@@ -1,5 +1,7 @@
 //! Destinations: groups of storage servers that users select for their backups.
 
+use std::{fmt, str::FromStr};
+
 use bursar_domain::{
     Command, DestinationId, SiteId, State,
     archive::Holdings,
@@ -70,6 +72,32 @@ pub struct Window {
     pub from: String,
     /// End (exclusive), `HH:MM` from `00:01` to `24:00`, UTC.
     pub to: String,
+}
+
+impl Window {
+    /// How people write a window that covers the whole day.
+    pub const ALWAYS: &'static str = "always";
+    /// Why a text is not a window.
+    pub const EXPECTED: &'static str = "must be a time span such as 22:00-06:00, or always";
+    const WHOLE_DAY: &'static str = "00:00-24:00";
+}
+
+/// Parses `22:00-06:00` or `always`. The API checks the times.
+impl FromStr for Window {
+    type Err = &'static str;
+
+    fn from_str(text: &str) -> Result<Self, Self::Err> {
+        let span = if text == Self::ALWAYS { Self::WHOLE_DAY } else { text };
+        let (from, to) = span.split_once('-').ok_or(Self::EXPECTED)?;
+        Ok(Self { from: from.into(), to: to.into() })
+    }
+}
+
+impl fmt::Display for Window {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let span = format!("{}-{}", self.from, self.to);
+        f.write_str(if span == Self::WHOLE_DAY { Self::ALWAYS } else { &span })
+    }
 }
 
 /// Thresholds for low free space, in percent of a store point's size. Below them, `free_space_low` alerts fire, which requires

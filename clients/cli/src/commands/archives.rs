@@ -16,6 +16,7 @@ use bursar_wire::{
     moves::{CreateMove, Move},
     sizes,
     store_points::StorePoint,
+    wording::counted,
 };
 use clap::Subcommand;
 
@@ -26,7 +27,6 @@ use crate::{
     fields::list_help,
     object::ApiObject,
     options::{ChangeOptions, ConfirmedOptions, ListOptions, Options, VersionOptions},
-    output::counted,
     session::{Confirmation, NeededNodes, Session},
 };
 use connection::ArchiveAccess;

@@ -12,6 +12,7 @@ use bursar_wire::{
     channels::{Channel, ChannelValues, MailSecurity},
     roles::Role,
     text,
+    wording::counted,
 };
 use clap::{Args, Subcommand};
 
@@ -22,7 +23,7 @@ use crate::{
     fields::{Fields, list_help},
     object::ApiObject,
     options::{ChangeOptions, ConfirmedOptions, EditOptions, ListOptions, VersionOptions},
-    output::{counted, or_dash},
+    output::or_dash,
     session::{Confirmation, Session},
 };
 

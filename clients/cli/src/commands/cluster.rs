@@ -11,6 +11,7 @@ use bursar_wire::{
     Client, ClientError,
     cluster::{EditMember, Invitation, InviteMember, IssuedInvitation, Leadership, Member, MemberIntent, TransferLeadership},
     durations,
+    invitation::JOIN_COMMAND,
     sites::Site,
 };
 use clap::Subcommand;
@@ -151,9 +152,7 @@ async fn invite(
     let details = vec![("id", issued.id.to_string()), ("expires", issued.expires_at.clone())];
     output.write(session, &issued, "join_token", &issued.join_token, details)?;
     session.console.eprintln("copy the join token to the new machine and run there:")?;
-    session
-        .console
-        .eprintln("  bursar authority join --dir DIRECTORY --token-file FILE --peer-address HOST:4283 --api-address HOST:4285")
+    session.console.eprintln(&format!("  {JOIN_COMMAND}"))
 }
 
 async fn remove(session: &mut Session<'_>, member: &str, wait: bool, options: &ConfirmedOptions) -> Result<(), Failure> {

@@ -127,11 +127,7 @@ fn parse_concurrency(text: &str) -> Result<u16, String> {
 }
 
 fn parse_window(text: &str) -> Result<Times, String> {
-    if text == "always" {
-        return Ok(Times(None));
-    }
-    let (from, to) = text.split_once('-').ok_or("must be a time span such as 22:00-06:00, or always")?;
-    Ok(Times(Some(Window { from: from.into(), to: to.into() })))
+    Ok(Times(if text == Window::ALWAYS { None } else { Some(text.parse::<Window>()?) }))
 }
 
 /// Parses a size per second. The suffix `/s` is optional.

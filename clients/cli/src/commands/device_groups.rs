@@ -131,7 +131,7 @@ pub struct UpgradeRuleOptions {
     #[arg(long, value_name = "PERCENT", value_parser = parse_percentage, allow_negative_numbers = true)]
     failure_limit: Option<u8>,
     /// Daily time window in which devices begin to upgrade, in UTC: HH:MM-HH:MM, or always [default: always]
-    #[arg(long, value_name = "SPAN", value_parser = parse_window)]
+    #[arg(long, value_name = "SPAN")]
     window: Option<Window>,
 }
 
@@ -141,12 +141,6 @@ fn parse_parallel(text: &str) -> Result<u32, String> {
 
 fn parse_percentage(text: &str) -> Result<u8, String> {
     parse_in_range(0, 100, text)
-}
-
-fn parse_window(text: &str) -> Result<Window, String> {
-    let span = if text == "always" { "00:00-24:00" } else { text };
-    let (from, to) = span.split_once('-').ok_or("must be a time span such as 22:00-06:00, or always")?;
-    Ok(Window { from: from.into(), to: to.into() })
 }
 
 impl UpgradeRuleOptions {

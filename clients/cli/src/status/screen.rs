@@ -8,13 +8,14 @@ use bursar_wire::{
     certificates::CertificateStatus,
     status::{Counts, Grade, MemberStatus, Status},
     upgrades::{UpgradeProgress, UpgradeSummary},
+    wording::counted,
 };
 
 use super::report::{MemberProbe, StatusReport};
 use crate::{
     Console,
     console::Style,
-    output::{Fitted, ago, counted, fitted_table, or_dash},
+    output::{Fitted, ago, fitted_table, or_dash},
 };
 
 /// Formats the status.

@@ -16,7 +16,7 @@ use crate::{
     error::{Error, Result},
     routes::{Action, Area, Route},
     url::{Url, segment},
-    view::{Cell, Facts, Page, Section, Table, capitalized, copyable},
+    view::{Cell, Facts, Page, Section, Table, capitalized, copyable, with_capital},
 };
 
 /// The page of the kind in the parameter `kind`.
@@ -150,7 +150,7 @@ fn description(kind: &AlertKind) -> Facts {
         .fact("Text", &kind.text)
         .fact("Cause", Cell::prose(&kind.cause))
         .fact("Effects", Cell::prose(&kind.effects))
-        .fact("Ends", if kind.incident { "When it is acknowledged" } else { "When its cause is gone" })
+        .fact("Ends", with_capital(kind.ending()))
         .fact("Alerts", Cell::link(Url::new("/alerts").with("filter", format!("kind={}", kind.kind)), "All alerts of this kind"))
 }
 

@@ -3,6 +3,7 @@
 use bursar_domain::Permission;
 use bursar_wire::{
     cluster::{INVITATION_SECONDS, Invitation, IssuedInvitation},
+    invitation::JOIN_COMMAND,
     times::rfc3339,
 };
 use hyper::Method;
@@ -21,8 +22,6 @@ use crate::{
 
 /// The invitations in the API.
 const INVITATIONS: &str = "cluster/invitations";
-const JOIN_COMMAND: &str =
-    "bursar authority join --dir DIRECTORY --token-file FILE --peer-address HOST:4283 --api-address HOST:4285";
 
 pub(super) const AREA: Area = Area {
     routes: &[Route::new("/authority/invitations/{id}", |context| Box::pin(show(context)))

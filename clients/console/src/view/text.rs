@@ -1,39 +1,19 @@
-//! Formats of numbers and times, and small blocks of text.
+//! Formats of labels and times, and small blocks of text.
 
 use bursar_domain::Timestamp;
-use bursar_wire::{Problem, problem::code, times};
+use bursar_wire::{Problem, problem::code, times, wording};
 use maud::{Markup, html};
 
 use super::Tone;
 
-/// A number with thousands separators.
-pub(crate) fn display_number(number: u64) -> String {
-    let digits = number.to_string();
-    let groups: Vec<_> = digits.as_bytes().rchunks(3).rev().map(String::from_utf8_lossy).collect();
-    groups.join(",")
-}
-
-/// A number with a noun whose plural ends in `s`, for example `2 servers`.
-pub(crate) fn count(number: u64, noun: &str) -> String {
-    format!("{} {noun}{}", display_number(number), if number == 1 { "" } else { "s" })
-}
-
 /// A code of the API as a label: `store_point` becomes `Store point`.
 pub(crate) fn capitalized(code: &str) -> String {
-    let mut characters = code.chars();
-    let first = characters.next().into_iter().flat_map(char::to_uppercase);
-    first.chain(characters.map(|character| if character == '_' { ' ' } else { character })).collect()
+    wording::with_capital(&code.replace('_', " "))
 }
 
-/// A clause of the API with a capital letter. Unlike [`capitalized`], it keeps the underscores of names.
-pub(crate) fn with_capital(clause: &str) -> String {
-    let (first, rest) = clause.split_at_checked(1).unwrap_or(("", clause));
-    first.to_uppercase() + rest
-}
-
-/// A clause of the API as a sentence.
+/// A clause of the API as a sentence. The clause may end with a full stop already.
 pub(crate) fn sentence(clause: &str) -> String {
-    with_capital(clause.trim_end_matches('.')) + "."
+    wording::sentence(clause.trim_end_matches('.'))
 }
 
 /// A time of the API in whole seconds, for example `2031-05-17 08:30:00`. All times are in UTC.
@@ -96,11 +76,6 @@ pub(crate) fn secret(name: &str, text: &str) -> Markup {
 #[cfg(test)]
 mod tests {
     use super::*;
-
-    #[test]
-    fn numbers_have_separators() {
-        assert_eq!([0, 999, 1_000, 1_234_567].map(display_number), ["0", "999", "1,000", "1,234,567"]);
-    }
 
     #[test]
     fn time_is_parsed_as_people_enter_it() {

@@ -54,6 +54,13 @@ impl AlertKinds {
     }
 }
 
+impl AlertKind {
+    /// When an alert of this kind ends, as a clause.
+    pub const fn ending(&self) -> &'static str {
+        if self.incident { "when it is acknowledged" } else { "when its cause is gone" }
+    }
+}
+
 impl From<Kind> for AlertKind {
     fn from(kind: Kind) -> Self {
         let entry = kind.entry();

@@ -2,10 +2,13 @@
 
 use std::path::{Path, PathBuf};
 
-use bursar_wire::alerts::{Alert, csv};
+use bursar_wire::{
+    alerts::{Alert, csv},
+    wording::counted,
+};
 use clap::Args;
 
-use crate::{failure::Failure, new_file::NewFile, options::ListOptions, output::counted, session::Session};
+use crate::{failure::Failure, new_file::NewFile, options::ListOptions, session::Session};
 
 /// `bursar alert export`
 #[derive(Args, Clone, Debug)]

@@ -56,7 +56,7 @@ fn details(kind: &AlertKind) -> String {
         ("severity", kind.severity.as_str().into()),
     ];
     details.extend(kind.threshold_ms.map(|threshold_ms| ("threshold", durations::display(threshold_ms / 1_000))));
-    details.push(("ends", ending(kind).into()));
+    details.push(("ends", kind.ending().into()));
     details.push(("cause", kind.cause.clone()));
     details.push(("effects", kind.effects.clone()));
     let mut lines = vec![output::details(details), "\nRemedy".to_owned()];
@@ -65,10 +65,6 @@ fn details(kind: &AlertKind) -> String {
         lines.extend(step.command.iter().map(|command| format!("     run: {command}")));
     }
     lines.join("\n")
-}
-
-fn ending(kind: &AlertKind) -> &'static str {
-    if kind.incident { "when it is acknowledged" } else { "when its cause is gone" }
 }
 
 #[cfg(test)]
@@ -96,7 +92,7 @@ mod tests {
             format!("- **Effects:** {}", kind.effects),
         ];
         lines.extend(kind.threshold_ms.map(|ms| format!("- **Default threshold:** {}", durations::display(ms / 1_000))));
-        lines.push(format!("- **Ends:** {}\n\n| step | checked | command |\n|---|---|---|", ending(kind)));
+        lines.push(format!("- **Ends:** {}\n\n| step | checked | command |\n|---|---|---|", kind.ending()));
         for step in &kind.remedy {
             let command = step.command.as_ref().map(|command| format!("`{command}`")).unwrap_or_default();
             lines.push(format!("| {} | {} | {command} |", step.text, if step.checked { "yes" } else { "no" }));

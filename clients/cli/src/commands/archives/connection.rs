@@ -10,7 +10,10 @@ use bursar_net::{
     shell::{quoted, quoted_path},
 };
 use bursar_protocol::{ArchiveRefusal, ArchiveRefusalCode, SignedTicket};
-use bursar_wire::archives::{ArchiveTicket, TicketAccess};
+use bursar_wire::{
+    archives::{ArchiveTicket, TicketAccess},
+    wording::sentence,
+};
 use clap::Args;
 use serde::Serialize;
 use tokio::time::{Instant, sleep};
@@ -19,7 +22,7 @@ use super::{CommandContext, lookup::ArchiveReference, tickets::TicketSource};
 use crate::{
     Console,
     commands::devices::explain_device_error,
-    failure::{Exit, Failure, Next, sentence},
+    failure::{Exit, Failure, Next},
     offline_format,
     options::Format,
     output,

@@ -2,7 +2,7 @@
 
 use bursar_archives::{ArchiveClient, ClientError};
 use bursar_protocol::{ArchiveRefusal, ArchiveRefusalCode, Listing, ObjectInfo, ObjectName};
-use bursar_wire::{archives::TicketAccess, sizes};
+use bursar_wire::{archives::TicketAccess, sizes, wording::counted};
 use clap::Args;
 use serde::Serialize;
 
@@ -13,7 +13,7 @@ use super::{
 use crate::{
     Console,
     failure::{Exit, Failure, Next, TokenFault},
-    output::{self, UNKNOWN, counted},
+    output::{self, UNKNOWN},
     session::Confirmation,
 };
 

@@ -8,7 +8,7 @@ use std::{
 
 use bursar_archives::{ArchiveClient, ClientError, describe};
 use bursar_protocol::{ObjectInfo, ObjectName};
-use bursar_wire::{archives::TicketAccess, sizes};
+use bursar_wire::{archives::TicketAccess, sizes, wording::sentence};
 use clap::Args;
 use tokio::fs::File;
 
@@ -19,7 +19,7 @@ use super::{
 };
 use crate::{
     Console,
-    failure::{Failure, Next, sentence},
+    failure::{Failure, Next},
 };
 
 /// `bursar archive put`

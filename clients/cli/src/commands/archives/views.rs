@@ -3,14 +3,10 @@
 use bursar_wire::{
     archives::{Archive, ArchiveLocation, ArchiveState, ArchiveTotals},
     sizes,
+    wording::counted,
 };
 
-use crate::{
-    commands::stamped,
-    fields::Fields,
-    object::ApiObject,
-    output::{counted, or_dash},
-};
+use crate::{commands::stamped, fields::Fields, object::ApiObject, output::or_dash};
 
 /// For instance `3 archives (4 GB)`.
 pub(crate) fn amount(archives: u64, bytes: u64) -> String {

@@ -4,6 +4,7 @@ use bursar_wire::{
     Client,
     certificates::{Certificates, MachineCertificate, RenewCertificates, RetireCa, RotateCa},
     servers::Server,
+    wording::counted,
 };
 use clap::{ArgGroup, Args, Subcommand};
 
@@ -11,7 +12,7 @@ use super::find_member;
 use crate::{
     failure::Failure,
     options::{ChangeOptions, ConfirmedOptions},
-    output::{self, counted},
+    output,
     session::{Confirmation, Session},
 };
 

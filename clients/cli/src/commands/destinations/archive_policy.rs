@@ -6,6 +6,7 @@ use bursar_wire::{
     destinations::Destination,
     durations,
     numbers::parse_whole_number,
+    wording::counted,
 };
 use clap::Args;
 
@@ -68,8 +69,8 @@ impl ArchivePolicyCommand {
 fn show(session: &mut Session<'_>, policy: &ArchivePolicy) -> Result<(), Failure> {
     session.show(policy, || {
         output::details([
-            ("cold", output::counted(policy.cold_days.into(), "day")),
-            ("expired", output::counted(policy.expired_days.into(), "day")),
+            ("cold", counted(policy.cold_days.into(), "day")),
+            ("expired", counted(policy.expired_days.into(), "day")),
             ("cleanup delay", durations::display(policy.cleanup_delay_seconds.into())),
             ("move timeout", durations::display(policy.move_timeout_seconds.into())),
             ("etag", policy.etag.clone()),

@@ -10,6 +10,7 @@ use bursar_wire::{
     page::PAGE_ITEMS_MAX,
     query::{ListQuery, ReadQuery},
     sizes,
+    wording::counted,
 };
 use clap::Args;
 
@@ -18,7 +19,7 @@ use crate::{
     failure::{Exit, Failure},
     object::ApiObject,
     options::ChangeOptions,
-    output::{self, UNKNOWN, counted},
+    output::{self, UNKNOWN},
     session::{Progress, Session},
 };
 

@@ -9,6 +9,7 @@ use bursar_wire::{
     export::{Footer, Header, event_line, line, stored_record},
     query::EventsQuery,
     status::Status,
+    wording::counted,
 };
 use clap::Args;
 
@@ -20,7 +21,6 @@ use crate::{
     Console,
     failure::{Exit, Failure},
     new_file::NewFile,
-    output::counted,
     session::Session,
 };
 

@@ -8,6 +8,7 @@ use bursar_wire::{
     objects::NamedObject,
     servers::Server,
     upgrades::{Plan, PlanFinding, PlanUpgrade, PlannedMachine, PlannedMigration},
+    wording::counted,
 };
 use clap::Args;
 
@@ -17,7 +18,7 @@ use crate::{
     commands::{releases::find_release, short_name},
     failure::{Exit, Failure},
     options::VersionOptions,
-    output::{self, UNKNOWN, counted},
+    output::{self, UNKNOWN},
     session::Session,
 };
 

@@ -13,9 +13,6 @@ use crate::{
 const WAVES: &str = "/upgrade_rules/waves";
 const WINDOW: &str = "/upgrade_rules/window";
 
-const ALWAYS: &str = "always";
-const WHOLE_DAY: &str = "00:00-24:00";
-
 pub(super) fn defaults() -> UpgradeRules {
     let Settings { automatic, waves, wave_ms, parallel, failure_percent, window } = Settings::default();
     UpgradeRules { automatic, waves, wave_seconds: wave_ms / 1_000, parallel, failure_percent, window: window.into() }
@@ -29,7 +26,7 @@ pub(super) fn facts(rules: &UpgradeRules) -> Facts {
         .fact("Wave duration", format!("At least {}", durations::display(rules.wave_seconds)))
         .fact("Parallel upgrades", count(rules.parallel.into(), "device"))
         .fact("Failure limit", format!("{} %", rules.failure_percent))
-        .fact("Time window (UTC)", capitalized(&display_window(&rules.window)))
+        .fact("Time window (UTC)", capitalized(&rules.window.to_string()))
 }
 
 /// The waves and the window are entered as on the command line, so a dialog with these fields needs [`adjust`].
@@ -57,14 +54,14 @@ pub(super) fn fields(rules: &UpgradeRules) -> [Field; 6] {
             .option("--failure-limit"),
         Field::text(WINDOW, "Time window")
             .help("When devices begin to upgrade, in UTC: `always`, or a span such as `22:00-06:00`.")
-            .initial(display_window(&rules.window))
+            .initial(rules.window.to_string())
             .option("--window"),
     ]
 }
 
 pub(super) fn adjust(change: &mut Change) -> Result<()> {
     convert(change, WAVES, parse_waves, "must be percentages, as in 10, 50, 100")?;
-    convert(change, WINDOW, parse_window, "must be a time span such as 22:00-06:00, or always")
+    convert(change, WINDOW, parse_window, Window::EXPECTED)
 }
 
 /// Replaces the text at a pointer with its value, if the body has it.
@@ -80,12 +77,7 @@ fn parse_waves(text: &str) -> Option<Value> {
 }
 
 fn parse_window(text: &str) -> Option<Value> {
-    let (from, to) = if text == ALWAYS { WHOLE_DAY } else { text }.split_once('-')?;
-    Some(json!({ "from": from, "to": to }))
-}
-
-fn display_window(window: &Window) -> String {
-    Some(format!("{}-{}", window.from, window.to)).filter(|span| span != WHOLE_DAY).unwrap_or_else(|| ALWAYS.to_owned())
+    text.parse::<Window>().ok().map(|window| json!(window))
 }
 
 #[cfg(test)]
@@ -101,7 +93,7 @@ mod tests {
     #[test]
     fn displayed_window_is_parsed_back() {
         for window in [defaults().window, Window { from: "22:00".into(), to: "06:00".into() }] {
-            assert_eq!(parse_window(&display_window(&window)), Some(json!(window)));
+            assert_eq!(parse_window(&window.to_string()), Some(json!(window)));
         }
     }
 }
