@@ -20,7 +20,7 @@ use crate::{
     object::ApiObject,
     options::{ChangeOptions, ConfirmedOptions, EditOptions, ListOptions, VersionOptions},
     output::or_dash,
-    session::{Confirmation, Progress, Session, effect_of_edit},
+    session::{Confirmation, Progress, Session},
 };
 
 /// Commands for drains.
@@ -57,11 +57,7 @@ impl DrainCommand {
                 let found = session.find(&id).await?;
                 watch(session, found).await
             }
-            Self::Cancel { id, options } => {
-                let before: Drain = session.find(&id).await?;
-                let answer = session.client.act(&format!("{}/cancel", before.api_path()), options.change()).await?;
-                session.show_changed::<Drain>(&answer, options.change.dry_run, effect_of_edit(&before, &answer, "cancelled"))
-            }
+            Self::Cancel { id, options } => session.cancel::<Drain>(&id, &options).await,
         }
     }
 }

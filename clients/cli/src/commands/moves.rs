@@ -18,7 +18,7 @@ use crate::{
     object::ApiObject,
     options::{EditOptions, ListOptions, VersionOptions},
     output::or_dash,
-    session::{Progress, Session, effect_of_edit},
+    session::{Progress, Session},
 };
 
 /// Commands for moves.
@@ -55,11 +55,7 @@ impl MoveCommand {
                 let found = session.find(&id).await?;
                 watch(session, found).await
             }
-            Self::Cancel { id, options } => {
-                let before: Move = session.find(&id).await?;
-                let answer = session.client.act(&format!("{}/cancel", before.api_path()), options.change()).await?;
-                session.show_changed::<Move>(&answer, options.change.dry_run, effect_of_edit(&before, &answer, "cancelled"))
-            }
+            Self::Cancel { id, options } => session.cancel::<Move>(&id, &options).await,
         }
     }
 }

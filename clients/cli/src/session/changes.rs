@@ -62,9 +62,24 @@ impl Session<'_> {
         action: &str,
         options: &EditOptions,
     ) -> Result<(), Failure> {
+        self.run_action_with_effect::<N>(reference, action, "changed", options).await
+    }
+
+    /// Finds an object, cancels it, and shows it.
+    pub async fn cancel<N: ApiObject>(&mut self, reference: &str, options: &EditOptions) -> Result<(), Failure> {
+        self.run_action_with_effect::<N>(reference, "cancel", "cancelled", options).await
+    }
+
+    async fn run_action_with_effect<N: ApiObject>(
+        &mut self,
+        reference: &str,
+        action: &str,
+        effect: &str,
+        options: &EditOptions,
+    ) -> Result<(), Failure> {
         let before: N = self.find(reference).await?;
         let answer = self.client.act(&format!("{}/{action}", before.api_path()), options.change()).await?;
-        self.show_edited(&before, &answer, options.change.dry_run)
+        self.show_changed::<N>(&answer, options.change.dry_run, effect_of_edit(&before, &answer, effect))
     }
 
     /// Edits an object with a request that was computed from it, if it has not changed since.
