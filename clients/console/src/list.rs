@@ -75,16 +75,21 @@ impl Controls {
 impl Context {
     /// The main list of a page, as selected by the parameters `q`, `filter`, `sort` and `page`. An export has all rows.
     pub(crate) async fn list<T: DeserializeOwned>(&self, list: List) -> Result<(Vec<T>, Controls)> {
-        let searched = list.search_field.zip(self.parameter("q")).map(|(field, text)| format!("{field}~{}", text.trim()));
-        let filter = searched.as_deref().or(self.parameter("filter"));
+        let filter = self.condition(&list);
         let sort = self.parameter("sort").or(list.sort).unwrap_or("id");
-        let (items, next) = self.rows(list.request(filter, Some(sort)), self.parameter("page")).await?;
+        let (items, next) = self.rows(list.request(filter.as_deref(), Some(sort)), self.parameter("page")).await?;
         let first = self.url.clone().without(&["page"]);
         let pager = html! {
             @if self.parameter("page").is_some() { a href=(first.href()) { "First page" } }
             @if let Some(next) = next { a rel="next" href=(first.with("page", next).href()) { "Next page" } }
         };
         Ok((items, Controls { toolbar: self.toolbar(&list), pager, sort: Some(sort.to_owned()), is_filtered: filter.is_some() }))
+    }
+
+    /// The condition that selects the rows of the main list: the search if there is one, else the parameter `filter`.
+    pub(crate) fn condition(&self, list: &List) -> Option<String> {
+        let searched = list.search_field.zip(self.parameter("q")).map(|(field, text)| format!("{field}~{}", text.trim()));
+        searched.or_else(|| self.parameter("filter").map(str::to_owned))
     }
 
     /// The first rows of a list that is part of another page, with a link to all of them at the path `page`. An export has all.

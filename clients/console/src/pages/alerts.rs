@@ -53,8 +53,9 @@ pub(super) const AREA: Area = Area {
 };
 
 async fn list(context: &Context) -> Result<Page> {
-    let (alerts, controls) = context.list::<Alert>(List::of("alerts").search("text").views(VIEWS).sorted_by("-id")).await?;
-    let filter = list_filter(context);
+    let list = List::of("alerts").search("text").views(VIEWS).sorted_by("-id");
+    let filter = context.condition(&list);
+    let (alerts, controls) = context.list::<Alert>(list).await?;
     let controls = if alerts.is_empty() { controls } else { with_full_export(context, controls, filter.as_deref()) };
     let table = Table::of(&alerts, |alert| alert.id)
         .column("Alert", |alert| Cell::object("alert", alert.id, &alert.text).line(Cell::muted(reason(alert))))
@@ -110,12 +111,6 @@ pub(super) fn severity(alert: &Alert) -> Cell {
         (_, AlertSeverity::Warning) => Tone::Warning,
     };
     Cell::status(tone, capitalized(alert.severity.as_str()))
-}
-
-/// The condition that selects the rows of the list.
-fn list_filter(context: &Context) -> Option<String> {
-    let searched = context.parameter("q").map(|text| format!("text~{}", text.trim()));
-    searched.or_else(|| context.parameter("filter").map(str::to_owned))
 }
 
 /// Adds a link to the export of the API, which has more columns than the table.
