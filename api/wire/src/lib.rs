@@ -53,7 +53,7 @@ pub mod header {
     /// The cursor of the state that a response shows. Sent as `min_revision` to another node, it ensures that a client reads its
     /// own writes.
     pub const REVISION: &str = "x-bursar-revision";
-    /// The number of the leader, as known by the responding node.
+    /// The ID of the leader, as known by the responding node.
     pub const LEADER: &str = "x-bursar-leader";
     /// The timeout of the request, in milliseconds. The node returns an error before it expires.
     pub const TIMEOUT_MS: &str = "x-bursar-timeout-ms";
@@ -73,7 +73,7 @@ pub mod media {
     pub const SERVER_SENT_EVENTS: &str = "text/event-stream";
 }
 
-/// Deserializes an optional field, but rejects `null` unless the inner type accepts it. This distinguishes an absent field from
+/// Deserializes an optional field, but refuses `null` unless the inner type accepts it. This distinguishes an absent field from
 /// `null` in JSON merge patches (RFC 7396).
 pub(crate) fn given<'de, D, T>(deserializer: D) -> Result<Option<T>, D::Error>
 where
@@ -83,7 +83,7 @@ where
     T::deserialize(deserializer).map(Some)
 }
 
-/// Deserializes a nested object, and rejects a list of its field values, which serde accepts for structs by default.
+/// Deserializes a nested object, and refuses a list of its field values, which serde accepts for structs by default.
 pub(crate) fn object<'de, D, T>(deserializer: D) -> Result<T, D::Error>
 where
     D: serde::Deserializer<'de>,

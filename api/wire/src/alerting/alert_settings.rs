@@ -99,7 +99,7 @@ impl ConfigureAlerts {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
 pub struct MuteAlerts {
-    /// Numbers of 1 to 1,000 alerts. Closed ones are skipped.
+    /// IDs of 1 to 1,000 alerts. Closed ones are skipped.
     pub ids: Vec<u64>,
     /// Duration of the mute, in seconds: 1 second to 30 days.
     pub for_seconds: u64,
@@ -116,7 +116,7 @@ impl MuteAlerts {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
 pub struct UnmuteAlerts {
-    /// Numbers of 1 to 1,000 alerts.
+    /// IDs of 1 to 1,000 alerts.
     pub ids: Vec<u64>,
 }
 

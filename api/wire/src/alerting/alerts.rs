@@ -26,7 +26,7 @@ pub use remedy::{AlertRemedy, CheckedStep, CheckedStepStatus};
 /// A problem that needs the attention of an operator. An alert is open until it is both resolved and acknowledged.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 pub struct Alert {
-    /// Number of the alert.
+    /// ID of the alert.
     pub id: u64,
     /// Kind of problem, for example `store_point_offline`. `GET /api/v1/alert-kinds` lists all kinds.
     pub kind: String,
@@ -218,18 +218,18 @@ impl From<alert::Condition> for AlertCondition {
     }
 }
 
-/// Selects the alerts to acknowledge: either by number, or all open, unacknowledged alerts that match a filter.
+/// Selects the alerts to acknowledge: either by ID, or all open, unacknowledged alerts that match a filter.
 #[omit_none(refuse_null)]
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
 pub struct AcknowledgeAlerts {
-    /// Numbers of 1 to 1,000 alerts.
+    /// IDs of 1 to 1,000 alerts.
     pub ids: Option<Vec<u64>>,
     /// A single filter condition, as in the list of alerts: `field=value` for equality or `field~value` for a substring, for
     /// example `subject=server:3` or `kind=store_point_offline`. An empty string matches all alerts.
     pub filter: Option<String>,
     /// Note on the alerts: at most 4,096 characters, by default empty. An existing note cannot be replaced: the request fails if
-    /// an alert selected by number has a different one. If an alert was acknowledged without a note, the note is added, with its
+    /// an alert selected by ID has a different one. If an alert was acknowledged without a note, the note is added, with its
     /// author and time. Alerts selected by a filter are skipped if they have been acknowledged in the meantime.
     #[serde(default, skip_serializing_if = "String::is_empty")]
     pub note: String,
@@ -253,7 +253,7 @@ impl AcknowledgeAlerts {
         }
     }
 
-    /// `alerts` are the alerts that were selected by number or matched the filter.
+    /// `alerts` are the alerts that were selected by ID or matched the filter.
     pub fn command(self, alerts: Vec<AlertId>) -> Command {
         let unnoted_only = self.filter.is_some();
         Command::Alert(alert::Command::Acknowledge { alerts, note: self.note, unnoted_only })
@@ -265,6 +265,6 @@ impl AcknowledgeAlerts {
 pub struct Acknowledged {
     /// The updated alerts; empty if no alert matched the filter.
     pub alerts: Vec<Alert>,
-    /// Numbers of the alerts that had already been acknowledged and were not changed.
+    /// IDs of the alerts that had already been acknowledged and were not changed.
     pub acknowledged_before: Vec<u64>,
 }

@@ -18,7 +18,7 @@ use crate::{
 /// A mail server or a webhook that receives notifications. Its password or secret is never shown.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 pub struct Channel {
-    /// Number of the channel.
+    /// ID of the channel.
     pub id: u64,
     /// Name of the channel, unique among the channels.
     pub name: String,
@@ -80,7 +80,7 @@ pub struct ChannelFailure {
     pub attempts: u32,
     /// Time of the first one, RFC 3339 in UTC.
     pub since: String,
-    /// Answer of the server to the last one, or the error.
+    /// Response of the server to the last one, or the error.
     pub answer: String,
     /// Earliest time of the next attempt, RFC 3339 in UTC.
     pub retry_at: String,
@@ -151,7 +151,7 @@ pub struct ChannelValues {
     pub password: Option<Password>,
     /// Address of the sender.
     pub from: Option<String>,
-    /// Numbers of at most 100 roles. Their users get the alerts at the places where they have the role and may read alerts.
+    /// IDs of at most 100 roles. Their users get the alerts at the places where they have the role and may read alerts.
     pub roles: Option<Vec<u64>>,
     /// At most 100 addresses that get all alerts.
     pub addresses: Option<Vec<String>>,

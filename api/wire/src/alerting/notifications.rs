@@ -51,7 +51,7 @@ impl ConfigureNotifications {
 /// A message in the outbox.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 pub struct Notification {
-    /// Number of the message.
+    /// ID of the message.
     pub id: u64,
     /// Channel that sends the message.
     pub channel: NamedObject,
@@ -75,7 +75,7 @@ pub struct Notification {
     pub status: NotificationStatus,
     /// Number of recorded attempts.
     pub attempts: u32,
-    /// Answer of the server to the last attempt, or the error; null before the first attempt.
+    /// Response of the server to the last attempt, or the error; null before the first attempt.
     pub answer: Option<String>,
     /// Earliest time of the channel's next attempt, RFC 3339 in UTC; null unless the message waits for a retry.
     pub retry_at: Option<String>,
@@ -88,7 +88,7 @@ pub struct Notification {
 /// An alert at the time of a message.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 pub struct NotifiedAlert {
-    /// Number of the alert.
+    /// ID of the alert.
     pub id: u64,
     /// Kind of the alert.
     pub kind: String,

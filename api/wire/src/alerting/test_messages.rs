@@ -9,7 +9,7 @@ use utoipa::ToSchema;
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
 pub struct TestChannel {
-    /// Number of the channel.
+    /// ID of the channel.
     pub channel: u64,
     /// Recipient of a mail. By default, those recipients of the channel that get the alerts of the whole fleet.
     pub to: Option<String>,
@@ -20,7 +20,7 @@ pub struct TestChannel {
 pub struct ChannelTest {
     /// Whether the server has accepted the message.
     pub delivered: bool,
-    /// Answer of the server in one line, or the error and what to check.
+    /// Response of the server in one line, or the error and what to check.
     pub answer: String,
     /// Idempotency key of the message: its `webhook-id`, or the start of its `Message-ID`.
     pub key: String,

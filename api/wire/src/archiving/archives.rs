@@ -21,15 +21,15 @@ pub use tickets::{ArchiveTicket, RequestDeviceTicket, RequestTicket, TicketAcces
 /// The backups of one device in one destination.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 pub struct Archive {
-    /// Number of the archive.
+    /// ID of the archive.
     pub id: u64,
-    /// Random identity of the archive, 32 hexadecimal digits. Unlike the number, it is not reused after a restore of the cluster.
+    /// Random identity of the archive, 32 hexadecimal digits. Unlike the ID, it is not reused after a restore of the cluster.
     pub guid: String,
-    /// Number of the device.
+    /// ID of the device.
     pub device: u64,
     /// Name of the device; null if it was removed.
     pub device_name: Option<String>,
-    /// Number of the destination.
+    /// ID of the destination.
     pub destination: u64,
     /// Name of the destination; null if it was removed.
     pub destination_name: Option<String>,
@@ -47,7 +47,7 @@ pub struct Archive {
     pub objects: u64,
     /// Damage that the server has found; null if there is none.
     pub damage: Option<ArchiveDamage>,
-    /// Number of the move that is copying the archive; null if there is none.
+    /// ID of the move that is copying the archive; null if there is none.
     pub moving: Option<u64>,
     /// Why the archive's first store point was chosen.
     pub placement: Vec<CodedReason>,
@@ -62,11 +62,11 @@ pub struct Archive {
 /// Where a copy of an archive is.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 pub struct ArchiveLocation {
-    /// Number of the storage server.
+    /// ID of the storage server.
     pub server: u64,
     /// Name of the storage server.
     pub server_name: Option<String>,
-    /// Number of the store point.
+    /// ID of the store point.
     pub store_point: u64,
     /// Name of the store point.
     pub store_point_name: Option<String>,
@@ -183,9 +183,9 @@ impl Archive {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
 pub struct PlaceArchive {
-    /// Number of the device.
+    /// ID of the device.
     pub device: u64,
-    /// Number of the destination.
+    /// ID of the destination.
     pub destination: u64,
 }
 

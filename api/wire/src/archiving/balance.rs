@@ -16,7 +16,7 @@ use crate::{archives::CodedReason, moves::MoveReason, objects::NamedObject};
 /// The moves that would balance a destination and empty its draining store points.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 pub struct BalancePlan {
-    /// Number of the destination.
+    /// ID of the destination.
     pub destination: u64,
     /// Allowed difference in usage between store points, in percent of their capacity.
     pub allowed_variance_percent: u8,
@@ -32,11 +32,11 @@ pub struct BalancePlan {
     pub moves: Vec<PlannedMove>,
     /// Whether the plan has reached the maximum of 1,000 moves, so that more may follow.
     pub truncated: bool,
-    /// Candidates that were rejected, with the reason, at most 100.
+    /// Candidates that were refused, with the reason, at most 100.
     pub rejected: Vec<RejectedCandidate>,
-    /// Number of additional rejected candidates.
+    /// Number of additional refused candidates.
     pub unlisted_rejected: u64,
-    /// Store points of the destination, by number.
+    /// Store points of the destination, by ID.
     pub store_points: Vec<PlannedUsage>,
 }
 

@@ -19,11 +19,11 @@ use crate::{
 /// The emptying of a store point or a storage server.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 pub struct Drain {
-    /// Number of the drain.
+    /// ID of the drain.
     pub id: u64,
     /// Store point or server that is emptied: its kind is `store_point` or `server`.
     pub source: NamedObject,
-    /// Number of the destination.
+    /// ID of the destination.
     pub destination: u64,
     /// Store point or server that receives all archives; null if they are spread over the destination.
     pub successor: Option<NamedObject>,
@@ -102,13 +102,13 @@ impl From<drain::Status> for DrainState {
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
 pub struct StartDrain {
-    /// Number of the store point to empty. Either this or `server` is required.
+    /// ID of the store point to empty. Either this or `server` is required.
     pub store_point: Option<u64>,
-    /// Number of the storage server to empty.
+    /// ID of the storage server to empty.
     pub server: Option<u64>,
-    /// Number of the store point that receives all archives. By default they are spread over the destination.
+    /// ID of the store point that receives all archives. By default they are spread over the destination.
     pub successor_store_point: Option<u64>,
-    /// Number of the storage server that receives all archives. Cannot be combined with `successor_store_point`.
+    /// ID of the storage server that receives all archives. Cannot be combined with `successor_store_point`.
     pub successor_server: Option<u64>,
     /// Whether to remove the source when it holds nothing. The default is false.
     #[serde(default)]

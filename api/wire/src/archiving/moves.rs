@@ -18,15 +18,15 @@ use crate::{
 /// The move of an archive to another store point of its destination.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 pub struct Move {
-    /// Number of the move.
+    /// ID of the move.
     pub id: u64,
-    /// Number of the archive.
+    /// ID of the archive.
     pub archive: u64,
     /// Identity of the archive.
     pub archive_guid: String,
     /// Name of the archive's device; null if the archive or the device was removed.
     pub device_name: Option<String>,
-    /// Number of the destination.
+    /// ID of the destination.
     pub destination: u64,
     /// Source of the move.
     pub from: ArchiveLocation,
@@ -193,9 +193,9 @@ impl From<Stage> for MoveStage {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
 pub struct CreateMove {
-    /// Number of the archive.
+    /// ID of the archive.
     pub archive: u64,
-    /// Number of the target store point. It must belong to the archive's destination.
+    /// ID of the target store point. It must belong to the archive's destination.
     pub to: u64,
 }
 

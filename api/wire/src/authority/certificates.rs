@@ -94,9 +94,9 @@ impl CertificateStatus {
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
 pub struct RenewCertificates {
-    /// Number of an authority node.
+    /// ID of an authority node.
     pub member: Option<u64>,
-    /// Number of a storage server.
+    /// ID of a storage server.
     pub server: Option<u64>,
     /// Whether to renew the certificates of all machines.
     #[serde(default)]
@@ -124,7 +124,7 @@ pub struct RotateCa {}
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
 pub struct RetireCa {
-    /// Numbers of the storage servers that may be left behind. They cannot connect until their renewal is requested.
+    /// IDs of the storage servers that may be left behind. They cannot connect until their renewal is requested.
     #[serde(default)]
     pub leave_behind: Vec<u64>,
 }

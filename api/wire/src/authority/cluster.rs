@@ -1,4 +1,4 @@
-//! The cluster: members, invitations, leadership, feature level and provider.
+//! The cluster: authority nodes, join tokens, leadership, feature level and provider.
 
 use bursar_domain::{
     AuthorityNodeId, Command, Hash, JoinTokenId, Level, SiteId, State, Timestamp,
@@ -15,21 +15,21 @@ use crate::{
     times::rfc3339,
 };
 
-/// The default lifetime of an invitation, in seconds: one day.
+/// The default lifetime of a join token, in seconds: one day.
 pub const INVITATION_SECONDS: u64 = 86_400;
-/// The minimum lifetime of an invitation, in seconds: one minute.
+/// The minimum lifetime of a join token, in seconds: one minute.
 pub const INVITATION_SECONDS_MIN: u64 = 60;
-/// The maximum lifetime of an invitation, in seconds: 30 days.
+/// The maximum lifetime of a join token, in seconds: 30 days.
 pub const INVITATION_SECONDS_MAX: u64 = 30 * 86_400;
 
-/// An authority node that is or was a member of the cluster.
+/// An authority node that belongs or belonged to the cluster.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 pub struct Member {
-    /// Number of the member.
+    /// ID of the authority node.
     pub id: u64,
     /// Identity of the data directory, 32 hexadecimal digits.
     pub store: String,
-    /// Number of the member's site; null if not set.
+    /// ID of the node's site; null if not set.
     pub site: Option<u64>,
     /// Address for other authority nodes, `host:port`.
     pub peer_address: String,
@@ -37,39 +37,39 @@ pub struct Member {
     pub api_address: String,
     /// Address for storage servers, `host:port`.
     pub control_address: String,
-    /// Version of Bursar on the member.
+    /// Version of Bursar on the node.
     pub version: String,
-    /// Highest feature level that the member supports.
+    /// Highest feature level that the node supports.
     pub supported_level: u16,
-    /// Target state of the member.
+    /// Target state of the node.
     pub intent: MemberIntent,
-    /// Number of the operation that adds or removes the member; null if there is none.
+    /// ID of the operation that adds or removes the node; null if there is none.
     pub operation: Option<u64>,
-    /// Role in the Raft group, as observed by the responding node; null if the member does not belong to it.
+    /// Role in the Raft group, as observed by the responding node; null if the node does not belong to it.
     pub role: Option<MemberRole>,
-    /// When and by whom the member was admitted.
+    /// When and by whom the node was admitted.
     pub created: Stamp,
-    /// When and by whom the member was last changed.
+    /// When and by whom the node was last changed.
     pub changed: Stamp,
-    /// Entity tag. Send it as `If-Match: "<etag>"` to change the member only if it has not changed since.
+    /// Entity tag. Send it as `If-Match: "<etag>"` to change the node only if it has not changed since.
     pub etag: String,
 }
 
-/// Target state of a member.
+/// Target state of an authority node.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema, AsStr)]
 #[serde(rename_all = "snake_case")]
 pub enum MemberIntent {
-    /// The member is being added and will become a voter.
+    /// The node is being added and will become a voter.
     Joining,
-    /// The member is a voter.
+    /// The node is a voter.
     Voting,
-    /// The member is being removed.
+    /// The node is being removed.
     Leaving,
-    /// The member was removed. Its number and data directory are never accepted again.
+    /// The node was removed. Its ID and data directory are never accepted again.
     Removed,
 }
 
-/// Role of a member in the Raft group.
+/// Role of an authority node in the Raft group.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema, AsStr)]
 #[serde(rename_all = "snake_case")]
 pub enum MemberRole {
@@ -103,7 +103,7 @@ impl Member {
     }
 }
 
-/// Converts the target state of a node, and returns the number of the operation that brings it about.
+/// Converts the target state of a node, and returns the ID of the operation that brings it about.
 pub(crate) const fn intent(intent: Intent) -> (MemberIntent, Option<u64>) {
     match intent {
         Intent::Joining { operation } => (MemberIntent::Joining, Some(operation.0)),
@@ -113,12 +113,12 @@ pub(crate) const fn intent(intent: Intent) -> (MemberIntent, Option<u64>) {
     }
 }
 
-/// Changes to a member, as a JSON merge patch: absent fields are not changed.
+/// Changes to an authority node, as a JSON merge patch: absent fields are not changed.
 #[omit_none(refuse_null)]
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
 pub struct EditMember {
-    /// Number of the member's site; null removes it.
+    /// ID of the node's site; null removes it.
     pub site: Option<Option<u64>>,
 }
 
@@ -133,18 +133,18 @@ pub fn remove(node: AuthorityNodeId) -> Command {
     Command::AuthorityNode(authority_node::Command::Remove { node })
 }
 
-/// A new invitation.
+/// A request for a new join token.
 #[omit_none(refuse_null)]
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
 pub struct InviteMember {
-    /// Lifetime in seconds: 60 to 2,592,000 (30 days), by default 86,400 (one day). The invitation cannot expire later than the
+    /// Lifetime in seconds: 60 to 2,592,000 (30 days), by default 86,400 (one day). The join token cannot expire later than the
     /// token that issues it.
     pub expires_in_seconds: Option<u64>,
 }
 
 impl InviteMember {
-    /// `secret` is the hash of the new invitation's secret.
+    /// `secret` is the hash of the new join token's secret.
     pub fn command(self, secret: Hash, now: Timestamp) -> Result<Command, FieldError> {
         let seconds = self.expires_in_seconds.unwrap_or(INVITATION_SECONDS);
         if !(INVITATION_SECONDS_MIN..=INVITATION_SECONDS_MAX).contains(&seconds) {
@@ -156,14 +156,14 @@ impl InviteMember {
     }
 }
 
-/// A new invitation with its join token. This is the only response that contains the join token.
+/// A new join token. This is the only response that contains its text.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 pub struct IssuedInvitation {
-    /// Number of the invitation.
+    /// ID of the join token.
     pub id: u64,
     /// Join token for `bursar authority join` on the new machine. It can be used once and is shown only once.
     pub join_token: Secret,
-    /// Expiry time of the invitation, RFC 3339 in UTC.
+    /// Expiry time of the join token, RFC 3339 in UTC.
     pub expires_at: String,
 }
 
@@ -173,18 +173,18 @@ impl IssuedInvitation {
     }
 }
 
-/// An invitation of an authority node, without its join token.
+/// A join token for an authority node, without its text.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 pub struct Invitation {
-    /// Number of the invitation.
+    /// ID of the join token.
     pub id: u64,
-    /// Expiry time of the invitation, RFC 3339 in UTC.
+    /// Expiry time of the join token, RFC 3339 in UTC.
     pub expires_at: String,
-    /// Number of the authority node that used the invitation; null if unused.
+    /// ID of the authority node that used the join token; null if unused.
     pub used_by: Option<u64>,
-    /// When and by whom the invitation was issued.
+    /// When and by whom the join token was issued.
     pub created: Stamp,
-    /// When and by whom the invitation was last changed.
+    /// When and by whom the join token was last changed.
     pub changed: Stamp,
 }
 
@@ -209,14 +209,14 @@ pub fn revoke(token: JoinTokenId) -> Command {
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
 pub struct TransferLeadership {
-    /// Number of the new leader. The default is the member with the most complete log.
+    /// ID of the new leader. The default is the node with the most complete log.
     pub to: Option<u64>,
 }
 
 /// The current leader.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 pub struct Leadership {
-    /// Number of the leader.
+    /// ID of the leader.
     pub leader: u64,
 }
 

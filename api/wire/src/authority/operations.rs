@@ -14,7 +14,7 @@ use crate::objects::{ObjectRef, Stamp, cursor_at};
 /// A long-running operation. It continues after a failover.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 pub struct Operation {
-    /// Number of the operation.
+    /// ID of the operation.
     pub id: u64,
     /// Task of the operation.
     pub task: OperationTask,
@@ -70,7 +70,7 @@ pub struct OperationFailure {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 pub struct OperationStep {
     /// `learning`: the node receives the log. `caught_up`: the node has caught up with the log. `contacted`: the server has
-    /// answered. `certified`: the server has received its certificates.
+    /// responded. `certified`: the server has received its certificates.
     pub step: String,
     /// Cursor at which the step was completed.
     pub revision: String,

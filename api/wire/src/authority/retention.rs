@@ -18,7 +18,8 @@ pub struct Retention {
     pub max_bytes: Option<u64>,
     /// Cursor after which the retained history begins. Its revision is 0 while no event was deleted.
     pub floor: String,
-    /// Entity tag. Send it as `If-Match: "<etag>"` to change the policy only if the settings of the cluster have not changed since.
+    /// Entity tag. Send it as `If-Match: "<etag>"` to change the policy only if the settings of the cluster have not changed
+    /// since.
     pub etag: String,
 }
 

@@ -44,17 +44,17 @@ pub struct Status {
     /// The timestamps of events are ledger times.
     #[serde(default)]
     pub ledger_ahead_ms: u64,
-    /// Number of the leader; null if the responding node knows none.
+    /// ID of the leader; null if the responding node knows none.
     pub leader: Option<u64>,
-    /// Worst severity of the checks. `UNKNOWN` if no check fails, but the members are not observed.
+    /// Worst severity of the checks. `UNKNOWN` if no check fails, but the authority nodes are not observed.
     pub health: Grade,
     /// Problems found; empty if the cluster is healthy.
     pub checks: Vec<Check>,
     /// Failures that the cluster can tolerate.
     pub fault_tolerance: FaultTolerance,
-    /// Members that have not been removed.
+    /// Authority nodes that have not been removed.
     pub members: Vec<MemberStatus>,
-    /// Why `observed` of the members is null; otherwise null.
+    /// Why `observed` of the authority nodes is null; otherwise null.
     pub unobserved_reason: Option<String>,
     /// Number of objects that the caller may see, by kind and state.
     pub counts: Counts,
@@ -129,7 +129,7 @@ pub struct FaultTolerance {
     pub quorum: u32,
     /// Number of voters that may fail while all others are reachable.
     pub failures_tolerated: u32,
-    /// Number of voters that the leader can reach; null if the members are not observed.
+    /// Number of voters that the leader can reach; null if the authority nodes are not observed.
     pub voters_reachable: Option<u32>,
 }
 
@@ -140,35 +140,35 @@ impl FaultTolerance {
     }
 }
 
-/// Status of a cluster member, as observed by the responding node.
+/// Status of an authority node, as observed by the responding node.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 pub struct MemberStatus {
-    /// Number of the member.
+    /// ID of the authority node.
     pub id: u64,
-    /// Number of the member's site; null if not set.
+    /// ID of the node's site; null if not set.
     pub site: Option<u64>,
     /// Address of the API, `host:port`.
     pub api_address: String,
     /// Address for other authority nodes, `host:port`.
     pub peer_address: String,
-    /// Version of Bursar on the member.
+    /// Version of Bursar on the node.
     pub version: String,
-    /// Target state of the member.
+    /// Target state of the node.
     pub intent: MemberIntent,
-    /// Role in the Raft group; null if the member does not belong to it yet.
+    /// Role in the Raft group; null if the node does not belong to it yet.
     pub role: Option<MemberRole>,
     /// Observations of the leader; null if the responding node does not have them, as explained by `unobserved_reason`.
     pub observed: Option<MemberObserved>,
 }
 
-/// Observations of the leader about a member.
+/// Observations of the leader about an authority node.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 pub struct MemberObserved {
-    /// Whether the member answers the leader.
+    /// Whether the node responds to the leader.
     pub reachable: bool,
-    /// Replication lag in log entries; null if unknown, for example because the member is unreachable.
+    /// Replication lag in log entries; null if unknown, for example because the node is unreachable.
     pub lag_entries: Option<u64>,
-    /// Time since the member last answered, in milliseconds; null for the leader itself and if it never answered.
+    /// Time since the node last responded, in milliseconds; null for the leader itself and if it never responded.
     pub last_answer_ms: Option<u64>,
 }
 
@@ -227,7 +227,7 @@ pub struct Counts {
     pub operations_ended: u64,
     /// API tokens.
     pub tokens: u64,
-    /// Unused invitations.
+    /// Unused join tokens.
     pub invitations: u64,
 }
 
@@ -321,7 +321,7 @@ fn is_expected(state: &State, alert: &Alert) -> bool {
 /// Raft state of the responding node.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 pub struct NodeFigures {
-    /// Number of the node.
+    /// ID of the node.
     pub id: u64,
     /// Role in the Raft group.
     pub role: NodeRole,
@@ -337,11 +337,11 @@ pub struct NodeFigures {
     pub purged_index: Option<u64>,
     /// Log index of the last checkpoint.
     pub checkpoint_index: Option<u64>,
-    /// Numbers of the voters, as known by the node.
+    /// IDs of the voters, as known by the node.
     pub voters: Vec<u64>,
-    /// Numbers of the learners, as known by the node.
+    /// IDs of the learners, as known by the node.
     pub learners: Vec<u64>,
-    /// Time since a quorum last answered the node, in milliseconds; null if it is not the leader.
+    /// Time since a quorum last responded to the node, in milliseconds; null if it is not the leader.
     pub quorum_last_answer_ms: Option<u64>,
     /// Whether the node has recovered its data since it started.
     pub recovered: bool,

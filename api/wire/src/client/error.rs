@@ -8,7 +8,7 @@ use crate::{Fate, Problem, problem::code};
 /// Why a request failed.
 #[derive(Debug, thiserror::Error)]
 pub enum ClientError {
-    /// No node answered.
+    /// No node responded.
     #[error("no authority node is reachable: {}", joined(.failures))]
     Unreachable { failures: Vec<NodeFailure> },
     /// A node returned an error.

@@ -40,7 +40,7 @@ pub struct EventReader {
     stream: Option<Stream>,
     /// The number of connections made.
     connections: u64,
-    /// Whether the first connection fails as soon as any other request if no node answers.
+    /// Whether the first connection fails as soon as any other request if no node responds.
     fails_fast: bool,
     ended: bool,
 }
@@ -64,7 +64,7 @@ impl EventReader {
         Self { client, query, position, stream: None, connections: 0, fails_fast: false, ended: false }
     }
 
-    /// Makes the first connection fail as soon as any other request if no node answers. By default, it is retried until the
+    /// Makes the first connection fail as soon as any other request if no node responds. By default, it is retried until the
     /// client's timeout, like all later connections.
     #[must_use]
     pub fn failing_fast(self) -> Self {
@@ -85,7 +85,7 @@ impl EventReader {
     /// safe.
     ///
     /// # Errors
-    /// The errors of any request, if no node answers within the client's timeout; [`ClientError::Malformed`] if a node sends
+    /// The errors of any request, if no node responds within the client's timeout; [`ClientError::Malformed`] if a node sends
     /// items out of order.
     pub async fn next(&mut self) -> Result<Option<StreamItem>, ClientError> {
         self.next_reporting(|_| ()).await

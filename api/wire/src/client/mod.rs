@@ -1,7 +1,7 @@
 //! A client of the API that fails over between the nodes of a cluster.
 //!
-//! Every node accepts every request. If a node does not answer, or reports a temporary error, the client tries the next one. This
-//! is safe for reads, and for changes because of their `Idempotency-Key`: the cluster carries out each request once, however
+//! Every node accepts every request. If a node does not respond, or reports a temporary error, the client tries the next one.
+//! This is safe for reads, and for changes because of their `Idempotency-Key`: the cluster carries out each request once, however
 //! often it arrives. Use [`Client::post_once`] for requests that are not idempotent.
 
 mod connection;
@@ -105,7 +105,7 @@ struct Shared {
     parts: ClientParts,
     /// One connection pool per node, in the order of `config.nodes`.
     connections: Vec<Connections>,
-    /// The node that answered last. The next request starts with it.
+    /// The node that responded last. The next request starts with it.
     preferred: AtomicUsize,
     /// The newest cursor in any response.
     newest_revision: Mutex<Option<bursar_domain::Cursor>>,
@@ -130,7 +130,7 @@ pub struct Answer {
     pub status: u16,
     /// The cursor of the state that the response shows.
     pub revision: Option<String>,
-    /// The number of the leader, as known by the responding node.
+    /// The ID of the leader, as known by the responding node.
     pub leader: Option<u64>,
     /// The cursor of the object's last change, taken from the `ETag` header, for use in `If-Match`.
     pub etag: Option<String>,
@@ -186,7 +186,7 @@ impl Client {
         self.shared.config.timeout
     }
 
-    /// The node that answered last, or the first node if none has answered yet.
+    /// The node that responded last, or the first node if none has responded yet.
     pub fn last_node(&self) -> &NodeUrl {
         &self.shared.config.nodes[self.shared.preferred.load(Ordering::Relaxed)]
     }
@@ -536,7 +536,7 @@ impl Failures {
         self.last.push(NodeFailure { node, failure });
     }
 
-    /// Whether a node has answered with an error.
+    /// Whether a node has responded with an error.
     fn has_refusal(&self) -> bool {
         self.last.iter().any(|failed| matches!(failed.failure, Failure::Refused(_)))
     }

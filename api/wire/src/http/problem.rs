@@ -56,7 +56,7 @@ pub struct Problem {
 pub struct MissingPermission {
     /// Name of the permission.
     pub permission: String,
-    /// Number of the user; absent if the token belongs to a service.
+    /// ID of the user; absent if the token belongs to a service.
     pub user: Option<u64>,
     /// Site or destination where the permission is needed; absent for the whole fleet.
     pub scope: Option<ObjectRef>,
@@ -101,7 +101,7 @@ pub struct FieldError {
 pub struct Blocker {
     /// Kind of the object.
     pub kind: String,
-    /// Number of the object.
+    /// ID of the object.
     pub id: u64,
     /// Name of the object.
     pub name: String,
@@ -143,7 +143,7 @@ pub mod code {
     pub const ALREADY_ISSUED: &str = "already_issued";
     /// The history is no longer retained. Status 410.
     pub const GONE: &str = "gone";
-    /// The member cannot be removed because too few of the remaining voters are reachable. Status 409.
+    /// The node cannot be removed because too few of the remaining voters are reachable. Status 409.
     pub const TOO_FEW_VOTERS: &str = "too_few_voters";
     /// The leadership transfer failed. Status 409.
     pub const TRANSFER_FAILED: &str = "transfer_failed";
@@ -171,9 +171,9 @@ pub mod code {
     pub const CONNECTION_STRING_USED: &str = "connection_string_used";
     /// The storage server has issued a newer connection string. Status 409.
     pub const CONNECTION_STRING_VOIDED: &str = "connection_string_voided";
-    /// Another machine answers at the addresses in the connection string. Status 409.
+    /// Another machine responds at the addresses in the connection string. Status 409.
     pub const ANOTHER_IDENTITY: &str = "another_identity";
-    /// The storage server does not answer. Status 503.
+    /// The storage server does not respond. Status 503.
     pub const SERVER_UNREACHABLE: &str = "server_unreachable";
     /// The `Range` begins after the end of the file. Status 416.
     pub const RANGE_NOT_SATISFIABLE: &str = "range_not_satisfiable";
@@ -212,7 +212,7 @@ impl Problem {
         }
     }
 
-    /// Converts a rejection by the ledger, decided on a state at `cursor`.
+    /// Converts a refusal by the ledger, decided on a state at `cursor`.
     pub fn of(rejection: &Rejection, cursor: Cursor) -> Self {
         let (status, title) = match rejection.class() {
             Class::Invalid => (422, "Invalid request"),
@@ -307,7 +307,7 @@ impl fmt::Display for Problem {
 }
 
 /// The JSON pointer of a field that the domain names by its own path. The names differ for minutes, which are `HH:MM` in JSON,
-/// quotas, whose unit is part of the name, and alerts, which are selected by number.
+/// quotas, whose unit is part of the name, and alerts, which are selected by ID.
 fn pointer_to(field: &str) -> String {
     match field {
         "quota" => "/quota_bytes".into(),

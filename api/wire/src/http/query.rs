@@ -1,4 +1,4 @@
-//! Query parameters. Unknown parameters are rejected.
+//! Query parameters. Unknown parameters are refused.
 
 use bursar_domain::text::comparison_key;
 use bursar_wire_macros::omit_none;
@@ -47,7 +47,8 @@ pub struct StatusQuery {
     pub consistency: Consistency,
     /// Cursor that the response must include, for example the `X-Bursar-Revision` of a previous response.
     pub min_revision: Option<String>,
-    /// Include the leader's observations of the members even if the responding node is not the leader. Ignored in a stale read.
+    /// Include the leader's observations of the authority nodes even if the responding node is not the leader. Ignored in a stale
+    /// read.
     #[param(default = false)]
     pub observed: Option<bool>,
 }
@@ -125,9 +126,9 @@ pub struct MutationQuery {
 pub struct ExplainQuery {
     /// Name of the permission, for example `storage.server.add`.
     pub permission: String,
-    /// Number of the site where the user needs the permission.
+    /// ID of the site where the user needs the permission.
     pub site: Option<u64>,
-    /// Number of the destination where the user needs the permission.
+    /// ID of the destination where the user needs the permission.
     pub destination: Option<u64>,
 }
 
@@ -179,7 +180,7 @@ impl ReadQuery {
         Self { consistency: Some(Consistency::Stale), ..Self::default() }
     }
 
-    /// The requested version. A past version never changes, so consistency parameters are rejected.
+    /// The requested version. A past version never changes, so consistency parameters are refused.
     pub fn version(&self) -> Result<Version<'_>, FieldError> {
         let Self { consistency, min_revision, as_of } = self;
         match as_of {

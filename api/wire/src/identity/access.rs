@@ -43,11 +43,11 @@ impl fmt::Display for Grant {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
 pub struct GrantRequest {
-    /// Number of the role.
+    /// ID of the role.
     pub role: u64,
-    /// Number of the site where the role applies.
+    /// ID of the site where the role applies.
     pub site: Option<u64>,
-    /// Number of the destination where the role applies.
+    /// ID of the destination where the role applies.
     pub destination: Option<u64>,
 }
 

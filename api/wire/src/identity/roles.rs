@@ -10,7 +10,7 @@ use crate::objects::{Stamp, etag};
 /// A named set of permissions.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 pub struct Role {
-    /// Number of the role.
+    /// ID of the role.
     pub id: u64,
     /// Name of the role, unique among the roles.
     pub name: String,
@@ -52,7 +52,7 @@ pub struct CreateRole {
     /// Name of the role: 1 to 128 characters, without invisible characters or surrounding spaces. Must be unique among the roles,
     /// ignoring case.
     pub name: String,
-    /// Number of the role to copy.
+    /// ID of the role to copy.
     pub copy_of: u64,
     /// Description, at most 4,096 characters. The default is that of the copied role.
     pub description: Option<String>,

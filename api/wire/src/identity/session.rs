@@ -23,7 +23,7 @@ pub struct SignIn {
 #[omit_none]
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 pub struct StartedSession {
-    /// Number of the token that the session uses.
+    /// ID of the token that the session uses.
     pub token: u64,
     /// The user.
     pub user: NamedObject,

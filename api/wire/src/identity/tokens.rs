@@ -18,7 +18,7 @@ use crate::{
 /// An API token, without its secret.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 pub struct Token {
-    /// Number of the token.
+    /// ID of the token.
     pub id: u64,
     /// Name of the token, for example its owner or purpose.
     pub name: String,
@@ -108,7 +108,7 @@ impl IssueToken {
 /// A new API token with its secret. This is the only response that contains the secret.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 pub struct IssuedToken {
-    /// Number of the token.
+    /// ID of the token.
     pub id: u64,
     /// Name of the token.
     pub name: String,

@@ -18,7 +18,7 @@ use crate::{
 /// A person who signs in with a password.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 pub struct User {
-    /// Number of the user.
+    /// ID of the user.
     pub id: u64,
     /// Name to sign in with, unique among the users that are not removed.
     pub name: String,

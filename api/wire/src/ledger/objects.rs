@@ -14,7 +14,7 @@ use crate::{FieldError, times::rfc3339};
 pub struct ObjectRef {
     /// Kind of the object, as in event kinds: for instance `site`, `server` or `authority_node`.
     pub kind: String,
-    /// Number of the object within its kind; 0 for the cluster.
+    /// ID of the object within its kind; 0 for the cluster.
     pub id: u64,
 }
 
@@ -38,7 +38,7 @@ impl fmt::Display for ObjectRef {
 pub struct NamedObject {
     /// Kind of the object, as in `ObjectRef`.
     pub kind: String,
-    /// Number of the object within its kind.
+    /// ID of the object within its kind.
     pub id: u64,
     /// Current name of the object; null if it has none or was removed.
     pub name: Option<String>,
@@ -63,12 +63,12 @@ impl fmt::Display for NamedObject {
 pub struct Actor {
     /// Kind of the actor: `founder`, `token`, `user`, `joiner`, `authority_node`, `server` or `duty`.
     pub kind: String,
-    /// Number of the token, user, authority node or server.
+    /// ID of the token, user, authority node or server.
     pub id: Option<u64>,
     /// Current name of the actor; for the kind `duty`, the name of the background task. Absent if the actor has no name or no
     /// longer exists.
     pub name: Option<String>,
-    /// Number of the token or session that a user made the request with.
+    /// ID of the token or session that a user made the request with.
     pub token: Option<u64>,
 }
 

@@ -14,7 +14,7 @@ use crate::{archives::Holdings, times::rfc3339};
 pub struct Capacity {
     /// Sum over all destinations.
     pub total: DiskSpace,
-    /// Destinations that have store points, by number.
+    /// Destinations that have store points, by ID.
     pub destinations: Vec<DestinationCapacity>,
     /// Why the leader's observations are missing, so that all sizes are 0; otherwise null.
     pub observed_absent: Option<String>,
@@ -23,7 +23,7 @@ pub struct Capacity {
 /// Disk space of a destination.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 pub struct DestinationCapacity {
-    /// Number of the destination.
+    /// ID of the destination.
     pub id: u64,
     /// Name of the destination.
     pub name: String,
@@ -49,7 +49,7 @@ pub struct DiskSpace {
 /// Capacity of a store point and its history, as recorded in the ledger. Nothing is recorded until the cluster has an archive.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 pub struct StorePointCapacity {
-    /// Number of the store point.
+    /// ID of the store point.
     pub store_point: u64,
     /// Archives and copies on the store point.
     pub holdings: Holdings,

@@ -24,7 +24,7 @@ pub use error::ConnectionStringError;
 
 /// The lifetime of a connection string, in milliseconds: 24 hours.
 pub const LIFETIME_MS: u64 = 24 * 3_600 * 1_000;
-/// How far the server's clock may be ahead of the authority's, in milliseconds: 5 minutes. Beyond that, the string is rejected as
+/// How far the server's clock may be ahead of the authority's, in milliseconds: 5 minutes. Beyond that, the string is refused as
 /// issued in the future.
 pub const AHEAD_MS_MAX: u64 = 5 * 60 * 1_000;
 /// The maximum length of a connection string, in bytes.
@@ -48,7 +48,7 @@ pub struct ConnectionString {
     pub name: String,
     /// The primary address of the control port, by default 4288.
     pub primary_address: Address,
-    /// The secondary address, used if the primary one does not answer.
+    /// The secondary address, used if the primary one does not respond.
     pub secondary_address: Option<Address>,
     /// The port that is open for reachability probes only, at the same hosts, by default 4283.
     pub peer_port: u16,

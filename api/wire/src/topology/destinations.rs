@@ -22,13 +22,13 @@ use crate::{
 /// A group of storage servers on one network that users select for their backups.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 pub struct Destination {
-    /// Number of the destination.
+    /// ID of the destination.
     pub id: u64,
     /// Name of the destination, unique among the destinations.
     pub name: String,
     /// Description of the destination.
     pub description: String,
-    /// Number of the site where the destination's servers are located.
+    /// ID of the site where the destination's servers are located.
     pub site: u64,
     /// Whether users can select the destination.
     pub offered: bool,
@@ -223,7 +223,7 @@ pub struct CreateDestination {
     /// Description of the destination: at most 4,096 characters, by default empty.
     #[serde(default, skip_serializing_if = "String::is_empty")]
     pub description: String,
-    /// Number of the site where the destination's servers are located. The default is the only site. If there is no site yet, a
+    /// ID of the site where the destination's servers are located. The default is the only site. If there is no site yet, a
     /// site named “Default” is created as well, which requires feature level 2.
     pub site: Option<u64>,
     /// Whether users can select the destination. The default is true.
@@ -258,7 +258,7 @@ pub struct EditDestination {
     pub name: Option<String>,
     /// New description.
     pub description: Option<String>,
-    /// Number of the new site.
+    /// ID of the new site.
     pub site: Option<u64>,
     /// Whether users can select the destination.
     pub offered: Option<bool>,

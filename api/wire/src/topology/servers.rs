@@ -39,11 +39,11 @@ pub const MAINTENANCE_SECONDS_MAX: u64 = 30 * 24 * 3_600;
 /// A storage server, or a former one.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 pub struct Server {
-    /// Number of the server.
+    /// ID of the server.
     pub id: u64,
     /// Name of the server, unique among the servers that have not been removed.
     pub name: String,
-    /// Number of the destination that the server belongs or belonged to.
+    /// ID of the destination that the server belongs or belonged to.
     pub destination: u64,
     /// Name of the destination; null if it was removed.
     pub destination_name: Option<String>,
@@ -60,7 +60,7 @@ pub struct Server {
     pub archives: ArchiveTotals,
     /// Primary address of the control port, `host:port`.
     pub primary_address: String,
-    /// Secondary address of the control port, tried if the primary one does not answer.
+    /// Secondary address of the control port, tried if the primary one does not respond.
     pub secondary_address: Option<String>,
     /// Address of the device port, `host:port`; null if devices use the transfer port, or until the cluster has an archive.
     #[serde(default)]
@@ -138,14 +138,14 @@ impl From<&server::Intent> for ServerIntent {
 pub enum ServerCondition {
     /// The server is joining.
     Joining {
-        /// Number of the operation that adds the server.
+        /// ID of the operation that adds the server.
         operation: u64,
     },
     /// The server is sending heartbeats.
     Online,
     /// The server has stopped sending heartbeats.
     Offline,
-    /// The server was removed or never joined. Its messages are rejected.
+    /// The server was removed or never joined. Its messages are refused.
     Excluded,
 }
 

@@ -10,7 +10,7 @@ use crate::objects::{Stamp, etag};
 /// A location that fails independently of other sites, such as a data centre.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 pub struct Site {
-    /// Number of the site.
+    /// ID of the site.
     pub id: u64,
     /// Name of the site, unique among the sites.
     pub name: String,

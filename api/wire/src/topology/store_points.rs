@@ -18,11 +18,11 @@ use crate::{
 /// A directory on a storage server in which archives are stored.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 pub struct StorePoint {
-    /// Number of the store point.
+    /// ID of the store point.
     pub id: u64,
     /// Name of the store point, unique among the server's store points that are not retired.
     pub name: String,
-    /// Number of the storage server.
+    /// ID of the storage server.
     pub server: u64,
     /// Name of the storage server.
     pub server_name: Option<String>,
@@ -85,7 +85,7 @@ pub struct CreatedStorePoint {
 /// A store point that is offline or could not be created.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 pub struct OfflineStorePoint {
-    /// Number of the store point.
+    /// ID of the store point.
     pub id: u64,
     /// Name of the store point.
     pub name: String,

@@ -22,7 +22,7 @@ const KEY_CHARACTERS_MIN: usize = 32;
 /// Devices that enroll with the same key and are upgraded by the same rules.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 pub struct DeviceGroup {
-    /// Number of the group.
+    /// ID of the group.
     pub id: u64,
     /// Name of the group, unique among the device groups.
     pub name: String,
@@ -62,7 +62,7 @@ pub struct UpgradeRules {
 /// The upgrade of the devices of a group.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 pub struct GroupUpgrade {
-    /// Number of the release.
+    /// ID of the release.
     pub release: u64,
     /// Version of the release.
     pub version: String,
@@ -75,7 +75,7 @@ pub struct GroupUpgrade {
     pub wave_percent: Option<u8>,
     /// When the current wave started.
     pub wave_since: String,
-    /// Number of the device that is upgraded in wave 0; null if it is the first one that checks in.
+    /// ID of the device that is upgraded in wave 0; null if it is the first one that checks in.
     pub test_device: Option<u64>,
     /// Number of devices that are upgrading.
     pub upgrading: u64,
@@ -141,8 +141,8 @@ impl GroupUpgrade {
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
 pub struct CreateDeviceGroup {
-    /// Name of the group: 1 to 128 characters, without invisible characters or surrounding spaces. Must be unique among the device
-    /// groups, ignoring case.
+    /// Name of the group: 1 to 128 characters, without invisible characters or surrounding spaces. Must be unique among the
+    /// device groups, ignoring case.
     pub name: String,
     /// How the devices are upgraded. Absent fields have their default values.
     #[serde(default, deserialize_with = "crate::object", skip_serializing_if = "EditUpgradeRules::is_empty")]
@@ -240,9 +240,9 @@ impl SetEnrollmentKey {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
 pub struct UpgradeDevices {
-    /// Number of the release, or its version, for example `4.3.5`. Version 12 is written `12.0`.
+    /// ID of the release, or its version, for example `4.3.5`. Version 12 is written `12.0`.
     pub release: String,
-    /// Number of the device that is upgraded first. By default, it is the first one that checks in.
+    /// ID of the device that is upgraded first. By default, it is the first one that checks in.
     pub test_device: Option<u64>,
 }
 

@@ -16,7 +16,7 @@ use crate::{
 /// A computer whose files are backed up.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 pub struct Device {
-    /// Number of the device.
+    /// ID of the device.
     pub id: u64,
     /// Unique identity that the device has chosen.
     pub guid: String,
@@ -24,7 +24,7 @@ pub struct Device {
     pub name: String,
     /// Platform of the device, for example `x86_64-linux`.
     pub platform: String,
-    /// Number of the device group.
+    /// ID of the device group.
     pub group: u64,
     /// Installed apps.
     pub apps: Vec<App>,
@@ -56,7 +56,7 @@ pub struct App {
 /// The upgrade of a device.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 pub struct DeviceUpgrade {
-    /// Number of the release.
+    /// ID of the release.
     pub release: u64,
     /// Version of the release.
     pub version: String,
@@ -146,7 +146,7 @@ impl Device {
 pub struct EditDevice {
     /// New name.
     pub name: Option<String>,
-    /// Number of the new device group.
+    /// ID of the new device group.
     pub group: Option<u64>,
 }
 
@@ -168,7 +168,7 @@ pub fn remove(device: DeviceId) -> Command {
     device::Command::Remove { device }.into()
 }
 
-/// The request of a device to enroll, perhaps again.
+/// A request to enroll a device. A device that is already enrolled can send it again.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
 pub struct EnrollDevice {
@@ -198,10 +198,10 @@ impl EnrollDevice {
     }
 }
 
-/// The answer to an enrolled device.
+/// The response to an enrollment.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 pub struct EnrolledDevice {
-    /// Number of the device. The device checks in with `Authorization: Bearer <number>.<secret>`.
+    /// ID of the device. The device checks in with `Authorization: Bearer <id>.<secret>`.
     pub id: u64,
     /// Name of the device. A known device keeps its name.
     pub name: String,
@@ -233,7 +233,7 @@ pub struct CheckIn {
     pub failure: Option<String>,
 }
 
-/// The answer to a check-in.
+/// The response to a check-in.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 pub struct CheckInAnswer {
     /// Seconds until the next check-in.

@@ -9,7 +9,7 @@ use crate::objects::{Stamp, etag};
 /// A public key that verifies the signatures of releases.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 pub struct ReleaseKey {
-    /// Number of the key.
+    /// ID of the key.
     pub id: u64,
     /// Name of the key, unique among the keys.
     pub name: String,

@@ -12,7 +12,7 @@ use crate::{
 /// A version that can be installed.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 pub struct Release {
-    /// Number of the release.
+    /// ID of the release.
     pub id: u64,
     /// Version, unique among the releases.
     pub version: String,
@@ -30,7 +30,7 @@ pub struct Release {
     pub migrations: Vec<String>,
     /// The files of the release.
     pub files: Vec<ReleaseFile>,
-    /// Name of the release key that verified the signature, or its number if it was removed.
+    /// Name of the release key that verified the signature, or its ID if it was removed.
     pub key: String,
     /// Why the release was withdrawn. It cannot be installed any more.
     #[serde(default, skip_serializing_if = "Option::is_none")]

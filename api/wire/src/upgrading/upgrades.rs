@@ -46,9 +46,9 @@ pub struct Upgrade {
 /// An upgrade without its machines.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 pub struct UpgradeSummary {
-    /// Number of the upgrade.
+    /// ID of the upgrade.
     pub id: u64,
-    /// Number of the release.
+    /// ID of the release.
     pub release: u64,
     /// Version of the release.
     pub version: String,

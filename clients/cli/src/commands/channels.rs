@@ -69,7 +69,7 @@ pub enum ChannelCommand {
         #[command(flatten)]
         options: EditOptions,
     },
-    /// Send a test message, and show the answer of the server
+    /// Send a test message, and show the response of the server
     Test(test_message::TestOptions),
     /// Remove a channel with its pending messages
     Remove {

@@ -36,7 +36,7 @@ use retention::RetentionCommand;
 /// Commands for authority nodes.
 #[derive(Subcommand, Clone, Debug)]
 pub enum ClusterCommand {
-    /// List all members, including former ones
+    /// List all authority nodes, including former ones
     #[command(after_help = list_help(Member::FIELDS))]
     Members(ListOptions),
     /// Issue a single-use join token for a new authority node
@@ -49,19 +49,19 @@ pub enum ClusterCommand {
         #[command(flatten)]
         options: ChangeOptions,
     },
-    /// List invitations without their join tokens
+    /// List join tokens without their secrets
     #[command(after_help = list_help(Invitation::FIELDS))]
     Invitations(ListOptions),
-    /// Revoke an unused invitation
+    /// Revoke an unused join token
     RevokeInvitation {
-        /// ID of the invitation
+        /// ID of the join token
         invitation: String,
         #[command(flatten)]
         options: ConfirmedOptions,
     },
-    /// Set the site of a member
+    /// Set the site of an authority node
     Edit {
-        /// ID or address of the member
+        /// ID or address of the authority node
         member: String,
         /// ID or name of the site, or none
         #[arg(long)]
@@ -69,19 +69,19 @@ pub enum ClusterCommand {
         #[command(flatten)]
         options: EditOptions,
     },
-    /// Remove a member from the cluster
+    /// Remove an authority node from the cluster
     Remove {
-        /// ID or address of the member
+        /// ID or address of the authority node
         member: String,
-        /// Wait until the member has left
+        /// Wait until the node has left
         #[arg(long)]
         wait: bool,
         #[command(flatten)]
         options: ConfirmedOptions,
     },
-    /// Transfer leadership to another member
+    /// Transfer leadership to another authority node
     TransferLeadership {
-        /// ID or address of the new leader [default: the member with the most complete log]
+        /// ID or address of the new leader [default: the node with the most complete log]
         #[arg(long, value_name = "MEMBER")]
         to: Option<String>,
         #[command(flatten)]

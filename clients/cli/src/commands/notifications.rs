@@ -22,7 +22,7 @@ pub enum NotificationCommand {
     /// List pending and recent messages
     #[command(after_help = list_help(Notification::FIELDS))]
     List(ListOptions),
-    /// Show a message and the last answer of the server
+    /// Show a message and the last response of the server
     Show {
         /// ID of the message
         notification: String,

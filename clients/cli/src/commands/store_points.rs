@@ -86,7 +86,7 @@ pub enum StorePointCommand {
         #[command(flatten)]
         options: EditOptions,
     },
-    /// Activate a store point that is draining, so that it keeps archives again
+    /// Activate a store point that is draining, so that its archives are no longer moved away
     Activate {
         /// ID or name of the store point
         store_point: String,

@@ -24,7 +24,7 @@ pub struct CheckedStep {
     pub status: CheckedStepStatus,
     /// What the check found, or why its result is unknown; null if the status says everything.
     pub finding: Option<String>,
-    /// Command that fixes the problem or shows its details; null if there is none. Objects are given by number, and words in
+    /// Command that fixes the problem or shows its details; null if there is none. Objects are given by ID, and words in
     /// capitals are placeholders.
     pub command: Option<String>,
 }

@@ -42,7 +42,7 @@ pub struct RequestTicket {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
 pub struct RequestDeviceTicket {
-    /// Number of the destination.
+    /// ID of the destination.
     pub destination: u64,
 }
 
@@ -55,11 +55,11 @@ pub struct ArchiveTicket {
     pub access: TicketAccess,
     /// When the ticket expires, RFC 3339 in UTC.
     pub expires_at: String,
-    /// Number of the archive.
+    /// ID of the archive.
     pub archive: u64,
     /// Identity of the archive.
     pub guid: String,
-    /// Number of the storage server. Its certificate has the name `server-<server>.<cluster>.bursar`.
+    /// ID of the storage server. Its certificate has the name `server-<server>.<cluster>.bursar`.
     pub server: u64,
     /// Id of the cluster.
     pub cluster: String,

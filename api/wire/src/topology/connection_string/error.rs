@@ -7,7 +7,7 @@ use super::{AHEAD_MS_MAX, TEXT_BYTES_MAX};
 /// How to get a new connection string.
 const ISSUE: &str = "issue a new one with `bursar storage-server connection-string` on that machine";
 
-/// Why a connection string is rejected.
+/// Why a connection string is refused.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum ConnectionStringError {
     /// The text is not a connection string.

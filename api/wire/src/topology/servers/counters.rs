@@ -7,9 +7,9 @@ pub struct FleetCounters {
     pub servers_reporting: u64,
     /// Ports with a probe result on this node as the leader; 0 on other nodes.
     pub ports_observed: u64,
-    /// Heartbeats received by this node and answered by the leader.
+    /// Heartbeats received by this node that got a response from the leader.
     pub heartbeats_relayed: u64,
-    /// Heartbeats received by this node that no leader answered before the timeout.
+    /// Heartbeats received by this node that got no response from a leader before the timeout.
     pub heartbeats_unanswered: u64,
     /// Status updates received by this node and recorded in the ledger.
     pub status_updates_recorded: u64,

@@ -8,10 +8,10 @@ pub enum ContactError {
     /// The machine has issued a newer connection string.
     #[error("the storage server has issued a newer connection string")]
     Voided,
-    /// Another machine answers at the addresses.
+    /// Another machine responds at the addresses.
     #[error("the machine at these addresses is not the one that issued the connection string")]
     AnotherIdentity,
-    /// No machine answers at the addresses.
+    /// No machine responds at the addresses.
     #[error("no machine answers at the addresses in the connection string: {detail}")]
     Unreachable {
         /// The addresses that were tried, with their errors.

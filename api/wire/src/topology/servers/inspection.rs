@@ -14,7 +14,7 @@ use crate::{ConnectionString, Secret, page::Warning};
 pub struct InspectServer {
     /// Connection string printed by `bursar storage-server init` or `bursar storage-server connection-string` on the machine.
     pub connection_string: Secret,
-    /// Number of the intended destination. Without it, obstacles specific to a destination are not reported, and ports between
+    /// ID of the intended destination. Without it, obstacles specific to a destination are not reported, and ports between
     /// the machine and the destination's servers are not probed.
     pub destination: Option<u64>,
     /// Intended name of the server. The default is the name in the connection string.
@@ -37,7 +37,7 @@ pub struct Inspection {
     pub addresses: Vec<AddressFound>,
     /// Probe results between the machine and the authority nodes and the destination's servers, in both directions.
     pub ports: Vec<PortFound>,
-    /// Whether the machine confirms that the string has not been voided; null if the machine did not answer.
+    /// Whether the machine confirms that the string has not been revoked; null if the machine did not respond.
     pub stands: Option<bool>,
     /// Explanation of `stands`.
     pub standing: String,
@@ -70,15 +70,15 @@ impl Inspection {
 pub struct AddressFound {
     /// The address, `host:port`.
     pub address: String,
-    /// Whether a machine answers at the address.
+    /// Whether a machine responds at the address.
     pub reachable: bool,
-    /// Error message; null if a machine answers.
+    /// Error message; null if a machine responds.
     pub detail: Option<String>,
-    /// Whether the machine's certificate matches the connection string; null if no machine answers.
+    /// Whether the machine's certificate matches the connection string; null if no machine responds.
     pub fingerprint_matches: Option<bool>,
-    /// Response time in milliseconds; null if no machine answers.
+    /// Response time in milliseconds; null if no machine responds.
     pub latency_ms: Option<u64>,
-    /// How far the machine's clock is ahead of the authority's, in milliseconds; null if no machine answers.
+    /// How far the machine's clock is ahead of the authority's, in milliseconds; null if no machine responds.
     pub clock_skew_ms: Option<i64>,
 }
 
@@ -103,7 +103,7 @@ pub struct PortFound {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 pub struct Obstacle {
     /// Stable code of the error that adding the server would cause. Two codes do not prevent adding it: `server_unreachable` if
-    /// no machine answers, and `port_blocked` if some ports cannot be reached.
+    /// no machine responds, and `port_blocked` if some ports cannot be reached.
     pub code: String,
     /// Description of the obstacle.
     pub detail: String,

@@ -10,7 +10,7 @@ use utoipa::ToSchema;
 /// The leader's observations of all storage servers.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ServerObservations {
-    /// Observations by server number. Servers that have not reported to the current leader are absent.
+    /// Observations by server ID. Servers that have not reported to the current leader are absent.
     pub by_server: BTreeMap<u64, ServerObserved>,
 }
 
@@ -23,7 +23,7 @@ pub struct ServerObserved {
     pub version: String,
     /// Cursor of the last event that the server has applied; null if not reported yet.
     pub position: Option<String>,
-    /// Disk usage by store point number.
+    /// Disk usage by store point ID.
     // The keys of a JSON object are strings.
     #[schema(value_type = BTreeMap<String, StorePointObserved>)]
     pub store_points: BTreeMap<u64, StorePointObserved>,

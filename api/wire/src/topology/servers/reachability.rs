@@ -18,7 +18,7 @@ use crate::objects::NamedObject;
 pub struct Reachability {
     /// The server.
     pub server: NamedObject,
-    /// Neighbours of the server: storage servers, then authority nodes, each ordered by number.
+    /// Neighbours of the server: storage servers, then authority nodes, each ordered by ID.
     pub neighbours: Vec<Neighbour>,
     /// Why there are no probe results; null if the leader provided them.
     pub observed_absent: Option<String>,
@@ -79,11 +79,11 @@ pub struct PortPath {
 pub enum PathState {
     /// The port was reached.
     Reached,
-    /// The connection was refused: no program is listening, or a firewall rejects the connection.
+    /// The connection was refused: no program is listening, or a firewall refuses the connection.
     Refused,
     /// There was no response: the machine is off, or a firewall drops the packets.
     TimedOut,
-    /// The probe failed for another reason, for example because another machine answered.
+    /// The probe failed for another reason, for example because another machine responded.
     Failed,
     /// The authority receives no heartbeats from the server through this port: the server is off or cannot reach the authority.
     /// If the authority can reach the server, its outgoing connections are blocked.

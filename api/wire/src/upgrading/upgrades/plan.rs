@@ -19,7 +19,7 @@ const MACHINES_MAX: usize = 1_000;
 /// What an upgrade to a release would do, and what prevents it.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 pub struct Plan {
-    /// Number of the release.
+    /// ID of the release.
     pub release: u64,
     /// Version of the release.
     pub version: String,
@@ -45,10 +45,10 @@ pub struct Plan {
 /// A failed check.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 pub struct PlanFinding {
-    /// Stable code of the check: `release_valid`, `upgrade_needed`, `level_supported`, `same_version`, `version_path`, `platform`,
-    /// `files_present`, `self_upgrade`, `nodes_respond`, `fault_tolerance`, `waiting_period`, `no_critical_alert`, `disk_space`,
-    /// `server_online`, `self_managed`, `ok_to_stop`, `device_compatible`, `backup`, or `upgrade_active` if another upgrade is
-    /// not finished.
+    /// Stable code of the check: `release_valid`, `upgrade_needed`, `level_supported`, `same_version`, `version_path`,
+    /// `platform`, `files_present`, `self_upgrade`, `nodes_respond`, `fault_tolerance`, `waiting_period`, `no_critical_alert`,
+    /// `disk_space`, `server_online`, `self_managed`, `ok_to_stop`, `device_compatible`, `backup`, or `upgrade_active` if another
+    /// upgrade is not finished.
     pub code: String,
     /// Object that causes the failure; null if there is no particular one.
     pub object: Option<NamedObject>,

@@ -16,9 +16,9 @@ use crate::FieldError;
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
 pub struct PlanUpgrade {
-    /// Number of the release, or its version, for example `4.3.5`. Version 12 is written `12.0`.
+    /// ID of the release, or its version, for example `4.3.5`. Version 12 is written `12.0`.
     pub release: String,
-    /// Numbers of storage servers that are to keep their version.
+    /// IDs of storage servers that are to keep their version.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub exclude: Vec<u64>,
 }
@@ -27,7 +27,7 @@ pub struct PlanUpgrade {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
 pub struct StartUpgrade {
-    /// Number of the release, or its version, for example `4.3.5`. Version 12 is written `12.0`.
+    /// ID of the release, or its version, for example `4.3.5`. Version 12 is written `12.0`.
     pub release: String,
     /// `revision` of the plan. The upgrade starts only if the release and the machines have not changed since.
     pub plan_revision: String,
@@ -70,7 +70,7 @@ pub struct AcceptCheck {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
 pub struct ExcludeServer {
-    /// Number of the storage server.
+    /// ID of the storage server.
     pub server: u64,
     /// Reason for excluding it, 1 to 4,096 characters. It is recorded in the history.
     pub reason: String,

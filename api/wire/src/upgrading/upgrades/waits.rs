@@ -17,8 +17,9 @@ const LISTED_MAX: usize = 10;
 /// A condition that an upgrade waits for.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 pub struct UpgradeWait {
-    /// Stable code: `paused`, `machine_failed`, `preparing`, `switching`, `membership_change`, `node_not_ready`, `quorum_at_risk`,
-    /// `server_offline`, `destination_at_risk`, `pause_between_servers`, `finalization`, `backup_missing` or `finalizing`.
+    /// Stable code: `paused`, `machine_failed`, `preparing`, `switching`, `membership_change`, `node_not_ready`,
+    /// `quorum_at_risk`, `server_offline`, `destination_at_risk`, `pause_between_servers`, `finalization`, `backup_missing` or
+    /// `finalizing`.
     pub code: String,
     /// Object that the condition is about.
     pub object: NamedObject,

@@ -31,7 +31,7 @@ use crate::{
 pub struct Balance {
     /// ID or name of the destination
     destination: String,
-    /// Dry run: show the usage of the store points, the planned moves and the rejected candidates, change nothing
+    /// Dry run: show the usage of the store points, the planned moves and the refused candidates, change nothing
     #[arg(long)]
     dry_run: bool,
     /// Return when balancing is on, instead of showing its progress

@@ -67,7 +67,7 @@ pub(super) async fn make_plan(client: &Client, release: u64, exclude: Vec<u64>) 
     answer?.json()
 }
 
-/// Fails if a check fails that is not accepted. `start` is the command that starts the upgrade.
+/// Fails if a check has failed and was not accepted. `start` is the command that starts the upgrade.
 pub(super) fn check_startable(plan: &Plan, accepted: &[WithReason], start: &str) -> Result<(), Failure> {
     let open: Vec<&PlanFinding> = plan.findings.iter().filter(|finding| acceptance(finding, accepted).is_none()).collect();
     if open.is_empty() {

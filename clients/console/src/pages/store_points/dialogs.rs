@@ -90,7 +90,8 @@ async fn drain(context: &Context) -> Result<Dialog> {
 }
 
 async fn activate(context: &Context) -> Result<Dialog> {
-    Ok(dialog("Activate", Method::POST, "/activate", &read(context).await?).description("It keeps archives again."))
+    Ok(dialog("Activate", Method::POST, "/activate", &read(context).await?)
+        .description("The drain ends, and the remaining archives stay on the store point."))
 }
 
 async fn retire(context: &Context) -> Result<Dialog> {

@@ -135,7 +135,7 @@ async fn preview(context: &Context, change: &Change) -> Result<Markup> {
         change.set(PLAN_REVISION, plan.revision.as_str().into());
         effects(context, &change.dry_run(context).await?)
     } else {
-        html! { p { "The upgrade cannot start while a check fails that is not accepted." } }
+        html! { p { "A check has failed. Fix it or accept it to start the upgrade." } }
     };
     Ok(html! { (plan::section(&plan, "previewed-plan", &options, &accepted).render(context, "Plan")) (outcome) })
 }
