@@ -2,6 +2,7 @@
 //!
 //! Each object kind has its own module. Response types are created from the state by `of`; request types are converted into
 //! commands of the domain by `command`. The doc comments of the types and fields are the descriptions in the OpenAPI document.
+//! The files are grouped by subject, like those of the domain, but every module is exported at the root of the crate.
 //!
 //! Conventions: times are RFC 3339 strings in UTC with milliseconds; positions in the history are cursors, `<epoch>-<revision>`;
 //! secrets are of type [`Secret`], which logs never show.
@@ -10,58 +11,31 @@ use std::{fmt, marker::PhantomData};
 
 use serde::de::{MapAccess, Visitor, value::MapAccessDeserializer};
 
-pub mod access;
-pub mod alert_settings;
-pub mod alerts;
-pub mod archives;
-pub mod backups;
-pub mod balance;
-pub mod capacity;
-pub mod certificates;
-pub mod channel_tests;
-pub mod channels;
+mod alerting;
+mod archiving;
+mod authority;
 pub mod client;
-pub mod cluster;
-pub mod connection_string;
-pub mod cookie;
-pub mod credentials;
-pub mod csv;
-pub mod destinations;
-pub mod device_groups;
-pub mod devices;
-pub mod drains;
-pub mod durations;
-pub mod events;
-pub mod export;
-pub mod history;
-pub mod invitation;
-pub mod license;
-pub mod limits;
-pub mod moves;
-pub mod notifications;
-pub mod numbers;
-pub mod objects;
-pub mod operations;
-pub mod page;
-pub mod password;
-pub mod problem;
-pub mod query;
-pub mod release_keys;
-pub mod releases;
-pub mod retention;
-pub mod roles;
-pub mod secret;
-pub mod servers;
-pub mod session;
-pub mod sites;
-pub mod sizes;
-pub mod status;
-pub mod store_points;
-pub mod support_bundle;
-pub mod times;
-pub mod tokens;
-pub mod upgrades;
-pub mod users;
+mod format;
+mod http;
+mod identity;
+mod ledger;
+mod topology;
+mod upgrading;
+mod values;
+
+pub use alerting::{alert_settings, alerts, channels, notifications, test_messages};
+pub use archiving::{archives, balance, drains, moves};
+pub use authority::{backups, certificates, cluster, invitation, license, operations, retention, status, support_bundle};
+pub use format::{csv, durations, numbers, sizes, times, wording};
+pub use http::{cookie, limits, page, problem, query};
+pub use identity::{access, credentials, roles, session, tokens, users};
+pub use ledger::{events, export, history, objects};
+pub use topology::{capacity, connection_string, destinations, servers, sites, store_points};
+pub use upgrading::{device_groups, devices, release_keys, releases, upgrades};
+pub use values::{password, secret};
+
+/// The former name of [`test_messages`].
+pub use alerting::test_messages as channel_tests;
 
 pub use bursar_net::text;
 pub use client::{Client, ClientError};
@@ -79,7 +53,7 @@ pub mod header {
     /// The cursor of the state that a response shows. Sent as `min_revision` to another node, it ensures that a client reads its
     /// own writes.
     pub const REVISION: &str = "x-bursar-revision";
-    /// The number of the leader, as known by the responding node.
+    /// The ID of the leader, as known by the responding node.
     pub const LEADER: &str = "x-bursar-leader";
     /// The timeout of the request, in milliseconds. The node returns an error before it expires.
     pub const TIMEOUT_MS: &str = "x-bursar-timeout-ms";
@@ -99,7 +73,7 @@ pub mod media {
     pub const SERVER_SENT_EVENTS: &str = "text/event-stream";
 }
 
-/// Deserializes an optional field, but rejects `null` unless the inner type accepts it. This distinguishes an absent field from
+/// Deserializes an optional field, but refuses `null` unless the inner type accepts it. This distinguishes an absent field from
 /// `null` in JSON merge patches (RFC 7396).
 pub(crate) fn given<'de, D, T>(deserializer: D) -> Result<Option<T>, D::Error>
 where
@@ -109,7 +83,7 @@ where
     T::deserialize(deserializer).map(Some)
 }
 
-/// Deserializes a nested object, and rejects a list of its field values, which serde accepts for structs by default.
+/// Deserializes a nested object, and refuses a list of its field values, which serde accepts for structs by default.
 pub(crate) fn object<'de, D, T>(deserializer: D) -> Result<T, D::Error>
 where
     D: serde::Deserializer<'de>,

@@ -11,6 +11,7 @@ use bursar_wire::{
     Client, ClientError,
     cluster::{EditMember, Invitation, InviteMember, IssuedInvitation, Leadership, Member, MemberIntent, TransferLeadership},
     durations,
+    invitation::JOIN_COMMAND,
     sites::Site,
 };
 use clap::Subcommand;
@@ -18,6 +19,7 @@ use clap::Subcommand;
 use super::stamped;
 use crate::{
     failure::{Exit, Failure},
+    fields::{Fields, list_help},
     object::ApiObject,
     options::{ChangeOptions, ConfirmedOptions, EditOptions, ListOptions, SecretOptions},
     output::or_dash,
@@ -34,8 +36,8 @@ use retention::RetentionCommand;
 /// Commands for authority nodes.
 #[derive(Subcommand, Clone, Debug)]
 pub enum ClusterCommand {
-    /// List all members, including former ones
-    #[command(after_help = "Filter fields: id, site (ID or name), present (on or off)\n\nSort field: id")]
+    /// List all authority nodes, including former ones
+    #[command(after_help = list_help(Member::FIELDS))]
     Members(ListOptions),
     /// Issue a single-use join token for a new authority node
     Invite {
@@ -47,19 +49,19 @@ pub enum ClusterCommand {
         #[command(flatten)]
         options: ChangeOptions,
     },
-    /// List invitations without their join tokens
-    #[command(after_help = "Filter fields: id, used (on or off)\n\nSort field: id")]
+    /// List join tokens without their secrets
+    #[command(after_help = list_help(Invitation::FIELDS))]
     Invitations(ListOptions),
-    /// Revoke an unused invitation
+    /// Revoke an unused join token
     RevokeInvitation {
-        /// ID of the invitation
+        /// ID of the join token
         invitation: String,
         #[command(flatten)]
         options: ConfirmedOptions,
     },
-    /// Set the site of a member
+    /// Set the site of an authority node
     Edit {
-        /// ID or address of the member
+        /// ID or address of the authority node
         member: String,
         /// ID or name of the site, or none
         #[arg(long)]
@@ -67,19 +69,19 @@ pub enum ClusterCommand {
         #[command(flatten)]
         options: EditOptions,
     },
-    /// Remove a member from the cluster
+    /// Remove an authority node from the cluster
     Remove {
-        /// ID or address of the member
+        /// ID or address of the authority node
         member: String,
-        /// Wait until the member has left
+        /// Wait until the node has left
         #[arg(long)]
         wait: bool,
         #[command(flatten)]
         options: ConfirmedOptions,
     },
-    /// Transfer leadership to another member
+    /// Transfer leadership to another authority node
     TransferLeadership {
-        /// ID or address of the new leader [default: the member with the most complete log]
+        /// ID or address of the new leader [default: the node with the most complete log]
         #[arg(long, value_name = "MEMBER")]
         to: Option<String>,
         #[command(flatten)]
@@ -150,9 +152,7 @@ async fn invite(
     let details = vec![("id", issued.id.to_string()), ("expires", issued.expires_at.clone())];
     output.write(session, &issued, "join_token", &issued.join_token, details)?;
     session.console.eprintln("copy the join token to the new machine and run there:")?;
-    session
-        .console
-        .eprintln("  bursar authority join --dir DIRECTORY --token-file FILE --peer-address HOST:4283 --api-address HOST:4285")
+    session.console.eprintln(&format!("  {JOIN_COMMAND}"))
 }
 
 async fn remove(session: &mut Session<'_>, member: &str, wait: bool, options: &ConfirmedOptions) -> Result<(), Failure> {
@@ -220,9 +220,8 @@ impl ApiObject for Member {
     const LIST: &'static str = "bursar cluster members";
     const HEADING: &'static [&'static str] = &["id", "role", "intent", "version", "site", "api address", "peer address"];
     const NAME_FIELD: Option<&'static str> = None;
+    const FIELDS: &'static [Fields] = &[Fields::ID, Fields::reference(&["site"]), Fields::switch(&["present"])];
     const ARGUMENTS: &'static [&'static str] = &["member", "to"];
-    const REFERENCE_FIELDS: &'static [&'static str] = &["site"];
-    const SWITCH_FIELDS: &'static [&'static str] = &["present"];
     const OPTIONAL_COLUMNS: &'static [&'static str] = &["peer address", "version", "site", "intent"];
     const SITE_COLUMN: Option<usize> = Some(4);
 
@@ -277,8 +276,8 @@ impl ApiObject for Invitation {
     const LIST: &'static str = "bursar cluster invitations";
     const HEADING: &'static [&'static str] = &["id", "expires", "used by", "issued"];
     const NAME_FIELD: Option<&'static str> = None;
+    const FIELDS: &'static [Fields] = &[Fields::ID, Fields::switch(&["used"])];
     const ARGUMENTS: &'static [&'static str] = &["invitation"];
-    const SWITCH_FIELDS: &'static [&'static str] = &["used"];
 
     fn id(&self) -> u64 {
         self.id

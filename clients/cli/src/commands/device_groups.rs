@@ -22,6 +22,7 @@ use clap::{Args, Subcommand};
 use super::{on_or_off, parse_in_range, releases::find_release, stamped, switch_parser, yes_or_no};
 use crate::{
     failure::Failure,
+    fields::{Fields, list_help},
     object::ApiObject,
     options::{ChangeOptions, ConfirmedOptions, EditOptions, ListOptions, SecretOptions, VersionOptions},
     output::or_dash,
@@ -33,7 +34,7 @@ use crate::{
 #[derive(Subcommand, Clone, Debug)]
 pub enum DeviceGroupCommand {
     /// List all device groups
-    #[command(after_help = "Filter fields: id, name, automatic (on or off)\n\nSort fields: id, name")]
+    #[command(after_help = list_help(DeviceGroup::FIELDS))]
     List(ListOptions),
     /// Show a device group and the upgrade of its devices
     Show {
@@ -130,7 +131,7 @@ pub struct UpgradeRuleOptions {
     #[arg(long, value_name = "PERCENT", value_parser = parse_percentage, allow_negative_numbers = true)]
     failure_limit: Option<u8>,
     /// Daily time window in which devices begin to upgrade, in UTC: HH:MM-HH:MM, or always [default: always]
-    #[arg(long, value_name = "SPAN", value_parser = parse_window)]
+    #[arg(long, value_name = "SPAN")]
     window: Option<Window>,
 }
 
@@ -140,12 +141,6 @@ fn parse_parallel(text: &str) -> Result<u32, String> {
 
 fn parse_percentage(text: &str) -> Result<u8, String> {
     parse_in_range(0, 100, text)
-}
-
-fn parse_window(text: &str) -> Result<Window, String> {
-    let span = if text == "always" { "00:00-24:00" } else { text };
-    let (from, to) = span.split_once('-').ok_or("must be a time span such as 22:00-06:00, or always")?;
-    Ok(Window { from: from.into(), to: to.into() })
 }
 
 impl UpgradeRuleOptions {
@@ -262,8 +257,8 @@ impl ApiObject for DeviceGroup {
     const SHOW: Option<&'static str> = Some("bursar device-group show");
     const HEADING: &'static [&'static str] = &["id", "name", "devices", "automatic", "upgrade"];
     const NAME_FIELD: Option<&'static str> = Some("name");
+    const FIELDS: &'static [Fields] = &[Fields::ID, Fields::NAME, Fields::switch(&["automatic"])];
     const ARGUMENTS: &'static [&'static str] = &["device_group", "group"];
-    const SWITCH_FIELDS: &'static [&'static str] = &["automatic"];
 
     fn id(&self) -> u64 {
         self.id

@@ -3,13 +3,10 @@
 use bursar_wire::{
     archives::{Archive, ArchiveLocation, ArchiveState, ArchiveTotals},
     sizes,
+    wording::counted,
 };
 
-use crate::{
-    commands::stamped,
-    object::ApiObject,
-    output::{counted, or_dash},
-};
+use crate::{commands::stamped, fields::Fields, object::ApiObject, output::or_dash};
 
 /// For instance `3 archives (4 GB)`.
 pub(crate) fn amount(archives: u64, bytes: u64) -> String {
@@ -62,8 +59,15 @@ impl ApiObject for Archive {
     const HEADING: &'static [&'static str] =
         &["id", "device", "destination", "home", "state", "size", "objects", "deletion", "guid"];
     const NAME_FIELD: Option<&'static str> = Some("guid");
-    const REFERENCE_FIELDS: &'static [&'static str] = &["device", "destination", "server", "store_point"];
-    const SWITCH_FIELDS: &'static [&'static str] = &["damaged", "moving"];
+    const FIELDS: &'static [Fields] = &[
+        Fields::ID,
+        Fields::plain(&["guid"]),
+        Fields::reference(&["device", "destination", "server", "store_point"]),
+        Fields::one_of(&["state"], ArchiveState::NAMES),
+        Fields::switch(&["damaged", "moving"]),
+        Fields::plain(&["bytes"]),
+        Fields::plain(&["deletes_at"]),
+    ];
     const OPTIONAL_COLUMNS: &'static [&'static str] = &["guid", "objects", "deletion", "home"];
 
     fn id(&self) -> u64 {

@@ -1,0 +1,279 @@
+//! The cluster: authority nodes, join tokens, leadership, feature level and provider.
+
+use bursar_domain::{
+    AuthorityNodeId, Command, Hash, JoinTokenId, Level, SiteId, State, Timestamp,
+    authority_node::{self, AuthorityNode, Intent},
+    cluster, join_token,
+};
+use bursar_wire_macros::{AsStr, omit_none};
+use serde::{Deserialize, Serialize};
+use utoipa::ToSchema;
+
+use crate::{
+    FieldError, Secret,
+    objects::{Stamp, etag},
+    times::rfc3339,
+};
+
+/// The default lifetime of a join token, in seconds: one day.
+pub const INVITATION_SECONDS: u64 = 86_400;
+/// The minimum lifetime of a join token, in seconds: one minute.
+pub const INVITATION_SECONDS_MIN: u64 = 60;
+/// The maximum lifetime of a join token, in seconds: 30 days.
+pub const INVITATION_SECONDS_MAX: u64 = 30 * 86_400;
+
+/// An authority node that belongs or belonged to the cluster.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+pub struct Member {
+    /// ID of the authority node.
+    pub id: u64,
+    /// Identity of the data directory, 32 hexadecimal digits.
+    pub store: String,
+    /// ID of the node's site; null if not set.
+    pub site: Option<u64>,
+    /// Address for other authority nodes, `host:port`.
+    pub peer_address: String,
+    /// Address of the API, `host:port`.
+    pub api_address: String,
+    /// Address for storage servers, `host:port`.
+    pub control_address: String,
+    /// Version of Bursar on the node.
+    pub version: String,
+    /// Highest feature level that the node supports.
+    pub supported_level: u16,
+    /// Target state of the node.
+    pub intent: MemberIntent,
+    /// ID of the operation that adds or removes the node; null if there is none.
+    pub operation: Option<u64>,
+    /// Role in the Raft group, as observed by the responding node; null if the node does not belong to it.
+    pub role: Option<MemberRole>,
+    /// When and by whom the node was admitted.
+    pub created: Stamp,
+    /// When and by whom the node was last changed.
+    pub changed: Stamp,
+    /// Entity tag. Send it as `If-Match: "<etag>"` to change the node only if it has not changed since.
+    pub etag: String,
+}
+
+/// Target state of an authority node.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema, AsStr)]
+#[serde(rename_all = "snake_case")]
+pub enum MemberIntent {
+    /// The node is being added and will become a voter.
+    Joining,
+    /// The node is a voter.
+    Voting,
+    /// The node is being removed.
+    Leaving,
+    /// The node was removed. Its ID and data directory are never accepted again.
+    Removed,
+}
+
+/// Role of an authority node in the Raft group.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema, AsStr)]
+#[serde(rename_all = "snake_case")]
+pub enum MemberRole {
+    /// The leader.
+    Leader,
+    /// A voter other than the leader.
+    Voter,
+    /// Receives the log, but has no vote.
+    Learner,
+}
+
+impl Member {
+    pub fn of(state: &State, node: &AuthorityNode, role: Option<MemberRole>) -> Self {
+        let (intent, operation) = intent(node.intent);
+        Self {
+            id: node.id.0,
+            store: node.store.to_string(),
+            site: node.site.map(|site| site.0),
+            peer_address: node.peer_address.to_string(),
+            api_address: node.api_address.to_string(),
+            control_address: node.control_address.to_string(),
+            version: node.version.to_string(),
+            supported_level: node.supported.0,
+            intent,
+            operation,
+            role,
+            created: Stamp::of(state, node.created),
+            changed: Stamp::of(state, node.changed),
+            etag: etag(state, node.changed),
+        }
+    }
+}
+
+/// Converts the target state of a node, and returns the ID of the operation that brings it about.
+pub(crate) const fn intent(intent: Intent) -> (MemberIntent, Option<u64>) {
+    match intent {
+        Intent::Joining { operation } => (MemberIntent::Joining, Some(operation.0)),
+        Intent::Voting => (MemberIntent::Voting, None),
+        Intent::Leaving { operation } => (MemberIntent::Leaving, Some(operation.0)),
+        Intent::Removed => (MemberIntent::Removed, None),
+    }
+}
+
+/// Changes to an authority node, as a JSON merge patch: absent fields are not changed.
+#[omit_none(refuse_null)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[serde(deny_unknown_fields)]
+pub struct EditMember {
+    /// ID of the node's site; null removes it.
+    pub site: Option<Option<u64>>,
+}
+
+impl EditMember {
+    pub fn command(self, current: &AuthorityNode) -> Command {
+        let site = self.site.map_or(current.site, |site| site.map(SiteId));
+        Command::AuthorityNode(authority_node::Command::Edit { node: current.id, site })
+    }
+}
+
+pub fn remove(node: AuthorityNodeId) -> Command {
+    Command::AuthorityNode(authority_node::Command::Remove { node })
+}
+
+/// A request for a new join token.
+#[omit_none(refuse_null)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[serde(deny_unknown_fields)]
+pub struct InviteMember {
+    /// Lifetime in seconds: 60 to 2,592,000 (30 days), by default 86,400 (one day). The join token cannot expire later than the
+    /// token that issues it.
+    pub expires_in_seconds: Option<u64>,
+}
+
+impl InviteMember {
+    /// `secret` is the hash of the new join token's secret.
+    pub fn command(self, secret: Hash, now: Timestamp) -> Result<Command, FieldError> {
+        let seconds = self.expires_in_seconds.unwrap_or(INVITATION_SECONDS);
+        if !(INVITATION_SECONDS_MIN..=INVITATION_SECONDS_MAX).contains(&seconds) {
+            let range = format!("must be from {INVITATION_SECONDS_MIN} to {INVITATION_SECONDS_MAX} seconds");
+            return Err(FieldError::new("/expires_in_seconds", range));
+        }
+        let expires_at = now.plus_ms(seconds * 1_000);
+        Ok(Command::JoinToken(join_token::Command::Issue { secret, expires_at }))
+    }
+}
+
+/// A new join token. This is the only response that contains its text.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+pub struct IssuedInvitation {
+    /// ID of the join token.
+    pub id: u64,
+    /// Join token for `bursar authority join` on the new machine. It can be used once and is shown only once.
+    pub join_token: Secret,
+    /// Expiry time of the join token, RFC 3339 in UTC.
+    pub expires_at: String,
+}
+
+impl IssuedInvitation {
+    pub fn of(token: &join_token::JoinToken, join_token: Secret) -> Self {
+        Self { id: token.id.0, join_token, expires_at: rfc3339(token.expires_at) }
+    }
+}
+
+/// A join token for an authority node, without its text.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+pub struct Invitation {
+    /// ID of the join token.
+    pub id: u64,
+    /// Expiry time of the join token, RFC 3339 in UTC.
+    pub expires_at: String,
+    /// ID of the authority node that used the join token; null if unused.
+    pub used_by: Option<u64>,
+    /// When and by whom the join token was issued.
+    pub created: Stamp,
+    /// When and by whom the join token was last changed.
+    pub changed: Stamp,
+}
+
+impl Invitation {
+    pub fn of(state: &State, token: &join_token::JoinToken) -> Self {
+        Self {
+            id: token.id.0,
+            expires_at: rfc3339(token.expires_at),
+            used_by: token.used_by.map(|node| node.0),
+            created: Stamp::of(state, token.created),
+            changed: Stamp::of(state, token.changed),
+        }
+    }
+}
+
+pub fn revoke(token: JoinTokenId) -> Command {
+    Command::JoinToken(join_token::Command::Revoke { token })
+}
+
+/// A leadership transfer.
+#[omit_none(refuse_null)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[serde(deny_unknown_fields)]
+pub struct TransferLeadership {
+    /// ID of the new leader. The default is the node with the most complete log.
+    pub to: Option<u64>,
+}
+
+/// The current leader.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+pub struct Leadership {
+    /// ID of the leader.
+    pub leader: u64,
+}
+
+/// A new feature level. A level cannot be lowered.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[serde(deny_unknown_fields)]
+pub struct RaiseLevel {
+    /// The new level, which must be the current level plus 1.
+    pub level: u16,
+}
+
+impl RaiseLevel {
+    pub fn command(self) -> Command {
+        Command::Cluster(cluster::Command::RaiseLevel { level: Level(self.level) })
+    }
+}
+
+/// The provider that manages the environment.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+pub struct Provider {
+    /// Name of the provider, and how to contact it; null if no provider manages the environment.
+    pub provider: Option<String>,
+    /// Entity tag. Send it as `If-Match: "<etag>"` to change the provider only if the settings of the cluster have not changed
+    /// since.
+    pub etag: String,
+}
+
+impl Provider {
+    pub fn of(state: &State, cluster: &cluster::Cluster) -> Self {
+        Self { provider: cluster.provider.as_ref().map(ToString::to_string), etag: etag(state, cluster.changed) }
+    }
+}
+
+/// A new provider. While there is one, upgrades can be started only by accepting the check `self_managed`.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[serde(deny_unknown_fields)]
+pub struct SetProvider {
+    /// Name of the provider, and how to contact it: 1 to 4,096 characters. Null removes it.
+    #[serde(deserialize_with = "Option::deserialize")]
+    #[schema(required = true)]
+    pub provider: Option<String>,
+}
+
+impl SetProvider {
+    pub fn command(self) -> Result<Command, FieldError> {
+        // The ledger treats an empty text as a removal. From a client, it is more likely a mistake.
+        if self.provider.as_deref() == Some("") {
+            return Err(FieldError::new("/provider", "must not be empty; use null to remove the provider"));
+        }
+        let provider = self.provider.unwrap_or_default();
+        Ok(Command::Cluster(cluster::Command::SetProvider { provider }))
+    }
+}
+
+/// The feature level of the cluster.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+pub struct AgreedLevel {
+    /// Feature level supported by all members.
+    pub level: u16,
+}
