@@ -1,88 +1,124 @@
-//! Commands for emergencies. They work on a data directory whose node does not run, and need no quorum.
-//!
-//! | command | what is lost |
-//! |---|---|
-//! | [`restore`] | all nodes |
-//! | [`recover`] | the majority of the nodes |
-//! | [`new_setup_secret`] | the credentials of all administrators |
+//! `bursar authority restore`, `recover` and `new-setup-secret`, and their output.
 
-mod commands;
-mod error;
-mod restore;
-mod survivor;
+use std::{fmt, path::Path};
 
-use std::path::{Path, PathBuf};
+use bursar_backup::{SecretKeys, mistaken_key_file};
+use bursar_domain::{Cursor, text::escape_control};
+use bursar_net::shell::quoted_path;
 
-use bursar_domain::{Actor, AuthorityNodeId, Cursor, Epoch, Hash, Level, Proposal, RequestId, Submission, Timestamp, cluster};
-use bursar_raft::StoppedNode;
+use super::{NewEpoch, RecoveryError, RecoveryOptions, Restored, Restoring, Survey, new_setup_secret, recover, restore, survey};
+use crate::{
+    World,
+    arguments::{Recover, Restore},
+    authority::{CA_FILE, DataDirectory, commands::config},
+};
 
-use super::{cluster_init::generate_setup_secret, directory::DataDirectory, identity::Identity, stores::Stores};
-use crate::World;
+const KEY_FILE_BYTES_MAX: usize = 64 * 1024;
+/// The maximum number of storage servers with an unknown position that are listed.
+const LISTED_MAX: usize = 10;
 
-pub use commands::{new_setup_secret_command, recover_command, restore_command};
-pub use error::RecoveryError;
-pub use restore::{Restored, Restoring, restore};
-pub use survivor::{RecoveryOptions, Survey, recover, survey};
-
-/// The result of a restore or a recovery.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct NewEpoch {
-    /// The only member.
-    pub node: AuthorityNodeId,
-    /// The last record of the former epoch.
-    pub after: Cursor,
-    pub epoch: Epoch,
-    /// The file with the new setup secret, if one was requested.
-    pub setup_secret_file: Option<PathBuf>,
-}
-
-/// Writes a new setup secret, and returns its file. The node submits it at its next start.
-pub fn new_setup_secret(world: &World, root: &Path) -> Result<PathBuf, RecoveryError> {
-    let directory = DataDirectory::open(world, root)?;
-    let level = open_member(world, &directory, &directory.identity()?)?.state().level();
-    if level < Level::FIFTH {
-        return Err(RecoveryError::LevelTooLow(level));
+/// `bursar authority restore`
+pub async fn restore_command(world: &World, arguments: &Restore) -> Result<(), RecoveryError> {
+    let Restore { from, key_file, dir, addresses, new_setup_secret } = arguments;
+    let config = config(addresses)?;
+    let control_address = config.advertised.control.to_string();
+    let unusable = |source| RecoveryError::Key { file: key_file.clone(), source };
+    let text = world.files.read_private_text(key_file, KEY_FILE_BYTES_MAX).map_err(RecoveryError::File);
+    let keys = text.and_then(|text| text.parse::<SecretKeys>().map_err(unusable));
+    let keys = keys.map_err(|error| mistaken_key_file(&*world.files, key_file).map_or(error, unusable))?;
+    let restoring = Restoring { backup: from, keys: &keys, directory: dir, config, with_setup_secret: *new_setup_secret };
+    let Restored { backup, started, expected_addresses } = restore(world, restoring).await?;
+    println!("Cluster {} restored from its backup of {}. All later changes are lost.", backup.cluster, backup.taken_at);
+    println!("Make sure that no former node runs: a majority of them would continue as a second cluster.");
+    println!("The retention policy is off. If the cluster had one, set it again with `bursar cluster retention`.");
+    if !expected_addresses.is_empty() && !expected_addresses.contains(&control_address) {
+        eprintln!(
+            "warning: storage servers look for the authority at {}, not at {control_address}. They find this node only if one of \
+             these addresses leads to it (see --control-address), or if you add it to authority.addresses in their bursar.toml.",
+            expected_addresses.join(", ")
+        );
     }
-    Ok(directory.request_setup_secret(&generate_setup_secret(&*world.entropy))?)
+    print_next_steps(world, dir, &started)
 }
 
-fn open_stores(world: &World, directory: &DataDirectory, identity: &Identity) -> Result<Stores, RecoveryError> {
-    Ok(Stores::open(directory, identity, world.blocking.worker("raft-log"), 0)?)
+/// `bursar authority recover`
+pub async fn recover_command(world: &World, arguments: &Recover) -> Result<(), RecoveryError> {
+    let Recover { dir, dry_run, yes, force, new_setup_secret } = arguments;
+    if *dry_run || !*yes {
+        print!("{}", survey(world, dir).await?);
+        return if *dry_run { Ok(()) } else { Err(RecoveryError::Unconfirmed { with_setup_secret: *new_setup_secret }) };
+    }
+    let options = RecoveryOptions { with_setup_secret: *new_setup_secret, ignores_later_epoch: *force };
+    let (survey, started) = recover(world, dir, options).await?;
+    print!("{survey}");
+    print_next_steps(world, dir, &started)
 }
 
-/// Opens the stores of a node that is a member of its cluster, as far as it knows.
-pub(super) fn open_member(world: &World, directory: &DataDirectory, identity: &Identity) -> Result<StoppedNode, RecoveryError> {
-    let Stores { log, ledger, recovered } = open_stores(world, directory, identity)?;
-    let node = StoppedNode::open(log, ledger, recovered, world.program.supported).map_err(RecoveryError::Unusable)?;
-    directory.check_against(node.state())?;
-    let is_member = node.state().authority_nodes().get(identity.node).is_some_and(|row| row.intent.is_present());
-    if is_member { Ok(node) } else { Err(RecoveryError::NoMember(identity.node)) }
+/// `bursar authority new-setup-secret`
+pub fn new_setup_secret_command(world: &World, dir: &Path) -> Result<(), RecoveryError> {
+    let file = new_setup_secret(world, dir)?;
+    println!(
+        "New setup secret written to {}. It is valid once the node has started and the cluster has a quorum.",
+        file.display()
+    );
+    println!("Next, start the node, then create an administrator with the setup secret:");
+    print_start(world, dir, Some(&file))
 }
 
-/// Decides the command that starts an epoch, in memory. `command` gets the epoch and the hash of a new setup secret, which is
-/// written first: it must not become valid without its file.
-fn start_epoch(
-    world: &World,
-    directory: &DataDirectory,
-    node: &mut StoppedNode,
-    with_setup_secret: bool,
-    command: impl FnOnce(Epoch, Option<Hash>) -> cluster::Command,
-) -> Result<NewEpoch, RecoveryError> {
-    let secret = with_setup_secret.then(|| generate_setup_secret(&*world.entropy));
-    let (time, after) = (Timestamp(world.clock.now_unix_ms()), node.state().cursor());
-    // If the clock is behind, two restores of one backup must still get different epochs.
-    let ahead = || Epoch(after.epoch.0 + 1 + u64::from(u16::from_be_bytes(world.entropy.array())));
-    let epoch = Some(Epoch::starting_at(time)).filter(|epoch| *epoch > after.epoch).unwrap_or_else(ahead);
-    let request = format!("epoch-after-{after}");
-    let submission = Submission {
-        actor: Actor::Founder,
-        request: RequestId::minted(&request).expect("an id of visible characters"),
-        fingerprint: Hash::of(request.as_bytes()),
-        expected: None,
-        planned_on: None,
-        command: command(epoch, secret.as_ref().map(|secret| Hash::of(secret.as_bytes()))).into(),
-    };
-    let reply = node.apply(&Proposal { time, submission }).map_err(RecoveryError::Rejected)?;
-    let setup_secret_file = secret.map(|secret| directory.write_setup_secret(&secret)).transpose()?;
-    Ok(NewEpoch { node: AuthorityNodeId(reply.object.number()), after, epoch: node.state().epoch(), setup_secret_file })
+fn print_next_steps(world: &World, dir: &Path, started: &NewEpoch) -> Result<(), RecoveryError> {
+    let NewEpoch { node, after, epoch, setup_secret_file } = started;
+    println!("Epoch {epoch} begins after revision {after}, with {node} as the only member.");
+    println!(
+        "Tokens, users and passwords that were revoked, removed or changed in lost events are valid again. Repeat those changes."
+    );
+    println!("Next, start the node. Then add two nodes with `bursar cluster invite`, and take a new backup:");
+    print_start(world, dir, setup_secret_file.as_deref())
+}
+
+fn print_start(world: &World, dir: &Path, setup_secret_file: Option<&Path>) -> Result<(), RecoveryError> {
+    println!("  bursar authority run --dir {}", quoted_path(dir));
+    if let Some(file) = setup_secret_file {
+        let config = DataDirectory::read_config(&*world.files, dir)?;
+        let (api, scheme) = (config.advertised.api, if config.plain_http_on_loopback { "http" } else { "https" });
+        let (ca_file, file) = (quoted_path(&dir.join(CA_FILE)), quoted_path(file));
+        println!("  bursar login --url {scheme}://{api} --ca-file {ca_file} --setup-secret-file {file}");
+    }
+    Ok(())
+}
+
+impl fmt::Display for Survey {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let Self { node, state, committed, last_entry, others, servers } = self;
+        let head = state.cursor();
+        writeln!(f, "survivor         {node}")?;
+        writeln!(f, "log              term {}, index {}", last_entry.term, last_entry.index)?;
+        writeln!(f, "revision         {head}, written at {}", state.time())?;
+        if *committed < head.revision {
+            writeln!(f, "unconfirmed      the events after revision {committed} are kept, but were perhaps never acknowledged")?;
+        }
+        for (other, runs) in others {
+            writeln!(
+                f,
+                "to be removed    {other}, which {}",
+                if *runs { "STILL RUNS: stop it first" } else { "does not answer" }
+            )?;
+        }
+        let unknown: Vec<_> = servers.iter().filter_map(|server| server.position.as_ref().err()).collect();
+        writeln!(f, "storage servers  {} of {} answered", servers.len() - unknown.len(), servers.len())?;
+        for reason in unknown.iter().take(LISTED_MAX) {
+            writeln!(f, "                 {}", escape_control(reason))?;
+        }
+        let confirmed = Cursor { revision: *committed, ..head };
+        let Some((reached, server)) = self.furthest().filter(|(reached, _)| *reached > confirmed) else {
+            return writeln!(f, "missing          none that a storage server has reported; other nodes may have later events");
+        };
+        let lost = match reached.revision.0.saturating_sub(head.revision.0) {
+            _ if reached.epoch != head.epoch => "a later epoch".to_owned(),
+            0 => "none, unless another leader has replaced the unconfirmed events".to_owned(),
+            1 => "at least 1 event".to_owned(),
+            count => format!("at least {count} events"),
+        };
+        let name = state.name_of(server.into()).unwrap_or_default();
+        writeln!(f, "missing          {lost}: storage server {name} has read up to {reached}")
+    }
 }
