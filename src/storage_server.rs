@@ -1,67 +1,22 @@
-//! Commands of storage servers: initialise, print a connection string, and run.
+//! The commands of storage servers, and their output. The server itself is in [`bursar_storage_server`].
 
-mod advice;
-mod run;
+use std::path::Path;
 
-use std::{path::Path, sync::Arc};
-
-use bursar_agent::{Advertised, DataDirectory, DirectoryError, InitError, InitOptions, Issued, Listen, Settings};
-use bursar_net::{Address, MasterLicenseKey, SettingsError};
+use bursar_agent::{Advertised, Issued, Listen, Settings};
+use bursar_net::Address;
 use serde_json::json;
 
 use crate::{
     World,
     arguments::{ConnectionString, Format, InitStorageServer, Listening},
-    license::{LicenseFileError, read_license_key},
+    license::read_license_key,
 };
 
-pub use run::{RunError, run, run_command};
+pub use bursar_storage_server::{RunError, StorageServerError, issue, make, run, run_command};
 
 /// Default ports of a storage server. The control port is that of its advertised addresses.
 const PEER_PORT: u16 = 4283;
 const TRANSFER_PORT: u16 = 4286;
-
-/// Why a storage server could not be initialised, or its connection string not be issued.
-#[derive(Debug, thiserror::Error)]
-pub enum StorageServerError {
-    #[error(transparent)]
-    License(#[from] LicenseFileError),
-    #[error(transparent)]
-    Init(#[from] InitError),
-    #[error(transparent)]
-    Directory(#[from] DirectoryError),
-}
-
-impl StorageServerError {
-    /// The exit code: 2 for invalid input, else 1.
-    pub fn exit_code(&self) -> u8 {
-        match self {
-            Self::License(LicenseFileError::Key { .. })
-            | Self::Init(InitError::Settings(_))
-            | Self::Directory(DirectoryError::Settings(SettingsError::Unusable { .. })) => 2,
-            Self::License(LicenseFileError::File(_)) | Self::Init(_) | Self::Directory(_) => 1,
-        }
-    }
-}
-
-/// Initialises a storage server in an empty directory, and issues its first connection string.
-pub fn make(
-    world: &World,
-    directory: &Path,
-    settings: Settings,
-    license_key: &MasterLicenseKey,
-) -> Result<Issued, StorageServerError> {
-    let files = Arc::clone(&world.files);
-    let (program, clock, entropy) = (&world.program, &*world.clock, &*world.entropy);
-    let options = InitOptions { directory, settings, license_key, program, files, clock, entropy };
-    Ok(bursar_agent::init(options)?)
-}
-
-/// Issues a new connection string, which invalidates all former ones.
-pub fn issue(world: &World, directory: &Path) -> Result<Issued, StorageServerError> {
-    let directory = DataDirectory::open(Arc::clone(&world.files), directory)?;
-    Ok(bursar_agent::issue(&directory, &world.program, &*world.clock, &*world.entropy)?)
-}
 
 /// `bursar storage-server init`
 pub fn init_command(world: &World, arguments: &InitStorageServer) -> Result<(), StorageServerError> {

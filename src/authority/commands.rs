@@ -10,10 +10,8 @@ use bursar_net::{Address, CheckedSettings, FileError, Files};
 use bursar_wire::invitation::{Invitation, InvitationError};
 
 use super::{
-    CA_FILE,
-    cluster_init::{ClusterInitError, Founding, found},
-    config::{Advertised, Checkpoints, Config, ConfigFault, FleetTiming, Listen, RaftTiming},
-    join::{JoinError, Joining, join},
+    Advertised, CA_FILE, Checkpoints, ClusterInitError, Config, ConfigFault, FleetTiming, Founding, JoinError, Joining, Listen,
+    RaftTiming, found, join,
 };
 use crate::{
     World,

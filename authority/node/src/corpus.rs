@@ -12,11 +12,13 @@ use bursar_domain::{AuthorityNodeId, ClusterId, Level, StoreId, authority_node::
 use bursar_net::{CertificateRequest, frame, from_versioned_toml, to_versioned_toml};
 use serde::{Serialize, de::DeserializeOwned};
 
-use super::{
-    admission::{NodeJoinRequest, NodeJoinResponse, Welcome},
-    identity::Identity,
-    joiner::Joiner,
-    members::{KnownMember, Members},
+use crate::{
+    directory::{
+        identity::Identity,
+        joiner::Joiner,
+        members::{KnownMember, Members},
+    },
+    services::admission::{NodeJoinRequest, NodeJoinResponse, Welcome},
 };
 
 const LANE: &str = include_str!("corpus/lane.txt");

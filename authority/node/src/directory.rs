@@ -30,9 +30,13 @@ mod certificates;
 mod checked;
 mod error;
 mod founder;
+pub(crate) mod identity;
+pub(crate) mod joiner;
 mod joining;
+pub(crate) mod members;
 mod peers;
 mod recovery;
+pub(crate) mod stores;
 
 use std::{
     path::{Path, PathBuf},
@@ -40,6 +44,7 @@ use std::{
 };
 
 use bursar_domain::State;
+use bursar_host::World;
 use bursar_installer::UpgradeSettings;
 use bursar_net::{
     CertificateError, CertificateFacts, ClusterKey, Credentials, FileError, FileLock, Files, NodeKey, SEALED_CA_KEY,
@@ -47,14 +52,11 @@ use bursar_net::{
 };
 use bursar_storage::engine::Engines;
 
-use super::{
-    config::{Config, ConfigFault},
-    identity::Identity,
-    stores::{self, Copies},
-};
-use crate::World;
+use crate::config::{Config, ConfigFault};
 
 use error::RESTORE;
+use identity::Identity;
+use stores::Copies;
 
 pub use error::DirectoryError;
 
@@ -319,12 +321,12 @@ impl DataDirectory {
     }
 
     /// The first file of a store that this process cannot access because of its owner.
-    pub(super) fn find_denied(&self, store: &Path) -> Option<FileError> {
+    fn find_denied(&self, store: &Path) -> Option<FileError> {
         self.files.find_denied(store)
     }
 
     /// The storage engines for its stores.
-    pub(super) fn engines(&self) -> &dyn Engines {
+    fn engines(&self) -> &dyn Engines {
         &*self.engines
     }
 

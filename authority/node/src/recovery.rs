@@ -6,20 +6,22 @@
 //! | [`recover`] | the majority of the nodes |
 //! | [`new_setup_secret`] | the credentials of all administrators |
 
-mod commands;
 mod error;
 mod restore;
+mod survey_text;
 mod survivor;
 
 use std::path::{Path, PathBuf};
 
 use bursar_domain::{Actor, AuthorityNodeId, Cursor, Epoch, Hash, Level, Proposal, RequestId, Submission, Timestamp, cluster};
+use bursar_host::World;
 use bursar_raft::StoppedNode;
 
-use super::{cluster_init::generate_setup_secret, directory::DataDirectory, identity::Identity, stores::Stores};
-use crate::World;
+use crate::{
+    directory::{DataDirectory, identity::Identity, stores::Stores},
+    setup::init::generate_setup_secret,
+};
 
-pub use commands::{new_setup_secret_command, recover_command, restore_command};
 pub use error::RecoveryError;
 pub use restore::{Restored, Restoring, restore};
 pub use survivor::{RecoveryOptions, Survey, recover, survey};
@@ -51,7 +53,7 @@ fn open_stores(world: &World, directory: &DataDirectory, identity: &Identity) ->
 }
 
 /// Opens the stores of a node that is a member of its cluster, as far as it knows.
-pub(super) fn open_member(world: &World, directory: &DataDirectory, identity: &Identity) -> Result<StoppedNode, RecoveryError> {
+pub(crate) fn open_member(world: &World, directory: &DataDirectory, identity: &Identity) -> Result<StoppedNode, RecoveryError> {
     let Stores { log, ledger, recovered } = open_stores(world, directory, identity)?;
     let node = StoppedNode::open(log, ledger, recovered, world.program.supported).map_err(RecoveryError::Unusable)?;
     directory.check_against(node.state())?;

@@ -1,12 +1,16 @@
-//! `bursar authority run`
+//! Composes and runs a node: `bursar authority run`
 
 use std::{io, path::Path, sync::Arc, time::Duration};
 
 use bursar_api::{Api, Routers, ServeLimits};
 use bursar_artifacts::ArtifactStore;
-use bursar_console::Console;
 use bursar_domain::{Rejection, server::ProgramFacts};
 use bursar_fleet::{DataDisk, Fleet, FleetConfig, FleetParts, Observations, check_for_clone};
+use bursar_host::{
+    World,
+    clones::{self, ClonedDirectory},
+    program::Ended,
+};
 use bursar_installer::UpgradeSettings;
 use bursar_net::{
     Acceptor, ActiveCredentials, Address, CertificateError, ClusterKey, ConnectionLimits, ConnectionMeter, Connector, Dialer,
@@ -16,28 +20,32 @@ use bursar_raft::{LeaderRpc, Node, NodeConfig, Parts, StartError, StopReason};
 use tokio::task::JoinError;
 use tracing::{error, info, warn};
 
-use super::{
-    FRAME_BYTES_MAX,
-    admission::{JoinHandler, Lanes},
-    certificates::{Renewal, advertised_names, check_certificates, issuer},
-    cluster_init::facts,
-    config::{Advertised, Config},
-    diagnostics::NodeDiagnostics,
-    directory::{DataDirectory, DirectoryError},
-    first_start::finish_initialisation,
-    identity::Identity,
-    notifications::Notifier,
-    releases::{ReleaseStore, WithFiles},
-    retention,
-    scheduled_backups::ScheduledBackups,
-    storage_servers::StorageServers,
-    stores::{StoreError, Stores},
-    upgrades::{confirm_program, node_upgrade},
-};
 use crate::{
-    World,
-    clones::{self, ClonedDirectory},
-    program::Ended,
+    FRAME_BYTES_MAX,
+    config::{Advertised, Config},
+    directory::{
+        DataDirectory, DirectoryError,
+        identity::Identity,
+        stores::{StoreError, Stores},
+    },
+    extensions::{Extensions, NoExtensions},
+    issuer::{advertised_names, issuer},
+    services::{
+        admission::{JoinHandler, Lanes},
+        diagnostics::NodeDiagnostics,
+        releases::{ReleaseStore, WithFiles},
+        storage_servers::StorageServers,
+    },
+    setup::init::facts,
+    tasks::{
+        certificates::{Renewal, check_certificates},
+        first_start::finish_initialisation,
+        notifications::Notifier,
+        releases::replicate,
+        retention,
+        scheduled_backups::ScheduledBackups,
+        upgrades::{confirm_program, node_upgrade},
+    },
 };
 
 /// Memory for the most recent Raft log entries, which followers need.
@@ -107,17 +115,30 @@ fn listen_remedy(kind: io::ErrorKind) -> &'static str {
 /// version, or until an error. If a part of the node fails, the whole node stops with an error and a remedy.
 ///
 /// Dropping the future stops the node like a crash of its process: acknowledged writes are on disk.
+///
+/// The node has no console, and its support bundles have no doctor report and no log. [`run_extended`] adds them.
 pub async fn run(world: &World, root: &Path, shutdown_signal: impl Future<Output = &'static str>) -> Result<Ended, RunError> {
     run_watched(world, root, shutdown_signal, |_node| ()).await
 }
 
-/// Like [`run`], and passes the started node to `watch`, when its ports are bound and its ledger is open. The program then
-/// reports its readiness. Simulations use this to compare the state of nodes.
+/// Like [`run`], and passes the started node to `watch`, when its ports are bound and its ledger is open.
+/// Simulations use this to compare the state of nodes.
 pub async fn run_watched(
     world: &World,
     root: &Path,
     shutdown_signal: impl Future<Output = &'static str>,
     watch: impl FnOnce(&Node),
+) -> Result<Ended, RunError> {
+    run_extended(world, root, shutdown_signal, watch, Arc::new(NoExtensions)).await
+}
+
+/// Like [`run_watched`], with the parts that the program adds to a node.
+pub async fn run_extended(
+    world: &World,
+    root: &Path,
+    shutdown_signal: impl Future<Output = &'static str>,
+    watch: impl FnOnce(&Node),
+    extensions: Arc<dyn Extensions>,
 ) -> Result<Ended, RunError> {
     let directory = Arc::new(DataDirectory::open(world, root)?);
     let identity = directory.identity()?;
@@ -210,8 +231,9 @@ pub async fn run_watched(
     ports.spawn(serve_named("authority nodes", peer_server));
     ports.spawn(serve_named("storage servers", control_server));
     let files = releases.clone();
-    let diagnostics = NodeDiagnostics::new(world, root, &config, &upgrades);
+    let diagnostics = NodeDiagnostics::new(world, root, &config, &upgrades, Arc::clone(&extensions));
     let routers = routers(world, &cluster_key, node.clone(), (servers, files), diagnostics, shutdown.clone());
+    let routers = extensions.add_console(world, routers);
     let acceptor: Option<Arc<dyn Acceptor>> = if config.plain_http_on_loopback { None } else { Some(credentials.api_acceptor()) };
     let serve_http = |listener, connections, router| {
         let limits = ServeLimits { connections, ..ServeLimits::default() };
@@ -239,7 +261,7 @@ pub async fn run_watched(
         cloned = fleet.detect_clone(peer) => Err(refuse_clone(cloned)),
         Err(refused) = finish_initialisation(&directory, founding, &overrides, &node) => Err(refused),
         never = fleet.run_background_tasks() => match never {},
-        never = releases.replicate() => match never {},
+        never = replicate(&releases) => match never {},
         never = backups.run() => match never {},
         never = notifier.run() => match never {},
         never = renewal.run(&node, &*world.blocking) => match never {},
@@ -307,7 +329,7 @@ async fn listen(world: &World, address: &Address, directory: &DataDirectory) -> 
 }
 
 /// A dialer for the other members of the cluster, authority nodes and storage servers.
-pub(super) fn dialer(world: &World, identity: &Identity, connector: Arc<dyn Connector>) -> Arc<Dialer> {
+pub(crate) fn dialer(world: &World, identity: &Identity, connector: Arc<dyn Connector>) -> Arc<Dialer> {
     Arc::new(Dialer {
         network: Arc::clone(&world.network),
         connector,
@@ -381,7 +403,7 @@ fn routers(
     diagnostics: NodeDiagnostics,
     shutdown: Shutdown,
 ) -> Routers {
-    let Routers { api, devices } = bursar_api::routers(Api {
+    bursar_api::routers(Api {
         authority: Arc::new(node),
         fleet: Arc::new(servers),
         release_files: Arc::new(releases),
@@ -395,9 +417,7 @@ fn routers(
         cluster_key: cluster_key.clone(),
         shutdown,
         config: bursar_api::Config::default(),
-    });
-    let console = Console::new(api.clone(), Arc::clone(&world.clock), Arc::clone(&world.entropy));
-    Routers { api: bursar_api::with_console(api, move |request| console.clone().respond(request)), devices }
+    })
 }
 
 fn node_config(program: &ProgramFacts, identity: &Identity, config: &Config) -> NodeConfig {

@@ -5,7 +5,7 @@ use std::{fmt, path::Path};
 use bursar_net::shell::quoted_path;
 
 /// Hint for certificate errors.
-pub(crate) const CLOCK: &str = "Check that this machine's clock is right, then run the command again.";
+pub const CLOCK: &str = "Check that this machine's clock is right, then run the command again.";
 
 /// The next step after an error.
 #[derive(Clone, Debug, PartialEq, Eq)]

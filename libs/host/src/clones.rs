@@ -14,7 +14,7 @@ const MARKER_BYTES_MAX: usize = 4 * 1024;
 /// The exit code of a refused process. The systemd services do not restart after it.
 pub const EXIT_CODE: u8 = 5;
 /// The command that shows the alert.
-pub(crate) const LIST_ALERTS: &str = "bursar alert list --filter kind=cloned_directory";
+pub const LIST_ALERTS: &str = "bursar alert list --filter kind=cloned_directory";
 
 /// A data directory was refused as a clone, now or earlier.
 #[derive(Debug, thiserror::Error)]
@@ -29,7 +29,7 @@ pub struct ClonedDirectory {
 }
 
 /// Records the refusal in the data directory.
-pub(crate) fn record(files: &dyn Files, root: &Path, cloned: &Cloned) -> ClonedDirectory {
+pub fn record(files: &dyn Files, root: &Path, cloned: &Cloned) -> ClonedDirectory {
     let (reason, marker) = (cloned.to_string(), root.join(MARKER_FILE));
     if let Err(error) = files.write_atomic(&marker, format!("{reason}\n").as_bytes()) {
         warn!(%error, "cannot record that this data directory is a clone");
@@ -38,7 +38,7 @@ pub(crate) fn record(files: &dyn Files, root: &Path, cloned: &Cloned) -> ClonedD
 }
 
 /// Fails if the data directory was refused earlier.
-pub(crate) fn require_unmarked(files: &dyn Files, root: &Path) -> Result<(), ClonedDirectory> {
+pub fn require_unmarked(files: &dyn Files, root: &Path) -> Result<(), ClonedDirectory> {
     let marker = root.join(MARKER_FILE);
     // The other files of a directory that cannot be read give the better error.
     if !files.exists(&marker).unwrap_or(false) {

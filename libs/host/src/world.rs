@@ -1,9 +1,9 @@
-//! The program's interfaces to its environment. `main.rs` uses the real implementations, and simulations provide their own.
+//! The interfaces of a machine to its environment. The program uses the real implementations, and simulations provide their own.
 
 use std::{path::PathBuf, sync::Arc};
 
 use bursar_domain::server::ProgramFacts;
-use bursar_installer::{Installer, MachineInstaller, Programs};
+use bursar_installer::{Installer, MachineInstaller};
 use bursar_net::{
     Blocking, DetachedThreads, DiskFiles, DiskVolumes, Entropy, Files, HashCost, Network, SystemClock, SystemEntropy, TcpNetwork,
     ThreadBlocking, TlsTransport, Transport, Volumes, WallClock,
@@ -79,20 +79,6 @@ impl World {
             volumes: Arc::new(DiskVolumes),
             detached: Arc::new(DetachedThreads),
             password_cost: HashCost::default(),
-        }
-    }
-
-    /// The part that the agent crate uses, with the programs of the machine.
-    pub(crate) fn agent_environment(&self, programs: Arc<dyn Programs>) -> bursar_agent::Environment {
-        bursar_agent::Environment {
-            program: self.program.clone(),
-            programs,
-            clock: Arc::clone(&self.clock),
-            entropy: Arc::clone(&self.entropy),
-            network: Arc::clone(&self.network),
-            blocking: Arc::clone(&self.blocking),
-            volumes: Arc::clone(&self.volumes),
-            detached: Arc::clone(&self.detached),
         }
     }
 }

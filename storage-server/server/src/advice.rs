@@ -3,13 +3,13 @@
 use std::path::Path;
 
 use bursar_agent::{DirectoryError, InitError, MemberError, ProjectionFileError};
-use bursar_net::shell::quoted_path;
-
-use super::{RunError, StorageServerError};
-use crate::{
+use bursar_host::{
     advice::{Advice, CLOCK},
     clones::LIST_ALERTS,
 };
+use bursar_net::shell::quoted_path;
+
+use crate::{RunError, StorageServerError};
 
 const LICENSE: &str = "The key is license.key in the data directory of the authority node that initialised the cluster, unless \
                        it was replaced. Copy the file here, readable only by its owner, and remove it after the command succeeded.";
@@ -72,10 +72,10 @@ fn directory_advice(error: &DirectoryError, directory: &Path) -> Advice {
 
 #[cfg(test)]
 mod tests {
+    use bursar_host::license::LicenseFileError;
     use bursar_net::{CertificateError, FileError};
 
     use super::*;
-    use crate::license::LicenseFileError;
 
     #[test]
     fn every_error_suggests_a_command() {

@@ -2,16 +2,17 @@
 
 use std::{convert::Infallible, path::Path, sync::Arc};
 
-use bursar_agent::{DataDirectory, DirectoryError, JoiningServer, ListenError, Member, MemberError, Ports, Server, TaskStopped};
-use bursar_installer::Programs;
-use bursar_net::{ActiveCredentials, CertificateError, SETTINGS_FILE, SettingsError};
-use tracing::{error, info, warn};
-
-use crate::{
+use bursar_agent::{
+    DataDirectory, DirectoryError, Environment, JoiningServer, ListenError, Member, MemberError, Ports, Server, TaskStopped,
+};
+use bursar_host::{
     World,
     clones::{self, ClonedDirectory},
     program::Ended,
 };
+use bursar_installer::Programs;
+use bursar_net::{ActiveCredentials, CertificateError, SETTINGS_FILE, SettingsError};
+use tracing::{error, info, warn};
 
 /// Why a storage server could not start, or stopped.
 #[derive(Debug, thiserror::Error)]
@@ -113,7 +114,7 @@ async fn serve(
 ) -> Result<Infallible, RunError> {
     let transport = &world.transport;
     loop {
-        let environment = world.agent_environment(Arc::clone(programs));
+        let environment = environment(world, Arc::clone(programs));
         let (directory, server) = (Arc::clone(directory), Arc::clone(server));
         let membership = directory.membership(&server)?;
         // Bind the ports first: the fleet cannot use an unreachable server.
@@ -141,5 +142,19 @@ async fn serve(
                 });
             }
         }
+    }
+}
+
+/// The part of the world that the agent uses, with the programs of the machine.
+fn environment(world: &World, programs: Arc<dyn Programs>) -> Environment {
+    Environment {
+        program: world.program.clone(),
+        programs,
+        clock: Arc::clone(&world.clock),
+        entropy: Arc::clone(&world.entropy),
+        network: Arc::clone(&world.network),
+        blocking: Arc::clone(&world.blocking),
+        volumes: Arc::clone(&world.volumes),
+        detached: Arc::clone(&world.detached),
     }
 }

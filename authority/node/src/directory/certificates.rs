@@ -40,15 +40,13 @@ mod tests {
     use std::{fs, sync::Arc};
 
     use bursar_domain::{AuthorityNodeId, StoreId};
+    use bursar_host::World;
     use bursar_net::Member;
     use bursar_storage::engine::MemoryEngines;
     use bursar_testing::{CLUSTER, ClusterCa};
 
     use super::*;
-    use crate::{
-        World,
-        authority::{Identity, NODE_LIFETIME},
-    };
+    use crate::{Identity, NODE_LIFETIME};
 
     #[test]
     fn interrupted_renewal_leaves_valid_credentials() {

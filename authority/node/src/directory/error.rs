@@ -5,7 +5,8 @@ use std::path::PathBuf;
 use bursar_domain::ClusterId;
 use bursar_net::{CertificateError, FileError, FormatError, SealError, SettingsError};
 
-use crate::authority::{config::ConfigFault, stores::StoreError};
+use super::stores::StoreError;
+use crate::config::ConfigFault;
 
 /// Remedy for unusable files that the node needs.
 pub(super) const RESTORE: &str =

@@ -4,13 +4,13 @@
 use std::path::{Path, PathBuf};
 
 use bursar_domain::{Command, Hash, State, Submission, cluster, encoding};
+use bursar_host::World;
 use bursar_net::{MasterLicenseKey, text::without_white_space};
 
 use super::{
     DataDirectory, DirectoryError, FILE_BYTES_MAX, FOUNDING_FILE, LICENSE_FILE, SETUP_SECRET_FILE,
     checked::{checked, with_hash},
 };
-use crate::World;
 
 impl DataDirectory {
     /// Whether the node of a directory may have yet to initialise its cluster.
@@ -146,7 +146,7 @@ mod tests {
     use bursar_storage::engine::MemoryEngines;
 
     use super::{super::IDENTITY_FILE, *};
-    use crate::authority::identity::Identity;
+    use crate::Identity;
 
     fn world() -> World {
         World::with_engines(Arc::new(MemoryEngines::new()))

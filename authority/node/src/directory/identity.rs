@@ -32,6 +32,6 @@ pub fn net_cluster(cluster: ClusterId) -> bursar_net::ClusterId {
 }
 
 /// Generates a store id.
-pub(super) fn new_store(entropy: &dyn Entropy) -> StoreId {
+pub(crate) fn new_store(entropy: &dyn Entropy) -> StoreId {
     StoreId(entropy.array())
 }

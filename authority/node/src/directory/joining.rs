@@ -9,8 +9,6 @@ use zeroize::Zeroizing;
 use super::{
     DataDirectory, DirectoryError, FILE_BYTES_MAX, JOINING_FILE, MEMBERS_FILE,
     checked::{checked, with_hash},
-};
-use crate::authority::{
     identity::new_store,
     joiner::{DamagedJoiner, Joiner},
     members::Members,
@@ -22,7 +20,7 @@ const REMOVE: &str = "remove it: the node runs without it";
 impl DataDirectory {
     /// Store id and key of a joining node. They are created at the first attempt and reused by later ones, so that the authority
     /// recognises the machine if its response was lost.
-    pub(in crate::authority) fn prepare_joining(&self, entropy: &dyn Entropy) -> Result<Joiner, DirectoryError> {
+    pub(crate) fn prepare_joining(&self, entropy: &dyn Entropy) -> Result<Joiner, DirectoryError> {
         let path = self.root.join(JOINING_FILE);
         if self.files.exists(&path)? {
             let bytes = Zeroizing::new(self.files.read_private(&path, FILE_BYTES_MAX)?);
@@ -53,7 +51,7 @@ impl DataDirectory {
 
     /// The members that the node received when it joined. The file is deleted once the ledger has members. If it is not readable,
     /// that is logged, and the node waits for calls of other nodes.
-    pub(in crate::authority) fn members(&self, ledger: &State) -> Result<Members, DirectoryError> {
+    pub(crate) fn members(&self, ledger: &State) -> Result<Members, DirectoryError> {
         if !ledger.authority_nodes().is_empty() {
             self.remove_if_present(MEMBERS_FILE)?;
         }
@@ -92,10 +90,11 @@ mod tests {
     use std::sync::Arc;
 
     use bursar_domain::{AuthorityNodeId, StoreId};
+    use bursar_host::World;
     use bursar_storage::engine::MemoryEngines;
 
     use super::*;
-    use crate::{World, authority::members::KnownMember};
+    use crate::directory::members::KnownMember;
 
     fn world() -> World {
         World::with_engines(Arc::new(MemoryEngines::new()))

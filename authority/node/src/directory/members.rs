@@ -13,13 +13,13 @@ use serde::{Deserialize, Serialize};
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Members {
-    pub(super) members: Vec<KnownMember>,
+    pub(crate) members: Vec<KnownMember>,
 }
 
 /// Identity and addresses of a member.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
-pub(super) struct KnownMember {
+pub(crate) struct KnownMember {
     pub node: AuthorityNodeId,
     /// Id of its data directory.
     pub store: StoreId,
@@ -37,7 +37,7 @@ impl Members {
     }
 
     /// Converts to the type of the Raft crate.
-    pub(super) fn into_peers(self) -> BTreeMap<AuthorityNodeId, Member> {
+    pub(crate) fn into_peers(self) -> BTreeMap<AuthorityNodeId, Member> {
         let peer = |KnownMember { node, store, peer_address, api_address }| {
             (node, Member { store_id: store, peer_address, api_address })
         };

@@ -30,7 +30,7 @@ struct StoredPeer {
 
 impl DataDirectory {
     /// Replaces all overrides of peer addresses.
-    pub(in crate::authority) fn write_address_overrides(&self, overrides: &[AddressOverride]) -> Result<(), DirectoryError> {
+    pub(crate) fn write_address_overrides(&self, overrides: &[AddressOverride]) -> Result<(), DirectoryError> {
         let peers =
             overrides.iter().cloned().map(|AddressOverride { node, address, set_at }| StoredPeer { node, address, set_at });
         self.write_file(PEERS_FILE, to_versioned_toml(&PeersFile { peers: peers.collect() }).as_bytes())
@@ -47,14 +47,14 @@ impl DataDirectory {
     }
 
     /// The overrides for a node that starts. An unreadable file does not stop it, because the other nodes may still reach it.
-    pub(in crate::authority) fn readable_address_overrides(&self) -> Vec<AddressOverride> {
+    pub(crate) fn readable_address_overrides(&self) -> Vec<AddressOverride> {
         self.address_overrides().unwrap_or_else(|error| {
             warn!(%error, "cannot read the addresses of moved nodes, continuing without them");
             Vec::new()
         })
     }
 
-    pub(in crate::authority) fn delete_address_overrides(&self) -> Result<(), DirectoryError> {
+    pub(crate) fn delete_address_overrides(&self) -> Result<(), DirectoryError> {
         self.remove_if_present(PEERS_FILE)
     }
 }
@@ -63,10 +63,10 @@ impl DataDirectory {
 mod tests {
     use std::sync::Arc;
 
+    use bursar_host::World;
     use bursar_storage::engine::MemoryEngines;
 
     use super::*;
-    use crate::World;
 
     /// Never change this text: nodes have such files.
     const STORED: &str = "format = 1\n[[peers]]\nnode = 2\naddress = \"auth-2.example:4283\"\nset_at = 70\n";

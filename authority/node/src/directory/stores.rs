@@ -18,7 +18,7 @@ use bursar_storage::{
     log::RaftLog,
 };
 
-use super::{directory::DataDirectory, identity::Identity};
+use super::{DataDirectory, identity::Identity};
 
 /// Why a store cannot be created or used.
 #[derive(Debug, thiserror::Error)]
@@ -70,7 +70,7 @@ pub struct Stores {
 }
 
 /// Creates the stores of a new data directory. Replaces leftovers of an interrupted attempt.
-pub(super) fn create_stores(directory: &DataDirectory, store: StoreId) -> Result<(), StoreError> {
+pub(crate) fn create_stores(directory: &DataDirectory, store: StoreId) -> Result<(), StoreError> {
     let engines = directory.engines();
     let create = |path: &Path, profile, fill: fn(&dyn Engine, StoreId) -> Result<(), StorageError>| {
         let created = engines.remove(path).and_then(|()| engines.create(path, profile)).and_then(|engine| fill(&*engine, store));
@@ -140,7 +140,7 @@ fn unusable(directory: &DataDirectory, identity: &Identity, path: PathBuf, error
 }
 
 /// Opens engines as copies, so that the doctor changes nothing.
-pub(super) struct Copies(pub(super) Arc<dyn Engines>);
+pub(crate) struct Copies(pub(crate) Arc<dyn Engines>);
 
 impl Engines for Copies {
     fn create(&self, path: &Path, _profile: Profile) -> Result<Arc<dyn Engine>, StorageError> {

@@ -8,7 +8,7 @@ use bursar_net::{CertificateError, FileError};
 use bursar_raft::StopReason;
 use bursar_storage::StorageError;
 
-use crate::authority::{ConfigFault, DirectoryError, StoreError};
+use crate::{ConfigFault, DirectoryError, StoreError};
 
 /// Why `restore`, `recover` or `new-setup-secret` failed.
 #[derive(Debug, thiserror::Error)]

@@ -8,21 +8,21 @@ use std::{
 use bursar_backup::{BackupReader, Contents, Header, SecretKeys};
 use bursar_domain::{AuthorityNodeId, Revision, cluster};
 use bursar_fleet::IssueError;
+use bursar_host::World;
 use bursar_net::{Files, Member, NodeKey};
 use bursar_raft::StoppedNode;
 use bursar_storage::ledger::{Applied, Recovered};
 
 use super::{NewEpoch, RecoveryError, open_stores, start_epoch};
 use crate::{
-    World,
-    authority::{
-        certificates::{first_names, issuer},
-        cluster_init::facts,
-        config::Config,
-        directory::{DataDirectory, NewNode},
+    config::Config,
+    directory::{
+        DataDirectory, NewNode,
         identity::{Identity, new_store},
         stores::{Stores, create_stores},
     },
+    issuer::{first_names, issuer},
+    setup::init::facts,
 };
 
 const READ_BYTES: usize = 1 << 20;

@@ -4,15 +4,13 @@ use std::{path::Path, time::Duration};
 
 use bursar_domain::{AuthorityNodeId, Cursor, Revision, ServerId, State, cluster};
 use bursar_fleet::{ServerPosition, server_positions};
+use bursar_host::World;
 use bursar_net::{DialError, Dialer, Lane};
 use bursar_raft::StoppedNode;
 use bursar_storage::log::LogPosition;
 
 use super::{NewEpoch, RecoveryError, open_member, start_epoch};
-use crate::{
-    World,
-    authority::{directory::DataDirectory, run::dialer},
-};
+use crate::{directory::DataDirectory, run::dialer};
 
 const PROBE_TIMEOUT: Duration = Duration::from_secs(3);
 

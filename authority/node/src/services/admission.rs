@@ -18,7 +18,7 @@ use serde::{Deserialize, Serialize};
 use tokio::time::{Instant, timeout};
 use tracing::{info, warn};
 
-use super::members::Members;
+use crate::directory::members::Members;
 
 /// How long a connected machine may take to send its request.
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(5);
@@ -28,7 +28,7 @@ const DECISION_TIMEOUT: Duration = Duration::from_secs(10);
 /// A request on the join lane.
 #[derive(Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
-pub(super) struct NodeJoinRequest {
+pub(crate) struct NodeJoinRequest {
     pub secret: String,
     /// The machine's description of itself.
     pub facts: authority_node::Facts,
@@ -39,7 +39,7 @@ pub(super) struct NodeJoinRequest {
 /// The response to a join request.
 #[derive(Serialize, Deserialize)]
 #[serde(rename_all = "snake_case", deny_unknown_fields)]
-pub(super) enum NodeJoinResponse {
+pub(crate) enum NodeJoinResponse {
     /// The machine is a member.
     Welcome(Box<Welcome>),
     /// The machine was rejected.
@@ -58,7 +58,7 @@ pub(super) enum NodeJoinResponse {
 /// Everything that a new member needs.
 #[derive(Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
-pub(super) struct Welcome {
+pub(crate) struct Welcome {
     pub cluster: ClusterId,
     pub node: AuthorityNodeId,
     /// PEM
@@ -72,7 +72,7 @@ pub(super) struct Welcome {
 }
 
 /// The lanes of an authority node: those of Raft, the join lane, and the check for clones.
-pub(super) struct Lanes {
+pub(crate) struct Lanes {
     pub raft: Arc<dyn LaneHandler>,
     pub instance: Arc<dyn LaneHandler>,
     pub join_handler: JoinHandler,
@@ -98,7 +98,7 @@ impl LaneHandler for Lanes {
 }
 
 /// Handles join requests.
-pub(super) struct JoinHandler {
+pub(crate) struct JoinHandler {
     pub node: Node,
     pub issuer: Issuer,
 }

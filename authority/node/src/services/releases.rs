@@ -1,40 +1,26 @@
 //! The files of releases. Each authority node keeps them in its data directory, and fetches those that it lacks from the others.
 
-use std::{
-    collections::{BTreeMap, BTreeSet},
-    convert::Infallible,
-    future::pending,
-    sync::Arc,
-    time::Duration,
-};
+use std::{sync::Arc, time::Duration};
 
 use async_trait::async_trait;
 use bursar_api::{ReleaseFileError, ReleaseFiles};
 use bursar_artifacts::{Artifact, ArtifactStore, StoreError, TransferError, fetch, read_remote};
-use bursar_domain::{
-    Hash, State,
-    authority_node::AuthorityNode,
-    release::{self, Release},
-};
-use bursar_fleet::is_needed;
+use bursar_domain::{authority_node::AuthorityNode, release};
 use bursar_net::{Address, AddressError, DialError, Dialer, FrameReader, FrameWriter, Hello, Lane, LaneHandler, Link, Member};
 use bursar_raft::{Node, net_store};
 use bytes::Bytes;
 use tokio::{
     sync::Mutex,
-    time::{Instant, sleep, timeout_at},
+    time::{Instant, timeout_at},
 };
-use tracing::{debug, info, warn};
+use tracing::{debug, info};
 
 /// Connection timeout.
 const DIAL_TIMEOUT: Duration = Duration::from_secs(5);
-/// Delay after the first round in which not all missing files were fetched; doubled after each further round, up to the maximum.
-const RETRY_DELAY: Duration = Duration::from_secs(1);
-const RETRY_DELAY_MAX: Duration = Duration::from_secs(10);
 
 /// The files of releases on this node, and on the others if it lacks them. Clones share their state.
 #[derive(Clone)]
-pub(super) struct ReleaseStore {
+pub(crate) struct ReleaseStore {
     pub node: Node,
     pub dialer: Arc<Dialer>,
     pub artifacts: ArtifactStore,
@@ -44,7 +30,7 @@ pub(super) struct ReleaseStore {
 
 /// Why another node did not send a file.
 #[derive(Debug, thiserror::Error)]
-pub(super) enum FetchError {
+pub(crate) enum FetchError {
     #[error(transparent)]
     Address(#[from] AddressError),
     #[error(transparent)]
@@ -55,87 +41,7 @@ pub(super) enum FetchError {
     Missing,
 }
 
-/// What the known releases require of this node.
-#[derive(Debug, Default, PartialEq, Eq)]
-struct Retention {
-    /// The files that the node must have.
-    needed: BTreeMap<Hash, Artifact>,
-    /// The files of withdrawn releases that it must delete. It keeps unknown files: this state may lack a release whose files
-    /// this node alone has.
-    unneeded: BTreeSet<Hash>,
-}
-
-impl Retention {
-    fn of(state: &State) -> Self {
-        let (needed, withdrawn): (Vec<_>, Vec<_>) = state.releases().iter().partition(|release| is_needed(state, release));
-        let needed = artifacts_of(needed);
-        let unneeded = artifacts_of(withdrawn).into_keys().filter(|sha256| !needed.contains_key(sha256)).collect();
-        Self { needed, unneeded }
-    }
-}
-
 impl ReleaseStore {
-    /// Fetches the missing files whenever other ones are needed, and deletes those that are not needed any more.
-    pub async fn replicate(&self) -> Infallible {
-        // Before feature level 3 there are no releases. From then on, all nodes know `Lane::Files`.
-        let mut retention = Retention::default();
-        loop {
-            if let Err(error) = self.artifacts.delete(&retention.unneeded).await {
-                warn!(%error, "cannot delete the files of withdrawn releases, retrying after the next change of releases");
-            }
-            let fetching = async {
-                self.fetch_all(&retention.needed).await;
-                pending::<Retention>().await
-            };
-            let next = tokio::select! {
-                next = self.retention_other_than(&retention) => next,
-                next = fetching => next,
-            };
-            retention = next;
-        }
-    }
-
-    /// Waits until the releases require something else. Never returns after the node has stopped.
-    async fn retention_other_than(&self, known: &Retention) -> Retention {
-        let mut seen = None;
-        let changed = self.node.wait_for_state(|state| {
-            // Everything that `is_needed` depends on. Most revisions change none of it.
-            let digests = [
-                state.releases().digest(),
-                state.upgrades().digest(),
-                state.authority_nodes().digest(),
-                state.servers().digest(),
-            ];
-            (seen.replace(digests) != Some(digests)).then(|| Retention::of(state)).filter(|next| next != known)
-        });
-        match changed.await {
-            Some(next) => next,
-            None => pending().await,
-        }
-    }
-
-    /// Fetches files until all are complete.
-    async fn fetch_all(&self, needed: &BTreeMap<Hash, Artifact>) {
-        let (mut reported, mut delay) = (BTreeSet::new(), RETRY_DELAY);
-        loop {
-            let mut are_complete = true;
-            for artifact in needed.values() {
-                let Err(error) = self.fetch(artifact).await else { continue };
-                are_complete = false;
-                if let FetchError::Transfer(TransferError::Store(error)) = error
-                    && reported.insert(artifact.sha256)
-                {
-                    warn!(%error, "cannot store a release file, retrying");
-                }
-            }
-            if are_complete {
-                return;
-            }
-            sleep(delay).await;
-            delay = (delay * 2).min(RETRY_DELAY_MAX);
-        }
-    }
-
     /// Fetches a file, or the rest of it, from the first of the other nodes that has it. Does nothing if it is complete.
     pub async fn fetch(&self, artifact: &Artifact) -> Result<(), FetchError> {
         let _fetching = self.fetching.lock().await;
@@ -242,12 +148,7 @@ impl ReleaseFiles for ReleaseStore {
     }
 }
 
-fn artifacts_of(releases: Vec<&Arc<Release>>) -> BTreeMap<Hash, Artifact> {
-    let files = releases.into_iter().flat_map(|release| &release.terms.files);
-    files.map(|file| (file.sha256, artifact(file))).collect()
-}
-
-fn artifact(file: &release::File) -> Artifact {
+pub(crate) fn artifact(file: &release::File) -> Artifact {
     Artifact { sha256: file.sha256, bytes: file.bytes }
 }
 
@@ -261,7 +162,7 @@ fn release_file_error(error: StoreError) -> ReleaseFileError {
 }
 
 /// Adds [`Lane::Files`] to a port.
-pub(super) struct WithFiles {
+pub(crate) struct WithFiles {
     pub artifacts: ArtifactStore,
     /// Handles the other lanes.
     pub others: Arc<dyn LaneHandler>,

@@ -15,7 +15,7 @@ use bursar_wire::{
 use tokio::time::Instant;
 
 /// The storage servers of this node's cluster.
-pub(super) struct StorageServers(pub(super) Fleet);
+pub(crate) struct StorageServers(pub(crate) Fleet);
 
 #[async_trait]
 impl bursar_api::Fleet for StorageServers {

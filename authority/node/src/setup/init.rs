@@ -6,19 +6,21 @@ use bursar_domain::{
     Actor, AuthorityNodeId, ClusterId, Command, Hash, Level, RequestId, StoreId, Submission, authority_node, cluster,
     server::ProgramFacts,
 };
+use bursar_host::World;
 use bursar_net::{
     CertificateAuthority, CertificateError, ClusterKey, Entropy, LeafProfile, MasterLicenseKey, Member, NodeKey, PeerIdentity,
     SEALED_CA_KEY,
 };
 
-use super::{
+use crate::{
     AUTHORITY_LIFETIME, NODE_LIFETIME,
-    certificates::first_names,
     config::Config,
-    directory::{DataDirectory, DirectoryError, NewNode},
-    identity::{Identity, net_cluster, new_store},
+    directory::{
+        DataDirectory, DirectoryError, NewNode,
+        identity::{Identity, net_cluster, new_store},
+    },
+    issuer::first_names,
 };
-use crate::World;
 
 /// Parameters of a new cluster.
 pub struct Founding<'f> {
@@ -111,7 +113,7 @@ pub fn found(founding: Founding<'_>) -> Result<InitialisedCluster, ClusterInitEr
 }
 
 /// The node's description of itself for the ledger.
-pub(super) fn facts(program: &ProgramFacts, store: StoreId, config: &Config) -> authority_node::Facts {
+pub(crate) fn facts(program: &ProgramFacts, store: StoreId, config: &Config) -> authority_node::Facts {
     let ProgramFacts { version, platform, supported } = program.clone();
     authority_node::Facts {
         store,
@@ -125,7 +127,7 @@ pub(super) fn facts(program: &ProgramFacts, store: StoreId, config: &Config) -> 
     }
 }
 
-pub(super) fn generate_setup_secret(entropy: &dyn Entropy) -> String {
+pub(crate) fn generate_setup_secret(entropy: &dyn Entropy) -> String {
     use base64::Engine;
     format!("bursar-setup-{}", base64::engine::general_purpose::URL_SAFE_NO_PAD.encode(entropy.array::<32>()))
 }

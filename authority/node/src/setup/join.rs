@@ -3,21 +3,19 @@
 use std::{path::Path, sync::Arc, time::Duration};
 
 use bursar_domain::{AuthorityNodeId, authority_node::Facts};
+use bursar_host::World;
 use bursar_net::{Address, CertificateError, ClusterKey, DialError, FrameError, JoinDialer, SealError};
 use bursar_raft::net_store;
 use bursar_wire::invitation::Invitation;
 use tokio::time::{Instant, sleep, timeout};
 
-use super::{
+use super::init::facts;
+use crate::{
     FRAME_BYTES_MAX,
-    admission::{NodeJoinRequest, NodeJoinResponse, Welcome},
-    cluster_init::facts,
     config::Config,
-    directory::{DataDirectory, DirectoryError, NewNode},
-    identity::Identity,
-    joiner::Joiner,
+    directory::{DataDirectory, DirectoryError, NewNode, identity::Identity, joiner::Joiner},
+    services::admission::{NodeJoinRequest, NodeJoinResponse, Welcome},
 };
-use crate::World;
 
 /// Timeout of one node's response.
 const RESPONSE_TIMEOUT: Duration = Duration::from_secs(15);

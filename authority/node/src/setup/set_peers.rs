@@ -1,33 +1,18 @@
-//! `bursar authority set-peers`
+//! Gives a stopped node the new addresses of moved nodes: `bursar authority set-peers`
 
-use std::{
-    collections::BTreeMap,
-    path::{Path, PathBuf},
-};
+use std::{collections::BTreeMap, path::Path, str::FromStr};
 
 use bursar_domain::AuthorityNodeId;
-use bursar_net::{Address, AddressError, shell::quoted_path};
+use bursar_host::{World, advice::Advice};
+use bursar_net::{Address, AddressError};
 use bursar_raft::AddressOverride;
-use clap::Args;
 
-use super::{
+use crate::{
     directory::{DataDirectory, DirectoryError},
     recovery::{RecoveryError, open_member},
 };
-use crate::{World, advice::Advice};
 
 const HELP: &str = "bursar authority set-peers --help";
-
-/// `bursar authority set-peers`
-#[derive(Args, Debug)]
-pub struct SetPeers {
-    /// Data directory of the node
-    #[arg(long, value_name = "DIRECTORY")]
-    pub dir: PathBuf,
-    /// Number and new peer address of each moved node, for instance 2=auth-2.example:4283; replaces an earlier list
-    #[arg(value_name = "NODE=ADDRESS", required = true, value_delimiter = ',', value_parser = parse_peer)]
-    pub peers: Vec<PeerAddress>,
-}
 
 /// A node with its new peer address.
 #[derive(Clone, Debug)]
@@ -36,15 +21,31 @@ pub struct PeerAddress {
     address: Address,
 }
 
-fn parse_peer(text: &str) -> Result<PeerAddress, String> {
-    let expected = || "expected the number of a node and its peer address, for instance 2=auth-2.example:4283".to_owned();
-    let (node, address) = text.split_once('=').ok_or_else(expected)?;
-    let node = AuthorityNodeId(node.trim().parse().map_err(|_| expected())?);
-    let address: Address = address.trim().parse().map_err(|error: AddressError| error.to_string())?;
-    if address.port() == 0 || address.is_unspecified() {
-        return Err(format!("cannot connect to {address}: use advertised.peer from the settings of {node}"));
+/// Parses `NODE=ADDRESS`.
+impl FromStr for PeerAddress {
+    type Err = String;
+
+    fn from_str(text: &str) -> Result<Self, String> {
+        let expected = || "expected the number of a node and its peer address, for instance 2=auth-2.example:4283".to_owned();
+        let (node, address) = text.split_once('=').ok_or_else(expected)?;
+        let node = AuthorityNodeId(node.trim().parse().map_err(|_| expected())?);
+        let address: Address = address.trim().parse().map_err(|error: AddressError| error.to_string())?;
+        if address.port() == 0 || address.is_unspecified() {
+            return Err(format!("cannot connect to {address}: use advertised.peer from the settings of {node}"));
+        }
+        Ok(Self { node, address })
     }
-    Ok(PeerAddress { node, address })
+}
+
+/// The peer address at which this node looks for a member after [`set_peers`].
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum NodeAddress {
+    /// The member was listed with a new address.
+    Moved { address: Address, recorded: String },
+    /// The member is this node, with the address in its settings.
+    Own(Address),
+    /// The address in the ledger applies.
+    Unchanged(String),
 }
 
 /// Why `set-peers` failed. Nothing was changed.
@@ -105,16 +106,21 @@ impl SetPeersError {
     }
 }
 
-/// `bursar authority set-peers`
-pub fn set_peers_command(world: &World, arguments: &SetPeers) -> Result<(), SetPeersError> {
-    let directory = DataDirectory::open(world, &arguments.dir)?;
+/// Stores the addresses of moved nodes in the data directory, where they replace an earlier list. Returns the addresses of all
+/// members.
+pub fn set_peers(
+    world: &World,
+    root: &Path,
+    listed: &[PeerAddress],
+) -> Result<BTreeMap<AuthorityNodeId, NodeAddress>, SetPeersError> {
+    let directory = DataDirectory::open(world, root)?;
     let identity = directory.identity()?;
     let own = PeerAddress { node: identity.node, address: directory.config()?.advertised.peer };
     let stopped = open_member(world, &directory, &identity)?;
     let state = stopped.state();
     let members = state.authority_nodes().iter().filter(|node| node.intent.is_present());
     let recorded: BTreeMap<_, _> = members.map(|node| (node.id, node.peer_address.to_string())).collect();
-    let moved = moved_peers(&arguments.peers, &own, &recorded)?;
+    let moved = moved_peers(listed, &own, &recorded)?;
     let to_override = |(node, address): (&AuthorityNodeId, &Address)| AddressOverride {
         node: *node,
         address: address.clone(),
@@ -122,16 +128,12 @@ pub fn set_peers_command(world: &World, arguments: &SetPeers) -> Result<(), SetP
     };
     directory.write_address_overrides(&moved.iter().map(to_override).collect::<Vec<_>>())?;
 
-    for (node, before) in &recorded {
-        match moved.get(node) {
-            Some(address) => println!("{node}  {address}  (in the ledger: {before})"),
-            None if *node == own.node => println!("{node}  {}  (this node)", own.address),
-            None => println!("{node}  {before}  (unchanged)"),
-        }
-    }
-    println!("Next, do the same on the other nodes, and start them. The ledger records the addresses once a majority runs:");
-    println!("  bursar authority run --dir {}", quoted_path(&arguments.dir));
-    Ok(())
+    let address_of = |node, recorded| match moved.get(&node) {
+        Some(address) => NodeAddress::Moved { address: address.clone(), recorded },
+        None if node == own.node => NodeAddress::Own(own.address.clone()),
+        None => NodeAddress::Unchanged(recorded),
+    };
+    Ok(recorded.into_iter().map(|(node, recorded)| (node, address_of(node, recorded))).collect())
 }
 
 /// Checks the list against this node's settings and the members in its ledger, and returns the addresses of the other nodes in
@@ -174,9 +176,9 @@ mod tests {
 
     /// The result of a list on node 1 of three nodes.
     fn moved(list: &str) -> String {
-        let listed: Vec<_> = list.split(' ').map(|peer| parse_peer(peer).unwrap()).collect();
+        let listed: Vec<_> = list.split(' ').map(|peer| PeerAddress::from_str(peer).unwrap()).collect();
         let recorded = (1..=3).map(|node| (AuthorityNodeId(node), format!("old-{node}:1"))).collect();
-        match moved_peers(&listed, &parse_peer("1=a:1").unwrap(), &recorded) {
+        match moved_peers(&listed, &PeerAddress::from_str("1=a:1").unwrap(), &recorded) {
             Ok(moved) => moved.iter().map(|(node, address)| format!("{}={address}", node.0)).collect::<Vec<_>>().join(" "),
             Err(error) => error.to_string(),
         }
@@ -210,7 +212,7 @@ mod tests {
             ("2=https://b:1", "use b:1"),
             ("2=0.0.0.0:1", "use advertised.peer"),
         ] {
-            let error = parse_peer(entry).unwrap_err();
+            let error = PeerAddress::from_str(entry).unwrap_err();
             assert!(error.contains(reason), "{entry}: {error}");
         }
     }

@@ -12,21 +12,14 @@ use bursar_domain::{
     would_change_at,
 };
 use bursar_fleet::{CertificateStep, IssueError, Issuer, submit_certificate_command};
-use bursar_net::{
-    ActiveCredentials, AuthorityFacts, Blocking, CertificateError, ClusterKey, Fingerprint, JobLost, Member, SubjectName,
-};
+use bursar_net::{ActiveCredentials, AuthorityFacts, Blocking, CertificateError, Fingerprint, JobLost, Member, SubjectName};
 use bursar_protocol::InstalledCertificate;
 use bursar_raft::Node;
 use bursar_storage::StorageError;
 use tokio::time::sleep;
 use tracing::{debug, info, warn};
 
-use super::{
-    NODE_LIFETIME,
-    config::Advertised,
-    directory::{DataDirectory, DirectoryError},
-};
-use crate::World;
+use crate::directory::{DataDirectory, DirectoryError};
 
 const CHECK_INTERVAL: Duration = Duration::from_secs(1);
 /// A check that found nothing to do is repeated when its inputs change, or in the next minute.
@@ -34,37 +27,14 @@ const MINUTE_MS: u64 = 60_000;
 /// The delay after a certificate could not be issued or stored.
 const RETRY_DELAY: Duration = Duration::from_secs(30);
 
-pub(super) fn issuer(world: &World, cluster_key: ClusterKey) -> Issuer {
-    Issuer { cluster_key, lifetime: NODE_LIFETIME, clock: Arc::clone(&world.clock), entropy: Arc::clone(&world.entropy) }
-}
-
-/// The further names in the certificate of a node.
-pub(super) fn advertised_names(advertised: &Advertised) -> Vec<SubjectName> {
-    let Advertised { peer, api, control } = advertised;
-    let mut names = Vec::new();
-    for name in [api.host(), peer.host(), control.host(), "localhost"].map(SubjectName::from_host) {
-        if name.is_certifiable() && !names.contains(&name) {
-            names.push(name);
-        }
-    }
-    names
-}
-
-/// Like [`advertised_names`], for a new node. An API host that no certificate can name stays, so that the node is not created.
-pub(super) fn first_names(advertised: &Advertised) -> Vec<SubjectName> {
-    let mut names = advertised_names(advertised);
-    names.extend(Some(SubjectName::from_host(advertised.api.host())).filter(|api| !api.is_certifiable()));
-    names
-}
-
 /// The renewal of this node's certificate.
-pub(super) struct Renewal {
-    pub(super) me: AuthorityNodeId,
-    /// See [`advertised_names`].
-    pub(super) names: Vec<SubjectName>,
-    pub(super) directory: Arc<DataDirectory>,
-    pub(super) issuer: Issuer,
-    pub(super) credentials: ActiveCredentials,
+pub(crate) struct Renewal {
+    pub(crate) me: AuthorityNodeId,
+    /// The names that the certificate must have, from [`crate::issuer::advertised_names`].
+    pub(crate) names: Vec<SubjectName>,
+    pub(crate) directory: Arc<DataDirectory>,
+    pub(crate) issuer: Issuer,
+    pub(crate) credentials: ActiveCredentials,
 }
 
 /// What the next step of the renewal depends on, besides the installed certificate. Comparing it needs no parsing.
@@ -96,13 +66,13 @@ enum RenewalError {
 
 impl Renewal {
     /// Renews the certificate if it is due by the stored state. After a failure the node starts with the former one.
-    pub(super) fn before_start(&self, state: &State) {
+    pub(crate) fn before_start(&self, state: &State) {
         if self.next_step(state, false) == Some(CertificateStep::Renew) {
             log_renewal(&self.renew(state));
         }
     }
 
-    pub(super) async fn run(self, node: &Node, blocking: &dyn Blocking) -> Infallible {
+    pub(crate) async fn run(self, node: &Node, blocking: &dyn Blocking) -> Infallible {
         let renewal = Arc::new(self);
         let mut is_new = false;
         let mut idle_with = None;
@@ -182,7 +152,7 @@ fn log_renewal(renewed: &Result<Timestamp, RenewalError>) {
 }
 
 /// A task of the leader: reports when certificates come close to their expiry, and when a rotation is complete.
-pub(super) async fn check_certificates(node: &Node) -> Infallible {
+pub(crate) async fn check_certificates(node: &Node) -> Infallible {
     let (mut parsed_pem, mut parsed_expiry) = (String::new(), None);
     let mut idle_with = None;
     loop {

@@ -7,14 +7,14 @@ use bursar_raft::{AddressOverride, Applied, Node, StartError};
 use tokio::time::{Instant, sleep};
 use tracing::{debug, info, warn};
 
-use super::{directory::DataDirectory, run::RunError};
+use crate::{directory::DataDirectory, run::RunError};
 
 /// Timeout of one attempt to commit a command.
 const SUBMIT_TIMEOUT: Duration = Duration::from_secs(10);
 const RETRY_DELAY: Duration = Duration::from_millis(200);
 
 /// Runs the remaining tasks. Returns only if the cluster cannot be initialised.
-pub(super) async fn finish_initialisation(
+pub(crate) async fn finish_initialisation(
     directory: &DataDirectory,
     founding: Option<Submission>,
     overrides: &[AddressOverride],

@@ -17,15 +17,15 @@ const CHECK_INTERVAL: Duration = Duration::from_secs(1);
 const LEDGER_TIMEOUT: Duration = Duration::from_secs(10);
 
 #[derive(Clone)]
-pub(super) struct Notifier {
-    pub(super) node: Node,
-    pub(super) sender: Arc<dyn Sender>,
-    pub(super) cluster_key: ClusterKey,
+pub(crate) struct Notifier {
+    pub(crate) node: Node,
+    pub(crate) sender: Arc<dyn Sender>,
+    pub(crate) cluster_key: ClusterKey,
 }
 
 impl Notifier {
     /// Losing the leadership cancels running attempts. The next leader repeats them.
-    pub(super) async fn run(&self) -> Infallible {
+    pub(crate) async fn run(&self) -> Infallible {
         loop {
             let term = self.node.wait_for_leadership().await;
             tokio::select! {

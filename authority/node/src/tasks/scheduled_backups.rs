@@ -1,5 +1,7 @@
 //! A task of the leader: takes the scheduled backups, and reports when backups become overdue.
 
+mod verifier;
+
 use std::{convert::Infallible, path::PathBuf, sync::Arc, time::Duration};
 
 use bursar_api::Authority;
@@ -10,23 +12,23 @@ use bursar_domain::{
     upgrade::awaits_backup,
 };
 use bursar_fleet::report_corruption;
+use bursar_host::World;
 use bursar_net::{ClusterKey, FileError, Files, JobLost};
 use bursar_raft::{Node, internal_submission};
 use tokio::time::{Instant, sleep};
 use tracing::{debug, info, warn};
 
-use super::backup_verifier::BackupVerifier;
-use crate::World;
+use verifier::BackupVerifier;
 
 const CHECK_INTERVAL: Duration = Duration::from_secs(1);
 /// The delay after a failure, unless the settings change.
 const RETRY_DELAY: Duration = Duration::from_secs(60);
 const SUBMIT_TIMEOUT: Duration = Duration::from_secs(10);
 
-pub(super) struct ScheduledBackups<'w> {
-    pub(super) world: &'w World,
-    pub(super) node: &'w Node,
-    pub(super) cluster_key: &'w ClusterKey,
+pub(crate) struct ScheduledBackups<'w> {
+    pub(crate) world: &'w World,
+    pub(crate) node: &'w Node,
+    pub(crate) cluster_key: &'w ClusterKey,
 }
 
 /// Why a scheduled backup failed.
@@ -47,7 +49,7 @@ enum BackupError {
 }
 
 impl ScheduledBackups<'_> {
-    pub(super) async fn run(&self) -> Infallible {
+    pub(crate) async fn run(&self) -> Infallible {
         loop {
             let term = self.node.wait_for_leadership().await;
             // Independent of each other, so that a backup on a hanging disk becomes overdue.

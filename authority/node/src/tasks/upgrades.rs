@@ -1,4 +1,4 @@
-//! Upgrades of this node. It follows its own state, and has the files of all releases: see [`super::releases`].
+//! Upgrades of this node. It follows its own state, and has the files of all releases: see [`crate::services::releases`].
 
 use std::{convert::Infallible, future::pending, sync::Arc, time::Duration};
 
@@ -16,7 +16,7 @@ use bursar_raft::{Consistency, Node, internal_submission};
 use tokio::time::{Instant, sleep};
 use tracing::{debug, warn};
 
-use super::releases::{FetchError, ReleaseStore};
+use crate::services::releases::{FetchError, ReleaseStore};
 
 /// Timeout for a confirmed state, and for the outcome of a report.
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(10);
@@ -27,7 +27,7 @@ const RETRY_DELAY: Duration = Duration::from_secs(1);
 const CONFIRMATION_TIMEOUT: Duration = Duration::from_secs(24 * 3_600);
 
 /// The part of this node in upgrades.
-pub(super) fn node_upgrade(
+pub(crate) fn node_upgrade(
     program: &ProgramFacts,
     node: &Node,
     programs: &Arc<dyn Programs>,
@@ -46,7 +46,7 @@ pub(super) fn node_upgrade(
 
 /// Confirms that this version works after the node has been ready for the probation period without interruption: it had a quorum
 /// and everything that was committed.
-pub(super) async fn confirm_program(node: &Node, programs: &dyn Programs, probation: Duration) -> Infallible {
+pub(crate) async fn confirm_program(node: &Node, programs: &dyn Programs, probation: Duration) -> Infallible {
     while node.status_when(Instant::now() + CONFIRMATION_TIMEOUT, |status| status.confirmed).await.is_some() {
         let end = Instant::now() + probation;
         if node.status_when(end, |status| !status.confirmed).await.is_some() {
@@ -62,7 +62,7 @@ pub(super) async fn confirm_program(node: &Node, programs: &dyn Programs, probat
 }
 
 /// The ledger, as the upgrade of this node uses it.
-pub(super) struct LedgerCoordinator {
+pub(crate) struct LedgerCoordinator {
     node: Node,
     releases: ReleaseStore,
     /// The version of this program.

@@ -14,6 +14,7 @@ use tempfile::TempDir;
 use tokio::time::timeout;
 
 use super::*;
+use crate::tasks::releases::replicate;
 
 const CONTENTS: &[u8] = b"the installer";
 const SHA256: &str = "36b88446586b04e3c86320db363516229ae74a07ec30928b800aee7d751374da";
@@ -111,7 +112,7 @@ async fn files_reach_all_nodes_and_are_deleted_after_withdrawal() {
     assert_eq!(second.stored_bytes(&file).await, Ok(0));
 
     let replicating = second.clone();
-    let replicating = tokio::spawn(async move { replicating.replicate().await });
+    let replicating = tokio::spawn(async move { replicate(&replicating).await });
     let release = add_release(&first.node, file.clone()).await;
     timeout(TIMEOUT, second.artifacts.wait_for(&artifact(&file), file.bytes)).await.unwrap().unwrap();
     let withdraw = release::Command::Withdraw { release, reason: "it has a fault".into() };
