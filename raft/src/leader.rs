@@ -9,6 +9,7 @@
 pub(crate) mod batcher;
 pub(crate) mod clock_duty;
 pub(crate) mod duty;
+pub(crate) mod leading;
 pub(crate) mod ledger_clock;
 pub(crate) mod limiter;
 pub(crate) mod membership;

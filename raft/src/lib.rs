@@ -42,6 +42,7 @@ pub use convert::net_store;
 pub use counters::Counters;
 pub use error::{ReadError, RequestOutcome, StartError, SubmitError, TransferError, Unavailability};
 pub use leader::duty::internal_submission;
+pub use leader::leading::Proposed;
 pub use leader::rpc::LeaderRpc;
 pub use log::store::LogStore;
 pub use network::address_override::AddressOverride;

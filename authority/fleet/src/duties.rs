@@ -1,10 +1,9 @@
 //! Background tasks of the leader.
 
-use std::convert::Infallible;
+use std::{convert::Infallible, time::Duration};
 
 use bursar_domain::{Actor, Command, Duty, ObjectRef, State};
-use bursar_raft::internal_submission;
-use tokio::time::{Duration, Instant};
+use bursar_raft::{Proposed, internal_submission};
 
 use crate::{archives, failure_detection, fleet::Shared, heartbeats::ObservationGuard, join, upgrades};
 
@@ -17,32 +16,32 @@ pub(crate) struct LeaderTasks<'f> {
 /// Runs the tasks whenever this node leads.
 pub(crate) async fn run(fleet: &Shared) -> Infallible {
     loop {
-        let term = fleet.node.wait_for_leadership().await;
-        tracing::info!(term, "became leader, monitoring storage servers");
-        let tasks = LeaderTasks { fleet, observations: fleet.observations.collect() };
-        tokio::select! {
-            never = failure_detection::run(&tasks) => match never {},
-            never = failure_detection::monitor_health(&tasks) => match never {},
-            never = join::run(&tasks) => match never {},
-            never = upgrades::run(&tasks) => match never {},
-            never = archives::run(&tasks) => match never {},
-            () = fleet.node.wait_for_leadership_loss(term) => {
-                tracing::info!(term, "lost leadership, dropping observations of storage servers");
-            }
-        }
+        let start = |term: u64| {
+            tracing::info!(term, "became leader, monitoring storage servers");
+            LeaderTasks { fleet, observations: fleet.observations.collect() }.run()
+        };
+        let term = fleet.node.lead_one_term(start).await;
+        tracing::info!(term, "lost leadership, dropping observations of storage servers");
     }
 }
 
 impl LeaderTasks<'_> {
+    async fn run(self) -> Infallible {
+        tokio::select! {
+            never = failure_detection::run(&self) => never,
+            never = failure_detection::monitor_health(&self) => never,
+            never = join::run(&self) => never,
+            never = upgrades::run(&self) => never,
+            never = archives::run(&self) => never,
+        }
+    }
+
     /// Submits a command that the task `duty` planned from `state`.
     pub(crate) async fn propose(&self, duty: Duty, state: &State, command: Command, timeout: Duration) {
         let object = command.subject().unwrap_or(ObjectRef::Cluster);
         let submission = internal_submission(Actor::Duty(duty), state.revision(), object, command);
-        let decided = self.fleet.node.submit_as_leader(&submission, Instant::now() + timeout).await;
-        match decided.map(|applied| applied.outcome) {
-            Ok(Ok(_)) => tracing::info!(command = %submission.command, "command applied"),
-            Ok(Err(rejection)) => tracing::debug!(command = %submission.command, %rejection, "command rejected"),
-            Err(error) => tracing::debug!(command = %submission.command, %error, "command not decided"),
+        if self.fleet.node.propose(&submission, timeout).await == Proposed::Applied {
+            tracing::info!(command = %submission.command, "command applied");
         }
     }
 }

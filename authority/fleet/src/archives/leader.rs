@@ -7,9 +7,9 @@ use bursar_domain::{
     plan::archives::{plan, without_unsafe_cleanups},
     server::Server,
 };
-use bursar_raft::{Node, internal_submission};
+use bursar_raft::{Node, Proposed, internal_submission};
 use tokio::time::{Instant, sleep, sleep_until, timeout_at};
-use tracing::{debug, error};
+use tracing::error;
 
 use crate::duties::LeaderTasks;
 
@@ -88,15 +88,12 @@ async fn propose(node: &Node, state: &State, now: Timestamp, commands: Vec<Comma
         // One revision yields several commands without a subject, and other ones at a later time.
         let request = format!("archives.{revision}.{}.{index}", now.0);
         submission.request = RequestId::minted(&request).expect("numbers are visible ASCII");
-        let command = &submission.command;
         bursar_net::point!("archives.planned");
-        let decided = node.submit_as_leader(&submission, Instant::now() + PROPOSAL_TIMEOUT).await;
+        let proposed = node.propose(&submission, PROPOSAL_TIMEOUT).await;
         bursar_net::point!("archives.submitted");
-        match decided.map(|applied| applied.outcome) {
-            Ok(Ok(_)) => debug!(%command, "command applied"),
-            Ok(Err(rejection)) => debug!(%command, %rejection, "command rejected"),
-            // The rest of the plan would be outdated.
-            Err(error) => return debug!(%command, %error, "command not decided"),
+        // The rest of the plan would be outdated.
+        if proposed == Proposed::Undecided {
+            return;
         }
     }
 }

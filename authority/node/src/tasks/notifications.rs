@@ -9,9 +9,9 @@ use bursar_domain::{
 };
 use bursar_net::{ClusterKey, TaskSet};
 use bursar_notify::{SendError, Sender, render::Renderer};
-use bursar_raft::{Consistency, Node, internal_submission};
+use bursar_raft::{Consistency, Node, Proposed, internal_submission};
 use tokio::time::{Instant, sleep};
-use tracing::{debug, info, warn};
+use tracing::{info, warn};
 
 const CHECK_INTERVAL: Duration = Duration::from_secs(1);
 const LEDGER_TIMEOUT: Duration = Duration::from_secs(10);
@@ -26,14 +26,7 @@ pub(crate) struct Notifier {
 impl Notifier {
     /// Losing the leadership cancels running attempts. The next leader repeats them.
     pub(crate) async fn run(&self) -> Infallible {
-        loop {
-            let term = self.node.wait_for_leadership().await;
-            tokio::select! {
-                biased;
-                () = self.node.wait_for_leadership_loss(term) => {}
-                never = self.lead() => match never {},
-            }
-        }
+        self.node.while_leading(|| self.lead()).await
     }
 
     async fn lead(&self) -> Infallible {
@@ -104,9 +97,6 @@ impl Notifier {
         // Messages become due as time passes, also without a new revision. Both commands are idempotent by themselves.
         let request = format!("{}.{}", submission.request, self.node.time().ledger.0);
         submission.request = RequestId::minted(&request).expect("names and numbers are visible ASCII");
-        let decided = self.node.submit_as_leader(&submission, Instant::now() + LEDGER_TIMEOUT).await;
-        let outcome = decided.map(|applied| applied.outcome);
-        debug!(command = %submission.command, ?outcome, "notification command submitted");
-        matches!(outcome, Ok(Ok(_)))
+        self.node.propose(&submission, LEDGER_TIMEOUT).await == Proposed::Applied
     }
 }

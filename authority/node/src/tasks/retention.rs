@@ -7,8 +7,8 @@ use std::{convert::Infallible, time::Duration};
 use bursar_domain::{Actor, Command, Duty, ObjectRef, Revision, State, cluster, would_change_at};
 use bursar_net::Blocking;
 use bursar_raft::{Node, internal_submission};
-use tokio::time::{Instant, sleep};
-use tracing::{debug, warn};
+use tokio::time::sleep;
+use tracing::warn;
 
 use planner::{Planner, Size};
 
@@ -18,14 +18,7 @@ const SUBMIT_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// Applies the policy while this node leads.
 pub(crate) async fn run(node: &Node, blocking: &dyn Blocking) -> Infallible {
-    loop {
-        let term = node.wait_for_leadership().await;
-        tokio::select! {
-            biased;
-            never = apply_policy(node, blocking) => match never {},
-            () = node.wait_for_leadership_loss(term) => {}
-        }
-    }
+    node.while_leading(|| apply_policy(node, blocking)).await
 }
 
 async fn apply_policy(node: &Node, blocking: &dyn Blocking) -> Infallible {
@@ -62,8 +55,6 @@ async fn propose(node: &Node, state: &State, floor: Revision) {
     let command = Command::from(cluster::Command::ApplyRetention { floor });
     if would_change_at(state, node.time().ledger, ACTOR, &command) {
         let submission = internal_submission(ACTOR, state.revision(), ObjectRef::Cluster, command);
-        let decided = node.submit_as_leader(&submission, Instant::now() + SUBMIT_TIMEOUT).await;
-        let outcome = decided.map(|applied| applied.outcome);
-        debug!(%floor, ?outcome, "retention command submitted");
+        node.propose(&submission, SUBMIT_TIMEOUT).await;
     }
 }

@@ -14,9 +14,9 @@ use bursar_domain::{
 use bursar_fleet::report_corruption;
 use bursar_host::World;
 use bursar_net::{ClusterKey, FileError, Files, JobLost};
-use bursar_raft::{Node, internal_submission};
+use bursar_raft::{Node, Proposed, internal_submission};
 use tokio::time::{Instant, sleep};
-use tracing::{debug, info, warn};
+use tracing::{info, warn};
 
 use verifier::BackupVerifier;
 
@@ -50,14 +50,14 @@ enum BackupError {
 
 impl ScheduledBackups<'_> {
     pub(crate) async fn run(&self) -> Infallible {
-        loop {
-            let term = self.node.wait_for_leadership().await;
-            // Independent of each other, so that a backup on a hanging disk becomes overdue.
-            tokio::select! {
-                never = self.take_backups() => match never {},
-                never = self.check_age() => match never {},
-                () = self.node.wait_for_leadership_loss(term) => {}
-            }
+        self.node.while_leading(|| self.lead()).await
+    }
+
+    async fn lead(&self) -> Infallible {
+        // Independent of each other, so that a backup on a hanging disk becomes overdue.
+        tokio::select! {
+            never = self.take_backups() => never,
+            never = self.check_age() => never,
         }
     }
 
@@ -170,9 +170,6 @@ impl ScheduledBackups<'_> {
     async fn submit(&self, object: ObjectRef, command: Command) -> bool {
         let planned_on = self.node.latest().revision();
         let submission = internal_submission(Actor::Duty(Duty::Backup), planned_on, object, command.into());
-        let decided = self.node.submit_as_leader(&submission, Instant::now() + SUBMIT_TIMEOUT).await;
-        let outcome = decided.map(|applied| applied.outcome);
-        debug!(command = %submission.command, ?outcome, "command of the backup schedule submitted");
-        matches!(outcome, Ok(Ok(_)))
+        self.node.propose(&submission, SUBMIT_TIMEOUT).await == Proposed::Applied
     }
 }
