@@ -25,10 +25,21 @@ pub const FINISHED_MOVES_MAX: usize = 10_000;
 
 const BATCH_MAX: usize = ADVANCED_MAX as usize;
 
-/// The commands to propose for [`crate::Duty::Archives`], in this order. Each would change the state. More work can remain than
-/// fits into them, so the leader plans again when they are applied.
+/// Whether the state has anything to plan for. If not, the plan is empty at any time.
+pub fn has_work(state: &State) -> bool {
+    !state.archives().is_empty() || !state.moves().is_empty() || drain::running(state).next().is_some()
+}
+
+/// Like [`plan_with_heartbeats`], if all servers respond.
 pub fn plan(state: &State, time: LedgerTime) -> Vec<Command> {
-    if state.archives().is_empty() && state.moves().is_empty() && drain::running(state).next().is_none() {
+    plan_with_heartbeats(state, time, |_| true)
+}
+
+/// The commands to propose for [`crate::Duty::Archives`], in this order. Each would change the state. More work can remain than
+/// fits into them, so the leader plans again when they are applied. `has_heartbeat` says whether a server responds to this
+/// leader.
+pub fn plan_with_heartbeats(state: &State, time: LedgerTime, has_heartbeat: impl Fn(&Server) -> bool) -> Vec<Command> {
+    if !has_work(state) {
         return Vec::new();
     }
     let now = time.ledger;
@@ -43,7 +54,8 @@ pub fn plan(state: &State, time: LedgerTime) -> Vec<Command> {
         sampled.extend(capacity::store_points(state, destination.id).filter(|row| row.is_sample_due(now)).map(|row| row.id));
     }
     let cleanable = archive_move::with_due_leftover(state, now).filter(|row| archive_move::can_clean(state, row, now));
-    let cleaned: Vec<_> = cleanable.map(|row| row.id).take(BATCH_MAX).collect();
+    let cleaned: Vec<_> =
+        cleanable.map(|row| row.id).take(BATCH_MAX).filter(|id| is_cleanup_safe(state, *id, &has_heartbeat)).collect();
 
     let mut commands = Vec::new();
     commands.extend(batches(&ended, BATCH_MAX, |moves| archive_move::Command::End { moves }));
@@ -58,21 +70,23 @@ pub fn plan(state: &State, time: LedgerTime) -> Vec<Command> {
     commands
 }
 
-/// Leaves out the cleanups of archives whose server has not answered this leader. After an outage of the authority, the state
-/// has a server that has failed meanwhile as online, and its leftover copy may be the last one.
+/// A leftover copy is deleted only if the server that has the archive responds to this leader. After an outage of the authority,
+/// the state may show a failed server as online, and the leftover copy may be the last one.
+fn is_cleanup_safe(state: &State, id: MoveId, has_heartbeat: impl Fn(&Server) -> bool) -> bool {
+    let row = state.moves().get(id).filter(|row| !store_point::is_retired(state, row.leftover().store_point));
+    let archive = row.and_then(|row| state.archives().get(row.archive)).filter(|archive| archive.status.is_stored());
+    archive.and_then(|archive| state.servers().get(archive.home.server)).is_none_or(|server| has_heartbeat(server))
+}
+
+/// Removes from the result of [`plan`] the cleanups that [`plan_with_heartbeats`] leaves out.
 pub fn without_unsafe_cleanups(
     state: &State,
     mut commands: Vec<Command>,
     is_answering: impl Fn(&Server) -> bool,
 ) -> Vec<Command> {
-    let is_safe = |id: &MoveId| {
-        let row = state.moves().get(*id).filter(|row| !store_point::is_retired(state, row.leftover().store_point));
-        let archive = row.and_then(|row| state.archives().get(row.archive)).filter(|archive| archive.status.is_stored());
-        archive.and_then(|archive| state.servers().get(archive.home.server)).is_none_or(|server| is_answering(server))
-    };
     commands.retain_mut(|command| {
         let Command::Move(archive_move::Command::Clean { moves }) = command else { return true };
-        moves.retain(is_safe);
+        moves.retain(|id| is_cleanup_safe(state, *id, &is_answering));
         !moves.is_empty()
     });
     commands

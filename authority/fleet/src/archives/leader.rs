@@ -3,9 +3,8 @@
 use std::{convert::Infallible, future::pending, sync::Arc, time::Duration};
 
 use bursar_domain::{
-    Actor, Command, Duty, ObjectRef, RequestId, State, Timestamp, drain,
-    plan::archives::{plan, without_unsafe_cleanups},
-    server::Server,
+    Actor, Command, Duty, ObjectRef, RequestId, State, Timestamp,
+    plan::archives::{has_work, plan_with_heartbeats},
 };
 use bursar_raft::{Node, Proposed, internal_submission};
 use tokio::time::{Instant, sleep, sleep_until, timeout_at};
@@ -36,14 +35,12 @@ pub(crate) async fn run(tasks: &LeaderTasks<'_>) -> Infallible {
             continue;
         }
         let (state, time, started_at) = (node.latest(), node.time(), Instant::now());
-        let planned_on = Arc::clone(&state);
-        let commands = fleet.blocking.run(move || plan(&planned_on, time)).await;
+        let (planned_on, observations) = (Arc::clone(&state), Arc::clone(&fleet.observations));
+        let plan = move || plan_with_heartbeats(&planned_on, time, |server| observations.has_heartbeat(server));
+        let commands = fleet.blocking.run(plan).await;
         let (planned_at, duration) = (Instant::now(), started_at.elapsed());
         match commands {
-            Ok(commands) => {
-                let is_answering = |server: &Server| tasks.observations.has_heartbeat(server);
-                propose(node, &state, time.ledger, without_unsafe_cleanups(&state, commands, is_answering)).await;
-            }
+            Ok(commands) => propose(node, &state, time.ledger, commands).await,
             Err(lost) => error!(%lost, "cannot plan for archives, retrying"),
         }
         let planned_inputs = inputs(&state);
@@ -52,10 +49,6 @@ pub(crate) async fn run(tasks: &LeaderTasks<'_>) -> Infallible {
         let next_plan = planned_at + (duration * IDLE_PAUSE_FACTOR).max(PLAN_INTERVAL);
         let _elapsed = timeout_at(next_plan, wait_for_change(node, |state| inputs(state) != planned_inputs)).await;
     }
-}
-
-fn has_work(state: &State) -> bool {
-    !state.archives().is_empty() || !state.moves().is_empty() || drain::running(state).next().is_some()
 }
 
 /// The changes that cause a plan at once. The periodic plan covers all others.

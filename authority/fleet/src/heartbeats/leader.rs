@@ -67,6 +67,11 @@ impl Observations {
         ObservationGuard(Arc::clone(self))
     }
 
+    /// Whether the machine that currently is `server` sent a heartbeat within the detection window.
+    pub(crate) fn has_heartbeat(&self, server: &Server) -> bool {
+        self.current().as_ref().is_some_and(|current| current.monitor.is_answering(server))
+    }
+
     /// The number of reporting servers, and of observed ports.
     pub(crate) fn tally(&self) -> (u64, u64) {
         let current = self.current();
@@ -197,11 +202,6 @@ impl ObservationGuard {
         let Some(LeaderObservations { monitor, heartbeats, .. }) = current.as_ref() else { return Vec::new() };
         let answering = state.servers().iter().filter(|row| monitor.is_answering(row));
         answering.filter_map(|row| Some((row.id, heartbeats.get(&row.id)?.clock_ahead_ms))).collect()
-    }
-
-    /// Whether the machine that currently is `server` sent a heartbeat within the detection window.
-    pub(crate) fn has_heartbeat(&self, server: &Server) -> bool {
-        self.0.current().as_ref().is_some_and(|current| current.monitor.is_answering(server))
     }
 }
 

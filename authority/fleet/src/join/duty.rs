@@ -95,7 +95,7 @@ async fn attempt_join(tasks: &LeaderTasks<'_>, server: ServerId, id: OperationId
     // The join may have ended while the attempt waited for its turn.
     let server = Server::clone(state.servers().get(server).filter(|row| row.condition == Condition::Joining { operation: id })?);
     let operation = state.operations().get(id)?;
-    if tasks.observations.has_heartbeat(&server) {
+    if tasks.fleet.observations.has_heartbeat(&server) {
         let joined = Command::Server(server::Command::JoinSucceeded { server: server.id });
         tasks.propose(Duty::Join, &state, joined, PROPOSAL_TIMEOUT).await;
         return None;

@@ -4,7 +4,7 @@ use bursar_domain::{
     archive_move::{self, End, Failure, Move},
     cluster, device,
     encoding::encode,
-    plan::archives::{FINISHED_MOVES_MAX, FINISHED_MS_MAX, plan, without_unsafe_cleanups},
+    plan::archives::{FINISHED_MOVES_MAX, FINISHED_MS_MAX, plan, plan_with_heartbeats, without_unsafe_cleanups},
 };
 
 use super::*;
@@ -62,6 +62,9 @@ fn cleanup_waits_until_the_home_has_answered_the_leader() {
     let planned = || plan(state, LedgerTime { clock: now, ledger: now });
     assert!(without_unsafe_cleanups(state, planned(), |server| server.id == home).contains(&cleanup));
     assert!(!without_unsafe_cleanups(state, planned(), |server| server.id != home).contains(&cleanup));
+    let time = LedgerTime { clock: now, ledger: now };
+    assert!(plan_with_heartbeats(state, time, |server| server.id == home).contains(&cleanup));
+    assert!(!plan_with_heartbeats(state, time, |server| server.id != home).contains(&cleanup));
 }
 
 #[test]
