@@ -47,8 +47,8 @@ use bursar_domain::State;
 use bursar_host::World;
 use bursar_installer::UpgradeSettings;
 use bursar_net::{
-    CertificateError, CertificateFacts, ClusterKey, Credentials, FileError, FileLock, Files, NodeKey, SEALED_CA_KEY,
-    SETTINGS_FILE, SealError, read_settings, read_versioned_toml, text::decode_lossy, to_versioned_toml, write_settings,
+    CertificateError, CertificateFacts, ClusterKey, Credentials, DirectoryBase, FileError, FileLock, Files, NodeKey,
+    SEALED_CA_KEY, SETTINGS_FILE, SealError, read_settings, read_versioned_toml, to_versioned_toml, write_settings,
 };
 use bursar_storage::engine::Engines;
 
@@ -60,7 +60,7 @@ use stores::Copies;
 
 pub use error::DirectoryError;
 
-const IDENTITY_FILE: &str = "identity.toml";
+const IDENTITY_FILE: &str = DirectoryBase::IDENTITY_FILE;
 /// Certificate of the cluster's certificate authority in the data directory, PEM.
 pub const CA_FILE: &str = "ca.crt";
 /// Certificate of the node in the data directory, PEM.
@@ -76,7 +76,7 @@ const RESTORING_FILE: &str = "restoring";
 const REMOVED_FILE: &str = "removed";
 const LICENSE_FILE: &str = "license.key";
 /// The lock file in the data directory. It names the process that holds it.
-pub const LOCK_FILE: &str = "lock";
+pub const LOCK_FILE: &str = DirectoryBase::LOCK_FILE;
 const STORES: [&str; 2] = ["log", "ledger"];
 const RELEASES_DIRECTORY: &str = "releases";
 /// Files that an interrupted `init`, `join` or `restore` may leave, the one that a file system has at its root, and the files of releases,
@@ -97,12 +97,10 @@ const LEFTOVERS: [&str; 14] = [
     "lost+found",
     RELEASES_DIRECTORY,
 ];
-const FILE_BYTES_MAX: usize = 64 * 1024;
 
 /// A data directory locked by this process.
 pub struct DataDirectory {
-    root: PathBuf,
-    files: Arc<dyn Files>,
+    base: DirectoryBase,
     engines: Arc<dyn Engines>,
     _lock: Option<FileLock>,
 }
@@ -123,38 +121,9 @@ pub struct NewNode<'n> {
 impl DataDirectory {
     /// Locks a directory for a new node, and creates it if it is missing.
     pub fn create(world: &World, root: &Path) -> Result<Self, DirectoryError> {
-        let World { files, engines, .. } = world;
-        files.create_directory(root)?;
-        // Check before writing anything, because existing files may belong to something else. Check again under the lock, in case
-        // a concurrent attempt has just created a node.
-        Self::require_vacant(world, root)?;
-        files.require_private(root)?;
-        let lock = Self::lock(files, root)?;
-        Self::require_vacant(world, root)?;
-        Ok(Self { root: root.to_owned(), files: Arc::clone(files), engines: Arc::clone(engines), _lock: Some(lock) })
-    }
-
-    fn lock(files: &Arc<dyn Files>, root: &Path) -> Result<FileLock, FileError> {
-        let lock = files.lock(&root.join(LOCK_FILE))?;
-        Ok(FileLock::new(Writer { files: Arc::clone(files), root: root.to_owned(), _lock: lock }))
-    }
-
-    /// Fails if the directory has anything other than leftovers of an interrupted `init`, `join` or `restore`.
-    fn require_vacant(World { files, engines, .. }: &World, root: &Path) -> Result<(), DirectoryError> {
-        // The identity is written last: without it, the other files are leftovers that may be overwritten.
-        if files.exists(&root.join(IDENTITY_FILE))? {
-            return Err(DirectoryError::AlreadyInitialised(root.to_owned()));
-        }
-        let mut names: Vec<_> = files.list(root)?.iter().map(|name| name.to_string_lossy().into_owned()).collect();
-        // Some engines do not store files.
-        names.extend(STORES.iter().filter(|name| engines.exists(&root.join(name))).map(|name| name.to_string()));
-        // Stores without these files belong to a node that lost its identity.
-        let interrupted = names.iter().any(|name| [JOINING_FILE, FOUNDING_FILE, RESTORING_FILE].contains(&name.as_str()));
-        let is_expected = |name: &str| is_leftover(name) || interrupted && STORES.contains(&name);
-        if let Some(name) = names.into_iter().find(|name| !is_expected(name)) {
-            return Err(DirectoryError::OtherFiles { path: root.to_owned(), name });
-        }
-        Ok(())
+        let find_other = |names| find_other_file(&*world.engines, root, names);
+        let (base, lock) = DirectoryBase::create(Arc::clone(&world.files), root, find_other, Writer::lock)?;
+        Ok(Self { base, engines: Arc::clone(&world.engines), _lock: Some(lock) })
     }
 
     /// Whether a directory has the identity of a node.
@@ -179,32 +148,23 @@ impl DataDirectory {
 
     /// Locks the directory of an existing node.
     pub fn open(world: &World, root: &Path) -> Result<Self, DirectoryError> {
-        let World { files, engines, .. } = world;
-        if !Self::exists(world, root)? {
-            return Err(DirectoryError::NotInitialised(root.to_owned()));
-        }
-        files.require_private(root)?;
-        let lock = Self::lock(files, root)?;
-        Ok(Self { root: root.to_owned(), files: Arc::clone(files), engines: Arc::clone(engines), _lock: Some(lock) })
+        let base = DirectoryBase::open(Arc::clone(&world.files), root)?;
+        let lock = Writer::lock(&base)?;
+        Ok(Self { base, engines: Arc::clone(&world.engines), _lock: Some(lock) })
     }
 
     /// Locks the directory of an existing node for the doctor. Nothing in it changes, because its stores are opened as copies.
     pub fn examine(world: &World, root: &Path) -> Result<Self, DirectoryError> {
-        let World { files, engines, .. } = world;
-        if !Self::exists(world, root)? {
-            return Err(DirectoryError::NotInitialised(root.to_owned()));
-        }
-        files.require_private(root)?;
-        let lock = files.lock_unchanged(&root.join(LOCK_FILE))?;
-        let engines: Arc<dyn Engines> = Arc::new(Copies(Arc::clone(engines)));
-        Ok(Self { root: root.to_owned(), files: Arc::clone(files), engines, _lock: lock })
+        let base = DirectoryBase::open(Arc::clone(&world.files), root)?;
+        let lock = base.lock_unchanged()?;
+        Ok(Self { base, engines: Arc::new(Copies(Arc::clone(&world.engines))), _lock: lock })
     }
 
     /// Checks that this version can read the node's files. The node may run, so nothing is locked, and its stores are not opened.
     pub fn check_formats(World { files, engines, .. }: &World, root: &Path) -> Result<(), DirectoryError> {
-        let (files, engines) = (Arc::clone(files), Arc::clone(engines));
-        let directory = Self { root: root.to_owned(), files, engines, _lock: None };
-        if !directory.files.exists(&directory.identity_path())? {
+        let base = DirectoryBase { root: root.to_owned(), files: Arc::clone(files) };
+        let directory = Self { base, engines: Arc::clone(engines), _lock: None };
+        if !directory.base.contains(IDENTITY_FILE)? {
             return Err(DirectoryError::NotInitialised(root.to_owned()));
         }
         directory.identity()?;
@@ -222,7 +182,7 @@ impl DataDirectory {
     }
 
     fn write_settings_and_keys(&self, node: &NewNode<'_>) -> Result<(), DirectoryError> {
-        write_settings(&*self.files, &self.root, &node.config)?;
+        write_settings(&*self.base.files, &self.base.root, &node.config)?;
         self.write_file(CA_FILE, node.ca_certificate.as_bytes())?;
         self.write_file(CERTIFICATE_FILE, node.certificate.as_bytes())?;
         self.write_file(KEY_FILE, node.key.to_pem().as_bytes())?;
@@ -235,7 +195,7 @@ impl DataDirectory {
 
     /// Reads the identity.
     pub fn identity(&self) -> Result<Identity, DirectoryError> {
-        Self::read_identity(&*self.files, &self.root)
+        Self::read_identity(&*self.base.files, &self.base.root)
     }
 
     /// Reads the identity of a node that may be running.
@@ -245,7 +205,7 @@ impl DataDirectory {
 
     /// Reads the settings.
     pub fn config(&self) -> Result<Config, DirectoryError> {
-        Self::read_config(&*self.files, &self.root)
+        Self::read_config(&*self.base.files, &self.base.root)
     }
 
     /// Reads the settings without locking the directory.
@@ -255,7 +215,7 @@ impl DataDirectory {
 
     /// Reads the settings of upgrades.
     pub fn upgrade_settings(&self) -> Result<UpgradeSettings, DirectoryError> {
-        Ok(UpgradeSettings::read::<ConfigFault>(&*self.files, &self.root)?)
+        Ok(UpgradeSettings::read::<ConfigFault>(&*self.base.files, &self.base.root)?)
     }
 
     /// Reads the node's certificate and key, and verifies them against each other, the certificate authority and the identity.
@@ -264,8 +224,8 @@ impl DataDirectory {
             let files: Vec<_> = files.iter().map(|file| self.path(file)).collect();
             move |source| DirectoryError::Certificate { files: files.join(" or "), source }
         };
-        let key = NodeKey::from_pem(&self.read_text(KEY_FILE)?).map_err(certificate_error(&[KEY_FILE]))?;
-        let certificate = self.read_text(CERTIFICATE_FILE)?;
+        let key = NodeKey::from_pem(&self.base.read_text(KEY_FILE)?).map_err(certificate_error(&[KEY_FILE]))?;
+        let certificate = self.base.read_text(CERTIFICATE_FILE)?;
         let found = CertificateFacts::from_pem(&certificate).map_err(certificate_error(&[CERTIFICATE_FILE]))?.identity;
         let me = self.identity()?.local_node();
         let expected = bursar_net::PeerIdentity { member: me.member, cluster: me.cluster };
@@ -276,7 +236,7 @@ impl DataDirectory {
                 format!("{expected} according to {}", self.path(IDENTITY_FILE)),
             ));
         }
-        let authority = self.read_text(CA_FILE)?;
+        let authority = self.base.read_text(CA_FILE)?;
         let credentials = Credentials::new(&certificate, &authority, &key);
         credentials.and_then(|credentials| credentials.verify().map(|()| credentials)).map_err(|error| match error {
             CertificateError::ForeignKey => certificate_error(&[CERTIFICATE_FILE, KEY_FILE])(error),
@@ -287,7 +247,7 @@ impl DataDirectory {
 
     /// Reads the cluster key.
     pub fn cluster_key(&self) -> Result<ClusterKey, DirectoryError> {
-        let bytes = self.files.read_private(&self.root.join(CLUSTER_KEY_FILE), FILE_BYTES_MAX)?;
+        let bytes = self.base.read(CLUSTER_KEY_FILE)?;
         ClusterKey::from_bytes(&bytes).map_err(|source| self.unusable_cluster_key(source))
     }
 
@@ -313,16 +273,16 @@ impl DataDirectory {
 
     /// Whether the node was notified of its removal from the cluster.
     pub fn was_removed(&self) -> Result<bool, DirectoryError> {
-        Ok(self.files.exists(&self.root.join(REMOVED_FILE))?)
+        Ok(self.base.contains(REMOVED_FILE)?)
     }
 
     pub fn root(&self) -> &Path {
-        &self.root
+        &self.base.root
     }
 
     /// The first file of a store that this process cannot access because of its owner.
     fn find_denied(&self, store: &Path) -> Option<FileError> {
-        self.files.find_denied(store)
+        self.base.files.find_denied(store)
     }
 
     /// The storage engines for its stores.
@@ -332,31 +292,31 @@ impl DataDirectory {
 
     /// The directory of the Raft log.
     pub fn log(&self) -> PathBuf {
-        self.root.join(STORES[0])
+        self.base.path(STORES[0])
     }
 
     /// The directory of the journal, the checkpoints and the applied position.
     pub fn ledger(&self) -> PathBuf {
-        self.root.join(STORES[1])
+        self.base.path(STORES[1])
     }
 
     /// The directory of the files of releases, which may be missing.
     pub fn releases(&self) -> PathBuf {
-        self.root.join(RELEASES_DIRECTORY)
+        self.base.path(RELEASES_DIRECTORY)
     }
 
     /// Path of the identity file, for messages.
     pub fn identity_path(&self) -> PathBuf {
-        self.root.join(IDENTITY_FILE)
+        self.base.path(IDENTITY_FILE)
     }
 
     /// Path of the settings file, for messages.
     pub fn config_path(&self) -> PathBuf {
-        self.root.join(SETTINGS_FILE)
+        self.base.path(SETTINGS_FILE)
     }
 
     fn path(&self, file: &str) -> String {
-        self.root.join(file).display().to_string()
+        self.base.path(file).display().to_string()
     }
 
     fn foreign_error(&self, file: &str, found: impl ToString, expected: impl ToString) -> DirectoryError {
@@ -368,17 +328,12 @@ impl DataDirectory {
     }
 
     fn remove_if_present(&self, file: &str) -> Result<(), DirectoryError> {
-        let path = self.root.join(file);
-        if self.files.exists(&path)? { Ok(self.files.remove(&path)?) } else { Ok(()) }
+        let path = self.base.path(file);
+        if self.base.files.exists(&path)? { Ok(self.base.files.remove(&path)?) } else { Ok(()) }
     }
 
     fn write_file(&self, file: &str, contents: &[u8]) -> Result<(), DirectoryError> {
-        Ok(self.files.write_atomic(&self.root.join(file), contents)?)
-    }
-
-    fn read_text(&self, file: &str) -> Result<String, DirectoryError> {
-        let bytes = self.files.read_private(&self.root.join(file), FILE_BYTES_MAX)?;
-        Ok(decode_lossy(&bytes).into_owned())
+        Ok(self.base.files.write_atomic(&self.base.path(file), contents)?)
     }
 }
 
@@ -390,15 +345,27 @@ struct Writer {
     _lock: FileLock,
 }
 
+impl Writer {
+    fn lock(base: &DirectoryBase) -> Result<FileLock, FileError> {
+        let lock = base.lock()?;
+        Ok(FileLock::new(Self { files: Arc::clone(&base.files), root: base.root.clone(), _lock: lock }))
+    }
+}
+
 impl Drop for Writer {
     fn drop(&mut self) {
         STORES.iter().for_each(|store| self.files.inherit_owner(&self.root.join(store)));
     }
 }
 
-fn is_leftover(name: &str) -> bool {
-    let written_file = || name.strip_prefix('.').and_then(|name| name.strip_suffix(".aside"));
-    LEFTOVERS.contains(&name) || written_file().is_some_and(|file| file == IDENTITY_FILE || LEFTOVERS.contains(&file))
+/// Finds a name in the directory that is not a leftover of an interrupted `init`, `join` or `restore`.
+fn find_other_file(engines: &dyn Engines, root: &Path, mut names: Vec<String>) -> Option<String> {
+    // Some engines do not store files.
+    names.extend(STORES.iter().filter(|name| engines.exists(&root.join(name))).map(|name| name.to_string()));
+    // Stores without these files belong to a node that lost its identity.
+    let interrupted = names.iter().any(|name| [JOINING_FILE, FOUNDING_FILE, RESTORING_FILE].contains(&name.as_str()));
+    let is_expected = |name: &str| DirectoryBase::is_leftover(name, &LEFTOVERS) || interrupted && STORES.contains(&name);
+    names.into_iter().find(|name| !is_expected(name))
 }
 
 #[cfg(test)]

@@ -2,6 +2,7 @@
 //!
 //! These calls block. Use them at startup or through [`crate::Blocking`].
 
+mod directory_base;
 mod disk;
 mod ownership;
 mod settings;
@@ -17,6 +18,7 @@ use rustix::io::Errno;
 use crate::shell::quoted_path;
 use crate::text::{self, TextError};
 
+pub use directory_base::{DirectoryBase, DirectoryFault};
 pub use disk::DiskFiles;
 pub use settings::{
     CheckedSettings, SETTINGS_FILE, SettingsError, read_partial_settings, read_settings, settings_to_toml, write_settings,

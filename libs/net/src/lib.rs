@@ -64,8 +64,9 @@ pub use descriptors::raise_open_files_limit;
 pub use dial::{DeviceDialer, DialError, Dialer, JoinDialer, Link};
 pub use entropy::{Entropy, SystemEntropy};
 pub use files::{
-    CheckedSettings, DiskFiles, FileError, FileLock, Files, FormatError, SETTINGS_FILE, SettingsError, from_versioned_toml,
-    read_partial_settings, read_settings, read_versioned_toml, settings_to_toml, to_versioned_toml, write_settings,
+    CheckedSettings, DirectoryBase, DirectoryFault, DiskFiles, FileError, FileLock, Files, FormatError, SETTINGS_FILE,
+    SettingsError, from_versioned_toml, read_partial_settings, read_settings, read_versioned_toml, settings_to_toml,
+    to_versioned_toml, write_settings,
 };
 pub use frame::{FRAME_BYTES_MAX, FrameError, FrameReader, FrameWriter};
 pub use handshake::{

@@ -28,7 +28,7 @@ mod error;
 
 use std::{
     collections::BTreeSet,
-    path::{Path, PathBuf},
+    path::Path,
     sync::{Arc, Mutex},
 };
 
@@ -36,8 +36,8 @@ use bursar_artifacts::ArtifactStore;
 use bursar_domain::{Hash, StorePointId};
 use bursar_installer::UpgradeSettings;
 use bursar_net::{
-    Blocking, CertificateError, FileError, FileLock, Files, NodeKey, SETTINGS_FILE, SelfSignedCertificate, Volumes,
-    read_settings, read_versioned_toml, text::decode_lossy, to_versioned_toml, write_settings,
+    Blocking, CertificateError, DirectoryBase, FileError, FileLock, Files, NodeKey, SETTINGS_FILE, SelfSignedCertificate,
+    Volumes, read_settings, read_versioned_toml, to_versioned_toml, write_settings,
 };
 use tokio::sync::watch;
 
@@ -69,7 +69,7 @@ pub(crate) enum AdoptionError {
     Refused(#[from] ConnectionStringRefusal),
 }
 
-const IDENTITY_FILE: &str = "identity.toml";
+const IDENTITY_FILE: &str = DirectoryBase::IDENTITY_FILE;
 const KEY_FILE: &str = "node.key";
 const CERTIFICATE_FILE: &str = "node.crt";
 const CONNECTION_STRING_FILE: &str = "connection-string.toml";
@@ -83,16 +83,14 @@ const SCRUB_FILE: &str = "scrub.toml";
 const EXCLUDED_FILE: &str = "removed";
 const RELEASES_DIRECTORY: &str = "releases";
 /// The lock file in the data directory. It has the pid of the process that initialises or runs the server.
-pub const LOCK_FILE: &str = "lock";
+pub const LOCK_FILE: &str = DirectoryBase::LOCK_FILE;
 const CONNECTION_STRING_LOCK_FILE: &str = "connection-string.lock";
 /// Files left by an interrupted initialisation, and the directory that a file system has in its root.
 const LEFTOVERS: [&str; 6] = [SETTINGS_FILE, KEY_FILE, CERTIFICATE_FILE, CONNECTION_STRING_FILE, LOCK_FILE, "lost+found"];
-const FILE_BYTES_MAX: usize = 64 * 1024;
 
 /// A storage server's data directory. Several processes may open it; the one that runs the server holds its [`lock`](Self::lock).
 pub struct DataDirectory {
-    root: PathBuf,
-    files: Arc<dyn Files>,
+    base: DirectoryBase,
 }
 
 /// Identity, settings and credentials of a storage server, checked for consistency.
@@ -109,38 +107,14 @@ impl DataDirectory {
     /// Prepares a directory for a new server and creates it if it is missing. It must be empty except for the files of an
     /// interrupted initialisation.
     pub(crate) fn create(files: Arc<dyn Files>, root: &Path) -> Result<(Self, FileLock), DirectoryError> {
-        files.create_directory(root)?;
-        let directory = Self { root: root.to_owned(), files };
-        // Check before writing anything, because existing files may be valuable. Check again under the lock, so that the later of
-        // two concurrent attempts finds the files of the earlier one.
-        directory.require_vacant()?;
-        directory.files.require_private(root)?;
-        let lock = directory.lock()?;
-        directory.require_vacant()?;
-        Ok((directory, lock))
-    }
-
-    /// Fails if the directory has other files than those of an interrupted initialisation.
-    fn require_vacant(&self) -> Result<(), DirectoryError> {
-        // The identity is written last. Without it, the other files may be overwritten.
-        if self.files.exists(&self.root.join(IDENTITY_FILE))? {
-            return Err(DirectoryError::AlreadyInitialised { path: self.root.clone() });
-        }
-        let names = self.files.list(&self.root)?;
-        let mut names = names.iter().map(|name| name.to_string_lossy());
-        match names.find(|name| !is_leftover(name)) {
-            Some(name) => Err(DirectoryError::OtherFiles { path: self.root.clone(), name: name.into_owned() }),
-            None => Ok(()),
-        }
+        let find_other = |names: Vec<String>| names.into_iter().find(|name| !DirectoryBase::is_leftover(name, &LEFTOVERS));
+        let (base, lock) = DirectoryBase::create(files, root, find_other, DirectoryBase::lock)?;
+        Ok((Self { base }, lock))
     }
 
     /// Opens the directory of an initialised server.
     pub fn open(files: Arc<dyn Files>, root: &Path) -> Result<Self, DirectoryError> {
-        if !files.exists(&root.join(IDENTITY_FILE))? {
-            return Err(DirectoryError::NotInitialised(root.to_owned()));
-        }
-        files.require_private(root)?;
-        Ok(Self { root: root.to_owned(), files })
+        Ok(Self { base: DirectoryBase::open(files, root)? })
     }
 
     /// Whether `root` has files of a storage server, including those of an interrupted initialisation.
@@ -154,25 +128,25 @@ impl DataDirectory {
 
     /// Locks the directory to initialise or run the server.
     pub fn lock(&self) -> Result<FileLock, DirectoryError> {
-        Ok(self.files.lock(&self.root.join(LOCK_FILE))?)
+        Ok(self.base.lock()?)
     }
 
     /// Like [`lock`](Self::lock), without any change, to inspect the server. `None` if the lock file does not exist.
     pub fn lock_unchanged(&self) -> Result<Option<FileLock>, DirectoryError> {
-        Ok(self.files.lock_unchanged(&self.root.join(LOCK_FILE))?)
+        Ok(self.base.lock_unchanged()?)
     }
 
     /// Locks the connection string, to replace it or to use it for the adoption. It can be locked while the server runs.
     pub fn lock_connection_string(&self) -> Result<FileLock, DirectoryError> {
-        self.files.lock(&self.root.join(CONNECTION_STRING_LOCK_FILE)).map_err(|error| match error {
-            FileError::Locked { .. } => DirectoryError::ConnectionStringLocked(self.root.clone()),
+        self.base.files.lock(&self.base.path(CONNECTION_STRING_LOCK_FILE)).map_err(|error| match error {
+            FileError::Locked { .. } => DirectoryError::ConnectionStringLocked(self.base.root.clone()),
             error => error.into(),
         })
     }
 
     /// Writes the files of a new server. The identity is written last, so that an interrupted attempt leaves no server.
     pub(crate) fn write(&self, server: &Server, valid: &ValidConnectionString) -> Result<(), DirectoryError> {
-        write_settings(&*self.files, &self.root, &server.settings)?;
+        write_settings(&*self.base.files, &self.base.root, &server.settings)?;
         self.write_file(KEY_FILE, &server.key.to_pem())?;
         self.write_file(CERTIFICATE_FILE, server.certificate.pem())?;
         self.write_connection_string(valid)?;
@@ -184,9 +158,9 @@ impl DataDirectory {
     pub fn server(&self) -> Result<Server, DirectoryError> {
         let identity: Identity = self.read_toml(IDENTITY_FILE)?;
         let settings = self.settings()?;
-        let upgrades = UpgradeSettings::read::<SettingsFault>(&*self.files, &self.root)?;
-        let key = NodeKey::from_pem(&self.read_text(KEY_FILE)?).map_err(self.certificate_error(&[KEY_FILE]))?;
-        let certificate = SelfSignedCertificate::from_pem(&self.read_text(CERTIFICATE_FILE)?, &key).map_err(|error| {
+        let upgrades = UpgradeSettings::read::<SettingsFault>(&*self.base.files, &self.base.root)?;
+        let key = NodeKey::from_pem(&self.base.read_text(KEY_FILE)?).map_err(self.certificate_error(&[KEY_FILE]))?;
+        let certificate = SelfSignedCertificate::from_pem(&self.base.read_text(CERTIFICATE_FILE)?, &key).map_err(|error| {
             let foreign = matches!(error, CertificateError::ForeignKey);
             self.certificate_error(if foreign { &[CERTIFICATE_FILE, KEY_FILE] } else { &[CERTIFICATE_FILE] })(error)
         })?;
@@ -200,12 +174,12 @@ impl DataDirectory {
     }
 
     pub fn settings(&self) -> Result<Settings, DirectoryError> {
-        Ok(read_settings(&*self.files, &self.root)?)
+        Ok(read_settings(&*self.base.files, &self.base.root)?)
     }
 
     /// The valid connection string, if there is one.
     pub fn valid_connection_string(&self) -> Result<Option<ValidConnectionString>, DirectoryError> {
-        let is_present = self.files.exists(&self.root.join(CONNECTION_STRING_FILE))?;
+        let is_present = self.base.contains(CONNECTION_STRING_FILE)?;
         is_present.then(|| self.read_toml(CONNECTION_STRING_FILE)).transpose()
     }
 
@@ -220,8 +194,8 @@ impl DataDirectory {
             return Ok(None);
         }
         let file: MembershipFile = self.read_toml(MEMBERSHIP_FILE)?;
-        let certificate = self.read_text(CLUSTER_CERTIFICATE_FILE)?;
-        let ca_certificate = self.read_text(CA_FILE)?;
+        let certificate = self.base.read_text(CLUSTER_CERTIFICATE_FILE)?;
+        let ca_certificate = self.base.read_text(CA_FILE)?;
         let checked = file.check(server, &certificate, &ca_certificate);
         checked.map(Some).map_err(|source| DirectoryError::Membership {
             files: self.join_paths(&[MEMBERSHIP_FILE, CLUSTER_CERTIFICATE_FILE, CA_FILE], " or "),
@@ -253,22 +227,22 @@ impl DataDirectory {
 
     /// Fails if the server is already a member.
     pub(crate) fn require_not_member(&self) -> Result<(), DirectoryError> {
-        if self.has_membership()? { Err(DirectoryError::AlreadyMember(self.root.clone())) } else { Ok(()) }
+        if self.has_membership()? { Err(DirectoryError::AlreadyMember(self.base.root.clone())) } else { Ok(()) }
     }
 
     /// Whether the membership file exists. After a failed write it may exist although the running server is not a member yet; it
     /// is one after the next start.
     pub(crate) fn has_membership(&self) -> Result<bool, DirectoryError> {
-        Ok(self.files.exists(&self.root.join(MEMBERSHIP_FILE))?)
+        Ok(self.base.contains(MEMBERSHIP_FILE)?)
     }
 
     pub fn projection_file(&self, server: &Server) -> ProjectionFile {
-        ProjectionFile::new(Arc::clone(&self.files), self.root.join(PROJECTION_FILE), server.identity.store)
+        ProjectionFile::new(Arc::clone(&self.base.files), self.base.path(PROJECTION_FILE), server.identity.store)
     }
 
     /// The files of releases, while they are being installed. There must be only one such store.
     pub(crate) fn release_files(&self, volumes: Arc<dyn Volumes>, blocking: Arc<dyn Blocking>) -> ArtifactStore {
-        ArtifactStore::new(self.root.join(RELEASES_DIRECTORY), Arc::clone(&self.files), volumes, blocking)
+        ArtifactStore::new(self.base.path(RELEASES_DIRECTORY), Arc::clone(&self.base.files), volumes, blocking)
     }
 
     /// The record of store points whose directories were created.
@@ -278,8 +252,8 @@ impl DataDirectory {
         fleet_projection: watch::Receiver<FleetProjection>,
     ) -> CreatedStorePoints {
         CreatedStorePoints::new(
-            Arc::clone(&self.files),
-            self.root.join(CREATED_STORE_POINTS_FILE),
+            Arc::clone(&self.base.files),
+            self.base.path(CREATED_STORE_POINTS_FILE),
             server.identity.store,
             fleet_projection,
         )
@@ -290,13 +264,13 @@ impl DataDirectory {
         blocking: Arc<dyn Blocking>,
         fleet_projection: watch::Receiver<FleetProjection>,
     ) -> ScrubPositions {
-        let (files, path) = (Arc::clone(&self.files), self.root.join(SCRUB_FILE));
+        let (files, path) = (Arc::clone(&self.base.files), self.base.path(SCRUB_FILE));
         ScrubPositions { files, path, blocking, fleet_projection, update_lock: Mutex::default() }
     }
 
     /// Reads the ids of the store points whose directories were created, as far as the server still knows them.
     pub fn created_store_point_ids(&self, server: &Server) -> Result<BTreeSet<StorePointId>, CreatedStorePointsError> {
-        read_created(&*self.files, &self.root.join(CREATED_STORE_POINTS_FILE), server.identity.store)
+        read_created(&*self.base.files, &self.base.path(CREATED_STORE_POINTS_FILE), server.identity.store)
     }
 
     /// Records that the authority has removed or replaced the server.
@@ -306,24 +280,19 @@ impl DataDirectory {
 
     /// Whether the authority has removed or replaced the server.
     pub fn was_excluded(&self) -> Result<bool, DirectoryError> {
-        Ok(self.files.exists(&self.root.join(EXCLUDED_FILE))?)
+        Ok(self.base.contains(EXCLUDED_FILE)?)
     }
 
     pub fn root(&self) -> &Path {
-        &self.root
+        &self.base.root
     }
 
     fn read_toml<T: serde::de::DeserializeOwned>(&self, file: &str) -> Result<T, DirectoryError> {
-        read_versioned_toml(&*self.files, &self.root.join(file), RESTORE)
-    }
-
-    fn read_text(&self, file: &str) -> Result<String, DirectoryError> {
-        let bytes = self.files.read_private(&self.root.join(file), FILE_BYTES_MAX)?;
-        Ok(decode_lossy(&bytes).into_owned())
+        read_versioned_toml(&*self.base.files, &self.base.path(file), RESTORE)
     }
 
     fn write_file(&self, file: &str, contents: &str) -> Result<(), DirectoryError> {
-        Ok(self.files.write_atomic(&self.root.join(file), contents.as_bytes())?)
+        Ok(self.base.files.write_atomic(&self.base.path(file), contents.as_bytes())?)
     }
 
     fn certificate_error(&self, files: &[&str]) -> impl FnOnce(CertificateError) -> DirectoryError {
@@ -336,14 +305,9 @@ impl DataDirectory {
     }
 
     fn join_paths(&self, files: &[&str], between: &str) -> String {
-        let files: Vec<_> = files.iter().map(|file| self.root.join(file).display().to_string()).collect();
+        let files: Vec<_> = files.iter().map(|file| self.base.path(file).display().to_string()).collect();
         files.join(between)
     }
-}
-
-fn is_leftover(name: &str) -> bool {
-    let written_file = || name.strip_prefix('.').and_then(|name| name.strip_suffix(".aside"));
-    LEFTOVERS.contains(&name) || written_file().is_some_and(|file| file == IDENTITY_FILE || LEFTOVERS.contains(&file))
 }
 
 #[cfg(test)]

@@ -9,7 +9,7 @@ use super::{CA_FILE, CERTIFICATE_FILE, DataDirectory, DirectoryError, KEY_FILE};
 impl DataDirectory {
     /// The request to certify the node's key.
     pub fn certificate_request(&self) -> Result<CertificateRequest, DirectoryError> {
-        let request = NodeKey::from_pem(&self.read_text(KEY_FILE)?).and_then(|key| key.request());
+        let request = NodeKey::from_pem(&self.base.read_text(KEY_FILE)?).and_then(|key| key.request());
         request.map_err(|source| DirectoryError::Certificate { files: self.path(KEY_FILE), source })
     }
 

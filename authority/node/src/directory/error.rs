@@ -3,7 +3,7 @@
 use std::path::PathBuf;
 
 use bursar_domain::ClusterId;
-use bursar_net::{CertificateError, FileError, FormatError, SealError, SettingsError};
+use bursar_net::{CertificateError, DirectoryFault, FileError, FormatError, SealError, SettingsError};
 
 use super::stores::StoreError;
 use crate::config::ConfigFault;
@@ -89,4 +89,15 @@ pub enum DirectoryError {
     /// The members received at the join are damaged. The node runs without them.
     #[error("{} is damaged. Remove it: the node runs without it, and waits for calls of other nodes", .0.display())]
     Members(PathBuf),
+}
+
+impl From<DirectoryFault> for DirectoryError {
+    fn from(fault: DirectoryFault) -> Self {
+        match fault {
+            DirectoryFault::File(error) => Self::File(error),
+            DirectoryFault::AlreadyInitialised(path) => Self::AlreadyInitialised(path),
+            DirectoryFault::OtherFiles { path, name } => Self::OtherFiles { path, name },
+            DirectoryFault::NotInitialised(path) => Self::NotInitialised(path),
+        }
+    }
 }

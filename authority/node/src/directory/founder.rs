@@ -8,7 +8,7 @@ use bursar_host::World;
 use bursar_net::{MasterLicenseKey, text::without_white_space};
 
 use super::{
-    DataDirectory, DirectoryError, FILE_BYTES_MAX, FOUNDING_FILE, LICENSE_FILE, SETUP_SECRET_FILE,
+    DataDirectory, DirectoryError, FOUNDING_FILE, LICENSE_FILE, SETUP_SECRET_FILE,
     checked::{checked, with_hash},
 };
 
@@ -26,11 +26,11 @@ impl DataDirectory {
 
     /// The command that initialises the cluster, if it may not be committed yet. Fails if it is for another cluster.
     pub fn founding(&self) -> Result<Option<Submission>, DirectoryError> {
-        let path = self.root.join(FOUNDING_FILE);
-        if !self.files.exists(&path)? {
+        let path = self.base.path(FOUNDING_FILE);
+        if !self.base.files.exists(&path)? {
             return Ok(None);
         }
-        let bytes = self.files.read_private(&path, FILE_BYTES_MAX)?;
+        let bytes = self.base.read(FOUNDING_FILE)?;
         let submission = checked(&bytes).and_then(|contents| encoding::decode::<Submission>(contents).ok());
         let Some(submission) = submission else { return Err(DirectoryError::Founding(path)) };
         let expected = self.identity()?.cluster;
@@ -51,21 +51,21 @@ impl DataDirectory {
 
     /// Deletes the command that initialises the cluster after it was committed.
     pub fn delete_founding(&self) -> Result<(), DirectoryError> {
-        Ok(self.files.remove(&self.root.join(FOUNDING_FILE))?)
+        Ok(self.base.files.remove(&self.base.path(FOUNDING_FILE))?)
     }
 
     /// Writes the secret that creates the first administrator, and returns its path.
     pub fn write_setup_secret(&self, secret: &str) -> Result<PathBuf, DirectoryError> {
         self.write_file(SETUP_SECRET_FILE, secret.as_bytes())?;
-        Ok(self.root.join(SETUP_SECRET_FILE))
+        Ok(self.base.path(SETUP_SECRET_FILE))
     }
 
     /// Deletes the setup secret after its use. Returns whether the file existed.
     pub fn delete_setup_secret(&self) -> Result<bool, DirectoryError> {
-        let path = self.root.join(SETUP_SECRET_FILE);
-        let existed = self.files.exists(&path)?;
+        let path = self.base.path(SETUP_SECRET_FILE);
+        let existed = self.base.files.exists(&path)?;
         if existed {
-            self.files.remove(&path)?;
+            self.base.files.remove(&path)?;
         }
         Ok(existed)
     }
@@ -73,13 +73,13 @@ impl DataDirectory {
     /// Writes a generated master license key, and returns its path.
     pub fn write_license_key(&self, key: &str) -> Result<PathBuf, DirectoryError> {
         self.write_file(LICENSE_FILE, key.as_bytes())?;
-        Ok(self.root.join(LICENSE_FILE))
+        Ok(self.base.path(LICENSE_FILE))
     }
 
     /// The file with the master license key, if it exists.
     pub fn license_key(&self) -> Result<Option<PathBuf>, DirectoryError> {
-        let path = self.root.join(LICENSE_FILE);
-        Ok(self.files.exists(&path)?.then_some(path))
+        let path = self.base.path(LICENSE_FILE);
+        Ok(self.base.files.exists(&path)?.then_some(path))
     }
 
     /// Deletes the master license key of an interrupted `init`, whose cluster never existed.
@@ -105,12 +105,12 @@ impl DataDirectory {
             && self.requested_setup_secret()?.is_none()
             && self.hash_of_secret(SETUP_SECRET_FILE)?.is_some_and(|found| found != expected)
         {
-            return Err(DirectoryError::SetupSecret(self.root.join(SETUP_SECRET_FILE)));
+            return Err(DirectoryError::SetupSecret(self.base.path(SETUP_SECRET_FILE)));
         }
         // After a replacement, another key is no sign of damage: see `former_license_key`.
         let is_replaced = state.cluster().is_some_and(|cluster| cluster.license_key_replaced_at.is_some());
         if !is_replaced && self.has_other_license_key(license_key)? {
-            return Err(DirectoryError::LicenseKey(self.root.join(LICENSE_FILE)));
+            return Err(DirectoryError::LicenseKey(self.base.path(LICENSE_FILE)));
         }
         Ok(())
     }
@@ -118,7 +118,7 @@ impl DataDirectory {
     /// The file with a master license key, if the cluster has replaced that key.
     pub fn former_license_key(&self, state: &State) -> Result<Option<PathBuf>, DirectoryError> {
         let Some(cluster) = state.cluster().filter(|cluster| cluster.license_key_replaced_at.is_some()) else { return Ok(None) };
-        Ok(self.has_other_license_key(&cluster.license_key)?.then(|| self.root.join(LICENSE_FILE)))
+        Ok(self.has_other_license_key(&cluster.license_key)?.then(|| self.base.path(LICENSE_FILE)))
     }
 
     fn has_other_license_key(&self, public_key: &[u8]) -> Result<bool, DirectoryError> {
@@ -131,7 +131,7 @@ impl DataDirectory {
     }
 
     fn read_text_if_present(&self, file: &str) -> Result<Option<String>, DirectoryError> {
-        if self.files.exists(&self.root.join(file))? { self.read_text(file).map(Some) } else { Ok(None) }
+        if self.base.contains(file)? { Ok(Some(self.base.read_text(file)?)) } else { Ok(None) }
     }
 }
 

@@ -7,7 +7,7 @@ use tracing::warn;
 use zeroize::Zeroizing;
 
 use super::{
-    DataDirectory, DirectoryError, FILE_BYTES_MAX, JOINING_FILE, MEMBERS_FILE,
+    DataDirectory, DirectoryError, JOINING_FILE, MEMBERS_FILE,
     checked::{checked, with_hash},
     identity::new_store,
     joiner::{DamagedJoiner, Joiner},
@@ -21,9 +21,9 @@ impl DataDirectory {
     /// Store id and key of a joining node. They are created at the first attempt and reused by later ones, so that the authority
     /// recognises the machine if its response was lost.
     pub(crate) fn prepare_joining(&self, entropy: &dyn Entropy) -> Result<Joiner, DirectoryError> {
-        let path = self.root.join(JOINING_FILE);
-        if self.files.exists(&path)? {
-            let bytes = Zeroizing::new(self.files.read_private(&path, FILE_BYTES_MAX)?);
+        let path = self.base.path(JOINING_FILE);
+        if self.base.files.exists(&path)? {
+            let bytes = Zeroizing::new(self.base.read(JOINING_FILE)?);
             let joiner = checked(&bytes).ok_or(DamagedJoiner).and_then(|text| Joiner::from_text(&String::from_utf8_lossy(text)));
             return joiner.map_err(|DamagedJoiner| DirectoryError::Joining(path));
         }
@@ -71,11 +71,11 @@ impl DataDirectory {
     }
 
     fn read_members_file(&self) -> Result<Option<Members>, DirectoryError> {
-        let path = self.root.join(MEMBERS_FILE);
-        if !self.files.exists(&path)? {
+        let path = self.base.path(MEMBERS_FILE);
+        if !self.base.files.exists(&path)? {
             return Ok(None);
         }
-        let bytes = self.files.read_private(&path, FILE_BYTES_MAX)?;
+        let bytes = self.base.read(MEMBERS_FILE)?;
         match checked(&bytes) {
             Some(text) => Ok(Some(from_versioned_toml(&path, text, REMOVE)?)),
             None => Err(DirectoryError::Members(path)),

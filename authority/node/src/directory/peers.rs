@@ -38,11 +38,11 @@ impl DataDirectory {
 
     /// Reads the overrides of peer addresses.
     pub fn address_overrides(&self) -> Result<Vec<AddressOverride>, DirectoryError> {
-        let path = self.root.join(PEERS_FILE);
-        if !self.files.exists(&path)? {
+        let path = self.base.path(PEERS_FILE);
+        if !self.base.files.exists(&path)? {
             return Ok(Vec::new());
         }
-        let file = read_versioned_toml::<PeersFile, DirectoryError>(&*self.files, &path, REMEDY)?;
+        let file = read_versioned_toml::<PeersFile, DirectoryError>(&*self.base.files, &path, REMEDY)?;
         Ok(file.peers.into_iter().map(|StoredPeer { node, address, set_at }| AddressOverride { node, address, set_at }).collect())
     }
 

@@ -11,7 +11,7 @@ impl DataDirectory {
     pub fn begin_restore(&self) -> Result<(), DirectoryError> {
         self.write_file(RESTORING_FILE, b"A restore has begun. Run it again if this directory has no identity.toml.\n")?;
         // Otherwise, a master license key in the directory may be the only copy of the restored cluster's.
-        if self.files.exists(&self.root.join(FOUNDING_FILE))? {
+        if self.base.contains(FOUNDING_FILE)? {
             self.delete_founding_leftovers()?;
         }
         self.delete_joining_leftovers()
@@ -38,7 +38,7 @@ impl DataDirectory {
 
     /// The hash of the setup secret, if it may not be in the ledger yet.
     pub fn requested_setup_secret(&self) -> Result<Option<Hash>, DirectoryError> {
-        if self.files.exists(&self.root.join(SETUP_REQUEST_FILE))? { self.hash_of_secret(SETUP_SECRET_FILE) } else { Ok(None) }
+        if self.base.contains(SETUP_REQUEST_FILE)? { self.hash_of_secret(SETUP_SECRET_FILE) } else { Ok(None) }
     }
 
     pub fn delete_setup_request(&self) -> Result<(), DirectoryError> {

@@ -2,7 +2,7 @@
 
 use std::path::PathBuf;
 
-use bursar_net::{CertificateError, FileError, FormatError, SettingsError};
+use bursar_net::{CertificateError, DirectoryFault, FileError, FormatError, SettingsError};
 
 use crate::{membership::MembershipFault, settings::SettingsFault};
 
@@ -59,4 +59,15 @@ pub enum DirectoryError {
     /// Files do not match each other.
     #[error("{files} do not match, one of them was replaced or is damaged; {RESTORE}")]
     Mismatch { files: String },
+}
+
+impl From<DirectoryFault> for DirectoryError {
+    fn from(fault: DirectoryFault) -> Self {
+        match fault {
+            DirectoryFault::File(error) => Self::File(error),
+            DirectoryFault::AlreadyInitialised(path) => Self::AlreadyInitialised { path },
+            DirectoryFault::OtherFiles { path, name } => Self::OtherFiles { path, name },
+            DirectoryFault::NotInitialised(path) => Self::NotInitialised(path),
+        }
+    }
 }

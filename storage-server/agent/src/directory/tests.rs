@@ -4,6 +4,7 @@ use std::{
     collections::BTreeMap,
     fs,
     os::unix::fs::PermissionsExt,
+    path::PathBuf,
     sync::{LazyLock, OnceLock},
     time::Duration,
 };
