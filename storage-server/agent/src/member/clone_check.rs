@@ -1,4 +1,5 @@
-//! Has the authority check whether another process runs with a copy of this server's data directory.
+//! Detects clones. A clone is a second process that runs with a copy of this server's data directory. The server periodically
+//! asks an authority node to check for one.
 
 use std::sync::Arc;
 
