@@ -10,7 +10,7 @@ use std::{
 use serde_json::Value;
 
 /// Each crate of the workspace with the workspace crates on which it may depend.
-const ALLOWED_DEPENDENCIES: [(&str, &[&str]); 22] = [
+const ALLOWED_DEPENDENCIES: [(&str, &[&str]); 25] = [
     ("bursar-msgpack", &[]),
     ("bursar-domain", &["bursar-msgpack"]),
     ("bursar-net", &["bursar-msgpack"]),
@@ -52,6 +52,26 @@ const ALLOWED_DEPENDENCIES: [(&str, &[&str]); 22] = [
             "bursar-wire",
         ],
     ),
+    ("bursar-host", &["bursar-domain", "bursar-net", "bursar-notify", "bursar-installer", "bursar-storage", "bursar-releases"]),
+    ("bursar-storage-server", &["bursar-net", "bursar-installer", "bursar-host", "bursar-agent"]),
+    (
+        "bursar-node",
+        &[
+            "bursar-domain",
+            "bursar-net",
+            "bursar-protocol",
+            "bursar-artifacts",
+            "bursar-backup",
+            "bursar-notify",
+            "bursar-installer",
+            "bursar-storage",
+            "bursar-raft",
+            "bursar-fleet",
+            "bursar-wire",
+            "bursar-api",
+            "bursar-host",
+        ],
+    ),
     ("bursar-device", &["bursar-domain", "bursar-net", "bursar-releases", "bursar-wire"]),
     (
         "bursar-cli",
@@ -72,26 +92,24 @@ const ALLOWED_DEPENDENCIES: [(&str, &[&str]); 22] = [
         &[
             "bursar-domain",
             "bursar-net",
-            "bursar-protocol",
-            "bursar-artifacts",
             "bursar-backup",
-            "bursar-notify",
             "bursar-installer",
             "bursar-storage",
             "bursar-raft",
-            "bursar-fleet",
             "bursar-releases",
             "bursar-wire",
             "bursar-api",
             "bursar-cli",
             "bursar-console",
             "bursar-agent",
+            "bursar-host",
+            "bursar-node",
+            "bursar-storage-server",
         ],
     ),
     (
         "bursar-simulations",
         &[
-            "bursar",
             "bursar-domain",
             "bursar-net",
             "bursar-protocol",
@@ -105,6 +123,9 @@ const ALLOWED_DEPENDENCIES: [(&str, &[&str]); 22] = [
             "bursar-releases",
             "bursar-wire",
             "bursar-agent",
+            "bursar-host",
+            "bursar-node",
+            "bursar-storage-server",
         ],
     ),
 ];
@@ -125,18 +146,39 @@ const EXCLUSIVE_LIBRARIES: [(&str, &str); 12] = [
     ("libc", "bursar-simulations"),
 ];
 
+/// The crates that are not part of the product.
+const TEST_CRATES: [&str; 2] = ["bursar-simulations", "bursar-testing"];
+
+/// The output of a cargo command.
+fn cargo(arguments: &str) -> String {
+    let mut command = Command::new(env!("CARGO"));
+    let output =
+        command.args(arguments.split(' ')).arg("--offline").current_dir(env!("CARGO_MANIFEST_DIR")).output().expect("cargo runs");
+    assert!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
+    String::from_utf8(output.stdout).expect("a text")
+}
+
+/// The packages of the workspace.
+fn packages() -> Vec<Value> {
+    let metadata: Value =
+        serde_json::from_str(&cargo("metadata --no-deps --format-version 1")).expect("cargo metadata prints JSON");
+    metadata["packages"].as_array().expect("packages").clone()
+}
+
+fn text(value: &Value) -> String {
+    value.as_str().expect("a text").to_owned()
+}
+
+/// The dependency tree of a package, with one entry in each line.
+fn tree(package: &str, options: &str) -> String {
+    let tree = cargo(&format!("tree --package {package} --prefix none {options}"));
+    assert!(tree.starts_with(&format!("{package} v")), "{tree}");
+    tree
+}
+
 /// The dependencies of each package of the workspace, without development and build dependencies.
 fn dependencies_by_package() -> BTreeMap<String, BTreeSet<String>> {
-    let output = Command::new(env!("CARGO"))
-        .args(["metadata", "--no-deps", "--format-version", "1", "--offline"])
-        .current_dir(env!("CARGO_MANIFEST_DIR"))
-        .output()
-        .expect("cargo runs");
-    assert!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
-    let metadata: Value = serde_json::from_slice(&output.stdout).expect("cargo metadata prints JSON");
-    let text = |value: &Value| value.as_str().expect("a name").to_owned();
-    let packages = metadata["packages"].as_array().expect("packages");
-    packages
+    packages()
         .iter()
         .map(|package| {
             let dependencies = package["dependencies"].as_array().expect("dependencies").iter();
@@ -164,6 +206,15 @@ fn crates_depend_only_on_lower_layers() {
     }
 }
 
+/// They take long to compile, and no simulation runs them. This also covers indirect dependencies, and those of tests.
+#[test]
+fn simulator_is_built_without_program_cli_and_console() {
+    let tree = tree("bursar-simulations", "--edges normal,build,dev");
+    let names = tree.lines().filter_map(|line| line.split(' ').next());
+    let found: Vec<_> = names.filter(|name| ["bursar", "bursar-cli", "bursar-console"].contains(name)).collect();
+    assert!(found.is_empty(), "the simulator must not depend on {found:?}");
+}
+
 #[test]
 fn exclusive_libraries_are_used_by_one_crate() {
     let dependencies = dependencies_by_package();
@@ -175,7 +226,7 @@ fn exclusive_libraries_are_used_by_one_crate() {
 }
 
 /// The sources in a directory, recursively, by their path in the project and without tests.
-fn sources(folder: &str) -> Vec<(String, String)> {
+fn sources(folder: impl AsRef<Path>) -> Vec<(String, String)> {
     let mut sources = Vec::new();
     let mut folders = vec![Path::new(env!("CARGO_MANIFEST_DIR")).join(folder)];
     while let Some(folder) = folders.pop() {
@@ -209,23 +260,10 @@ fn nothing_depends_on_the_demo() {
 /// A simulation pauses and ends the tasks of a machine, so all tasks must be started through one module.
 #[test]
 fn tasks_are_started_only_by_the_tasks_module() {
-    let folders = [
-        "libs/net/src",
-        "libs/protocol/src",
-        "libs/artifacts/src",
-        "libs/installer/src",
-        "libs/notify/src",
-        "storage/src",
-        "raft/src",
-        "authority/fleet/src",
-        "storage-server/agent/src",
-        "api/src",
-        "api/wire/src",
-        "clients/console/src",
-        "src",
-    ];
-    let violations: Vec<String> = folders
-        .into_iter()
+    let violations: Vec<String> = packages()
+        .iter()
+        .filter(|package| !TEST_CRATES.contains(&text(&package["name"]).as_str()))
+        .map(|package| Path::new(&text(&package["manifest_path"])).with_file_name("src"))
         .flat_map(sources)
         .filter(|(path, source)| {
             let starts_tasks =
@@ -239,23 +277,7 @@ fn tasks_are_started_only_by_the_tasks_module() {
 
 #[test]
 fn library_without_rocksdb_feature_does_not_depend_on_rocksdb() {
-    let output = Command::new(env!("CARGO"))
-        .args([
-            "tree",
-            "--package",
-            "bursar",
-            "--no-default-features",
-            "--edges",
-            "normal,build",
-            "--prefix",
-            "none",
-            "--offline",
-        ])
-        .current_dir(env!("CARGO_MANIFEST_DIR"))
-        .output()
-        .expect("cargo runs");
-    let tree = String::from_utf8(output.stdout).expect("a text");
-    assert!(output.status.success() && tree.starts_with("bursar v"), "{}", String::from_utf8_lossy(&output.stderr));
+    let tree = tree("bursar", "--no-default-features --edges normal,build");
     let rocksdb: Vec<_> = tree.lines().filter(|line| line.contains("rocksdb")).collect();
     assert!(rocksdb.is_empty(), "{rocksdb:?} is a dependency without the feature `rocksdb`");
 }
@@ -264,13 +286,7 @@ fn library_without_rocksdb_feature_does_not_depend_on_rocksdb() {
 /// `simulation`, a named point generates no code.
 #[test]
 fn program_is_built_without_simulation_features() {
-    let output = Command::new(env!("CARGO"))
-        .args(["tree", "--package", "bursar", "--edges", "features,normal,build", "--prefix", "none", "--offline"])
-        .current_dir(env!("CARGO_MANIFEST_DIR"))
-        .output()
-        .expect("cargo runs");
-    let tree = String::from_utf8(output.stdout).expect("a text");
-    assert!(output.status.success() && tree.starts_with("bursar v"), "{}", String::from_utf8_lossy(&output.stderr));
+    let tree = tree("bursar", "--edges features,normal,build");
     let found: Vec<_> = tree.lines().filter(|line| line.contains("feature \"simulation\"")).collect();
     assert!(found.is_empty(), "{found:?}");
 }
