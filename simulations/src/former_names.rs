@@ -66,7 +66,7 @@ mod tests {
         for &(former, current) in POINTS {
             let crash = fault(json!({ "crash_at_point": { "host": "a1", "point": former, "nth": 1, "crash": "exit" } }));
             assert!(matches!(crash, FaultKind::CrashAtPoint { point, .. } if point == current), "{former}");
-            assert!(crate::points::POINTS.contains(&current), "{current}");
+            assert!(crate::faults::points::POINTS.contains(&current), "{current}");
         }
         let loss = fault(json!({ "lost_copy": { "process": "authority-1", "loss": "stores" } }));
         assert!(matches!(loss, FaultKind::NodeDataLoss { .. }));

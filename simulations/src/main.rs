@@ -3,8 +3,8 @@
 use std::process::ExitCode;
 use std::sync::Arc;
 
-use bursar_simulations::command::{self, Arguments};
-use bursar_simulations::production::Production;
+use bursar_simulations::system::production::Production;
+use bursar_simulations::tool::command::{self, Arguments};
 use clap::Parser;
 
 fn main() -> ExitCode {

@@ -21,7 +21,7 @@ use self::fault::Named;
 pub use self::fault::{Fault, FaultKind, Loss, ProgramFailure};
 pub use self::operation::{Action, Operation};
 use crate::injected_bugs::InjectedBug;
-use crate::network::Distances;
+use crate::machine::network::Distances;
 
 /// The format version of plans.
 const VERSION: u32 = 1;
@@ -60,7 +60,7 @@ pub struct Plan {
     /// without the others. These faults end last.
     #[serde(default)]
     pub left_broken: Vec<FaultKind>,
-    /// The emergencies, in order. A plan that has some runs in the scenario of [`crate::emergencies`].
+    /// The emergencies, in order. A plan that has some runs in the scenario of [`crate::system::emergencies`].
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub emergencies: Vec<Emergency>,
     /// The name of the injected bug.

@@ -1,13 +1,14 @@
 //! The runtime of a simulation: one thread and one tokio runtime, whose clock advances only while all tasks wait.
 
+pub mod random;
+pub mod shim;
+
 use std::future::Future;
 use std::panic::resume_unwind;
 use std::thread;
 
 use tokio::runtime::Builder;
 use tokio::time::Instant;
-
-use crate::shim;
 
 /// Enough for the deep futures of unoptimised builds, in bytes.
 const STACK_BYTES: usize = 64 << 20;

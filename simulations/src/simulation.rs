@@ -15,16 +15,16 @@ use futures_util::FutureExt;
 use futures_util::future::{LocalBoxFuture, try_join3};
 use tokio::time::{Instant, sleep, sleep_until};
 
-use crate::clock::HostClock;
-use crate::coverage::Coverage;
-use crate::fault_log::FaultLog;
-use crate::host::Host;
-use crate::invariants::InvariantViolation;
-use crate::nemesis::{self, DueFault};
-use crate::network::{HostId, Internet};
-use crate::panics;
+use crate::checks::coverage::Coverage;
+use crate::checks::invariants::InvariantViolation;
+use crate::checks::panics;
+use crate::faults::fault_log::FaultLog;
+use crate::faults::nemesis::{self, DueFault};
+use crate::machine::clock::HostClock;
+use crate::machine::host::Host;
+use crate::machine::network::{HostId, Internet};
 use crate::plan::{CLIENT_HOST, HostPlan, Operation, Plan, TimeStep};
-use crate::random::RandomStreams;
+use crate::runtime::random::RandomStreams;
 use crate::runtime::simulate;
 use crate::trace::{Digest, Trace};
 

@@ -4,7 +4,10 @@
 //! blocking job, and each log line of our crates at debug and above. Two runs of a seed are identical if their hashes are.
 //!
 //! A line has a time, a kind and a message: `20.445000 host a2 authority-2 starts`. These lines are the only input for the
-//! coverage ([`crate::coverage`]), the last events of a failed run ([`Trace::recent`]) and the timeline ([`crate::timeline`]).
+//! coverage ([`crate::checks::coverage`]), the last events of a failed run ([`Trace::recent`]) and the [`timeline`].
+
+pub mod journal_tracer;
+pub mod timeline;
 
 use std::collections::VecDeque;
 use std::fmt::{self, Write as _};
@@ -21,7 +24,7 @@ use tracing::{Event, Metadata, Subscriber};
 use tracing_subscriber::layer::{Context, Layer, SubscriberExt};
 use tracing_subscriber::registry::LookupSpan;
 
-use crate::coverage::Coverage;
+use crate::checks::coverage::Coverage;
 
 /// How many recent relevant lines a trace keeps.
 const RECENT_MAX: usize = 30;

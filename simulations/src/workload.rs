@@ -1,13 +1,15 @@
 //! API clients: carry out the plan's operations over REST, and record what they observe.
 //!
-//! Each client sends one request at a time. It records every response for the checks in [`crate::history`]; without a response,
+//! Each client sends one request at a time. It records every response for the checks in [`crate::checks::history`]; without a response,
 //! the outcome stays unknown. Each name is used once, so that a name identifies the write that set it.
 
 mod backups;
 mod certificates;
 mod devices;
+pub mod followers;
 mod moves;
 mod notifications;
+pub mod overview;
 mod permissions;
 mod retention;
 mod upgrades;
@@ -28,13 +30,13 @@ use bursar_wire::store_points::{EditStorePoint, StorePoint};
 use serde::de::DeserializeOwned;
 use tokio::time::Instant;
 
-use crate::fleet::ClientFactory;
-use crate::history::{
+use crate::checks::history::{
     Change, Client as ClientId, History, Moment, NOT_FOUND, Read, ReadConsistency, ReturnedObject, Write, WriteEnd, WriteResponse,
 };
+use crate::checks::secrets::Secrets;
 use crate::plan::{Action, Operation};
-use crate::releases::Publisher;
-use crate::secrets::Secrets;
+use crate::system::fleet::ClientFactory;
+use crate::system::releases::Publisher;
 use backups::Device;
 use permissions::{Account, Service, Session};
 

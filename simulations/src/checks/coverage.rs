@@ -12,12 +12,12 @@ use std::fmt;
 use bursar_domain::{Event, Rejection, alert};
 use serde::{Deserialize, Serialize};
 
-use crate::call_faults::CallFaultEffect;
-use crate::disk::DiskOperation;
+use crate::checks::variants;
+use crate::faults::call_faults::CallFaultEffect;
+use crate::faults::points::POINTS;
+use crate::machine::disk::DiskOperation;
 use crate::plan::{Action, FaultKind, Loss, ProgramFailure};
-use crate::points::POINTS;
 use crate::trace::Line;
-use crate::variants;
 use crate::workload::OperationOutcome;
 
 /// The items that no run exercises, by category and name, each with its reason.

@@ -33,10 +33,10 @@ mod votes;
 use std::collections::BTreeSet;
 use std::fmt;
 
-use crate::fleet::Fleet;
-use crate::followers::Follower;
-use crate::overview::Overview;
 use crate::simulation::Simulation;
+use crate::system::fleet::Fleet;
+use crate::workload::followers::Follower;
+use crate::workload::overview::Overview;
 use crate::workload::{Backups, Claim};
 
 pub use alarms::Alarms;
@@ -59,7 +59,7 @@ pub use terms::Terms;
 pub use upgrades::{UnfinishedUpgrade, Upgrades};
 pub use votes::Votes;
 
-pub use crate::invariant_violation::InvariantViolation;
+pub use crate::checks::invariant_violation::InvariantViolation;
 
 /// The faults so far, as far as they explain observations that would otherwise be failures.
 pub trait FaultContext {

@@ -7,7 +7,7 @@ use std::sync::Once;
 use bursar_net::panic_message;
 use bursar_net::tasks::Group;
 
-use crate::invariants::InvariantViolation;
+use crate::checks::invariants::InvariantViolation;
 
 thread_local! {
     /// The first panic in the simulation on this thread.
@@ -60,7 +60,7 @@ mod tests {
             tokio::task::yield_now().await;
         }
         let violation = check().unwrap_err().to_string();
-        assert!(violation.starts_with("no-panic: authority-1 panicked at simulations/src/panics.rs:"), "{violation}");
+        assert!(violation.starts_with("no-panic: authority-1 panicked at simulations/src/checks/panics.rs:"), "{violation}");
         assert!(violation.ends_with(": injected"), "{violation}");
         start_recording();
         assert_eq!(check(), Ok(()));

@@ -8,7 +8,7 @@ use std::time::Duration;
 use bursar_net::fault_injector::CallOutcome;
 use serde::{Deserialize, Serialize};
 
-use crate::random::RandomStream;
+use crate::runtime::random::RandomStream;
 
 /// A kind of fault for calls.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
@@ -107,7 +107,7 @@ impl fmt::Debug for CallFaults {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::random::{CERTAIN, RandomStreams};
+    use crate::runtime::random::{CERTAIN, RandomStreams};
 
     #[test]
     fn call_fault_affects_its_share_of_calls_until_it_ends() {

@@ -1,8 +1,8 @@
 //! Decides which observations the injected faults explain, so that they are not failures of the fleet.
 
-use crate::call_faults::CallFaultEffect;
-use crate::fault_log::FaultLog;
-use crate::invariants::FaultContext;
+use crate::checks::invariants::FaultContext;
+use crate::faults::call_faults::CallFaultEffect;
+use crate::faults::fault_log::FaultLog;
 use crate::plan::{FaultKind, Plan, Role};
 use crate::simulation::Simulation;
 
@@ -143,7 +143,7 @@ impl FaultContext for InjectedFaults<'_> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::disk::DiskOperation;
+    use crate::machine::disk::DiskOperation;
     use crate::plan::FleetOverrides;
 
     /// A detection window, and a margin.

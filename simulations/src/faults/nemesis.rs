@@ -14,14 +14,14 @@ use bursar_net::tasks::TaskSet;
 use futures_util::future::try_join_all;
 use tokio::time::{sleep, timeout};
 
-use crate::blocking::{JobDelay, JobDelays};
-use crate::disk::DiskFault;
-use crate::host::Host;
-use crate::invariants::InvariantViolation;
-use crate::network::{HostId, Impairment};
+use crate::checks::invariants::InvariantViolation;
+use crate::faults::points::Crash;
+use crate::machine::blocking::{JobDelay, JobDelays};
+use crate::machine::disk::DiskFault;
+use crate::machine::host::Host;
+use crate::machine::network::{HostId, Impairment};
 use crate::plan::{Fault, FaultKind, Role};
-use crate::points::Crash;
-use crate::random::CERTAIN;
+use crate::runtime::random::CERTAIN;
 use crate::simulation::{CHECK_INTERVAL, Simulation, SystemUnderTest};
 
 /// The duration of persistent faults, longer than any run, in milliseconds.

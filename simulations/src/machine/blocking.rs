@@ -11,7 +11,7 @@ use tokio::sync::mpsc;
 use tokio::sync::watch;
 use tokio::time::sleep;
 
-use crate::random::RandomStream;
+use crate::runtime::random::RandomStream;
 
 /// The delays of blocking jobs on a machine. Clones refer to the same machine.
 #[derive(Clone)]
@@ -152,7 +152,7 @@ mod tests {
     use tokio::time::{Instant, timeout};
 
     use super::*;
-    use crate::random::RandomStreams;
+    use crate::runtime::random::RandomStreams;
 
     fn blocking(default_max_ms: u64) -> (Group, JobDelays, HostBlocking) {
         let (process, job_delays) = (Group::new(), JobDelays::new(default_max_ms, RandomStreams::of_seed(7).stream("pace")));

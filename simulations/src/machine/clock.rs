@@ -6,7 +6,7 @@ use std::time::Duration;
 use bursar_net::WallClock;
 use tokio::time::Instant;
 
-use crate::shim::EPOCH_SECONDS;
+use crate::runtime::shim::EPOCH_SECONDS;
 
 const DAY_MICROSECONDS: i128 = 24 * 3_600 * 1_000_000;
 

@@ -6,7 +6,7 @@
 //! power.
 //!
 //! Disk operations take no virtual time. Slow disks are simulated where a program hands over blocking work, see
-//! [`crate::blocking`].
+//! [`crate::machine::blocking`].
 
 mod copy;
 mod engines;
@@ -33,7 +33,7 @@ pub use engines::HostEngines;
 pub use files::HostFiles;
 pub use folders::HostVolumes;
 
-use crate::random::RandomStream;
+use crate::runtime::random::RandomStream;
 use crate::trace::Trace;
 use machine::{FileId, MachineDisks, SyncTrigger, VolumeId, normalize};
 use volume::Volume;

@@ -4,7 +4,7 @@ use std::sync::{Mutex, PoisonError};
 
 use bursar_net::Entropy;
 
-use crate::random::RandomStream;
+use crate::runtime::random::RandomStream;
 
 /// Random bytes from a stream of the seed, for one process.
 #[derive(Debug)]
@@ -25,7 +25,7 @@ impl Entropy for HostEntropy {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::random::RandomStreams;
+    use crate::runtime::random::RandomStreams;
 
     #[test]
     fn entropy_depends_only_on_its_stream() {

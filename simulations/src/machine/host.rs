@@ -11,13 +11,13 @@ use tokio::sync::oneshot;
 
 use self::process::Process;
 pub use self::process::{Exit, Paused, PointReport, ProcessEnvironment, Program};
-use crate::blocking::JobDelays;
-use crate::call_faults::CallFaults;
-use crate::clock::HostClock;
-use crate::disk::Disks;
-use crate::network::{HostId, Internet};
-use crate::points::{Crash, CrashTriggers};
-use crate::random::RandomStreams;
+use crate::faults::call_faults::CallFaults;
+use crate::faults::points::{Crash, CrashTriggers};
+use crate::machine::blocking::JobDelays;
+use crate::machine::clock::HostClock;
+use crate::machine::disk::Disks;
+use crate::machine::network::{HostId, Internet};
+use crate::runtime::random::RandomStreams;
 use crate::trace::Trace;
 
 /// A simulated machine. Clones refer to the same machine.

@@ -30,7 +30,7 @@ use tokio::sync::Notify;
 
 pub use socket::HostNetwork;
 
-use crate::random::RandomStreams;
+use crate::runtime::random::RandomStreams;
 use crate::trace::Trace;
 use connection::Port;
 use wire::State;

@@ -6,8 +6,8 @@ use std::collections::BTreeSet;
 use bursar_net::Address;
 
 use super::{CLIENT_HOST, Fault, FaultKind, Plan, PlanError, Role, UPGRADE_OPERATOR};
+use crate::faults::points::POINTS;
 use crate::injected_bugs::InjectedBug;
-use crate::points::POINTS;
 
 /// The minimum of `fleet.detection_window_ms` in an authority node, in milliseconds.
 const DETECTION_WINDOW_MS_MIN: u64 = 3_000;

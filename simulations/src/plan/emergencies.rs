@@ -1,9 +1,9 @@
-//! Plans in which operators restore, recover and copy data directories. They run in the scenario of [`crate::emergencies`].
+//! Plans in which operators restore, recover and copy data directories. They run in the scenario of [`crate::system::emergencies`].
 
 use serde::{Deserialize, Serialize};
 
 use super::{Action, FaultKind, FleetOverrides, Knobs, Operation, Plan, PlanError, Role};
-use crate::random::RandomStreams;
+use crate::runtime::random::RandomStreams;
 
 const DURATION_MS: u64 = 40_000;
 const AUTHORITY_NODES: u64 = 3;

@@ -16,11 +16,11 @@ use super::{
     ADMINISTRATOR, Action, CLIENT_HOST, Fault, FaultKind, FleetOverrides, HostPlan, Knobs, Loss, Operation, Plan, ProcessPlan,
     Role, Topology, VERSION,
 };
-use crate::call_faults::CallFaultEffect;
-use crate::disk::DiskOperation;
-use crate::network::Distances;
-use crate::points::{Crash, divided_by_upgrades};
-use crate::random::{CERTAIN, RandomStream, RandomStreams};
+use crate::faults::call_faults::CallFaultEffect;
+use crate::faults::points::{Crash, divided_by_upgrades};
+use crate::machine::disk::DiskOperation;
+use crate::machine::network::Distances;
+use crate::runtime::random::{CERTAIN, RandomStream, RandomStreams};
 
 const DURATION_MS: u64 = 60_000;
 /// The default heartbeat interval of an authority node.
@@ -609,8 +609,8 @@ fn any_disk_or_root(rng: &mut RandomStream, fleet: &Topology) -> (String, String
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::points::passed_by;
-    use crate::variants;
+    use crate::checks::variants;
+    use crate::faults::points::passed_by;
 
     #[test]
     fn each_seed_has_its_own_reproducible_plan() {

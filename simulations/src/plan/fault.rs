@@ -4,11 +4,11 @@ use std::collections::BTreeSet;
 
 use serde::{Deserialize, Serialize};
 
-use crate::call_faults::CallFaultEffect;
-use crate::disk::DiskOperation;
+use crate::faults::call_faults::CallFaultEffect;
+use crate::faults::points::Crash;
 use crate::former_names;
-use crate::points::Crash;
-use crate::receivers::{ChannelFaultEffect, Receiver};
+use crate::machine::disk::DiskOperation;
+use crate::system::receivers::{ChannelFaultEffect, Receiver};
 
 /// A planned fault.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]

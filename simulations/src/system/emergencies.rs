@@ -1,6 +1,6 @@
 //! The production fleet in emergencies: an operator restores backups, recovers survivors, and starts copies of data directories.
 //!
-//! Acknowledged changes are lost here, so the invariants of [`crate::production`] do not hold. [`Epochs`] has those that do.
+//! Acknowledged changes are lost here, so the invariants of [`crate::system::production`] do not hold. [`Epochs`] has those that do.
 
 mod operator;
 
@@ -16,12 +16,12 @@ use futures_util::future::LocalBoxFuture;
 use tokio::time::{Instant, sleep};
 
 use self::operator::{Backup, Operator};
-use crate::fleet::Fleet;
-use crate::invariants::{Epochs, InvariantViolation};
-use crate::nemesis::DueFault;
-use crate::network::HostId;
+use crate::checks::invariants::{Epochs, InvariantViolation};
+use crate::faults::nemesis::DueFault;
+use crate::machine::network::HostId;
 use crate::plan::{Emergency, EmergencyKind, Operation};
 use crate::simulation::{Simulation, SystemUnderTest};
+use crate::system::fleet::Fleet;
 
 /// The time limit for a request with all its retries, and for convergence.
 const TIMEOUT: Duration = Duration::from_secs(90);

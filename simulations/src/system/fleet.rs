@@ -33,16 +33,16 @@ use futures_util::future::try_join_all;
 use tokio::sync::Mutex as AsyncMutex;
 use tokio::time::{Instant, sleep};
 
-use crate::clock::HostClock;
-use crate::disk::Disks;
-use crate::entropy::HostEntropy;
-use crate::host::Host;
-use crate::network::{HostId, Internet};
+use crate::checks::secrets::Secrets;
+use crate::machine::clock::HostClock;
+use crate::machine::disk::Disks;
+use crate::machine::entropy::HostEntropy;
+use crate::machine::host::Host;
+use crate::machine::network::{HostId, Internet};
 use crate::plan::{Plan, Role};
-use crate::random::RandomStreams;
-use crate::receivers::Receivers;
-use crate::secrets::Secrets;
+use crate::runtime::random::RandomStreams;
 use crate::simulation::Simulation;
+use crate::system::receivers::Receivers;
 use programs::{MachinePrograms, NewMachines};
 use servers::ConnectionDetails;
 

@@ -16,17 +16,17 @@ use tokio::sync::Mutex as AsyncMutex;
 use tokio::task::JoinHandle;
 use tokio::time::{Instant, sleep};
 
-use crate::fleet::{ClientCredentials, Fleet};
-use crate::followers::Follower;
-use crate::history::{Limits, SearchResults};
-use crate::injected_faults::InjectedFaults;
-use crate::invariants::{InvariantViolation, Invariants, Observers};
-use crate::journal_tracer::JournalTracer;
-use crate::nemesis::DueFault;
-use crate::network::HostId;
-use crate::overview::Overview;
+use crate::checks::history::{Limits, SearchResults};
+use crate::checks::invariants::{InvariantViolation, Invariants, Observers};
+use crate::faults::injected_faults::InjectedFaults;
+use crate::faults::nemesis::DueFault;
+use crate::machine::network::HostId;
 use crate::plan::{Action, Fault, FaultKind, Operation, UPGRADE_OPERATOR};
 use crate::simulation::{CHECK_INTERVAL, Simulation, SystemUnderTest};
+use crate::system::fleet::{ClientCredentials, Fleet};
+use crate::trace::journal_tracer::JournalTracer;
+use crate::workload::followers::Follower;
+use crate::workload::overview::Overview;
 use crate::workload::{OperationOutcome, Worker, Workload};
 
 /// The time limit for convergence after all faults have ended. It covers a detection window, an election, a few back-offs, and a

@@ -11,10 +11,10 @@ use bursar_notify::{Mail, Message, Payload, SendError, Sender, Webhook};
 use serde::{Deserialize, Serialize};
 use tokio::time::sleep;
 
-use crate::fault_log::FaultLog;
+use crate::checks::secrets::Secrets;
+use crate::faults::fault_log::FaultLog;
 use crate::plan::FaultKind;
-use crate::random::{CERTAIN, RandomStream};
-use crate::secrets::Secrets;
+use crate::runtime::random::{CERTAIN, RandomStream};
 use crate::trace::Trace;
 
 /// The secrets without which the receivers accept no message.

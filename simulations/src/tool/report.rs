@@ -7,8 +7,8 @@ use std::{fs, io};
 
 use serde::{Deserialize, Serialize};
 
-use crate::coverage::Coverage;
-use crate::invariants::InvariantViolation;
+use crate::checks::coverage::Coverage;
+use crate::checks::invariants::InvariantViolation;
 use crate::plan::Plan;
 use crate::simulation::Outcome;
 

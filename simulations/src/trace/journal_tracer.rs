@@ -2,7 +2,7 @@
 
 use bursar_domain::{Event, alert};
 
-use crate::invariants::Journals;
+use crate::checks::invariants::Journals;
 use crate::trace::Trace;
 
 /// The number of records copied so far.

@@ -8,7 +8,7 @@ use std::fmt;
 use std::iter::repeat_n;
 use std::time::Duration;
 
-use crate::coverage::stage_of;
+use crate::checks::coverage::stage_of;
 use crate::trace::Line;
 
 /// The width of a line, in characters.
@@ -278,7 +278,7 @@ fn wrapped(text: &str, width: usize, lines_max: usize) -> Vec<String> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::invariants::InvariantViolation;
+    use crate::checks::invariants::InvariantViolation;
 
     #[test]
     fn text_wraps_between_words_and_within_long_ones() {

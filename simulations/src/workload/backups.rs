@@ -15,7 +15,7 @@ use bytes::Bytes;
 
 use super::moves::DESTINATION;
 use super::{OperationOutcome, Worker, revision_of};
-use crate::random::RandomStreams;
+use crate::runtime::random::RandomStreams;
 
 /// What the storage servers have acknowledged.
 #[derive(Debug, Default)]

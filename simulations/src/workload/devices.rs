@@ -6,7 +6,7 @@ use bursar_wire::devices::{App, CheckIn, CheckInAnswer, EnrollDevice, EnrolledDe
 use bursar_wire::{ClientError, Secret};
 
 use super::{OperationOutcome, Worker};
-use crate::releases::{self, APP};
+use crate::system::releases::{self, APP};
 
 /// The only device group. All devices may upgrade at once after the first one, but only two at a time.
 const GROUP: u64 = 1;

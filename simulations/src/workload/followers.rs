@@ -8,7 +8,7 @@ use bursar_wire::client::{Client, ClientError};
 use bursar_wire::events::StreamItem;
 use bursar_wire::query::EventsQuery;
 
-use crate::secrets::Secrets;
+use crate::checks::secrets::Secrets;
 use crate::workload::{FIRST_EPOCH, revision_of};
 
 /// An item that a follower has received.

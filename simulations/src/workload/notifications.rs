@@ -9,7 +9,7 @@ use bursar_wire::query::ListQuery;
 use bursar_wire::{Password, Secret};
 
 use super::{OperationOutcome, Worker};
-use crate::receivers::{MAIL_PASSWORD, WEBHOOK_SECRET, WEBHOOK_URL};
+use crate::system::receivers::{MAIL_PASSWORD, WEBHOOK_SECRET, WEBHOOK_URL};
 
 /// The numbers of the channels in a plan.
 const MAIL: u32 = 0;

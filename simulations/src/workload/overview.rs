@@ -12,8 +12,8 @@ use bursar_wire::page::Page;
 use bursar_wire::query::{Consistency, CurrentQuery, ListQuery};
 use tokio::time::sleep;
 
-use crate::followers::is_transient;
-use crate::secrets::Secrets;
+use crate::checks::secrets::Secrets;
+use crate::workload::followers::is_transient;
 use crate::workload::revision_of;
 
 /// The polling interval.

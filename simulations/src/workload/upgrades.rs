@@ -13,7 +13,7 @@ use serde::Serialize;
 use tokio::time::sleep;
 
 use super::{OperationOutcome, Worker};
-use crate::releases::{self, NewRelease, Publisher};
+use crate::system::releases::{self, NewRelease, Publisher};
 
 /// The release with the version that all machines run at the beginning. Machines that lack it need it after an abort.
 const FORMER_RELEASE: u32 = 0;

@@ -6,8 +6,8 @@ use std::sync::Arc;
 
 use bursar_artifacts::{Artifact, ArtifactStore, StoreError};
 use bursar_net::FileError;
-use bursar_simulations::disk::{DiskFault, DiskOperation, Disks};
-use bursar_simulations::random::RandomStreams;
+use bursar_simulations::machine::disk::{DiskFault, DiskOperation, Disks};
+use bursar_simulations::runtime::random::RandomStreams;
 use bursar_simulations::trace::Trace;
 use bursar_testing::TaskBlocking;
 use bytes::Bytes;

@@ -8,7 +8,7 @@ use std::fs;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
-use bursar_simulations::network::Distances;
+use bursar_simulations::machine::network::Distances;
 use bursar_simulations::plan::{Action, Fault, FaultKind, FleetOverrides, Knobs, Operation, Plan, TimeStep};
 use bursar_simulations::trace::Line;
 

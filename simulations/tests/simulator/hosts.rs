@@ -7,10 +7,10 @@ use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use bursar_net::{Address, Files, Network, tasks};
-use bursar_simulations::host::{Exit, Host, ProcessEnvironment, Program};
-use bursar_simulations::network::{Distances, Internet};
-use bursar_simulations::points::Crash;
-use bursar_simulations::random::RandomStreams;
+use bursar_simulations::machine::host::{Exit, Host, ProcessEnvironment, Program};
+use bursar_simulations::machine::network::{Distances, Internet};
+use bursar_simulations::faults::points::Crash;
+use bursar_simulations::runtime::random::RandomStreams;
 use bursar_simulations::trace::Trace;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::time::{Instant, sleep};

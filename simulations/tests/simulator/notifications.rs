@@ -7,10 +7,10 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::time::Duration;
 
-use bursar_simulations::network::Distances;
+use bursar_simulations::machine::network::Distances;
 use bursar_simulations::plan::{Action, Fault, FaultKind, FleetOverrides, Knobs, Operation, Plan};
-use bursar_simulations::points::{Crash, NOTIFICATION_SENT};
-use bursar_simulations::receivers::{ChannelFaultEffect, Receiver};
+use bursar_simulations::faults::points::{Crash, NOTIFICATION_SENT};
+use bursar_simulations::system::receivers::{ChannelFaultEffect, Receiver};
 use bursar_simulations::trace::Line;
 
 const RECEIVERS: [Receiver; 2] = [Receiver::Mail, Receiver::Webhook];

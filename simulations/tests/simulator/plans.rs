@@ -8,14 +8,14 @@ use std::io::Write;
 use std::ops::{Range, RangeInclusive};
 use std::sync::{Arc, Mutex};
 
-use bursar_simulations::call_faults::CallFaultEffect;
-use bursar_simulations::disk::DiskOperation;
+use bursar_simulations::faults::call_faults::CallFaultEffect;
+use bursar_simulations::machine::disk::DiskOperation;
 use bursar_simulations::plan::{CLIENT_HOST, Fault, FaultKind, Loss, Plan, ProgramFailure, Role};
-use bursar_simulations::points::Crash;
-use bursar_simulations::receivers::{ChannelFaultEffect, Receiver};
+use bursar_simulations::faults::points::Crash;
+use bursar_simulations::system::receivers::{ChannelFaultEffect, Receiver};
 use bursar_simulations::simulation::{Outcome, run};
 use bursar_simulations::trace::Line;
-use bursar_simulations::variants;
+use bursar_simulations::checks::variants;
 
 use support::Callers;
 

@@ -6,7 +6,7 @@ use std::fs;
 use std::path::{Path, PathBuf};
 
 use bursar_simulations::plan::Role;
-use bursar_simulations::points::{POINTS, passed_by};
+use bursar_simulations::faults::points::{POINTS, passed_by};
 
 /// The directories with production code that runs in simulations.
 const FOLDERS: [&str; 9] = [

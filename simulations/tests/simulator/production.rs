@@ -4,9 +4,9 @@
 use std::fs;
 use std::process::{Command, Output};
 
-use bursar_simulations::network::Distances;
+use bursar_simulations::machine::network::Distances;
 use bursar_simulations::plan::{Action, Fault, FaultKind, FleetOverrides, Knobs, Operation, Plan, Role, UPGRADE_OPERATOR};
-use bursar_simulations::points::{Crash, with_archives};
+use bursar_simulations::faults::points::{Crash, with_archives};
 
 /// The time for a move with a crash, and for its cleanup.
 const MOVE_MS: u64 = 8_000;

@@ -2,7 +2,7 @@
 
 use std::path::Path;
 
-use bursar_simulations::timeline::Timeline;
+use bursar_simulations::trace::timeline::Timeline;
 use snapbox::{Data, assert_data_eq};
 
 #[test]

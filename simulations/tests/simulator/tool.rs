@@ -99,7 +99,7 @@ fn panic_is_reported_as_a_failure() {
     assert!(!failed.succeeded);
     failed
         .has("seed 7 FAILED: no-panic\n")
-        .has(" ERROR bursar_simulations::command panicked at ")
+        .has(" ERROR bursar_simulations::tool::command panicked at ")
         .has(&format!("replay: bursar-simulate replay {}\n", file.display()));
 }
 

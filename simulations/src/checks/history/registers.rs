@@ -11,7 +11,7 @@ use super::{
     search::{self, Access, Action, Limits, Linearizability, Value},
     violation::Violation,
 };
-use crate::shrink;
+use crate::tool::shrink;
 
 /// The value of a register whose object does not exist.
 const ABSENT: Value = 0;

@@ -5,7 +5,7 @@
 use bursar_domain::{Event, ObjectRef, Revision, StorePointId, alert, server, store_point};
 
 use super::{FaultContext, InvariantViolation, Journals, broken};
-use crate::fleet::Fleet;
+use crate::system::fleet::Fleet;
 
 /// The time for messages in transit and for the leader's own check, in addition to the detection window.
 const SLACK_MS: u64 = 10_000;

@@ -13,7 +13,7 @@ use bursar_domain::{Hash, State};
 use bytes::Bytes;
 
 use super::{FaultContext, InvariantViolation, broken};
-use crate::fleet::Fleet;
+use crate::system::fleet::Fleet;
 use crate::workload::Backups;
 
 const INTACT: &str = "archives-intact";

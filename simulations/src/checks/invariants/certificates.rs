@@ -7,7 +7,7 @@ use bursar_domain::{State, Timestamp};
 use bursar_net::{Credentials, Fingerprint};
 
 use super::{InvariantViolation, broken};
-use crate::fleet::Fleet;
+use crate::system::fleet::Fleet;
 
 const NAME: &str = "certificates-valid";
 

@@ -7,7 +7,7 @@ use bursar_domain::Revision;
 use bursar_net::tasks;
 
 use super::{InvariantViolation, Journals, broken};
-use crate::fleet::Fleet;
+use crate::system::fleet::Fleet;
 
 const NAME: &str = "atomic-decisions";
 

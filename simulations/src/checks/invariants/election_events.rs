@@ -2,8 +2,8 @@
 
 use std::fmt;
 
-use crate::fleet::Fleet;
-use crate::host::PointReport;
+use crate::machine::host::PointReport;
+use crate::system::fleet::Fleet;
 
 /// An event of one process.
 #[derive(Clone, Debug, PartialEq, Eq)]

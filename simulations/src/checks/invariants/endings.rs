@@ -4,8 +4,8 @@
 use std::collections::BTreeMap;
 
 use super::{FaultContext, InvariantViolation, broken};
-use crate::fleet::Fleet;
-use crate::host::Exit;
+use crate::machine::host::Exit;
+use crate::system::fleet::Fleet;
 
 /// The number of exits checked so far, by process.
 #[derive(Debug, Default)]

@@ -9,8 +9,8 @@ use bursar_domain::{Cursor, Epoch, Event, Hash, ObjectRef, Record, Revision, Sea
 use bursar_raft::Node;
 
 use super::{InvariantViolation, Journals, Projections, broken, leaks, removed_servers};
-use crate::fleet::Fleet;
 use crate::simulation::Simulation;
+use crate::system::fleet::Fleet;
 use crate::trace::Trace;
 
 const NAME: &str = "one-record-per-cursor";

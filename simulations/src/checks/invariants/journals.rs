@@ -7,7 +7,7 @@ use bursar_domain::{Digest, Revision, Sealed, State, evolve, invariants};
 use bursar_storage::ledger::Ledger;
 
 use super::{InvariantViolation, broken};
-use crate::fleet::Fleet;
+use crate::system::fleet::Fleet;
 
 const NAME: &str = "identical-journals";
 /// The number of bytes to compare at a time.

@@ -6,7 +6,7 @@ use bursar_raft::RaftRole;
 
 use super::election_events::{ElectionEvent, ElectionEventKind};
 use super::{InvariantViolation, broken};
-use crate::fleet::Fleet;
+use crate::system::fleet::Fleet;
 
 /// The leader of each term.
 #[derive(Debug, Default)]

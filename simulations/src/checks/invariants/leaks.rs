@@ -4,8 +4,8 @@
 use std::path::Path;
 
 use super::{InvariantViolation, broken};
-use crate::disk::Disks;
-use crate::secrets::{Found, Secrets};
+use crate::checks::secrets::{Found, Secrets};
+use crate::machine::disk::Disks;
 
 const NAME: &str = "no-secret-leak";
 
@@ -56,7 +56,7 @@ mod tests {
     use bursar_storage::engine::{Batch, Engines, Profile, Space};
 
     use super::*;
-    use crate::random::RandomStreams;
+    use crate::runtime::random::RandomStreams;
     use crate::trace::Trace;
 
     const TOKEN: &str = "bursar_Zm9vYmFyYmF6cXV4Zm9vYmFyYmF6cXV4";

@@ -12,7 +12,7 @@ use bursar_domain::notification::{self, AttemptResult, Status, Topic};
 use bursar_domain::{AlertId, ChannelId, Event, NotificationId, ObjectRef, Record, State, Timestamp, alert_settings};
 
 use super::{InvariantViolation, Journals, broken};
-use crate::receivers::Attempts;
+use crate::system::receivers::Attempts;
 
 const NAME: &str = "notifications-arrive";
 

@@ -8,7 +8,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use bursar_domain::{Event, Record, Revision, alert};
 
 use super::{InvariantViolation, Journals, broken};
-use crate::overview::{AlertsPage, Overview, PollResult};
+use crate::workload::overview::{AlertsPage, Overview, PollResult};
 
 const NAME: &str = "alerts-stay-open";
 

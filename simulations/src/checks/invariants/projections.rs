@@ -6,7 +6,7 @@ use std::collections::BTreeSet;
 use bursar_domain::{Projection, ServerId, encoding::decode, server, store_point, upgrade::missed_upgrade};
 
 use super::{InvariantViolation, Journals, broken};
-use crate::fleet::Fleet;
+use crate::system::fleet::Fleet;
 
 const NAME: &str = "convergence";
 

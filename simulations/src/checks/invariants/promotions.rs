@@ -7,7 +7,7 @@ use bursar_domain::{AuthorityNodeId, plan::membership::CAUGHT_UP_ENTRIES};
 use bursar_raft::RaftRole;
 
 use super::{InvariantViolation, broken};
-use crate::fleet::Fleet;
+use crate::system::fleet::Fleet;
 
 /// The number of entries that may be written between the leader's check and this one.
 const SLACK_ENTRIES: u64 = 200;

@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use super::{InvariantViolation, Journals, broken};
-use crate::fleet::Fleet;
+use crate::system::fleet::Fleet;
 
 const NAME: &str = "removed-servers-stop";
 

@@ -6,7 +6,7 @@
 use std::collections::BTreeMap;
 
 use super::{InvariantViolation, broken};
-use crate::fleet::Fleet;
+use crate::system::fleet::Fleet;
 
 const NAME: &str = "no-node-id-reuse";
 

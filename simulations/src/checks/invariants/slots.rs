@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use super::{InvariantViolation, broken};
-use crate::fleet::Fleet;
+use crate::system::fleet::Fleet;
 
 const NAME: &str = "no-slot-leak";
 

@@ -5,7 +5,7 @@ use std::collections::VecDeque;
 use bursar_domain::Revision;
 
 use super::{InvariantViolation, Journals, broken};
-use crate::followers::{FollowedItem, Follower};
+use crate::workload::followers::{FollowedItem, Follower};
 
 const NAME: &str = "complete-streams";
 

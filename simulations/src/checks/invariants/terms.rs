@@ -7,7 +7,7 @@ use bursar_raft::RaftRole;
 
 use super::election_events::{ElectionEvent, ElectionEventKind};
 use super::{InvariantViolation, broken};
-use crate::fleet::Fleet;
+use crate::system::fleet::Fleet;
 
 /// The terms in which each process was leader.
 #[derive(Debug, Default)]

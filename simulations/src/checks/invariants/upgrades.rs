@@ -7,7 +7,7 @@ use bursar_domain::upgrade::{self, Check, Event as UpgradeEvent, Phase};
 use bursar_domain::{AuthorityNodeId, DeviceId, Event, ReleaseId, ServerId, State, Timestamp, Version, device, server::Server};
 
 use super::{InvariantViolation, Journals, broken};
-use crate::fleet::Fleet;
+use crate::system::fleet::Fleet;
 
 #[derive(Debug, Default)]
 pub struct Upgrades {

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 
 use super::election_events::{ElectionEvent, ElectionEventKind, Vote};
 use super::{InvariantViolation, broken};
-use crate::fleet::Fleet;
+use crate::system::fleet::Fleet;
 
 #[derive(Debug, Default)]
 pub struct Votes {

@@ -9,7 +9,7 @@ use bytes::Bytes;
 
 use super::volume::Inode;
 use super::{Disks, FileId, MachineDisks};
-use crate::points::FILE_WRITE;
+use crate::faults::points::FILE_WRITE;
 
 /// The maximum permissions of a file with a secret, and of a private directory.
 const FILE_MODE: u32 = 0o600;

@@ -10,7 +10,7 @@ use tokio::sync::oneshot;
 
 use super::input_output_error;
 use super::volume::{Inode, Volume};
-use crate::random::RandomStream;
+use crate::runtime::random::RandomStream;
 use crate::trace::Trace;
 
 pub(super) struct MachineDisks {

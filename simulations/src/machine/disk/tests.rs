@@ -5,7 +5,7 @@ use bursar_net::{DiskFiles, DiskVolumes, FileError, Files, Volumes};
 use bursar_storage::engine::{Batch, Engine, Engines, Profile, Space};
 
 use super::*;
-use crate::random::RandomStreams;
+use crate::runtime::random::RandomStreams;
 
 const GIGABYTE: u64 = 1 << 30;
 

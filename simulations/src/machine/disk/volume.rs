@@ -8,7 +8,7 @@ use std::path::{Path, PathBuf};
 use bytes::Bytes;
 
 use super::{DiskFault, DiskOperation, input_output_error};
-use crate::random::RandomStream;
+use crate::runtime::random::RandomStream;
 
 const FILE_MODE: u32 = 0o600;
 const DIRECTORY_MODE: u32 = 0o700;

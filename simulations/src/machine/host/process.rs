@@ -13,9 +13,9 @@ use futures_util::future::BoxFuture;
 use tokio::time::sleep;
 
 use super::{Host, Machine};
-use crate::blocking::HostBlocking;
-use crate::entropy::HostEntropy;
-use crate::points::{Crash, FILE_WRITE, TriggeredCrash};
+use crate::faults::points::{Crash, FILE_WRITE, TriggeredCrash};
+use crate::machine::blocking::HostBlocking;
+use crate::machine::entropy::HostEntropy;
 
 /// The environment of a process. It has no other access to the outside.
 #[derive(Clone)]

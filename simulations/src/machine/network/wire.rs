@@ -9,7 +9,7 @@ use tokio::time::{Instant, sleep_until};
 
 use super::connection::{BACKLOG, Connection, ConnectionId, End, PROBE_AFTER, PROBE_INTERVAL, SILENCE_MAX, Segment, Side};
 use super::{Distances, HostId, HostState, Impairment, ImpairmentId, Internet};
-use crate::random::{RandomStream, RandomStreams};
+use crate::runtime::random::{RandomStream, RandomStreams};
 use crate::trace::Trace;
 
 /// After a partition has healed, segments held back are retransmitted within this time, in milliseconds.

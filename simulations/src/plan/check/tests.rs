@@ -1,6 +1,6 @@
 use super::*;
+use crate::faults::points::Crash;
 use crate::plan::{Action, HostPlan, Loss, Operation};
-use crate::points::Crash;
 
 /// A plan without faults and operations, with three nodes and with servers.
 fn plan_without_faults() -> Plan {

@@ -3,9 +3,9 @@
 use super::{
     DURATION_MS, FAULTS_FROM_MS, FAULTS_UNTIL_MS, expand_on, processes_of, random_times, removals, storage_operations, topology,
 };
+use crate::faults::points::{Crash, with_archives};
 use crate::plan::{Action, Fault, FaultKind, FleetOverrides, Operation, Plan, Role, Topology, UPGRADE_OPERATOR};
-use crate::points::{Crash, with_archives};
-use crate::random::{CERTAIN, RandomStream, RandomStreams};
+use crate::runtime::random::{CERTAIN, RandomStream, RandomStreams};
 
 /// The number of clients. Each is a device.
 const DEVICES: u32 = 6;

@@ -1,10 +1,10 @@
 //! Plans with notification channels, their faults, and an operator who changes the settings of alerts.
 
 use super::{DURATION_MS, FAULTS_FROM_MS, FAULTS_UNTIL_MS, any_node_host, random_times};
+use crate::faults::points::{Crash, NOTIFICATION_SENT};
 use crate::plan::{Action, Fault, FaultKind, FleetOverrides, Operation, Plan, Topology, UPGRADE_OPERATOR};
-use crate::points::{Crash, NOTIFICATION_SENT};
-use crate::random::{CERTAIN, RandomStream, RandomStreams};
-use crate::receivers::{ChannelFaultEffect, Receiver};
+use crate::runtime::random::{CERTAIN, RandomStream, RandomStreams};
+use crate::system::receivers::{ChannelFaultEffect, Receiver};
 
 /// Operators mute the alerts up to this number. Some do not exist.
 const MUTED_ALERTS: u64 = 8;

@@ -3,9 +3,9 @@
 use std::ops::RangeInclusive;
 
 use super::{DURATION_MS, FAULTS_FROM_MS, processes_of, random_times};
+use crate::faults::points::{Crash, divided_by_upgrades};
 use crate::plan::{Action, Fault, FaultKind, HostPlan, Operation, ProgramFailure, Role, Topology, UPGRADE_OPERATOR};
-use crate::points::{Crash, divided_by_upgrades};
-use crate::random::{CERTAIN, RandomStream};
+use crate::runtime::random::{CERTAIN, RandomStream};
 
 /// The time within which the first upgrade starts, in milliseconds. Most upgrades then end before the plan.
 const FIRST_START_MS: RangeInclusive<u64> = 2_000..=12_000;

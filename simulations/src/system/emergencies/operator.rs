@@ -12,8 +12,8 @@ use bursar_wire::sites::CreateSite;
 use tokio::time::{Instant, sleep};
 
 use super::{POLL_INTERVAL, TIMEOUT};
-use crate::fleet::Fleet;
-use crate::invariants::InvariantViolation;
+use crate::checks::invariants::InvariantViolation;
+use crate::system::fleet::Fleet;
 
 const BACKUPS: &str = "cluster/backups";
 /// The directory for scheduled backups, on all nodes.

@@ -16,9 +16,9 @@ use super::programs::shorten_probation;
 use super::{
     API_PORT, CONTROL_PORT, PEER_PORT, ProcessLocation, STEP_TIMEOUT, SharedSettings, VERSION_DIFFERS, error_text, lock,
 };
-use crate::host::Program;
+use crate::checks::secrets::Secrets;
+use crate::machine::host::Program;
 use crate::plan::{FaultKind, Loss};
-use crate::secrets::Secrets;
 
 /// An authority node. After it has lost its data, the process continues as a new member of the cluster.
 pub struct AuthorityNode {

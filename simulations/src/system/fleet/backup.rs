@@ -10,7 +10,7 @@ use bursar_domain::{State, StoreId};
 use bursar_net::{ClusterKey, NodeKey, SEALED_CA_KEY, read_versioned_toml};
 
 use super::error_text;
-use crate::secrets::Secrets;
+use crate::checks::secrets::Secrets;
 
 /// The file that marks an initialised data directory. Storage servers use the same name.
 pub(super) const IDENTITY_FILE: &str = "identity.toml";

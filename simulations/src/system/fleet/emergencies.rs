@@ -18,7 +18,7 @@ use tokio::time::sleep;
 
 use super::environment::program;
 use super::{AuthorityNode, Fleet, ProcessLocation, SetUpError, error_text, lock, until};
-use crate::host::{Exit, Host};
+use crate::machine::host::{Exit, Host};
 use crate::simulation::Simulation;
 
 /// The delay between stopping a process and using its data.

@@ -7,9 +7,9 @@ use bursar_net::{HashCost, TlsTransport, Transport, WallClock};
 
 use super::ProcessLocation;
 use super::programs::RunningProgram;
-use crate::host::{ProcessEnvironment, Program};
-use crate::plaintext::Plaintext;
-use crate::receivers::Receivers;
+use crate::machine::host::{ProcessEnvironment, Program};
+use crate::machine::plaintext::Plaintext;
+use crate::system::receivers::Receivers;
 
 /// Wraps the main function of a production program.
 pub(super) fn program<F>(location: &ProcessLocation, tls: bool, run: impl Fn(World) -> F + Send + Sync + 'static) -> Program

@@ -11,8 +11,8 @@ use tokio::time::sleep;
 
 use super::authority_nodes::Initialisation;
 use super::{AuthorityNode, Fleet, SetUpError, checked, lock, until};
-use crate::invariants::InvariantViolation;
-use crate::nemesis::DueFault;
+use crate::checks::invariants::InvariantViolation;
+use crate::faults::nemesis::DueFault;
 use crate::plan::{FaultKind, Loss};
 use crate::simulation::Simulation;
 

@@ -22,9 +22,9 @@ use tracing::{info, warn};
 
 use super::backup::IDENTITY_FILE;
 use super::{data_directory, lock};
-use crate::fault_log::FaultLog;
+use crate::faults::fault_log::FaultLog;
 use crate::plan::{FaultKind, ProgramFailure, Role};
-use crate::releases;
+use crate::system::releases;
 
 /// How long a new version may take to prove that it works. Longer than most faults, so that a working version seldom fails.
 const TRIAL_TIMEOUT: Duration = Duration::from_secs(30);
@@ -385,8 +385,8 @@ mod tests {
     use bursar_testing::TaskBlocking;
 
     use super::*;
-    use crate::disk::Disks;
-    use crate::random::RandomStreams;
+    use crate::machine::disk::Disks;
+    use crate::runtime::random::RandomStreams;
     use crate::trace::Trace;
 
     const PROCESS: &str = "storage-1";

@@ -22,10 +22,10 @@ use super::{
     CONTROL_PORT, Fleet, PEER_PORT, ProcessLocation, SECRET_BYTES_MAX, SetUpError, SharedSettings, TRANSFER_PORT,
     VERSION_DIFFERS, error_text, lock, until,
 };
-use crate::host::Program;
-use crate::nemesis::DueFault;
+use crate::checks::secrets::Secrets;
+use crate::faults::nemesis::DueFault;
+use crate::machine::host::Program;
 use crate::plan::FaultKind;
-use crate::secrets::Secrets;
 use crate::simulation::Simulation;
 
 /// The delay between stopping a process and changing its data.

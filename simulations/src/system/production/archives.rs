@@ -5,8 +5,8 @@ use std::time::Duration;
 use tokio::time::Instant;
 
 use super::{POLL_INTERVAL, Production};
-use crate::injected_faults::InjectedFaults;
-use crate::invariants::InvariantViolation;
+use crate::checks::invariants::InvariantViolation;
+use crate::faults::injected_faults::InjectedFaults;
 use crate::plan::UPGRADE_OPERATOR;
 use crate::simulation::Simulation;
 

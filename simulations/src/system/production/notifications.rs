@@ -5,7 +5,7 @@ use std::time::Duration;
 use tokio::time::Instant;
 
 use super::{POLL_INTERVAL, Production};
-use crate::invariants::InvariantViolation;
+use crate::checks::invariants::InvariantViolation;
 use crate::simulation::Simulation;
 
 /// The time limit for emptying the outbox. It covers an election, the longest backoff, and a queue of messages.

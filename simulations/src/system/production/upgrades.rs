@@ -8,7 +8,7 @@ use bursar_domain::upgrade::{self, Pause, Phase};
 use tokio::time::Instant;
 
 use super::{CONVERGENCE, Production, carry_out};
-use crate::invariants::{InvariantViolation, UnfinishedUpgrade};
+use crate::checks::invariants::{InvariantViolation, UnfinishedUpgrade};
 use crate::plan::{Action, Operation, UPGRADE_OPERATOR};
 use crate::simulation::Simulation;
 

@@ -8,7 +8,7 @@ use super::child_runner::ChildRunner;
 use super::output::{print, warn};
 use super::{CommandError, Seeds, failed_plans, parse_injected_bug, parse_positive, patched_program, plan_of, save_plan};
 use crate::injected_bugs::{INJECTED_BUGS, InjectedBug};
-use crate::report::ReplayCommand;
+use crate::tool::report::ReplayCommand;
 
 const HEAD: &str = "| injected bug | what it breaks | found by | in seed | seeds | simulated time |\n|---|---|---|--:|--:|--:|\n";
 

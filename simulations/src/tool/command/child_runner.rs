@@ -8,10 +8,10 @@ use tokio::process::Command;
 use tokio::time::timeout;
 
 use super::CommandError;
+use crate::checks::invariants::InvariantViolation;
 use crate::injected_bugs::InjectedBug;
-use crate::invariants::InvariantViolation;
-use crate::report::Report;
-use crate::shim;
+use crate::runtime::shim;
+use crate::tool::report::Report;
 
 /// How many of the last lines of the standard error to show if a process prints no report.
 const STDERR_LINES_MAX: usize = 20;

@@ -9,10 +9,10 @@ use tokio::runtime::Runtime;
 use super::child_runner::ChildRunner;
 use super::output::{ignore_closed_output, print};
 use super::{BugOverride, CommandError, enter_program_for, parse_positive, read_plan};
-use crate::invariants::InvariantViolation;
+use crate::checks::invariants::InvariantViolation;
 use crate::plan::{Fault, FaultKind, HostPlan, Operation, Plan, Role};
-use crate::report::ReplayCommand;
-use crate::shrink::{Plan as _, Shrunk, TrialResult, shrink};
+use crate::tool::report::ReplayCommand;
+use crate::tool::shrink::{Plan as _, Shrunk, TrialResult, shrink};
 
 /// The minimum duration of a run, in milliseconds.
 const DURATION_MS_MIN: u64 = 1_000;
@@ -139,7 +139,7 @@ enum Item {
     Operation(Operation),
 }
 
-impl crate::shrink::Plan for Reducible {
+impl crate::tool::shrink::Plan for Reducible {
     type Item = Item;
 
     fn items(&self) -> Vec<Item> {

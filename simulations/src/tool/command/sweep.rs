@@ -12,8 +12,8 @@ use tokio::time::Instant;
 use super::child_runner::ChildRunner;
 use super::output::{print, warn};
 use super::{CommandError, Seeds, failed_plans, parse_positive, plan_of, report_failure};
-use crate::coverage::{Coverage, Uncovered};
-use crate::report::Report;
+use crate::checks::coverage::{Coverage, Uncovered};
+use crate::tool::report::Report;
 
 /// The minimum number of seeds from which a sweep requires full coverage.
 const COVERING_SEEDS: u64 = 100;
@@ -157,7 +157,7 @@ impl fmt::Display for Tally {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::invariants::InvariantViolation;
+    use crate::checks::invariants::InvariantViolation;
 
     #[test]
     fn time_budget_keeps_the_minimum_number_of_seeds() {

@@ -17,7 +17,7 @@ use bursar_agent::Settings;
 use bursar_installer::FixedProgram;
 use bursar_net::{Address, DiskFiles, DiskVolumes, HashCost, SystemEntropy};
 use bursar_notify::NetworkSender;
-use bursar_simulations::plaintext::Plaintext;
+use bursar_simulations::machine::plaintext::Plaintext;
 use bursar_storage::engine::MemoryEngines;
 use bursar_testing::{MemoryNetwork, TaskBlocking, TestClock, until};
 use bursar_wire::{

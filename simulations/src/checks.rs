@@ -1,0 +1,16 @@
+//! The checks that decide whether a run has passed, and whether many runs have exercised enough.
+//!
+//! | module | contents |
+//! |---|---|
+//! | [`invariants`], [`invariant_violation`] | the invariants of the fleet, and the result of a failed check |
+//! | [`history`] | checks the responses that clients have received |
+//! | [`panics`], [`secrets`] | find unexpected panics and leaked secrets |
+//! | [`coverage`], [`variants`] | what runs have exercised, and what can be exercised |
+
+pub mod coverage;
+pub mod history;
+pub mod invariant_violation;
+pub mod invariants;
+pub mod panics;
+pub mod secrets;
+pub mod variants;
