@@ -1,8 +1,8 @@
 //! Plans with devices that use their archives, an operator who moves them, and crashes at the steps of moves.
 
-use super::{
-    DURATION_MS, FAULTS_FROM_MS, FAULTS_UNTIL_MS, expand_on, processes_of, random_times, removals, storage_operations, topology,
-};
+use super::operations::{removals, storage_operations};
+use super::topology::{self, processes_of};
+use super::{DURATION_MS, FAULTS_FROM_MS, FAULTS_UNTIL_MS, expand_on, random_times};
 use crate::faults::points::{Crash, with_archives};
 use crate::plan::{Action, Fault, FaultKind, FleetOverrides, Operation, Plan, Role, Topology, UPGRADE_OPERATOR};
 use crate::runtime::random::{CERTAIN, RandomStream, RandomStreams};
@@ -21,7 +21,7 @@ impl Plan {
         let random = RandomStreams::of_seed(seed);
         let servers = random.stream("plan/archives/servers").within(2..=STORAGE_SERVERS_DRAWN);
         let overrides = FleetOverrides { storage_servers: overrides.storage_servers.or(Some(servers)), ..overrides };
-        let mut plan = expand_on(seed, topology(&mut random.stream("plan/topology"), overrides, 1), overrides.tls);
+        let mut plan = expand_on(seed, topology::draw(&mut random.stream("plan/topology"), overrides, 1), overrides.tls);
         (plan.knobs.first_release, plan.knobs.clients) = (1, DEVICES);
         let fleet = &plan.topology;
         plan.operations = [

@@ -1,6 +1,7 @@
 //! Plans with notification channels, their faults, and an operator who changes the settings of alerts.
 
-use super::{DURATION_MS, FAULTS_FROM_MS, FAULTS_UNTIL_MS, any_node_host, random_times};
+use super::faults::any_node_host;
+use super::{DURATION_MS, FAULTS_FROM_MS, FAULTS_UNTIL_MS, random_times};
 use crate::faults::points::{Crash, NOTIFICATION_SENT};
 use crate::plan::{Action, Fault, FaultKind, FleetOverrides, Operation, Plan, Topology, UPGRADE_OPERATOR};
 use crate::runtime::random::{CERTAIN, RandomStream, RandomStreams};

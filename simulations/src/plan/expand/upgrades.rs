@@ -2,7 +2,8 @@
 
 use std::ops::RangeInclusive;
 
-use super::{DURATION_MS, FAULTS_FROM_MS, processes_of, random_times};
+use super::topology::processes_of;
+use super::{DURATION_MS, FAULTS_FROM_MS, random_times};
 use crate::faults::points::{Crash, divided_by_upgrades};
 use crate::plan::{Action, Fault, FaultKind, HostPlan, Operation, ProgramFailure, Role, Topology, UPGRADE_OPERATOR};
 use crate::runtime::random::{CERTAIN, RandomStream};

@@ -1,0 +1,85 @@
+//! Draws the machines of a fleet, and the settings that suit their distances.
+
+use bursar_domain::plan::failure_detection;
+
+use crate::machine::network::Distances;
+use crate::plan::{FleetOverrides, HostPlan, Knobs, ProcessPlan, Role, Topology};
+use crate::runtime::random::{CERTAIN, RandomStream};
+
+/// The default heartbeat interval of an authority node.
+const HEARTBEAT_MS: u64 = 100;
+/// The maximum number of storage servers that a seed draws.
+const STORAGE_SERVERS_DRAWN: u64 = 30;
+const DISK_BYTES: u64 = 64 << 30;
+
+pub(super) fn draw(rng: &mut RandomStream, overrides: FleetOverrides, servers_per_host: usize) -> Topology {
+    let sites = rng.within(1..=3) as usize;
+    // The distance of each site to each site before it. Distances are symmetric.
+    let distances_before: Vec<Vec<u64>> = (0..sites).map(|site| (0..site).map(|_| rng.within(2..=80)).collect()).collect();
+    let latency_ms = |one: usize, other: usize| if one == other { 1 } else { distances_before[one.max(other)][one.min(other)] };
+    let distances = Distances {
+        latency_ms: (0..sites).map(|one| (0..sites).map(|other| latency_ms(one, other)).collect()).collect(),
+        jitter_ms: *rng.one_of(&[0, 1, 5, 20]),
+        buffer_bytes: *rng.one_of(&[4 << 10, 64 << 10, 256 << 10]),
+    };
+    let (authorities, servers) = (*rng.one_of(&[1, 2, 3, 3, 3, 4, 5]), rng.within(0..=STORAGE_SERVERS_DRAWN));
+    let authorities = overrides.authority_nodes.unwrap_or(authorities);
+    let servers = overrides.storage_servers.unwrap_or(servers);
+    let mut hosts: Vec<HostPlan> = (1..=authorities)
+        .map(|number| {
+            let process = ProcessPlan { name: format!("authority-{number}"), role: Role::Authority };
+            host(rng, format!("a{number}"), sites, vec![process])
+        })
+        .collect();
+    let numbers: Vec<u64> = (1..=servers).collect();
+    for (index, chunk) in numbers.chunks(servers_per_host).enumerate() {
+        let process = |number| ProcessPlan { name: format!("storage-{number}"), role: Role::StorageServer };
+        hosts.push(host(rng, format!("s{}", index + 1), sites, chunk.iter().map(process).collect()));
+    }
+    Topology { distances, hosts }
+}
+
+fn host(rng: &mut RandomStream, name: String, sites: usize, processes: Vec<ProcessPlan>) -> HostPlan {
+    let is_wrong = rng.happens(CERTAIN / 3);
+    let signed = |drawn: u64, middle: i64| i64::try_from(drawn).expect("small") - middle;
+    let (offset_ms, drift_ppm) = (signed(rng.within(0..=20_000), 10_000), signed(rng.within(0..=1_000), 500));
+    let mut disks = Vec::new();
+    for process in processes.iter().filter(|process| process.role == Role::StorageServer) {
+        for number in 1..=rng.within(1..=3) {
+            disks.push(format!("/srv/{}/disk-{number}", process.name));
+        }
+    }
+    HostPlan {
+        name,
+        site: rng.index(sites),
+        clock_offset_ms: if is_wrong { offset_ms } else { 0 },
+        clock_drift_ppm: if is_wrong { i32::try_from(drift_ppm).expect("small") } else { 0 },
+        disks,
+        processes,
+    }
+}
+
+pub(super) fn knobs(rng: &mut RandomStream, distances: &Distances, tls: bool) -> Knobs {
+    let job_ms = *rng.one_of(&[0, 1, 2, 10]);
+    let farthest = distances.latency_ms.iter().flatten().max().expect("there is a site");
+    // openraft gives up on a heartbeat after three quarters of the heartbeat interval.
+    let round_trip_ms = 2 * (farthest + distances.jitter_ms) + 2 * job_ms;
+    Knobs {
+        job_ms,
+        heartbeat_ms: (2 * round_trip_ms).max(HEARTBEAT_MS),
+        checkpoint_every: *rng.one_of(&[10, 50, 10_000]),
+        log_kept: *rng.one_of(&[0, 20, 10_000]),
+        disk_bytes: DISK_BYTES,
+        restart_after_ms: rng.within(100..=2_000),
+        clients: u32::try_from(rng.within(1..=8)).expect("few"),
+        detection_window_ms: *rng.one_of(&[8_000, failure_detection::WINDOW_MS]),
+        followers: u32::try_from(rng.within(0..=2)).expect("few"),
+        tls,
+        first_release: 0,
+    }
+}
+
+pub(super) fn processes_of(fleet: &Topology, role: Role) -> Vec<&String> {
+    let processes = fleet.hosts.iter().flat_map(|host| &host.processes);
+    processes.filter(|process| process.role == role).map(|process| &process.name).collect()
+}
