@@ -6,12 +6,15 @@
 //! `fault.pause`, `event.server.added`. The lists of all items come from the enums themselves, so a new variant counts as missed
 //! until a run exercises it, or until `simulations/uncovered.toml` gives a reason.
 
+mod by_seed;
+
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 
 use bursar_domain::{Event, Rejection, alert};
 use serde::{Deserialize, Serialize};
 
+pub(crate) use self::by_seed::{CoverageBySeed, Frequency};
 use crate::checks::variants;
 use crate::faults::call_faults::CallFaultEffect;
 use crate::faults::points::POINTS;
@@ -21,9 +24,11 @@ use crate::trace::Line;
 use crate::workload::OperationOutcome;
 
 /// The items that no run exercises, by category and name, each with its reason.
-const UNCOVERED: &str = include_str!("../uncovered.toml");
+const UNCOVERED: &str = include_str!("../../uncovered.toml");
 /// The prefix of a reason for items that a sweep exercises only sometimes.
 const SELDOM: &str = "seldom: ";
+/// The prefix of a reason for items that only seeds with archives exercise. [`SELDOM`] may follow later in the reason.
+const WITH_ARCHIVES: &str = "only in plans with archives";
 /// Counts the linearizability searches that ended without a result.
 const UNKNOWN: &str = "search.unknown";
 
@@ -55,7 +60,7 @@ pub struct Coverage {
 pub enum Gap {
     #[error("{0} was never exercised: add it to the plans, or add a reason to simulations/uncovered.toml")]
     Missed(String),
-    #[error("{0} was exercised: remove it from simulations/uncovered.toml")]
+    #[error("{0} was exercised: remove it from simulations/uncovered.toml, or begin its reason with \"seldom: \"")]
     Excused(String),
     #[error("{0} does not exist: remove it from simulations/uncovered.toml")]
     Unknown(String),
@@ -65,6 +70,30 @@ pub enum Gap {
 #[derive(Clone, Debug, Default)]
 pub struct Uncovered {
     reasons: BTreeMap<String, String>,
+}
+
+/// What `uncovered.toml` expects of an item.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Expectation {
+    /// It is not listed, so some seed must exercise it.
+    Required,
+    /// Any seed may or may not exercise it.
+    Seldom,
+    /// Only seeds with archives exercise it. One of them must, unless it is seldom.
+    WithArchives { is_seldom: bool },
+    /// No seed exercises it.
+    Never,
+}
+
+impl Expectation {
+    /// Reports whether some seed must exercise the item, depending on whether seeds with archives have run.
+    fn is_required(self, has_archives: bool) -> bool {
+        match self {
+            Self::Required => true,
+            Self::WithArchives { is_seldom } => has_archives && !is_seldom,
+            Self::Seldom | Self::Never => false,
+        }
+    }
 }
 
 impl Coverage {
@@ -134,14 +163,27 @@ impl Coverage {
 
     /// Compares the coverage with `uncovered.toml`.
     pub fn gaps(&self, uncovered: &Uncovered) -> Vec<Gap> {
-        let (all_items, excused) = (all_items(), &uncovered.reasons);
-        let is_exercised = |name: &String| self.counts.contains_key(name);
-        let missed =
-            all_items.iter().filter(|name| !is_exercised(name) && !excused.contains_key(*name)).cloned().map(Gap::Missed);
-        let stale = excused.iter().filter(|(name, reason)| is_exercised(name) && !reason.starts_with(SELDOM));
-        let stale = stale.map(|(name, _)| Gap::Excused(name.clone()));
-        let unknown = excused.keys().filter(|name| !is_exercised(name) && !all_items.contains(*name)).cloned().map(Gap::Unknown);
+        self.gaps_with(None, uncovered)
+    }
+
+    /// Like [`gaps`](Self::gaps), together with the coverage of seeds with archives if any have run.
+    fn gaps_with(&self, archives: Option<&Self>, uncovered: &Uncovered) -> Vec<Gap> {
+        let (all_items, listed) = (all_items(), &uncovered.reasons);
+        let is_exercised = |name: &str| self.has(name) || archives.is_some_and(|archives| archives.has(name));
+        let is_missed = |name: &str| uncovered.expectation(name).is_required(archives.is_some()) && !is_exercised(name);
+        let is_stale = |name: &str| match uncovered.expectation(name) {
+            Expectation::Required | Expectation::Seldom => false,
+            Expectation::WithArchives { .. } => self.has(name),
+            Expectation::Never => is_exercised(name),
+        };
+        let missed = all_items.iter().filter(|name| is_missed(name)).cloned().map(Gap::Missed);
+        let stale = listed.keys().filter(|name| is_stale(name)).cloned().map(Gap::Excused);
+        let unknown = listed.keys().filter(|name| !is_exercised(name) && !all_items.contains(*name)).cloned().map(Gap::Unknown);
         missed.chain(stale).chain(unknown).collect()
+    }
+
+    fn has(&self, name: &str) -> bool {
+        self.counts.contains_key(name)
     }
 
     fn count(&mut self, name: String) {
@@ -159,6 +201,15 @@ impl Uncovered {
     /// Parses `simulations/uncovered.toml`.
     pub fn load() -> Self {
         Self::parse(UNCOVERED).expect("simulations/uncovered.toml has a table for each category, with a reason for each item")
+    }
+
+    fn expectation(&self, name: &str) -> Expectation {
+        match self.reasons.get(name) {
+            None => Expectation::Required,
+            Some(reason) if reason.starts_with(SELDOM) => Expectation::Seldom,
+            Some(reason) if reason.starts_with(WITH_ARCHIVES) => Expectation::WithArchives { is_seldom: reason.contains(SELDOM) },
+            Some(_) => Expectation::Never,
+        }
     }
 
     fn parse(text: &str) -> Result<Self, toml::de::Error> {

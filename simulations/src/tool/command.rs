@@ -2,6 +2,7 @@
 
 mod bug_search;
 mod child_runner;
+mod coverage_gate;
 mod output;
 mod patched_program;
 mod shrinking;
@@ -94,6 +95,8 @@ enum Action {
     },
     /// Run many seeds, each in its own process, and summarize the results
     Sweep(sweep::Arguments),
+    /// Merge the coverage of several sweeps, and check that it is complete
+    CheckCoverage(coverage_gate::Arguments),
     /// Shrink a failing plan, and write the result beside it
     Shrink(shrinking::Arguments),
     /// Show a trace as a table with one column for each machine, 120 characters wide
@@ -187,6 +190,8 @@ enum CommandError {
     Trace { path: PathBuf, source: io::Error },
     #[error("{} is not a trace. Create one with bursar-simulate run --trace FILE", .0.display())]
     NotATrace(PathBuf),
+    #[error("{} is not a complete coverage file: {source}. Create one with sweep --save-coverage FILE", path.display())]
+    NotCoverage { path: PathBuf, source: serde_json::Error },
     #[error("the output was closed")]
     OutputClosed,
     #[error("cannot write the output: {}", reason(.0))]
@@ -245,6 +250,7 @@ pub fn run(arguments: Arguments, system: Arc<dyn SystemUnderTest>) -> ExitCode {
         }
         Action::Replay { plan, bug_override, options } => replay(&plan, &bug_override, &options, system),
         Action::Sweep(arguments) => child_runtime()?.block_on(sweep::run(&arguments)),
+        Action::CheckCoverage(arguments) => coverage_gate::run(&arguments),
         Action::Shrink(arguments) => shrinking::run(&arguments, &child_runtime()?).map(|()| true),
         Action::Timeline { trace } => timeline(&trace).map(|()| true),
         Action::InjectBugs(arguments) => child_runtime()?.block_on(bug_search::run(&arguments)),

@@ -19,12 +19,38 @@ pub(super) struct Arguments {
     /// Names of bugs to inject, for instance to resume an interrupted search
     #[arg(long, value_name = "NAME,…", value_delimiter = ',', value_parser = parse_injected_bug)]
     only: Vec<InjectedBug>,
+    /// Part of the bugs to inject: every Nth bug, beginning with the Kth
+    #[arg(long, value_name = "K/N", conflicts_with = "only", value_parser = parse_part)]
+    part: Option<Part>,
     /// Directory for the plans that found a bug
     #[arg(long, value_name = "DIR", default_value = super::FAILED_PLANS_DIR)]
     keep: PathBuf,
     /// Time limit for each seed, in real seconds
     #[arg(long, value_name = "SECONDS", default_value = "300", value_parser = parse_positive)]
     limit: u64,
+}
+
+/// One of several parts that together contain each bug once.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+struct Part {
+    /// From 1 to `parts`.
+    number: usize,
+    parts: usize,
+}
+
+impl Part {
+    const ALL: Self = Self { number: 1, parts: 1 };
+
+    fn bugs(self) -> impl Iterator<Item = InjectedBug> {
+        INJECTED_BUGS.iter().copied().skip(self.number - 1).step_by(self.parts)
+    }
+}
+
+/// Refuses more parts than bugs, because an empty part would pass without a test.
+fn parse_part(text: &str) -> Result<Part, String> {
+    let part = text.split_once('/').and_then(|(k, n)| Some(Part { number: k.parse().ok()?, parts: n.parse().ok()? }));
+    part.filter(|part| (1..=part.parts).contains(&part.number) && part.parts <= INJECTED_BUGS.len())
+        .ok_or_else(|| format!("expected a part such as 1/4, of at most {} parts", INJECTED_BUGS.len()))
 }
 
 /// The result of the search for one injected bug.
@@ -52,7 +78,8 @@ pub(super) async fn run(arguments: &Arguments) -> Result<bool, CommandError> {
     let child_runner = ChildRunner::new(arguments.limit)?;
     let mut all_found = true;
     print(format_args!("{HEAD}"))?;
-    for bug in INJECTED_BUGS.iter().copied().filter(|bug| arguments.only.is_empty() || arguments.only.contains(bug)) {
+    let bugs = arguments.part.unwrap_or(Part::ALL).bugs();
+    for bug in bugs.filter(|bug| arguments.only.is_empty() || arguments.only.contains(bug)) {
         let archives = arguments.seeds.archives || bug.needs_archives();
         let result = search(&child_runner, bug, &arguments.seeds, archives).await?;
         all_found &= result.found.is_some();
@@ -105,6 +132,25 @@ impl SearchResult {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn parts_contain_each_bug_once() {
+        let mut all: Vec<_> = INJECTED_BUGS.iter().map(|bug| bug.name).collect();
+        all.sort_unstable();
+        for parts in [1, 4, all.len()] {
+            let bugs = (1..=parts).flat_map(|number| parse_part(&format!("{number}/{parts}")).unwrap().bugs());
+            let mut names: Vec<_> = bugs.map(|bug| bug.name).collect();
+            names.sort_unstable();
+            assert_eq!(names, all, "{parts} parts");
+        }
+    }
+
+    #[test]
+    fn invalid_and_empty_parts_are_refused() {
+        for wrong in ["", "1", "0/4", "5/4", "0/0", "a/4", "1/4/2", "1000/1000"] {
+            assert!(parse_part(wrong).is_err(), "{wrong}");
+        }
+    }
 
     #[test]
     fn table_row_names_the_violated_invariant() {

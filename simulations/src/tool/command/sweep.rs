@@ -11,8 +11,8 @@ use tokio::time::Instant;
 
 use super::child_runner::ChildRunner;
 use super::output::{print, warn};
-use super::{CommandError, Seeds, failed_plans, parse_positive, plan_of, report_failure};
-use crate::checks::coverage::{Coverage, Uncovered};
+use super::{CommandError, Seeds, coverage_gate, failed_plans, parse_positive, plan_of, report_failure};
+use crate::checks::coverage::CoverageBySeed;
 use crate::tool::report::Report;
 
 /// The minimum number of seeds from which a sweep requires full coverage.
@@ -29,9 +29,12 @@ pub(super) struct Arguments {
     /// Run all seeds, instead of stopping at the first failure
     #[arg(long)]
     all: bool,
-    /// Also fail if coverage is incomplete; always on for 100 seeds or more, except with archives
+    /// Also fail if coverage is incomplete; always on for 100 seeds or more, except with --archives or --save-coverage
     #[arg(long, conflicts_with = "archives")]
     coverage: bool,
+    /// File to save the coverage to, for `check-coverage`; the sweep then does not check coverage itself
+    #[arg(long, value_name = "FILE", conflicts_with = "coverage")]
+    save_coverage: Option<PathBuf>,
     /// Directory for the plans that failed
     #[arg(long, value_name = "DIR", default_value = super::FAILED_PLANS_DIR)]
     keep: PathBuf,
@@ -47,6 +50,15 @@ pub(super) struct Arguments {
 }
 
 impl Arguments {
+    fn seed_count(&self) -> u64 {
+        self.seeds.seeds.end - self.seeds.seeds.start
+    }
+
+    /// Reports whether the sweep must check coverage once all seeds have run.
+    fn is_gate_due(&self) -> bool {
+        self.coverage || (self.seed_count() >= COVERING_SEEDS && !self.seeds.archives && self.save_coverage.is_none())
+    }
+
     /// Reports whether the time budget allows to start another seed after `started` ones.
     fn is_within_budget(&self, started: u64, elapsed: Duration) -> bool {
         started < self.at_least || self.budget.is_none_or(|seconds| elapsed < Duration::from_secs(seconds))
@@ -56,10 +68,13 @@ impl Arguments {
 /// Runs the seeds, and returns whether all checks passed.
 pub(super) async fn run(arguments: &Arguments) -> Result<bool, CommandError> {
     let (child_runner, failed_plans) = (ChildRunner::new(arguments.limit)?, failed_plans(&arguments.keep)?);
+    if let Some(path) = &arguments.save_coverage {
+        coverage_gate::clear(path)?;
+    }
     let (begun, mut last_progress) = (Instant::now(), Instant::now());
-    let (mut tally, has_failed) = (Tally::default(), Cell::new(false));
+    let (mut tally, mut coverage, has_failed) = (Tally::default(), CoverageBySeed::default(), Cell::new(false));
     let (seeds, archives) = (&arguments.seeds.seeds, arguments.seeds.archives);
-    let count = seeds.end - seeds.start;
+    let count = arguments.seed_count();
     let may_start =
         |seed: u64| (arguments.all || !has_failed.get()) && arguments.is_within_budget(seed - seeds.start, begun.elapsed());
     let chosen = stream::iter(seeds.clone()).take_while(|seed| ready(may_start(*seed)));
@@ -72,30 +87,33 @@ pub(super) async fn run(arguments: &Arguments) -> Result<bool, CommandError> {
             report_failure(&report, &failed_plans, &plan_of(report.seed, archives));
         }
         tally.add(&report);
+        coverage.add(report.seed, archives, report.coverage);
         if last_progress.elapsed() >= PROGRESS_EVERY {
             last_progress = Instant::now();
             print(format_args!("{} of {count} seeds: {}\n", tally.runs, tally.progress(begun.elapsed())))?;
         }
     }
+    if let Some(path) = &arguments.save_coverage {
+        coverage_gate::save(path, &coverage)?;
+    }
     let (seconds, progress) = (begun.elapsed().as_secs(), tally.progress(begun.elapsed()));
     print(format_args!("{} of {count} seeds in {seconds} s: {progress}\n{tally}", tally.runs))?;
-    if tally.runs < count && tally.failures.is_empty() {
+    let has_passed = tally.failures.is_empty();
+    if tally.runs == count {
+        return Ok((!arguments.is_gate_due() || coverage_gate::check(&coverage)?) && has_passed);
+    }
+    if has_passed {
         print(format_args!("The time budget ended the sweep: coverage is checked only if all seeds have run.\n"))?;
     }
     // The seeds that were skipped could have exercised more.
-    let checks_coverage = tally.runs == count && !archives && (arguments.coverage || count >= COVERING_SEEDS);
-    Ok((!checks_coverage || print_coverage(&tally.coverage)?) && tally.failures.is_empty())
-}
-
-/// Prints the coverage, and returns whether it is complete.
-fn print_coverage(coverage: &Coverage) -> Result<bool, CommandError> {
-    let uncovered = Uncovered::load();
-    print(format_args!("\nexercised, with counts:\n{coverage}\nexempt from coverage, with reasons:\n{uncovered}"))?;
-    let gaps = coverage.gaps(&uncovered);
-    for gap in &gaps {
-        warn(format_args!("coverage: {gap}\n"));
+    if arguments.is_gate_due() {
+        warn(format_args!(
+            "warning: coverage gate NOT CHECKED: only {} of {count} seeds have run. Run all seeds without --budget, or run them \
+             in parts with --save-coverage and then run check-coverage\n",
+            tally.runs
+        ));
     }
-    Ok(gaps.is_empty())
+    Ok(has_passed)
 }
 
 /// The results so far.
@@ -110,7 +128,6 @@ struct Tally {
     processor_ms: u64,
     /// The slowest seeds, each with its CPU time in milliseconds, slowest first.
     slowest: Vec<(u64, u64)>,
-    coverage: Coverage,
 }
 
 impl Tally {
@@ -118,7 +135,6 @@ impl Tally {
         self.runs += 1;
         self.virtual_ms += report.virtual_ms;
         self.processor_ms += report.processor_ms;
-        self.coverage.merge(&report.coverage);
         if let Some(broken) = &report.failure {
             self.failures.push((report.seed, broken.invariant.clone()));
         }
@@ -159,14 +175,30 @@ mod tests {
     use super::*;
     use crate::checks::invariants::InvariantViolation;
 
-    #[test]
-    fn time_budget_keeps_the_minimum_number_of_seeds() {
+    fn parse(arguments: &str) -> Arguments {
         #[derive(clap::Parser)]
         struct Command {
             #[command(flatten)]
             arguments: Arguments,
         }
-        let parse = |arguments: &str| <Command as clap::Parser>::parse_from(arguments.split(' ')).arguments;
+        <Command as clap::Parser>::parse_from(arguments.split(' ')).arguments
+    }
+
+    #[test]
+    fn gate_is_due_for_many_seeds_unless_coverage_is_saved() {
+        for (options, is_due) in [
+            ("--seeds 5..104", false),
+            ("--seeds 5..105", true),
+            ("--seeds 5..6 --coverage", true),
+            ("--seeds 5..105 --archives", false),
+            ("--seeds 5..105 --save-coverage file", false),
+        ] {
+            assert_eq!(parse(&format!("sweep {options}")).is_gate_due(), is_due, "{options}");
+        }
+    }
+
+    #[test]
+    fn time_budget_keeps_the_minimum_number_of_seeds() {
         let bounded = parse("sweep --seeds 5..100 --budget 60 --at-least 20");
         let (early, late) = (Duration::from_secs(59), Duration::from_secs(60));
         assert!(bounded.is_within_budget(50, early));
