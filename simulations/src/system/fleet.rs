@@ -14,11 +14,11 @@ use std::sync::atomic::Ordering;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
-use bursar::authority::{Checkpoints, FleetTiming, RaftTiming};
 use bursar_agent::{ProjectionFile, Saved};
 use bursar_archives::{ArchiveClient, ClientError as ArchiveError, Endpoint};
 use bursar_domain::{ServerId, State};
 use bursar_net::{Address, Files, MasterLicenseKey, Transport, Trust};
+use bursar_node::{Checkpoints, FleetTiming, RaftTiming};
 use bursar_protocol::SignedTicket;
 use bursar_wire::Secret;
 use bursar_wire::client::{Change, Client, ClientConfig, ClientError, ClientParts, NodeUrl};

@@ -41,7 +41,7 @@ impl Publisher {
     pub fn release(&self, number: u32) -> NewRelease {
         let version = version(number);
         let (file_name, file) = (format!("bursar-{version}"), format!("the program of version {version}").into_bytes());
-        let platform = bursar::program::facts().platform;
+        let platform = bursar_host::program::facts().platform;
         let release = RehearsalRelease::of_program(&file[..], &file_name, &platform, &version, level(&version)).expect(VALID);
         let mut manifest = Manifest::parse(release.manifest.as_bytes()).expect(VALID);
         // The app has the same contents as the server, so it needs no upload of its own.

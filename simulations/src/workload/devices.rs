@@ -58,7 +58,7 @@ impl Worker {
             key: Secret::new(ENROLLMENT_KEY),
             guid: number.to_string(),
             name: format!("device {number}"),
-            platform: bursar::program::facts().platform,
+            platform: bursar_host::program::facts().platform,
             apps: self.apps_of(number),
             secret: secret.clone(),
         };

@@ -73,7 +73,7 @@ fn offline_node_catches_up_with_a_rotation() {
         "rotate_ca 0 done ",
         "rotate_ca 0 refused rotation_active ",
         AFTER_EXPIRY,
-        "authority-3 INFO bursar::authority::certificates certificate renewed",
+        "authority-3 INFO bursar_node::tasks::certificates certificate renewed",
         &reported("authority node 3", 2),
         "cluster.ca_retired ",
     ]);

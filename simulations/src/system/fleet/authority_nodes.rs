@@ -3,9 +3,9 @@
 use std::future::pending;
 use std::sync::{Arc, Mutex};
 
-use bursar::authority::{self, Config, DataDirectory, Founding, JoinError, Joining, Listen, Members};
 use bursar_domain::State;
 use bursar_net::MasterLicenseKey;
+use bursar_node::{Config, DataDirectory, Founding, JoinError, Joining, Listen, Members};
 use bursar_raft::Node;
 use bursar_wire::invitation::Invitation;
 use tokio::sync::watch;
@@ -130,7 +130,7 @@ impl AuthorityNode {
                 control: location.listen_address(CONTROL_PORT),
                 devices: None,
             },
-            advertised: authority::Advertised {
+            advertised: bursar_node::Advertised {
                 peer: location.address(PEER_PORT),
                 api: location.address(API_PORT),
                 control: location.address(CONTROL_PORT),
@@ -157,14 +157,14 @@ impl AuthorityNode {
                             let license_key = MasterLicenseKey::parse(license_key.as_str()).expect("the license key is valid");
                             let license_key = Some(license_key);
                             let founding = Founding { world: &world, directory: &root, config, license_key };
-                            authority::found(founding).map_err(error_text)?;
+                            bursar_node::found(founding).map_err(error_text)?;
                         }
                         Initialisation::Join => {
                             let mut invitation = invitation.subscribe();
                             let invitation = invitation.wait_for(Option::is_some).await.map_err(error_text)?.clone();
                             let invitation = invitation.expect("it was waited for");
                             let joining = Joining { world: &world, directory: &root, config, invitation, timeout: STEP_TIMEOUT };
-                            match authority::join(joining).await {
+                            match bursar_node::join(joining).await {
                                 // The authority was upgraded meanwhile. At the next start, the machine has a current version.
                                 Err(JoinError::Refused { code, .. }) if code == VERSION_DIFFERS => return Ok(()),
                                 joined => joined.map(drop).map_err(error_text)?,
@@ -188,7 +188,7 @@ impl AuthorityNode {
                         lifecycle.initialisation = Initialisation::Join;
                     }
                 };
-                authority::run_watched(&world, &root, pending(), watch).await.map(drop).map_err(error_text)
+                bursar_node::run_watched(&world, &root, pending(), watch).await.map(drop).map_err(error_text)
             }
         })
     }

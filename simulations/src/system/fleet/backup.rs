@@ -4,10 +4,10 @@
 
 use std::path::{Path, PathBuf};
 
-use bursar::World;
-use bursar::authority::{CA_FILE, Config, DataDirectory, DirectoryError, Identity, Members, NewNode};
 use bursar_domain::{State, StoreId};
+use bursar_host::World;
 use bursar_net::{ClusterKey, NodeKey, SEALED_CA_KEY, read_versioned_toml};
+use bursar_node::{CA_FILE, Config, DataDirectory, DirectoryError, Identity, Members, NewNode};
 
 use super::error_text;
 use crate::checks::secrets::Secrets;

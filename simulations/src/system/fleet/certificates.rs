@@ -1,9 +1,9 @@
 //! The certificate files of simulated machines.
 
-use bursar::authority::{CA_FILE, CERTIFICATE_FILE};
 use bursar_agent::CLUSTER_CERTIFICATE_FILE;
 use bursar_domain::upgrade::Machine;
 use bursar_net::{Credentials, Files, NodeKey};
+use bursar_node::{CA_FILE, CERTIFICATE_FILE};
 
 use super::backup::KEY_FILE;
 use super::{CERTIFICATE_BYTES_MAX, Fleet, error_text};

@@ -5,12 +5,12 @@ use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 
-use bursar::authority::recovery::{self, RecoveryOptions, Restoring};
-use bursar::authority::{self, DataDirectory};
-use bursar::{World, storage_server};
 use bursar_backup::SecretKeys;
 use bursar_domain::{AuthorityNodeId, ObjectRef, ServerId, State};
+use bursar_host::World;
 use bursar_net::tasks;
+use bursar_node::DataDirectory;
+use bursar_node::recovery::{self, RecoveryOptions, Restoring};
 use bursar_wire::client::Client;
 use futures_util::future::join_all;
 use tokio::sync::{mpsc, oneshot};
@@ -138,13 +138,13 @@ impl Fleet {
             let root = root.clone();
             async move {
                 if is_server {
-                    match storage_server::run(&world, &root, pending()).await {
-                        Err(storage_server::RunError::Cloned(_)) => Ok(()),
+                    match bursar_storage_server::run(&world, &root, pending()).await {
+                        Err(bursar_storage_server::RunError::Cloned(_)) => Ok(()),
                         ended => Err(format!("{:?}", ended.map(drop))),
                     }
                 } else {
-                    match authority::run(&world, &root, pending()).await {
-                        Err(authority::RunError::Cloned(_)) => Ok(()),
+                    match bursar_node::run(&world, &root, pending()).await {
+                        Err(bursar_node::RunError::Cloned(_)) => Ok(()),
                         ended => Err(format!("{:?}", ended.map(drop))),
                     }
                 }

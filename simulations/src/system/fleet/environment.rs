@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use bursar::World;
+use bursar_host::World;
 use bursar_net::{HashCost, TlsTransport, Transport, WallClock};
 
 use super::ProcessLocation;

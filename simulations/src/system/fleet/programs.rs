@@ -199,7 +199,11 @@ pub(super) struct RunningProgram {
 
 impl RunningProgram {
     pub(super) fn facts(&self) -> ProgramFacts {
-        ProgramFacts { version: self.version.to_string(), supported: releases::level(&self.version), ..bursar::program::facts() }
+        ProgramFacts {
+            version: self.version.to_string(),
+            supported: releases::level(&self.version),
+            ..bursar_host::program::facts()
+        }
     }
 
     /// Runs the main function of the process. If the program is on trial, it ends when it has failed, and the machine continues

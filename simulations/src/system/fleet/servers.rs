@@ -5,10 +5,10 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
-use bursar::storage_server::{self, RunError};
 use bursar_agent::{Issued, MemberError, Settings};
 use bursar_domain::{ServerId, Version};
 use bursar_net::MasterLicenseKey;
+use bursar_storage_server::RunError;
 use bursar_wire::Secret;
 use bursar_wire::client::{Change, Client, ClientError};
 use bursar_wire::query::ReadQuery;
@@ -101,7 +101,7 @@ impl StorageServer {
                     // An interrupted attempt may have left files.
                     disks.erase(&root);
                     let Issued { line, says } =
-                        storage_server::make(&environment, &root, settings, &license_key).map_err(error_text)?;
+                        bursar_storage_server::make(&environment, &root, settings, &license_key).map_err(error_text)?;
                     secrets.text(format_args!("the connection string of {process}"), line.expose(), &[]);
                     secrets.text(format_args!("the secret of {process}"), says.secret.expose(), &[]);
                     let key_file = root.join("node.key");
@@ -111,7 +111,7 @@ impl StorageServer {
                     *lock(&connection_details) = Some(ConnectionDetails { connection_string: line, guid: says.guid.to_string() });
                 }
                 shorten_probation(&*environment.files, &root).map_err(error_text)?;
-                let ended = storage_server::run(&environment, &root, pending()).await;
+                let ended = bursar_storage_server::run(&environment, &root, pending()).await;
                 if let Err(RunError::Member(MemberError::Excluded)) = &ended {
                     is_removed.store(true, Ordering::Relaxed);
                     // Service managers do not restart it after this exit code.

@@ -7,15 +7,11 @@ use std::{
     time::Duration,
 };
 
-use bursar::{
-    World,
-    authority::{self, Advertised, Checkpoints, Config, FleetTiming, Founding, Joining, Listen, RaftTiming, found, join},
-    license::read_license_key,
-    program, storage_server,
-};
 use bursar_agent::Settings;
+use bursar_host::{World, license::read_license_key, program};
 use bursar_installer::FixedProgram;
 use bursar_net::{Address, DiskFiles, DiskVolumes, HashCost, SystemEntropy};
+use bursar_node::{Advertised, Checkpoints, Config, FleetTiming, Founding, Joining, Listen, RaftTiming, found, join};
 use bursar_notify::NetworkSender;
 use bursar_simulations::machine::plaintext::Plaintext;
 use bursar_storage::engine::MemoryEngines;
@@ -106,7 +102,7 @@ impl Fleet {
         }
         let key_file = founded.license_key_file.expect("the key was made here");
         let license_key = read_license_key(&*fleet.world.files, &key_file).expect("the key");
-        let made = storage_server::make(&fleet.world, &fleet.server(), settings(), &license_key).expect("a storage server");
+        let made = bursar_storage_server::make(&fleet.world, &fleet.server(), settings(), &license_key).expect("a storage server");
         running.push(fleet.run_server());
         fleet.add_server(made.line).await;
         fleet.wait_until_ready().await;
@@ -154,12 +150,12 @@ impl Fleet {
 
     fn run_node(&self, node: u64) -> Running {
         let (world, root) = (self.world.clone(), self.node(node));
-        Running::start(|receiver| async move { authority::run(&world, &root, shutdown_signal(receiver)).await })
+        Running::start(|receiver| async move { bursar_node::run(&world, &root, shutdown_signal(receiver)).await })
     }
 
     fn run_server(&self) -> Running {
         let (world, root) = (self.world.clone(), self.server());
-        Running::start(|receiver| async move { storage_server::run(&world, &root, shutdown_signal(receiver)).await })
+        Running::start(|receiver| async move { bursar_storage_server::run(&world, &root, shutdown_signal(receiver)).await })
     }
 
     /// Issues the first token with the setup secret.
