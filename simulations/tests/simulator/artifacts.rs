@@ -1,5 +1,4 @@
 //! Artifacts on simulated disks: power losses and disk faults while they are written.
-#![allow(clippy::unwrap_used, reason = "a panic shows the failing line")]
 
 use std::path::Path;
 use std::sync::Arc;

@@ -2,15 +2,16 @@
 //! after 487 days, and expires after 730.
 //!
 //! No write is in progress during a time step: the authority would forget the request, and execute a retry again.
-#![allow(clippy::unwrap_used, reason = "a panic shows the failing line")]
 
 use std::fs;
-use std::path::{Path, PathBuf};
-use std::process::Command;
+use std::path::PathBuf;
 
 use bursar_simulations::machine::network::Distances;
-use bursar_simulations::plan::{Action, Fault, FaultKind, FleetOverrides, Knobs, Operation, Plan, TimeStep};
+use bursar_simulations::plan::{Action, FaultKind, FleetOverrides, Knobs, Plan, TimeStep};
 use bursar_simulations::trace::Line;
+
+use crate::support::plan_items::{fault, kill, operation};
+use crate::support::program::replay;
 
 const NODES: [&str; 3] = ["authority node 1", "authority node 2", "authority node 3"];
 /// Part of the line of each time step after the expiry of the first certificates.
@@ -119,20 +120,8 @@ fn plan(duration_s: u64, steps: &[(u64, u32)]) -> Plan {
     Plan { duration_ms: duration_s * 1_000, knobs, time_steps, ..plan }
 }
 
-fn fault(from_s: u64, until_s: u64, kind: FaultKind) -> Fault {
-    Fault { at_ms: from_s * 1_000, for_ms: (until_s - from_s) * 1_000, kind }
-}
-
-fn kill(process: &str) -> FaultKind {
-    FaultKind::Kill { process: process.to_owned() }
-}
-
 fn partition(host: &str) -> FaultKind {
     FaultKind::Partition { hosts: [host.to_owned()].into() }
-}
-
-fn operation(at_s: u64, action: Action, subject: u32) -> Operation {
-    Operation { at_ms: at_s * 1_000, client: 0, action, subject }
 }
 
 /// The beginning of the event with which the ledger records a certificate.
@@ -150,16 +139,12 @@ struct Run {
 
 impl Run {
     fn of(name: &str, plan: &Plan) -> Self {
-        let file = |extension: &str| Path::new(env!("CARGO_TARGET_TMPDIR")).join(format!("certificates-{name}.{extension}"));
-        let (plan_file, trace_file) = (file("json"), file("txt"));
-        fs::write(&plan_file, plan.to_json()).unwrap();
-        let mut command = Command::new(env!("CARGO_BIN_EXE_bursar-simulate"));
-        let output = command.arg("replay").arg(&plan_file).arg("--trace").arg(&trace_file).output().unwrap();
+        let (output, trace_file) = replay(&format!("certificates-{name}"), plan);
         let trace = fs::read_to_string(&trace_file).unwrap_or_default();
         let lines = trace.lines().skip_while(|line| !line.ends_with(" the plan begins"));
         let lines = lines.filter(|line| Line::parse(line).is_some_and(|line| line.is_relevant())).map(str::to_owned).collect();
         let run = Self { trace_file, lines };
-        assert!(output.status.success(), "{}\n\n{}", run.summary(), String::from_utf8_lossy(&output.stderr));
+        assert!(output.succeeded, "{}\n\n{}", run.summary(), output.error);
         run
     }
 

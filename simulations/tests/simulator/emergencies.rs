@@ -1,14 +1,13 @@
 //! Operators take backups, restore them, recover survivors and start copies of data directories, while faults occur.
-#![allow(clippy::unwrap_used, reason = "a panic shows the failing line")]
 
 use std::fs;
 use std::path::Path;
-use std::process::Command;
+
+use crate::support::program::command;
 
 /// Runs a command that must pass, and returns its output and its trace.
 fn simulate(directory: &Path, arguments: &[&str]) -> (String, String) {
-    let mut command = Command::new(env!("CARGO_BIN_EXE_bursar-simulate"));
-    let output = command.current_dir(directory).args(arguments).args(["--trace", "trace.txt"]).output().unwrap();
+    let output = command().current_dir(directory).args(arguments).args(["--trace", "trace.txt"]).output().unwrap();
     let (out, error) = (String::from_utf8_lossy(&output.stdout), String::from_utf8_lossy(&output.stderr));
     let trace = fs::read_to_string(directory.join("trace.txt")).unwrap_or_default();
     assert!(output.status.success(), "bursar-simulate {}\n{out}{error}\n{}", arguments.join(" "), steps(&trace));

@@ -1,7 +1,6 @@
 //! The hooks of `bursar-net` for simulations: groups of tasks, named points and faults of calls.
 //!
 //! These tests need the feature `simulation`. As unit tests, they would make the simulator's build compile `bursar-net` twice.
-#![allow(clippy::unwrap_used, reason = "a failed unwrap fails the test")]
 
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex};

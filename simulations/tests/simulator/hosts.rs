@@ -1,5 +1,4 @@
 //! Faults of machines, and their effect on processes.
-#![allow(clippy::unwrap_used, reason = "a panic shows the failing line")]
 
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -7,9 +6,9 @@ use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use bursar_net::{Address, Files, Network, tasks};
+use bursar_simulations::faults::points::Crash;
 use bursar_simulations::machine::host::{Exit, Host, ProcessEnvironment, Program};
 use bursar_simulations::machine::network::{Distances, Internet};
-use bursar_simulations::faults::points::Crash;
 use bursar_simulations::runtime::random::RandomStreams;
 use bursar_simulations::trace::Trace;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};

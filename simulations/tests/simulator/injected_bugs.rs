@@ -6,7 +6,7 @@ use std::process::Command;
 
 use bursar_simulations::injected_bugs::INJECTED_BUGS;
 
-const PATCH: &str = include_str!("../injected-bugs.patch");
+const PATCH: &str = include_str!("../../injected-bugs.patch");
 
 #[test]
 fn patch_applies_to_the_present_source() {

@@ -1,17 +1,18 @@
 //! Notifications of the production fleet to a mail server and a webhook, during faults. Each run also checks
 //! `notifications-arrive`, and ends only when the outbox is empty.
-#![allow(clippy::unwrap_used, reason = "a panic shows the failing line")]
 
 use std::fs;
-use std::path::{Path, PathBuf};
-use std::process::Command;
+use std::path::PathBuf;
 use std::time::Duration;
 
-use bursar_simulations::machine::network::Distances;
-use bursar_simulations::plan::{Action, Fault, FaultKind, FleetOverrides, Knobs, Operation, Plan};
 use bursar_simulations::faults::points::{Crash, NOTIFICATION_SENT};
+use bursar_simulations::machine::network::Distances;
+use bursar_simulations::plan::{Action, FaultKind, FleetOverrides, Knobs, Plan};
 use bursar_simulations::system::receivers::{ChannelFaultEffect, Receiver};
 use bursar_simulations::trace::Line;
+
+use crate::support::plan_items::{fault, kill, operation};
+use crate::support::program::replay;
 
 const RECEIVERS: [Receiver; 2] = [Receiver::Mail, Receiver::Webhook];
 
@@ -158,20 +159,8 @@ fn disk(server: &str, number: u32) -> String {
     format!("/srv/{server}/disk-{number}")
 }
 
-fn fault(from_s: u64, until_s: u64, kind: FaultKind) -> Fault {
-    Fault { at_ms: from_s * 1_000, for_ms: (until_s - from_s) * 1_000, kind }
-}
-
-fn kill(process: &str) -> FaultKind {
-    FaultKind::Kill { process: process.to_owned() }
-}
-
 fn pulled_disk() -> FaultKind {
     FaultKind::PulledDisk { host: "s1".to_owned(), path: disk("storage-2", 1) }
-}
-
-fn operation(at_s: u64, action: Action, subject: u32) -> Operation {
-    Operation { at_ms: at_s * 1_000, client: 0, action, subject }
 }
 
 /// A run that has passed, with both channels.
@@ -193,15 +182,11 @@ struct Arrival<'r> {
 
 impl Run {
     fn of(name: &str, plan: &Plan) -> Self {
-        let file = |extension: &str| Path::new(env!("CARGO_TARGET_TMPDIR")).join(format!("notifications-{name}.{extension}"));
-        let (plan_file, trace_file) = (file("json"), file("txt"));
-        fs::write(&plan_file, plan.to_json()).unwrap();
-        let mut command = Command::new(env!("CARGO_BIN_EXE_bursar-simulate"));
-        let output = command.arg("replay").arg(&plan_file).arg("--trace").arg(&trace_file).output().unwrap();
+        let (output, trace_file) = replay(&format!("notifications-{name}"), plan);
         let trace = fs::read_to_string(&trace_file).unwrap_or_default();
         let lines: Vec<&str> = trace.lines().skip_while(|line| !line.ends_with(" the plan begins")).collect();
         let run = Self { trace_file, trace: lines.join("\n") };
-        assert!(output.status.success(), "{}\n\n{}", run.summary(), String::from_utf8_lossy(&output.stderr));
+        assert!(output.succeeded, "{}\n\n{}", run.summary(), output.error);
         let channels = run.texts("history", " channel.created ").len();
         assert!(channels >= 2, "{}\n\nonly {channels} channels were created", run.summary());
         run

@@ -1,23 +1,20 @@
 //! Runs plans with each kind of fault.
-#![allow(clippy::unwrap_used, reason = "a panic shows the failing line")]
-
-mod support;
 
 use std::collections::BTreeSet;
 use std::io::Write;
 use std::ops::{Range, RangeInclusive};
 use std::sync::{Arc, Mutex};
 
+use bursar_simulations::checks::variants;
 use bursar_simulations::faults::call_faults::CallFaultEffect;
+use bursar_simulations::faults::points::Crash;
 use bursar_simulations::machine::disk::DiskOperation;
 use bursar_simulations::plan::{CLIENT_HOST, Fault, FaultKind, Loss, Plan, ProgramFailure, Role};
-use bursar_simulations::faults::points::Crash;
-use bursar_simulations::system::receivers::{ChannelFaultEffect, Receiver};
 use bursar_simulations::simulation::{Outcome, run};
+use bursar_simulations::system::receivers::{ChannelFaultEffect, Receiver};
 use bursar_simulations::trace::Line;
-use bursar_simulations::checks::variants;
 
-use support::Callers;
+use crate::support::callers::Callers;
 
 #[derive(Clone, Default)]
 struct Lines(Arc<Mutex<Vec<u8>>>);

@@ -1,31 +1,36 @@
 //! The crash points of the production code match those that the simulation knows.
-#![allow(clippy::unwrap_used, reason = "a panic shows the failing line")]
 
 use std::collections::BTreeMap;
 use std::fs;
 use std::path::{Path, PathBuf};
 
-use bursar_simulations::plan::Role;
 use bursar_simulations::faults::points::{POINTS, passed_by};
+use bursar_simulations::plan::Role;
 
-/// The directories with production code that runs in simulations.
-const FOLDERS: [&str; 9] = [
-    "libs/net/src",
-    "storage-server/archives/src",
-    "libs/artifacts/src",
-    "storage/src",
-    "raft/src",
-    "authority/fleet/src",
-    "storage-server/agent/src",
-    "api/src",
-    "src",
-];
 const MARK: &str = "bursar_net::point!(\"";
+
+fn workspace() -> &'static Path {
+    Path::new(env!("CARGO_MANIFEST_DIR")).parent().unwrap()
+}
+
+/// The source directories of all crates of the workspace, except the simulator.
+fn source_directories() -> Vec<PathBuf> {
+    let manifest: toml::Table = toml::from_str(&fs::read_to_string(workspace().join("Cargo.toml")).unwrap()).unwrap();
+    let mut crates = vec![workspace().to_owned()];
+    for member in manifest["workspace"]["members"].as_array().unwrap() {
+        let member = member.as_str().unwrap();
+        match member.strip_suffix("/*") {
+            Some(group) => crates.extend(fs::read_dir(workspace().join(group)).unwrap().map(|entry| entry.unwrap().path())),
+            None => crates.push(workspace().join(member)),
+        }
+    }
+    crates.retain(|path| path.is_dir() && path != Path::new(env!("CARGO_MANIFEST_DIR")));
+    crates.iter().map(|path| path.join("src")).collect()
+}
 
 #[test]
 fn crash_points_are_unique_and_known_with_their_role() {
-    let mut folders: Vec<PathBuf> =
-        FOLDERS.iter().map(|folder| Path::new(env!("CARGO_MANIFEST_DIR")).join("..").join(folder)).collect();
+    let mut folders = source_directories();
     let mut locations: BTreeMap<String, Vec<PathBuf>> = BTreeMap::new();
     while let Some(folder) = folders.pop() {
         for entry in fs::read_dir(folder).unwrap() {
@@ -45,15 +50,14 @@ fn crash_points_are_unique_and_known_with_their_role() {
     assert_eq!(locations.keys().cloned().collect::<Vec<_>>(), known);
     assert!(locations.values().all(|locations| locations.len() == 1), "{locations:?}");
 
-    // Storage servers run the agent and archives crates. All other points belong to authority nodes, and the agent does not
-    // depend on their crates.
-    let agent = Path::new(env!("CARGO_MANIFEST_DIR")).join("../storage-server/agent");
-    let needed = fs::read_to_string(agent.join("Cargo.toml")).unwrap();
-    assert!(["bursar-storage", "bursar-raft", "bursar-fleet", "bursar-api"].iter().all(|other| !needed.contains(other)));
+    // Storage servers run the crates in this directory. All other points belong to authority nodes, and the agent does not depend
+    // on their crates.
+    let of_servers = workspace().join("storage-server");
+    let needed = fs::read_to_string(of_servers.join("agent/Cargo.toml")).unwrap();
+    let of_nodes = ["bursar-storage", "bursar-raft", "bursar-fleet", "bursar-api", "bursar-node"];
+    assert!(of_nodes.iter().all(|other| !needed.contains(other)));
     for (name, locations) in &locations {
-        let is_of_servers =
-            [agent.join("src"), agent.with_file_name("archives")].iter().any(|root| locations[0].starts_with(root));
-        let role = if is_of_servers { Role::StorageServer } else { Role::Authority };
+        let role = if locations[0].starts_with(&of_servers) { Role::StorageServer } else { Role::Authority };
         assert!(passed_by(role).contains(&name.as_str()), "{role:?} does not pass {name}");
     }
     let passed = [Role::Authority, Role::StorageServer].map(|role| passed_by(role).len());

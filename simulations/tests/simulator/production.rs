@@ -1,26 +1,15 @@
 //! The production fleet in simulations that a sweep of the first seeds does not contain.
-#![allow(clippy::unwrap_used, reason = "a panic shows the failing line")]
 
 use std::fs;
-use std::process::{Command, Output};
 
+use bursar_simulations::faults::points::{Crash, with_archives};
 use bursar_simulations::machine::network::Distances;
 use bursar_simulations::plan::{Action, Fault, FaultKind, FleetOverrides, Knobs, Operation, Plan, Role, UPGRADE_OPERATOR};
-use bursar_simulations::faults::points::{Crash, with_archives};
+
+use crate::support::program::{simulate, text};
 
 /// The time for a move with a crash, and for its cleanup.
 const MOVE_MS: u64 = 8_000;
-
-fn simulate(arguments: &[&str]) -> Output {
-    Command::new(env!("CARGO_BIN_EXE_bursar-simulate")).args(arguments).output().expect("the program starts")
-}
-
-fn passes(arguments: &[&str]) -> String {
-    let output = simulate(arguments);
-    let (out, error) = (String::from_utf8_lossy(&output.stdout), String::from_utf8_lossy(&output.stderr));
-    assert!(output.status.success(), "{arguments:?}\n{out}{error}");
-    out.into_owned()
-}
 
 /// Four nodes, one of which restarts with its keys and new stores. The injected bug `wiped-node-accepted` makes this seed fail.
 #[test]
@@ -154,8 +143,9 @@ fn crash_at(at_ms: u64, host: &str, point: &str, nth: u64, crash: Crash) -> Faul
 /// Replays a plan, which must pass.
 fn trace_of(plan: &Plan) -> String {
     let directory = tempfile::tempdir().unwrap();
-    let [file, trace] = ["plan.json", "trace.txt"].map(|name| directory.path().join(name).display().to_string());
+    let [file, trace] = ["plan.json", "trace.txt"].map(|name| directory.path().join(name));
     fs::write(&file, plan.to_json()).unwrap();
-    passes(&["replay", &file, "--trace", &trace]);
+    let replayed = simulate(&["replay", text(&file), "--trace", text(&trace)]);
+    assert!(replayed.succeeded, "{}{}", replayed.out, replayed.error);
     fs::read_to_string(trace).unwrap()
 }

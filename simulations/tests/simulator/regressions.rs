@@ -1,11 +1,11 @@
 //! Replays plans that once failed. `regressions/NAME.json` was saved or shrunk by `bursar-simulate`, or written for a known bug,
 //! so that it fails without the fix.
-#![allow(clippy::unwrap_used, reason = "a panic shows the failing line")]
 
 use std::collections::BTreeSet;
 use std::fs;
 use std::path::{Path, PathBuf};
-use std::process::Command;
+
+use crate::support::program::{simulate, text};
 
 macro_rules! regressions {
     ($($name:ident: $description:literal,)*) => {
@@ -61,13 +61,13 @@ regressions! {
 }
 
 fn directory() -> PathBuf {
-    Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/regressions")
+    Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/simulator/regressions")
 }
 
 fn passes(name: &str) {
     let plan = directory().join(format!("{name}.json"));
-    let output = Command::new(env!("CARGO_BIN_EXE_bursar-simulate")).arg("replay").arg(plan).output().unwrap();
-    assert!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
+    let replayed = simulate(&["replay", text(&plan)]);
+    assert!(replayed.succeeded, "{}", replayed.error);
 }
 
 #[test]

@@ -7,7 +7,7 @@ use snapbox::{Data, assert_data_eq};
 
 #[test]
 fn timeline_matches_the_golden_file() {
-    let golden = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/timeline/timeline.txt");
+    let golden = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/simulator/timeline/timeline.txt");
     let timeline = Timeline::of(include_str!("timeline/trace.txt")).to_string();
     assert_data_eq!(&timeline, Data::read_from(&golden, None).raw());
     for line in timeline.lines() {

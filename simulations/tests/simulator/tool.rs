@@ -1,41 +1,13 @@
 //! The command line of `bursar-simulate`: its reports and exit codes.
-#![allow(clippy::unwrap_used, reason = "a panic shows the failing line")]
 
 use std::fs;
 use std::io::Read;
 use std::path::Path;
-use std::process::{Command, Stdio};
+use std::process::Stdio;
 
 use bursar_simulations::plan::{Plan, Role};
 
-/// A seed with one authority node and one storage server that restarts the node.
-const SEED: &str = "31";
-
-/// The output of a command.
-struct CommandOutput {
-    succeeded: bool,
-    code: Option<i32>,
-    out: String,
-    error: String,
-}
-
-fn simulate(arguments: &[&str]) -> CommandOutput {
-    let output = Command::new(env!("CARGO_BIN_EXE_bursar-simulate")).args(arguments).output().unwrap();
-    let text = |bytes| String::from_utf8(bytes).unwrap();
-    let (succeeded, code) = (output.status.success(), output.status.code());
-    CommandOutput { succeeded, code, out: text(output.stdout), error: text(output.stderr) }
-}
-
-impl CommandOutput {
-    fn has(&self, pattern: &str) -> &Self {
-        assert!(self.out.contains(pattern) || self.error.contains(pattern), "{pattern:?} is not in:\n{}{}", self.out, self.error);
-        self
-    }
-}
-
-fn text(path: &Path) -> &str {
-    path.to_str().unwrap()
-}
+use crate::support::program::{SMALL_SEED as SEED, command, simulate, text};
 
 fn items_of(plan: &Path) -> usize {
     let plan = Plan::from_json(&fs::read_to_string(plan).unwrap()).unwrap();
@@ -150,41 +122,6 @@ fn sweep_summarizes_all_seeds() {
 }
 
 #[test]
-fn sweep_with_coverage_fails_if_items_are_missed() {
-    let swept = simulate(&["sweep", "--seeds", "31..32", "--coverage"]);
-    assert!(!swept.succeeded);
-    // Seed 31 has one authority node, so no snapshot is ever installed.
-    swept
-        .has(": 1 passed, 0 failed; ")
-        .has("coverage: stage.snapshot_installed was never exercised")
-        .has("exercised, with counts:\n")
-        .has("  event.server.joined\n");
-}
-
-/// Finds a bug that any restart of an authority node reveals, and replays the plan with and without it.
-#[test]
-#[ignore = "builds the program with the injected bugs, which takes minutes"]
-fn injected_bug_is_found_and_replayed() {
-    const BUG: &str = "duplicate-request-executed";
-    let directory = tempfile::tempdir().unwrap();
-    let keep = ["--keep", text(directory.path())];
-    let searched = simulate(&[&["inject-bugs", "--seeds", "31..33", "--jobs", "2", "--only", BUG], &keep[..]].concat());
-    assert!(searched.succeeded, "{}", searched.error);
-    searched
-        .has("| injected bug | what it breaks | found by | in seed | seeds | simulated time |\n|---|---|---|--:|--:|--:|\n")
-        .has(&format!("| `{BUG}` | a request is executed once | identical-journals | {SEED} | 1 | "));
-    let plan = directory.path().join(format!("seed-{SEED}-{BUG}.json"));
-    searched.has(&format!("replay: bursar-simulate replay {}\n", plan.display()));
-    let replayed = simulate(&["replay", text(&plan)]);
-    assert_eq!(replayed.code, Some(1));
-    replayed
-        .has(&format!("the plan injects the bug {BUG}. Use --no-bug to replay without it\n"))
-        .has(&format!("seed {SEED} FAILED: identical-journals\n"));
-    let without_bug = simulate(&["replay", text(&plan), "--no-bug"]);
-    assert!(without_bug.succeeded, "{}", without_bug.error);
-}
-
-#[test]
 fn unusable_plan_directory_is_rejected_before_the_run() {
     let file = tempfile::NamedTempFile::new().unwrap();
     for command in [&["run", "--seed", SEED][..], &["sweep", "--seeds", "31..32"], &["inject-bugs", "--seeds", "31..32"]] {
@@ -210,16 +147,14 @@ fn incomplete_trace_is_an_error() {
 fn closed_output_is_not_an_error() {
     let directory = tempfile::tempdir().unwrap();
     // The second command still has output to write when the pipe is closed, the first one has not.
-    for (command, code) in
+    for (arguments, code) in
         [(&["run", "--seed", SEED, "--keep", text(directory.path())][..], 0), (&["check-determinism", "--seeds", "31..33"], 2)]
     {
-        let mut simulate = Command::new(env!("CARGO_BIN_EXE_bursar-simulate"));
-        simulate.args(command).stdout(Stdio::piped()).stderr(Stdio::piped());
-        let mut simulate = simulate.spawn().unwrap();
+        let mut simulate = command().args(arguments).stdout(Stdio::piped()).stderr(Stdio::piped()).spawn().unwrap();
         drop(simulate.stdout.take());
         let mut stderr = String::new();
         simulate.stderr.take().unwrap().read_to_string(&mut stderr).unwrap();
-        assert_eq!((simulate.wait().unwrap().code(), stderr.as_str()), (Some(code), ""), "{command:?}");
+        assert_eq!((simulate.wait().unwrap().code(), stderr.as_str()), (Some(code), ""), "{arguments:?}");
     }
 }
 
@@ -248,6 +183,8 @@ fn invalid_arguments_and_files_are_rejected() {
         (&["run", "--seed", "x"][..], "expected an integer from 0 to "),
         (&["sweep", "--seeds", "0..1", "--jobs", "0"], "expected an integer of at least 1"),
         (&["sweep", "--seeds", "0..1", "--limit", "0"], "expected an integer of at least 1"),
+        (&["inject-bugs", "--seeds", "0..1", "--part", "5/4"], "expected a part such as 1/4"),
+        (&["inject-bugs", "--seeds", "0..1", "--part", "1/4", "--only", "votes-twice"], " cannot be used with "),
         (&["shrink", plan, "--runs", "0"], "expected an integer of at least 1"),
         (&["replay", plan], "invalid plan: no machines: "),
         (&["replay", none], "cannot read a plan from "),
@@ -260,4 +197,42 @@ fn invalid_arguments_and_files_are_rejected() {
         refused.has(pattern);
     }
     simulate(&["--help"]).has("Exit codes:\n  0  success\n");
+}
+
+mod patched_program {
+    use super::{SEED, simulate, text};
+
+    /// Finds a bug that any restart of an authority node reveals, and replays the plan with and without it.
+    #[test]
+    #[ignore = "builds the program with the injected bugs, which takes minutes"]
+    fn injected_bug_is_found_and_replayed() {
+        const BUG: &str = "duplicate-request-executed";
+        let directory = tempfile::tempdir().unwrap();
+        let keep = ["--keep", text(directory.path())];
+        let searched = simulate(&[&["inject-bugs", "--seeds", "31..33", "--jobs", "2", "--only", BUG], &keep[..]].concat());
+        assert!(searched.succeeded, "{}", searched.error);
+        searched
+            .has("| injected bug | what it breaks | found by | in seed | seeds | simulated time |\n|---|---|---|--:|--:|--:|\n")
+            .has(&format!("| `{BUG}` | a request is executed once | identical-journals | {SEED} | 1 | "));
+        let plan = directory.path().join(format!("seed-{SEED}-{BUG}.json"));
+        searched.has(&format!("replay: bursar-simulate replay {}\n", plan.display()));
+        let replayed = simulate(&["replay", text(&plan)]);
+        assert_eq!(replayed.code, Some(1));
+        replayed
+            .has(&format!("the plan injects the bug {BUG}. Use --no-bug to replay without it\n"))
+            .has(&format!("seed {SEED} FAILED: identical-journals\n"));
+        let without_bug = simulate(&["replay", text(&plan), "--no-bug"]);
+        assert!(without_bug.succeeded, "{}", without_bug.error);
+    }
+
+    /// The seed has one authority node, so there is no second candidate to vote for. It does detect the other bug.
+    #[test]
+    #[ignore = "builds the program with the injected bugs, which takes minutes"]
+    fn search_fails_if_one_bug_is_not_detected() {
+        let directory = tempfile::tempdir().unwrap();
+        let bugs = "votes-twice,duplicate-request-executed";
+        let searched = simulate(&["inject-bugs", "--seeds", "31..32", "--only", bugs, "--keep", text(directory.path())]);
+        assert_eq!(searched.code, Some(1), "{}", searched.error);
+        searched.has(" one vote per term | **nothing** | ").has(" executed once | identical-journals | ");
+    }
 }

@@ -102,7 +102,8 @@ impl Fleet {
         }
         let key_file = founded.license_key_file.expect("the key was made here");
         let license_key = read_license_key(&*fleet.world.files, &key_file).expect("the key");
-        let made = bursar_storage_server::make(&fleet.world, &fleet.server(), settings(), &license_key).expect("a storage server");
+        let made =
+            bursar_storage_server::make(&fleet.world, &fleet.server(), settings(), &license_key).expect("a storage server");
         running.push(fleet.run_server());
         fleet.add_server(made.line).await;
         fleet.wait_until_ready().await;
