@@ -6,7 +6,7 @@ use bursar_wire::devices::{App, CheckIn, CheckInAnswer, EnrollDevice, EnrolledDe
 use bursar_wire::{ClientError, Secret};
 
 use super::{OperationOutcome, Worker};
-use crate::releases::{self, APP};
+use crate::system::releases::{self, APP};
 
 /// The only device group. All devices may upgrade at once after the first one, but only two at a time.
 const GROUP: u64 = 1;
@@ -58,7 +58,7 @@ impl Worker {
             key: Secret::new(ENROLLMENT_KEY),
             guid: number.to_string(),
             name: format!("device {number}"),
-            platform: bursar::program::facts().platform,
+            platform: bursar_host::program::facts().platform,
             apps: self.apps_of(number),
             secret: secret.clone(),
         };

@@ -1,0 +1,211 @@
+//! The invariants of the fleet, one file each.
+//!
+//! Each is checked repeatedly during a run, on new data only. After all faults have ended and the fleet had time to converge,
+//! everything is checked.
+
+mod alarms;
+mod archives;
+mod certificates;
+mod decisions;
+mod election_events;
+mod endings;
+mod epochs;
+mod journals;
+mod leaders;
+mod leaks;
+mod maintenance;
+mod mount_points;
+mod notifications;
+mod open_alerts;
+mod permissions;
+mod preconditions;
+mod projections;
+mod promotions;
+mod refusals;
+mod removed_servers;
+mod reused_ids;
+mod slots;
+mod streams;
+mod terms;
+mod upgrades;
+mod votes;
+
+use std::collections::BTreeSet;
+use std::fmt;
+
+use crate::simulation::Simulation;
+use crate::system::fleet::Fleet;
+use crate::workload::followers::Follower;
+use crate::workload::overview::Overview;
+use crate::workload::{Backups, Claim};
+
+pub use alarms::Alarms;
+pub use decisions::Decisions;
+pub use endings::Endings;
+pub use epochs::Epochs;
+pub use journals::Journals;
+pub use leaders::Leaders;
+pub use maintenance::Maintenance;
+pub use notifications::Notifications;
+pub use open_alerts::OpenAlerts;
+pub use permissions::Permissions;
+pub use preconditions::Preconditions;
+pub use projections::Projections;
+pub use promotions::Promotions;
+pub use refusals::Refusals;
+pub use reused_ids::ReusedIds;
+pub use streams::Streams;
+pub use terms::Terms;
+pub use upgrades::{UnfinishedUpgrade, Upgrades};
+pub use votes::Votes;
+
+pub use crate::checks::invariant_violation::InvariantViolation;
+
+/// The faults so far, as far as they explain observations that would otherwise be failures.
+pub trait FaultContext {
+    /// Reports whether faults within the last `within_ms` milliseconds may have kept the heartbeats of a process from the leader.
+    fn may_miss_heartbeats(&self, process: &str, within_ms: u64) -> bool;
+
+    /// Reports whether the system disk of the process's machine has failed recently, or the process has lost its data. A node may
+    /// then stop and stay down, and the projection of a server may differ. Disks for archives do not stop a process.
+    fn lost_disk_or_data(&self, process: &str) -> bool;
+
+    /// Reports whether the disk for archives at `path` has ever failed, hung or been mounted elsewhere. Reports about it may then
+    /// be late.
+    fn archive_disk_ever_failed(&self, process: &str, path: &str) -> bool;
+}
+
+/// The API clients whose observations are checked.
+#[derive(Clone, Copy, Default)]
+pub struct Observers<'o> {
+    /// The programs that follow the event stream.
+    pub followers: &'o [Follower],
+    /// The client that polls the open alerts. `None` until the fleet is set up.
+    pub overview: Option<&'o Overview>,
+    /// The claims of the clients since the last check.
+    pub claims: &'o [Claim],
+    /// What devices have written to their archives. `None` until the fleet is set up.
+    pub backups: Option<&'o Backups>,
+}
+
+#[derive(Debug, Default)]
+pub struct Invariants {
+    /// The journal of the cluster. The other invariants compare their data with it.
+    pub journals: Journals,
+    decisions: Decisions,
+    permissions: Permissions,
+    leaders: Leaders,
+    terms: Terms,
+    votes: Votes,
+    promotions: Promotions,
+    streams: Streams,
+    endings: Endings,
+    alarms: Alarms,
+    open_alerts: OpenAlerts,
+    notifications: Notifications,
+    maintenance: Maintenance,
+    preconditions: Preconditions,
+    refusals: Refusals,
+    reused_ids: ReusedIds,
+    projections: Projections,
+    upgrades: Upgrades,
+}
+
+impl Invariants {
+    /// Checks the new data.
+    pub fn check_new(
+        &mut self,
+        fleet: &Fleet,
+        observers: Observers<'_>,
+        fault_context: &dyn FaultContext,
+    ) -> Result<(), InvariantViolation> {
+        // Votes and leaders come first, so that a violation is reported before its consequences.
+        let election_events = election_events::take_from(fleet);
+        self.votes.check_new(fleet, &election_events)?;
+        self.leaders.check_new(fleet, &election_events)?;
+        self.terms.check_new(fleet, &election_events)?;
+        self.journals.check_new(fleet)?;
+        self.decisions.check_new(&self.journals, fleet)?;
+        self.permissions.check_new(&self.journals)?;
+        self.upgrades.check_new(&self.journals, fleet)?;
+        self.promotions.check_new(fleet)?;
+        self.reused_ids.check_new(fleet)?;
+        self.streams.check_new(&self.journals, observers.followers)?;
+        self.endings.check_new(fleet, fault_context)?;
+        self.alarms.check_new(&self.journals, fleet, fault_context)?;
+        self.maintenance.check_new(&self.journals);
+        if let Some(overview) = observers.overview {
+            self.open_alerts.check_new(&self.journals, overview)?;
+        }
+        fleet.receivers.with_attempts(|attempts| self.notifications.check_new(&self.journals, attempts))?;
+        self.preconditions.check_new(&self.journals, observers.claims)?;
+        self.refusals.check_new(&self.journals, observers.claims)?;
+        if let Some(backups) = observers.backups {
+            archives::check_new(self.journals.state(), fleet, backups)?;
+        }
+        leaks::check_new(&fleet.secrets)
+    }
+
+    /// Checks that the given processes have converged, after a time without faults. All other processes are ignored.
+    pub fn check_final(&mut self, fleet: &Fleet, core: &BTreeSet<&str>) -> Result<(), InvariantViolation> {
+        self.journals.check_final(fleet, core)?;
+        self.streams.check_final(&self.journals)?;
+        self.open_alerts.check_final(&self.journals)?;
+        self.maintenance.check_final(self.journals.state())?;
+        // Processes with persistent faults may be the only ones that have certain records.
+        if fleet.processes().all(|(_, process)| core.contains(process)) {
+            self.decisions.check_unmatched()?;
+            self.streams.check_unmatched()?;
+            self.open_alerts.check_unmatched()?;
+        }
+        self.projections.check_final(&self.journals, fleet, core)?;
+        removed_servers::check_final(&self.journals, fleet, core)?;
+        slots::check_final(fleet, core)
+    }
+
+    /// Checks the certificates once no fault is left, if the plan affects them.
+    pub fn check_certificates(
+        &self,
+        fleet: &Fleet,
+        simulation: &Simulation,
+        core: &BTreeSet<&str>,
+    ) -> Result<(), InvariantViolation> {
+        if !simulation.plan.affects_certificates() || core.len() < fleet.processes().count() {
+            return Ok(());
+        }
+        certificates::check_final(self.journals.state(), fleet, simulation.now())
+    }
+
+    /// Checks that no notification is due or pending, after a time with working channels.
+    pub fn check_notifications(&self, fleet: &Fleet, simulation: &Simulation) -> Result<(), InvariantViolation> {
+        fleet
+            .receivers
+            .with_attempts(|attempts| self.notifications.check_final(self.journals.state(), attempts, simulation.now()))
+    }
+
+    /// Checks that no move is active and no copy is left over, after a time without faults.
+    pub fn check_moves(&self, fleet: &Fleet, fault_context: &dyn FaultContext) -> Result<(), InvariantViolation> {
+        archives::check_final(self.journals.state(), fleet, fault_context)
+    }
+
+    /// Verifies everything stored on the nodes of the given processes.
+    pub fn verify(&self, fleet: &Fleet, core: &BTreeSet<&str>) -> Result<(), InvariantViolation> {
+        self.journals.verify(fleet, core)
+    }
+
+    /// Checks the bare mount points of all machines, at the end of the run.
+    pub fn check_mount_points(&self, simulation: &Simulation) -> Result<(), InvariantViolation> {
+        mount_points::check_final(simulation)
+    }
+
+    /// Searches all log lines and all disks for secrets, at the end of the run.
+    pub fn check_secrets(&self, fleet: &Fleet, simulation: &Simulation) -> Result<(), InvariantViolation> {
+        fleet.register_authority_key(self.journals.state());
+        let machines = simulation.hosts.values().map(|host| (host.name(), host.disks()));
+        leaks::check_final(&fleet.secrets, &simulation.trace.process_lines(), machines)
+    }
+}
+
+fn broken(invariant: &'static str, detail: impl fmt::Display) -> InvariantViolation {
+    InvariantViolation::new(invariant, detail)
+}

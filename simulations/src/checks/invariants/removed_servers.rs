@@ -1,0 +1,37 @@
+//! `removed-servers-stop`: a removed storage server stops, and no other server stops for this reason.
+
+use std::collections::BTreeSet;
+
+use super::{InvariantViolation, Journals, broken};
+use crate::system::fleet::Fleet;
+
+const NAME: &str = "removed-servers-stop";
+
+/// Checks the servers of the given processes.
+pub(super) fn check_final(journals: &Journals, fleet: &Fleet, core: &BTreeSet<&str>) -> Result<(), InvariantViolation> {
+    let servers = journals.state().servers().iter().map(|row| (row, fleet.process_of(row.id)));
+    let servers = servers.filter(|(_, process)| core.contains(process));
+    servers.map(|(row, process)| (process, !row.is_present(), fleet.has_stopped_as_removed(row.id))).try_for_each(check)
+}
+
+fn check((process, is_removed, has_stopped): (&str, bool, bool)) -> Result<(), InvariantViolation> {
+    match (is_removed, has_stopped) {
+        (true, false) => Err(broken(NAME, format!("{process} was removed, but is still running"))),
+        (false, true) => Err(broken(NAME, format!("{process} stopped as a removed server, but was not removed"))),
+        (true, true) | (false, false) => Ok(()),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_removed_servers_stop() {
+        assert_eq!(check(("storage-1", true, true)), Ok(()));
+        assert_eq!(check(("storage-1", false, false)), Ok(()));
+        assert_eq!(check(("storage-1", true, false)).unwrap_err().detail, "storage-1 was removed, but is still running");
+        let broken = check(("storage-1", false, true)).unwrap_err();
+        assert_eq!(broken.detail, "storage-1 stopped as a removed server, but was not removed");
+    }
+}

@@ -1,0 +1,206 @@
+//! Faults that change the members of the cluster: authority nodes that join late, leave, or lose their data, and how operators
+//! handle them.
+
+use std::time::Duration;
+
+use bursar_wire::client::{Change, Client};
+use bursar_wire::cluster::{InviteMember, IssuedInvitation, Member, MemberIntent};
+use bursar_wire::invitation::Invitation;
+use bursar_wire::query::ReadQuery;
+use tokio::time::sleep;
+
+use super::authority_nodes::Initialisation;
+use super::{AuthorityNode, Fleet, SetUpError, checked, lock, until};
+use crate::checks::invariants::InvariantViolation;
+use crate::faults::nemesis::DueFault;
+use crate::plan::{FaultKind, Loss};
+use crate::simulation::Simulation;
+
+/// The delay between stopping a process and changing its data.
+const STOP_DELAY: Duration = Duration::from_millis(100);
+
+impl Fleet {
+    /// Adds a node that is not a member, and returns when it is a voter. Retries every step that fails.
+    pub(super) async fn add_node(&self, client: &Client, node: &AuthorityNode) -> Result<(), SetUpError> {
+        let former = node.id();
+        let invited = until("a node is invited", async || {
+            client.post("cluster/members", &InviteMember::default(), Change::default()).await.ok()
+        });
+        let invited: IssuedInvitation = checked("inviting a node", invited.await?.json())?;
+        let token = invited.join_token.expose();
+        let invitation: Invitation = token.parse().expect("the API issues valid join tokens");
+        self.secrets.text(format_args!("a join token for {}", node.location.process), token, &[]);
+        self.secrets.text(format_args!("the secret of a join token for {}", node.location.process), &invitation.secret, &[]);
+        node.invitation.send_replace(Some(invitation));
+        lock(&node.lifecycle).lost = None;
+        node.location.host.enable(&node.location.process);
+        let id = until("a node has joined", async || Some(node.id()).filter(|id| *id != former)).await?;
+        until("a node is a voter", async || {
+            let member = member(client, id).await?;
+            (member.intent == MemberIntent::Voting).then_some(())
+        })
+        .await
+    }
+
+    /// Adds a node for the first time, unless it is a member already.
+    ///
+    /// # Errors
+    /// If it does not join.
+    pub async fn join_late(&self, client: &Client, process: &str, due_fault: &mut DueFault<'_>) -> Result<(), SetUpError> {
+        let node = self.node_of(process);
+        let _guard = self.membership_change.lock().await;
+        if node.id() > 0 {
+            return Ok(());
+        }
+        due_fault.record_injection();
+        self.add_node(client, node).await
+    }
+
+    /// Makes an authority node lose data, and runs it with the rest for `duration`. Then removes it from the cluster, erases
+    /// the rest, and adds it again with a new id. Does nothing if the plan's duration has passed while another node was being
+    /// replaced, or if the node is no member yet.
+    ///
+    /// # Errors
+    /// If it does not become a voter again, or continued as if nothing was lost.
+    pub async fn lose_data(
+        &self,
+        simulation: &Simulation,
+        client: &Client,
+        process: &str,
+        loss: Loss,
+        duration: Duration,
+        due_fault: &mut DueFault<'_>,
+    ) -> Result<(), InvariantViolation> {
+        let node = self.node_of(process);
+        let (host, root) = (&node.location.host, node.location.root());
+        let _guard = self.membership_change.lock().await;
+        if simulation.elapsed() >= simulation.plan.duration() || node.id() == 0 {
+            return Ok(());
+        }
+        let active_fault = simulation.fault_log.begin(&FaultKind::NodeDataLoss { process: process.to_owned(), loss });
+        lock(&node.lifecycle).lost = Some(loss);
+        host.disable(process);
+        sleep(STOP_DELAY).await;
+        let starts = {
+            let mut lifecycle = lock(&node.lifecycle);
+            lifecycle.node = None;
+            lifecycle.starts
+        };
+        let lost = match loss {
+            Loss::Everything => {
+                host.disks().erase(&root);
+                "everything".to_owned()
+            }
+            Loss::Stores => {
+                host.disks().erase_stores(&root);
+                "its stores".to_owned()
+            }
+            Loss::AllButKeys => {
+                host.disks().erase(&root);
+                self.restore_keys(node);
+                "all but its keys".to_owned()
+            }
+            Loss::Bit { place, bit } => host.disks().flip_stored_bit(&root, place, bit).unwrap_or_default(),
+        };
+        if !lost.is_empty() {
+            due_fault.record_injection();
+        }
+        simulation.trace.record("fault", format_args!("{process} lost {lost}"));
+        // An operator tries to start it anyway, possibly with its original invitation.
+        host.enable(process);
+        sleep(duration).await;
+        self.erase(node).await;
+        // The next node has lost nothing, and must not end by itself.
+        drop(active_fault);
+        // The flipped bit may never be read. A node that has only its keys may start: `ReusedIds` checks that it is rejected.
+        let may_start = matches!(loss, Loss::Bit { .. } | Loss::AllButKeys);
+        if lock(&node.lifecycle).starts > starts && !may_start {
+            return Err(InvariantViolation::new(
+                "no-node-id-reuse",
+                format_args!("{process} lost {lost}, and continued as node {}", node.id()),
+            ));
+        }
+        let not_repaired = |error: SetUpError| InvariantViolation::new("repair", format_args!("{process} lost {lost}: {error}"));
+        self.remove(client, node.id()).await.map_err(not_repaired)?;
+        self.add_node(client, node).await.map_err(not_repaired)
+    }
+
+    /// Removes an authority node from the cluster while it runs, and waits for `duration`: it must end, and stay down after
+    /// restarts. Then erases its data, and adds it again with a new id. Does nothing if the plan's duration has passed while
+    /// another node was being replaced, or if the node is no member yet.
+    ///
+    /// # Errors
+    /// If it does not become a voter again.
+    pub async fn retire(
+        &self,
+        simulation: &Simulation,
+        client: &Client,
+        process: &str,
+        duration: Duration,
+        due_fault: &mut DueFault<'_>,
+    ) -> Result<(), SetUpError> {
+        let node = self.node_of(process);
+        let _guard = self.membership_change.lock().await;
+        if simulation.elapsed() >= simulation.plan.duration() || node.id() == 0 {
+            return Ok(());
+        }
+        due_fault.record_injection();
+        let active_fault = simulation.fault_log.begin(&due_fault.fault.kind);
+        self.remove(client, node.id()).await?;
+        sleep(duration).await;
+        self.erase(node).await;
+        drop(active_fault);
+        self.add_node(client, node).await
+    }
+
+    /// Stops the process of a node and erases all its data. The new node joins once it is invited.
+    pub(super) async fn erase(&self, node: &AuthorityNode) {
+        let location = &node.location;
+        {
+            let mut lifecycle = lock(&node.lifecycle);
+            (lifecycle.lost, lifecycle.initialisation) = (lifecycle.lost.or(Some(Loss::Everything)), Initialisation::Join);
+        }
+        location.host.disable(&location.process);
+        sleep(STOP_DELAY).await;
+        lock(&node.lifecycle).node = None;
+        location.host.disks().erase(&location.root());
+        node.invitation.send_replace(None);
+    }
+
+    /// Makes a node start from the backup of its keys, with the current addresses of the other members.
+    fn restore_keys(&self, node: &AuthorityNode) {
+        let running = self.authority_nodes.iter().filter_map(|other| other.running()).map(|(_, other)| other.latest());
+        let newest = running.max_by_key(|state| state.revision()).unwrap_or_default();
+        let mut lifecycle = lock(&node.lifecycle);
+        let backup = lifecycle.backup.clone().expect("a node that is a member has started");
+        let members = backup.others_in(&newest);
+        lifecycle.initialisation = Initialisation::Restore(backup, members);
+    }
+
+    /// Removes a member, and returns when it has left.
+    async fn remove(&self, client: &Client, id: u64) -> Result<(), SetUpError> {
+        until("a node is removed", async || match member(client, id).await?.intent {
+            MemberIntent::Removed => Some(()),
+            MemberIntent::Leaving => None,
+            MemberIntent::Joining | MemberIntent::Voting => {
+                // The next poll shows the result.
+                let _ = client.delete(&path_of(id), Change::default()).await;
+                None
+            }
+        })
+        .await
+    }
+
+    pub(super) fn node_of(&self, process: &str) -> &AuthorityNode {
+        let found = self.authority_nodes.iter().find(|node| node.location.process == process);
+        found.expect("the plan contains the authority node")
+    }
+}
+
+async fn member(client: &Client, id: u64) -> Option<Member> {
+    client.get(&path_of(id), &ReadQuery::default()).await.ok()?.json().ok()
+}
+
+fn path_of(id: u64) -> String {
+    format!("cluster/members/{id}")
+}

@@ -1,0 +1,78 @@
+//! Replays plans that once failed. `regressions/NAME.json` was saved or shrunk by `bursar-simulate`, or written for a known bug,
+//! so that it fails without the fix.
+
+use std::collections::BTreeSet;
+use std::fs;
+use std::path::{Path, PathBuf};
+
+use crate::support::program::{simulate, text};
+
+macro_rules! regressions {
+    ($($name:ident: $description:literal,)*) => {
+        const NAMES: &[&str] = &[$(stringify!($name)),*];
+
+        $(#[doc = $description]
+        #[test]
+        fn $name() {
+            passes(stringify!($name));
+        })*
+    };
+}
+
+regressions! {
+    truncated_log_is_covered_by_a_checkpoint:
+        "A power loss truncated the log of a node, but not its ledger. The node did not start again.",
+    paused_server_reports_its_store_points_again:
+        "A server was paused for longer than the detection window, and its connection survived. The ledger no longer had \
+         the state of its store points.",
+    node_survives_a_failed_directory_sync:
+        "The sync of a new node's directory failed, and the retry took the existing directory for durable. A power loss \
+         deleted the node's data.",
+    node_joining_under_load_becomes_a_voter:
+        "The log was purged at each checkpoint. A node that joined under load received one snapshot after the other, and \
+         never became a voter.",
+    leader_grants_a_window_after_regaining_its_majority:
+        "A leader without a majority rejected heartbeats. When the majority was back, all servers had been silent for a \
+         whole detection window.",
+    leader_without_majority_reports_no_server_offline:
+        "Servers that were looking for another node were reported offline just after the majority was lost. This was \
+         decided once the majority was back.",
+    briefly_unconfirmed_leader_reports_no_server_offline:
+        "A leader without a majority rejected heartbeats for a quarter of the detection window. A server was reported \
+         offline as soon as the majority was back.",
+    new_unconfirmed_leader_reports_no_server_offline:
+        "A leader was cut off right after its election, and reachable again after more than a detection window. It \
+         reported all servers offline, as if it had been confirmed all the time.",
+    server_tries_the_next_node_without_waiting:
+        "One of five nodes had lost power, and another one was paused. Servers that tried both of them in sequence were \
+         reported offline.",
+    retried_edit_of_a_removed_object_reports_success:
+        "The response to a rename was lost, and the rename was retried after its object had been removed. The response \
+         was 404, as if it had never been applied.",
+    node_joining_over_a_slow_link_catches_up:
+        "An append request contained up to a megabyte, and always timed out on a slow link. A node that joined there \
+         never became a voter.",
+    first_restored_connection_restores_the_other:
+        "One connection of a server had found the authority again, while the one for heartbeats still waited for its \
+         retry. The server was reported offline.",
+    server_finds_the_successors_of_replaced_nodes:
+        "Both authority nodes were replaced while a server was paused. The server rejected their successors at the same \
+         addresses forever.",
+}
+
+fn directory() -> PathBuf {
+    Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/simulator/regressions")
+}
+
+fn passes(name: &str) {
+    let plan = directory().join(format!("{name}.json"));
+    let replayed = simulate(&["replay", text(&plan)]);
+    assert!(replayed.succeeded, "{}", replayed.error);
+}
+
+#[test]
+fn every_plan_has_a_test() {
+    let files = fs::read_dir(directory()).unwrap().map(|file| file.unwrap().path());
+    let plans: BTreeSet<String> = files.map(|path| path.file_stem().unwrap().to_str().unwrap().to_owned()).collect();
+    assert_eq!(plans, NAMES.iter().map(|name| (*name).to_owned()).collect());
+}
