@@ -370,7 +370,7 @@ mod tests {
     use super::*;
 
     /// The commands of release 578b3ce, each with its usage and flags.
-    const RELEASED: &str = include_str!("../clients/cli/tests/golden/released_interface.txt");
+    const RELEASED: &str = include_str!("../tests/released/578b3ce/cli.txt");
 
     /// A value that the release accepted for a flag; `None` for a switch.
     fn sample_value(command: &str, flag: &str) -> Option<&'static str> {
