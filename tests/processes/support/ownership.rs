@@ -7,6 +7,8 @@ use std::{
     path::{Path, PathBuf},
 };
 
+use super::skip;
+
 /// The user id of a service. No machine has a user with this id.
 pub const SERVICE: u32 = 54_321;
 
@@ -23,11 +25,11 @@ pub fn snapshot(folder: &Path) -> BTreeMap<PathBuf, (Vec<u8>, u32, u32, i128)> {
         .collect()
 }
 
-/// Gives a directory and its contents to the service user. Returns `false` if this process is not root.
+/// Gives a directory and its contents to the service user. Returns `false` if that fails and skipping is allowed.
 pub fn give_to_service(folder: &Path) -> bool {
     let given = entries(folder).iter().all(|path| lchown(path, Some(SERVICE), Some(SERVICE)).is_ok());
     if !given {
-        eprintln!("SKIPPED: only root can give files to another user");
+        skip("only root can give files to another user");
     }
     given
 }

@@ -232,13 +232,15 @@ mod tests {
     /// A user id that no machine uses.
     const SERVICE: u32 = 54_321;
 
-    /// A directory owned by the service user, or `None` if this process is not root.
+    /// A directory owned by the service user, or `None` if this process is not root and skipping is allowed.
     fn directory_of_service() -> Option<tempfile::TempDir> {
         let folder = tempfile::tempdir().unwrap();
         let is_root = rustix::process::geteuid().is_root();
         let given = is_root && chown(folder.path(), Some(SERVICE), Some(SERVICE)).is_ok();
         if !given {
-            println!("SKIPPED: only root can give files to another user");
+            let reason = "only root can give files to another user";
+            eprintln!("SKIPPED: {reason}");
+            assert!(std::env::var_os("BURSAR_ALLOW_SKIP").is_some(), "{reason}; set BURSAR_ALLOW_SKIP to pass without this test");
         }
         given.then_some(folder)
     }
