@@ -5,6 +5,7 @@
 #[path = "../common/corpus.rs"]
 #[allow(dead_code, reason = "the example uses the functions for writing")]
 mod files;
+mod frozen;
 
 use std::{
     collections::{BTreeMap, BTreeSet},
