@@ -369,78 +369,6 @@ pub struct SelfTest {
 mod tests {
     use super::*;
 
-    /// The commands of release 578b3ce, each with its usage and flags.
-    const RELEASED: &str = include_str!("../tests/released/578b3ce/cli.txt");
-
-    /// A value that the release accepted for a flag; `None` for a switch.
-    fn sample_value(command: &str, flag: &str) -> Option<&'static str> {
-        Some(match flag {
-            "--dry-run" | "--help" | "--json" | "--stale" | "--stop" | "--supervise" | "--version" | "--wait" | "--yes" => {
-                return None;
-            }
-            "--output" => "json",
-            "--url" => "https://node-1:4285",
-            "--peer-address" | "--api-address" | "--control-address" | "--primary-address" | "--secondary-address" => {
-                "node-1:4288"
-            }
-            "--listen-api" | "--listen-control" | "--listen-peer" | "--listen-transfer" => "0.0.0.0:4288",
-            "--balancing" if command.starts_with("bursar destination") => "false",
-            "--offered" => "true",
-            "--accepting-data" | "--accepting-new-archives" | "--balancing" => "off",
-            "--if-match" => "1-42",
-            "--log-format" => "json",
-            "--ports" => "auto",
-            "--quota" | "--rate" => "500GB",
-            "--sort" => "-name",
-            "--window" => "22:00-06:00",
-            _ => "5",
-        })
-    }
-
-    fn flag_with_value(command: &str, flag: &str) -> Vec<String> {
-        let prerequisite = match flag {
-            "--supervise" => Some("--json"),
-            "--token-name" => Some("--setup-secret-file=file"),
-            _ => None,
-        };
-        let value = sample_value(command, flag).map(str::to_owned);
-        prerequisite.map(str::to_owned).into_iter().chain([flag.to_owned()]).chain(value).collect()
-    }
-
-    /// The arguments that a command needs besides `flag`: required flags and positional values, with the optional ones if `all`
-    /// is set.
-    fn required_args(command: &str, usage: &str, flag: &str, all: bool) -> Vec<String> {
-        if usage.starts_with("<--for") {
-            let end = if matches!(flag, "--for" | "--until") { Vec::new() } else { flag_with_value(command, "--for") };
-            return end.into_iter().chain(["5".to_owned()]).collect();
-        }
-        let mut args = Vec::new();
-        let mut parts = usage.strip_prefix(command).unwrap_or(usage).split_whitespace();
-        while let Some(part) = parts.next() {
-            match part {
-                "<COMMAND>" => {
-                    let inner = format!("{command} ");
-                    let inner_of = |line: &'static str| line.strip_prefix(&inner).filter(|rest| !rest.starts_with('|'));
-                    let first = RELEASED.lines().find_map(inner_of).expect("the command has subcommands");
-                    let (name, rest) = first.split_once(" | ").expect("the line has a usage");
-                    let usage = rest.rsplit_once(" | ").map_or("", |(usage, _)| usage);
-                    args.push(name.to_owned());
-                    args.extend(required_args(&format!("{inner}{name}"), usage, flag, all));
-                }
-                "<SHELL>" => args.push("bash".to_owned()),
-                _ if part.starts_with("--") => {
-                    parts.next();
-                    if part != flag {
-                        args.extend(flag_with_value(command, part));
-                    }
-                }
-                _ if part.starts_with('[') && !all => {}
-                _ => args.push("5".to_owned()),
-            }
-        }
-        args
-    }
-
     /// Clap passes the value of such an argument to the global option, without a warning.
     #[test]
     fn no_argument_has_the_id_of_a_global_option() {
@@ -455,27 +383,6 @@ mod tests {
                 commands.push(subcommand.clone());
             }
         }
-    }
-
-    #[test]
-    fn released_commands_and_flags_still_parse() {
-        let mut checked = 0;
-        for line in RELEASED.lines() {
-            let [command, usage, flags] = line.splitn(3, " | ").collect::<Vec<_>>()[..] else { panic!("{line}") };
-            for flag in flags.split_whitespace() {
-                let parse = |all: bool| {
-                    let given = flag_with_value(command, flag);
-                    let args = command.split(' ').map(str::to_owned).chain(given).chain(required_args(command, usage, flag, all));
-                    match Arguments::parse_command_line(args) {
-                        Err(error) if error.use_stderr() => Err(error),
-                        _ => Ok(()),
-                    }
-                };
-                parse(true).or_else(|_| parse(false)).unwrap_or_else(|error| panic!("{command} {flag}: {error}"));
-                checked += 1;
-            }
-        }
-        assert!(checked > 800, "{checked}");
     }
 
     #[test]

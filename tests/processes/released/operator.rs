@@ -1,0 +1,106 @@
+//! What the operator of a release has kept is still of use: archives, credentials, a backup and an export of the history.
+
+use std::collections::BTreeMap;
+
+use bursar_wire::{client::Change, moves::Move};
+use serde_json::Value;
+
+use super::{
+    Release,
+    data::{OBJECTS, assert_lists_are_kept, lists},
+    fleet::ReleasedFleet,
+};
+use crate::support::{archives::read, site, stderr_of};
+
+/// The copy that a move has left on its source.
+const LEFTOVER_COPY: &str = "disk-1/CrashPlanArchive_m1x1/9f878465e7aa55e885860cc34a29dea9.1-60";
+/// The last revision in the backup. The only later event records the backup.
+const BACKUP_REVISION: u64 = 86;
+/// The number of events in the export, and the hash of the last one.
+const EXPORT: (u64, &str) = (87, "9297680d700a254e3e574e560ed0b2a814c4d251cf61b7028e3ea8b7f484eaf1");
+
+/// The archive of `laptop-1` was moved, and that of `laptop-3` is cold.
+pub fn objects_are_read_back(release: &Release) {
+    ReleasedFleet::run(release, async |mut fleet| {
+        let hash_leftover = format!("sha256sum {LEFTOVER_COPY}/*");
+        let leftover = fleet.shell.output_of(&hash_leftover);
+        fleet.start_authority().await;
+        fleet.start_storage_servers().await;
+
+        let archives: BTreeMap<String, BTreeMap<String, String>> =
+            serde_json::from_value(lists(release)[OBJECTS].clone()).expect("the hashes of each device's objects");
+        assert_eq!(archives.len(), 3);
+        for (device, objects) in archives {
+            let verified: Value = fleet.json_of(&format!("bursar archive verify {device} -o json"));
+            assert_eq!(verified["intact_objects"], objects.len(), "{device}: {verified}");
+            for (name, sha256) in objects {
+                let file = format!("{device}.{name}");
+                fleet.shell.output_of(&format!("bursar archive get {device} {name} --out {file}"));
+                assert_eq!(fleet.shell.output_of(&format!("sha256sum {file}")), format!("{sha256}  {file}\n"));
+            }
+        }
+
+        assert!(read::<Move>(&fleet.client(), "moves/1").await.cleanup_pending);
+        assert_eq!(fleet.shell.output_of(&hash_leftover), leftover);
+    });
+}
+
+pub fn credentials_still_work(release: &Release) {
+    ReleasedFleet::run(release, async |mut fleet| {
+        fleet.start_authority().await;
+        fleet.start_storage_servers().await;
+        let shell = &fleet.shell;
+        let sites = shell.output_of("bursar site list --token-file operator/monitoring.token");
+        assert!(sites.contains("Dublin") && sites.contains("Frankfurt"), "{sites}");
+
+        for device in ["laptop-1", "laptop-2"] {
+            let archive = format!("--device-dir operator/{device} --destination 1");
+            shell.output_of(&format!("bursar device run --dir operator/{device} --once true"));
+            shell.output_of(&format!("echo 'Buy more disks.' > notes.txt && bursar archive put {archive} notes.txt"));
+            let objects = shell.output_of(&format!("bursar archive objects {archive}"));
+            assert!(objects.contains("file-3.bin") && objects.contains("notes.txt"), "{objects}");
+        }
+        // This device is deactivated.
+        let put = "bursar archive put --device-dir operator/laptop-3 --destination 1 notes.txt";
+        let refused = shell.run(put);
+        assert!(!refused.status.success() && stderr_of(&refused).contains("deactivated"), "{refused:?}");
+        shell.output_of(&format!("bursar device reactivate laptop-3 && {put}"));
+        shell.output_of("bursar device enroll operator/office.toml --dir laptop-4 --name laptop-4 --no-apps");
+
+        // The operator has a role at one site only.
+        let url = &fleet.credentials().url;
+        shell.output_of(&format!("bursar login --context night --url {url} --user operator --password-file operator/password"));
+        let sites = shell.output_of("bursar site list --context night");
+        assert!(sites.contains("Dublin") && !sites.contains("Frankfurt"), "{sites}");
+    });
+}
+
+pub fn backup_is_verified(release: &Release) {
+    ReleasedFleet::run(release, async |mut fleet| {
+        fleet.start_authority().await;
+        let verified: Value =
+            fleet.json_of("bursar cluster backup verify operator/authority.backup --key-file operator/backup.key -o json");
+        assert_eq!(verified["revision"], format!("1-{BACKUP_REVISION}"));
+        assert_eq!(verified["recorded"], true, "the cluster must confirm the history");
+    });
+}
+
+pub fn backup_is_restored(release: &Release) {
+    ReleasedFleet::run(release, async |mut fleet| {
+        let addresses = "--peer-address 127.0.0.1:4283 --api-address 127.0.0.1:4285";
+        let backup = "--from operator/authority.backup --key-file operator/backup.key";
+        fleet.shell.output_of(&format!("bursar authority restore {backup} --dir restored {addresses}"));
+        fleet.assert_healthy("bursar doctor --json --dir restored");
+        fleet.start("authority", "restored");
+        let client = fleet.client_of(&["https://127.0.0.1:4285".to_owned()]);
+        assert_lists_are_kept(release, &client, BACKUP_REVISION).await;
+        client.post("sites", &site("Bern"), Change::default()).await.expect("the restored cluster takes changes");
+    });
+}
+
+pub fn export_is_verified(release: &Release) {
+    let Some(fleet) = ReleasedFleet::unpack(release) else { return };
+    let (events, head) = EXPORT;
+    let verified: Value = fleet.json_of(&format!("bursar event verify operator/history.export --head {head} -o json"));
+    assert_eq!(verified["events"], events);
+}
