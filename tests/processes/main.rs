@@ -54,6 +54,7 @@ mod support;
 mod support_bundle;
 mod upgrade;
 mod upgrade_failures;
+mod upgrade_from_release;
 mod upgrade_manual;
 mod upgrade_outages;
 mod users_manual;

@@ -1,28 +1,26 @@
 //! Runs the commands of the manual pages about releases and upgrades as written: a publisher signs a release, and an operator
 //! upgrades a cluster to it.
 
-use std::{collections::BTreeSet, env, fs, path::Path};
+use std::{collections::BTreeSet, fs, path::Path};
 
-use bursar_domain::Level;
-use bursar_wire::{page::Page, query::ReadQuery, releases::StoredFile, servers::ServerCondition};
+use bursar_wire::{page::Page, query::ReadQuery, releases::StoredFile};
 use minisign::KeyPair;
 
 use crate::support::{
-    BURSAR, Fleet,
+    Fleet,
     manual::Manual,
     pages::{fences, sections},
     recovery::BACKUPS_PAGE,
     shell::Shell,
     stderr_of,
-    storage::StorageServer,
-    traffic::{RetryPolicy, Traffic, journal_of},
+    traffic::journal_of,
     until,
     upgrades::{INSTALLED, NEXT, copy_stripped},
     write_private,
 };
 
-const RELEASES: &str = include_str!("../../docs/operations/releases.md");
-const UPGRADES: &str = include_str!("../../docs/operations/upgrades.md");
+pub const RELEASES: &str = include_str!("../../docs/operations/releases.md");
+pub const UPGRADES: &str = include_str!("../../docs/operations/upgrades.md");
 /// The version of the release in both pages.
 const VERSION: &str = "4.3.5";
 
@@ -58,7 +56,7 @@ const ORDER: [(&str, &str); 11] = [
 ];
 /// The sections that need another cluster, and have their own tests.
 const SINGLE_SERVER: &str = "Upgrade a single server";
-const FIRST_RELEASE: &str = "Upgrade from release 0.1.0 of the first feature level";
+pub const FIRST_RELEASE: &str = "Upgrade from release 0.1.0 of the first feature level";
 
 #[tokio::test]
 async fn release_and_upgrade_pages_work_as_written() {
@@ -72,12 +70,14 @@ async fn release_and_upgrade_pages_work_as_written() {
     for id in fleet.ids() {
         fleet.speed_up_upgrades(&fleet.node(id).dir);
     }
-    prepare(fleet.folder());
+    fs::create_dir(fleet.folder().join("installed")).expect("a directory");
+    copy_stripped(&fleet.folder().join("installed/bursar"));
+    prepare_publisher(fleet.folder());
     let mut manual = Manual::of(&fleet, REPLACEMENTS);
     manual.run_section(BACKUPS_PAGE, "Create a key");
     for (page, heading) in ORDER {
         match heading {
-            "Check" => wait_for_files(&fleet).await,
+            "Check" => wait_for_files(&fleet, VERSION).await,
             // The machine of the new storage server has no files yet.
             "Install a new storage server" => {
                 fs::remove_file(fleet.folder().join("bursar-4.3.5-linux.tar.gz")).expect("the publisher's archive");
@@ -135,47 +135,8 @@ async fn demo_rehearses_an_upgrade() {
     fleet.assert_all_run(&upgrade.version).await;
 }
 
-#[tokio::test(flavor = "multi_thread")]
-#[ignore = "needs the program of the first release: run `make released`"]
-async fn first_release_is_upgraded_by_hand() {
-    let released = env::var_os("BURSAR_RELEASED").expect("BURSAR_RELEASED is the path of the released program");
-    let mut fleet = Fleet::start_with(Path::new(&released), tempfile::tempdir().expect("a temporary directory"));
-    let mut servers = [
-        StorageServer::join_with_store_point(&fleet, "first").await,
-        StorageServer::join_with_store_point(&fleet, "second").await,
-    ];
-    let mut traffic = Traffic::new();
-    for number in 0..3 {
-        traffic.write(fleet.client_from(number), RetryPolicy::Retry);
-    }
-    let leader = fleet.leader().await;
-    for id in fleet.others(leader).into_iter().chain([leader]) {
-        traffic.progress(100).await;
-        fleet.stop(id);
-        fleet.node_mut(id).program = BURSAR.into();
-        fleet.restart(id);
-        fleet.wait_until_ready(id).await;
-    }
-    for server in &mut servers {
-        server.kill();
-        server.wait_for_condition(&fleet, ServerCondition::Offline).await;
-        server.program = BURSAR.into();
-        server.start();
-        server.wait_for_condition(&fleet, ServerCondition::Online).await;
-    }
-    traffic.progress(100).await;
-    assert_eq!(fleet.level().await, Level::FIRST);
-    Manual::of(&fleet, &[("raise-level", "raise-level --yes")]).run_section(UPGRADES, FIRST_RELEASE);
-    assert_eq!(fleet.level().await, Level::SUPPORTED);
-    traffic.progress(100).await;
-    traffic.end(&fleet).await.assert_valid();
-    fleet.stop_and_examine();
-}
-
-/// Creates what the reader has already: an installed program, release notes, and the keys of the publisher.
-fn prepare(folder: &Path) {
-    fs::create_dir(folder.join("installed")).expect("a directory");
-    copy_stripped(&folder.join("installed/bursar"));
+/// Creates what a publisher has already: release notes, and a key pair.
+pub fn prepare_publisher(folder: &Path) {
     fs::write(folder.join("notes.txt"), "Backups are faster.\n").expect("the release notes");
     let KeyPair { pk, sk } = KeyPair::generate_unencrypted_keypair().expect("a key pair");
     fs::write(folder.join("minisign.pub"), pk.to_box().expect("a public key").into_string()).expect("the public key");
@@ -183,8 +144,8 @@ fn prepare(folder: &Path) {
 }
 
 /// Waits until all authority nodes have the files of the release, because any of them may plan the upgrade.
-async fn wait_for_files(fleet: &Fleet) {
-    let path = format!("releases/{VERSION}/files");
+pub async fn wait_for_files(fleet: &Fleet, version: &str) {
+    let path = format!("releases/{version}/files");
     for id in fleet.ids() {
         let client = fleet.client_of(&[id]);
         until(&format!("authority node {id} has the files"), async || {
