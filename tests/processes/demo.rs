@@ -30,7 +30,9 @@ use tokio::{
     net::TcpListener,
 };
 
-use crate::support::{BURSAR, DemoOutput, Fleet, is_alive, run_demo, run_demo_with, shell::Shell, skip, stderr_of, until};
+use crate::support::{
+    BURSAR, DemoOutput, Fleet, is_alive, leftovers, run_demo, run_demo_with, shell::Shell, skip, stderr_of, until,
+};
 
 /// Runs `bursar demo` with these arguments on the demo in `folder`.
 fn demo(arguments: &[&str], folder: &Path) -> Output {
@@ -678,6 +680,7 @@ impl ForegroundDemo {
     }
 
     fn start_with(folder: &Path, arguments: &[&str]) -> Self {
+        leftovers::register_folder(folder);
         let [out, errors] = [Self::STDOUT, Self::STDERR].map(|name| File::create(folder.join(name)).expect("a file"));
         let mut command = Command::new(BURSAR);
         command.args(["demo", "--ports", "auto"]).args(arguments).arg("--dir").arg(folder);

@@ -9,7 +9,6 @@ use bursar_wire::{
     invitation::Invitation,
     operations::{Operation, OperationStatus},
 };
-use tokio::sync::Mutex;
 
 use crate::support::{
     Fleet, Node,
@@ -18,9 +17,6 @@ use crate::support::{
     shim, site, stderr_of,
     traffic::{RetryPolicy, Traffic, settled},
 };
-
-/// Runs one test at a time, so that two processors suffice.
-static TEST_LOCK: Mutex<()> = Mutex::const_new(());
 
 /// The shortest lifetime of an invitation, in seconds.
 const SHORT_LIFETIME: u64 = 60;
@@ -34,7 +30,6 @@ const UNAUTHORIZED: Option<i32> = Some(3);
 
 #[tokio::test(flavor = "multi_thread")]
 async fn node_joins_with_its_token_and_its_vote_counts() {
-    let _lock = TEST_LOCK.lock().await;
     let mut fleet = Fleet::start();
     let short = fleet.invite(SHORT_LIFETIME);
     let token = fleet.invite(LONG_LIFETIME);
@@ -83,7 +78,6 @@ async fn node_joins_with_its_token_and_its_vote_counts() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn removed_leader_transfers_leadership_and_cannot_return() {
-    let _lock = TEST_LOCK.lock().await;
     let mut fleet = Fleet::start();
     // Restart the node as a child of this test, to get its exit status.
     let leaving = 3;
@@ -132,7 +126,6 @@ async fn removed_leader_transfers_leadership_and_cannot_return() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn removal_that_would_lose_the_quorum_is_refused() {
-    let _lock = TEST_LOCK.lock().await;
     let mut fleet = Fleet::start();
     let leader = fleet.leader().await;
     let [healthy, down] = fleet.others(leader)[..] else { panic!("three nodes") };
@@ -159,7 +152,6 @@ async fn removal_that_would_lose_the_quorum_is_refused() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn node_without_its_own_stores_is_refused() {
-    let _lock = TEST_LOCK.lock().await;
     let mut fleet = Fleet::start();
     let leader = fleet.leader().await;
     let wiped = fleet.others(leader)[0];

@@ -1,7 +1,5 @@
 //! Loss of the quorum: no write is acknowledged, every request is refused in time, and the cluster continues once the nodes are
 //! back.
-//!
-//! The tests run in parallel on separate clusters, because they mostly wait for refusals.
 
 use bursar_wire::client::Change;
 

@@ -2,8 +2,6 @@
 
 use std::{fs::DirBuilder, os::unix::fs::DirBuilderExt, path::Path, process::Output};
 
-use tokio::sync::Mutex;
-
 use crate::support::{
     Fleet, Node,
     disk::{EventKind, Fault, Shim, Watched},
@@ -14,9 +12,6 @@ use crate::support::{
     traffic::{journal_of, settled},
     until,
 };
-
-/// Runs one test at a time, so that two processors suffice.
-static TEST_LOCK: Mutex<()> = Mutex::const_new(());
 
 /// Longer than any test, in seconds.
 const LONG_LIFETIME: u64 = 3_600;
@@ -57,7 +52,6 @@ fn repeat_until_created(shim: &Shim, dir: &Path, add_fault: AddFault, command: i
 
 #[tokio::test(flavor = "multi_thread")]
 async fn interrupted_join_can_be_repeated_with_the_same_token() {
-    let _lock = TEST_LOCK.lock().await;
     let Some(shim) = Shim::build() else { return };
     let mut fleet = Fleet::single_node().await;
     let mut members = vec![1];
@@ -83,7 +77,6 @@ async fn interrupted_join_can_be_repeated_with_the_same_token() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn interrupted_init_can_be_repeated_and_makes_one_cluster() {
-    // Needs no lock: most of the time no node runs.
     let Some(shim) = Shim::build() else { return };
     for (name, add_fault) in FAULTS {
         let folder = tempfile::tempdir().expect("a temporary directory");
@@ -107,7 +100,6 @@ async fn assert_founded_once(fleet: &Fleet) {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn interrupted_init_does_not_prevent_a_join() {
-    let _lock = TEST_LOCK.lock().await;
     let Some(shim) = Shim::build() else { return };
     let mut fleet = Fleet::single_node().await;
     let (addresses, name) = (NodeAddresses::free(fleet.folder()), "reused");
@@ -134,7 +126,6 @@ async fn interrupted_init_does_not_prevent_a_join() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn interrupted_join_does_not_prevent_an_init() {
-    let _lock = TEST_LOCK.lock().await;
     let Some(shim) = Shim::build() else { return };
     let fleet = Fleet::single_node().await;
     let (addresses, name, token) = (NodeAddresses::free(fleet.folder()), "reused", fleet.invite(LONG_LIFETIME));
@@ -160,7 +151,6 @@ async fn interrupted_join_does_not_prevent_an_init() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn node_joins_during_a_change_of_the_leader() {
-    let _lock = TEST_LOCK.lock().await;
     let mut fleet = Fleet::start();
     let token = fleet.invite(LONG_LIFETIME);
     // The paused leader accepts connections but does not answer. The next node waits for a new leader.
@@ -180,7 +170,6 @@ async fn node_joins_during_a_change_of_the_leader() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn node_removed_before_its_first_start_exits_with_the_reason() {
-    let _lock = TEST_LOCK.lock().await;
     let mut fleet = Fleet::single_node().await;
     let node = fleet.join("never-started", &fleet.invite(LONG_LIFETIME)).expect("the machine joins");
     let (id, dir) = (node.id, node.dir.clone());

@@ -1,4 +1,7 @@
-//! Tests with real processes of the program. `scripts/test-programs` runs each module in its own process.
+//! Tests with real processes of the program. Each test has its own directory and ports, so that tests can run at the same time.
+//!
+//! The quick tier has a test of each kind, at a small size ([`bursar_testing::scaled`]). Tests that cannot end within about 20 s,
+//! or that vary a quick one, are marked as slow and run in the full tier.
 
 mod addresses;
 mod archive_balance;

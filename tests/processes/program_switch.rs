@@ -5,7 +5,7 @@ use std::{
     io::Write,
     path::{Path, PathBuf},
     process::{Command, Stdio},
-    sync::{Arc, OnceLock},
+    sync::Arc,
 };
 
 use bursar_domain::{Version, upgrade::Failure};
@@ -34,23 +34,6 @@ fn version(text: &str) -> Version {
     text.parse().expect("a version")
 }
 
-/// A copy of the program with the version [`NEXT`], which all tests share.
-fn next_program() -> &'static Path {
-    static PROGRAM: OnceLock<PathBuf> = OnceLock::new();
-    PROGRAM.get_or_init(|| {
-        let copy = Path::new(env!("CARGO_TARGET_TMPDIR")).join("bursar-next");
-        // A copy of an earlier build.
-        let _ = fs::remove_file(&copy);
-        let stamped = Command::new(BURSAR)
-            .args(["release", "stamp", "--version", NEXT, "--program", BURSAR, "--out"])
-            .arg(&copy)
-            .output()
-            .expect("the program starts");
-        assert!(stamped.status.success(), "{}", stderr_of(&stamped));
-        copy
-    })
-}
-
 /// The versions in the data directory of a node.
 struct Programs {
     directory: ProgramDirectory,
@@ -75,6 +58,14 @@ impl Programs {
             let copied = Command::new("cp").args([program, &path]).status().expect("cp runs");
             assert!(copied.success());
         }
+    }
+
+    /// Adds a version whose program is a copy of the one under test that calls itself [`NEXT`].
+    fn add_next(&self, version: &str) {
+        let path = self.path(version);
+        fs::create_dir_all(path.parent().expect("a directory")).expect("a directory");
+        let stamped = bursar(&["release", "stamp", "--version", NEXT, "--program", BURSAR, "--out"], &path);
+        assert!(stamped.status.success(), "{}", stderr_of(&stamped));
     }
 
     /// Adds a version whose program is a shell script.
@@ -162,7 +153,7 @@ async fn assert_returned(fleet: &Fleet, programs: &Programs, failure: Failure, d
 async fn node_switches_to_another_version_and_keeps_its_data() {
     let (mut fleet, programs) = stopped_node().await;
     set_probation(programs.directory.root(), SHORT_PROBATION);
-    programs.add(NEXT, next_program());
+    programs.add_next(NEXT);
     programs.order_switch().await;
     let manager = NotifySocket::in_folder(fleet.folder());
     fleet.restart_with(NODE, &[manager.variable()]);
@@ -212,7 +203,7 @@ async fn version_that_is_not_confirmed_in_time_is_replaced_by_the_former_one() {
 async fn version_that_crashes_during_its_probation_is_replaced_by_the_former_one() {
     let (mut fleet, programs) = stopped_node().await;
     set_probation(programs.directory.root(), LONG_PROBATION);
-    programs.add(NEXT, next_program());
+    programs.add_next(NEXT);
     programs.order_switch().await;
     fleet.restart(NODE);
     assert_runs(&fleet, NEXT).await;
@@ -226,7 +217,7 @@ async fn version_that_crashes_during_its_probation_is_replaced_by_the_former_one
 async fn second_start_during_a_trial_changes_nothing() {
     let (mut fleet, programs) = stopped_node().await;
     set_probation(programs.directory.root(), LONG_PROBATION);
-    programs.add(NEXT, next_program());
+    programs.add_next(NEXT);
     programs.order_switch().await;
     fleet.restart(NODE);
     assert_runs(&fleet, NEXT).await;
@@ -254,7 +245,7 @@ async fn requested_stop_succeeds_while_the_version_on_trial_switches() {
 #[tokio::test]
 async fn killed_supervisor_leaves_no_process_behind() {
     let (mut fleet, programs) = stopped_node().await;
-    programs.add(NEXT, next_program());
+    programs.add_next(NEXT);
     programs.order_switch().await;
     // The version may be confirmed before the kill or not.
     for _ in 0..2 {
@@ -274,7 +265,7 @@ async fn killed_supervisor_leaves_no_process_behind() {
 async fn killed_program_ends_its_supervisor() {
     let (mut fleet, programs) = stopped_node().await;
     set_probation(programs.directory.root(), SHORT_PROBATION);
-    programs.add(NEXT, next_program());
+    programs.add_next(NEXT);
     programs.order_switch().await;
     fleet.restart(NODE);
     until("the version is confirmed", async || (programs.selection().selected == version(NEXT)).then_some(())).await;
@@ -303,7 +294,7 @@ async fn supervised_version_can_switch_again() {
 async fn installed_program_runs_if_it_is_newer_or_the_selected_one_does_not_work() {
     let (mut fleet, programs) = stopped_node().await;
     // The older version would work.
-    programs.add("0.0.2", next_program());
+    programs.add_next("0.0.2");
     programs.select("0.0.2");
     fleet.restart(NODE);
     assert_runs(&fleet, INSTALLED).await;

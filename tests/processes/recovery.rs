@@ -4,7 +4,6 @@ use std::fs;
 
 use bursar_domain::Cursor;
 use bursar_wire::{client::Change, query::ReadQuery, servers::ServerCondition, store_points::StorePointCondition};
-use tokio::sync::Mutex;
 
 use crate::support::{
     Fleet, Node,
@@ -18,9 +17,6 @@ use crate::support::{
     traffic::{RetryPolicy, Traffic, settled},
     until,
 };
-
-/// Runs one test at a time, so that two processors suffice.
-static TEST_LOCK: Mutex<()> = Mutex::const_new(());
 
 /// Three nodes, and a storage server with a store point.
 async fn fleet_with_storage() -> (Fleet, StorageServer) {
@@ -48,7 +44,6 @@ async fn add_store_point(fleet: &Fleet, server: &StorageServer, name: &str) -> u
 
 #[tokio::test(flavor = "multi_thread")]
 async fn backup_under_writes_restores_a_lost_cluster() {
-    let _lock = TEST_LOCK.lock().await;
     let (mut fleet, server) = fleet_with_storage().await;
     let shell = Manual::of(&fleet, &[]).shell;
     // The store point is offline in the backup, and online when the cluster is lost.
@@ -91,7 +86,6 @@ async fn backup_under_writes_restores_a_lost_cluster() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn survivor_continues_and_refuses_the_lost_nodes() {
-    let _lock = TEST_LOCK.lock().await;
     let (mut fleet, server) = fleet_with_storage().await;
     let shell = Manual::of(&fleet, &[]).shell;
     let commands = commands_of(RECOVERY_PAGE, "Recover from a survivor", &fleet.node(3).dir, &fleet.addresses_of(3));
@@ -131,7 +125,6 @@ async fn survivor_continues_and_refuses_the_lost_nodes() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn start_from_older_copies_is_noticed() {
-    let _lock = TEST_LOCK.lock().await;
     let (mut fleet, server) = fleet_with_storage().await;
     let copy = |fleet: &Fleet, id| fleet.node(id).dir.with_extension("copy");
     suppress_node_down_alerts(&fleet).await;

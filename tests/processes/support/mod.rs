@@ -5,6 +5,7 @@ pub mod disk;
 pub mod disturbance;
 pub mod durable;
 pub mod history;
+pub mod leftovers;
 pub mod manual;
 pub mod measurement;
 pub mod members;
@@ -519,6 +520,7 @@ pub fn run_demo_with(folder: &Path, storage_servers: u64) -> DemoOutput {
 }
 
 fn run_demo_of(program: &Path, folder: &Path, storage_servers: u64) -> DemoOutput {
+    leftovers::register_folder(folder);
     let output = Command::new(program)
         .args(["demo", "--json", "--ports", "auto", "--storage-servers", &storage_servers.to_string(), "--dir"])
         .arg(folder.join("demo"))

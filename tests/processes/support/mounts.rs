@@ -8,7 +8,7 @@ use std::{
 
 use rustix::process::geteuid;
 
-use super::{skip, stderr_of};
+use super::{leftovers, skip, stderr_of};
 
 /// The size of a test disk, in bytes.
 pub const DISK_BYTES: u64 = 1 << 20;
@@ -32,12 +32,14 @@ impl Mount {
     pub fn disk(at: &Path) -> Self {
         fs::create_dir_all(at).expect("a mount point");
         run(Command::new("mount").args(["-t", "tmpfs", "-o", &format!("size={DISK_BYTES},mode=700"), "bursar-test"]).arg(at));
+        leftovers::register_mount(at);
         Self { at: at.to_owned() }
     }
 
     /// Bind-mounts a directory at another path.
     pub fn bound(folder: &Path, at: &Path) -> Self {
         run(Command::new("mount").arg("--bind").args([folder, at]));
+        leftovers::register_mount(at);
         Self { at: at.to_owned() }
     }
 

@@ -27,7 +27,7 @@ use rustix::{
     thread::{LinkNameSpaceType, move_into_link_name_space},
 };
 
-use super::{Fleet, members::NodeAddresses, site, skip};
+use super::{Fleet, leftovers, members::NodeAddresses, site, skip};
 
 /// The lifetime of an invitation, in seconds.
 const INVITATION: u64 = 3_600;
@@ -52,6 +52,7 @@ impl Network {
         let number = CREATED.fetch_add(1, Ordering::Relaxed);
         let name = format!("bursar-{}-{number}", std::process::id());
         let network = Self { name, nodes: (1..=nodes).collect(), cuts: Mutex::default() };
+        leftovers::register_namespace(&network.router());
         if let Err(error) = try_ip(&["netns", "add", &network.router()]) {
             skip(&format!("cannot create a network namespace: {error}"));
             return None;
@@ -113,6 +114,7 @@ impl Network {
     fn connect(&self, node: u64) {
         let (router, namespace, link) = (self.router(), self.namespace(node), format!("node-{node}"));
         let (near, far) = (format!("10.0.{node}.1"), format!("{}/24", address(node)));
+        leftovers::register_namespace(&namespace);
         ip(&["netns", "add", &namespace]);
         ip(&["-n", &router, "link", "add", &link, "type", "veth", "peer", "name", "router", "netns", &namespace]);
         ip(&["-n", &router, "address", "add", &format!("{near}/24"), "dev", &link]);

@@ -12,7 +12,7 @@ use bursar_wire::{
 };
 use tempfile::TempDir;
 
-use super::{BURSAR, Fleet, Node, members::NodeAddresses, stderr_of, write_private};
+use super::{BURSAR, Fleet, Node, leftovers, members::NodeAddresses, stderr_of, write_private};
 
 /// The id of the first node of a cluster.
 const FIRST: u64 = 1;
@@ -53,6 +53,7 @@ impl Fleet {
 
     /// The cluster of an initialised first node. It has no administrator yet.
     pub fn of_first(folder: TempDir, first: Node) -> Self {
+        leftovers::register_folder(folder.path());
         let token_file = folder.path().join("token");
         Self { folder, token: String::new(), token_file, nodes: vec![first] }
     }
