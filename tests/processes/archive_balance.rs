@@ -3,7 +3,7 @@
 use std::{ops::Range, process::Command, time::Duration};
 
 use bursar_protocol::ArchiveRefusalCode;
-use bursar_testing::{Dice, until_with_backoff};
+use bursar_testing::{Dice, scaled, until_with_backoff};
 use bursar_wire::{
     archives::{Archive, TicketAccess},
     client::Change,
@@ -28,7 +28,7 @@ const VARIANCE_PERCENT: u64 = 5;
 
 #[tokio::test(flavor = "multi_thread")]
 async fn uneven_archives_end_within_the_variance() {
-    balance(Fleet::single_node().await, 120).await;
+    balance(Fleet::single_node().await, scaled(48, 120)).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]

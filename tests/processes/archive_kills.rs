@@ -8,6 +8,7 @@ use std::{
     time::Duration,
 };
 
+use bursar_testing::scaled;
 use bursar_wire::{
     archives::{Archive, TicketAccess},
     client::{Change, Client},
@@ -53,16 +54,22 @@ impl Acknowledged {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn no_kill_during_a_move_loses_a_write() {
-    kill_during_moves((STAGES.len() * VICTIMS.len()) as u64).await;
+    // The quick tier has each stage and each victim once, and the full tier all their combinations.
+    kill_during_moves(cases().step_by(scaled(VICTIMS.len() + 1, 1)).collect()).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "takes minutes; run by `make soak`"]
 async fn five_hundred_kills_lose_no_write() {
-    kill_during_moves(setting("SOAK_KILLS", 500)).await;
+    kill_during_moves(cases().cycle().take(setting("SOAK_KILLS", 500) as usize).collect()).await;
 }
 
-async fn kill_during_moves(kills: u64) {
+fn cases() -> impl Iterator<Item = (MoveStage, Victim)> + Clone {
+    STAGES.into_iter().flat_map(|stage| VICTIMS.map(|victim| (stage, victim)))
+}
+
+async fn kill_during_moves(cases: Vec<(MoveStage, Victim)>) {
+    let kills = cases.len();
     let mut vault = Vault::new(Fleet::start(), 2, 1).await;
     let acknowledged = Acknowledged::default();
     let mut devices = JoinSet::new();
@@ -73,9 +80,8 @@ async fn kill_during_moves(kills: u64) {
         devices.spawn(back_up(vault.fleet.client(), archive, acknowledged.clone()));
     }
 
-    let cases = STAGES.into_iter().flat_map(|stage| VICTIMS.map(|victim| (stage, victim)));
     let mut last_move = 0;
-    for (stage, victim) in cases.cycle().take(kills as usize) {
+    for (stage, victim) in cases {
         let leader = vault.fleet.leader().await;
         let (caught, newest) = move_until(&vault, stage, last_move).await;
         kill_and_restart(&mut vault, victim, &caught, leader);

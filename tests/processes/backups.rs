@@ -4,7 +4,7 @@ use std::{fs, path::Path};
 
 use bursar_wire::backups::Backups;
 
-use crate::support::{Fleet, manual::Manual, recovery::BACKUPS_PAGE, stderr_of, storage::alerts, until};
+use crate::support::{Fleet, manual::Manual, recovery::BACKUPS_PAGE, stderr_of, storage::alerts, traffic::settled, until};
 
 fn files_in(directory: &Path) -> Vec<String> {
     let entries = fs::read_dir(directory).expect("the directory").map(|entry| entry.expect("an entry").file_name());
@@ -57,8 +57,19 @@ async fn page_works_and_the_schedule_survives_faults() {
     let kept = until("two backups are kept", async || Some(files_in(&directory)).filter(|names| names.len() == 3)).await;
     assert_eq!(kept[2], "notes.backup");
     shell.output_of(&format!("bursar cluster backup verify scheduled/{} --key-file backup.key", kept[1]));
+}
 
-    // Without a quorum, one node can still send its data.
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "slow: runs in make test-full"]
+async fn node_without_a_quorum_sends_a_stale_backup() {
+    let mut fleet = Fleet::start();
+    let shell = Manual::of(&fleet, &[]).shell;
+    shell.output_of("bursar cluster backup configure --recipient $(bursar cluster backup keygen --out backup.key)");
+    let leader = fleet.leader().await;
+    fleet.kill(leader);
+    fleet.leader().await;
+    settled(&fleet).await;
+
     fleet.kill(fleet.running()[0]);
     assert_eq!(shell.run("bursar cluster backup --out last.backup").status.code(), Some(6));
     shell.output_of("bursar cluster backup --out last.backup --stale");

@@ -11,7 +11,7 @@ use std::{
 };
 
 use bursar_storage::REBUILD_FROM_QUORUM;
-use bursar_testing::Dice;
+use bursar_testing::{Dice, scaled};
 use bursar_wire::{
     events::{EventLine, StreamItem},
     query::EventsQuery,
@@ -236,13 +236,16 @@ impl UndamagedNode {
         self.examine_flips(kind, files.iter().flat_map(|file| self.flips(file, flips_each)).collect()).await
     }
 
-    /// Tests these flips and counts their effects.
+    /// Tests these flips and counts their effects. The quick tier ends with the first flip that is detected.
     async fn examine_flips(&self, kind: &str, flips: Vec<Flip>) -> BTreeMap<&'static str, usize> {
         let (mut counts, mut violations) = (BTreeMap::new(), Vec::new());
         for flip in flips {
             match self.examine(&flip).await {
                 Ok(effect) => *counts.entry(effect.name()).or_insert(0) += 1,
                 Err(violation) => violations.push(format!("{flip}: {violation}")),
+            }
+            if counts.get("detected").is_some_and(|detected| *detected >= scaled(1, usize::MAX)) {
+                break;
             }
         }
         println!("{kind}: {counts:?}");
@@ -374,6 +377,7 @@ async fn flipped_bit_in_a_write_ahead_log_is_detected() {
 }
 
 #[tokio::test]
+#[ignore = "slow: runs in make test-full"]
 async fn flipped_bit_in_rocksdb_metadata_is_detected() {
     let node = UndamagedNode::small().await;
     for store in STORES {
@@ -399,6 +403,7 @@ async fn flipped_bit_in_a_table_of_the_log_is_detected() {
 }
 
 #[tokio::test]
+#[ignore = "slow: runs in make test-full"]
 async fn flipped_bit_in_a_table_of_the_ledger_is_detected() {
     let node = UndamagedNode::with_checkpoint().await;
     let files = node.files("ledger", |name| name.ends_with(".sst"));
@@ -440,7 +445,8 @@ async fn assert_reported(fleet: &Fleet, dir: &Path, files: &[(&str, Reporting)])
     assert!(undamaged.healthy, "{:?}", undamaged.problems());
     for (file, reporting) in files {
         // Bit 5 is the case of a letter, which does not matter in a generated license key.
-        for flip in flips(dir, Path::new(file), FLIPS).into_iter().filter(|flip| *file != "license.key" || flip.bit != 5) {
+        let flips = flips(dir, Path::new(file), FLIPS).into_iter().filter(|flip| *file != "license.key" || flip.bit != 5);
+        for flip in flips.take(scaled(1, FLIPS)) {
             let diagnosis = doctor(&flip.copy(dir, &fleet.folder().join("examined")));
             if *reporting == Reporting::None {
                 assert!(diagnosis.healthy, "{flip}: {:?}", diagnosis.problems());

@@ -13,6 +13,7 @@ use bursar_storage::{
     engine::{Batch, Direction, Engine, KeyRange, Profile, RocksEngine, Space},
     envelope::{self, Kind},
 };
+use bursar_testing::scaled;
 use serde::Serialize;
 
 use crate::support::{
@@ -107,7 +108,7 @@ async fn readable_private_files_are_refused_with_the_chmod_command() {
     for file in PRIVATE_FILES {
         let path = dir.join(file);
         assert_eq!(fs::metadata(&path).expect(file).permissions().mode() & 0o777, 0o600, "{file} after initialisation");
-        for mode in [0o644, 0o640, 0o602] {
+        for mode in [0o644, 0o640, 0o602].into_iter().take(scaled(1, 3)) {
             fs::set_permissions(&path, fs::Permissions::from_mode(mode)).expect(file);
             let chmod = format!("chmod 600 {}", path.display());
             let before = contents(&dir);
@@ -291,6 +292,7 @@ fn store_of(dir: &Path) -> String {
 }
 
 #[tokio::test]
+#[ignore = "slow: runs in make test-full"]
 async fn store_of_another_node_is_refused() {
     let mut fleet = Fleet::start();
     let (one, two) = (1, 2);
@@ -415,7 +417,7 @@ async fn doctor_examines_running_and_stopped_nodes() {
     let mut fleet = Fleet::start();
     suppress_node_down_alerts(&fleet).await;
     let client = fleet.client();
-    for number in 0..50 {
+    for number in 0..scaled(5, 50) {
         write(&client, format!("site {number}")).await;
     }
     for id in fleet.ids() {

@@ -8,6 +8,7 @@ use std::{
     sync::{Arc, Mutex},
 };
 
+use bursar_testing::scaled;
 use bursar_wire::{
     Password,
     client::{Change, Client, ClientConfig, ClientParts},
@@ -193,6 +194,7 @@ const COMPLETE: [&str; 10] = [
 ];
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "slow: runs in make test-full"]
 async fn demo_survives_killed_processes_and_their_restart() {
     let fleet = DemoFleet::start_in(tempfile::tempdir().expect("a temporary directory"));
     let reported: Vec<_> = fleet.ready.processes.iter().map(|process| (process.role.as_str(), process.id)).collect();
@@ -275,6 +277,7 @@ async fn restarted_demo_creates_nothing_twice() {
 }
 
 #[tokio::test]
+#[ignore = "slow: runs in make test-full"]
 async fn console_user_is_created_once() {
     let mut fleet = DemoFleet::start_in(tempfile::tempdir().expect("a temporary directory"));
     assert_eq!(fleet.ready.console, Some(format!("{}/console/", fleet.ready.url)));
@@ -298,12 +301,13 @@ async fn console_user_is_created_once() {
 #[tokio::test(flavor = "multi_thread")]
 async fn interrupted_first_start_is_completed_by_the_next() {
     // Each file appears when the first start reaches that step.
-    for (step, file) in [
+    let steps = [
         ("authority node 2 was admitted, but is not initialised", "authority-2/members"),
         ("store-1 was initialised, but not added", "store-1/identity.toml"),
         ("store-2 was started", "store-2/lock"),
         ("a store point was requested", "disk-1"),
-    ] {
+    ];
+    for (step, file) in steps.into_iter().take(scaled(1, steps.len())) {
         let folder = tempfile::tempdir().expect("a temporary directory");
         let demo_folder = folder.path().join("demo");
         fs::create_dir(&demo_folder).expect("a directory");
@@ -422,6 +426,7 @@ async fn failed_start_reports_only_log_lines_of_that_start() {
 }
 
 #[tokio::test]
+#[ignore = "slow: runs in make test-full"]
 async fn removed_token_is_reported_at_the_next_start() {
     let mut fleet = Fleet::start();
     let client = fleet.client();
@@ -475,6 +480,7 @@ fn clean(folder: &Path) -> Output {
 }
 
 #[tokio::test]
+#[ignore = "slow: runs in make test-full"]
 async fn manually_restarted_node_stops_with_the_demo() {
     let mut fleet = Fleet::start();
     let folder = demo_folder(&fleet);
@@ -556,6 +562,7 @@ fn demo_runs_in_a_container() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "slow: runs in make test-full"]
 async fn removed_storage_server_is_not_started_again() {
     let folder = tempfile::tempdir().expect("a temporary directory");
     let mut foreground_demo = ForegroundDemo::start_with(folder.path(), &["--json", "--supervise"]);
@@ -589,6 +596,7 @@ async fn removed_storage_server_is_not_started_again() {
 }
 
 #[tokio::test]
+#[ignore = "slow: runs in make test-full"]
 async fn printed_commands_match_their_descriptions() {
     let folder = tempfile::tempdir().expect("a temporary directory");
     let mut foreground_demo = ForegroundDemo::start(folder.path());

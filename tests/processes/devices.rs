@@ -3,6 +3,7 @@
 use std::fs;
 
 use bursar_releases::{Component, Manifest, ReleaseFile, TEMPLATE};
+use bursar_testing::scaled;
 
 use crate::support::{Fleet, free_addresses, manual::Manual, shell::Shell, stderr_of, upgrades::INSTALLED};
 
@@ -19,7 +20,7 @@ async fn device_page_works_as_written() {
     let installer = "#!/bin/sh\ncp \"$1\" \"installed $BURSAR_COMPONENT $BURSAR_VERSION\"\n";
     fs::write(fleet.folder().join("install-app"), installer).expect("the installer");
     manual.shell.output_of("chmod +x install-app");
-    manual.run_page(PAGE);
+    manual.run_page(&PAGE.replace("--count 2000", scaled("--count 200", "--count 2000")));
 
     let installed = fs::read(fleet.folder().join(format!("installed backup app {INSTALLED}"))).expect("the app was installed");
     assert_eq!(installed, APP);

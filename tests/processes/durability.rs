@@ -6,6 +6,7 @@
 
 use std::{collections::BTreeMap, time::Duration};
 
+use bursar_testing::scaled;
 use bursar_wire::client::Client;
 
 use crate::support::{
@@ -16,11 +17,8 @@ use crate::support::{
     until,
 };
 
-/// The number of sequential writes.
-const SEQUENTIAL_WRITES: usize = 30;
-/// The number of concurrent clients, and of writes by each.
+/// The number of concurrent clients.
 const CLIENTS: usize = 64;
-const WRITES_EACH: usize = 10;
 /// The delay added to each sync on a slow disk.
 const DELAY: Duration = Duration::from_millis(20);
 
@@ -70,7 +68,7 @@ impl WatchedCluster {
     async fn write_sequentially(&self) -> Vec<Acknowledged> {
         let client = self.fleet.client();
         let mut writes = Vec::new();
-        for number in 0..SEQUENTIAL_WRITES {
+        for number in 0..scaled(10, 30) {
             writes.push(write(&client, format!("sequential-{number:06}")).await);
         }
         writes
@@ -148,7 +146,7 @@ impl WatchedCluster {
 
 async fn write_from_client(client: Client, number: usize) -> Vec<Acknowledged> {
     let mut writes = Vec::new();
-    for round in 0..WRITES_EACH {
+    for round in 0..scaled(4, 10) {
         writes.push(write(&client, format!("concurrent-{number:03}-{round:03}")).await);
     }
     writes
@@ -177,6 +175,7 @@ async fn three_nodes_acknowledge_after_a_majority_has_synced() {
 
 /// Tests the check itself: without syncs it must report every write.
 #[tokio::test]
+#[ignore = "slow: runs in make test-full"]
 async fn writes_without_syncs_are_reported() {
     let Some(shim) = Shim::build() else { return };
     for cluster in [
@@ -222,6 +221,7 @@ async fn acknowledgement_before_the_end_of_its_sync_is_reported() {
 }
 
 #[tokio::test]
+#[ignore = "slow: runs in make test-full"]
 async fn slow_disk_delays_every_acknowledgement() {
     let Some(shim) = Shim::build() else { return };
     let slow = |watched: Watched| watched.delayed_us(DELAY.as_micros() as u64);
@@ -244,7 +244,7 @@ async fn slow_disk_delays_every_acknowledgement() {
 async fn votes_are_durable_before_they_count() {
     let Some(shim) = Shim::build() else { return };
     let mut cluster = WatchedCluster::three_nodes(shim, |watched| watched).await;
-    for _ in 0..3 {
+    for _ in 0..scaled(1, 3) {
         retry_disturbed("killing the leader", async || cluster.kill_leader().await).await;
     }
 }

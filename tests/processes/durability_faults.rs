@@ -3,6 +3,7 @@
 
 use std::fs;
 
+use bursar_testing::scaled;
 use bursar_wire::client::Client;
 use tokio::select;
 
@@ -20,6 +21,9 @@ const NODE: u64 = 1;
 const CHECKPOINT_EVERY: u64 = 640;
 /// More writes than any start of a small node needs.
 const STEPS_MAX: u64 = 200;
+/// The faults at a start, each with the directory in which it happens.
+const START_FAULTS: [(Fault, &str); 4] =
+    [(Fault::SyncFails, "/log/"), (Fault::SyncFails, "/ledger/"), (Fault::DiskFull, "/log/"), (Fault::DiskFull, "/ledger/")];
 
 /// A single-node cluster on a disk that can be made to fail.
 struct FaultyNode {
@@ -110,7 +114,7 @@ fn assert_disk_error(exit: &Exit, what: &str, failure: &str) {
 async fn failed_sync_of_the_log_stops_the_node() {
     let Some(shim) = Shim::build() else { return };
     let mut faulty_node = FaultyNode::new().await;
-    for successful_calls in [0, 1, 7] {
+    for successful_calls in scaled(vec![1], vec![0, 1, 7]) {
         let watched = faulty_node.restart(shim, Fault::SyncFails, "/log/").await;
         faulty_node.write(5).await;
         watched.arm(successful_calls);
@@ -126,7 +130,7 @@ async fn failed_sync_of_the_log_stops_the_node() {
 async fn full_disk_stops_the_node() {
     let Some(shim) = Shim::build() else { return };
     let mut faulty_node = FaultyNode::new().await;
-    for successful_calls in [0, 3] {
+    for successful_calls in scaled(vec![3], vec![0, 3]) {
         let watched = faulty_node.restart(shim, Fault::DiskFull, "/log/").await;
         faulty_node.write(5).await;
         watched.arm(successful_calls);
@@ -145,9 +149,7 @@ async fn any_disk_failure_at_start_stops_the_node() {
     let mut faulty_node = FaultyNode::new().await;
     faulty_node.write(20).await;
     faulty_node.fleet.kill(NODE);
-    for (fault, folder) in
-        [(Fault::SyncFails, "/log/"), (Fault::SyncFails, "/ledger/"), (Fault::DiskFull, "/log/"), (Fault::DiskFull, "/ledger/")]
-    {
+    for (fault, folder) in START_FAULTS.into_iter().take(scaled(1, START_FAULTS.len())) {
         faulty_node.fail_each(shim, fault, folder, "/readyz", "").await;
         faulty_node.assert_nothing_is_lost().await;
         faulty_node.fleet.kill(NODE);
@@ -157,11 +159,10 @@ async fn any_disk_failure_at_start_stops_the_node() {
 /// Fails each step of the first start, which creates the stores and initialises the cluster. Each kind of failure begins with a
 /// new node.
 #[tokio::test]
+#[ignore = "slow: runs in make test-full"]
 async fn failures_at_first_start_initialise_the_cluster_only_once() {
     let Some(shim) = Shim::build() else { return };
-    for (fault, folder) in
-        [(Fault::SyncFails, "/log/"), (Fault::SyncFails, "/ledger/"), (Fault::DiskFull, "/log/"), (Fault::DiskFull, "/ledger/")]
-    {
+    for (fault, folder) in START_FAULTS.into_iter().take(scaled(1, START_FAULTS.len())) {
         let fleet = Fleet::single_node_never_started();
         let client = fleet.client();
         let mut faulty_node = FaultyNode { fleet, client, acknowledged: Vec::new() };
@@ -179,6 +180,7 @@ async fn failures_at_first_start_initialise_the_cluster_only_once() {
 
 /// A checkpoint that is not durable must not be used, and the log before it must not be purged.
 #[tokio::test]
+#[ignore = "slow: runs in make test-full"]
 async fn any_disk_failure_at_a_checkpoint_stops_the_node() {
     let Some(shim) = Shim::build() else { return };
     let mut faulty_node = FaultyNode::new().await;

@@ -14,7 +14,7 @@ use std::{
     },
 };
 
-use bursar_testing::Dice;
+use bursar_testing::{Dice, scaled};
 use bursar_wire::client::Client;
 
 use crate::support::{
@@ -208,7 +208,7 @@ async fn simulate_cuts(cluster: &mut Cluster, count: usize) -> Vec<Cut> {
 
 async fn survives_power_cuts(fleet: Fleet, shim: &Shim) {
     let mut cluster = Cluster::of(fleet, shim, |watched| watched.delayed_us(DELAY_US)).await;
-    for (number, cut) in simulate_cuts(&mut cluster, LOSSY_CUTS).await.iter().enumerate() {
+    for (number, cut) in simulate_cuts(&mut cluster, scaled(1, LOSSY_CUTS)).await.iter().enumerate() {
         let lost = cluster.lost(cut).await;
         assert!(lost.is_empty(), "cut {number}: acknowledged and lost: {lost:?}");
     }
@@ -228,6 +228,7 @@ async fn three_nodes_keep_acknowledged_writes_after_power_failure() {
 
 /// Tests the test itself: without syncs, power failures must lose acknowledged writes.
 #[tokio::test]
+#[ignore = "slow: runs in make test-full"]
 async fn without_syncs_power_failures_lose_acknowledged_writes() {
     let Some(shim) = Shim::build() else { return };
     let mut cluster = Cluster::of(Fleet::single_node().await, shim, Watched::without_syncs).await;

@@ -1,6 +1,7 @@
 //! Kills nodes repeatedly under load: every acknowledged write must survive and be executed once, and followers of the events
 //! must receive each event once. Storage servers that lose their authority node meanwhile must not raise alerts.
 
+use bursar_testing::scaled;
 use bursar_wire::servers::ServerCondition;
 
 use crate::support::{
@@ -9,7 +10,6 @@ use crate::support::{
     traffic::{Traffic, settled},
 };
 
-const KILLS: u32 = 20;
 /// The number of writes that must be acknowledged between two faults.
 const PROGRESS: u64 = 15;
 
@@ -21,21 +21,22 @@ async fn killed_nodes_lose_and_duplicate_no_writes() {
     let traffic = Traffic::of(&fleet);
     traffic.progress(PROGRESS).await;
 
+    let (kills, overlap_every) = scaled((3_u32, 2), (20, 5));
     let mut gaps = Vec::new();
-    for kill in 1..=KILLS {
+    for kill in 1..=kills {
         let killed_at = traffic.record().now();
         let leader = fleet.leader().await;
         fleet.kill(leader);
         traffic.progress(PROGRESS).await;
         gaps.push(traffic.longest_gap(killed_at));
         fleet.restart(leader);
-        // After every fifth kill, kill the next leader before this node is back, so that for a while there is no quorum.
-        if kill % 5 != 0 {
+        // After some kills, kill the next leader before this node is back, so that for a while there is no quorum.
+        if !kill.is_multiple_of(overlap_every) {
             fleet.wait_until_ready(leader).await;
         }
     }
     gaps.sort_unstable();
-    println!("gaps in acknowledged writes over {KILLS} kills of the leader, sorted: {gaps:.2?}");
+    println!("gaps in acknowledged writes over {kills} kills of the leader, sorted: {gaps:.2?}");
 
     let killed_at = traffic.record().now();
     fleet.kill_all();

@@ -125,6 +125,7 @@ async fn removed_leader_transfers_leadership_and_cannot_return() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "slow: runs in make test-full"]
 async fn removal_that_would_lose_the_quorum_is_refused() {
     let mut fleet = Fleet::start();
     let leader = fleet.leader().await;
@@ -151,6 +152,7 @@ async fn removal_that_would_lose_the_quorum_is_refused() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "slow: runs in make test-full"]
 async fn node_without_its_own_stores_is_refused() {
     let mut fleet = Fleet::start();
     let leader = fleet.leader().await;

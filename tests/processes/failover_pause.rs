@@ -2,6 +2,7 @@
 
 use std::{sync::Arc, time::Duration};
 
+use bursar_testing::scaled;
 use bursar_wire::{
     ClientError,
     alerts::{Alert, AlertCondition},
@@ -21,11 +22,9 @@ use crate::support::{
     until,
 };
 
-/// The minimum duration of the pause.
-const PAUSE: Duration = Duration::from_secs(10);
 /// The timeout of clients that wait for the paused leader.
 const TIMEOUT: Duration = Duration::from_secs(60);
-/// The time within which the new leader must take writes, shorter than the pause.
+/// The time within which the new leader must take writes, shorter than the timeout of a request to the paused one.
 const WRITES_WITHIN: Duration = Duration::from_secs(9);
 /// The number of writes that it must take within that time.
 const WRITES: u64 = 20;
@@ -63,7 +62,8 @@ async fn resumed_leader_serves_no_stale_reads() {
     traffic.progress(20).await;
     let paused_at = record.now();
     fleet.pause(paused);
-    let resumes_at = Instant::now() + PAUSE;
+    // The pause is longer if the steps below take longer.
+    let resumes_at = Instant::now() + Duration::from_secs(scaled(3, 10));
     for _ in 0..QUEUED_WRITES {
         traffic.write(client.clone(), RetryPolicy::GiveUp);
     }

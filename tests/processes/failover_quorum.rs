@@ -23,6 +23,7 @@ async fn leader_without_its_followers_refuses_requests() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "slow: runs in make test-full"]
 async fn follower_without_the_other_nodes_refuses_requests() {
     let fleet = fleet_with_history().await;
     let follower = fleet.others(fleet.leader().await)[0];
@@ -30,6 +31,7 @@ async fn follower_without_the_other_nodes_refuses_requests() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "slow: runs in make test-full"]
 async fn former_leader_that_restarts_alone_refuses_requests() {
     let mut fleet = fleet_with_history().await;
     let former = fleet.leader().await;
@@ -43,6 +45,7 @@ async fn former_leader_that_restarts_alone_refuses_requests() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "slow: runs in make test-full"]
 async fn leader_with_paused_followers_refuses_requests() {
     let fleet = fleet_with_history().await;
     let leader = fleet.leader().await;

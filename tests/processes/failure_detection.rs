@@ -1,4 +1,4 @@
-//! Detection of silent storage servers with the default windows: real outages are detected once each, and failures of the
+//! Detection of silent storage servers: real outages are detected once each, and failures of the
 //! authority itself raise no alerts.
 
 use std::time::Duration;
@@ -16,19 +16,17 @@ use crate::support::{
     Fleet,
     disturbance::{Disturbance, LeaderTerm, retry_disturbed},
     stale,
-    storage::{StorageServer, open_alerts},
+    storage::{StorageServer, detection_window_ms, open_alerts},
     until,
 };
 
 /// How long the whole authority is paused. The pause is what is tested, not a wait for a condition.
 const PAUSE: Duration = Duration::from_secs(60);
-/// The time after a pause within which a false alert would appear: the detection window of 15 s, one check, and some delay on a
-/// busy machine.
-const FALSE_ALERT_WITHIN: Duration = Duration::from_secs(25);
-/// The time within which a silent server must be detected while the leader runs without interruption: the same.
-const DETECTED_WITHIN: Duration = Duration::from_secs(25);
+/// How much longer than the detection window it may take until an alert appears: one check, and some delay on a busy machine.
+const MARGIN: Duration = Duration::from_secs(10);
 /// The longest time without a status of the leader, or without a quorum that confirms it. After an eighth of the window without
-/// confirmation, which is longer than this, the leader restarts the window of every server.
+/// confirmation, which is longer than this by default, the leader restarts the window of every server. With the short window of
+/// the quick tier, [`MARGIN`] covers such a restart.
 const GAP_MAX: Duration = Duration::from_millis(1_500);
 /// The interval at which the leader and the server are checked.
 const POLL_INTERVAL: Duration = Duration::from_millis(100);
@@ -73,6 +71,11 @@ impl LeaderMonitor {
     }
 }
 
+/// The time within which a silent server raises an alert while the leader runs without interruption.
+fn alert_within() -> Duration {
+    Duration::from_millis(detection_window_ms()) + MARGIN
+}
+
 /// Waits until the ledger has a server as offline, which must happen in time.
 async fn wait_for_detection(fleet: &Fleet, server: &StorageServer) {
     let took =
@@ -92,7 +95,7 @@ async fn detect_with_one_leader(fleet: &Fleet, server: &StorageServer) -> Result
             return Ok(took);
         }
         monitor.check_uninterrupted().await?;
-        assert!(took < DETECTED_WITHIN, "{} was not detected after {took:.1?}", server.name);
+        assert!(took < alert_within(), "{} was not detected after {took:.1?}", server.name);
         sleep(POLL_INTERVAL).await;
     }
 }
@@ -118,7 +121,7 @@ fn are_all_resolved(alerts: &[Alert]) -> bool {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn outage_raises_one_alert_that_inhibits_its_consequences() {
-    let fleet = Fleet::start();
+    let fleet = Fleet::start_for_outages().await;
     let mut first = StorageServer::join_with_store_point(&fleet, "first").await;
     let mut second = StorageServer::join_with_store_point(&fleet, "second").await;
     assert_eq!(summary(&open_alerts(&fleet).await), []);
@@ -146,8 +149,9 @@ async fn outage_raises_one_alert_that_inhibits_its_consequences() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "slow: runs in make test-full"]
 async fn paused_authority_raises_no_alerts_and_detects_later_outages() {
-    let fleet = Fleet::start();
+    let fleet = Fleet::start_for_outages().await;
     let mut server = StorageServer::join_with_store_point(&fleet, "server").await;
     for id in fleet.ids() {
         fleet.pause(id);
@@ -160,7 +164,7 @@ async fn paused_authority_raises_no_alerts_and_detects_later_outages() {
     fleet.wait_until_ready(leader).await;
     let resumed_at = Instant::now();
     // A false alert would appear within one detection window after the pause.
-    while resumed_at.elapsed() < FALSE_ALERT_WITHIN {
+    while resumed_at.elapsed() < alert_within() {
         assert_eq!(summary(&open_alerts(&fleet).await), []);
         sleep(Duration::from_secs(1)).await;
     }

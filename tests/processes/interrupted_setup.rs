@@ -2,6 +2,8 @@
 
 use std::{fs::DirBuilder, os::unix::fs::DirBuilderExt, path::Path, process::Output};
 
+use bursar_testing::scaled;
+
 use crate::support::{
     Fleet, Node,
     disk::{EventKind, Fault, Shim, Watched},
@@ -55,7 +57,7 @@ async fn interrupted_join_can_be_repeated_with_the_same_token() {
     let Some(shim) = Shim::build() else { return };
     let mut fleet = Fleet::single_node().await;
     let mut members = vec![1];
-    for (name, add_fault) in FAULTS {
+    for (name, add_fault) in FAULTS.into_iter().take(scaled(1, FAULTS.len())) {
         let (token, addresses, dir) =
             (fleet.invite(LONG_LIFETIME), NodeAddresses::free(fleet.folder()), fleet.folder().join(name));
         repeat_until_created(shim, &dir, add_fault, |environment| fleet.try_to_join(&addresses, name, &token, environment));
@@ -78,7 +80,7 @@ async fn interrupted_join_can_be_repeated_with_the_same_token() {
 #[tokio::test(flavor = "multi_thread")]
 async fn interrupted_init_can_be_repeated_and_makes_one_cluster() {
     let Some(shim) = Shim::build() else { return };
-    for (name, add_fault) in FAULTS {
+    for (name, add_fault) in FAULTS.into_iter().take(scaled(1, FAULTS.len())) {
         let folder = tempfile::tempdir().expect("a temporary directory");
         let (addresses, dir) = (NodeAddresses::free(folder.path()), folder.path().join(name));
         repeat_until_created(shim, &dir, add_fault, |environment| run_init(&addresses, &dir, environment));
@@ -150,6 +152,7 @@ async fn interrupted_join_does_not_prevent_an_init() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "slow: runs in make test-full"]
 async fn node_joins_during_a_change_of_the_leader() {
     let mut fleet = Fleet::start();
     let token = fleet.invite(LONG_LIFETIME);
@@ -169,6 +172,7 @@ async fn node_joins_during_a_change_of_the_leader() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "slow: runs in make test-full"]
 async fn node_removed_before_its_first_start_exits_with_the_reason() {
     let mut fleet = Fleet::single_node().await;
     let node = fleet.join("never-started", &fleet.invite(LONG_LIFETIME)).expect("the machine joins");

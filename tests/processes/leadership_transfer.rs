@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use bursar_testing::scaled;
 use bursar_wire::{
     client::{Change, ClientError},
     cluster::{Leadership, TransferLeadership},
@@ -155,8 +156,9 @@ async fn leadership_transfers_under_load_cause_no_client_errors() {
     }
     traffic.progress(PROGRESS).await;
 
-    // Each node gets the request once with and once without a target. Followers forward it to the leader.
-    for (through, name_target) in fleet.ids().into_iter().flat_map(|id| [(id, true), (id, false)]) {
+    // A node gets the request once with and once without a target. Followers forward it to the leader.
+    let nodes = fleet.ids().into_iter().take(scaled(1, 3));
+    for (through, name_target) in nodes.flat_map(|id| [(id, true), (id, false)]) {
         let what = format!("the transfer requested at node {through}");
         retry_disturbed(&what, async || transfer_leadership(&fleet, &traffic, through, name_target).await).await;
     }

@@ -121,6 +121,7 @@ async fn assert_recovers(fleet: &Fleet, memory_before: u64, connections: Vec<Tcp
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "slow: runs in make test-full"]
 async fn unread_responses_do_not_exhaust_the_memory() {
     let fleet = Fleet::single_node().await;
     let client = fleet.client();

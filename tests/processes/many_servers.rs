@@ -25,6 +25,7 @@ use bursar_net::{
     ActiveCredentials, Address, DetachedThreads, DiskFiles, DiskVolumes, MasterLicenseKey, SystemClock, SystemEntropy,
     TcpNetwork, ThreadBlocking, TlsAcceptor, TlsTransport,
 };
+use bursar_testing::scaled;
 use bursar_wire::{
     Secret,
     client::{Change, Client},
@@ -36,9 +37,9 @@ use tokio::task::JoinSet;
 
 use crate::support::{Fleet, memory_of, program::Background, shell::Shell, until, within_timeout};
 
-/// The number of servers in the test suite. Their connections exceed the control port's share of [`OPEN_FILES`].
+/// The number of servers in the full tier. Their connections exceed the control port's share of [`OPEN_FILES`].
 const SERVERS_DEFAULT: usize = 200;
-static SERVERS: LazyLock<usize> = LazyLock::new(|| server_count(SERVERS_DEFAULT));
+static SERVERS: LazyLock<usize> = LazyLock::new(|| server_count(SERVERS_DEFAULT / divisor()));
 /// The soft limit of open files that the node starts with.
 const OPEN_FILES: usize = 1_024;
 /// The number of servers that are added at the same time. On a busy machine, more would exceed the timeout of a request.
@@ -113,6 +114,11 @@ impl Servers {
             .await;
         }
     }
+}
+
+/// The quick tier has a part of the servers, and the same part of the open files.
+fn divisor() -> usize {
+    scaled(4, 1)
 }
 
 fn server_count(default: usize) -> usize {
@@ -279,7 +285,8 @@ async fn measure_delay(fleet: &Fleet, servers: &Servers, delay_max: Duration) ->
 
 /// Starts the node from a shell with the default limit of open files.
 async fn start_node(fleet: &Fleet) -> Background {
-    let line = format!("sh -c 'ulimit -Sn {OPEN_FILES}; exec bursar authority run --dir {}'", fleet.node(1).dir.display());
+    let open_files = OPEN_FILES / divisor();
+    let line = format!("sh -c 'ulimit -Sn {open_files}; exec bursar authority run --dir {}'", fleet.node(1).dir.display());
     let node = Shell::in_folder(fleet.folder()).start(&line, "node.log");
     fleet.wait_until_ready(1).await;
     node

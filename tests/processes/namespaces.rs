@@ -1,6 +1,7 @@
 //! Authority and storage servers in separate network namespaces with a firewall. Three open ports suffice; if one is blocked in
 //! one direction, the inspection and the reachability matrix name it.
 
+use bursar_testing::scaled;
 use bursar_wire::{
     query::ReadQuery,
     servers::{Inspection, PathState, PortFound, PortRole, Reachability, ServerCondition, ServerDetails},
@@ -139,6 +140,7 @@ fn three_open_ports_are_sufficient() {
 }
 
 #[test]
+#[ignore = "slow: runs in make test-full"]
 fn reachability_matrix_names_the_blocked_port_and_direction() {
     let Some(network) = Network::of(3) else { return };
     network.run(async || {
@@ -174,7 +176,8 @@ fn inspection_names_the_blocked_port_and_direction() {
             SECOND_SERVER => &*second.name,
             _ => &*joining_server.name,
         };
-        for path in paths_between(JOINING_SERVER, AUTHORITY).into_iter().chain(paths_between(JOINING_SERVER, FIRST_SERVER)) {
+        let paths = [AUTHORITY, FIRST_SERVER].into_iter().flat_map(|node| paths_between(JOINING_SERVER, node));
+        for path in paths.take(scaled(1, usize::MAX)) {
             network.block(path);
             let blocked_path = (names(path.from), names(path.to), path.port);
             // The authority cannot get probe results from a server that it cannot reach.

@@ -40,7 +40,7 @@ struct Operator {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn storage_pages_work_as_written() {
-    let mut operator = Operator::new();
+    let mut operator = Operator::new().await;
     operator.run_page(ADD_STORAGE).await;
     assert!(operator.last_output_of("bursar server inspect").contains("The server can be added."));
     assert!(operator.last_output_of("bursar server list").contains("online"));
@@ -100,8 +100,8 @@ async fn storage_pages_work_as_written() {
 }
 
 impl Operator {
-    fn new() -> Self {
-        let fleet = Fleet::start();
+    async fn new() -> Self {
+        let fleet = Fleet::start_for_outages().await;
         let mut shell = Shell::in_folder(fleet.folder());
         let urls: Vec<_> = fleet.ids().into_iter().map(|id| fleet.node(id).api.clone()).collect();
         shell.export(&format!("export BURSAR_URL={}", urls.join(",")));

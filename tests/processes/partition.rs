@@ -2,6 +2,8 @@
 
 use std::time::Duration;
 
+use bursar_testing::scaled;
+
 use crate::support::{
     Fleet,
     disturbance::{Disturbance, retry_disturbed},
@@ -154,7 +156,7 @@ fn partitioned_leader_is_replaced_and_serves_nothing_stale() {
     let Some(network) = Network::of(3) else { return };
     network.run(async || {
         let mut cluster = ClusterUnderLoad::begin(&network).await;
-        for partition in Partition::ALL {
+        for partition in Partition::ALL.into_iter().take(scaled(1, Partition::ALL.len())) {
             cluster.partition_leader(partition).await;
         }
         cluster.end().await;
@@ -162,6 +164,7 @@ fn partitioned_leader_is_replaced_and_serves_nothing_stale() {
 }
 
 #[test]
+#[ignore = "slow: runs in make test-full"]
 fn partitioned_follower_does_not_disturb_the_cluster() {
     let Some(network) = Network::of(3) else { return };
     network.run(async || {

@@ -3,6 +3,7 @@
 
 use std::{collections::BTreeMap, fmt, fs};
 
+use bursar_testing::scaled;
 use bursar_wire::{
     access::GrantRequest,
     client::{Change, Client, ClientConfig, ClientError},
@@ -103,8 +104,11 @@ async fn roles_allow_what_they_list_and_only_there() {
     assert_ne!(own_site, objects.numbers["destinations"]);
 
     let mut callers = Vec::new();
-    for role in &roles {
-        for (scope, site) in [(Scope::Fleet, None), (Scope::OwnSite, Some(own_site)), (Scope::OtherSite, Some(other_site))] {
+    // In the quick tier, the roles take turns with the scopes.
+    let scopes = [(Scope::Fleet, None), (Scope::OwnSite, Some(own_site)), (Scope::OtherSite, Some(other_site))];
+    let scopes_per_role = scaled(1, scopes.len());
+    for (number, role) in roles.iter().enumerate() {
+        for (scope, site) in scopes.into_iter().cycle().skip(number).take(scopes_per_role) {
             let grant = GrantRequest { role: role.id, site, destination: None };
             let issued = issue_token(&fleet, format!("{} {scope:?}", role.name), grant).await;
             let client = fleet.client_with(&fleet.ids(), |config| ClientConfig { token: Some(issued.secret), ..config });
@@ -114,7 +118,7 @@ async fn roles_allow_what_they_list_and_only_there() {
     let document: Value = fleet.client().get("openapi.json", &()).await.expect("the document").json().expect("JSON");
     let routes = Route::all(&document);
     println!("{} callers, {} routes", callers.len(), routes.len());
-    assert!(callers.len() >= 18 && routes.len() >= 50, "the matrix is incomplete");
+    assert!(callers.len() >= 6 * scopes_per_role && routes.len() >= 50, "the matrix is incomplete");
 
     let before = settled(&fleet).await;
     let mut mismatches = Vec::new();

@@ -43,6 +43,7 @@ async fn add_store_point(fleet: &Fleet, server: &StorageServer, name: &str) -> u
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "slow: runs in make test-full"]
 async fn backup_under_writes_restores_a_lost_cluster() {
     let (mut fleet, server) = fleet_with_storage().await;
     let shell = Manual::of(&fleet, &[]).shell;
@@ -124,6 +125,7 @@ async fn survivor_continues_and_refuses_the_lost_nodes() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "slow: runs in make test-full"]
 async fn start_from_older_copies_is_noticed() {
     let (mut fleet, server) = fleet_with_storage().await;
     let copy = |fleet: &Fleet, id| fleet.node(id).dir.with_extension("copy");

@@ -53,6 +53,7 @@ async fn killed_restore_can_be_repeated() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "slow: runs in make test-full"]
 async fn killed_recovery_leaves_the_former_or_the_new_node() {
     let Some(shim) = Shim::build() else { return };
     let mut fleet = Fleet::start();

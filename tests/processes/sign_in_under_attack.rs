@@ -10,6 +10,7 @@ use std::{
 };
 
 use bursar_domain::user::SignInFailures;
+use bursar_testing::scaled;
 use bursar_wire::{
     Password,
     access::GrantRequest,
@@ -34,8 +35,6 @@ const USER: &str = "vera";
 const PASSWORD: &str = "correct horse battery";
 /// The built-in role that sees everything.
 const AUDITOR: u64 = 5;
-/// The number of wrong passwords that the nodes answer.
-const ATTEMPTS: u32 = 10_000;
 /// The number of clients that guess at the same time, spread over all nodes.
 const ATTACKERS: usize = 6;
 /// The time to sign in, in addition to the maximum delay after failures.
@@ -43,8 +42,13 @@ const MARGIN: Duration = Duration::from_secs(15);
 /// The maximum growth of the Raft log: reports of failures, elections and the session.
 const LOG_ENTRIES_MAX: u64 = 100;
 
+/// The number of wrong passwords that the nodes answer.
+fn attempts() -> u32 {
+    scaled(2_000, 10_000)
+}
+
 #[tokio::test(flavor = "multi_thread")]
-async fn user_signs_in_after_ten_thousand_wrong_passwords() {
+async fn user_signs_in_after_thousands_of_wrong_passwords() {
     let mut fleet = Fleet::start();
     suppress_node_down_alerts(&fleet).await;
     let user = CreateUser {
@@ -65,14 +69,14 @@ async fn user_signs_in_after_ten_thousand_wrong_passwords() {
         let client = fleet.client_with(&fleet.ids_from(number), without_token);
         attackers.spawn(guess(client, Arc::clone(&answered)));
     }
-    until("half of the attempts are answered", async || (answered.load(Ordering::Relaxed) >= ATTEMPTS / 2).then_some(())).await;
+    until("half of the attempts are answered", async || (answered.load(Ordering::Relaxed) >= attempts() / 2).then_some(())).await;
     let leader = fleet.leader().await;
     fleet.kill(leader);
     let mut checked = 0;
     while let Some(ended) = within_timeout("the attack ends", attackers.join_next()).await {
         checked += ended.expect("no client panics");
     }
-    println!("{ATTEMPTS} attempts in {:.1?}, {checked} passwords checked", began.elapsed());
+    println!("{} attempts in {:.1?}, {checked} passwords checked", attempts(), began.elapsed());
 
     let began = Instant::now();
     let delay_max = Duration::from_millis(SignInFailures::DELAY_MS_MAX);
@@ -101,7 +105,7 @@ async fn user_signs_in_after_ten_thousand_wrong_passwords() {
 /// rejected at once.
 async fn guess(client: Client, answered: Arc<AtomicU32>) -> u32 {
     let mut checked = 0;
-    while answered.load(Ordering::Relaxed) < ATTEMPTS {
+    while answered.load(Ordering::Relaxed) < attempts() {
         match sign_in(&client, "a wrong password").await {
             Ok(_) => panic!("a wrong password was accepted"),
             Err(ClientError::Problem { problem, .. }) if problem.status == 401 => checked += 1,

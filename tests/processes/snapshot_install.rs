@@ -64,6 +64,16 @@ struct Lag {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn follower_killed_at_the_first_step_gets_the_full_history() {
+    let Some(shim) = Shim::build() else { return };
+    let mut cluster = LaggingCluster::begin().await;
+    let was_killed = retry_disturbed("the first step", async || cluster.kill_at(shim, 0).await).await;
+    assert_eq!(was_killed.map(|(_, state)| state), Some(StateAfterKill::Old));
+    cluster.fleet.stop_and_examine();
+}
+
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "slow: runs in make test-full"]
 async fn follower_killed_during_an_install_gets_the_full_history() {
     let Some(shim) = Shim::build() else { return };
     let mut cluster = LaggingCluster::begin().await;

@@ -27,6 +27,7 @@ const PROGRESS: u64 = 20;
 const WRITE_WITHIN: Duration = Duration::from_secs(1 + 9);
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "slow: runs in make test-full"]
 async fn fleet_upgrades_while_clients_write() {
     let busy = BusyFleet::start().await;
     let monitor = OutageMonitor::start(&busy.fleet);
@@ -40,6 +41,7 @@ async fn fleet_upgrades_while_clients_write() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "slow: runs in make test-full"]
 async fn upgrade_survives_a_killed_leader_at_each_step() {
     let mut busy = BusyFleet::start().await;
     let upgrade = busy.start_upgrade().await;

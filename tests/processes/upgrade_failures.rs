@@ -1,5 +1,6 @@
 //! Upgrades that end with the former version: an administrator aborts them, or the new version does not work.
 
+use bursar_testing::scaled;
 use bursar_wire::{
     events::EventLine,
     upgrades::{MachineStep, StartOptions, Upgrade, UpgradePhase},
@@ -27,6 +28,7 @@ fn failure(upgrade: &Upgrade) -> Option<(String, String, Option<String>)> {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "slow: runs in make test-full"]
 async fn aborted_upgrade_returns_all_machines_to_the_former_version() {
     let fleet = Fleet::for_storage().await;
     let servers = [StorageServer::join(&fleet, "first").await, StorageServer::join(&fleet, "second").await];
@@ -45,6 +47,7 @@ async fn aborted_upgrade_returns_all_machines_to_the_former_version() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "slow: runs in make test-full"]
 async fn abort_waits_for_a_server_that_is_down() {
     let fleet = Fleet::for_storage().await;
     let mut server = StorageServer::join(&fleet, "store").await;
@@ -83,10 +86,11 @@ async fn broken_version_pauses_the_upgrade_and_raises_an_alert() {
     fleet.restart_with(NODE, &[("BURSAR_TRIAL_TIMEOUT", TRIAL_TIMEOUT)]);
     fleet.wait_until_ready(NODE).await;
     fleet.speed_up_upgrades(&fleet.node(NODE).dir);
-    for (version, script, expected, reported) in [
+    let cases = [
         ("9.0.1", "echo 'error: no such library' >&2; exit 3", "start", "error: no such library"),
         ("9.0.2", "echo 'waiting for a leader' >&2; exec sleep 600", "health", "waiting for a leader"),
-    ] {
+    ];
+    for (version, script, expected, reported) in cases.into_iter().take(scaled(1, cases.len())) {
         fleet.add_script(version, script);
         let upgrade = fleet.start_upgrade(version, &StartOptions::default(), &[]).await;
         let paused = |upgrade: &Upgrade| failure(upgrade).zip(upgrade.summary.paused.clone());

@@ -41,6 +41,7 @@ use std::{
 };
 
 use bursar_net::SystemClock;
+use bursar_testing::scaled;
 use bursar_wire::{
     Secret,
     client::{Client, ClientConfig, ClientParts, NodeUrl, Trust},
@@ -534,12 +535,18 @@ fn run_demo_of(program: &Path, folder: &Path, storage_servers: u64) -> DemoOutpu
 
 /// Repeats `poll` until it returns a value. Panics after the timeout.
 pub async fn until<T>(what: &str, poll: impl AsyncFnMut() -> Option<T>) -> T {
-    bursar_testing::until_with_backoff(TIMEOUT, what, poll).await
+    bursar_testing::until_with_backoff(wait_timeout(), what, poll).await
 }
 
 /// Awaits a future. Panics after the timeout.
 pub async fn within_timeout<T>(what: &str, future: impl Future<Output = T>) -> T {
-    tokio::time::timeout(TIMEOUT, future).await.unwrap_or_else(|_| panic!("{what}: not within {} s", TIMEOUT.as_secs()))
+    let timeout = wait_timeout();
+    tokio::time::timeout(timeout, future).await.unwrap_or_else(|_| panic!("{what}: not within {} s", timeout.as_secs()))
+}
+
+/// A quick test must fail before it is killed, or it cannot report what it has waited for.
+fn wait_timeout() -> Duration {
+    scaled(Duration::from_secs(45), TIMEOUT)
 }
 
 /// Reports that a test cannot run here, and why. Fails unless `BURSAR_ALLOW_SKIP` is set.

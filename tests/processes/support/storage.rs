@@ -6,6 +6,8 @@ use std::{
     process::Command,
 };
 
+use bursar_domain::plan::failure_detection::WINDOW_MS;
+use bursar_testing::scaled;
 use bursar_wire::{
     Secret,
     alerts::Alert,
@@ -186,6 +188,20 @@ impl Fleet {
         fleet
     }
 
+    /// Like [`Fleet::start`], with the window of [`detection_window_ms`].
+    pub async fn start_for_outages() -> Self {
+        let mut fleet = Self::start();
+        fleet.kill_all();
+        for id in fleet.ids() {
+            fleet.set_detection_window(id, detection_window_ms());
+            fleet.restart(id);
+        }
+        for id in fleet.ids() {
+            fleet.wait_until_ready(id).await;
+        }
+        fleet
+    }
+
     /// Creates the first site and the first destination.
     pub async fn create_destination(&self) {
         let client = self.client();
@@ -201,6 +217,11 @@ impl Fleet {
         let line = settings.lines().find(|line| line.starts_with("detection_window_ms")).expect("the settings name all");
         fs::write(&file, settings.replace(line, &format!("detection_window_ms = {window_ms}"))).expect("the settings");
     }
+}
+
+/// The detection window of tests that wait for the outage of a server: a short one, or the default in the full tier.
+pub fn detection_window_ms() -> u64 {
+    scaled(6_000, WINDOW_MS)
 }
 
 /// Waits until an operation has succeeded.
