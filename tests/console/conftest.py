@@ -10,6 +10,8 @@ from console import Console
 from playwright.sync_api import expect, sync_playwright
 from receivers import Receivers
 
+pytest_plugins = ["tiers"]
+
 TIMEOUT_MS = 30_000
 
 

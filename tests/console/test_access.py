@@ -23,6 +23,7 @@ def two_sites(empty_cluster):
     return empty_cluster
 
 
+@pytest.mark.slow
 def test_site_operator_sees_and_changes_only_that_site(two_sites, open_console):
     fleet = two_sites
     for id, name in {DUBLIN: "Dublin", FRANKFURT: "Frankfurt"}.items():
@@ -99,6 +100,7 @@ def restart_in_the_future(node, seconds, monkeypatch):
         node.start()
 
 
+@pytest.mark.slow
 def test_expired_session_leads_to_sign_in_and_back(two_sites, open_console, monkeypatch):
     console = open_console(two_sites)
     console.allow_errors(f"{CONNECTION_ERRORS}|status of (401|503)")

@@ -1,9 +1,11 @@
 """The life of an archive: placement, the retirement of its store point, and cold storage."""
 
 import contents
+import pytest
 from playwright.sync_api import expect
 
 
+@pytest.mark.slow
 def test_archive_outlives_its_store_point_and_becomes_cold(fleet, open_console):
     contents.prepare_for_archives(fleet, cleanup_delay_seconds=0)
     contents.enroll_devices(fleet, {"laptop-1": "0.0.9"})

@@ -71,11 +71,12 @@ def storage_cases(fleet):
 
     store_point = {"server": 3, "name": TEXT, "path": fleet.new_disk(TEXT), "notes": NOTES, "quota_bytes": "1.5 TB"}
     yield Case("add-store-point", store_point)
-    fleet.wait_for_state("store-points/10", "online")
+    added = max(each["id"] for each in fleet.items("store-points"))
+    fleet.wait_for_state(f"store-points/{added}", "online")
     switches = dict.fromkeys(["accepting_data", "accepting_new_archives", "balancing"], False)
-    yield Case("edit-store-point?id=10", {"name": f"{TEXT} 2", "notes": "", "quota_bytes": "", **switches})
+    yield Case(f"edit-store-point?id={added}", {"name": f"{TEXT} 2", "notes": "", "quota_bytes": "", **switches})
     for verb in ("drain", "activate", "drain", "remove"):
-        yield Case(f"{verb}-store-point?id=10")
+        yield Case(f"{verb}-store-point?id={added}")
 
 
 def server_cases(fleet):
@@ -431,26 +432,41 @@ def compare(operator, case, values):
     assert [(each["kind"], each["data"]) for each in recorded] == expected, preview.command
 
 
-def test_each_dialog_equals_its_command(tmp_path, tmp_path_factory, receivers, subtests):
-    inputs, changed = collections.defaultdict(set), collections.defaultdict(set)
+class Comparison:
+    """Compares dialogs with their commands. Records the inputs of each action, and those that a case has changed."""
 
-    def run(fleet, cases):
+    def __init__(self, subtests):
+        self._subtests = subtests
+        self.inputs, self.changed = collections.defaultdict(set), collections.defaultdict(set)
+
+    def run(self, fleet, cases):
         operator = Operator(fleet)
         for case in cases:
-            with subtests.test(case.path):
+            with self._subtests.test(case.path):
                 form, action = operator.open(case.path), case.path.partition("?")[0]
                 values = form.fill(case.values)
-                inputs[action] |= form.inputs
-                changed[action] |= {name for name in values if values[name] != form.values[name]}
+                self.inputs[action] |= form.inputs
+                self.changed[action] |= {name for name in values if values[name] != form.values[name]}
                 compare(operator, case, values)
 
+
+def test_storage_dialogs_equal_their_commands(tmp_path, subtests):
+    with fleets.demo(tmp_path, storage_servers=3) as fleet:
+        contents.add_storage(fleet)
+        Comparison(subtests).run(fleet, storage_cases(fleet))
+
+
+@pytest.mark.slow
+def test_each_dialog_equals_its_command(tmp_path, tmp_path_factory, receivers, subtests):
+    comparison = Comparison(subtests)
     with fleets.demo(tmp_path, storage_servers=3) as fleet:
         contents.fill_ordinary(fleet, receivers)
-        run(fleet, all_cases(fleet, receivers))
+        comparison.run(fleet, all_cases(fleet, receivers))
     # Archives need their own fleet: the cases above stop and remove servers, store points and devices.
     with fleets.demo(tmp_path_factory.mktemp("archives")) as fleet:
-        run(fleet, archive_cases(fleet))
+        comparison.run(fleet, archive_cases(fleet))
 
+    inputs, changed = comparison.inputs, comparison.changed
     actions = {name for file in PAGES.rglob("*.rs") for name in re.findall(r'Action::new\(\s*"([^"]+)"', file.read_text())}
     assert actions - inputs.keys() == WITHOUT_CASE.keys(), "each action needs either a case or a reason"
     unchanged = {f"{action} {name}" for action in inputs for name in inputs[action] - changed[action]}

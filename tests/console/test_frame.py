@@ -1,5 +1,6 @@
 """What all pages share: dialogs, live updates and reconnection."""
 
+import pytest
 from console import CONNECTION_ERRORS
 from contents import MARKUP
 from playwright.sync_api import expect
@@ -16,6 +17,7 @@ def test_change_in_a_dialog_appears_in_another_tab(empty_cluster, open_console):
     expect(observer.heading).to_contain_text(MARKUP)
 
 
+@pytest.mark.slow
 def test_page_reconnects_after_its_node_restarts(fleet, open_console):
     node = fleet.leader
     console = open_console(fleet, node=node)

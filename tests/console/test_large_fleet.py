@@ -2,6 +2,8 @@
 
 import statistics
 
+import pytest
+
 LOADS = 9
 STORE_POINTS = "/storage/store-points"
 STORE_POINTS_MS_MAX = 300
@@ -14,6 +16,7 @@ def load_ms(console, path):
     return console.page.evaluate(LOAD_MS)
 
 
+@pytest.mark.timeout(0)
 def test_store_points_open_quickly(large_fleet, open_console, capsys):
     console = open_console(large_fleet)
     menu = [link.get_attribute("href").removeprefix("/console") for link in console.page.locator("#menu a").all()]

@@ -5,6 +5,7 @@ import pathlib
 import shlex
 
 import contents
+import pytest
 from playwright.sync_api import expect
 from processes import wait_for
 
@@ -15,6 +16,7 @@ def site_names(fleet):
     return [site["name"] for site in fleet.items("sites")]
 
 
+@pytest.mark.slow
 def test_page_survives_failover_and_loss_of_quorum(fleet, open_console):
     leader = fleet.leader
     follower, other = (node for node in fleet.nodes if node is not leader)
@@ -68,6 +70,7 @@ def test_rows_do_not_move_under_the_mouse(empty_cluster, open_console):
     expect(names).to_have_text(["Athens", "Kyiv", "Lisbon"])
 
 
+@pytest.mark.slow
 def test_page_above_the_table_under_the_mouse_stays_live(empty_cluster, open_console):
     empty_cluster.post("sites", name="Lisbon")
     console = open_console(empty_cluster)
@@ -89,6 +92,7 @@ def test_page_above_the_table_under_the_mouse_stays_live(empty_cluster, open_con
     expect(console.row("Main")).to_be_visible()
 
 
+@pytest.mark.slow
 def test_focus_input_and_selection_survive_updates(empty_cluster, open_console):
     fleet = empty_cluster
     fleet.post("destinations", name="Main")
@@ -180,6 +184,7 @@ def test_dialog_works_with_the_keyboard_alone(empty_cluster, open_console):
     assert site_names(empty_cluster) == ["Porto"]
 
 
+@pytest.mark.slow
 def test_copied_command_makes_the_change(empty_cluster, open_console):
     name = "O'Neil's $HOME"
     console = open_console(empty_cluster, permissions=["clipboard-read", "clipboard-write"])

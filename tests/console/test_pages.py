@@ -6,6 +6,7 @@ import io
 import pytest
 from crawl import crawl, pattern_of, samples
 from playwright.sync_api import expect
+from tiers import scaled
 
 FIRST_LOAD_BYTES_MAX = 100_000
 WIDE, NARROW = {"width": 1440, "height": 900}, {"width": 380, "height": 800}
@@ -13,8 +14,11 @@ OVERFLOW = """() => {
     const box = document.querySelector("dialog[open]") ?? document.documentElement;
     return box.scrollWidth - box.clientWidth;
 }"""
+# The quick tier checks the accessibility of every fourth page.
+PAGE_STEP = scaled(4, 1)
 
-on_both_fleets = pytest.mark.parametrize("any_fleet", ["empty_cluster", "ordinary_fleet"], indirect=True)
+FLEETS = ["empty_cluster", pytest.param("ordinary_fleet", marks=pytest.mark.slow)]
+on_both_fleets = pytest.mark.parametrize("any_fleet", FLEETS, indirect=True)
 
 
 @pytest.fixture(scope="module")
@@ -73,7 +77,7 @@ def test_pages_and_dialogs_are_accessible(any_fleet, open_console, crawl_once):
     if len(any_fleet.nodes) == 1:
         # The empty cluster differs only in the pages of its menu.
         links = [link for link in links if link.source in (None, "/") and not link.is_dialog]
-    for link in links:
+    for link in links[::PAGE_STEP]:
         link.show(console)
         findings += [f"{link.path}: {finding}" for finding in layout_findings(console)]
     assert_none(findings)
@@ -85,6 +89,7 @@ def test_sign_in_form_is_accessible(empty_cluster, open_console):
     assert_none(layout_findings(console))
 
 
+@pytest.mark.slow
 def test_exports_are_csv(ordinary_fleet, open_console, crawl_once):
     console = open_console(ordinary_fleet)
     paths = [path for document in crawl_once(console) for path in document.exports]
@@ -97,6 +102,7 @@ def test_exports_are_csv(ordinary_fleet, open_console, crawl_once):
         assert {len(row) for row in rows} == {len(heading)}, path
 
 
+@pytest.mark.slow
 def test_pages_can_be_read_without_javascript(ordinary_fleet, open_console, crawl_once):
     console = open_console(ordinary_fleet, java_script_enabled=False)
     for link in samples(crawl_once(console)):

@@ -20,7 +20,7 @@ FULL_HEIGHT = """() => {
 }"""
 SHEET_STYLE = "body { background: #888; font-family: sans-serif } img { zoom: 0.3; margin-right: 40px; vertical-align: top }"
 
-pytestmark = [pytest.mark.screenshots, pytest.mark.skipif(not DIRECTORY, reason="--screenshots is not given")]
+pytestmark = [pytest.mark.screenshots, pytest.mark.skipif(not DIRECTORY, reason="--screenshots is not given"), pytest.mark.timeout(0)]
 
 
 def save_variants(page, folder, name):

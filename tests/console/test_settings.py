@@ -4,6 +4,7 @@ import pytest
 from playwright.sync_api import expect
 
 
+@pytest.mark.slow
 def test_notifications_are_set_up_and_tested(empty_cluster, open_console, receivers):
     fleet, console = empty_cluster, open_console(empty_cluster)
     console.menu("Settings", "Notifications")
@@ -44,6 +45,7 @@ def editors(empty_cluster, open_console):
     return consoles
 
 
+@pytest.mark.slow
 def test_concurrent_edits_of_different_fields_are_kept(empty_cluster, editors):
     alice, bob = editors
     alice.fill({"Name": "Porto"})

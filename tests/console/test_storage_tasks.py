@@ -5,6 +5,7 @@ import re
 import textwrap
 
 import contents
+import pytest
 from fleet import USER
 from playwright.sync_api import expect
 
@@ -86,6 +87,7 @@ def add_store_point(console, server, name):
     assert pathlib.Path(disk, store_point["directory"]).is_dir()
 
 
+@pytest.mark.slow
 def test_offline_store_point_is_repaired_and_acknowledged(empty_cluster, open_console):
     fleet, text = empty_cluster, "Store point is unavailable: Disk 1"
     fleet.post("destinations", name="Main")

@@ -1,6 +1,7 @@
 """An upgrade of real processes, with the console alone."""
 
 import contents
+import pytest
 from console import CONNECTION_ERRORS
 from playwright.sync_api import expect
 from releases import ReleaseKey, create_release
@@ -10,6 +11,7 @@ VERSION = "9.0.0"
 INSTALL_TIMEOUT_MS = 240_000
 
 
+@pytest.mark.slow
 def test_fleet_is_upgraded_in_the_console(empty_cluster, open_console):
     fleet, key = empty_cluster, ReleaseKey()
     fleet.post("destinations", name="Main")

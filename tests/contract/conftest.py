@@ -3,6 +3,8 @@
 import processes
 import pytest
 
+pytest_plugins = ["tiers"]
+
 
 class Node:
     """The API of a cluster, and an administrator's token for it."""

@@ -13,6 +13,7 @@ import pytest
 import schemathesis
 from schemathesis import checks
 from schemathesis.specs.openapi import checks as openapi_checks
+from tiers import scaled
 
 DOCUMENT_FILE = pathlib.Path(__file__).parents[2] / "docs" / "openapi.json"
 DOCUMENT = json.loads(DOCUMENT_FILE.read_text())
@@ -23,7 +24,7 @@ CONFORMANCE = [
     openapi_checks.response_headers_conformance,
     openapi_checks.response_schema_conformance,
 ]
-EXAMPLES_PER_OPERATION = 10
+EXAMPLES_PER_OPERATION = scaled(1, 10)
 REQUEST_SECONDS = 15
 BACKUP_RECIPIENT = "age1dc2gft0ww5c6tarhmkzdt8lj8kyaj9uhdxz3u8ndcj62daf93gyqkzl7ge"
 
