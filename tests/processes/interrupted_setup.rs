@@ -2,7 +2,7 @@
 
 use std::{fs::DirBuilder, os::unix::fs::DirBuilderExt, path::Path, process::Output};
 
-use tokio::sync::Mutex;
+use bursar_testing::scaled;
 
 use crate::support::{
     Fleet, Node,
@@ -14,9 +14,6 @@ use crate::support::{
     traffic::{journal_of, settled},
     until,
 };
-
-/// Runs one test at a time, so that two processors suffice.
-static TEST_LOCK: Mutex<()> = Mutex::const_new(());
 
 /// Longer than any test, in seconds.
 const LONG_LIFETIME: u64 = 3_600;
@@ -57,11 +54,10 @@ fn repeat_until_created(shim: &Shim, dir: &Path, add_fault: AddFault, command: i
 
 #[tokio::test(flavor = "multi_thread")]
 async fn interrupted_join_can_be_repeated_with_the_same_token() {
-    let _lock = TEST_LOCK.lock().await;
     let Some(shim) = Shim::build() else { return };
     let mut fleet = Fleet::single_node().await;
     let mut members = vec![1];
-    for (name, add_fault) in FAULTS {
+    for (name, add_fault) in FAULTS.into_iter().take(scaled(1, FAULTS.len())) {
         let (token, addresses, dir) =
             (fleet.invite(LONG_LIFETIME), NodeAddresses::free(fleet.folder()), fleet.folder().join(name));
         repeat_until_created(shim, &dir, add_fault, |environment| fleet.try_to_join(&addresses, name, &token, environment));
@@ -83,9 +79,8 @@ async fn interrupted_join_can_be_repeated_with_the_same_token() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn interrupted_init_can_be_repeated_and_makes_one_cluster() {
-    // Needs no lock: most of the time no node runs.
     let Some(shim) = Shim::build() else { return };
-    for (name, add_fault) in FAULTS {
+    for (name, add_fault) in FAULTS.into_iter().take(scaled(1, FAULTS.len())) {
         let folder = tempfile::tempdir().expect("a temporary directory");
         let (addresses, dir) = (NodeAddresses::free(folder.path()), folder.path().join(name));
         repeat_until_created(shim, &dir, add_fault, |environment| run_init(&addresses, &dir, environment));
@@ -107,7 +102,6 @@ async fn assert_founded_once(fleet: &Fleet) {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn interrupted_init_does_not_prevent_a_join() {
-    let _lock = TEST_LOCK.lock().await;
     let Some(shim) = Shim::build() else { return };
     let mut fleet = Fleet::single_node().await;
     let (addresses, name) = (NodeAddresses::free(fleet.folder()), "reused");
@@ -134,7 +128,6 @@ async fn interrupted_init_does_not_prevent_a_join() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn interrupted_join_does_not_prevent_an_init() {
-    let _lock = TEST_LOCK.lock().await;
     let Some(shim) = Shim::build() else { return };
     let fleet = Fleet::single_node().await;
     let (addresses, name, token) = (NodeAddresses::free(fleet.folder()), "reused", fleet.invite(LONG_LIFETIME));
@@ -159,8 +152,8 @@ async fn interrupted_join_does_not_prevent_an_init() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "slow: runs in make test-full"]
 async fn node_joins_during_a_change_of_the_leader() {
-    let _lock = TEST_LOCK.lock().await;
     let mut fleet = Fleet::start();
     let token = fleet.invite(LONG_LIFETIME);
     // The paused leader accepts connections but does not answer. The next node waits for a new leader.
@@ -179,8 +172,8 @@ async fn node_joins_during_a_change_of_the_leader() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "slow: runs in make test-full"]
 async fn node_removed_before_its_first_start_exits_with_the_reason() {
-    let _lock = TEST_LOCK.lock().await;
     let mut fleet = Fleet::single_node().await;
     let node = fleet.join("never-started", &fleet.invite(LONG_LIFETIME)).expect("the machine joins");
     let (id, dir) = (node.id, node.dir.clone());
