@@ -4,12 +4,14 @@
 //! or that vary a quick one, are marked as slow and run in the full tier.
 
 mod addresses;
+mod architecture;
 mod archive_balance;
 mod archive_kills;
 mod archives;
 mod backups;
 mod certificates;
 mod clones_and_license;
+mod console_parity;
 mod damage;
 mod data_directory;
 mod demo;

@@ -61,7 +61,7 @@ const COMMANDS_WITHOUT_PAGE: Exceptions = &[
 
 #[test]
 fn console_covers_the_api() {
-    let document: serde_json::Value = serde_json::from_str(include_str!("../docs/openapi.json")).unwrap();
+    let document: serde_json::Value = serde_json::from_str(include_str!("../../docs/openapi.json")).unwrap();
     let routes = document["paths"].as_object().unwrap().values().flat_map(|path| path.as_object().unwrap().values());
     let operations = routes.map(|route| route["operationId"].as_str().unwrap().to_owned()).collect();
 
