@@ -23,6 +23,7 @@ const ALLOWED_DEPENDENCIES: &[(&str, &[&str])] = &[
     ("bursar-installer", &["bursar-domain", "bursar-net", "bursar-protocol", "bursar-artifacts", "bursar-releases"]),
     ("bursar-storage", &["bursar-msgpack", "bursar-domain", "bursar-net"]),
     ("bursar-raft", &["bursar-msgpack", "bursar-domain", "bursar-net", "bursar-storage"]),
+    ("bursar-test-features", &["bursar", "bursar-raft", "bursar-testing"]),
     ("bursar-testing", &["bursar-domain", "bursar-net", "bursar-storage", "bursar-raft"]),
     ("bursar-fleet", &["bursar-domain", "bursar-net", "bursar-protocol", "bursar-raft", "bursar-wire"]),
     ("bursar-wire-macros", &[]),
@@ -148,7 +149,7 @@ const EXCLUSIVE_LIBRARIES: [(&str, &str); 12] = [
 ];
 
 /// The crates that are not part of the product.
-const TEST_CRATES: [&str; 2] = ["bursar-simulations", "bursar-testing"];
+const TEST_CRATES: [&str; 3] = ["bursar-simulations", "bursar-test-features", "bursar-testing"];
 
 /// The output of a cargo command.
 fn cargo(arguments: &str) -> String {
@@ -214,6 +215,17 @@ fn simulator_is_built_without_program_cli_and_console() {
     let names = tree.lines().filter_map(|line| line.split(' ').next());
     let found: Vec<_> = names.filter(|name| ["bursar", "bursar-cli", "bursar-console"].contains(name)).collect();
     assert!(found.is_empty(), "the simulator must not depend on {found:?}");
+}
+
+/// Otherwise `scripts/test CRATE` and `make run` would compile their own variants of the libraries.
+#[test]
+fn test_features_are_those_of_the_workspace() {
+    let features = |selection: &str| -> BTreeSet<String> {
+        let tree = cargo(&format!("tree {selection} --prefix none --format {{p}}:{{f}}"));
+        tree.lines().filter(|line| !line.is_empty()).map(|line| line.trim_end_matches(" (*)").to_owned()).collect()
+    };
+    let missing = &features("--workspace --exclude bursar-simulations") - &features("--package bursar-test-features");
+    assert!(missing.is_empty(), "add these to tests/features/Cargo.toml: {missing:?}");
 }
 
 #[test]
