@@ -9,6 +9,7 @@ mod completion;
 mod export;
 mod fleet;
 mod harness;
+mod levels;
 mod releases;
 mod upgrades;
 mod users;
