@@ -3,7 +3,7 @@
 use bursar_net::Credentials;
 use bursar_protocol::CertificateFiles;
 
-use super::{AdoptionError, CA_FILE, CLUSTER_CERTIFICATE_FILE, DataDirectory, MEMBERSHIP_FILE, Server};
+use super::{AdoptionError, CA_FILE, CLUSTER_CERTIFICATE_FILE, DataDirectory, DirectoryError, MEMBERSHIP_FILE, Server};
 use crate::membership::MembershipFile;
 
 impl DataDirectory {
@@ -14,7 +14,7 @@ impl DataDirectory {
         let renewed = file.check(server, &files.certificate, &files.ca_certificate)?;
         let mut writes = [(CLUSTER_CERTIFICATE_FILE, &files.certificate), (CA_FILE, &files.ca_certificate)];
         // After a restore the authority may be an older one. Then only the former certificate is valid with both files.
-        if file.check(server, &files.certificate, &self.base.read_text(CA_FILE)?).is_err() {
+        if file.check(server, &files.certificate, &self.base.read_text(CA_FILE).map_err(DirectoryError::from)?).is_err() {
             writes.reverse();
         }
         for (name, contents) in writes {
