@@ -35,6 +35,8 @@ pub struct Release {
     stopped_at_s: u64,
     /// A command that prints the events of the fleet, in the directory of the fleet. `$RELEASE` is the directory of the release.
     events: &'static str,
+    /// The storage servers whose store points are intact.
+    healthy_servers: &'static [&'static str],
 }
 
 const FIRST: Release = Release {
@@ -43,6 +45,7 @@ const FIRST: Release = Release {
     // 2026-12-18T22:20:00Z
     stopped_at_s: 1_797_632_400,
     events: "xz -dc \"$RELEASE/events.ndjson.xz\"",
+    healthy_servers: &["store-2"],
 };
 
 const SECOND: Release = Release {
@@ -51,6 +54,7 @@ const SECOND: Release = Release {
     // 2026-12-26T20:20:00Z
     stopped_at_s: 1_798_316_400,
     events: "cat operator/history.export",
+    healthy_servers: &["store-1", "store-2"],
 };
 
 /// Defines a module for each release, with the tests of all releases and its further ones. Each test is a separate function, so

@@ -48,6 +48,7 @@ fn attempts() -> u32 {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "slow: runs in make test-full"]
 async fn user_signs_in_after_thousands_of_wrong_passwords() {
     let mut fleet = Fleet::start();
     suppress_node_down_alerts(&fleet).await;

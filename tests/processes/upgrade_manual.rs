@@ -59,6 +59,7 @@ const SINGLE_SERVER: &str = "Upgrade a single server";
 pub const FIRST_RELEASE: &str = "Upgrade from release 0.1.0 of the first feature level";
 
 #[tokio::test]
+#[ignore = "slow: runs in make test-full"]
 async fn release_and_upgrade_pages_work_as_written() {
     let pages = [RELEASES, UPGRADES].into_iter().flat_map(sections);
     let with_commands = pages.filter(|(_, text)| fences(text).iter().any(|(info, _)| info != "text"));
@@ -124,6 +125,7 @@ async fn single_server_upgrades_and_then_has_a_waiting_period() {
 }
 
 #[tokio::test]
+#[ignore = "slow: runs in make test-full"]
 async fn demo_rehearses_an_upgrade() {
     let fleet = Fleet::at_former_level();
     for id in fleet.ids() {

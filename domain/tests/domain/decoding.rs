@@ -205,7 +205,7 @@ mod child_process {
     #[ignore = "runs in a process with little memory, started by `decoding_uses_little_memory`"]
     fn excessive_lengths_are_rejected() {
         for specimen in specimens::all() {
-            for position in 2..specimen.bytes.len() {
+            for position in (2..specimen.bytes.len()).step_by(scaled(7, 1)) {
                 for marker in LENGTH_MARKERS {
                     let claim = [&specimen.bytes[..position], &[marker, 0xff, 0xff, 0xff, 0xff], &[1; 64]].concat();
                     assert!((specimen.read)(&claim).is_err(), "{} with an excessive length at {position}", specimen.path());

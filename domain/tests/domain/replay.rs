@@ -44,20 +44,31 @@ const NOT_COVERED: [(&str, &str); 4] = [
     ("internal_error", "caused only by a bug"),
 ];
 
-#[test]
-fn crash_at_any_step_preserves_the_state() {
+/// Runs one in `step` of the histories.
+fn run_histories(step: usize) -> Tally {
     let (tally, elapsed) = timed(|| {
         let mut tally = Tally::default();
-        for seed in 0..HISTORIES {
+        for seed in (0..HISTORIES).step_by(step) {
             Node::run(seed, History::new(seed), &mut tally);
         }
-        for seed in 0..ARCHIVE_HISTORIES {
+        for seed in (0..ARCHIVE_HISTORIES).step_by(step) {
             Node::run(seed, History::with_archives(seed), &mut tally);
         }
         tally
     });
     println!("{tally}: {} proposals a second", rate(tally.proposals, elapsed));
+    tally
+}
 
+#[test]
+fn crash_at_any_step_preserves_the_state() {
+    run_histories(10);
+}
+
+#[test]
+#[ignore = "slow: runs in make test-full"]
+fn crashes_cover_all_events_and_rejections() {
+    let tally = run_histories(1);
     let all = specimens::all().into_iter().filter(|specimen| ["event", "rejection"].contains(&specimen.family));
     let all: BTreeSet<_> = all.map(|specimen| specimen.variant).collect();
     let exempt: BTreeSet<_> = NOT_COVERED.iter().map(|(name, _)| *name).collect();

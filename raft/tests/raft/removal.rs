@@ -46,6 +46,8 @@ async fn removal_waits_while_the_remaining_voters_lack_a_quorum() {
     let [healthy_id, down_id] = [&healthy, &down].map(|running| running.node.id());
     assert_eq!(healthy.node.check_removal(healthy_id, soon()).await, Ok(None));
     down.stop().await;
+    // A response at the very instant of a check counts for it.
+    tokio::time::advance(std::time::Duration::from_millis(1)).await;
 
     for node in [&leader.node, &healthy.node] {
         assert_eq!(node.responding_nodes(soon()).await, Ok([leader.node.id(), healthy_id].into()));

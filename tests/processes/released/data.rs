@@ -10,7 +10,7 @@ use serde_json::{Map, Value};
 
 use super::{
     Release,
-    fleet::{AUTHORITY, ReleasedFleet, STORAGE, at_original_path},
+    fleet::{AUTHORITY, ReleasedFleet, at_original_path},
 };
 use crate::support::{site, until};
 
@@ -33,7 +33,7 @@ pub fn fleet_starts_with_all_its_data(release: &Release) {
         assert_events_are_kept(&client, &events).await;
 
         fleet.start_storage_servers().await;
-        for name in STORAGE {
+        for name in release.healthy_servers {
             fleet.assert_healthy(&at_original_path(&format!("bursar doctor --json --dir /srv/fleet/{name}")));
         }
         // Servers and nodes report the level that they support when they start.
@@ -58,7 +58,10 @@ pub async fn assert_lists_are_kept(release: &Release, client: &Client, revision:
     for (noun, expected) in lists(release).iter().filter(|(noun, _)| *noun != OBJECTS) {
         let query = ListQuery { as_of: Some(revision.to_string()), ..ListQuery::default() };
         let listed = until(noun, async || client.get(noun, &query).await.ok()).await;
-        assert_kept(noun, expected, &listed.json::<Value>().expect("JSON")["items"]);
+        // After a restore, cursors have a new epoch.
+        let (epoch, _) = listed.revision.as_deref().and_then(|cursor| cursor.split_once('-')).expect("a cursor");
+        let items = listed.json::<Value>().expect("JSON")["items"].to_string().replace(&format!("\"{epoch}-"), "\"1-");
+        assert_kept(noun, expected, &serde_json::from_str(&items).expect("JSON"));
     }
 }
 

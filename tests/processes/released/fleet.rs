@@ -17,7 +17,7 @@ use serde::de::DeserializeOwned;
 use serde_json::Value;
 use tempfile::TempDir;
 
-use super::Release;
+use super::{Release, data::lists};
 use crate::support::{
     mounts,
     network::{Network, ip},
@@ -27,7 +27,7 @@ use crate::support::{
 };
 
 pub const AUTHORITY: [&str; 3] = ["authority-1", "authority-2", "authority-3"];
-pub const STORAGE: [&str; 2] = ["store-1", "store-2"];
+const STORAGE: [&str; 2] = ["store-1", "store-2"];
 
 /// The data of a released fleet, unpacked into a temporary directory.
 pub struct ReleasedFleet<'a> {
@@ -84,12 +84,18 @@ impl<'a> ReleasedFleet<'a> {
     pub async fn start_storage_servers(&mut self) {
         STORAGE.into_iter().for_each(|name| self.start("storage-server", name));
         let client = self.client();
-        for path in ["servers/1", "servers/2", "store-points/1", "store-points/2"] {
-            until(&format!("{path} is online"), async || {
-                let found: Value = client.get(path, &ReadQuery::default()).await.ok()?.json().ok()?;
-                (found["condition"]["state"] == "online" && !found["observed"].is_null()).then_some(())
-            })
-            .await;
+        let lists = lists(self.release);
+        for noun in ["servers", "store-points"] {
+            // One store point of the first release has lost its directory.
+            let released = lists[noun].as_array().expect("a list").iter();
+            for online in released.filter(|object| object["condition"]["state"] == "online") {
+                let path = format!("{noun}/{}", online["id"]);
+                until(&format!("{path} is online"), async || {
+                    let found: Value = client.get(&path, &ReadQuery::default()).await.ok()?.json().ok()?;
+                    (found["condition"]["state"] == "online" && !found["observed"].is_null()).then_some(())
+                })
+                .await;
+            }
         }
     }
 

@@ -53,8 +53,8 @@ async fn reached_target_succeeds_without_a_change() {
 #[tokio::test]
 async fn impossible_target_is_refused_before_the_first_step() {
     for (level, supported, target, message) in [
-        (1, [5, 5], "50", "to 50: authority node 2 runs version 0.2.0, which supports level 5. Nothing was changed."),
-        (1, [5, 3], "newest", "to 5: authority node 3 runs version 0.2.0, which supports level 3. Nothing was changed."),
+        (1, [5, 5], "50", "to 50: authority node 2 “a:4285” runs version 0.2.0, which supports level 5. Nothing was changed."),
+        (1, [5, 3], "newest", "to 5: authority node 3 “a:4285” runs version 0.2.0, which supports level 3. Nothing was changed."),
         (4, [5, 5], "3", "to 3: it is 4, and cannot be lowered."),
     ] {
         let harness = cluster_at(level, supported).await;
