@@ -11,16 +11,37 @@ use crate::support::program::{simulate, text};
 /// The time for a move with a crash, and for its cleanup.
 const MOVE_MS: u64 = 8_000;
 
-/// Four nodes, one of which restarts with its keys and new stores. The injected bug `wiped-node-accepted` makes this seed fail.
+/// Four nodes, one of which restarts with its keys and new stores. The injected bug `wiped-node-accepted` makes this plan fail.
 #[test]
 fn node_with_new_stores_is_rejected_under_its_old_id() {
-    passes(&["run", "--seed", "58"]);
+    let trace = trace_of_saved(include_str!("scenarios/node_with_new_stores.json"));
+    assert_in_order(
+        &trace,
+        &[" lost all but its keys", "(foreign_store)", " authority_node.removed ", " authority_node.joined "],
+    );
 }
 
 /// Nodes and servers are replaced, and calls get lost or are repeated.
 #[test]
 fn lost_machines_are_replaced_under_load() {
-    passes(&["run", "--seed", "50"]);
+    let trace = trace_of_saved(include_str!("scenarios/lost_machines.json"));
+    assert_in_order(&trace, &[" authority_node.removed ", " authority_node.joined "]);
+    assert_in_order(&trace, &[" fault LostServer ", " server.replaced "]);
+    for effect in ["effect: Lost", "effect: Repeated"] {
+        assert_in_order(&trace, &[effect, " authority_node.joined "]);
+    }
+}
+
+/// A saved plan keeps its scenario when the generator changes. A seed does not.
+fn trace_of_saved(plan: &str) -> String {
+    trace_of(&Plan::from_json(plan).unwrap())
+}
+
+#[track_caller]
+fn assert_in_order(mut trace: &str, expected: &[&str]) {
+    for text in expected {
+        (_, trace) = trace.split_once(text).unwrap_or_else(|| panic!("{text:?} is missing from the sequence {expected:?}"));
+    }
 }
 
 /// Without faults, the upgrade is finalized, and another one is refused during the waiting period.
