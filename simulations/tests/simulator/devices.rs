@@ -19,6 +19,7 @@ fn simulate(failing_percent: u8) -> Simulated {
 }
 
 #[test]
+#[ignore = "slow: runs in make test-full"]
 fn parallel_limit_holds_and_reconnects_are_spread() {
     let simulated = simulate(0);
     assert_eq!((simulated.end, simulated.upgraded, simulated.parallel), (SimulatedEnd::Complete, DEVICES, PARALLEL as usize));

@@ -10,6 +10,7 @@ use bursar_simulations::machine::network::Distances;
 use bursar_simulations::plan::{Action, FaultKind, FleetOverrides, Knobs, Plan};
 use bursar_simulations::system::receivers::{ChannelFaultEffect, Receiver};
 use bursar_simulations::trace::Line;
+use bursar_testing::scaled;
 
 use crate::support::plan_items::{fault, kill, operation};
 use crate::support::program::replay;
@@ -17,6 +18,7 @@ use crate::support::program::replay;
 const RECEIVERS: [Receiver; 2] = [Receiver::Mail, Receiver::Webhook];
 
 #[test]
+#[ignore = "slow: runs in make test-full"]
 fn leader_kills_raise_no_alert_and_send_nothing() {
     // A kill during an election finds no leader, so there are spare ones. Every tenth leader outlasts the detection window.
     let kills = (0..110).map(|index| 2 + 3 * index + 10 * (index / 10));
@@ -124,7 +126,7 @@ fn crash_before_the_record_repeats_the_message_once() {
 fn random_plans_deliver_over_lossy_channels() {
     let overrides = FleetOverrides { authority_nodes: Some(3), storage_servers: Some(3), tls: Some(false) };
     let (mut arrived, mut faulty) = (0, 0);
-    for seed in 0..4 {
+    for seed in 0..scaled(1, 4) {
         let run = Run::of(&format!("seed-{seed}"), &Plan::of_seed_with_notifications(seed, overrides));
         let arrivals = run.texts("channel", " arrived").len();
         arrived += arrivals;

@@ -13,6 +13,7 @@ use bursar_simulations::plan::{CLIENT_HOST, Fault, FaultKind, Loss, Plan, Progra
 use bursar_simulations::simulation::{Outcome, run};
 use bursar_simulations::system::receivers::{ChannelFaultEffect, Receiver};
 use bursar_simulations::trace::Line;
+use bursar_testing::scaled;
 
 use crate::support::callers::Callers;
 
@@ -202,7 +203,7 @@ fn each_fault_takes_effect_and_ends() {
     let kinds = kinds(&plan);
     let tried: BTreeSet<String> = kinds.iter().map(|(kind, _)| kind_name(kind)).chain(["reset".to_owned()]).collect();
     assert_eq!(tried, variants::of::<FaultKind>().iter().map(|name| (*name).to_owned()).collect());
-    for (kind, shows) in kinds {
+    for (kind, shows) in kinds.into_iter().step_by(scaled(4, 1)) {
         // The first fault ends by itself. The second one is still in effect when the plan ends.
         let faults = [(10_000, 3_000), (50_000, 60_000)].map(|(at_ms, for_ms)| Fault { at_ms, for_ms, kind: kind.clone() });
         let (outcome, text) = run_traced(&Plan { faults: faults.into(), ..plan.clone() });

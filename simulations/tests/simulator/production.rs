@@ -5,6 +5,7 @@ use std::fs;
 use bursar_simulations::faults::points::{Crash, with_archives};
 use bursar_simulations::machine::network::Distances;
 use bursar_simulations::plan::{Action, Fault, FaultKind, FleetOverrides, Knobs, Operation, Plan, Role, UPGRADE_OPERATOR};
+use bursar_testing::scaled;
 
 use crate::support::program::{simulate, text};
 
@@ -134,7 +135,7 @@ fn moves_survive_a_leader_crash_at_every_step() {
 fn archives_survive_random_faults() {
     let overrides = FleetOverrides { authority_nodes: Some(3), ..FleetOverrides::default() };
     // Seed 0 uses TLS.
-    let traces = [0, 1, 2].map(|seed| trace_of(&Plan::of_seed_with_archives(seed, overrides))).concat();
+    let traces = (0..scaled(1, 3)).map(|seed| trace_of(&Plan::of_seed_with_archives(seed, overrides))).collect::<String>();
     for expected in [" put_object 1 done ", " move.switched ", " move.cleaned "] {
         assert!(traces.contains(expected), "{expected}");
     }

@@ -102,6 +102,7 @@ fn options_override_fleet_size_and_tls() {
 }
 
 #[test]
+#[ignore = "slow: runs in make test-full"]
 fn determinism_check_compares_two_runs_of_each_seed() {
     let compared = simulate(&["check-determinism", "--seeds", "31..33", "--jobs", "2"]);
     assert!(compared.succeeded, "{}", compared.error);
