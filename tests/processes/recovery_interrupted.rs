@@ -25,6 +25,7 @@ fn run_until_step(shim: &Shim, dir: &Path, step: u64, command: &mut Command) -> 
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "slow: runs in make test-full"]
 async fn killed_restore_can_be_repeated() {
     let Some(shim) = Shim::build() else { return };
     let mut fleet = Fleet::single_node().await;
