@@ -39,6 +39,8 @@ def without_default_responses(document):
 
 
 SCHEMA = schemathesis.openapi.from_dict(without_default_responses(DOCUMENT))
+# The coverage phase sends the boundary values of each parameter, which takes most of the time.
+SCHEMA.config.phases.coverage.enabled = scaled(False, True)
 
 # A node connects to the host of a channel, so generated requests must never create or change one.
 CHANNELS = "/api/v1/channels"

@@ -20,7 +20,7 @@ impl Level {
     pub const THIRD: Self = Self(3);
     /// The fourth level, with devices.
     pub const FOURTH: Self = Self(4);
-    /// The fifth level, with backups and epochs.
+    /// The fifth level, with backups, epochs, notifications and archives.
     pub const FIFTH: Self = Self(5);
     /// The newest level that this program supports. New clusters start at it.
     pub const SUPPORTED: Self = Self::FIFTH;

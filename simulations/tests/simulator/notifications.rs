@@ -126,11 +126,15 @@ fn crash_before_the_record_repeats_the_message_once() {
 fn random_plans_deliver_over_lossy_channels() {
     let overrides = FleetOverrides { authority_nodes: Some(3), storage_servers: Some(3), tls: Some(false) };
     let (mut arrived, mut faulty) = (0, 0);
-    for seed in 0..scaled(1, 4) {
+    for seed in 0..4 {
         let run = Run::of(&format!("seed-{seed}"), &Plan::of_seed_with_notifications(seed, overrides));
         let arrivals = run.texts("channel", " arrived").len();
         arrived += arrivals;
         faulty += run.texts("channel", "").len() - arrivals;
+        // In some seeds, no attempt coincides with a fault. The quick tier ends after the first one in which one does.
+        if arrived > 0 && faulty > 0 && scaled(true, false) {
+            break;
+        }
     }
     assert!(arrived > 0 && faulty > 0, "{arrived} messages arrived, and {faulty} attempts had a fault");
 }

@@ -94,7 +94,8 @@ async fn raise_to(session: &mut Session<'_>, target: Target, options: &Confirmed
     show(session, &answer.json()?)
 }
 
-/// The level that `target` names. It is checked before the first step, so that a wrong number changes nothing.
+/// The level that `target` names. It is compared with the nodes before the first step, so that a wrong number changes nothing. The
+/// ledger checks the storage servers at each step.
 async fn supported_level(session: &Session<'_>, target: Target) -> Result<u16, Failure> {
     let (mut members, _) = session.list::<Member>(&ListOptions::default()).await?;
     members.retain(|member| member.intent != MemberIntent::Removed);
