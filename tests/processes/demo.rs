@@ -41,6 +41,11 @@ fn demo(arguments: &[&str], folder: &Path) -> Output {
     command.arg("demo").args(arguments).arg("--dir").arg(folder).stdin(Stdio::null()).output().expect("the program starts")
 }
 
+/// New processes get free ports. The default ports may be in use by another test, or by `make run`.
+fn start_demo(folder: &Path) -> Output {
+    demo(&["--json", "--ports", "auto"], folder)
+}
+
 fn stdout_of(output: &Output) -> String {
     String::from_utf8_lossy(&output.stdout).into_owned()
 }
@@ -55,7 +60,7 @@ async fn second_demo_is_refused_and_restart_continues() {
     let page: Page<Destination> = fleet.client().page("destinations", &ListQuery::default()).await.expect("a list");
     assert_eq!(page.items.iter().map(|destination| destination.name.as_str()).collect::<Vec<_>>(), ["Main"]);
 
-    let second = demo(&["--json"], &demo_folder(&fleet));
+    let second = start_demo(&demo_folder(&fleet));
     let message = stderr_of(&second);
     assert_eq!(second.status.code(), Some(1), "{message}");
     let pids = fleet.ids().into_iter().map(|id| fleet.node(id).pid().to_string()).collect::<Vec<_>>().join(", ");
@@ -226,7 +231,7 @@ async fn demo_survives_killed_processes_and_their_restart() {
         .await;
 
     // A second start prints the commands that start the missing processes.
-    let second = demo(&["--json"], &fleet.demo_folder());
+    let second = start_demo(&fleet.demo_folder());
     let message = stderr_of(&second);
     assert_eq!(second.status.code(), Some(1), "{message}");
     assert!(message.contains("is running already"), "{message}");
@@ -317,7 +322,7 @@ async fn interrupted_first_start_is_completed_by_the_next() {
         foreground_demo.child.kill().expect("the demo runs");
         foreground_demo.child.wait().expect("a child can be waited for");
         // The processes that it started keep running.
-        let refused = demo(&["--json"], &demo_folder);
+        let refused = start_demo(&demo_folder);
         assert!(stderr_of(&refused).contains("is running already"), "after “{step}”: {}", stderr_of(&refused));
         assert!(demo(&["--stop"], &demo_folder).status.success());
 
@@ -347,7 +352,7 @@ async fn existing_demo_starts_nothing_if_a_port_is_in_use() {
     let api = fleet.node(2).api.strip_prefix("http://").expect("the demo's URLs are plain").to_owned();
     let _listener = std::net::TcpListener::bind(&api).expect("the node has ended");
     let logged = fleet.node(1).log_bytes();
-    let refused = demo(&["--json", "--ports", "auto"], &demo_folder(&fleet));
+    let refused = start_demo(&demo_folder(&fleet));
     let (message, port) = (stderr_of(&refused), api.rsplit_once(':').expect("a port").1);
     assert_eq!(refused.status.code(), Some(1), "{message}");
     assert!(
@@ -371,7 +376,7 @@ async fn demo_sends_no_secret_to_a_foreign_server_on_its_ports() {
 
     let refused = tokio::task::spawn_blocking({
         let folder = demo_folder(&fleet);
-        move || demo(&["--json"], &folder)
+        move || start_demo(&folder)
     });
     let message = stderr_of(&refused.await.expect("it does not panic"));
     assert!(message.contains(&format!("cluster {} answers at", ForeignServer::CLUSTER)), "{message}");
@@ -419,7 +424,7 @@ async fn failed_start_reports_only_log_lines_of_that_start() {
     fleet.kill_all();
     let key = fleet.node(3).dir.join("cluster.key");
     fs::set_permissions(&key, fs::Permissions::from_mode(0o644)).expect("the key");
-    let message = stderr_of(&demo(&["--json"], &demo_folder(&fleet)));
+    let message = stderr_of(&start_demo(&demo_folder(&fleet)));
     assert!(message.contains("authority node 3 exited before it was ready") && message.contains("chmod 600"), "{message}");
     assert!(fs::read_to_string(&fleet.node(3).log).expect("the log").contains("authority node started"), "it ran before");
     assert!(!message.contains("authority node started"), "{message}");
@@ -434,7 +439,7 @@ async fn removed_token_is_reported_at_the_next_start() {
     client.post("tokens", &other, Change::default()).await.expect("the last token cannot be removed");
     client.delete("tokens/1", Change::default()).await.expect("the demo's token is removed");
     fleet.kill_all();
-    let refused = demo(&["--json"], &demo_folder(&fleet));
+    let refused = start_demo(&demo_folder(&fleet));
     let message = stderr_of(&refused);
     assert_eq!(refused.status.code(), Some(1), "{message}");
     assert!(message.contains("does not accept the token in") && message.contains("credentials.json"), "{message}");
@@ -538,7 +543,7 @@ async fn supervised_demo_runs_nodes_in_own_sessions_and_stops_them() {
     kill_process(processes[3], Signal::KILL).expect("the server runs");
     let run_server = format!("{BURSAR} storage-server run --dir {}", folder.path().join("store-1").display());
     foreground_demo.wait_for_output(ForegroundDemo::STDERR, &run_server).await;
-    let second = stderr_of(&demo(&["--json"], folder.path()));
+    let second = stderr_of(&start_demo(folder.path()));
     assert!(second.contains("authority node 2 is not running. Start it with: ") && second.contains(&run_server), "{second}");
 
     foreground_demo.interrupt();
@@ -579,13 +584,13 @@ async fn removed_storage_server_is_not_started_again() {
     foreground_demo
         .wait_for_output(ForegroundDemo::STDERR, "storage server store-2 stopped: it was removed from the fleet")
         .await;
-    let second = stderr_of(&demo(&["--json"], folder.path()));
+    let second = stderr_of(&start_demo(folder.path()));
     assert!(second.contains("storage server store-2 was removed from the fleet and will not be started"), "{second}");
     assert!(!second.contains("Start it with"), "{second}");
     foreground_demo.interrupt();
     assert!(foreground_demo.child.wait().expect("a child can be waited for").success());
 
-    let again = demo(&["--json"], folder.path());
+    let again = start_demo(folder.path());
     assert!(again.status.success(), "{}", stderr_of(&again));
     let ready: DemoOutput = serde_json::from_str(&stdout_of(&again)).expect("one line of JSON");
     let directories: Vec<_> = ready.of_role("storage-server").map(|server| server.dir.clone()).collect();
