@@ -78,7 +78,7 @@ pub enum StorageError {
     /// An earlier write or sync failed. The store rejects all operations since then.
     #[error("the store is unavailable after an earlier failure: {cause}")]
     Poisoned {
-        /// The first failure.
+        /// The first failure, and those of concurrent operations.
         cause: String,
     },
 }
