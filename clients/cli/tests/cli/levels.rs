@@ -44,6 +44,12 @@ async fn target_is_reached_step_by_step() {
 }
 
 #[tokio::test]
+async fn newest_without_the_option_points_to_it() {
+    let result = Harness::start().await.run("cluster raise-level newest").await;
+    assert!(result.code == 2 && result.err.contains("use `--to newest`"), "{result:?}");
+}
+
+#[tokio::test]
 async fn reached_target_succeeds_without_a_change() {
     let result = cluster_at(5, [5, 5]).await.run("cluster raise-level --to newest").await;
     assert_eq!((result.code, result.out.as_str()), (0, "the feature level is 5\n"));

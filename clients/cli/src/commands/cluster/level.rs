@@ -22,9 +22,9 @@ const PATH: &str = "cluster/level";
 #[derive(Args, Clone, Debug)]
 pub struct RaiseLevelCommand {
     /// The next level [default: the current level plus 1]
-    #[arg(value_parser = parse_whole_number::<u16>)]
+    #[arg(value_parser = parse_level)]
     level: Option<u16>,
-    /// Level to reach in as many steps as needed, or `newest` for the highest level of the installed version
+    /// Level to reach in as many steps as needed, or `newest` for the highest level of the installed version; not with --idempotency-key
     // Repeating this form is safe without a key, and one key cannot identify several requests.
     #[arg(long = "to", value_name = "LEVEL|newest", value_parser = parse_target, conflicts_with_all = ["level", "idempotency_key"])]
     target: Option<Target>,
@@ -38,10 +38,19 @@ enum Target {
     Newest,
 }
 
+fn parse_level(text: &str) -> Result<u16, String> {
+    match parse_target(text) {
+        Ok(Target::Newest) => Err("use `--to newest`".to_owned()),
+        _ => parse_whole_number(text).map_err(|error| error.to_string()),
+    }
+}
+
 fn parse_target(text: &str) -> Result<Target, String> {
     match text.trim() {
         word if word.eq_ignore_ascii_case("newest") => Ok(Target::Newest),
-        number => parse_whole_number(number).map(Target::Level).map_err(|_| "must be a whole number or `newest`".to_owned()),
+        number => parse_whole_number(number)
+            .map(Target::Level)
+            .map_err(|_| format!("must be `newest` or a whole number up to {}", u16::MAX)),
     }
 }
 
