@@ -50,6 +50,8 @@ pub const INJECTED_BUGS: &[InjectedBug] = &[
     bug("waiting-period-ignored", "an upgrade starts only after the waiting period of the last one"),
     bug("archive-seal-ignored", "a sealed copy accepts no writes with older tickets"),
     bug("archive-copy-not-synced", "a copy is durable before it becomes the home"),
+    bug("archive-cleanup-unconfirmed", "a leftover is deleted only after the home has read its objects back"),
+    bug("archive-vanished-object-ignored", "an object that has vanished is not taken for a deleted one"),
 ];
 
 const fn bug(name: &'static str, breaks: &'static str) -> InjectedBug {

@@ -18,7 +18,7 @@ use serde::{Deserialize, Serialize};
 pub use self::emergencies::{Emergency, EmergencyKind};
 pub use self::error::PlanError;
 use self::fault::Named;
-pub use self::fault::{Fault, FaultKind, Loss, ProgramFailure};
+pub use self::fault::{Accident, Fault, FaultKind, Loss, ProgramFailure};
 pub use self::operation::{Action, Operation};
 use crate::injected_bugs::InjectedBug;
 use crate::machine::network::Distances;

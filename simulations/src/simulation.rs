@@ -23,7 +23,7 @@ use crate::faults::nemesis::{self, DueFault};
 use crate::machine::clock::HostClock;
 use crate::machine::host::Host;
 use crate::machine::network::{HostId, Internet};
-use crate::plan::{CLIENT_HOST, HostPlan, Operation, Plan, TimeStep};
+use crate::plan::{Accident, CLIENT_HOST, HostPlan, Operation, Plan, TimeStep};
 use crate::runtime::random::RandomStreams;
 use crate::runtime::simulate;
 use crate::trace::{Digest, Trace};
@@ -92,6 +92,11 @@ pub trait SystemUnderTest: Send + Sync + 'static {
 
     /// The machine of the current leader, if there is one.
     fn leader(&self, simulation: &Simulation) -> Option<HostId>;
+
+    /// Injects [`FaultKind::DamagedHome`](crate::plan::FaultKind::DamagedHome). Returns `None` if it has no target.
+    fn damage_home(&self, _accident: Accident, _choice: u64) -> Option<()> {
+        None
+    }
 
     /// Waits until the given processes have converged and serve requests, regardless of all others.
     ///

@@ -5,6 +5,7 @@
 
 mod addresses;
 mod architecture;
+mod archive_accidents;
 mod archive_balance;
 mod archive_kills;
 mod archives;

@@ -47,6 +47,7 @@ impl Shared {
             ServerRequest::Certificate(check) => ServerResponse::Certificate(self.check_certificate(server, &check).await),
             ServerRequest::ArchiveReports { request, reports } => self.record_archive_reports(server, &request, reports).await,
             ServerRequest::Archives { store_point, after } => self.list_archives(server, store_point, after).await,
+            ServerRequest::Leftovers(query) => self.find_leftovers(server, query).await,
         }
     }
 

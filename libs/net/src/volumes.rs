@@ -54,7 +54,8 @@ pub trait Folder: Send {
     fn sync(&self) -> io::Result<()>;
 
     /// Makes all contents and names of the file system durable, which is faster than syncing many small files. Fails if a write
-    /// has failed since this directory was opened.
+    /// has failed since this directory was opened, and with [`io::ErrorKind::Unsupported`] unless the file system is known to
+    /// implement it.
     fn sync_file_system(&self) -> io::Result<()>;
 
     /// The names that begin with `prefix`, sorted.
@@ -79,6 +80,9 @@ pub trait OpenFile: Send {
 
     /// Makes the contents durable. The name is durable after [`Folder::sync`].
     fn sync(&self) -> io::Result<()>;
+
+    /// Asks the operating system to read the contents from the disk the next time.
+    fn drop_cache(&self) {}
 }
 
 /// Space of a file system in bytes.

@@ -1,4 +1,4 @@
-//! The messages of the data path: from a device to a storage server, and from the target of a move to the source.
+//! The messages of the data path: from a device to a storage server, and between two servers that have copies of an archive.
 //!
 //! A connection carries one request at a time. The first byte of a frame tells a message (0) from the data of an object (1). A
 //! server can send [`ArchiveResponse::Working`] before any frame, and end any response with [`ArchiveResponse::Refused`].
@@ -20,7 +20,7 @@ pub const OBJECT_BYTES_MAX: u64 = 1 << 40;
 pub const OBJECT_NAME_BYTES_MAX: usize = 128;
 /// The maximum size of the data in a frame. All frames of an upload but the last have this size.
 pub const DATA_BYTES_MAX: usize = 128 << 10;
-/// The maximum number of objects in a page of a listing, and in [`CopyOperation::Read`].
+/// The maximum number of objects in a page of a listing, in [`CopyOperation::Read`] and in [`CopyOperation::ReadBack`].
 pub const PAGE_OBJECTS_MAX: usize = 1_000;
 
 /// The name of an object. It has no capital letters, so that two names never collide on a file system that ignores case.
@@ -133,7 +133,7 @@ pub enum ArchiveOperation {
 #[serde(deny_unknown_fields)]
 pub struct CopyRequest {
     pub id: MoveId,
-    /// That of the new copy, because a restore of the authority can reuse the id.
+    /// That of the new copy, or of the home once the move has ended. A restore of the authority can reuse the id.
     pub generation: Generation,
     pub operation: CopyOperation,
 }
@@ -149,6 +149,13 @@ pub enum CopyOperation {
     Read(Vec<(ObjectInfo, u64)>),
     /// `Object`, `Done`.
     Verify(ObjectName),
+    /// From a leftover to the home: `Done`, once the home has read these objects from its disk and has no damage. After the
+    /// last page, an empty one has the home compare all its files with its inventory.
+    ReadBack(Listing),
+    /// From the home to a leftover, like `List`.
+    ListLeftover,
+    /// From the home to a leftover, like `Read`.
+    ReadLeftover(ObjectInfo),
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]

@@ -3,8 +3,8 @@
 use std::collections::BTreeMap;
 
 use bursar_domain::{
-    ArchiveId, Cursor, Level, Revision, StorePointId, Timestamp, UpgradeId, Version,
-    archive::{self, CopyId, Damage, Size, Status},
+    ArchiveId, Cursor, Level, MoveId, Revision, StorePointId, Timestamp, UpgradeId, Version,
+    archive::{self, CopyId, Damage, Location, Size, Status},
     server::{ProgramFacts, ProjectionState},
     store_point::Report,
     upgrade,
@@ -53,6 +53,38 @@ pub enum ServerRequest {
         /// [`ArchivePage::next`] of the previous page.
         after: Option<ArchiveId>,
     },
+    /// Requests copies that moves have left behind, if the server has that copy or the home. An older node refuses it.
+    Leftovers(LeftoverQuery),
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case", deny_unknown_fields)]
+pub enum LeftoverQuery {
+    OfMove(MoveId),
+    /// At most [`ARCHIVES_PER_PAGE`] homes.
+    OfHomes(Vec<CopyId>),
+}
+
+/// A copy that a move has left behind.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct Leftover {
+    pub id: MoveId,
+    pub location: Location,
+    pub archive: ArchiveFate,
+}
+
+/// What has become of the archive of a [`Leftover`].
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case", deny_unknown_fields)]
+pub enum ArchiveFate {
+    Stored {
+        home: Location,
+    },
+    /// Its store point was abandoned, so the leftover may be all that remains.
+    Lost,
+    /// It was purged, or its last period has ended.
+    Deleted,
 }
 
 /// A storage server's heartbeat with its current observations.
@@ -147,6 +179,8 @@ pub enum ServerResponse {
     Certificate(CertificateResponse),
     /// The response to [`ServerRequest::Archives`].
     Archives(ArchivePage),
+    /// The response to [`ServerRequest::Leftovers`]: at most [`ARCHIVES_PER_PAGE`].
+    Leftovers(Vec<Leftover>),
 }
 
 /// Archives whose home is a store point, in the order of their ids.

@@ -21,11 +21,12 @@ use bursar_domain::{
 };
 use bursar_net::{Address, CertificateRequest, ClusterKey, Fingerprint, frame};
 use bursar_protocol::{
-    Access, ArchiveOperation, ArchivePage, ArchiveRefusalCode, ArchiveResponse, AssignedStep, Assignment, AuthorityRequest,
-    AuthorityResponse, ByteRange, Capacity, CertificateCheck, CertificateFiles, CertificateResponse, CopyOperation, CopyRequest,
-    DeviceRequest, Examined, FeedItem, FileRequest, FileResponse, Follow, Heartbeat, InstalledCertificate, Introduced,
-    JoinRequest, JoinResponse, ListedArchive, Listing, MemberId, Membership, ObjectInfo, ObjectName, PathWarning, PortRole,
-    ProbeOutcome, ProbeReport, Probed, ServerRequest, ServerResponse, SignedRelease, StatusUpdate, Ticket, TicketSigner,
+    Access, ArchiveFate, ArchiveOperation, ArchivePage, ArchiveRefusalCode, ArchiveResponse, AssignedStep, Assignment,
+    AuthorityRequest, AuthorityResponse, ByteRange, Capacity, CertificateCheck, CertificateFiles, CertificateResponse,
+    CopyOperation, CopyRequest, DeviceRequest, Examined, FeedItem, FileRequest, FileResponse, Follow, Heartbeat,
+    InstalledCertificate, Introduced, JoinRequest, JoinResponse, Leftover, LeftoverQuery, ListedArchive, Listing, MemberId,
+    Membership, ObjectInfo, ObjectName, PathWarning, PortRole, ProbeOutcome, ProbeReport, Probed, ServerRequest, ServerResponse,
+    SignedRelease, StatusUpdate, Ticket, TicketSigner,
 };
 use serde::{Serialize, de::DeserializeOwned};
 use serde_bytes::ByteBuf;
@@ -207,6 +208,17 @@ fn samples() -> BTreeMap<&'static str, Sample> {
             ServerRequest::ArchiveReports { request: "request-1".into(), reports: vec![archive::Report::Created { copy: copy() }] },
         "server_question.archives": ServerRequest::Archives { .. } =>
             ServerRequest::Archives { store_point: StorePointId(5), after: Some(ArchiveId(9)) },
+        "server_question.leftovers": ServerRequest::Leftovers(_) => ServerRequest::Leftovers(LeftoverQuery::OfMove(MoveId(3))),
+    }
+    every! { samples, LeftoverQuery:
+        "leftover_query.of_move": LeftoverQuery::OfMove(_) => LeftoverQuery::OfMove(MoveId(3)),
+        "leftover_query.of_homes": LeftoverQuery::OfHomes(_) => LeftoverQuery::OfHomes(vec![copy()]),
+    }
+    let location = archive::Location { server: ServerId(2), store_point: StorePointId(5), copy: copy() };
+    every! { samples, ArchiveFate:
+        "archive_fate.stored": ArchiveFate::Stored { .. } => ArchiveFate::Stored { home: location },
+        "archive_fate.lost": ArchiveFate::Lost => ArchiveFate::Lost,
+        "archive_fate.deleted": ArchiveFate::Deleted => ArchiveFate::Deleted,
     }
     let capacity = Capacity { total: 1 << 42, free: 1 << 40, used: 1 << 41, device: Some(64_769) };
     samples.insert("capacity.level_2", sample(&capacity));
@@ -251,6 +263,8 @@ fn samples() -> BTreeMap<&'static str, Sample> {
             }],
             next: Some(ArchiveId(9)),
         }),
+        "server_answer.leftovers": ServerResponse::Leftovers(_) =>
+            ServerResponse::Leftovers(vec![Leftover { id: MoveId(3), location, archive: ArchiveFate::Lost }]),
     }
     every! { samples, CertificateResponse:
         "certificate_response.current": CertificateResponse::Current { .. } => CertificateResponse::Current { again_ms: 60_000 },
@@ -324,6 +338,9 @@ fn add_data_path(samples: &mut BTreeMap<&'static str, Sample>) {
         "copy_operation.seal": CopyOperation::Seal => CopyOperation::Seal,
         "copy_operation.read": CopyOperation::Read(_) => CopyOperation::Read(vec![(object(), 1)]),
         "copy_operation.verify": CopyOperation::Verify(_) => CopyOperation::Verify(name()),
+        "copy_operation.read_back": CopyOperation::ReadBack(_) => CopyOperation::ReadBack(Listing { objects: Vec::new(), unreadable: vec![name()] }),
+        "copy_operation.list_leftover": CopyOperation::ListLeftover => CopyOperation::ListLeftover,
+        "copy_operation.read_leftover": CopyOperation::ReadLeftover(_) => CopyOperation::ReadLeftover(object()),
     }
     every! { samples, ArchiveResponse:
         "archive_response.working": ArchiveResponse::Working => ArchiveResponse::Working,

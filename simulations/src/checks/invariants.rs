@@ -40,6 +40,7 @@ use crate::workload::overview::Overview;
 use crate::workload::{Backups, Claim};
 
 pub use alarms::Alarms;
+pub(crate) use archives::{directory_of_copy, file_of_object};
 pub use decisions::Decisions;
 pub use endings::Endings;
 pub use epochs::Epochs;
@@ -183,9 +184,14 @@ impl Invariants {
             .with_attempts(|attempts| self.notifications.check_final(self.journals.state(), attempts, simulation.now()))
     }
 
-    /// Checks that no move is active and no copy is left over, after a time without faults.
-    pub fn check_moves(&self, fleet: &Fleet, fault_context: &dyn FaultContext) -> Result<(), InvariantViolation> {
-        archives::check_final(self.journals.state(), fleet, fault_context)
+    /// Checks that no move is active, no copy is left over and all damage is repaired, after a time without faults.
+    pub fn check_moves(
+        &self,
+        fleet: &Fleet,
+        backups: &Backups,
+        fault_context: &dyn FaultContext,
+    ) -> Result<(), InvariantViolation> {
+        archives::check_final(self.journals.state(), fleet, backups, fault_context)
     }
 
     /// Verifies everything stored on the nodes of the given processes.

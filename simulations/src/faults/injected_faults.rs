@@ -92,7 +92,7 @@ impl FaultContext for InjectedFaults<'_> {
             // These do not affect servers: other nodes remain, or there was no leader yet.
             FaultKind::NodeDataLoss { .. } | FaultKind::RetiredNode { .. } | FaultKind::LateNode { .. } => false,
             FaultKind::ClockJump { .. } | FaultKind::ClockDrift { .. } => false,
-            FaultKind::FaultyChannel { .. } => false,
+            FaultKind::FaultyChannel { .. } | FaultKind::DamagedHome { .. } => false,
             // A new leader waits for a whole detection window.
             FaultKind::KillLeader => false,
             // A single voter stays leader while it is isolated. Otherwise a reachable node takes over.

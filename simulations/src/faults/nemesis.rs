@@ -247,6 +247,7 @@ fn inject<'w>(
             let swapped = disks.swap(Path::new(one), Path::new(other))?;
             undo_with(move || disks.revert_swap(&swapped))
         }
+        FaultKind::DamagedHome { accident, choice } => system.damage_home(*accident, *choice).and_then(|()| undo_with(|| ())),
         // The programs of the machine, and the receivers, look it up in the fault log.
         FaultKind::BrokenProgram { .. } | FaultKind::FaultyChannel { .. } => undo_with(|| ()),
     }

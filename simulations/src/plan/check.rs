@@ -231,7 +231,9 @@ impl Plan {
                     return refused("it depends on who is leader");
                 }
                 FaultKind::FaultyChannel { .. } => return refused("notifications must arrive after the recovery"),
-                FaultKind::Reset { .. } | FaultKind::ClockJump { .. } => return refused("it has no duration"),
+                FaultKind::Reset { .. } | FaultKind::ClockJump { .. } | FaultKind::DamagedHome { .. } => {
+                    return refused("it has no duration");
+                }
                 _ => {}
             }
         }

@@ -111,6 +111,17 @@ pub enum FaultKind {
     KillLeader,
     /// Some attempts to send a notification to a receiver fail, with a probability in parts per thousand.
     FaultyChannel { receiver: Receiver, effect: ChannelFaultEffect, per_mille: u32 },
+    /// The home of an archive loses an object that the leftover of its last move has, while the cleanup is not yet requested.
+    /// `choice` selects the object and the bit, and wraps around. Nothing happens if there is no such object.
+    DamagedHome { accident: Accident, choice: u64 },
+}
+
+/// How a disk loses an object.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum Accident {
+    FlippedBit,
+    VanishedFile,
 }
 
 /// How another version fails.
@@ -169,6 +180,7 @@ impl FaultKind {
             FaultKind::PowerLossEverywhere
             | FaultKind::IsolateLeader
             | FaultKind::KillLeader
+            | FaultKind::DamagedHome { .. }
             | FaultKind::FaultyChannel { .. } => Named::default(),
             FaultKind::Kill { process }
             | FaultKind::KillAtWrite { process, .. }

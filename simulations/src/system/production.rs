@@ -21,7 +21,7 @@ use crate::checks::invariants::{InvariantViolation, Invariants, Observers};
 use crate::faults::injected_faults::InjectedFaults;
 use crate::faults::nemesis::DueFault;
 use crate::machine::network::HostId;
-use crate::plan::{Action, Fault, FaultKind, Operation, UPGRADE_OPERATOR};
+use crate::plan::{Accident, Action, Fault, FaultKind, Operation, UPGRADE_OPERATOR};
 use crate::simulation::{CHECK_INTERVAL, Simulation, SystemUnderTest};
 use crate::system::fleet::{ClientCredentials, Fleet};
 use crate::trace::journal_tracer::JournalTracer;
@@ -231,6 +231,10 @@ impl SystemUnderTest for Production {
 
     fn leader(&self, _simulation: &Simulation) -> Option<HostId> {
         self.fleet().leader().map(|member| member.location.host.id())
+    }
+
+    fn damage_home(&self, accident: Accident, choice: u64) -> Option<()> {
+        self.damage_repairable_object(accident, choice)
     }
 
     fn repair<'a>(

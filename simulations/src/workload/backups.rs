@@ -2,7 +2,7 @@
 //!
 //! A device keeps its ticket until a request fails, so many tickets are older than the last move. Each name is used once.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use bursar_archives::{ArchiveClient, ClientError as ArchiveError, Endpoint};
 use bursar_domain::{ArchiveId, Hash, Revision, ServerId};
@@ -22,6 +22,8 @@ use crate::runtime::random::RandomStreams;
 pub struct Backups {
     /// Has no entry while the outcome of a put or a deletion is unknown.
     pub objects: BTreeMap<(ArchiveId, ObjectName), Acknowledged>,
+    /// The objects that a fault has damaged in their home, while another copy had them.
+    pub damaged: BTreeSet<(ArchiveId, ObjectName)>,
     /// The first read that returned other bytes than were put.
     pub wrong_read: Option<String>,
 }

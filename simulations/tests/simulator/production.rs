@@ -4,7 +4,9 @@ use std::fs;
 
 use bursar_simulations::faults::points::{Crash, with_archives};
 use bursar_simulations::machine::network::Distances;
-use bursar_simulations::plan::{Action, Fault, FaultKind, FleetOverrides, Knobs, Operation, Plan, Role, UPGRADE_OPERATOR};
+use bursar_simulations::plan::{
+    Accident, Action, Fault, FaultKind, FleetOverrides, Knobs, Operation, Plan, Role, UPGRADE_OPERATOR,
+};
 use bursar_testing::scaled;
 
 use crate::support::program::{simulate, text};
@@ -129,6 +131,29 @@ fn moves_survive_a_leader_crash_at_every_step() {
     let trace = trace_of(&plan);
     let [crashes, switches] = [" ends at ledger.committed", " move.switched "].map(|text| trace.matches(text).count() as u64);
     assert!(crashes >= STEPS - 2 && switches >= STEPS / 2, "{crashes} crashes, {switches} switches");
+}
+
+/// Each server also loses power during a repair.
+#[test]
+fn damaged_homes_are_repaired_from_their_leftovers() {
+    const MOVES: u64 = 6;
+    let mut plan = plan_of_moves(MOVES);
+    for (choice, at_ms) in (0..).step_by(7_919).zip((MOVE_MS..plan.duration_ms).step_by(700)) {
+        let accident = if choice % 2 == 0 { Accident::FlippedBit } else { Accident::VanishedFile };
+        plan.faults.push(Fault { at_ms, for_ms: 0, kind: FaultKind::DamagedHome { accident, choice } });
+    }
+    // The device writes nothing more, so only a repair passes this point.
+    plan.faults.extend(["s1", "s2"].map(|host| crash_at(MOVE_MS, host, "archive.put.renamed", 2, Crash::PowerLoss)));
+    plan.faults.sort_by_key(|fault| fault.at_ms);
+    let trace = trace_of(&plan);
+    for expected in [
+        "fault DamagedHome { accident: FlippedBit",
+        "fault DamagedHome { accident: VanishedFile",
+        " ends at archive.put.renamed",
+        " archive.checked ",
+    ] {
+        assert!(trace.contains(expected), "{expected}");
+    }
 }
 
 #[test]

@@ -12,6 +12,7 @@
 //! projection              state of the fleet as known to the server, with its journal position
 //! made.toml               ids of the store points whose directories were created
 //! scrub.toml              how far each store point is scrubbed, once the cluster has archives
+//! inventories/            a mirror of the inventory of each archive on the store points
 //! removed                 present if the authority has removed or replaced the server
 //! releases/               during an upgrade: the file of the release that is being installed
 //! program.toml            after a switch to another version: which version runs; see `bursar_installer`
@@ -43,7 +44,7 @@ use tokio::sync::watch;
 
 use crate::{
     identity::Identity,
-    member::{FleetProjection, ScrubPositions},
+    member::{FleetProjection, Mirrors, ScrubPositions},
     membership::{Membership, MembershipFault, MembershipFile},
     projection_file::ProjectionFile,
     settings::{Settings, SettingsFault},
@@ -79,6 +80,7 @@ const CA_FILE: &str = "ca.crt";
 const MEMBERSHIP_FILE: &str = "membership.toml";
 const PROJECTION_FILE: &str = "projection";
 const CREATED_STORE_POINTS_FILE: &str = "made.toml";
+const INVENTORIES_DIRECTORY: &str = "inventories";
 const SCRUB_FILE: &str = "scrub.toml";
 const EXCLUDED_FILE: &str = "removed";
 const RELEASES_DIRECTORY: &str = "releases";
@@ -257,6 +259,10 @@ impl DataDirectory {
             server.identity.store,
             fleet_projection,
         )
+    }
+
+    pub(crate) fn inventory_mirrors(&self) -> Mirrors {
+        Mirrors { files: Arc::clone(&self.base.files), path: self.base.path(INVENTORIES_DIRECTORY) }
     }
 
     pub(crate) fn scrub_positions(

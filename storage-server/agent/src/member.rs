@@ -56,12 +56,8 @@ use crate::{
 };
 
 pub use self::search::dial_known_or_newer_node;
-pub(crate) use self::{
-    archives::ScrubPositions, disk_usage::DiskUsage, fleet_projection::FleetProjection, level::AgreedLevel,
-    status_updates::Outbox,
-};
 use self::{
-    archives::{Archives, Reporter, Stores},
+    archives::{Archives, Reporter, Reports, Stores},
     authority_connection::AuthorityConnection,
     clone_check::CloneCheck,
     control_port::{Lanes, RequestHandler},
@@ -71,6 +67,13 @@ use self::{
     renewal::{CertificateChecks, Renewal},
     search::Search,
     upgrades::{AuthorityCoordinator, HeartbeatAnswer},
+};
+pub(crate) use self::{
+    archives::{Mirrors, ScrubPositions},
+    disk_usage::DiskUsage,
+    fleet_projection::FleetProjection,
+    level::AgreedLevel,
+    status_updates::Outbox,
 };
 
 /// Payload limit for the event feed: a full copy of the projection and some overhead.
@@ -142,8 +145,15 @@ impl Member {
             Arc::clone(&level),
             instance.clone(),
         ));
-        let stores =
-            Arc::new(Stores::new(self.owner(), environment.clone(), fleet_projection.subscribe(), Arc::clone(&disk_usage)));
+        let (reports, queries) = Reports::new();
+        let stores = Arc::new(Stores::new(
+            self.owner(),
+            environment.clone(),
+            directory.inventory_mirrors(),
+            Arc::clone(&reports),
+            fleet_projection.subscribe(),
+            Arc::clone(&disk_usage),
+        ));
         let service = ArchiveService::new(membership.server, Arc::clone(&stores) as _, Arc::clone(&environment.clock));
         let (wanted, network) = (ConnectionLimits::default(), &*environment.network);
         let limits = match ports.devices {
@@ -190,13 +200,14 @@ impl Member {
         tasks.spawn("program confirmation", confirm_program(programs, server.upgrades.probation, connections));
         let answers = watch::Sender::new(HeartbeatAnswer::default());
         let search = self.search(FRAME_BYTES_MAX, fleet_projection.subscribe(), successes.clone());
-        let reporter = Reporter::new(search, answers.subscribe(), Arc::clone(&environment.entropy));
+        let reporter =
+            Reporter::new(Arc::clone(&reports), queries, search, answers.subscribe(), Arc::clone(&environment.entropy));
         let archives = Arc::new(Archives {
             settings: server.settings.clone(),
             clock: Arc::clone(&environment.clock),
             dialer: self.dialer(FRAME_BYTES_MAX),
             stores,
-            reports: Arc::clone(&reporter.reports),
+            reports,
             scrub_positions: Arc::new(directory.scrub_positions(Arc::clone(&environment.blocking), fleet_projection.subscribe())),
         });
         tasks.spawn("archive reporter", async move { never(reporter.run().await) });

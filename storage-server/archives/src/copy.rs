@@ -21,7 +21,8 @@ use bursar_protocol::{ArchiveRefusal, ArchiveRefusalCode as Code, ObjectInfo, Ob
 use crate::{
     ArchiveStore, ClientError,
     channel::malformed,
-    layout::{self, OBJECT, PART, file_name, if_found, incoming_name, object_names},
+    inventory::{Inventory, InventoryFile},
+    layout::{self, INVENTORY, OBJECT, PART, file_name, if_found, incoming_name, object_names},
     object::{self, Checksum, ObjectReader},
     pacer::Pacer,
     store::{Limits, Reservation, StoreError},
@@ -29,7 +30,7 @@ use crate::{
 use batch::{Batch, Rejected, discard};
 pub(crate) use outgoing::{Outgoing, Piece};
 pub use source::Source;
-use source::SourceClient;
+pub(crate) use source::SourceClient;
 
 /// The source is sealed after this many passes, even if its device writes faster than the move copies.
 const PASSES_MAX: u32 = 4;
@@ -129,7 +130,7 @@ pub async fn copy(
         return Err(inconsistent("the sealed source did not send all its objects".to_owned()));
     }
     let copied = Copied::of(&objects);
-    target.locked(copy, move |store| finish(store, copy, copied.size)).await?;
+    target.locked(copy, move |store| finish(store, copy, &Inventory::of(&objects))).await?;
     Ok(copied)
 }
 
@@ -146,15 +147,20 @@ fn begin(store: &ArchiveStore, copy: CopyId) -> Result<(Box<dyn Folder>, bool), 
     Ok((root.open(&incoming_name(copy))?, false))
 }
 
-fn finish(store: &ArchiveStore, copy: CopyId, size: Size) -> Result<(), StoreError> {
+fn finish(store: &ArchiveStore, copy: CopyId, inventory: &Inventory) -> Result<(), StoreError> {
     let (root, incoming, complete) = (store.root()?, incoming_name(copy), copy.to_string());
-    root.open(&incoming)?.sync().inspect_err(|_| discard(store, &*root, copy))?;
+    let folder = root.open(&incoming)?;
+    // The cleanup relies on it: without an entry, an object that vanishes would count as deleted.
+    let file = InventoryFile { folder: &*folder, name: INVENTORY };
+    let written = file.write(inventory)?;
+    // This syncs the directory too.
+    file.sync(written).inspect_err(|_| discard(store, &*root, copy))?;
     bursar_net::point!("archive.copy.complete");
     root.rename_new(&incoming, &complete)?;
     bursar_net::point!("archive.copy.renamed");
     layout::sync_rename(&*root, &incoming, &complete)?;
-    store.account(|accounts| accounts.complete(copy, size));
-    Ok(())
+    store.account(|accounts| accounts.remove(copy));
+    store.open_copy(copy).map(drop)
 }
 
 struct Copier<'c> {

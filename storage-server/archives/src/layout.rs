@@ -2,12 +2,14 @@
 //!
 //! ```text
 //! <copy>/object.<name>             an object
+//! <copy>/inventory                 the objects that the copy must hold
 //! <copy>/damaged.<name>            empty: the object was found damaged
 //! <copy>/seal.<generation>         empty: a move has sealed the copy
 //! <copy>/upload.<number>           temporary
 //! <copy>.incoming/object.<name>    an object that a move has verified and synced
 //! <copy>.incoming/part.<name>      the beginning of one
 //! <copy>.deleted/                  temporary
+//! <copy>.foreign-<number>/         what other programs have put into a copy that is now deleted
 //! ```
 //!
 //! A failed sync can lose a change that stays visible, and the next sync then succeeds. Such a change is therefore undone.
@@ -17,12 +19,16 @@ use std::io;
 use bursar_domain::archive::CopyId;
 use bursar_net::Folder;
 use bursar_protocol::ObjectName;
+use tracing::warn;
 
 pub(crate) const OBJECT: &str = "object.";
+pub(crate) const INVENTORY: &str = "inventory";
 pub(crate) const DAMAGED: &str = "damaged.";
 pub(crate) const SEAL: &str = "seal.";
 pub(crate) const UPLOAD: &str = "upload.";
 pub(crate) const PART: &str = "part.";
+const OWN_PREFIXES: [&str; 5] = [OBJECT, DAMAGED, SEAL, UPLOAD, PART];
+pub(crate) const REPLACEMENT: &str = ".new";
 pub(crate) const INCOMING: &str = ".incoming";
 pub(crate) const DELETED: &str = ".deleted";
 
@@ -80,8 +86,27 @@ pub(crate) fn remove_deleted(root: &dyn Folder, copy: CopyId) -> io::Result<()> 
     let Some(folder) = if_found(root.open(&deleted))? else { return Ok(()) };
     // A killed process may have left the rename unsynced. The copy must not come back without a part of its objects.
     root.sync()?;
-    remove_files(&*folder, "")?;
-    root.remove_empty(&deleted)
+    let mut has_foreign = false;
+    for name in folder.names("")? {
+        let is_own = name.strip_suffix(REPLACEMENT).unwrap_or(&name) == INVENTORY
+            || OWN_PREFIXES.iter().any(|prefix| name.starts_with(prefix));
+        match is_own.then(|| folder.remove(&name)) {
+            Some(Ok(())) => {}
+            Some(Err(error)) if folder.open(&name).is_err() => return Err(error),
+            _ => has_foreign = true,
+        }
+    }
+    if has_foreign { keep_foreign(root, copy, &deleted) } else { root.remove_empty(&deleted) }
+}
+
+/// Entries of other programs, such as the `@eaDir` of a NAS, are not deleted, and must not keep a copy from being deleted.
+fn keep_foreign(root: &dyn Folder, copy: CopyId, deleted: &str) -> io::Result<()> {
+    let prefix = format!("{copy}.foreign-");
+    let last = root.names(&prefix)?.iter().filter_map(|name| name.strip_prefix(&prefix)?.parse::<u16>().ok()).max();
+    let directory = format!("{prefix}{}", last.map_or(1, |last| u32::from(last) + 1));
+    root.rename_new(deleted, &directory)?;
+    warn!(%copy, directory, "deleted copy had entries of other programs, keeping them");
+    Ok(())
 }
 
 pub(crate) fn remove_files(folder: &dyn Folder, prefix: &str) -> io::Result<()> {

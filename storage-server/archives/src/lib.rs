@@ -1,12 +1,15 @@
 //! The data path of storage servers.
 //!
 //! An [`ArchiveStore`] keeps the copies of archives on one store point. The [`ArchiveService`] serves them to devices, which use
-//! an [`ArchiveClient`], and to the targets of moves, which run [`copy`]. The messages are in [`bursar_protocol`].
+//! an [`ArchiveClient`], and to the targets of moves, which run [`copy`]. A copy that a move has left behind is
+//! deleted only after [`read_back`], and until then it can [`repair`] the home. The messages are in [`bursar_protocol`].
 
 mod channel;
 mod client;
 mod copy;
+mod inventory;
 mod layout;
+mod leftover;
 mod object;
 mod pacer;
 mod service;
@@ -14,6 +17,7 @@ mod store;
 
 pub use client::{ArchiveClient, ClientError, Endpoint, describe};
 pub use copy::{Copied, CopyError, Source, copy};
+pub use leftover::{Pair, read_back, repair};
 pub use service::{ArchiveService, Host, HostedStorePoint};
 pub use store::ArchiveStore;
 

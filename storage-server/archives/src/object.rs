@@ -11,33 +11,46 @@ use bursar_net::{Folder, OpenFile};
 use bursar_protocol::{Listing, ObjectInfo, ObjectName};
 use bytes::Bytes;
 
-use crate::layout::{OBJECT, file_name, if_found};
+use crate::{
+    inventory::Entry,
+    layout::{OBJECT, file_name, if_found},
+};
 
 const FORMAT: &[u8; 8] = b"bursar\0\x01";
 const HEADER_BYTES: u64 = 56;
-/// `EIO`, which has no [`io::ErrorKind`].
-const MEDIUM_ERROR: i32 = 5;
+/// The errors for a bad sector (`EIO`), and for metadata with a wrong checksum (`EBADMSG`) or structure (`EUCLEAN`). They have no
+/// [`io::ErrorKind`].
+const MEDIUM_ERRORS: [i32; 3] = [5, 74, 117];
 
 fn header(size: u64, hash: Hash) -> Vec<u8> {
     let fields = [FORMAT.as_slice(), &size.to_be_bytes(), &hash.0].concat();
     [fields.as_slice(), &Hash::of(&fields).0[..8]].concat()
 }
 
-fn damage(reason: &str) -> io::Error {
+pub(crate) fn damage(reason: &str) -> io::Error {
     io::Error::new(io::ErrorKind::InvalidData, reason)
 }
 
 /// Whether an error is that of the file, and not of the process or the machine.
 pub(crate) fn is_damage(error: &io::Error) -> bool {
     matches!(error.kind(), io::ErrorKind::InvalidData | io::ErrorKind::UnexpectedEof)
-        || error.raw_os_error() == Some(MEDIUM_ERROR)
+        || error.raw_os_error().is_some_and(|code| MEDIUM_ERRORS.contains(&code))
 }
 
-/// The bytes after the header of a file, which counts for the size of an archive even if it is damaged. `None` if it is absent.
+/// The bytes after the header of a file, even if it is damaged. `None` if it is absent.
 pub(crate) fn stored_bytes(folder: &dyn Folder, file: &str) -> io::Result<Option<u64>> {
     match if_found(folder.open_file(file).and_then(|file| file.size())) {
         Err(error) if is_damage(&error) => Ok(Some(0)),
         size => Ok(size?.map(|size| size.saturating_sub(HEADER_BYTES))),
+    }
+}
+
+/// What the file of an object says about it, even if it is damaged. `None` if it is absent.
+pub(crate) fn read_entry(folder: &dyn Folder, name: &ObjectName) -> io::Result<Option<Entry>> {
+    let file = file_name(OBJECT, name);
+    match if_found(folder.open_file(&file).and_then(|file| ObjectReader::open_part(file, name))) {
+        Err(error) if is_damage(&error) => Ok(stored_bytes(folder, &file)?.map(|size| Entry { size, hash: None })),
+        opened => Ok(opened?.map(|reader| Entry::from(&reader.info))),
     }
 }
 
@@ -75,6 +88,12 @@ impl ObjectReader {
     pub(crate) fn open(folder: &dyn Folder, name: &ObjectName) -> io::Result<Self> {
         let reader = Self::open_part(folder.open_file(&file_name(OBJECT, name))?, name)?;
         if reader.end == reader.info.size { Ok(reader) } else { Err(damage("its file is truncated")) }
+    }
+
+    /// Like [`open`](Self::open), without the page cache, which can hide what the disk has lost.
+    pub(crate) fn open_uncached(folder: &dyn Folder, name: &ObjectName) -> io::Result<Self> {
+        folder.open_file(&file_name(OBJECT, name))?.drop_cache();
+        Self::open(folder, name)
     }
 
     /// Reads the beginning of an object.

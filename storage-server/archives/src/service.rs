@@ -1,4 +1,4 @@
-//! Serves archives to devices and to the targets of moves.
+//! Serves archives to devices and to other servers.
 
 mod devices;
 mod peers;
@@ -21,13 +21,15 @@ use bursar_protocol::{ArchiveRefusal, ArchiveRefusalCode as Code, ArchiveRespons
 use tokio::time::timeout;
 use tracing::debug;
 
-use crate::{ArchiveStore, channel::Channel};
+use crate::{ArchiveStore, Pair, channel::Channel};
+use peers::Peer;
 use permits::Permits;
 
 /// How long a refused client may go on sending. Closing the connection with unread data could destroy the refusal.
 const DRAIN_TIMEOUT: Duration = Duration::from_secs(5);
 
-/// What the service needs from its server's projection.
+/// What the service needs from its server's projection, and from the authority.
+#[async_trait]
 pub trait Host: Send + Sync + 'static {
     fn ticket_key(&self) -> Option<TicketKey>;
 
@@ -35,6 +37,11 @@ pub trait Host: Send + Sync + 'static {
 
     /// `None` also for a move of another epoch.
     fn active_move(&self, id: MoveId) -> Option<Route>;
+
+    /// The leftover of a move that has ended, and its home. `None` also if that cannot be found out now.
+    async fn pair(&self, _id: MoveId) -> Option<Pair> {
+        None
+    }
 }
 
 #[derive(Clone)]
@@ -131,9 +138,9 @@ impl Admission for ArchiveService {
 impl LaneHandler for ArchiveService {
     async fn serve(&self, hello: Hello, reader: FrameReader, writer: FrameWriter) {
         let (Lane::Copy, Some(peer)) = (hello.lane, hello.from) else { return };
-        let mut channel = Channel::new(reader, writer);
+        let (mut channel, mut peer) = (Channel::new(reader, writer), Peer::new(ServerId(peer.id)));
         loop {
-            if let Err(end) = self.answer_peer(ServerId(peer.id), &mut channel).await {
+            if let Err(end) = self.answer_peer(&mut peer, &mut channel).await {
                 return end.close(channel).await;
             }
         }

@@ -4,7 +4,11 @@
 //! so a later job never overlaps with that of a dropped future.
 
 mod accounts;
+mod audit;
 mod integrity;
+mod inventories;
+mod repair;
+mod seal;
 mod upload;
 
 use std::{
@@ -15,12 +19,12 @@ use std::{
 };
 
 use bursar_domain::{
-    archive::{CopyId, Generation, Report, Size},
+    archive::{CopyId, Report, Size},
     archive_move::{Failure, Progress, Route},
     store_point::Quota,
 };
 use bursar_net::{Blocking, Folder};
-use bursar_protocol::{ArchiveRefusal, ArchiveRefusalCode as Code, Listing, PAGE_OBJECTS_MAX};
+use bursar_protocol::{ArchiveRefusal, ArchiveRefusalCode as Code, Listing, ObjectInfo, PAGE_OBJECTS_MAX};
 use tokio::{
     sync::{Mutex as AsyncMutex, Semaphore, watch},
     time::timeout,
@@ -28,11 +32,14 @@ use tokio::{
 use tracing::warn;
 
 use crate::{
-    layout::{self, DAMAGED, DELETED, INCOMING, OBJECT, PART, SEAL, UPLOAD, file_name, if_found, incoming_name, object_names},
+    inventory::Entry,
+    layout::{self, DELETED, INCOMING, OBJECT, PART, UPLOAD, file_name, if_found, incoming_name, object_names},
     object,
 };
 use accounts::{Account, Accounts};
 pub(crate) use accounts::{Limits, Reservation};
+use inventories::Inventories;
+pub(crate) use upload::Author;
 
 /// The maximum number of concurrent jobs on a store point. Those on a hanging disk count until it returns.
 const JOBS_MAX: usize = 16;
@@ -61,21 +68,26 @@ impl From<StoreError> for ArchiveRefusal {
     fn from(error: StoreError) -> Self {
         match error {
             StoreError::Refused(refusal) => refusal,
-            StoreError::Disk(error) => match error.kind() {
-                io::ErrorKind::StorageFull | io::ErrorKind::QuotaExceeded => Code::FreeSpaceLimit.because("the disk is full"),
-                _ => Code::DiskError.because(format!("cannot access the store point: {error}")),
-            },
+            StoreError::Disk(error) if is_full(&error) => Code::FreeSpaceLimit.because("the disk is full"),
+            StoreError::Disk(error) => Code::DiskError.because(format!("cannot access the store point: {error}")),
         }
     }
+}
+
+fn is_full(error: &io::Error) -> bool {
+    matches!(error.kind(), io::ErrorKind::StorageFull | io::ErrorKind::QuotaExceeded)
 }
 
 /// The copies of archives on one store point. Clones share their state. A store point must have only one store in a process.
 #[derive(Clone)]
 pub struct ArchiveStore(Arc<Shared>);
 
+type OpenFolder = Box<dyn Fn() -> io::Result<Box<dyn Folder>> + Send + Sync>;
+
 struct Shared {
     blocking: Arc<dyn Blocking>,
-    open: Box<dyn Fn() -> io::Result<Box<dyn Folder>> + Send + Sync>,
+    open: OpenFolder,
+    open_mirrors: Option<OpenFolder>,
     jobs: Arc<Semaphore>,
     locks: Mutex<BTreeMap<CopyId, Weak<AsyncMutex<()>>>>,
     accounts: Mutex<Accounts>,
@@ -85,9 +97,24 @@ struct Shared {
 impl ArchiveStore {
     /// `open` opens the store point's own directory, and fails unless that has the store point's identity. It may block.
     pub fn new(blocking: Arc<dyn Blocking>, open: impl Fn() -> io::Result<Box<dyn Folder>> + Send + Sync + 'static) -> Self {
+        Self::of(blocking, Box::new(open), None)
+    }
+
+    /// Like [`new`](Self::new). The store also keeps its inventories in the directory that `open_mirrors` opens, which should be on
+    /// another disk. Only then does it notice that the store point has returned in an older state.
+    pub fn with_mirrors(
+        blocking: Arc<dyn Blocking>,
+        open: impl Fn() -> io::Result<Box<dyn Folder>> + Send + Sync + 'static,
+        open_mirrors: impl Fn() -> io::Result<Box<dyn Folder>> + Send + Sync + 'static,
+    ) -> Self {
+        Self::of(blocking, Box::new(open), Some(Box::new(open_mirrors)))
+    }
+
+    fn of(blocking: Arc<dyn Blocking>, open: OpenFolder, open_mirrors: Option<OpenFolder>) -> Self {
         Self(Arc::new(Shared {
             blocking,
-            open: Box::new(open),
+            open,
+            open_mirrors,
             jobs: Arc::new(Semaphore::new(JOBS_MAX)),
             locks: Mutex::default(),
             accounts: Mutex::default(),
@@ -111,16 +138,24 @@ impl ArchiveStore {
             layout::retire(&*root, copy, &incoming_name(copy))?;
             layout::retire(&*root, copy, &copy.to_string())?;
             store.account(|accounts| accounts.remove(copy));
+            if let Err(error) = Inventories::of(store, copy, None).remove_mirror() {
+                warn!(%copy, %error, "cannot remove the mirror of an inventory");
+            }
             layout::remove_deleted(&*root, copy)?;
             Ok(root.sync()?)
         })
         .await
     }
 
-    /// The complete copies that can be read. A copy is measured, and loses its temporary files, when it is first seen.
+    /// The complete copies that can be read. A copy is audited, and loses its temporary files, when it is first seen.
     pub async fn inventory(&self) -> Result<BTreeMap<CopyId, Size>, ArchiveRefusal> {
         self.scan().await?;
         Ok(self.account(|accounts| accounts.sizes()))
+    }
+
+    /// Has each copy compared with its inventory before its next use. A disk that was offline can return in another state.
+    pub fn forget_audits(&self) {
+        self.account(Accounts::forget_audits);
     }
 
     /// The bytes that count for the quota: objects, incoming copies, and uploads with their full size.
@@ -158,30 +193,24 @@ impl ArchiveStore {
         Ok(Progress::Confirmed { digest: object::digest(&listing.objects) })
     }
 
-    /// From its return on, only writes with a fence above `generation` commit.
-    pub(crate) async fn seal(&self, copy: CopyId, generation: Generation) -> Result<(), ArchiveRefusal> {
-        self.in_copy(copy, move |store, folder| {
-            let former = store.account(|accounts| accounts.seal(copy));
-            if former >= Some(generation) {
-                // A killed process may have left the seal unsynced.
-                return Ok(folder.sync()?);
-            }
-            let name = format!("{SEAL}{generation}");
-            let written = folder.append_file(&name).and_then(|file| file.sync());
-            bursar_net::point!("archive.seal.written");
-            written.and_then(|()| folder.sync()).inspect_err(|_| drop(folder.remove(&name)))?;
-            bursar_net::point!("archive.seal.synced");
-            store.account(|accounts| accounts.change(copy, |account| account.seal = Some(generation)));
-            if let Some(former) = former {
-                let _harmless_if_it_stays = folder.remove(&format!("{SEAL}{former}"));
-            }
-            Ok(())
-        })
-        .await
-    }
-
+    /// An object is listed as unreadable if its file has vanished, or is that of another object.
     pub(crate) async fn list(&self, copy: CopyId) -> Result<Listing, ArchiveRefusal> {
-        self.list_folder(self.in_copy(copy, |_, folder| Ok(folder)).await?).await
+        let (inventory, folder) = self.in_copy(copy, move |store, folder| Ok((store.audit(copy, &*folder)?, folder))).await?;
+        let Listing { mut objects, unreadable } = self.list_folder(folder).await?;
+        let differs = |object: &&ObjectInfo| {
+            inventory.objects.get(&object.name).is_some_and(|entry| entry.contradicts(Entry::from(*object)))
+        };
+        let suspects: Vec<_> = objects.iter().filter(differs).map(|object| object.name.clone()).collect();
+        if !suspects.is_empty() {
+            self.check_suspects(copy, suspects).await?;
+            objects.retain(|object| !self.is_another_object(copy, object));
+        }
+        let mut unreadable = BTreeSet::from_iter(unreadable);
+        self.account(|accounts| {
+            let damaged = accounts.get(copy).into_iter().flat_map(|account| account.damaged.keys());
+            unreadable.extend(damaged.filter(|name| objects.binary_search_by(|object| object.name.cmp(name)).is_err()).cloned());
+        });
+        Ok(Listing { objects, unreadable: unreadable.into_iter().collect() })
     }
 
     /// Objects that are put or deleted meanwhile may or may not be listed.
@@ -231,12 +260,12 @@ impl ArchiveStore {
         if self.account(|accounts| accounts.incoming(copy)).is_none()
             && let Some(folder) = if_found(root.open(&incoming_name(copy)))?
         {
-            let bytes = measure(&*folder, OBJECT)?.bytes + measure(&*folder, PART)?.bytes;
+            let bytes = measure(&*folder, OBJECT)? + measure(&*folder, PART)?;
             self.account(|accounts| accounts.set_incoming(copy, Some(bytes)));
         }
         match if_found(root.open(&copy.to_string()))? {
             Some(folder) => self.load(copy, &*folder)?,
-            None if self.account(|accounts| accounts.get(copy).is_some()) => self.account(|accounts| accounts.lose(copy)),
+            None if self.account(|accounts| accounts.get(copy).is_some()) => self.lose(copy),
             None => {}
         }
         Ok(())
@@ -245,7 +274,7 @@ impl ArchiveStore {
     /// Needs the lock of the copy.
     pub(crate) fn open_copy(&self, copy: CopyId) -> Result<Box<dyn Folder>, StoreError> {
         let Some(folder) = if_found(self.root()?.open(&copy.to_string()))? else {
-            self.account(|accounts| accounts.lose(copy));
+            self.lose(copy);
             return Err(Code::ArchiveNotHere.because(format!("the store point has no copy {copy}")).into());
         };
         self.load(copy, &*folder)?;
@@ -253,16 +282,18 @@ impl ArchiveStore {
     }
 
     fn load(&self, copy: CopyId, folder: &dyn Folder) -> io::Result<()> {
-        if self.account(|accounts| accounts.get(copy).is_some()) {
-            return Ok(());
+        match self.account(|accounts| accounts.get(copy).map(|account| account.is_audited)) {
+            Some(true) => return Ok(()),
+            Some(false) => {}
+            // A read-only disk can still be restored from.
+            None => _ = layout::remove_files(folder, UPLOAD),
         }
-        // A read-only disk can still be restored from.
-        let _ = layout::remove_files(folder, UPLOAD);
-        let seal = folder.names(SEAL)?.iter().filter_map(|name| name.strip_prefix(SEAL)?.parse().ok()).max();
-        let damaged = object_names(folder, DAMAGED)?.into_iter().collect();
-        let account = Account { size: measure(folder, OBJECT)?, seal, damaged, replacements: 0 };
-        self.account(|accounts| accounts.insert(copy, account));
-        Ok(())
+        self.audit(copy, folder).map(drop)
+    }
+
+    fn lose(&self, copy: CopyId) {
+        let has_mirror = Inventories::of(self, copy, None).has_mirror();
+        self.account(|accounts| accounts.lose(copy, has_mirror));
     }
 
     pub(crate) fn root(&self) -> Result<Box<dyn Folder>, ArchiveRefusal> {
@@ -334,12 +365,8 @@ pub(crate) fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
     mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
-fn measure(folder: &dyn Folder, prefix: &str) -> io::Result<Size> {
-    let mut size = Size::default();
-    for name in object_names(folder, prefix)? {
-        if let Some(bytes) = object::stored_bytes(folder, &file_name(prefix, &name))? {
-            size = Size { bytes: size.bytes.saturating_add(bytes), objects: size.objects + 1 };
-        }
-    }
-    Ok(size)
+fn measure(folder: &dyn Folder, prefix: &str) -> io::Result<u64> {
+    object_names(folder, prefix)?.iter().try_fold(0, |sum: u64, name| {
+        Ok(sum.saturating_add(object::stored_bytes(folder, &file_name(prefix, name))?.unwrap_or(0)))
+    })
 }

@@ -10,7 +10,9 @@ use bursar_domain::{
     drain::{self, Storage},
     store_point::{self, Quota, Space},
 };
-use bursar_protocol::{ARCHIVES_PER_PAGE, ArchivePage, ServerRequest, ServerResponse, StatusUpdate};
+use bursar_protocol::{
+    ARCHIVES_PER_PAGE, ArchiveFate, ArchivePage, Leftover, LeftoverQuery, ServerRequest, ServerResponse, StatusUpdate,
+};
 use bursar_testing::{findings, submit, until_state};
 use tokio::time::Instant;
 
@@ -142,7 +144,8 @@ async fn server_cannot_list_the_archives_of_another() {
 
 #[tokio::test(start_paused = true)]
 async fn leader_plans_moves_at_once_and_cleans_up_later() {
-    let fixture = Fixture::start(&Cluster::new()).await;
+    let cluster = Cluster::new();
+    let fixture = Fixture::start(&cluster).await;
     let (node, copy) = (&fixture.running.node, fixture.place(1).await);
     let space = |store_point: StorePointId| Report::Space {
         store_point,
@@ -163,6 +166,19 @@ async fn leader_plans_moves_at_once_and_cleans_up_later() {
     let (digest, size) = (Hash::of(b"objects"), Size { bytes: 10, objects: 1 });
     fixture.report("moved", vec![report(Progress::Verified { digest, size }), report(Progress::Confirmed { digest })]).await;
     assert_eq!(node.latest().moves().first().unwrap().stage, Stage::Switched);
+
+    let (from, home) = (planned.route.from, planned.route.to);
+    let leftover = Leftover { id: planned.id, location: from, archive: ArchiveFate::Stored { home } };
+    let other = Joined::online(&cluster, &fixture.running, 2, DESTINATION).await;
+    for (caller, query, expected) in [
+        (&fixture.joined, LeftoverQuery::OfMove(planned.id), vec![leftover]),
+        (&fixture.joined, LeftoverQuery::OfHomes(vec![home.copy]), vec![leftover]),
+        (&fixture.joined, LeftoverQuery::OfHomes(vec![from.copy]), vec![]),
+        (&other, LeftoverQuery::OfMove(planned.id), vec![]),
+    ] {
+        assert_eq!(caller.call(1, ServerRequest::Leftovers(query)).await, ServerResponse::Leftovers(expected));
+    }
+
     let is_requested = |state: &State| (archive::pending_tasks(state, fixture.joined.server) == 1).then_some(());
     until_state(node, "the cleanup", is_requested).await;
     fixture.report("cleaned", vec![report(Progress::Cleaned)]).await;

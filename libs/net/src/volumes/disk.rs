@@ -27,6 +27,9 @@ const WRITEBACK_BYTES: u64 = 4 << 20;
 const BLOCK_BYTES: u64 = 512;
 /// File system types in memory: tmpfs and ramfs.
 const IN_MEMORY: [i128; 2] = [0x0102_1994, 0x8584_58f6];
+/// File system types that implement `syncfs`: ext2 to ext4, XFS, btrfs and F2FS. On others, such as FUSE, it can succeed without
+/// syncing anything.
+const WITH_SYNCFS: [i128; 4] = [0xef53, 0x5846_5342, 0x9123_683e, 0xf2f5_2010];
 
 #[derive(Clone, Copy, Debug, Default)]
 pub struct DiskVolumes;
@@ -46,6 +49,10 @@ struct DiskFolder(OwnedFd);
 impl DiskFolder {
     fn open(&self, name: &str) -> io::Result<Self> {
         Ok(Self(openat(&self.0, entry(name)?, DIRECTORY, Mode::empty()).map_err(to_io_error)?))
+    }
+
+    fn file_system_type(&self) -> io::Result<i128> {
+        Ok(i128::from(fstatfs(&self.0).map_err(to_io_error)?.f_type))
     }
 
     /// Calls `visit` with the name of each entry.
@@ -123,6 +130,9 @@ impl Folder for DiskFolder {
     }
 
     fn sync_file_system(&self) -> io::Result<()> {
+        if !WITH_SYNCFS.contains(&self.file_system_type()?) {
+            return Err(io::ErrorKind::Unsupported.into());
+        }
         syncfs(&self.0).map_err(to_io_error)
     }
 
@@ -142,8 +152,7 @@ impl Folder for DiskFolder {
         let found = fstatvfs(&self.0).map_err(to_io_error)?;
         let bytes = |blocks: u64| blocks.saturating_mul(found.f_frsize);
         let device = fstat(&self.0).map_err(to_io_error)?.st_dev;
-        let kind = i128::from(fstatfs(&self.0).map_err(to_io_error)?.f_type);
-        let in_memory = IN_MEMORY.contains(&kind);
+        let in_memory = IN_MEMORY.contains(&self.file_system_type()?);
         Ok(Space { total: bytes(found.f_blocks), free: bytes(found.f_bavail), device, in_memory })
     }
 
@@ -193,6 +202,10 @@ impl OpenFile for DiskFile {
 
     fn sync(&self) -> io::Result<()> {
         self.0.sync_all()
+    }
+
+    fn drop_cache(&self) {
+        let _only_a_hint = fadvise(&self.0, 0, None, Advice::DontNeed);
     }
 }
 
@@ -306,6 +319,11 @@ mod tests {
         folder.create("inner").unwrap();
         inner.write_new("file", b"contents").unwrap();
         assert!(path.path().join("moved/file").exists() && !path.path().join("inner/file").exists());
+    }
+
+    #[test]
+    fn unknown_file_system_is_not_synced_as_a_whole() {
+        assert_eq!(refusal(DiskVolumes.open(Path::new("/proc")).unwrap().sync_file_system()), io::ErrorKind::Unsupported);
     }
 
     #[test]

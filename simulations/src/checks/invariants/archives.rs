@@ -1,15 +1,16 @@
 //! `archives-intact`: the home of an archive has every acknowledged change, durably and at any time. So neither is a home
-//! switched before its copy is complete, nor deleted before the switch. `moves-finish`: without faults, each move ends, and only
-//! the homes remain on the disks.
+//! switched before its copy is complete, nor deleted before the switch. If a fault has damaged an object there, another
+//! copy has it. `moves-finish`: without faults, each move ends, damaged homes are repaired, and only the homes remain on the disks.
 //!
 //! The disks are read without the production code, and only what is certain to survive a power loss counts.
 
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 
-use bursar_domain::archive::Archive;
+use bursar_domain::archive::{Archive, Location};
 use bursar_domain::store_point::StorePoint;
 use bursar_domain::{Hash, State};
+use bursar_protocol::ObjectName;
 use bytes::Bytes;
 
 use super::{FaultContext, InvariantViolation, broken};
@@ -28,7 +29,7 @@ pub(super) fn check_new(state: &State, fleet: &Fleet, backups: &Backups) -> Resu
     let revision = state.revision();
     let mut homes = BTreeMap::new();
     for archive in state.archives().iter().filter(|archive| archive.status.is_stored()) {
-        let path = directory_of(home_of(state, archive)).join(archive.home.copy.to_string());
+        let path = directory_of_copy(state, archive.home);
         let missing = || format!("at revision {revision}, {} has no durable directory {}", archive.id, path.display());
         let files = fleet.disks_of(archive.home.server).durable_entries(&path).ok_or_else(|| broken(INTACT, missing()))?;
         homes.insert(archive.id, (path, files));
@@ -37,12 +38,30 @@ pub(super) fn check_new(state: &State, fleet: &Fleet, backups: &Backups) -> Resu
     for ((archive, name), acknowledged) in backups.objects.iter().filter(|(_, acknowledged)| acknowledged.since <= revision) {
         let homeless = || broken(INTACT, format!("at revision {revision}, {archive} with the object {name} has no home"));
         let (path, files) = homes.get(archive).ok_or_else(homeless)?;
-        let file = files.get(&format!("{OBJECT_PREFIX}{name}")).and_then(Option::as_ref);
-        check_object(acknowledged.stored.as_ref(), file).map_err(|fault| {
-            broken(INTACT, format!("at revision {revision}, the object {name} of {archive} {fault} in {}", path.display()))
-        })?;
+        let file = files.get(&file_of_object(name)).and_then(Option::as_ref);
+        let Err(fault) = check_object(acknowledged.stored.as_ref(), file) else { continue };
+        let detail = format!("at revision {revision}, the object {name} of {archive} {fault} in {}", path.display());
+        let Some(stored) = acknowledged.stored.as_ref().filter(|_| backups.damaged.contains(&(*archive, name.clone()))) else {
+            return Err(broken(INTACT, detail));
+        };
+        if !is_on_any_disk(state, fleet, name, stored) {
+            return Err(broken(INTACT, format!("{detail}, and its last intact copy was deleted")));
+        }
     }
     Ok(())
+}
+
+/// Each name is used once, in all archives.
+fn is_on_any_disk(state: &State, fleet: &Fleet, name: &ObjectName, stored: &(Hash, Bytes)) -> bool {
+    state.store_points().iter().any(|store_point| {
+        let (disks, directory) = (fleet.disks_of(store_point.server), directory_of(store_point));
+        let copies = disks.durable_entries(&directory).unwrap_or_default().into_keys();
+        copies.filter_map(|copy| disks.durable_entries(&directory.join(copy))).any(|files| is_intact(&files, name, stored))
+    })
+}
+
+fn is_intact(files: &BTreeMap<String, Option<Bytes>>, name: &ObjectName, stored: &(Hash, Bytes)) -> bool {
+    check_object(Some(stored), files.get(&file_of_object(name)).and_then(Option::as_ref)).is_ok()
 }
 
 fn check_object(stored: Option<&(Hash, Bytes)>, file: Option<&Bytes>) -> Result<(), &'static str> {
@@ -57,10 +76,15 @@ fn check_object(stored: Option<&(Hash, Bytes)>, file: Option<&Bytes>) -> Result<
     }
 }
 
-pub(super) fn check_final(state: &State, fleet: &Fleet, fault_context: &dyn FaultContext) -> Result<(), InvariantViolation> {
+pub(super) fn check_final(
+    state: &State,
+    fleet: &Fleet,
+    backups: &Backups,
+    fault_context: &dyn FaultContext,
+) -> Result<(), InvariantViolation> {
     // An object that could not be read counts as damaged until the next scrub, and so long its leftover copies are kept.
     let keeps_copies = |archive: &Archive| {
-        let home = home_of(state, archive);
+        let home = store_point_of(state, archive.home);
         archive.damage.is_some() && fault_context.archive_disk_ever_failed(fleet.process_of(home.server), home.path.as_str())
     };
     for row in state.moves().iter() {
@@ -70,6 +94,18 @@ pub(super) fn check_final(state: &State, fleet: &Fleet, fault_context: &dyn Faul
         }
     }
     for archive in state.archives().iter().filter(|archive| !keeps_copies(archive)) {
+        let files =
+            fleet.disks_of(archive.home.server).durable_entries(&directory_of_copy(state, archive.home)).unwrap_or_default();
+        for key @ (_, name) in backups.damaged.iter().filter(|(damaged, _)| *damaged == archive.id) {
+            if backups
+                .objects
+                .get(key)
+                .and_then(|object| object.stored.as_ref())
+                .is_some_and(|stored| !is_intact(&files, name, stored))
+            {
+                return Err(broken(FINISH, format!("the object {name} of {} is not repaired", archive.id)));
+            }
+        }
         let (guid, home) = (archive.guid.to_string(), archive.home.copy.to_string());
         for store_point in state.store_points().iter() {
             let path = directory_of(store_point);
@@ -83,8 +119,16 @@ pub(super) fn check_final(state: &State, fleet: &Fleet, fault_context: &dyn Faul
     Ok(())
 }
 
-fn home_of<'s>(state: &'s State, archive: &Archive) -> &'s StorePoint {
-    state.store_points().get(archive.home.store_point).expect("the journal has created it, and keeps removed ones")
+pub(crate) fn directory_of_copy(state: &State, location: Location) -> PathBuf {
+    directory_of(store_point_of(state, location)).join(location.copy.to_string())
+}
+
+pub(crate) fn file_of_object(name: &ObjectName) -> String {
+    format!("{OBJECT_PREFIX}{name}")
+}
+
+fn store_point_of(state: &State, location: Location) -> &StorePoint {
+    state.store_points().get(location.store_point).expect("the journal has created it, and keeps removed ones")
 }
 
 fn directory_of(store_point: &StorePoint) -> PathBuf {

@@ -1,10 +1,10 @@
-//! Plans with devices that use their archives, an operator who moves them, and crashes at the steps of moves.
+//! Plans with devices that use their archives, an operator who moves them, crashes at the steps of moves, and damaged homes.
 
 use super::operations::{removals, storage_operations};
 use super::topology::{self, processes_of};
 use super::{DURATION_MS, FAULTS_FROM_MS, FAULTS_UNTIL_MS, expand_on, random_times};
 use crate::faults::points::{Crash, with_archives};
-use crate::plan::{Action, Fault, FaultKind, FleetOverrides, Operation, Plan, Role, Topology, UPGRADE_OPERATOR};
+use crate::plan::{Accident, Action, Fault, FaultKind, FleetOverrides, Operation, Plan, Role, Topology, UPGRADE_OPERATOR};
 use crate::runtime::random::{CERTAIN, RandomStream, RandomStreams};
 
 /// The number of clients. Each is a device.
@@ -33,6 +33,7 @@ impl Plan {
         .concat();
         plan.operations.sort_by_key(|operation| (operation.at_ms, operation.client));
         plan.faults.extend(crashes(&mut random.stream("plan/faults/archives"), fleet));
+        plan.faults.extend(accidents(&mut random.stream("plan/faults/accidents")));
         plan.faults.sort_by(|one, other| (one.at_ms, &one.kind).cmp(&(other.at_ms, &other.kind)));
         plan
     }
@@ -101,6 +102,16 @@ fn crashes(rng: &mut RandomStream, fleet: &Topology) -> Vec<Fault> {
         faults.push(Fault { at_ms, for_ms: rng.within(100..=3_000), kind });
     }
     faults
+}
+
+/// Only those that fall into a cleanup delay take effect.
+fn accidents(rng: &mut RandomStream) -> Vec<Fault> {
+    let times = random_times(rng, FAULTS_FROM_MS..FAULTS_UNTIL_MS, 1_000..=6_000);
+    let accident = |at_ms| {
+        let (accident, choice) = (*rng.one_of(&[Accident::FlippedBit, Accident::VanishedFile]), rng.below(1 << 20));
+        Fault { at_ms, for_ms: 0, kind: FaultKind::DamagedHome { accident, choice } }
+    };
+    times.into_iter().map(accident).collect()
 }
 
 #[cfg(test)]

@@ -70,7 +70,8 @@ impl HeartbeatSender {
                     ServerResponse::StatusUpdateRecorded { .. }
                     | ServerResponse::Release(_)
                     | ServerResponse::Certificate(_)
-                    | ServerResponse::Archives(_),
+                    | ServerResponse::Archives(_)
+                    | ServerResponse::Leftovers(_),
                 ) => {
                     return "unexpected answer to a heartbeat".to_owned();
                 }

@@ -137,7 +137,8 @@ impl Outbox {
                     ServerResponse::HeartbeatReceived { .. }
                     | ServerResponse::Release(_)
                     | ServerResponse::Certificate(_)
-                    | ServerResponse::Archives(_),
+                    | ServerResponse::Archives(_)
+                    | ServerResponse::Leftovers(_),
                 ) => {
                     return "unexpected answer to a status update".to_owned();
                 }

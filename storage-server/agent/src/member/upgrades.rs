@@ -116,7 +116,8 @@ impl AuthorityCoordinator {
             ServerResponse::HeartbeatReceived { .. }
             | ServerResponse::StatusUpdateRecorded { .. }
             | ServerResponse::Certificate(_)
-            | ServerResponse::Archives(_) => Err("unexpected answer to a request for a release".to_owned()),
+            | ServerResponse::Archives(_)
+            | ServerResponse::Leftovers(_) => Err("unexpected answer to a request for a release".to_owned()),
         }
     }
 

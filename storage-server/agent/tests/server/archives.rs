@@ -1,4 +1,4 @@
-//! The tasks of the projection, the inventory and the scrub.
+//! The tasks of the projection, the accounting, the scrub and the repair.
 
 use std::{convert::identity, fs, time::Duration};
 
@@ -8,7 +8,7 @@ use bursar_domain::{
     archive_move::{Failure, Progress, Route},
 };
 use bursar_net::RefusalCode;
-use bursar_protocol::{Access, ByteRange, FeedItem, ListedArchive, ObjectInfo};
+use bursar_protocol::{Access, ArchiveFate, ByteRange, FeedItem, Leftover, ListedArchive, ObjectInfo};
 use tokio::time::{Instant, timeout};
 
 use crate::support::*;
@@ -90,20 +90,73 @@ async fn result_is_repeated_while_its_task_remains() {
     assert!(server.path(home).is_dir());
 }
 
+/// Moves a new archive to the second store point, up to the switch.
+async fn switch(server: &mut ArchiveServer) -> Route {
+    let route = route(fill(server, 1).await, location(SECOND, 1, 5));
+    publish_move(server, route, None).await;
+    let Progress::Verified { digest, size: SIZE } = server.until(move_result).await else { panic!("{:?}", server.seen) };
+    publish_move(server, route, Some(digest)).await;
+    assert_eq!(server.until(move_result).await, Progress::Confirmed { digest });
+    route
+}
+
+/// Sets what the authority says about the archive, if it knows the leftover.
+fn set_fate(server: &ArchiveServer, route: Route, archive: Option<ArchiveFate>) {
+    *server.leftovers.lock().unwrap() =
+        Vec::from_iter(archive.map(|archive| Leftover { id: MOVE, location: route.from, archive }));
+}
+
+async fn request_cleanup(server: &mut ArchiveServer, route: Route, archive: Option<ArchiveFate>) {
+    set_fate(server, route, archive);
+    let cleanup = CleanupTask { leftover: route.from, generation: route.to.copy.generation };
+    server.publish(|tasks| tasks.cleanups = [(MOVE, cleanup)].into()).await;
+}
+
 #[tokio::test(start_paused = true)]
 async fn move_is_verified_confirmed_and_cleaned() {
     let mut server = ArchiveServer::start(identity).await;
-    let route = route(fill(&mut server, 1).await, location(SECOND, 1, 5));
-    publish_move(&mut server, route, None).await;
-    let Progress::Verified { digest, size: SIZE } = server.until(move_result).await else { panic!("{:?}", server.seen) };
-    publish_move(&mut server, route, Some(digest)).await;
-    assert_eq!(server.until(move_result).await, Progress::Confirmed { digest });
-
-    let cleanup = CleanupTask { leftover: route.from, generation: route.to.copy.generation };
-    server.publish(|tasks| tasks.cleanups = [(MOVE, cleanup)].into()).await;
+    let route = switch(&mut server).await;
+    request_cleanup(&mut server, route, Some(ArchiveFate::Stored { home: route.to })).await;
     assert_eq!(server.until(move_result).await, Progress::Cleaned);
     assert!(!server.path(route.from).exists());
     assert_eq!(read(&server, 4286, route.to).await, CONTENTS);
+}
+
+#[tokio::test(start_paused = true)]
+async fn damaged_home_is_repaired_before_the_cleanup() {
+    let accidents: [fn(&ArchiveServer, Location); 3] = [
+        damage_object,
+        |server, home| fs::remove_file(server.path(home).join("object.block-1")).unwrap(),
+        |server, home| fs::remove_dir_all(server.path(home)).unwrap(),
+    ];
+    for strike in accidents {
+        let mut server = ArchiveServer::start(identity).await;
+        let route = switch(&mut server).await;
+        strike(&server, route.to);
+        request_cleanup(&mut server, route, Some(ArchiveFate::Stored { home: route.to })).await;
+        assert_eq!(server.until(move_result).await, Progress::Cleaned);
+        assert!(server.seen.iter().any(|report| found_damage(report).is_some()), "{:?}", server.seen);
+        assert_eq!(read(&server, 4286, route.to).await, CONTENTS);
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn leftover_is_kept_until_its_home_is_verified_or_its_archive_deleted() {
+    let mut server = ArchiveServer::start(identity).await;
+    server.projection.peers.insert(OTHER, other());
+    let route = switch(&mut server).await;
+    request_cleanup(&mut server, route, None).await;
+    let [unreachable, never_written] = [Location { server: OTHER, ..route.to }, location(SECOND, 1, 9)];
+    for archive in [None, Some(ArchiveFate::Lost)]
+        .into_iter()
+        .chain([unreachable, never_written].map(|home| Some(ArchiveFate::Stored { home })))
+    {
+        set_fate(&server, route, archive);
+        assert!(timeout(Duration::from_secs(70), server.until(move_result)).await.is_err(), "{archive:?}");
+        assert!(server.path(route.from).join("object.block-1").exists(), "{archive:?}");
+    }
+    set_fate(&server, route, Some(ArchiveFate::Deleted));
+    assert_eq!(server.until(move_result).await, Progress::Cleaned);
 }
 
 #[tokio::test(start_paused = true)]

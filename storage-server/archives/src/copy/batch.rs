@@ -86,12 +86,9 @@ impl Batch {
     }
 
     fn sync_and_rename(&self) -> io::Result<()> {
-        let are_few = self.complete.len() <= SINGLE_SYNCS_MAX;
-        if !are_few {
-            self.folder.sync_file_system()?;
-        }
+        let is_synced = self.complete.len() > SINGLE_SYNCS_MAX && self.try_sync_file_system()?;
         // Only the file itself remembers a write that failed before this batch.
-        for (object, _) in self.complete.iter().filter(|(_, is_resumed)| are_few || *is_resumed) {
+        for (object, _) in self.complete.iter().filter(|(_, is_resumed)| !is_synced || *is_resumed) {
             self.folder.open_file(&file_name(PART, &object.name))?.sync()?;
         }
         bursar_net::point!("archive.copy.synced");
@@ -99,6 +96,13 @@ impl Batch {
             self.folder.rename(&file_name(PART, &object.name), &file_name(OBJECT, &object.name))?;
         }
         Ok(())
+    }
+
+    fn try_sync_file_system(&self) -> io::Result<bool> {
+        match self.folder.sync_file_system() {
+            Err(error) if error.kind() == io::ErrorKind::Unsupported => Ok(false),
+            synced => synced.map(|()| true),
+        }
     }
 }
 

@@ -21,6 +21,10 @@ pub(crate) enum Piece {
 }
 
 impl Piece {
+    pub(crate) fn into_data(self) -> Option<Bytes> {
+        if let Self::Data(bytes) = self { Some(bytes) } else { None }
+    }
+
     /// How much of a chunk it takes.
     pub(super) fn weight(&self) -> usize {
         match self {
@@ -49,6 +53,12 @@ impl Outgoing {
     pub(crate) fn new(store: ArchiveStore, route: &Route, wanted: Vec<(ObjectInfo, u64)>) -> Self {
         let queue = Queue { wanted: wanted.into(), ..Queue::default() };
         Self { store, copy: route.from.copy, pacer: Pacer::new(route.rate_bytes_per_second), queue }
+    }
+
+    /// Sends one object of a leftover, at full speed.
+    pub(crate) async fn of_leftover(store: ArchiveStore, copy: CopyId, object: ObjectInfo) -> Result<Self, ArchiveRefusal> {
+        let queue = Queue { folder: store.open_leftover(copy).await?, current: None, wanted: [(object, 0)].into() };
+        Ok(Self { store, copy, pacer: Pacer::new(None), queue })
     }
 
     /// The next chunk, which can hold many small objects.

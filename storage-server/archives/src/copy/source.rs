@@ -1,12 +1,12 @@
-//! The source of a move, as its target sees it.
+//! Another copy of an archive, on this server or on a peer: the source of a move, a leftover, or the home.
 
-use bursar_domain::{MoveId, archive_move::Route};
+use bursar_domain::{MoveId, archive::Location, archive_move::Route};
 use bursar_net::{Address, Dialer, Lane, Member};
 use bursar_protocol::{ArchiveResponse, CopyOperation, CopyRequest, Listing, ObjectInfo, ObjectName};
 
 use super::{Outgoing, Piece};
 use crate::{
-    ArchiveStore, ClientError,
+    ArchiveStore, ClientError, Pair,
     channel::{Channel, DIAL_TIMEOUT, Frame, IdleChannel, malformed},
     pacer::Pacer,
 };
@@ -18,7 +18,7 @@ pub enum Source {
     Remote { dialer: Dialer, address: Address },
 }
 
-pub(super) struct SourceClient {
+pub(crate) struct SourceClient {
     source: Source,
     id: MoveId,
     route: Route,
@@ -26,7 +26,7 @@ pub(super) struct SourceClient {
 }
 
 /// The response to a read.
-pub(super) enum Download<'c> {
+pub(crate) enum Download<'c> {
     Local(Box<Outgoing>),
     Remote { channel: Option<Box<Channel>>, idle: &'c mut IdleChannel, chunk_bytes: usize },
 }
@@ -36,21 +36,50 @@ impl SourceClient {
         Self { source, id, route, idle: IdleChannel::default() }
     }
 
+    /// For requests to `other`, which is the leftover or the home.
+    pub(crate) fn of_pair(source: Source, pair: Pair, other: Location) -> Self {
+        Self::new(
+            source,
+            pair.id,
+            Route { from: other, to: pair.home, bytes: 0, rate_bytes_per_second: None, reserve_percent: 0 },
+        )
+    }
+
     pub(super) async fn list(&mut self) -> Result<Listing, ClientError> {
-        let mut channel = match self.call(CopyOperation::List).await? {
-            Call::Local(store) => return Ok(store.list(self.route.from.copy).await?),
-            Call::Remote(channel) => channel,
-        };
+        match self.call(CopyOperation::List).await? {
+            Call::Local(store) => Ok(store.list(self.route.from.copy).await?),
+            Call::Remote(channel) => self.receive_listing(channel).await,
+        }
+    }
+
+    pub(crate) async fn list_leftover(&mut self) -> Result<Listing, ClientError> {
+        match self.call(CopyOperation::ListLeftover).await? {
+            Call::Local(store) => Ok(store.list_leftover(self.route.from.copy).await?),
+            Call::Remote(channel) => self.receive_listing(channel).await,
+        }
+    }
+
+    async fn receive_listing(&mut self, mut channel: Box<Channel>) -> Result<Listing, ClientError> {
         let listing = channel.receiver.listing().await?;
         self.idle.put(*channel);
         Ok(listing)
     }
 
     pub(super) async fn seal(&mut self) -> Result<(), ClientError> {
-        let mut channel = match self.call(CopyOperation::Seal).await? {
-            Call::Local(store) => return Ok(store.seal(self.route.from.copy, self.route.to.copy.generation).await?),
-            Call::Remote(channel) => channel,
-        };
+        match self.call(CopyOperation::Seal).await? {
+            Call::Local(store) => Ok(store.seal(self.route.from.copy, self.route.to.copy.generation).await?),
+            Call::Remote(channel) => self.receive_done(channel).await,
+        }
+    }
+
+    pub(crate) async fn read_back(&mut self, page: Listing) -> Result<(), ClientError> {
+        match self.call(CopyOperation::ReadBack(page.clone())).await? {
+            Call::Local(store) => Ok(store.read_back(self.route.from.copy, page).await?),
+            Call::Remote(channel) => self.receive_done(channel).await,
+        }
+    }
+
+    async fn receive_done(&mut self, mut channel: Box<Channel>) -> Result<(), ClientError> {
         channel.receiver.expect(ArchiveResponse::Done).await?;
         self.idle.put(*channel);
         Ok(())
@@ -67,11 +96,20 @@ impl SourceClient {
     pub(super) async fn read(&mut self, wanted: Vec<(ObjectInfo, u64)>) -> Result<Download<'_>, ClientError> {
         Ok(match self.call(CopyOperation::Read(wanted.clone())).await? {
             Call::Local(store) => Download::Local(Box::new(Outgoing::new(store, &self.route, wanted))),
-            Call::Remote(channel) => {
-                let chunk_bytes = Pacer::new(self.route.rate_bytes_per_second).chunk_bytes();
-                Download::Remote { channel: Some(channel), idle: &mut self.idle, chunk_bytes }
-            }
+            Call::Remote(channel) => self.download(channel),
         })
+    }
+
+    pub(crate) async fn read_leftover(&mut self, object: ObjectInfo) -> Result<Download<'_>, ClientError> {
+        Ok(match self.call(CopyOperation::ReadLeftover(object.clone())).await? {
+            Call::Local(store) => Download::Local(Box::new(Outgoing::of_leftover(store, self.route.from.copy, object).await?)),
+            Call::Remote(channel) => self.download(channel),
+        })
+    }
+
+    fn download(&mut self, channel: Box<Channel>) -> Download<'_> {
+        let chunk_bytes = Pacer::new(self.route.rate_bytes_per_second).chunk_bytes();
+        Download::Remote { channel: Some(channel), idle: &mut self.idle, chunk_bytes }
     }
 
     async fn call(&mut self, operation: CopyOperation) -> Result<Call, ClientError> {
@@ -95,7 +133,7 @@ enum Call {
 }
 
 impl Download<'_> {
-    pub(super) async fn next(&mut self) -> Result<Option<Vec<Piece>>, ClientError> {
+    pub(crate) async fn next(&mut self) -> Result<Option<Vec<Piece>>, ClientError> {
         let (slot, idle, mut room) = match self {
             Self::Local(outgoing) => return Ok(outgoing.next().await?),
             Self::Remote { channel, idle, chunk_bytes } => (channel, idle, *chunk_bytes),

@@ -15,7 +15,7 @@ use super::{ArchiveService, End, HostedStorePoint};
 use crate::{
     ArchiveStore, CHUNK_BYTES,
     channel::{Channel, FRAME_BYTES_MAX, Frame, Receiver, Sender, malformed},
-    store::Limits,
+    store::{Author, Limits},
 };
 
 /// The largest frame of a client that has not shown a ticket for it.
@@ -29,6 +29,9 @@ impl ArchiveService {
         let request: DeviceRequest = channel.receiver.request().await?;
         let ticket = self.authorize(&request)?;
         let (hosted, copy) = (self.store_point(ticket.home)?, ticket.home.copy);
+        if !hosted.accepts_backups && matches!(request.operation, ArchiveOperation::Put(_) | ArchiveOperation::Delete(_)) {
+            return Err(Code::InboundBackupOff.because(format!("inbound backup is off on {}", ticket.home.store_point)).into());
+        }
         let _in_use = (self.permits.for_request(copy.guid)?, activity.work());
         let (store, sender) = (&hosted.store, &mut channel.sender);
         match request.operation {
@@ -69,13 +72,11 @@ impl ArchiveService {
 }
 
 async fn put(hosted: &HostedStorePoint, ticket: &Ticket, object: ObjectInfo, channel: &mut Channel) -> Result<(), End> {
-    if !hosted.accepts_backups {
-        return Err(Code::InboundBackupOff.because(format!("inbound backup is off on {}", ticket.home.store_point)).into());
-    }
     let (store, Channel { receiver, sender }) = (&hosted.store, channel);
     let limits = Limits { quota: hosted.quota, reserve_percent: ticket.reserve_percent };
     let mut remaining = object.size;
-    let mut upload = sender.during(store.begin_upload(ticket.home.copy, ticket.fence, object, limits)).await??;
+    let mut upload =
+        sender.during(store.begin_upload(ticket.home.copy, Author::Device { fence: ticket.fence }, object, limits)).await??;
     receiver.set_bytes_max(FRAME_BYTES_MAX);
     sender.send(&ArchiveResponse::Ready).await?;
     let mut chunk = receive_chunk(receiver, &mut remaining).await?;

@@ -1,43 +1,110 @@
-//! The requests of a move's target.
+//! The requests of other servers: of the target of a move, and between a leftover and its home.
 
-use bursar_domain::ServerId;
-use bursar_protocol::{ArchiveRefusalCode as Code, ArchiveResponse, CopyOperation, CopyRequest};
+use bursar_domain::{
+    MoveId, ServerId,
+    archive::{CopyId, Generation},
+    archive_move::Route,
+};
+use bursar_protocol::{ArchiveRefusal, ArchiveRefusalCode as Code, ArchiveResponse, CopyOperation, CopyRequest};
 
 use super::{ArchiveService, End};
 use crate::{
-    channel::Channel,
+    ArchiveStore, Pair,
+    channel::{Channel, Sender},
     copy::{Outgoing, Piece},
 };
 
+/// The server at the other end of a connection.
+pub(super) struct Peer {
+    server: ServerId,
+    /// That of its last request, so that a repair does not ask the authority for each object.
+    pair: Option<Pair>,
+}
+
+impl Peer {
+    pub(super) const fn new(server: ServerId) -> Self {
+        Self { server, pair: None }
+    }
+}
+
 impl ArchiveService {
-    pub(super) async fn answer_peer(&self, peer: ServerId, channel: &mut Channel) -> Result<(), End> {
+    pub(super) async fn answer_peer(&self, peer: &mut Peer, channel: &mut Channel) -> Result<(), End> {
         let CopyRequest { id, generation, operation } = channel.receiver.request().await?;
-        let route = self.host.active_move(id).filter(|route| route.to.copy.generation == generation && route.to.server == peer);
-        // The projection of the target can be ahead of this one.
-        let route = route.ok_or_else(|| Code::ServerBusy.because(format!("{} has no active {id} to {peer}", self.server)))?;
-        let (store, copy, sender) = (self.store_point(route.from)?.store, route.from.copy, &mut channel.sender);
+        let sender = &mut channel.sender;
+        let (store, copy) = sender.during(self.authorize_peer(peer, id, generation, &operation)).await??;
         match operation {
             CopyOperation::List => {
                 let listing = sender.during(store.list(copy)).await??;
                 sender.send_pages(listing).await?;
             }
             CopyOperation::Seal => sender.during(store.seal(copy, generation)).await??,
-            CopyOperation::Read(wanted) => {
-                let mut outgoing = Outgoing::new(store, &route, wanted);
-                while let Some(pieces) = sender.during(outgoing.next()).await?? {
-                    for piece in pieces {
-                        match piece {
-                            Piece::Object(object) => sender.feed(&ArchiveResponse::Object(object))?,
-                            Piece::Data(bytes) => sender.feed_data(bytes)?,
-                        }
-                    }
-                }
-            }
+            CopyOperation::Read(wanted) => send(Outgoing::new(store, &self.route(peer, id, generation)?, wanted), sender).await?,
             CopyOperation::Verify(name) => {
                 let object = sender.during(store.verify(copy, &name)).await??;
                 sender.feed(&ArchiveResponse::Object(object))?;
             }
+            CopyOperation::ReadBack(page) => sender.during(store.read_back(copy, page)).await??,
+            CopyOperation::ListLeftover => {
+                let listing = sender.during(store.list_leftover(copy)).await??;
+                sender.send_pages(listing).await?;
+            }
+            CopyOperation::ReadLeftover(object) => {
+                let outgoing = sender.during(Outgoing::of_leftover(store, copy, object)).await??;
+                send(outgoing, sender).await?;
+            }
         }
         Ok(sender.send(&ArchiveResponse::Done).await?)
     }
+
+    /// The copy on this server that a request is for, if the peer has the other copy.
+    async fn authorize_peer(
+        &self,
+        peer: &mut Peer,
+        id: MoveId,
+        generation: Generation,
+        operation: &CopyOperation,
+    ) -> Result<(ArchiveStore, CopyId), ArchiveRefusal> {
+        let (own, other) = match operation {
+            CopyOperation::List | CopyOperation::Seal | CopyOperation::Read(_) | CopyOperation::Verify(_) => {
+                self.route(peer, id, generation).map(|route| (route.from, route.to))?
+            }
+            CopyOperation::ReadBack(_) => self.pair(peer, id, generation).await.map(|pair| (pair.home, pair.leftover))?,
+            CopyOperation::ListLeftover | CopyOperation::ReadLeftover(_) => {
+                self.pair(peer, id, generation).await.map(|pair| (pair.leftover, pair.home))?
+            }
+        };
+        if other.server != peer.server {
+            return Err(self.unknown(peer, id));
+        }
+        Ok((self.store_point(own)?.store, own.copy))
+    }
+
+    fn route(&self, peer: &Peer, id: MoveId, generation: Generation) -> Result<Route, ArchiveRefusal> {
+        self.host.active_move(id).filter(|route| route.to.copy.generation == generation).ok_or_else(|| self.unknown(peer, id))
+    }
+
+    async fn pair(&self, peer: &mut Peer, id: MoveId, generation: Generation) -> Result<Pair, ArchiveRefusal> {
+        let fits = |pair: &Pair| pair.id == id && pair.home.copy.generation == generation;
+        if !peer.pair.as_ref().is_some_and(fits) {
+            peer.pair = self.host.pair(id).await.filter(fits);
+        }
+        peer.pair.ok_or_else(|| self.unknown(peer, id))
+    }
+
+    /// The peer retries, because its knowledge can be ahead of this server's.
+    fn unknown(&self, peer: &Peer, id: MoveId) -> ArchiveRefusal {
+        Code::ServerBusy.because(format!("{} knows no {id} that allows this request of {}", self.server, peer.server))
+    }
+}
+
+async fn send(mut outgoing: Outgoing, sender: &mut Sender) -> Result<(), End> {
+    while let Some(pieces) = sender.during(outgoing.next()).await?? {
+        for piece in pieces {
+            match piece {
+                Piece::Object(object) => sender.feed(&ArchiveResponse::Object(object))?,
+                Piece::Data(bytes) => sender.feed_data(bytes)?,
+            }
+        }
+    }
+    Ok(())
 }

@@ -12,20 +12,30 @@ use bursar_domain::{
 use bursar_net::Space;
 use bursar_protocol::{ArchiveRefusal, ArchiveRefusalCode as Code, ObjectName};
 
-use super::ArchiveStore;
+use super::{ArchiveStore, inventories::Tails};
+use crate::inventory::Entry;
 
 /// A complete copy. It changes only under the copy's lock.
+#[derive(Clone, Default)]
 pub(crate) struct Account {
+    /// Includes the objects that are damaged or missing.
     pub(super) size: Size,
     pub(super) seal: Option<Generation>,
-    pub(super) damaged: BTreeSet<ObjectName>,
+    /// With their entries in the inventory, from the next audit on.
+    pub(super) damaged: BTreeMap<ObjectName, Option<Entry>>,
+    pub(super) tails: Tails,
+    /// Whether an audit has run since the store point came online.
+    pub(super) is_audited: bool,
+    pub(super) unaudited_changes: u64,
+    /// Deletions for which neither disk had room.
+    pub(super) unrecorded_deletions: BTreeSet<ObjectName>,
     /// How often an object was replaced or deleted. A reader sees by it that its file may be outdated.
     pub(super) replacements: u64,
 }
 
 impl Account {
     pub(super) fn damage(&self) -> Option<Damage> {
-        self.damaged.first().map(|first| Damage::Objects { count: self.damaged.len() as u64, first: first.to_string() })
+        self.damaged.keys().next().map(|first| Damage::Objects { count: self.damaged.len() as u64, first: first.to_string() })
     }
 }
 
@@ -38,7 +48,8 @@ pub(crate) struct Accounts {
     /// The temporary files of uploads that have ended without a commit.
     pub(super) abandoned: Vec<(CopyId, String)>,
     copies: BTreeMap<CopyId, Account>,
-    missing: BTreeSet<CopyId>,
+    /// With whether the mirror of the inventory exists. It does not if the copy was deleted here, or never created.
+    missing: BTreeMap<CopyId, bool>,
     incoming: BTreeMap<CopyId, u64>,
     /// The sum of `copies`.
     stored_bytes: u64,
@@ -66,8 +77,24 @@ impl Accounts {
         self.stored_bytes + self.reserved_bytes + self.incoming.values().sum::<u64>()
     }
 
-    pub(super) fn insert(&mut self, copy: CopyId, account: Account) {
-        if self.missing.remove(&copy) || !account.damaged.is_empty() {
+    /// The copies that have damaged objects, or are missing although they were not deleted.
+    pub(super) fn damage(&self) -> BTreeMap<CopyId, Damage> {
+        let damaged = self.copies.iter().filter_map(|(copy, account)| Some((*copy, account.damage()?)));
+        damaged
+            .chain(self.missing.iter().filter(|(_, has_mirror)| **has_mirror).map(|(copy, _)| (*copy, Damage::Missing)))
+            .collect()
+    }
+
+    pub(super) fn forget_audits(&mut self) {
+        self.copies.values_mut().for_each(|account| account.is_audited = false);
+    }
+
+    /// Stores the result of an audit.
+    pub(super) fn set(&mut self, copy: CopyId, account: Account) {
+        if self.copies.contains_key(&copy) {
+            return self.change(copy, |known| *known = account);
+        }
+        if self.missing.remove(&copy).is_some() || !account.damaged.is_empty() {
             self.changed_damage.insert(copy, account.damage());
         }
         self.stored_bytes += account.size.bytes;
@@ -87,7 +114,7 @@ impl Accounts {
         }
     }
 
-    pub(super) fn remove(&mut self, copy: CopyId) {
+    pub(crate) fn remove(&mut self, copy: CopyId) {
         self.stored_bytes -= self.copies.remove(&copy).map_or(0, |account| account.size.bytes);
         self.incoming.remove(&copy);
         self.missing.remove(&copy);
@@ -96,16 +123,10 @@ impl Accounts {
     }
 
     /// The directory of a copy was expected, but does not exist. The ledger ignores the report unless the copy is the home.
-    pub(super) fn lose(&mut self, copy: CopyId) {
+    pub(super) fn lose(&mut self, copy: CopyId, has_mirror: bool) {
         self.remove(copy);
-        self.missing.insert(copy);
+        self.missing.insert(copy, has_mirror);
         self.changed_damage.insert(copy, Some(Damage::Missing));
-    }
-
-    /// A move has completed a copy.
-    pub(crate) fn complete(&mut self, copy: CopyId, size: Size) {
-        self.remove(copy);
-        self.insert(copy, Account { size, seal: None, damaged: BTreeSet::new(), replacements: 0 });
     }
 
     pub(crate) fn incoming(&self, copy: CopyId) -> Option<u64> {

@@ -1,18 +1,19 @@
 //! Reads objects, and records the damage that this finds.
 
-use std::{collections::BTreeSet, io};
+use std::{collections::BTreeMap, io};
 
-use bursar_domain::archive::{CopyId, Damage, Size};
+use bursar_domain::archive::{CopyId, Damage};
 use bursar_net::Folder;
-use bursar_protocol::{ArchiveRefusal, ArchiveRefusalCode as Code, ObjectInfo, ObjectName};
+use bursar_protocol::{ArchiveRefusal, ArchiveRefusalCode as Code, Listing, ObjectInfo, ObjectName};
 use bytes::Bytes;
 use tracing::warn;
 
-use super::{Account, ArchiveStore, StoreError, measure};
+use super::{Account, ArchiveStore, StoreError};
 use crate::{
     CHUNK_BYTES,
-    layout::{DAMAGED, OBJECT, file_name, if_found, object_names},
-    object::{ObjectReader, is_damage, stored_bytes},
+    inventory::Entry,
+    layout::{DAMAGED, OBJECT, file_name, if_found},
+    object::{ObjectReader, damage, is_damage, stored_bytes},
     pacer::{BLOCK_BYTES, Pacer},
 };
 
@@ -27,53 +28,130 @@ fn or_missing(damage: Result<Option<Damage>, ArchiveRefusal>) -> Result<Option<D
     damage.or_else(|refusal| if refusal.code == Code::ArchiveNotHere { Ok(Some(Damage::Missing)) } else { Err(refusal) })
 }
 
+/// The file only preserves the record over a restart, and a damaged disk may refuse it.
+pub(super) fn write_damage_record(folder: &dyn Folder, name: &ObjectName) {
+    let _ = folder.append_file(&file_name(DAMAGED, name)).and_then(|_| folder.sync());
+}
+
 /// If this fails, the damage is reported again after a restart, until the next scrub.
 pub(super) fn remove_damage_record(folder: &dyn Folder, name: &ObjectName) {
     let _ = folder.remove(&file_name(DAMAGED, name)).and_then(|()| folder.sync());
 }
 
 impl ArchiveStore {
-    /// The known damage of a copy. It reads no objects.
+    /// Compares the files of a copy with its inventory, and returns all known damage. It reads the contents of no object.
     pub async fn damage(&self, copy: CopyId) -> Result<Option<Damage>, ArchiveRefusal> {
-        let known = move |store: &Self, _| Ok(store.account(|accounts| accounts.get(copy).and_then(Account::damage)));
-        or_missing(self.in_copy(copy, known).await)
+        or_missing(self.check_suspects(copy, Vec::new()).await)
     }
 
-    /// Checks all objects of a copy against their hashes.
-    pub async fn scrub(&self, copy: CopyId, bytes_per_second: Option<u64>) -> Result<Option<Damage>, ArchiveRefusal> {
-        or_missing(self.scrub_objects(copy, Pacer::new(bytes_per_second)).await)
-    }
-
-    async fn scrub_objects(&self, copy: CopyId, mut pacer: Pacer) -> Result<Option<Damage>, ArchiveRefusal> {
-        self.sweep().await;
-        let names = self.in_copy(copy, |_, folder| Ok(object_names(&*folder, OBJECT)?)).await?;
-        let mut names: BTreeSet<ObjectName> = names.into_iter().collect();
-        // The record of an object that is gone must be removed, too.
-        self.account(|accounts| names.extend(accounts.get(copy).into_iter().flat_map(|account| account.damaged.iter().cloned())));
-        let mut intact = Size::default();
-        for name in names {
-            match self.verify_at(copy, &name, &mut pacer).await {
-                Ok(object) => intact = Size { bytes: intact.bytes + object.size, objects: intact.objects + 1 },
-                Err(refusal) if matches!(refusal.code, Code::ObjectDamaged | Code::ObjectNotFound) => {}
-                Err(refusal) => return Err(refusal),
-            }
-        }
+    /// Audits a copy, with these objects that were not as expected. Their device may have deleted or replaced them.
+    pub(super) async fn check_suspects(&self, copy: CopyId, suspects: Vec<ObjectName>) -> Result<Option<Damage>, ArchiveRefusal> {
         self.in_copy(copy, move |store, folder| {
-            if store.account(|accounts| accounts.get(copy).map(|account| account.size)) != Some(intact) {
-                let size = measure(&*folder, OBJECT)?;
-                store.account(|accounts| accounts.change(copy, |account| account.size = size));
-            }
-            Ok(store.account(|accounts| accounts.get(copy).and_then(Account::damage)))
+            store.audit_suspects(copy, &*folder, suspects)?;
+            Ok(store.damage_of(copy))
         })
         .await
     }
 
+    fn damage_of(&self, copy: CopyId) -> Option<Damage> {
+        self.account(|accounts| accounts.get(copy).and_then(Account::damage))
+    }
+
+    /// The damage that has been found so far. It does not access the disk.
+    pub fn known_damage(&self) -> BTreeMap<CopyId, Damage> {
+        self.account(|accounts| accounts.damage())
+    }
+
+    /// Checks all objects of a copy against their hashes.
+    pub async fn scrub(&self, copy: CopyId, bytes_per_second: Option<u64>) -> Result<Option<Damage>, ArchiveRefusal> {
+        self.sweep().await;
+        let scrub = async {
+            let inventory = self.in_copy(copy, move |store, folder| Ok(store.audit(copy, &*folder)?)).await?;
+            let expected = inventory.objects.into_iter().map(|(name, entry)| (name, Some(entry))).collect();
+            self.check_suspects(copy, self.verify_all(copy, expected, Pacer::new(bytes_per_second)).await?).await
+        };
+        or_missing(scrub.await)
+    }
+
+    /// Checks the objects of a leftover in this copy, as far as the device has not deleted or replaced them. Fails if the copy has
+    /// any damage. Without objects, it audits the copy.
+    pub(crate) async fn read_back(&self, copy: CopyId, Listing { objects, unreadable }: Listing) -> Result<(), ArchiveRefusal> {
+        let described = objects.iter().map(|object| (object.name.clone(), Some(Entry::from(object))));
+        let expected: Vec<_> = described.chain(unreadable.into_iter().map(|name| (name, None))).collect();
+        if self.damage_of(copy).is_none() {
+            let is_last = expected.is_empty();
+            let suspects = self.verify_all(copy, expected, Pacer::new(None)).await?;
+            if is_last || !suspects.is_empty() {
+                self.check_suspects(copy, suspects).await?;
+            }
+        }
+        if let Some(Damage::Objects { count, first }) = self.damage_of(copy) {
+            return Err(
+                Code::ObjectDamaged.because(format!("copy {copy} has damaged objects, among them {first} ({count} in all)"))
+            );
+        }
+        // A killed process may have left a repair unsynced.
+        self.in_copy(copy, |_, folder| Ok(folder.sync()?)).await
+    }
+
+    /// Records the damaged objects, and returns those that are absent or not as expected.
+    async fn verify_all(
+        &self,
+        copy: CopyId,
+        expected: Vec<(ObjectName, Option<Entry>)>,
+        mut pacer: Pacer,
+    ) -> Result<Vec<ObjectName>, ArchiveRefusal> {
+        let mut suspects = Vec::new();
+        for (name, entry) in expected {
+            match self.verify_at(copy, &name, &mut pacer).await {
+                Ok(found) if entry == Some(Entry::from(&found)) => {}
+                Err(refusal) if refusal.code == Code::ObjectDamaged => {}
+                Err(refusal) if refusal.code != Code::ObjectNotFound => return Err(refusal),
+                _ => suspects.push(name),
+            }
+        }
+        Ok(suspects)
+    }
+
     pub(crate) async fn verify(&self, copy: CopyId, name: &ObjectName) -> Result<ObjectInfo, ArchiveRefusal> {
-        self.verify_at(copy, name, &mut Pacer::new(None)).await
+        match self.verify_at(copy, name, &mut Pacer::new(None)).await {
+            Err(refusal) if refusal.code == Code::ObjectNotFound => Err(self.explain_absence(copy, name).await),
+            verified => verified,
+        }
+    }
+
+    /// Whether the inventory is known to have other contents under the name of this file.
+    pub(super) fn is_another_object(&self, copy: CopyId, found: &ObjectInfo) -> bool {
+        self.entry_of_damaged(copy, &found.name).is_some_and(|entry| entry.contradicts(Entry::from(found)))
+    }
+
+    pub(super) fn entry_of_damaged(&self, copy: CopyId, name: &ObjectName) -> Option<Entry> {
+        self.account(|accounts| *accounts.get(copy)?.damaged.get(name)?)
+    }
+
+    fn is_damaged(&self, copy: CopyId, name: &ObjectName) -> bool {
+        self.account(|accounts| accounts.get(copy).is_some_and(|account| account.damaged.contains_key(name)))
+    }
+
+    /// The entry of an object that has no file. `None` unless it has vanished. It blocks, and needs the lock of the copy.
+    pub(super) fn vanished(&self, copy: CopyId, folder: &dyn Folder, name: &ObjectName) -> io::Result<Option<Entry>> {
+        if self.entry_of_damaged(copy, name).is_none() {
+            self.audit(copy, folder)?;
+        }
+        Ok(self.entry_of_damaged(copy, name))
+    }
+
+    async fn explain_absence(&self, copy: CopyId, name: &ObjectName) -> ArchiveRefusal {
+        let absent = name.clone();
+        match self.in_copy(copy, move |store, folder| Ok(store.vanished(copy, &*folder, &absent)?)).await {
+            Ok(Some(_)) => Code::ObjectDamaged.because(format!("object {name} is damaged: its file is missing")),
+            Ok(None) => not_found(name),
+            Err(refusal) => refusal,
+        }
     }
 
     pub(crate) async fn open_object(&self, copy: CopyId, name: &ObjectName) -> Result<ObjectReader, ArchiveRefusal> {
-        match self.try_open(copy, name).await?.0 {
+        match self.try_open(copy, name, ObjectReader::open).await?.0 {
             Ok(reader) => Ok(reader),
             Err(error) => Err(self.diagnose(copy, name, error).await),
         }
@@ -89,7 +167,7 @@ impl ArchiveStore {
     /// Explains a failed read. Damage is verified, because the object may have been repaired since its file was opened.
     pub(crate) async fn diagnose(&self, copy: CopyId, name: &ObjectName, error: io::Error) -> ArchiveRefusal {
         if error.kind() == io::ErrorKind::NotFound {
-            return not_found(name);
+            return self.explain_absence(copy, name).await;
         }
         if is_damage(&error)
             && let Err(refusal) = self.verify(copy, name).await
@@ -131,9 +209,23 @@ impl ArchiveStore {
     }
 
     /// Also returns [`Account::replacements`].
-    async fn try_open(&self, copy: CopyId, name: &ObjectName) -> Result<(io::Result<ObjectReader>, u64), ArchiveRefusal> {
+    async fn try_open(
+        &self,
+        copy: CopyId,
+        name: &ObjectName,
+        open: fn(&dyn Folder, &ObjectName) -> io::Result<ObjectReader>,
+    ) -> Result<(io::Result<ObjectReader>, u64), ArchiveRefusal> {
         let name = name.clone();
-        self.in_copy(copy, move |store, folder| Ok((ObjectReader::open(&*folder, &name), store.replacements(copy)))).await
+        self.in_copy(copy, move |store, folder| {
+            let opened = match open(&*folder, &name) {
+                Ok(reader) if store.is_another_object(copy, &reader.info) => {
+                    Err(damage("its file has other contents than were stored"))
+                }
+                opened => opened,
+            };
+            Ok((opened, store.replacements(copy)))
+        })
+        .await
     }
 
     fn replacements(&self, copy: CopyId) -> u64 {
@@ -144,16 +236,14 @@ impl ArchiveStore {
         let mut attempt = 0;
         loop {
             attempt += 1;
-            let (opened, replacements) = self.try_open(copy, name).await?;
+            let (opened, replacements) = self.try_open(copy, name, ObjectReader::open_uncached).await?;
             let read = match opened {
                 Ok(reader) => self.read_to_end(reader, pacer).await?.map(|reader| reader.info),
                 Err(error) => Err(error),
             };
             match if_found(read) {
-                Ok(found) => {
-                    self.clear_damage(copy, name).await?;
-                    return found.ok_or_else(|| not_found(name));
-                }
+                Ok(Some(found)) => return self.clear_damage(copy, name).await.map(|()| found),
+                Ok(None) => return Err(not_found(name)),
                 Err(error) if !is_damage(&error) => return Err(StoreError::Disk(error).into()),
                 Err(error) => {
                     if self.record_damage(copy, name, (attempt < ATTEMPTS_MAX).then_some(replacements)).await? {
@@ -173,16 +263,15 @@ impl ArchiveStore {
             if is_outdated || stored_bytes(&*folder, &file_name(OBJECT, &name))?.is_none() {
                 return Ok(false);
             }
-            // The file only preserves the record over a restart, and a damaged disk may refuse it.
-            let _ = folder.append_file(&file_name(DAMAGED, &name)).and_then(|_| folder.sync());
-            store.account(|accounts| accounts.change(copy, |account| account.damaged.extend([name])));
+            write_damage_record(&*folder, &name);
+            store.account(|accounts| accounts.change(copy, |account| _ = account.damaged.entry(name).or_default()));
             Ok(true)
         })
         .await
     }
 
     async fn clear_damage(&self, copy: CopyId, name: &ObjectName) -> Result<(), ArchiveRefusal> {
-        if !self.account(|accounts| accounts.get(copy).is_some_and(|account| account.damaged.contains(name))) {
+        if !self.is_damaged(copy, name) {
             return Ok(());
         }
         let name = name.clone();

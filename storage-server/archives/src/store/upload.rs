@@ -14,18 +14,31 @@ use tracing::debug;
 use super::{
     ArchiveStore, Limits, Reservation, StoreError,
     integrity::{not_found, remove_damage_record},
+    inventories::Durability,
+    is_full,
 };
 use crate::{
+    inventory::{Change, Entry},
     layout::{self, OBJECT, UPLOAD, file_name, if_found},
-    object::{Checksum, ObjectReader, ObjectWriter, is_damage, stored_bytes},
+    object::{Checksum, ObjectReader, ObjectWriter, is_damage, read_entry},
 };
+
+/// Who puts an object.
+#[derive(Clone, Copy)]
+pub(crate) enum Author {
+    Device {
+        fence: Generation,
+    },
+    /// It restores what the inventory already has, so a seal does not stop it.
+    Repair,
+}
 
 /// An object on its way into a copy.
 pub(crate) struct Upload {
     temporary: Temporary,
     writer: ObjectWriter,
     reservation: Reservation,
-    fence: Generation,
+    author: Author,
 }
 
 /// The file of an upload. `Drop` cannot wait for the disk, so it leaves the file to [`ArchiveStore::sweep`].
@@ -48,7 +61,7 @@ impl ArchiveStore {
     pub(crate) async fn begin_upload(
         &self,
         copy: CopyId,
-        fence: Generation,
+        author: Author,
         object: ObjectInfo,
         mut limits: Limits,
     ) -> Result<Upload, ArchiveRefusal> {
@@ -58,14 +71,14 @@ impl ArchiveStore {
         }
         self.prepare_for(limits.quota).await?;
         self.in_copy(copy, move |store, folder| {
-            if store.check_put(copy, &*folder, fence, &object)?.is_some_and(|replaced| replaced >= object.size) {
+            if store.check_put(copy, &*folder, author, &object)?.is_some_and(|replaced| replaced >= object.size) {
                 // A repair or a retry adds nothing.
                 limits.quota = Quota::Unlimited;
             }
             let reservation = Reservation::new(store, object.size, limits, folder.space()?)?;
             let temporary = store.temporary(copy, &*folder)?;
             let writer = ObjectWriter::open(&*folder, &temporary.name, Checksum::new(object))?;
-            Ok(Upload { temporary, writer, reservation, fence })
+            Ok(Upload { temporary, writer, reservation, author })
         })
         .await
     }
@@ -90,20 +103,28 @@ impl ArchiveStore {
         let upload = self.run(|_| Ok(upload.writer.file.sync().map(|()| upload)?)).await?;
         bursar_net::point!("archive.put.synced");
         self.in_copy(copy, move |store, folder| {
-            let Upload { mut temporary, reservation, fence, .. } = upload;
-            let replaced = store.check_put(copy, &*folder, fence, &object)?;
+            let Upload { mut temporary, reservation, author, .. } = upload;
+            let replaced = store.check_put(copy, &*folder, author, &object)?;
             let name = file_name(OBJECT, &object.name);
             folder.rename(&temporary.name, &name)?;
             bursar_net::point!("archive.put.renamed");
-            // The former file is gone, so a replacement cannot be undone.
-            let synced = match replaced {
-                Some(_) => folder.sync(),
-                None => Ok(layout::sync_rename(&*folder, &temporary.name, &name)?),
+            // The former file is gone, so a replacement is not undone, unless that file is known to be damaged.
+            let synced = match (author, replaced) {
+                (Author::Device { .. }, Some(_)) => folder.sync(),
+                _ => Ok(layout::sync_rename(&*folder, &temporary.name, &name)?),
             };
             temporary.is_renamed = true;
+            let put = Change::Put(object.name.clone(), Entry::from(&object));
+            let recorded = match (author, replaced) {
+                (Author::Repair, _) => Ok(()),
+                // The former entry can have another hash.
+                (Author::Device { .. }, Some(_)) => store.record(copy, &*folder, put, Durability::Immediate),
+                // The object is stored, and the next audit adds it if this fails.
+                (Author::Device { .. }, None) => store.record(copy, &*folder, put, Durability::Eventual).or(Ok(())),
+            };
             store.count_change(copy, &*folder, &object.name, replaced, Some(object.size));
             drop(reservation);
-            Ok(synced?)
+            Ok(synced.and(recorded)?)
         })
         .await
     }
@@ -111,19 +132,31 @@ impl ArchiveStore {
     pub(crate) async fn delete_object(&self, copy: CopyId, fence: Generation, name: ObjectName) -> Result<(), ArchiveRefusal> {
         self.in_copy(copy, move |store, folder| {
             store.check_seal(copy, fence)?;
-            let file = file_name(OBJECT, &name);
-            let Some(bytes) = stored_bytes(&*folder, &file)? else {
-                // A killed process may have left the removal unsynced.
-                folder.sync()?;
-                store.count_change(copy, &*folder, &name, None, None);
-                return Err(not_found(&name).into());
+            let found = read_entry(&*folder, &name)?;
+            let entry = match found {
+                Some(found) => store.entry_of_damaged(copy, &name).unwrap_or(found),
+                None => {
+                    // A killed process may have left the removal unsynced.
+                    folder.sync()?;
+                    // With the deletion of a vanished object, its owner accepts the loss.
+                    store.vanished(copy, &*folder, &name)?.ok_or_else(|| not_found(&name))?
+                }
             };
-            let mut temporary = store.temporary(copy, &*folder)?;
-            folder.rename_new(&file, &temporary.name)?;
-            bursar_net::point!("archive.object.removed");
-            layout::sync_rename(&*folder, &file, &temporary.name)?;
-            store.count_change(copy, &*folder, &name, Some(bytes), None);
-            temporary.is_renamed = folder.remove(&temporary.name).is_ok();
+            // The record comes first, so that a crash does not turn the deletion into damage. Full disks take it afterwards.
+            match store.record(copy, &*folder, Change::Delete(name.clone()), Durability::Immediate) {
+                Err(error) if is_full(&error) => store.account(|accounts| {
+                    accounts.change(copy, |account| _ = account.unrecorded_deletions.insert(name.clone()));
+                }),
+                recorded => recorded?,
+            }
+            if found.is_some() {
+                let (file, mut temporary) = (file_name(OBJECT, &name), store.temporary(copy, &*folder)?);
+                folder.rename_new(&file, &temporary.name)?;
+                bursar_net::point!("archive.object.removed");
+                layout::sync_rename(&*folder, &file, &temporary.name)?;
+                temporary.is_renamed = folder.remove(&temporary.name).is_ok();
+            }
+            store.count_change(copy, &*folder, &name, Some(entry.size), None);
             Ok(())
         })
         .await
@@ -157,24 +190,31 @@ impl ArchiveStore {
         Ok(())
     }
 
-    /// Returns the size of the file that the object replaces.
+    /// Returns the size of the object that is replaced.
     fn check_put(
         &self,
         copy: CopyId,
         folder: &dyn Folder,
-        fence: Generation,
+        author: Author,
         object: &ObjectInfo,
     ) -> Result<Option<u64>, StoreError> {
-        self.check_seal(copy, fence)?;
-        let is_full = self.account(|accounts| accounts.get(copy).is_some_and(|account| account.size.objects >= OBJECTS_MAX));
+        match author {
+            Author::Device { fence } => self.check_seal(copy, fence)?,
+            Author::Repair if self.may_repair(copy, folder, object)? => return Ok(Some(object.size)),
+            Author::Repair => return Err(Code::ObjectExists.because(format!("object {} needs no repair", object.name)).into()),
+        }
+        let damaged = self.entry_of_damaged(copy, &object.name);
+        let is_at_limit = self.account(|accounts| accounts.get(copy).is_some_and(|account| account.size.objects >= OBJECTS_MAX));
         match if_found(ObjectReader::open(folder, &object.name)) {
-            Ok(Some(stored)) if stored.info == *object => Ok(Some(object.size)),
+            Ok(Some(stored)) if stored.info == *object || self.is_lacking(copy, object) => Ok(Some(object.size)),
             Ok(Some(stored)) => {
                 Err(Code::ObjectExists.because(format!("object {} exists with hash {}", object.name, stored.info.hash)).into())
             }
-            Ok(None) if is_full => Err(Code::TooManyObjects.because(format!("the archive has {OBJECTS_MAX} objects")).into()),
-            Ok(None) => Ok(None),
-            Err(error) if is_damage(&error) => Ok(stored_bytes(folder, &file_name(OBJECT, &object.name))?),
+            Ok(None) if is_at_limit && damaged.is_none() => {
+                Err(Code::TooManyObjects.because(format!("the archive has {OBJECTS_MAX} objects")).into())
+            }
+            Ok(None) => Ok(damaged.map(|entry| entry.size)),
+            Err(error) if is_damage(&error) => Ok(damaged.or(read_entry(folder, &object.name)?).map(|entry| entry.size)),
             Err(error) => Err(error.into()),
         }
     }
@@ -184,18 +224,22 @@ impl ArchiveStore {
         let mut was_damaged = false;
         self.account(|accounts| {
             accounts.change(copy, |account| {
-                // Saturating, because damage can change the size of a file. The next scrub corrects the sum.
+                // Saturating, because damage can change the size of a file. The next audit corrects the sum.
                 let Size { bytes, objects } = account.size;
                 account.size = Size {
                     bytes: bytes.saturating_sub(before.unwrap_or(0)) + after.unwrap_or(0),
                     objects: objects.saturating_sub(before.is_some().into()) + u64::from(after.is_some()),
                 };
                 account.replacements += u64::from(before.is_some());
-                was_damaged = account.damaged.remove(name);
+                if after.is_some() {
+                    account.unrecorded_deletions.remove(name);
+                }
+                was_damaged = account.damaged.remove(name).is_some();
             });
         });
         if was_damaged {
             remove_damage_record(folder, name);
         }
+        self.audit_if_due(copy, folder);
     }
 }

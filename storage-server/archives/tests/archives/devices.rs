@@ -33,7 +33,7 @@ async fn objects_are_put_listed_read_and_deleted() {
     assert_eq!(code(restore.verify(&large.name).await), Code::ObjectNotFound);
     assert_eq!(code(server.get("large", ByteRange::ALL).await), Code::ObjectNotFound);
     assert_eq!(backup.list().await.unwrap().objects, [empty, small]);
-    assert_eq!(server.disk.names(&HOME.copy.to_string()), ["object.empty", "object.small"]);
+    assert_eq!(server.disk.names(&HOME.copy.to_string()), ["inventory", "object.empty", "object.small"]);
 }
 
 #[tokio::test(start_paused = true)]
@@ -65,7 +65,8 @@ async fn invalid_objects_leave_nothing_behind() {
     let (mut client, (info, contents)) = (server.client(Access::Backup).await, object("a", 10));
     assert_eq!(code(client.put(&ObjectInfo { hash: Hash::ZERO, ..info.clone() }, &contents[..]).await), Code::HashMismatch);
     assert_eq!(code(client.put(&ObjectInfo { size: OBJECT_BYTES_MAX + 1, ..info }, &contents[..]).await), Code::ObjectTooLarge);
-    assert_eq!((server.disk.names(&HOME.copy.to_string()).len(), server.disk.store.used_bytes()), (0, 0));
+    assert_eq!(server.disk.names(&HOME.copy.to_string()), ["inventory"]);
+    assert_eq!(server.disk.store.used_bytes(), 0);
 }
 
 #[test]
@@ -83,6 +84,7 @@ async fn state_of_the_store_point_refuses_requests() {
     server.put("a", 10).await.unwrap();
     server.configure(|hosted| hosted.accepts_backups = false);
     assert_eq!(code(server.put("b", 10).await), Code::InboundBackupOff);
+    assert_eq!(code(server.delete("a").await), Code::InboundBackupOff);
     server.get("a", ByteRange::ALL).await.unwrap();
     server.configure(|hosted| hosted.is_online = false);
     assert_eq!(code(server.get("a", ByteRange::ALL).await), Code::StorePointOffline);
@@ -174,7 +176,7 @@ async fn stalled_uploads_are_limited_and_time_out() {
         pending.push(server.begin_put(&format!("a{number}"), 10).await);
     }
     assert_eq!(code(server.put("b", 10).await), Code::ServerBusy);
-    let is_clean = async || server.disk.names(&HOME.copy.to_string()).is_empty().then_some(());
+    let is_clean = async || (server.disk.names(&HOME.copy.to_string()) == ["inventory"]).then_some(());
     until(TIMEOUT, "the uploads are removed", is_clean).await;
     assert!(began.elapsed() >= Duration::from_secs(60));
     server.put("b", 10).await.unwrap();

@@ -3,6 +3,9 @@
 #![allow(clippy::unwrap_used, reason = "a failed unwrap fails the test")]
 
 mod devices;
+mod faults;
+mod inventory;
+mod leftovers;
 mod moves;
 mod store;
 mod support;

@@ -21,6 +21,7 @@ use tokio::{
     time::{Instant, timeout},
 };
 
+use crate::faults::{ENOSPC, EROFS, Fault};
 use crate::support::{Disk, HOME, MIB, MOVE, ROUTE, Server, code, file, generation, location, object};
 
 const SLOW: Route = Route { rate_bytes_per_second: Some(100_000), ..ROUTE };
@@ -39,7 +40,8 @@ async fn assert_moved(server: &Server, copied: Copied, names: &[&str]) {
     assert_eq!(server.disk.store.confirm(&ROUTE).await.unwrap(), Progress::Confirmed { digest: copied.digest });
     let new = ROUTE.to.copy.to_string();
     assert_eq!(server.target.names(""), [new.as_str()]);
-    assert_eq!(server.target.names(&new), names.iter().map(|name| format!("object.{name}")).collect::<Vec<_>>());
+    let objects = names.iter().map(|name| format!("object.{name}"));
+    assert_eq!(server.target.names(&new), ["inventory".to_owned()].into_iter().chain(objects).collect::<Vec<_>>());
     for name in names {
         let moved = fs::read(server.target.path(&format!("{new}/object.{name}"))).unwrap();
         assert!(moved == fs::read(server.disk.path(&file(name))).unwrap(), "{name} differs");
@@ -123,6 +125,40 @@ async fn seal_survives_a_restart_and_yields_to_a_higher_fence() {
     assert_ne!(again.digest, copied.digest);
     assert_eq!(code(after_cancel.delete(&info.name).await), Code::ArchiveMoving);
     assert_eq!(server.disk.reopen().confirm(&ROUTE).await.unwrap(), Progress::Failed(Failure::DigestMismatch));
+}
+
+#[tokio::test(start_paused = true)]
+async fn source_that_cannot_write_is_sealed_and_copied() {
+    for error in [ENOSPC, EROFS] {
+        let mut server = Server::start().await;
+        server.put("a", 10).await.unwrap();
+        server.disk.faults.set(Fault::WritesFail(error));
+        let copied = server.copy().await.unwrap();
+        server.restart();
+        assert_moved(&server, copied, &["a"]).await;
+        server.disk.faults.set(Fault::None);
+        server.restart();
+        assert_eq!(code(server.put("b", 10).await), Code::ArchiveMoving);
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn each_object_is_synced_where_the_file_system_cannot_be() {
+    let server = Server::start().await;
+    for number in 0..20 {
+        server.put(&number.to_string(), 10).await.unwrap();
+    }
+    server.target.faults.set(Fault::NoFileSystemSync);
+    server.copy().await.unwrap();
+    assert_eq!(server.target.faults.synced_files().iter().filter(|name| name.starts_with("part.")).count(), 20);
+}
+
+#[tokio::test(start_paused = true)]
+async fn move_does_not_drop_a_vanished_object() {
+    let server = Server::start().await;
+    server.put("a", 10).await.unwrap();
+    server.disk.remove(&file("a"));
+    assert_eq!(failure(server.copy().await), (Failure::SourceDamaged, false));
 }
 
 #[tokio::test(start_paused = true)]

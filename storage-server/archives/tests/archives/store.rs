@@ -1,4 +1,4 @@
-//! Inventory, damage and restarts.
+//! Sizes, damage and restarts.
 
 use std::{fs, time::Duration};
 
@@ -6,11 +6,8 @@ use bursar_domain::archive::{Damage, Report, Size};
 use bursar_protocol::{Access, ArchiveRefusalCode as Code, ByteRange};
 use tokio::time::{Instant, timeout};
 
-use crate::support::{HOME, MIB, Server, code, file, location};
-
-fn damaged(count: u64, first: &str) -> Option<Damage> {
-    Some(Damage::Objects { count, first: first.to_owned() })
-}
+use crate::faults::{EBADMSG, EIO, EUCLEAN, Fault};
+use crate::support::{HOME, MIB, Server, code, damaged, file, location};
 
 fn integrity(damage: Option<Damage>) -> Report {
     Report::Integrity { copy: HOME.copy, damage }
@@ -28,6 +25,38 @@ async fn create_and_delete_are_idempotent() {
     store.delete(HOME.copy).await.unwrap();
     assert_eq!(code(pending.finish().await), Code::ArchiveNotHere);
     assert_eq!((server.disk.names("").len(), store.used_bytes()), (0, 0));
+    assert_eq!(fs::read_dir(server.disk.mirrors.path()).unwrap().count(), 0);
+}
+
+#[tokio::test(start_paused = true)]
+async fn foreign_entries_are_kept_and_do_not_block_a_deletion() {
+    let server = Server::start().await;
+    server.put("a", 10).await.unwrap();
+    let home = server.disk.path(&HOME.copy.to_string());
+    fs::create_dir_all(home.join("@eaDir/object.a")).unwrap();
+    fs::create_dir(home.join("part.of-another-program")).unwrap();
+    fs::write(home.join("inventory.xlsx"), "keep me").unwrap();
+    server.disk.store.delete(HOME.copy).await.unwrap();
+    let foreign = format!("{}.foreign-1", HOME.copy);
+    assert_eq!(server.disk.names(""), [foreign.as_str()]);
+    assert_eq!(server.disk.names(&foreign), ["@eaDir", "inventory.xlsx", "part.of-another-program"]);
+    assert!(server.disk.reopen().inventory().await.unwrap().is_empty());
+}
+
+#[tokio::test(start_paused = true)]
+async fn damaged_inode_affects_only_its_object() {
+    for error in [EIO, EBADMSG, EUCLEAN] {
+        let mut server = Server::start().await;
+        server.put("a", 10).await.unwrap();
+        server.put("b", 10).await.unwrap();
+        server.disk.faults.set(Fault::BadInode("object.a", error));
+        server.restart();
+        server.get("b", ByteRange::ALL).await.unwrap();
+        server.put("c", 10).await.unwrap();
+        assert_eq!(server.client(Access::Backup).await.list().await.unwrap().unreadable, ["a".parse().unwrap()]);
+        assert_eq!(code(server.get("a", ByteRange::ALL).await), Code::ObjectDamaged);
+        assert_eq!(server.disk.store.take_changes()[0], integrity(damaged(1, "a")));
+    }
 }
 
 #[tokio::test(start_paused = true)]
@@ -58,7 +87,7 @@ async fn restart_removes_only_temporary_files() {
     let store = server.disk.reopen();
     assert_eq!(store.inventory().await.unwrap(), [(HOME.copy, Size { bytes: 10, objects: 1 })].into());
     assert_eq!(server.disk.names(""), [HOME.copy.to_string(), unreadable, "foreign".to_owned()]);
-    assert_eq!(server.disk.names(&HOME.copy.to_string()), ["object.a"]);
+    assert_eq!(server.disk.names(&HOME.copy.to_string()), ["inventory", "object.a"]);
 }
 
 #[tokio::test(start_paused = true)]
@@ -88,7 +117,7 @@ async fn scrub_finds_damaged_contents_headers_and_lengths() {
     server.disk.damage(&file("c"), 20);
     fs::File::options().write(true).open(server.disk.path(&file("d"))).unwrap().set_len(58).unwrap();
     assert_eq!(store.scrub(HOME.copy, None).await.unwrap(), damaged(3, "b"));
-    assert_eq!(store.used_bytes(), 32);
+    assert_eq!(store.used_bytes(), 40);
     let unreadable = server.client(Access::Backup).await.list().await.unwrap().unreadable;
     assert_eq!(unreadable, ["c".parse().unwrap(), "d".parse().unwrap()]);
     server.delete("b").await.unwrap();

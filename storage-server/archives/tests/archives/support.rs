@@ -2,21 +2,25 @@
 
 use std::{
     fmt::Debug,
-    fs,
-    path::PathBuf,
+    fs, io,
+    path::{Path, PathBuf},
     sync::{Arc, Mutex},
 };
 
+use async_trait::async_trait;
 use bursar_archives::{
-    ArchiveClient, ArchiveService, ArchiveStore, ClientError, Copied, CopyError, Endpoint, Host, HostedStorePoint, Source, copy,
+    ArchiveClient, ArchiveService, ArchiveStore, ClientError, Copied, CopyError, Endpoint, Host, HostedStorePoint, Pair, Source,
+    copy,
 };
 use bursar_domain::{
     ArchiveGuid, ArchiveId, Cursor, Epoch, MoveId, Revision, ServerId, StorePointId,
-    archive::{CopyId, Generation, Location, TicketKey},
+    archive::{CopyId, Damage, Generation, Location, TicketKey},
     archive_move::Route,
     store_point::Quota,
 };
-use bursar_net::{Address, Blocking, ClusterKey, DiskVolumes, Member, Network, NodeKey, ShutdownTrigger, TlsTransport, Volumes};
+use bursar_net::{
+    Address, Blocking, ClusterKey, DiskVolumes, Folder, Member, Network, NodeKey, ShutdownTrigger, TlsTransport, Volumes,
+};
 use bursar_protocol::{
     Access, ArchiveRefusalCode, ByteRange, ObjectInfo, SignedTicket, TICKET_LIFETIME_MS, Ticket, TicketSigner,
 };
@@ -26,6 +30,8 @@ use tokio::{
     io::{AsyncWriteExt, DuplexStream, duplex},
     task::JoinHandle,
 };
+
+use crate::faults::Faults;
 
 pub const MIB: usize = 1 << 20;
 pub const MOVE: MoveId = MoveId(1);
@@ -58,20 +64,47 @@ pub fn code<T: Debug>(result: Result<T, ClientError>) -> ArchiveRefusalCode {
     error.code().unwrap_or_else(|| panic!("not a refusal: {error}"))
 }
 
+pub fn damaged(count: u64, first: &str) -> Option<Damage> {
+    Some(Damage::Objects { count, first: first.to_owned() })
+}
+
+/// A store point, with the mirrors of its inventories on another disk.
 pub struct Disk {
     pub directory: TempDir,
+    pub mirrors: TempDir,
+    pub faults: Faults,
+    pub mirror_faults: Faults,
     pub store: ArchiveStore,
 }
 
 impl Disk {
     pub fn new(blocking: Arc<dyn Blocking>) -> Self {
-        let directory = TempDir::new().unwrap();
-        Self { store: store_in(&directory, blocking), directory }
+        let (directory, mirrors, [faults, mirror_faults]) =
+            (TempDir::new().unwrap(), TempDir::new().unwrap(), Default::default());
+        let store = ArchiveStore::with_mirrors(blocking, opener(&directory, &faults), opener(&mirrors, &mirror_faults));
+        Self { directory, mirrors, faults, mirror_faults, store }
     }
 
     /// The store of a new process.
     pub fn reopen(&self) -> ArchiveStore {
-        store_in(&self.directory, Arc::new(TaskBlocking))
+        let (open, open_mirrors) = (opener(&self.directory, &self.faults), opener(&self.mirrors, &self.mirror_faults));
+        ArchiveStore::with_mirrors(Arc::new(TaskBlocking), open, open_mirrors)
+    }
+
+    pub fn snapshot(&self) -> TempDir {
+        let snapshot = TempDir::new().unwrap();
+        copy_contents(self.directory.path(), snapshot.path());
+        snapshot
+    }
+
+    /// The disk returns in an older state.
+    pub fn roll_back(&self, snapshot: &TempDir) {
+        fs::remove_dir_all(self.directory.path()).unwrap();
+        copy_contents(snapshot.path(), self.directory.path());
+    }
+
+    pub fn remove(&self, relative: &str) {
+        fs::remove_file(self.path(relative)).unwrap();
     }
 
     pub fn path(&self, relative: &str) -> PathBuf {
@@ -90,16 +123,22 @@ impl Disk {
     }
 }
 
-fn store_in(directory: &TempDir, blocking: Arc<dyn Blocking>) -> ArchiveStore {
-    let path = directory.path().to_owned();
-    ArchiveStore::new(blocking, move || DiskVolumes.open(&path))
+fn opener(directory: &TempDir, faults: &Faults) -> impl Fn() -> io::Result<Box<dyn Folder>> + use<> {
+    let (path, faults) = (directory.path().to_owned(), faults.clone());
+    move || Ok(faults.wrap(DiskVolumes.open(&path)?))
+}
+
+fn copy_contents(from: &Path, to: &Path) {
+    assert!(std::process::Command::new("cp").arg("-RT").args([from, to]).status().unwrap().success());
 }
 
 pub struct Projection {
     pub hosted: Mutex<HostedStorePoint>,
     pub route: Mutex<Option<Route>>,
+    pub pair: Mutex<Option<Pair>>,
 }
 
+#[async_trait]
 impl Host for Projection {
     fn ticket_key(&self) -> Option<TicketKey> {
         Some(signer(1).public_key())
@@ -111,6 +150,10 @@ impl Host for Projection {
 
     fn active_move(&self, id: MoveId) -> Option<Route> {
         self.route.lock().unwrap().filter(|_| id == MOVE)
+    }
+
+    async fn pair(&self, id: MoveId) -> Option<Pair> {
+        self.pair.lock().unwrap().filter(|pair| pair.id == id)
     }
 }
 
@@ -146,7 +189,7 @@ impl Server {
         disk.store.create(HOME.copy).await.unwrap();
         let hosted =
             HostedStorePoint { store: disk.store.clone(), is_online: true, accepts_backups: true, quota: Quota::Unlimited };
-        let projection = Arc::new(Projection { hosted: Mutex::new(hosted), route: Mutex::default() });
+        let projection = Arc::new(Projection { hosted: Mutex::new(hosted), route: Mutex::default(), pair: Mutex::default() });
         let clock = Arc::new(TestClock::paused());
         let (ca, me) = (ClusterCa::new(clock.clone()), Member::server(HOME.server.0));
         let address: Address = "127.0.0.1:4286".parse().unwrap();
@@ -206,6 +249,16 @@ impl Server {
 
     pub async fn delete(&self, name: &str) -> Result<(), ClientError> {
         self.client(Access::Backup).await.delete(&name.parse().unwrap()).await
+    }
+
+    /// Continues with the store of a new process.
+    pub fn restart(&mut self) {
+        self.disk.store = self.disk.reopen();
+        self.configure(|hosted| hosted.store = self.disk.store.clone());
+    }
+
+    pub async fn damage(&self) -> Option<Damage> {
+        self.disk.store.damage(HOME.copy).await.unwrap()
     }
 
     /// This server as the source for another one.

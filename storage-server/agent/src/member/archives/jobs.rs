@@ -1,23 +1,27 @@
 //! The work on single copies that the tasks of the projection require. Every job can be stopped and repeated at any time.
 
-use std::{collections::BTreeMap, convert::Infallible, fmt::Display, future::pending, sync::Arc, time::Duration};
+use std::{collections::BTreeMap, convert::Infallible, error::Error, fmt::Display, future::pending, sync::Arc, time::Duration};
 
 use bursar_domain::{
     Epoch, MoveId, Projection, StorePointId,
     archive::{Action, ArchiveTask, CleanupTask, CopyId, Location, MoveTask, Report},
     archive_move::{Progress, Route},
 };
-use bursar_protocol::ArchiveRefusal;
 use tokio::time::sleep;
 use tracing::{debug, warn};
 
-use super::{Archives, stores::LocalStore, transfer};
+use super::{Archives, cleanup, stores::LocalStore, transfer};
 
 /// The first retry is early: the source of a move often learns of it a moment after the target.
 const BACKOFF_MIN: Duration = Duration::from_millis(20);
 const BACKOFF_MAX: Duration = Duration::from_secs(5);
+/// Each attempt of a cleanup asks the authority and another server, and can fail for days.
+const CLEANUP_BACKOFF_MAX: Duration = Duration::from_secs(30);
 /// How often a result is reported while its task remains. A restore of the authority can lose an acknowledged report.
 const REPEAT_INTERVAL: Duration = Duration::from_secs(30);
+
+/// Why an attempt failed. It is only logged, and the attempt is repeated.
+pub(super) type JobError = Box<dyn Error + Send + Sync>;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Job {
@@ -62,7 +66,7 @@ impl Job {
         let Some(local) = archives.stores.get(self.location().store_point) else { return pending().await };
         let mut backoff = Backoff::new(self);
         let report = loop {
-            match self.attempt(&archives, &local).await {
+            match self.attempt(&archives, &local, &mut backoff).await {
                 Ok(report) => break report,
                 Err(error) => backoff.wait(&error).await,
             }
@@ -74,7 +78,7 @@ impl Job {
         }
     }
 
-    async fn attempt(self, archives: &Archives, local: &LocalStore) -> Result<Report, ArchiveRefusal> {
+    async fn attempt(self, archives: &Archives, local: &LocalStore, backoff: &mut Backoff) -> Result<Report, JobError> {
         let copy = self.location().copy;
         match self {
             Self::Create(_) => {
@@ -87,9 +91,8 @@ impl Job {
                 local.store.delete(copy).await?;
                 Ok(Report::Deleted { copy })
             }
-            Self::Clean(id, CleanupTask { generation, .. }) => {
-                let _permit = local.deletions.acquire().await;
-                local.store.delete(copy).await?;
+            Self::Clean(id, CleanupTask { leftover, generation }) => {
+                cleanup::run(archives, local, id, leftover, backoff).await?;
                 bursar_net::point!("move.cleaned");
                 Ok(Report::Move { id, generation, progress: Progress::Cleaned })
             }
@@ -112,19 +115,26 @@ pub(super) const fn move_report(id: MoveId, route: &Route, progress: Progress) -
 pub(super) struct Backoff {
     job: Job,
     delay: Duration,
+    /// For the next wait only.
+    pub delay_min: Duration,
+    pub failures: usize,
+    last_warning: Option<String>,
 }
 
 impl Backoff {
     pub(super) const fn new(job: Job) -> Self {
-        Self { job, delay: BACKOFF_MIN }
+        Self { job, delay: BACKOFF_MIN, delay_min: Duration::ZERO, failures: 0, last_warning: None }
     }
 
-    /// Waits after a failure. Warns once, when the delay reaches its maximum.
+    /// Waits after a failure. Once the delay is at its maximum, it warns of each new error.
     pub(super) async fn wait(&mut self, error: &(impl Display + Sync)) {
         let (Location { store_point, copy, .. }, delay) = (self.job.location(), self.delay);
-        self.delay = (delay * 2).min(BACKOFF_MAX);
-        if delay < BACKOFF_MAX && self.delay == BACKOFF_MAX {
+        let delay_max = if matches!(self.job, Job::Clean(..)) { CLEANUP_BACKOFF_MAX } else { BACKOFF_MAX };
+        (self.delay, self.failures) = ((delay * 2).min(delay_max), self.failures + 1);
+        let (delay, error) = (delay.max(std::mem::take(&mut self.delay_min)), error.to_string());
+        if delay.max(self.delay) >= delay_max && self.last_warning.as_ref() != Some(&error) {
             warn!(%store_point, %copy, %error, "archive job keeps failing, retrying");
+            self.last_warning = Some(error);
         } else {
             debug!(job = ?self.job, %error, "archive job failed, retrying");
         }

@@ -18,7 +18,7 @@ use bursar_domain::{
     hash::hex,
 };
 use bursar_net::{Caller, Entropy, Lane};
-use bursar_protocol::{ArchivePage, ServerRequest, ServerResponse};
+use bursar_protocol::{ArchivePage, Leftover, LeftoverQuery, ServerRequest, ServerResponse};
 use tokio::{
     sync::{Notify, mpsc, oneshot, watch},
     time::{Instant, sleep, sleep_until},
@@ -34,6 +34,9 @@ const BATCH_INTERVAL: Duration = Duration::from_millis(10);
 const IDLE_TIMEOUT: Duration = Duration::from_secs(2);
 
 type Query = (ServerRequest, oneshot::Sender<ServerResponse>);
+
+/// The requests that wait for the [`Reporter`].
+pub(in crate::member) struct Queries(mpsc::Receiver<Query>);
 
 /// The input of the [`Reporter`].
 pub(in crate::member) struct Reports {
@@ -56,6 +59,11 @@ enum Subject {
 }
 
 impl Reports {
+    pub(in crate::member) fn new() -> (Arc<Self>, Queries) {
+        let (queries, receiver) = mpsc::channel(1);
+        (Arc::new(Self { unsent: Mutex::default(), queued: Notify::new(), queries }), Queries(receiver))
+    }
+
     /// Replaces an unsent report of the same subject.
     pub(super) fn queue(&self, report: Report) {
         let subject = match report {
@@ -70,15 +78,28 @@ impl Reports {
         self.queued.notify_one();
     }
 
-    /// Waits until an authority node has answered. Fails with the reason of a refusal.
     pub(super) async fn list(&self, store_point: StorePointId, after: Option<ArchiveId>) -> Result<ArchivePage, String> {
-        let (sender, answer) = oneshot::channel();
-        // A failure drops `sender`, which ends the wait for the answer.
-        let _ = self.queries.send((ServerRequest::Archives { store_point, after }, sender)).await;
-        match answer.await.map_err(|_| "the server is shutting down")? {
+        match self.query(ServerRequest::Archives { store_point, after }).await? {
             ServerResponse::Archives(page) => Ok(page),
+            _ => Err("unexpected response to a request for archives".to_owned()),
+        }
+    }
+
+    pub(super) async fn leftovers(&self, query: LeftoverQuery) -> Result<Vec<Leftover>, String> {
+        match self.query(ServerRequest::Leftovers(query)).await? {
+            ServerResponse::Leftovers(found) => Ok(found),
+            _ => Err("unexpected response to a request for leftovers".to_owned()),
+        }
+    }
+
+    /// Waits until an authority node has responded. Fails with the reason of a refusal.
+    async fn query(&self, request: ServerRequest) -> Result<ServerResponse, String> {
+        let (sender, response) = oneshot::channel();
+        // A failure drops `sender`, which ends the wait for the response.
+        let _ = self.queries.send((request, sender)).await;
+        match response.await.map_err(|_| "the server is shutting down")? {
             ServerResponse::Refused { detail, .. } => Err(detail),
-            _ => Err("unexpected answer to a request for archives".to_owned()),
+            response => Ok(response),
         }
     }
 
@@ -99,7 +120,7 @@ impl Reports {
 
 /// Has a connection to the authority only while there is something to send.
 pub(in crate::member) struct Reporter {
-    pub reports: Arc<Reports>,
+    reports: Arc<Reports>,
     queries: mpsc::Receiver<Query>,
     search: Search,
     heartbeat_answers: watch::Receiver<HeartbeatAnswer>,
@@ -109,12 +130,12 @@ pub(in crate::member) struct Reporter {
 
 impl Reporter {
     pub(in crate::member) fn new(
+        reports: Arc<Reports>,
+        Queries(queries): Queries,
         search: Search,
         heartbeat_answers: watch::Receiver<HeartbeatAnswer>,
         entropy: Arc<dyn Entropy>,
     ) -> Self {
-        let (sender, queries) = mpsc::channel(1);
-        let reports = Arc::new(Reports { unsent: Mutex::default(), queued: Notify::new(), queries: sender });
         Self { reports, queries, search, heartbeat_answers, entropy, connection: None }
     }
 

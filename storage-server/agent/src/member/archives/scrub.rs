@@ -16,7 +16,7 @@ use super::{Archives, scrub_positions::Position};
 const SAVE_INTERVAL: Duration = Duration::from_secs(10);
 const RETRY_DELAY: Duration = Duration::from_secs(30);
 
-/// The store passes the findings to the inventory.
+/// The store passes the findings to the accounting.
 pub(super) async fn run(archives: &Archives, id: StorePointId, store: &ArchiveStore, round_started: &Notify) -> Infallible {
     let interval_ms = u64::from(archives.settings.scrub.interval_seconds.get()) * 1_000;
     let now = || Timestamp(archives.clock.now_unix_ms());

@@ -1,14 +1,24 @@
-//! The archive store of each store point, and what the archive service needs from the projection.
+//! The archive store of each store point, and what the archive service needs from the projection and the authority.
 
 use std::{
     collections::BTreeMap,
+    io,
+    path::PathBuf,
     sync::{Arc, Mutex, MutexGuard, PoisonError},
+    time::Duration,
 };
 
-use bursar_archives::{ArchiveStore, Host, HostedStorePoint};
+use async_trait::async_trait;
+use bursar_archives::{ArchiveStore, Host, HostedStorePoint, Pair};
 use bursar_domain::{MoveId, Projection, StorePointId, archive::TicketKey, archive_move::Route};
-use tokio::sync::{Semaphore, watch};
+use bursar_net::{Files, Folder, Volumes};
+use bursar_protocol::LeftoverQuery;
+use tokio::{
+    sync::{Semaphore, watch},
+    time::timeout,
+};
 
+use super::{Reports, repair::pair_of};
 use crate::{
     environment::Environment,
     member::{DiskUsage, FleetProjection},
@@ -18,11 +28,32 @@ use crate::{
 /// The limits on concurrent jobs. They apply to each store point, so that a hanging disk blocks no other.
 const SHORT_JOBS_MAX: usize = 8;
 const DELETIONS_MAX: usize = 4;
+const CLEANUPS_MAX: usize = 4;
 const COPIES_MAX: usize = 16;
+/// How long the request of another server waits for the authority.
+const QUERY_TIMEOUT: Duration = Duration::from_secs(30);
+
+/// The directory with the mirrors of all inventories. It is created with the first one.
+#[derive(Clone)]
+pub(crate) struct Mirrors {
+    pub files: Arc<dyn Files>,
+    pub path: PathBuf,
+}
+
+impl Mirrors {
+    fn open(&self, volumes: &dyn Volumes) -> io::Result<Box<dyn Folder>> {
+        volumes.open(&self.path).or_else(|_| {
+            self.files.create_directory(&self.path).map_err(io::Error::other)?;
+            volumes.open(&volumes.canonical(&self.path)?)
+        })
+    }
+}
 
 pub(in crate::member) struct Stores {
     owner: Owner,
     environment: Environment,
+    mirrors: Mirrors,
+    reports: Arc<Reports>,
     pub(super) fleet_projection: watch::Receiver<FleetProjection>,
     pub(super) disk_usage: Arc<DiskUsage>,
     /// A store holds the locks of its copies, so it is kept while its store point is offline.
@@ -35,6 +66,8 @@ pub(super) struct LocalStore {
     /// Creations and confirmations.
     pub short_jobs: Semaphore,
     pub deletions: Semaphore,
+    /// They wait for the home to read its objects, which must not delay deletions.
+    pub cleanups: Semaphore,
     pub copies: Semaphore,
 }
 
@@ -42,10 +75,12 @@ impl Stores {
     pub(in crate::member) fn new(
         owner: Owner,
         environment: Environment,
+        mirrors: Mirrors,
+        reports: Arc<Reports>,
         fleet_projection: watch::Receiver<FleetProjection>,
         disk_usage: Arc<DiskUsage>,
     ) -> Self {
-        Self { owner, environment, fleet_projection, disk_usage, stores: Mutex::default() }
+        Self { owner, environment, mirrors, reports, fleet_projection, disk_usage, stores: Mutex::default() }
     }
 
     pub(super) fn fleet(&self) -> Option<Arc<Projection>> {
@@ -57,12 +92,14 @@ impl Stores {
         let fleet = self.fleet()?;
         let config = fleet.store_points.get(&id)?;
         let create = || {
-            let (location, volumes) =
-                (StorePointLocation::of_owner(self.owner, id, config), Arc::clone(&self.environment.volumes));
+            let (location, mirrors) = (StorePointLocation::of_owner(self.owner, id, config), self.mirrors.clone());
+            let [volumes, mirror_volumes] = [(); 2].map(|()| Arc::clone(&self.environment.volumes));
+            let (open, open_mirrors) = (move || location.open(&*volumes), move || mirrors.open(&*mirror_volumes));
             Arc::new(LocalStore {
-                store: ArchiveStore::new(Arc::clone(&self.environment.detached), move || location.open(&*volumes)),
+                store: ArchiveStore::with_mirrors(Arc::clone(&self.environment.detached), open, open_mirrors),
                 short_jobs: Semaphore::new(SHORT_JOBS_MAX),
                 deletions: Semaphore::new(DELETIONS_MAX),
+                cleanups: Semaphore::new(CLEANUPS_MAX),
                 copies: Semaphore::new(COPIES_MAX),
             })
         };
@@ -82,6 +119,7 @@ impl Stores {
     }
 }
 
+#[async_trait]
 impl Host for Stores {
     fn ticket_key(&self) -> Option<TicketKey> {
         self.fleet()?.tasks.ticket_key
@@ -101,5 +139,9 @@ impl Host for Stores {
     fn active_move(&self, id: MoveId) -> Option<Route> {
         let (fleet, position) = self.fleet_projection.borrow().projection.clone()?;
         fleet.tasks.moves.get(&id).map(|task| task.route).filter(|route| route.to.copy.generation.epoch == position.epoch)
+    }
+
+    async fn pair(&self, id: MoveId) -> Option<Pair> {
+        timeout(QUERY_TIMEOUT, self.reports.leftovers(LeftoverQuery::OfMove(id))).await.ok()?.ok()?.pop().and_then(pair_of)
     }
 }

@@ -6,12 +6,11 @@ use std::{
     time::Duration,
 };
 
-use bursar_archives::{Copied, CopyError, Source, copy};
+use bursar_archives::{Copied, CopyError, copy};
 use bursar_domain::{
-    MoveId, Projection,
+    MoveId,
     archive_move::{Failure, Progress, Route},
 };
-use bursar_net::Address;
 use tokio::time::{Instant, sleep};
 use tracing::warn;
 
@@ -20,7 +19,6 @@ use super::{
     jobs::{Backoff, Job, move_report},
     stores::LocalStore,
 };
-use crate::member::fleet_projection::dial_address;
 
 const PROGRESS_INTERVAL: Duration = Duration::from_secs(30);
 /// A move fails after its attempts have made no progress for this long.
@@ -75,13 +73,11 @@ impl Transfer<'_> {
         let mut backoff = Backoff::new(Job::Copy(self.id, self.route));
         // The time of the first failure with the present number of bytes.
         let mut stall: Option<(u64, Instant)> = None;
-        let mut attempts = 0;
         loop {
-            let error = match self.attempt(attempts).await {
+            let error = match self.attempt(backoff.failures).await {
                 Err(error) if error.is_retryable => error,
                 result => return result,
             };
-            attempts += 1;
             let bytes = self.copied_bytes.load(Relaxed);
             stall.take_if(|(stalled_at, _)| *stalled_at != bytes);
             let (_, since) = stall.get_or_insert((bytes, Instant::now()));
@@ -98,30 +94,13 @@ impl Transfer<'_> {
         if attempts == 0 {
             self.report(0);
         }
-        let ends = archives
-            .stores
-            .fleet()
-            .and_then(|fleet| Some((self.source(&fleet, attempts)?, fleet.store_points.get(&route.to.store_point)?.quota)));
-        let (source, quota) = ends.ok_or_else(|| CopyError {
-            failure: Failure::SourceUnavailable,
-            is_retryable: true,
-            detail: format!("the projection lacks a store point of the move, or an address of {}", route.from.server),
-        })?;
+        let unavailable = |detail| CopyError { failure: Failure::SourceUnavailable, is_retryable: true, detail };
+        let source = archives.reach(route.from, attempts).map_err(unavailable)?;
+        let quota = archives.stores.fleet().and_then(|fleet| Some(fleet.store_points.get(&route.to.store_point)?.quota));
+        let quota = quota.ok_or_else(|| unavailable(format!("the projection lacks {}", route.to.store_point)))?;
         let progress = |bytes| {
             copied_bytes.fetch_max(bytes, Relaxed);
         };
         copy(*id, *route, source, &target.store, quota, progress).await
-    }
-
-    /// The attempts alternate between the addresses of a remote source.
-    fn source(&self, fleet: &Projection, attempts: usize) -> Option<Source> {
-        let from = self.route.from;
-        if from.server == fleet.server {
-            return Some(Source::Local(self.archives.stores.get(from.store_point)?.store.clone()));
-        }
-        let known = &fleet.peers.get(&from.server)?.addresses;
-        let control = [&known.primary].into_iter().chain(&known.secondary).filter_map(dial_address).cycle().nth(attempts)?;
-        let address = Address::new(control.host(), known.ports.transfer).ok()?;
-        Some(Source::Remote { dialer: self.archives.dialer.clone(), address })
     }
 }

@@ -17,7 +17,7 @@ use bursar_domain::{
 };
 use bursar_net::{ClusterKey, SystemClock, SystemEntropy, TlsTransport};
 use bursar_protocol::{
-    Access, ArchivePage, ArchiveRefusalCode, ListedArchive, ServerRequest, ServerResponse, Ticket, TicketSigner,
+    Access, ArchivePage, ArchiveRefusalCode, Leftover, ListedArchive, ServerRequest, ServerResponse, Ticket, TicketSigner,
 };
 use tokio::sync::mpsc;
 
@@ -44,6 +44,8 @@ pub struct ArchiveServer {
     pub projection: Projection,
     /// The archives that the authority lists for the first store point.
     pub listed: Arc<Mutex<Vec<ListedArchive>>>,
+    /// The authority's response to every query for leftovers.
+    pub leftovers: Arc<Mutex<Vec<Leftover>>>,
     /// The reports that [`Self::until`] has read.
     pub seen: Vec<Report>,
     reports: mpsc::UnboundedReceiver<Report>,
@@ -58,13 +60,15 @@ impl ArchiveServer {
         fs::write(&settings, edit(fs::read_to_string(&settings).unwrap())).unwrap();
         let mut node = cluster.node(1).await;
         let (listed, (sender, reports)) = (Arc::<Mutex<Vec<_>>>::default(), mpsc::unbounded_channel());
-        let archives = Arc::clone(&listed);
+        let leftovers = Arc::<Mutex<Vec<_>>>::default();
+        let (archives, known_leftovers) = (Arc::clone(&listed), Arc::clone(&leftovers));
         node.answer_all_requests(move |request| match request {
             ServerRequest::Heartbeat { .. } => heartbeat_received(),
             ServerRequest::Archives { store_point, .. } => {
                 let archives = if store_point == FIRST { archives.lock().unwrap().clone() } else { Vec::new() };
                 ServerResponse::Archives(ArchivePage { archives, next: None })
             }
+            ServerRequest::Leftovers(_) => ServerResponse::Leftovers(known_leftovers.lock().unwrap().clone()),
             ServerRequest::ArchiveReports { reports, .. } => {
                 // The test may have ended.
                 let _ = reports.into_iter().try_for_each(|report| sender.send(report));
@@ -78,7 +82,7 @@ impl ArchiveServer {
         let mut projection = fleet(&[1]);
         projection.store_points = [FIRST, SECOND].map(|id| store_point(id.0, &machine.disk(), DirectoryStatus::Wanted)).into();
         projection.tasks.ticket_key = Some(signer.public_key());
-        Self { running, machine, cluster, node, feed, projection, listed, seen: Vec::new(), reports, signer }
+        Self { running, machine, cluster, node, feed, projection, listed, leftovers, seen: Vec::new(), reports, signer }
     }
 
     /// Restarts the server. The authority sends it no events until [`Self::publish`].

@@ -32,17 +32,23 @@ const SIZE_FRACTION: u64 = 16;
 const SPACE_FRACTION: u64 = 100;
 const RETRY_DELAY: Duration = Duration::from_secs(30);
 
-/// Reports changes, and compares the disk with the ledger now and at each `round_started`.
-pub(super) async fn run(archives: &Archives, id: StorePointId, store: &ArchiveStore, round_started: &Notify) -> Infallible {
-    let inventory = Inventory { archives, id, store, sizes: Mutex::default() };
+/// Reports changes, and compares the disk with the ledger now and at each `round_started`. Damage notifies `damage_found`.
+pub(super) async fn run(
+    archives: &Archives,
+    id: StorePointId,
+    store: &ArchiveStore,
+    round_started: &Notify,
+    damage_found: &Notify,
+) -> Infallible {
+    let accounting = Accounting { archives, id, store, sizes: Mutex::default() };
     tokio::select! {
         biased;
-        never = inventory.report_changes() => never,
-        never = inventory.compare_each_round(round_started) => never,
+        never = accounting.report_changes(damage_found) => never,
+        never = accounting.compare_each_round(round_started) => never,
     }
 }
 
-struct Inventory<'i> {
+struct Accounting<'i> {
     archives: &'i Archives,
     id: StorePointId,
     store: &'i ArchiveStore,
@@ -79,12 +85,15 @@ fn is_small_change(before: Space, now: Space) -> bool {
         && before.free_bytes.abs_diff(now.free_bytes) < now.total_bytes / SPACE_FRACTION
 }
 
-impl Inventory<'_> {
-    async fn report_changes(&self) -> Infallible {
+impl Accounting<'_> {
+    async fn report_changes(&self, damage_found: &Notify) -> Infallible {
         let (reports, disk_usage) = (&self.archives.reports, &self.archives.stores.disk_usage);
         let (mut reported_space, mut period_start) = (None, Instant::now());
         loop {
             for change in self.store.take_changes() {
+                if matches!(change, Report::Integrity { damage: Some(_), .. }) {
+                    damage_found.notify_one();
+                }
                 if !matches!(change, Report::Size { copy, size } if !self.sizes().update(copy, size)) {
                     reports.queue(change);
                 }

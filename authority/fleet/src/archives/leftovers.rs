@@ -1,0 +1,49 @@
+//! Tells the servers of a leftover copy and of its home about each other.
+//!
+//! A stale response is safe: the servers then compare their disks, and the deletion of an archive is final.
+
+use std::collections::BTreeSet;
+
+use bursar_domain::{
+    ServerId, State, Timestamp,
+    archive::{CopyId, Status},
+    archive_move::{self, Move},
+};
+use bursar_protocol::{ARCHIVES_PER_PAGE, ArchiveFate, Leftover, LeftoverQuery, ServerResponse};
+
+use crate::fleet::Shared;
+
+impl Shared {
+    pub(crate) async fn find_leftovers(&self, server: ServerId, query: LeftoverQuery) -> ServerResponse {
+        let state = self.node.latest();
+        let found = match query {
+            LeftoverQuery::OfMove(id) => {
+                Ok(state.moves().get(id).and_then(|row| leftover(&state, row, server)).into_iter().collect())
+            }
+            LeftoverQuery::OfHomes(homes) => self.blocking.run(move || of_homes(&state, homes, server)).await,
+        };
+        found.map_or_else(|lost| ServerResponse::Unavailable { detail: lost.to_string() }, ServerResponse::Leftovers)
+    }
+}
+
+/// Visits all leftovers. Only servers with damaged archives ask for it.
+fn of_homes(state: &State, homes: Vec<CopyId>, server: ServerId) -> Vec<Leftover> {
+    let homes = BTreeSet::from_iter(homes);
+    let all = archive_move::with_due_leftover(state, Timestamp(u64::MAX)).filter_map(|row| leftover(state, row, server));
+    let is_wanted = |found: &Leftover| matches!(found.archive, ArchiveFate::Stored { home } if homes.contains(&home.copy));
+    all.filter(is_wanted).take(ARCHIVES_PER_PAGE).collect()
+}
+
+/// `None` if the move has no leftover, or if `server` has neither that nor the home.
+fn leftover(state: &State, row: &Move, server: ServerId) -> Option<Leftover> {
+    let location = row.cleanup.map(|_| row.leftover())?;
+    let archive = state.archives().get(row.archive).map_or(ArchiveFate::Deleted, |archive| match archive.status {
+        Status::Deleting => ArchiveFate::Deleted,
+        Status::Lost { .. } => ArchiveFate::Lost,
+        Status::Creating | Status::Active | Status::Cold { .. } | Status::Expired { .. } => {
+            ArchiveFate::Stored { home: archive.home }
+        }
+    });
+    let has_home = matches!(archive, ArchiveFate::Stored { home } if home.server == server);
+    (has_home || location.server == server).then_some(Leftover { id: row.id, location, archive })
+}

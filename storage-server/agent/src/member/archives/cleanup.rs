@@ -1,0 +1,41 @@
+//! Deletes the copy that a move has left behind. The ledger's task is not enough for that: the home must prove that it is intact.
+
+use bursar_archives::{Pair, read_back};
+use bursar_domain::{MoveId, archive::Location};
+use bursar_protocol::{ArchiveFate, LeftoverQuery};
+use tokio::time::Instant;
+use tracing::info;
+
+use super::{
+    Archives,
+    jobs::{Backoff, JobError},
+    stores::LocalStore,
+};
+
+/// After a failed attempt, the next one waits at least this many times as long as the home has read.
+const PAUSE_FACTOR: u32 = 3;
+
+pub(super) async fn run(
+    archives: &Archives,
+    local: &LocalStore,
+    id: MoveId,
+    leftover: Location,
+    backoff: &mut Backoff,
+) -> Result<(), JobError> {
+    let found = archives.reports.leftovers(LeftoverQuery::OfMove(id)).await?.pop().filter(|found| found.location == leftover);
+    let archive = found.ok_or_else(|| format!("the authority node does not know the leftover of {id}"))?.archive;
+    let _permit = local.cleanups.acquire().await;
+    match archive {
+        ArchiveFate::Stored { home } => {
+            let began = Instant::now();
+            let confirmed = read_back(Pair { id, leftover, home }, archives.reach(home, backoff.failures)?, &local.store).await;
+            backoff.delay_min = began.elapsed() * PAUSE_FACTOR;
+            confirmed
+                .map_err(|error| format!("keeping the leftover until the home on {} is verified: {error}", home.store_point))?;
+            info!(%id, copy = %leftover.copy, verified_copy = %home.copy, verified_on = %home.store_point, "deleting a leftover");
+        }
+        ArchiveFate::Deleted => info!(%id, copy = %leftover.copy, "deleting a leftover of a deleted archive"),
+        ArchiveFate::Lost => return Err("keeping the leftover, because the home is lost".into()),
+    }
+    Ok(local.store.delete(leftover.copy).await?)
+}

@@ -1,0 +1,68 @@
+//! Repairs the damaged archives of one store point from the copies that moves have left behind.
+
+use std::{collections::BTreeMap, convert::Infallible, time::Duration};
+
+use bursar_archives::{ArchiveStore, Pair, repair};
+use bursar_domain::{
+    MoveId,
+    archive::{CopyId, Damage},
+};
+use bursar_protocol::{ARCHIVES_PER_PAGE, ArchiveFate, Leftover, LeftoverQuery};
+use tokio::{sync::Notify, time::timeout};
+use tracing::{info, warn};
+
+use super::{Archives, jobs::JobError};
+
+/// While damage remains, a leftover can come online, or a failed move can leave a new one.
+const RETRY_INTERVAL: Duration = Duration::from_secs(60);
+
+pub(super) async fn run(archives: &Archives, store: &ArchiveStore, damage_found: &Notify) -> Infallible {
+    let mut repairer = Repairer { archives, store, rounds: 0, unrepairable: BTreeMap::new() };
+    loop {
+        repairer.round().await;
+        if store.known_damage().is_empty() {
+            damage_found.notified().await;
+        } else {
+            let _elapsed = timeout(RETRY_INTERVAL, damage_found.notified()).await;
+        }
+    }
+}
+
+struct Repairer<'r> {
+    archives: &'r Archives,
+    store: &'r ArchiveStore,
+    rounds: usize,
+    /// Damage that a leftover could not repair. It is tried again when the damage changes.
+    unrepairable: BTreeMap<(CopyId, MoveId), Damage>,
+}
+
+impl Repairer<'_> {
+    async fn round(&mut self) {
+        let damaged = self.store.known_damage();
+        self.unrepairable.retain(|(home, _), damage| damaged.get(home) == Some(damage));
+        for homes in damaged.keys().copied().collect::<Vec<_>>().chunks(ARCHIVES_PER_PAGE) {
+            let found = self.archives.reports.leftovers(LeftoverQuery::OfHomes(homes.to_vec())).await;
+            let found = found.inspect_err(|error| warn!(error, "cannot look for leftovers of damaged archives, retrying"));
+            for pair in found.unwrap_or_default().into_iter().filter_map(pair_of) {
+                let (key, copy) = ((pair.home.copy, pair.id), pair.home.copy);
+                let Some(damage) = damaged.get(&copy).filter(|_| !self.unrepairable.contains_key(&key)) else { continue };
+                match self.repair(pair).await {
+                    Ok(0) => _ = self.unrepairable.insert(key, damage.clone()),
+                    Ok(objects) => info!(%copy, objects, leftover = %pair.leftover.copy, "repaired objects from a leftover"),
+                    Err(error) => warn!(%copy, leftover = %pair.leftover.copy, %error, "cannot repair from a leftover, retrying"),
+                }
+            }
+        }
+        self.rounds += 1;
+    }
+
+    async fn repair(&self, pair: Pair) -> Result<u64, JobError> {
+        let leftover = self.archives.reach(pair.leftover, self.rounds)?;
+        Ok(repair(pair, leftover, self.store).await?)
+    }
+}
+
+/// `None` if the archive has no home.
+pub(super) const fn pair_of(Leftover { id, location, archive }: Leftover) -> Option<Pair> {
+    if let ArchiveFate::Stored { home } = archive { Some(Pair { id, leftover: location, home }) } else { None }
+}

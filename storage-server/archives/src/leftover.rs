@@ -1,0 +1,103 @@
+//! The copy that a move has left behind, and the home of its archive. Each protects the other.
+//!
+//! The ledger knows where the home should be, but only its disk knows what it holds. So before a leftover is deleted, the home
+//! reads the same objects back. If the home is damaged, it fetches the objects from the leftover, which stays until then.
+
+use bursar_domain::{
+    MoveId,
+    archive::{CopyId, Location},
+    store_point::Quota,
+};
+use bursar_net::Folder;
+use bursar_protocol::{ArchiveRefusal, ArchiveRefusalCode as Code, Listing, ObjectInfo};
+
+use crate::{
+    ArchiveStore, ClientError, Source,
+    channel::{malformed, pages},
+    copy::{Piece, SourceClient},
+    layout::{if_found, incoming_name},
+    store::{Author, Limits},
+};
+
+/// A leftover copy, and the home of its archive.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Pair {
+    /// The move that has left the copy behind.
+    pub id: MoveId,
+    pub leftover: Location,
+    pub home: Location,
+}
+
+impl ArchiveStore {
+    pub(crate) async fn list_leftover(&self, copy: CopyId) -> Result<Listing, ArchiveRefusal> {
+        let Some(folder) = self.open_leftover(copy).await? else { return Ok(Listing::default()) };
+        self.list_folder(folder).await
+    }
+
+    /// The leftover of a failed move can be incomplete.
+    pub(crate) async fn open_leftover(&self, copy: CopyId) -> Result<Option<Box<dyn Folder>>, ArchiveRefusal> {
+        self.locked(copy, move |store| {
+            let root = store.root()?;
+            match if_found(root.open(&copy.to_string()))? {
+                None => Ok(if_found(root.open(&incoming_name(copy)))?),
+                complete => Ok(complete),
+            }
+        })
+        .await
+    }
+}
+
+/// Succeeds if the home has no damage, and has just read each object of the leftover from its disk, unless the device has deleted it.
+pub async fn read_back(pair: Pair, home: Source, leftover: &ArchiveStore) -> Result<(), ClientError> {
+    let listing = leftover.list_leftover(pair.leftover.copy).await?;
+    if listing == Listing::default() {
+        return Ok(());
+    }
+    let mut home = SourceClient::of_pair(home, pair, pair.home);
+    for page in pages(&listing) {
+        home.read_back(page).await?;
+    }
+    // Objects can have vanished since they were read.
+    home.read_back(Listing::default()).await
+}
+
+/// Replaces the damaged and missing objects of the home that the leftover has intact, and returns their number. An object is
+/// accepted only with the hash that the home's inventory has for it.
+pub async fn repair(pair: Pair, leftover: Source, home: &ArchiveStore) -> Result<u64, ClientError> {
+    let (mut leftover, copy) = (SourceClient::of_pair(leftover, pair, pair.leftover), pair.home.copy);
+    let available = leftover.list_leftover().await?.objects;
+    let mut repaired = 0;
+    for object in home.prepare_repair(copy, available).await? {
+        match fetch(&mut leftover, home, copy, object).await {
+            Ok(()) => repaired += 1,
+            // The leftover has lost the object too, or the device has put or deleted it meanwhile.
+            Err(error)
+                if matches!(
+                    error.code(),
+                    Some(Code::ObjectDamaged | Code::ObjectNotFound | Code::HashMismatch | Code::ObjectExists)
+                ) => {}
+            Err(error) => return Err(error),
+        }
+    }
+    Ok(repaired)
+}
+
+async fn fetch(leftover: &mut SourceClient, home: &ArchiveStore, copy: CopyId, object: ObjectInfo) -> Result<(), ClientError> {
+    // The object already counts for the quota.
+    let limits = Limits { quota: Quota::Unlimited, reserve_percent: 0 };
+    let transfer = async {
+        let mut remaining = object.size;
+        let mut upload = home.begin_upload(copy, Author::Repair, object.clone(), limits).await?;
+        let mut download = leftover.read_leftover(object).await?;
+        while let Some(pieces) = download.next().await? {
+            let data: Vec<_> = pieces.into_iter().filter_map(Piece::into_data).collect();
+            let bytes = data.iter().map(|bytes| bytes.len() as u64).sum();
+            remaining = remaining.checked_sub(bytes).ok_or_else(|| malformed("more data than requested"))?;
+            upload = home.write(upload, data).await?;
+        }
+        Ok(home.commit(upload).await?)
+    };
+    let result = transfer.await;
+    home.sweep().await;
+    result
+}

@@ -1,0 +1,46 @@
+//! Seals a copy against writes, before the last pass of a move.
+
+use std::io;
+
+use bursar_domain::archive::{CopyId, Generation};
+use bursar_net::Folder;
+use bursar_protocol::ArchiveRefusal;
+
+use super::{ArchiveStore, inventories::Durability};
+use crate::{inventory::Change, layout::SEAL};
+
+impl ArchiveStore {
+    /// From its return on, only writes with a fence above `generation` commit.
+    ///
+    /// The seal is a file of its own, which former versions read too. A full disk is the one that most needs to be emptied, so if it
+    /// refuses the file, the record in the inventory is enough.
+    pub(crate) async fn seal(&self, copy: CopyId, generation: Generation) -> Result<(), ArchiveRefusal> {
+        self.in_copy(copy, move |store, folder| {
+            // An existing seal is written again, because a killed process may have left it unsynced.
+            let former = store.account(|accounts| accounts.seal(copy));
+            let seal = former.map_or(generation, |former| former.max(generation));
+            let written = write_file(&*folder, seal, former != Some(seal));
+            let durability = if written.is_ok() { Durability::Eventual } else { Durability::Immediate };
+            let recorded = store.record(copy, &*folder, Change::Seal(seal), durability);
+            written.or_else(|error| recorded.map_err(|_| error))?;
+            bursar_net::point!("archive.seal.synced");
+            store.account(|accounts| accounts.change(copy, |account| account.seal = Some(seal)));
+            if let Some(former) = former.filter(|former| *former != seal && durability == Durability::Eventual) {
+                let _harmless_if_it_stays = folder.remove(&format!("{SEAL}{former}"));
+            }
+            Ok(())
+        })
+        .await
+    }
+}
+
+fn write_file(folder: &dyn Folder, seal: Generation, is_new: bool) -> io::Result<()> {
+    let name = format!("{SEAL}{seal}");
+    let written = folder.append_file(&name).and_then(|file| file.sync());
+    bursar_net::point!("archive.seal.written");
+    let synced = written.and_then(|()| folder.sync());
+    if synced.is_err() && is_new {
+        let _undone = folder.remove(&name);
+    }
+    synced
+}
