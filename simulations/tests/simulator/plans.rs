@@ -201,7 +201,9 @@ fn each_fault_takes_effect_and_ends() {
     let plan = plan_without_faults();
     assert_eq!(run_traced(&plan).0.result, Ok(()));
     let kinds = kinds(&plan);
-    let tried: BTreeSet<String> = kinds.iter().map(|(kind, _)| kind_name(kind)).chain(["reset".to_owned()]).collect();
+    // These have no duration, and tests of their own.
+    let instant = ["reset", "damaged_home"].map(str::to_owned);
+    let tried: BTreeSet<String> = kinds.iter().map(|(kind, _)| kind_name(kind)).chain(instant).collect();
     assert_eq!(tried, variants::of::<FaultKind>().iter().map(|name| (*name).to_owned()).collect());
     for (kind, shows) in kinds.into_iter().step_by(scaled(4, 1)) {
         // The first fault ends by itself. The second one is still in effect when the plan ends.
