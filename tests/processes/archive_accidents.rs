@@ -14,6 +14,7 @@ use crate::support::{
     Fleet,
     archives::{Objects, Vault, assert_restorable, connect, create_archive, fill, put, read},
     disk::copy_folder,
+    stderr_of,
     storage::alerts,
     until,
 };
@@ -123,6 +124,15 @@ async fn vanished_objects_fail_the_verification_until_they_are_deleted() {
         backup.delete(&name.parse().expect("a name")).await.expect("the loss is accepted");
     }
     scene.until_alert(true).await;
+}
+
+#[tokio::test]
+async fn missing_directory_fails_the_verification_without_a_long_wait() {
+    let scene = Scene::new(&[100]).await;
+    fs::remove_dir_all(scene.vault.directory_of(&scene.archive)).expect("the directory is removed");
+    let verified = scene.vault.fleet.run_command(["archive", "verify", "laptop-1"]);
+    let expected = format!("the directory {} is missing on store point", scene.archive.home.directory);
+    assert!(verified.status.code() == Some(5) && stderr_of(&verified).contains(&expected), "{verified:?}");
 }
 
 #[tokio::test]

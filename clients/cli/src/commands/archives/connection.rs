@@ -11,7 +11,7 @@ use bursar_net::{
 };
 use bursar_protocol::{ArchiveRefusal, ArchiveRefusalCode, SignedTicket};
 use bursar_wire::{
-    archives::{ArchiveTicket, TicketAccess},
+    archives::{Archive, ArchiveTicket, TicketAccess},
     wording::sentence,
 };
 use clap::Args;
@@ -128,7 +128,7 @@ impl Connection<'_> {
         action: &str,
         mut send: impl AsyncFnMut(&mut ArchiveClient, &mut Console) -> Result<T, ClientError>,
     ) -> Result<T, Failure> {
-        let (mut first_refusal, mut pause) = (None, PAUSE_MIN);
+        let (mut first_refusal, mut pause, mut absences) = (None, PAUSE_MIN, 0);
         loop {
             let (mut client, ticket) = match self.connected.take() {
                 Some(connected) => connected,
@@ -141,6 +141,20 @@ impl Connection<'_> {
                 }
                 Err(error) => error,
             };
+            // The first refusal usually means that the archive has just moved.
+            absences += u32::from(error.code() == Some(ArchiveRefusalCode::ArchiveNotHere));
+            if absences > 1
+                && let Some(Archive { guid, home, .. }) = self.source.missing_archive().await
+            {
+                let store_point = home.store_point_name.unwrap_or_else(|| home.store_point.to_string());
+                let message = format!(
+                    "Cannot {action}: the directory {} is missing on store point “{store_point}”. (archive_not_here)",
+                    home.directory
+                );
+                return Err(Failure::new(Exit::Conflict, message, format!("bursar archive show {guid}")).with_hint(
+                    "Bring the directory back. If a move has left a copy behind, the server repairs the archive by itself.",
+                ));
+            }
             let is_file = matches!(self.source, TicketSource::File(_));
             let code =
                 error.code().filter(|code| *code == ArchiveRefusalCode::ServerBusy || (needs_new_ticket(*code) && !is_file));

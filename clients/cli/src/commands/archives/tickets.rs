@@ -6,9 +6,9 @@ use bursar_device::DeviceClient;
 use bursar_net::{DiskFiles, Files, shell::quoted_path};
 use bursar_wire::{
     Client,
-    archives::{ArchiveTicket, RequestTicket, TicketAccess},
+    archives::{Archive, ArchiveTicket, RequestTicket, TicketAccess},
     client::Change,
-    query::Consistency,
+    query::{Consistency, ReadQuery},
 };
 use clap::{
     Args,
@@ -65,6 +65,14 @@ impl TicketSource {
             Self::Device { client, destination } => client.backup_ticket(*destination).await.map_err(explain_device_error),
             Self::File(ticket) => Ok(ticket.clone()),
         }
+    }
+
+    /// The archive, if the authority says that its directory is missing. Devices and ticket files cannot ask.
+    pub async fn missing_archive(&self) -> Option<Archive> {
+        let Self::Operator { client, archive, stale } = self else { return None };
+        let query = ReadQuery { consistency: stale.then_some(Consistency::Stale), ..ReadQuery::default() };
+        let archive: Archive = client.get(&format!("archives/{archive}"), &query).await.ok()?.json().ok()?;
+        archive.damage.as_ref().is_some_and(|damage| damage.code == "missing").then_some(archive)
     }
 }
 
