@@ -78,3 +78,17 @@ async fn node_without_a_quorum_sends_a_stale_backup() {
     let cut = shell.run("head -c -1 last.backup > cut; bursar cluster backup verify cut --key-file backup.key --offline");
     assert!(cut.status.code() == Some(1) && stderr_of(&cut).contains("damaged or incomplete"), "{}", stderr_of(&cut));
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn backups_are_not_written_into_the_ledger() {
+    let fleet = Fleet::single_node().await;
+    let ledger = fleet.node(1).dir.join("ledger");
+    let mut manual = Manual::of(&fleet, &[("/mnt/backups", "$HOME/link")]);
+    manual.shell.output_of(&format!("ln -s {} $HOME/link", ledger.display()));
+    manual.run_page(BACKUPS_PAGE);
+    let failed = until("the failure is shown", async || {
+        fleet.status().await.checks.into_iter().find(|check| check.code == "backup_failed")
+    });
+    assert!(failed.await.summary.contains("holds the node's own data"));
+    assert!(!files_in(&ledger).iter().any(|name| name.starts_with("bursar-")));
+}

@@ -246,7 +246,7 @@ pub async fn run_extended(
     let Advertised { peer, api, control } = &config.advertised;
     info!(node = %identity.node, %peer, %api, %control, "authority node started");
 
-    let backups = ScheduledBackups { world, node: &node, cluster_key: &cluster_key };
+    let backups = ScheduledBackups::new(world, &node, &cluster_key, &directory);
     let notifier = Notifier { node: node.clone(), sender: Arc::clone(&world.sender), cluster_key: cluster_key.clone() };
     let ended = tokio::select! {
         by = shutdown_signal => {

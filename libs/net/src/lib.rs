@@ -87,4 +87,4 @@ pub use tls::{
     PublicKey, SEALED_CA_KEY, SealError, Secured, SelfSignedCertificate, SubjectName, TlsAcceptor, TlsConnector,
     TlsPinnedConnector, TlsTransport, Transport, Trust, TrustError, VerifiedIdentity,
 };
-pub use volumes::{DiskVolumes, Folder, OpenFile, Space, Volumes};
+pub use volumes::{DiskVolumes, Folder, OpenFile, Space, Volumes, find_unmounted};

@@ -4,11 +4,13 @@
 //! return the errors of the operating system, because callers distinguish them by kind.
 
 mod disk;
+mod fstab;
 
 use std::io;
 use std::path::{Path, PathBuf};
 
 pub use disk::DiskVolumes;
+pub use fstab::find_unmounted;
 
 pub trait Volumes: Send + Sync + 'static {
     /// Opens the directory at `path`. The last component must not be a symbolic link.

@@ -1,8 +1,14 @@
 //! A task of the leader: takes the scheduled backups, and reports when backups become overdue.
 
 mod verifier;
+mod watchdog;
 
-use std::{convert::Infallible, path::PathBuf, sync::Arc, time::Duration};
+use std::{
+    convert::Infallible,
+    path::{Path, PathBuf},
+    sync::Arc,
+    time::Duration,
+};
 
 use bursar_api::Authority;
 use bursar_backup::{BackupWriter, Header, KeyError, ReadError, Recipient, WriteError};
@@ -13,22 +19,31 @@ use bursar_domain::{
 };
 use bursar_fleet::report_corruption;
 use bursar_host::World;
-use bursar_net::{ClusterKey, FileError, Files, JobLost};
+use bursar_net::{ClusterKey, FileError, Files, JobLost, find_unmounted};
 use bursar_raft::{Node, Proposed, internal_submission};
 use tokio::time::{Instant, sleep};
 use tracing::{info, warn};
 
+use crate::directory::DataDirectory;
 use verifier::BackupVerifier;
+use watchdog::Watchdog;
 
 const CHECK_INTERVAL: Duration = Duration::from_secs(1);
 /// The delay after a failure, unless the settings change.
 const RETRY_DELAY: Duration = Duration::from_secs(60);
 const SUBMIT_TIMEOUT: Duration = Duration::from_secs(10);
+/// The time limit for one file operation.
+const FILE_TIMEOUT: Duration = Duration::from_secs(120);
+/// The time limit for reading a whole backup and rebuilding its ledger.
+const VERIFY_TIMEOUT: Duration = Duration::from_secs(3_600);
 
 pub(crate) struct ScheduledBackups<'w> {
-    pub(crate) world: &'w World,
-    pub(crate) node: &'w Node,
-    pub(crate) cluster_key: &'w ClusterKey,
+    world: &'w World,
+    node: &'w Node,
+    cluster_key: &'w ClusterKey,
+    /// The directories whose files the node itself creates and deletes.
+    reserved: [PathBuf; 3],
+    watchdog: Watchdog,
 }
 
 /// Why a scheduled backup failed.
@@ -38,6 +53,12 @@ enum BackupError {
     File(#[from] FileError),
     #[error("{} does not exist on this node: create it on every node", .0.display())]
     NoDirectory(PathBuf),
+    #[error("{0} is in /etc/fstab, but is not mounted on this node: mount it")]
+    Unmounted(String),
+    #[error("{} holds the node's own data: choose another directory with `bursar cluster backup configure --directory`", .0.display())]
+    Reserved(PathBuf),
+    #[error("{} does not respond: check its disk or share, or choose another directory", .0.display())]
+    Hangs(PathBuf),
     #[error("a recipient is invalid: {0}")]
     Recipient(#[from] KeyError),
     #[error(transparent)]
@@ -48,7 +69,12 @@ enum BackupError {
     Lost(#[from] JobLost),
 }
 
-impl ScheduledBackups<'_> {
+impl<'w> ScheduledBackups<'w> {
+    pub(crate) fn new(world: &'w World, node: &'w Node, cluster_key: &'w ClusterKey, data: &DataDirectory) -> Self {
+        let (reserved, watchdog) = ([data.log(), data.ledger(), data.releases()], Watchdog::new(Arc::clone(&world.detached)));
+        Self { world, node, cluster_key, reserved, watchdog }
+    }
+
     pub(crate) async fn run(&self) -> Infallible {
         self.node.while_leading(|| self.lead()).await
     }
@@ -115,21 +141,18 @@ impl ScheduledBackups<'_> {
         let header = Header::of(state, &self.world.program.version, self.node.time().ledger).expect("a cluster has the settings");
         // Before anything can wait, so that the floor does not pass `state`.
         let source = self.node.backup_source();
-        let checked = directory.clone();
-        if !self.on_disk(move |files| files.exists(&checked)).await? {
-            return Err(BackupError::NoDirectory(directory));
-        }
+        self.check_directory(&directory).await?;
         // Nodes may share the directory, and a write of an earlier attempt may still hang.
         let partial_prefix = format!(".bursar-{}-{}-", header.cluster, self.node.id().0);
         let partial = directory.join(format!("{partial_prefix}{}.partial", header.taken_at.0));
         let writer = BackupWriter::new(&header, source, self.cluster_key, &recipients);
-        if let Err(error) = self.write(writer, partial.clone(), verifier).await {
+        if let Err(error) = self.write(writer, &directory, partial.clone(), verifier).await {
             // It only takes up space, which may be the cause.
-            let _ = self.on_disk(move |files| files.remove(&partial)).await;
+            let _ = self.on_disk(&directory, move |files| files.remove(&partial)).await;
             return Err(error);
         }
         let (name, keep) = (header.file_name(), settings.keep as usize);
-        self.on_disk(move |files| {
+        self.on_disk(&directory.clone(), move |files| {
             files.rename(&partial, &name)?;
             // The backup is complete, and must not be taken again because of old files.
             let names = files.list(&directory).unwrap_or_default();
@@ -146,24 +169,51 @@ impl ScheduledBackups<'_> {
         .await
     }
 
-    async fn write(&self, mut writer: BackupWriter, path: PathBuf, verifier: Option<BackupVerifier>) -> Result<(), BackupError> {
+    /// Refuses a directory in which a backup would not be where the operator expects it.
+    async fn check_directory(&self, directory: &Path) -> Result<(), BackupError> {
+        let (files, volumes) = (Arc::clone(&self.world.files), Arc::clone(&self.world.volumes));
+        let (path, reserved) = (directory.to_owned(), self.reserved.clone());
+        let check = move || {
+            let resolve = |path: &Path| volumes.canonical(path).unwrap_or_else(|_| path.to_owned());
+            let resolved = resolve(&path);
+            if let Some(mount_point) = find_unmounted(&*volumes, &resolved) {
+                return Err(BackupError::Unmounted(mount_point));
+            }
+            if let Some(reserved) = reserved.into_iter().find(|reserved| resolved.starts_with(resolve(reserved))) {
+                return Err(BackupError::Reserved(reserved));
+            }
+            if files.exists(&path)? { Ok(()) } else { Err(BackupError::NoDirectory(path)) }
+        };
+        self.watchdog.run(directory, FILE_TIMEOUT, check).await?
+    }
+
+    async fn write(
+        &self,
+        mut writer: BackupWriter,
+        directory: &Path,
+        path: PathBuf,
+        verifier: Option<BackupVerifier>,
+    ) -> Result<(), BackupError> {
         let mut offset = 0;
         while let Some((part, rest)) = writer.next_part(&*self.world.blocking).await? {
             writer = rest;
             let path = path.clone();
-            offset = self.on_disk(move |files| files.append(&path, offset, &part).map(|()| offset + part.len() as u64)).await?;
+            offset = self
+                .on_disk(directory, move |files| files.append(&path, offset, &part).map(|()| offset + part.len() as u64))
+                .await?;
         }
         let Some(verifier) = verifier else { return Ok(()) };
-        Ok(self.on_disk(move |files| Ok(verifier.verify(files, &path))).await??)
+        let files = Arc::clone(&self.world.files);
+        Ok(self.watchdog.run(directory, VERIFY_TIMEOUT, move || verifier.verify(&*files, &path)).await??)
     }
 
-    /// Runs file operations on a thread of their own: the directory may be on a network file system that hangs.
     async fn on_disk<T: Send + 'static>(
         &self,
+        directory: &Path,
         work: impl FnOnce(&dyn Files) -> Result<T, FileError> + Send + 'static,
     ) -> Result<T, BackupError> {
         let files = Arc::clone(&self.world.files);
-        Ok(self.world.detached.run(move || work(&*files)).await??)
+        Ok(self.watchdog.run(directory, FILE_TIMEOUT, move || work(&*files)).await??)
     }
 
     /// Returns whether the command was applied. Each task names another object, which keeps their request ids apart.
