@@ -22,7 +22,7 @@ const EXPORT: (u64, &str) = (87, "9297680d700a254e3e574e560ed0b2a814c4d251cf61b7
 /// The archive of `laptop-1` was moved, and that of `laptop-3` is cold.
 pub fn objects_are_read_back(release: &Release) {
     ReleasedFleet::run(release, async |mut fleet| {
-        let hash_leftover = format!("sha256sum {LEFTOVER_COPY}/*");
+        let hash_leftover = format!("sha256sum {LEFTOVER_COPY}/*.*");
         let leftover = fleet.shell.output_of(&hash_leftover);
         fleet.start_authority().await;
         fleet.start_storage_servers().await;
@@ -41,7 +41,9 @@ pub fn objects_are_read_back(release: &Release) {
         }
 
         assert!(read::<Move>(&fleet.client(), "moves/1").await.cleanup_pending);
+        // Each copy has gained an inventory, and its other files are unchanged.
         assert_eq!(fleet.shell.output_of(&hash_leftover), leftover);
+        fleet.shell.output_of(&format!("grep ' put file-0.bin ' {LEFTOVER_COPY}/inventory"));
     });
 }
 

@@ -1,8 +1,9 @@
 //! `bursar cluster raise-level`
 
+use clap::Parser;
 use serde_json::{Value, json};
 
-use crate::harness::{Harness, QUORUM_PROBE, dry_run_response, page, problem, stamp};
+use crate::harness::{Harness, Program, QUORUM_PROBE, dry_run_response, page, problem, stamp};
 
 const RAISE: &str = "PUT /api/v1/cluster/level";
 
@@ -43,10 +44,10 @@ async fn target_is_reached_step_by_step() {
     }
 }
 
-#[tokio::test]
-async fn newest_without_the_option_points_to_it() {
-    let result = Harness::start().await.run("cluster raise-level newest").await;
-    assert!(result.code == 2 && result.err.contains("use `--to newest`"), "{result:?}");
+#[test]
+fn newest_without_the_option_points_to_it() {
+    let message = Program::try_parse_from(["bursar", "cluster", "raise-level", "newest"]).unwrap_err().to_string();
+    assert!(message.contains("use `--to newest`"), "{message}");
 }
 
 #[tokio::test]
