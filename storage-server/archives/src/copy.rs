@@ -152,15 +152,16 @@ fn finish(store: &ArchiveStore, copy: CopyId, inventory: &Inventory) -> Result<(
     let folder = root.open(&incoming)?;
     // The cleanup relies on it: without an entry, an object that vanishes would count as deleted.
     let file = InventoryFile { folder: &*folder, name: INVENTORY };
-    let written = file.write(inventory)?;
+    let text = inventory.text();
+    let written = file.write(&text)?;
     // This syncs the directory too.
-    file.sync(written).inspect_err(|_| discard(store, &*root, copy))?;
+    let synced = file.sync(written).inspect_err(|_| discard(store, &*root, copy))?;
     bursar_net::point!("archive.copy.complete");
     root.rename_new(&incoming, &complete)?;
     bursar_net::point!("archive.copy.renamed");
     layout::sync_rename(&*root, &incoming, &complete)?;
-    store.account(|accounts| accounts.remove(copy));
-    store.open_copy(copy).map(drop)
+    store.complete(copy, inventory, text, synced);
+    Ok(())
 }
 
 struct Copier<'c> {

@@ -18,7 +18,6 @@ use std::{collections::BTreeMap, io};
 use bursar_domain::{
     Hash,
     archive::{Generation, Size},
-    hash::hex,
 };
 use bursar_net::Folder;
 use bursar_protocol::{ObjectInfo, ObjectName};
@@ -54,6 +53,29 @@ pub(crate) enum Change {
     Seal(Generation),
 }
 
+/// A sum over objects that does not depend on their order, so that each put and deletion can update it.
+#[derive(Clone, Copy, Default, PartialEq, Eq)]
+pub(crate) struct Fingerprint(u128);
+
+impl Fingerprint {
+    pub(crate) fn of<'n>(objects: impl Iterator<Item = (&'n ObjectName, Entry)>) -> Self {
+        objects.fold(Self::default(), |sum, (name, entry)| sum.with(name, entry))
+    }
+
+    pub(crate) fn with(self, name: &ObjectName, entry: Entry) -> Self {
+        Self(self.0.wrapping_add(Self::term(name, entry)))
+    }
+
+    pub(crate) fn without(self, name: &ObjectName, entry: Entry) -> Self {
+        Self(self.0.wrapping_sub(Self::term(name, entry)))
+    }
+
+    fn term(name: &ObjectName, entry: Entry) -> u128 {
+        let hash = blake3::keyed_hash(&entry.hash.unwrap_or(Hash::ZERO).0, name.as_str().as_bytes());
+        u128::from_be_bytes(*hash.as_bytes().first_chunk().expect("32 bytes"))
+    }
+}
+
 impl From<&ObjectInfo> for Entry {
     fn from(object: &ObjectInfo) -> Self {
         Self { size: object.size, hash: Some(object.hash) }
@@ -87,12 +109,16 @@ impl Inventory {
         Size { bytes, objects: self.objects.len() as u64 }
     }
 
+    pub(crate) fn fingerprint(&self) -> Fingerprint {
+        Fingerprint::of(self.objects.iter().map(|(name, entry)| (name, *entry)))
+    }
+
     /// How many lines or changes justify reading and rewriting the inventory of this many objects.
     pub(crate) const fn compaction_threshold(objects: u64) -> u64 {
         2 * objects + 1_000
     }
 
-    fn text(&self) -> String {
+    pub(crate) fn text(&self) -> String {
         let objects = self.objects.iter().map(|(name, entry)| Change::Put(name.clone(), *entry));
         let changes = objects.chain(self.seal.map(Change::Seal)).map(|change| change.line());
         [line(FORMAT)].into_iter().chain(changes).chain([line(&format!("version {}", self.version))]).collect()
@@ -102,7 +128,9 @@ impl Inventory {
 impl Change {
     fn line(&self) -> String {
         line(&match self {
-            Self::Put(name, Entry { size, hash: Some(hash) }) => format!("put {name} {size} {hash}"),
+            Self::Put(name, Entry { size, hash: Some(hash) }) => {
+                format!("put {name} {size} {}", blake3::Hash::from(hash.0).to_hex())
+            }
             Self::Put(name, Entry { size, hash: None }) => format!("put {name} {size}"),
             Self::Delete(name) => format!("delete {name}"),
             Self::Seal(generation) => format!("seal {generation}"),
@@ -121,12 +149,12 @@ impl Change {
     }
 }
 
-fn checksum(fact: &str) -> String {
-    hex::encode(&Hash::of(fact.as_bytes()).0[..4])
+fn checksum(fact: &str) -> u32 {
+    u32::from_be_bytes(*Hash::of(fact.as_bytes()).0.first_chunk().expect("32 bytes"))
 }
 
 fn line(fact: &str) -> String {
-    format!("{} {fact}\n", checksum(fact))
+    format!("{:08x} {fact}\n", checksum(fact))
 }
 
 /// What a file holds up to its first invalid line.
@@ -155,7 +183,7 @@ impl Parser {
     /// `None` if the line is invalid.
     fn push(&mut self, line: &[u8]) -> Option<()> {
         let (found, fact) = str::from_utf8(line).ok()?.split_once(' ')?;
-        if found != checksum(fact) || (self.lines == 0) != (fact == FORMAT) {
+        if u32::from_str_radix(found, 16) != Ok(checksum(fact)) || (self.lines == 0) != (fact == FORMAT) {
             return None;
         }
         if let Some(version) = fact.strip_prefix("version ") {
@@ -201,9 +229,8 @@ impl InventoryFile<'_> {
         Ok(Some(parser.finish(unparsed.is_empty().then_some(size))))
     }
 
-    /// Creates the file, or replaces it atomically. It is durable after [`sync`](Self::sync).
-    pub(crate) fn write(self, inventory: &Inventory) -> io::Result<Tail> {
-        let text = inventory.text();
+    /// Creates the file with an [`Inventory::text`], or replaces it atomically. It is durable after [`sync`](Self::sync).
+    pub(crate) fn write(self, text: &str) -> io::Result<Tail> {
         if matches!(if_found(self.folder.open_file(self.name)), Ok(None)) {
             self.folder.append_file(self.name)?.append(text.as_bytes())?;
         } else {

@@ -32,7 +32,7 @@ use tokio::{
 use tracing::warn;
 
 use crate::{
-    inventory::Entry,
+    inventory::{Entry, Fingerprint},
     layout::{self, DELETED, INCOMING, OBJECT, PART, UPLOAD, file_name, if_found, incoming_name, object_names},
     object,
 };
@@ -195,8 +195,13 @@ impl ArchiveStore {
 
     /// An object is listed as unreadable if its file has vanished, or is that of another object.
     pub(crate) async fn list(&self, copy: CopyId) -> Result<Listing, ArchiveRefusal> {
-        let (inventory, folder) = self.in_copy(copy, move |store, folder| Ok((store.audit(copy, &*folder)?, folder))).await?;
-        let Listing { mut objects, unreadable } = self.list_folder(folder).await?;
+        let listing = self.list_folder(self.in_copy(copy, |_, folder| Ok(folder)).await?).await?;
+        let found = Fingerprint::of(listing.objects.iter().map(|object| (&object.name, Entry::from(object))));
+        if self.account(|accounts| accounts.get(copy).is_some_and(|account| account.fingerprint == found)) {
+            return Ok(listing);
+        }
+        let Listing { mut objects, unreadable } = listing;
+        let inventory = self.in_copy(copy, move |store, folder| Ok(store.audit(copy, &*folder)?)).await?;
         let differs = |object: &&ObjectInfo| {
             inventory.objects.get(&object.name).is_some_and(|entry| entry.contradicts(Entry::from(*object)))
         };

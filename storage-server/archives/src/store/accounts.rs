@@ -13,13 +13,15 @@ use bursar_net::Space;
 use bursar_protocol::{ArchiveRefusal, ArchiveRefusalCode as Code, ObjectName};
 
 use super::{ArchiveStore, inventories::Tails};
-use crate::inventory::Entry;
+use crate::inventory::{Entry, Fingerprint};
 
 /// A complete copy. It changes only under the copy's lock.
 #[derive(Clone, Default)]
 pub(crate) struct Account {
     /// Includes the objects that are damaged or missing.
     pub(super) size: Size,
+    /// Of the objects that the copy must hold. A listing with the same one needs no audit. Damage can make it wrong until then.
+    pub(super) fingerprint: Fingerprint,
     pub(super) seal: Option<Generation>,
     /// With their entries in the inventory, from the next audit on.
     pub(super) damaged: BTreeMap<ObjectName, Option<Entry>>,
@@ -114,7 +116,7 @@ impl Accounts {
         }
     }
 
-    pub(crate) fn remove(&mut self, copy: CopyId) {
+    pub(super) fn remove(&mut self, copy: CopyId) {
         self.stored_bytes -= self.copies.remove(&copy).map_or(0, |account| account.size.bytes);
         self.incoming.remove(&copy);
         self.missing.remove(&copy);

@@ -66,7 +66,7 @@ impl ArchiveStore {
             changes.drain(..).for_each(|change| inventory.apply(change));
             account.tails = [None; 2];
         }
-        account.tails = inventories.catch_up(&inventory, account.tails);
+        account.tails = inventories.catch_up(|| inventory.text(), account.tails);
         if changes.is_empty() && account.tails.iter().any(Option::is_some) {
             account.unrecorded_deletions.clear();
         }
@@ -75,8 +75,10 @@ impl ArchiveStore {
         account.damaged.extend(inventory.objects.keys().filter(|name| !files.contains(name)).map(|name| (name.clone(), None)));
         account.damaged.iter_mut().for_each(|(name, entry)| *entry = inventory.objects.get(name).copied());
         account.damaged.extract_if(.., |_, entry| entry.is_none()).for_each(|(name, _)| remove_damage_record(folder, &name));
-        let (size, seal) = (inventory.size(), account.seal.max(inventory.seal));
-        self.account(|accounts| accounts.set(copy, Account { size, seal, unaudited_changes: 0, is_audited: true, ..account }));
+        let (size, fingerprint, seal) = (inventory.size(), inventory.fingerprint(), account.seal.max(inventory.seal));
+        self.account(|accounts| {
+            accounts.set(copy, Account { size, fingerprint, seal, unaudited_changes: 0, is_audited: true, ..account })
+        });
         Ok(inventory)
     }
 

@@ -5,13 +5,13 @@
 //!
 //! All functions block, and need the lock of the copy.
 
-use std::io;
+use std::{cell::LazyCell, io};
 
 use bursar_domain::archive::CopyId;
 use bursar_net::Folder;
 use tracing::warn;
 
-use super::ArchiveStore;
+use super::{Account, ArchiveStore};
 use crate::{
     inventory::{Change, Contents, Inventory, InventoryFile, Tail},
     layout::INVENTORY,
@@ -73,10 +73,11 @@ impl<'f> Inventories<'f> {
     }
 
     /// Rewrites the files that are behind, as far as their disks allow it.
-    pub(super) fn catch_up(&self, inventory: &Inventory, tails: Tails) -> Tails {
+    pub(super) fn catch_up(&self, text: impl FnOnce() -> String, tails: Tails) -> Tails {
+        let text = LazyCell::new(text);
         let write = |file: InventoryFile<'_>| {
             let warn = |error: &io::Error| warn!(copy = %self.copy, file = file.name, %error, "cannot write an inventory");
-            file.write(inventory).inspect_err(warn).ok()
+            file.write(&text).inspect_err(warn).ok()
         };
         let files = self.files();
         [0, 1].map(|index| tails[index].or_else(|| files[index].and_then(write)))
@@ -114,6 +115,16 @@ impl<'f> Inventories<'f> {
 }
 
 impl ArchiveStore {
+    /// A move has completed a copy, whose own inventory has this text and tail.
+    pub(crate) fn complete(&self, copy: CopyId, inventory: &Inventory, text: String, own: Tail) {
+        let tails = Inventories::of(self, copy, None).catch_up(|| text, [Some(own), None]);
+        let (size, fingerprint) = (inventory.size(), inventory.fingerprint());
+        self.account(|accounts| {
+            accounts.remove(copy);
+            accounts.set(copy, Account { size, fingerprint, tails, is_audited: true, ..Account::default() });
+        });
+    }
+
     pub(super) fn record(&self, copy: CopyId, folder: &dyn Folder, change: Change, durability: Durability) -> io::Result<()> {
         let inventories = Inventories::of(self, copy, Some(folder));
         let mut tails = self.account(|accounts| accounts.get(copy).map(|account| account.tails)).unwrap_or_default();
@@ -121,7 +132,8 @@ impl ArchiveStore {
         let recorded = inventories.update(&mut tails, durability, append).or_else(|_| {
             let mut inventory = inventories.read()?.newest;
             inventory.apply(change);
-            inventories.update(&mut tails, durability, |file, _| file.write(&inventory))
+            let text = inventory.text();
+            inventories.update(&mut tails, durability, |file, _| file.write(&text))
         });
         self.account(|accounts| {
             accounts.change(copy, |account| (account.tails, account.unaudited_changes) = (tails, account.unaudited_changes + 1));

@@ -71,7 +71,7 @@ impl ArchiveStore {
         }
         self.prepare_for(limits.quota).await?;
         self.in_copy(copy, move |store, folder| {
-            if store.check_put(copy, &*folder, author, &object)?.is_some_and(|replaced| replaced >= object.size) {
+            if store.check_put(copy, &*folder, author, &object)?.is_some_and(|replaced| replaced.size >= object.size) {
                 // A repair or a retry adds nothing.
                 limits.quota = Quota::Unlimited;
             }
@@ -122,7 +122,7 @@ impl ArchiveStore {
                 // The object is stored, and the next audit adds it if this fails.
                 (Author::Device { .. }, None) => store.record(copy, &*folder, put, Durability::Eventual).or(Ok(())),
             };
-            store.count_change(copy, &*folder, &object.name, replaced, Some(object.size));
+            store.count_change(copy, &*folder, &object.name, replaced, Some(Entry::from(&object)));
             drop(reservation);
             Ok(synced.and(recorded)?)
         })
@@ -156,7 +156,7 @@ impl ArchiveStore {
                 layout::sync_rename(&*folder, &file, &temporary.name)?;
                 temporary.is_renamed = folder.remove(&temporary.name).is_ok();
             }
-            store.count_change(copy, &*folder, &name, Some(entry.size), None);
+            store.count_change(copy, &*folder, &name, Some(entry), None);
             Ok(())
         })
         .await
@@ -190,46 +190,48 @@ impl ArchiveStore {
         Ok(())
     }
 
-    /// Returns the size of the object that is replaced.
+    /// Returns the entry of the object that is replaced.
     fn check_put(
         &self,
         copy: CopyId,
         folder: &dyn Folder,
         author: Author,
         object: &ObjectInfo,
-    ) -> Result<Option<u64>, StoreError> {
+    ) -> Result<Option<Entry>, StoreError> {
         match author {
             Author::Device { fence } => self.check_seal(copy, fence)?,
-            Author::Repair if self.may_repair(copy, folder, object)? => return Ok(Some(object.size)),
+            Author::Repair if self.may_repair(copy, folder, object)? => return Ok(Some(Entry::from(object))),
             Author::Repair => return Err(Code::ObjectExists.because(format!("object {} needs no repair", object.name)).into()),
         }
         let damaged = self.entry_of_damaged(copy, &object.name);
         let is_at_limit = self.account(|accounts| accounts.get(copy).is_some_and(|account| account.size.objects >= OBJECTS_MAX));
         match if_found(ObjectReader::open(folder, &object.name)) {
-            Ok(Some(stored)) if stored.info == *object || self.is_lacking(copy, object) => Ok(Some(object.size)),
+            Ok(Some(stored)) if stored.info == *object || self.is_lacking(copy, object) => Ok(Some(Entry::from(object))),
             Ok(Some(stored)) => {
                 Err(Code::ObjectExists.because(format!("object {} exists with hash {}", object.name, stored.info.hash)).into())
             }
             Ok(None) if is_at_limit && damaged.is_none() => {
                 Err(Code::TooManyObjects.because(format!("the archive has {OBJECTS_MAX} objects")).into())
             }
-            Ok(None) => Ok(damaged.map(|entry| entry.size)),
-            Err(error) if is_damage(&error) => Ok(damaged.or(read_entry(folder, &object.name)?).map(|entry| entry.size)),
+            Ok(None) => Ok(damaged),
+            Err(error) if is_damage(&error) => Ok(damaged.or(read_entry(folder, &object.name)?)),
             Err(error) => Err(error.into()),
         }
     }
 
-    /// `before` and `after` are the sizes of the object, or `None` if it is absent.
-    fn count_change(&self, copy: CopyId, folder: &dyn Folder, name: &ObjectName, before: Option<u64>, after: Option<u64>) {
+    /// `before` and `after` are `None` if the object is absent.
+    fn count_change(&self, copy: CopyId, folder: &dyn Folder, name: &ObjectName, before: Option<Entry>, after: Option<Entry>) {
         let mut was_damaged = false;
         self.account(|accounts| {
             accounts.change(copy, |account| {
                 // Saturating, because damage can change the size of a file. The next audit corrects the sum.
                 let Size { bytes, objects } = account.size;
                 account.size = Size {
-                    bytes: bytes.saturating_sub(before.unwrap_or(0)) + after.unwrap_or(0),
+                    bytes: bytes.saturating_sub(before.map_or(0, |entry| entry.size)) + after.map_or(0, |entry| entry.size),
                     objects: objects.saturating_sub(before.is_some().into()) + u64::from(after.is_some()),
                 };
+                let others = before.map_or(account.fingerprint, |entry| account.fingerprint.without(name, entry));
+                account.fingerprint = after.map_or(others, |entry| others.with(name, entry));
                 account.replacements += u64::from(before.is_some());
                 if after.is_some() {
                     account.unrecorded_deletions.remove(name);
