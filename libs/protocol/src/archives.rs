@@ -151,7 +151,7 @@ pub enum CopyOperation {
     Verify(ObjectName),
     /// From a leftover to the home: `Done`, once the home has read these objects from its disk and has no damage. After the
     /// last page, an empty one has the home compare all its files with its inventory.
-    ReadBack(Listing),
+    ReadBack(Vec<ObjectName>),
     /// From the home to a leftover, like `List`.
     ListLeftover,
     /// From the home to a leftover, like `Read`.

@@ -338,7 +338,7 @@ fn add_data_path(samples: &mut BTreeMap<&'static str, Sample>) {
         "copy_operation.seal": CopyOperation::Seal => CopyOperation::Seal,
         "copy_operation.read": CopyOperation::Read(_) => CopyOperation::Read(vec![(object(), 1)]),
         "copy_operation.verify": CopyOperation::Verify(_) => CopyOperation::Verify(name()),
-        "copy_operation.read_back": CopyOperation::ReadBack(_) => CopyOperation::ReadBack(Listing { objects: Vec::new(), unreadable: vec![name()] }),
+        "copy_operation.read_back": CopyOperation::ReadBack(_) => CopyOperation::ReadBack(vec![name()]),
         "copy_operation.list_leftover": CopyOperation::ListLeftover => CopyOperation::ListLeftover,
         "copy_operation.read_leftover": CopyOperation::ReadLeftover(_) => CopyOperation::ReadLeftover(object()),
     }

@@ -31,13 +31,6 @@ pub(crate) fn malformed(reason: &str) -> FrameError {
     FrameError::Malformed { reason: reason.to_owned() }
 }
 
-/// Splits a listing into parts that fit into a frame.
-pub(crate) fn pages(listing: &Listing) -> impl Iterator<Item = Listing> + Send {
-    let objects = listing.objects.chunks(PAGE_OBJECTS_MAX).map(|page| Listing { objects: page.to_vec(), unreadable: Vec::new() });
-    objects
-        .chain(listing.unreadable.chunks(PAGE_OBJECTS_MAX).map(|page| Listing { objects: Vec::new(), unreadable: page.to_vec() }))
-}
-
 fn timed_out() -> FrameError {
     FrameError::Io(io::Error::new(io::ErrorKind::TimedOut, format!("no progress within {} s", FRAME_TIMEOUT.as_secs())))
 }
@@ -106,8 +99,11 @@ impl Sender {
     }
 
     pub(crate) async fn send_pages(&mut self, listing: Listing) -> Result<(), FrameError> {
-        for page in pages(&listing) {
-            self.send(&ArchiveResponse::Page(page)).await?;
+        for objects in listing.objects.chunks(PAGE_OBJECTS_MAX) {
+            self.send(&ArchiveResponse::Page(Listing { objects: objects.to_vec(), unreadable: Vec::new() })).await?;
+        }
+        for names in listing.unreadable.chunks(PAGE_OBJECTS_MAX) {
+            self.send(&ArchiveResponse::Page(Listing { objects: Vec::new(), unreadable: names.to_vec() })).await?;
         }
         Ok(())
     }

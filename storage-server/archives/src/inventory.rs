@@ -53,29 +53,6 @@ pub(crate) enum Change {
     Seal(Generation),
 }
 
-/// A sum over objects that does not depend on their order, so that each put and deletion can update it.
-#[derive(Clone, Copy, Default, PartialEq, Eq)]
-pub(crate) struct Fingerprint(u128);
-
-impl Fingerprint {
-    pub(crate) fn of<'n>(objects: impl Iterator<Item = (&'n ObjectName, Entry)>) -> Self {
-        objects.fold(Self::default(), |sum, (name, entry)| sum.with(name, entry))
-    }
-
-    pub(crate) fn with(self, name: &ObjectName, entry: Entry) -> Self {
-        Self(self.0.wrapping_add(Self::term(name, entry)))
-    }
-
-    pub(crate) fn without(self, name: &ObjectName, entry: Entry) -> Self {
-        Self(self.0.wrapping_sub(Self::term(name, entry)))
-    }
-
-    fn term(name: &ObjectName, entry: Entry) -> u128 {
-        let hash = blake3::keyed_hash(&entry.hash.unwrap_or(Hash::ZERO).0, name.as_str().as_bytes());
-        u128::from_be_bytes(*hash.as_bytes().first_chunk().expect("32 bytes"))
-    }
-}
-
 impl From<&ObjectInfo> for Entry {
     fn from(object: &ObjectInfo) -> Self {
         Self { size: object.size, hash: Some(object.hash) }
@@ -107,10 +84,6 @@ impl Inventory {
     pub(crate) fn size(&self) -> Size {
         let bytes = self.objects.values().fold(0, |sum: u64, entry| sum.saturating_add(entry.size));
         Size { bytes, objects: self.objects.len() as u64 }
-    }
-
-    pub(crate) fn fingerprint(&self) -> Fingerprint {
-        Fingerprint::of(self.objects.iter().map(|(name, entry)| (name, *entry)))
     }
 
     /// How many lines or changes justify reading and rewriting the inventory of this many objects.

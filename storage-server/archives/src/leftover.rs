@@ -9,13 +9,13 @@ use bursar_domain::{
     store_point::Quota,
 };
 use bursar_net::Folder;
-use bursar_protocol::{ArchiveRefusal, ArchiveRefusalCode as Code, Listing, ObjectInfo};
+use bursar_protocol::{ArchiveRefusal, ArchiveRefusalCode as Code, Listing, ObjectInfo, PAGE_OBJECTS_MAX};
 
 use crate::{
     ArchiveStore, ClientError, Source,
-    channel::{malformed, pages},
+    channel::malformed,
     copy::{Piece, SourceClient},
-    layout::{if_found, incoming_name},
+    layout::{OBJECT, if_found, incoming_name, object_names},
     store::{Author, Limits},
 };
 
@@ -49,16 +49,17 @@ impl ArchiveStore {
 
 /// Succeeds if the home has no damage, and has just read each object of the leftover from its disk, unless the device has deleted it.
 pub async fn read_back(pair: Pair, home: Source, leftover: &ArchiveStore) -> Result<(), ClientError> {
-    let listing = leftover.list_leftover(pair.leftover.copy).await?;
-    if listing == Listing::default() {
+    let Some(folder) = leftover.open_leftover(pair.leftover.copy).await? else { return Ok(()) };
+    let names = leftover.run(move |_| Ok(object_names(&*folder, OBJECT)?)).await?;
+    if names.is_empty() {
         return Ok(());
     }
     let mut home = SourceClient::of_pair(home, pair, pair.home);
-    for page in pages(&listing) {
+    for page in names.chunks(PAGE_OBJECTS_MAX) {
         home.read_back(page).await?;
     }
     // Objects can have vanished since they were read.
-    home.read_back(Listing::default()).await
+    home.read_back(&[]).await
 }
 
 /// Replaces the damaged and missing objects of the home that the leftover has intact, and returns their number. An object is

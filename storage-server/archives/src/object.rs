@@ -33,7 +33,7 @@ pub(crate) fn damage(reason: &str) -> io::Error {
 
 /// Whether an error is that of the file, and not of the process or the machine.
 pub(crate) fn is_damage(error: &io::Error) -> bool {
-    matches!(error.kind(), io::ErrorKind::InvalidData | io::ErrorKind::UnexpectedEof)
+    matches!(error.kind(), io::ErrorKind::InvalidData | io::ErrorKind::UnexpectedEof | io::ErrorKind::IsADirectory)
         || error.raw_os_error().is_some_and(|code| MEDIUM_ERRORS.contains(&code))
 }
 

@@ -5,6 +5,7 @@
 
 mod accounts;
 mod audit;
+mod indexes;
 mod integrity;
 mod inventories;
 mod repair;
@@ -32,12 +33,13 @@ use tokio::{
 use tracing::warn;
 
 use crate::{
-    inventory::{Entry, Fingerprint},
+    inventory::Entry,
     layout::{self, DELETED, INCOMING, OBJECT, PART, UPLOAD, file_name, if_found, incoming_name, object_names},
     object,
 };
 use accounts::{Account, Accounts};
 pub(crate) use accounts::{Limits, Reservation};
+use indexes::{Index, Key};
 use inventories::Inventories;
 pub(crate) use upload::Author;
 
@@ -196,20 +198,25 @@ impl ArchiveStore {
     /// An object is listed as unreadable if its file has vanished, or is that of another object.
     pub(crate) async fn list(&self, copy: CopyId) -> Result<Listing, ArchiveRefusal> {
         let listing = self.list_folder(self.in_copy(copy, |_, folder| Ok(folder)).await?).await?;
-        let found = Fingerprint::of(listing.objects.iter().map(|object| (&object.name, Entry::from(object))));
-        if self.account(|accounts| accounts.get(copy).is_some_and(|account| account.fingerprint == found)) {
+        let found: Index = listing.objects.iter().map(Key::of).collect();
+        if self.account(|accounts| accounts.indexes.get(copy) == Some(&found)) {
             return Ok(listing);
         }
         let Listing { mut objects, unreadable } = listing;
-        let inventory = self.in_copy(copy, move |store, folder| Ok(store.audit(copy, &*folder)?)).await?;
-        let differs = |object: &&ObjectInfo| {
-            inventory.objects.get(&object.name).is_some_and(|entry| entry.contradicts(Entry::from(*object)))
+        let audit = move |store: &Self, folder: Box<dyn Folder>| {
+            let inventory = store.audit(copy, &*folder)?;
+            let differs = |object: &&ObjectInfo| {
+                inventory.objects.get(&object.name).is_some_and(|entry| entry.contradicts(Entry::from(*object)))
+            };
+            // Their device may have replaced them since they were listed.
+            let suspects: Vec<_> = objects.iter().filter(differs).map(|object| object.name.clone()).collect();
+            if !suspects.is_empty() {
+                store.audit_suspects(copy, &*folder, suspects)?;
+                objects.retain(|object| !store.is_another_object(copy, object));
+            }
+            Ok(objects)
         };
-        let suspects: Vec<_> = objects.iter().filter(differs).map(|object| object.name.clone()).collect();
-        if !suspects.is_empty() {
-            self.check_suspects(copy, suspects).await?;
-            objects.retain(|object| !self.is_another_object(copy, object));
-        }
+        let objects = self.in_copy(copy, audit).await?;
         let mut unreadable = BTreeSet::from_iter(unreadable);
         self.account(|accounts| {
             let damaged = accounts.get(copy).into_iter().flat_map(|account| account.damaged.keys());

@@ -72,9 +72,9 @@ impl SourceClient {
         }
     }
 
-    pub(crate) async fn read_back(&mut self, page: Listing) -> Result<(), ClientError> {
-        match self.call(CopyOperation::ReadBack(page.clone())).await? {
-            Call::Local(store) => Ok(store.read_back(self.route.from.copy, page).await?),
+    pub(crate) async fn read_back(&mut self, names: &[ObjectName]) -> Result<(), ClientError> {
+        match self.call(CopyOperation::ReadBack(names.to_vec())).await? {
+            Call::Local(store) => Ok(store.read_back(self.route.from.copy, names.to_vec()).await?),
             Call::Remote(channel) => self.receive_done(channel).await,
         }
     }

@@ -43,7 +43,7 @@ impl ArchiveService {
                 let object = sender.during(store.verify(copy, &name)).await??;
                 sender.feed(&ArchiveResponse::Object(object))?;
             }
-            CopyOperation::ReadBack(page) => sender.during(store.read_back(copy, page)).await??,
+            CopyOperation::ReadBack(names) => sender.during(store.read_back(copy, names)).await??,
             CopyOperation::ListLeftover => {
                 let listing = sender.during(store.list_leftover(copy)).await??;
                 sender.send_pages(listing).await?;

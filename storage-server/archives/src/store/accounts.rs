@@ -12,16 +12,14 @@ use bursar_domain::{
 use bursar_net::Space;
 use bursar_protocol::{ArchiveRefusal, ArchiveRefusalCode as Code, ObjectName};
 
-use super::{ArchiveStore, inventories::Tails};
-use crate::inventory::{Entry, Fingerprint};
+use super::{ArchiveStore, indexes::Indexes, inventories::Tails};
+use crate::inventory::Entry;
 
 /// A complete copy. It changes only under the copy's lock.
 #[derive(Clone, Default)]
 pub(crate) struct Account {
     /// Includes the objects that are damaged or missing.
     pub(super) size: Size,
-    /// Of the objects that the copy must hold. A listing with the same one needs no audit. Damage can make it wrong until then.
-    pub(super) fingerprint: Fingerprint,
     pub(super) seal: Option<Generation>,
     /// With their entries in the inventory, from the next audit on.
     pub(super) damaged: BTreeMap<ObjectName, Option<Entry>>,
@@ -49,6 +47,7 @@ pub(crate) struct Accounts {
     pub(super) last_upload: u64,
     /// The temporary files of uploads that have ended without a commit.
     pub(super) abandoned: Vec<(CopyId, String)>,
+    pub(super) indexes: Indexes,
     copies: BTreeMap<CopyId, Account>,
     /// With whether the mirror of the inventory exists. It does not if the copy was deleted here, or never created.
     missing: BTreeMap<CopyId, bool>,
@@ -118,6 +117,7 @@ impl Accounts {
 
     pub(super) fn remove(&mut self, copy: CopyId) {
         self.stored_bytes -= self.copies.remove(&copy).map_or(0, |account| account.size.bytes);
+        self.indexes.remove(copy);
         self.incoming.remove(&copy);
         self.missing.remove(&copy);
         self.changed_sizes.remove(&copy);

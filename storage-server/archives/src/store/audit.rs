@@ -7,11 +7,12 @@ use std::{collections::BTreeSet, io};
 
 use bursar_domain::archive::CopyId;
 use bursar_net::Folder;
-use bursar_protocol::ObjectName;
+use bursar_protocol::{ObjectInfo, ObjectName};
 use tracing::warn;
 
 use super::{
     Account, ArchiveStore,
+    indexes::{Key, index_of},
     integrity::{remove_damage_record, write_damage_record},
     inventories::{Found, Inventories},
 };
@@ -75,11 +76,24 @@ impl ArchiveStore {
         account.damaged.extend(inventory.objects.keys().filter(|name| !files.contains(name)).map(|name| (name.clone(), None)));
         account.damaged.iter_mut().for_each(|(name, entry)| *entry = inventory.objects.get(name).copied());
         account.damaged.extract_if(.., |_, entry| entry.is_none()).for_each(|(name, _)| remove_damage_record(folder, &name));
-        let (size, fingerprint, seal) = (inventory.size(), inventory.fingerprint(), account.seal.max(inventory.seal));
+        let (size, seal, index) = (inventory.size(), account.seal.max(inventory.seal), index_of(&inventory));
         self.account(|accounts| {
-            accounts.set(copy, Account { size, fingerprint, seal, unaudited_changes: 0, is_audited: true, ..account })
+            accounts.set(copy, Account { size, seal, unaudited_changes: 0, is_audited: true, ..account });
+            accounts.indexes.insert(copy, index);
         });
         Ok(inventory)
+    }
+
+    /// Whether the inventory has other contents under the name of a file. The object is then damaged.
+    pub(super) fn check_is_another_object(&self, copy: CopyId, folder: &dyn Folder, found: &ObjectInfo) -> io::Result<bool> {
+        let key = Key::of(found);
+        if self.account(|accounts| accounts.indexes.get(copy).is_some_and(|index| index.contains(&key))) {
+            return Ok(false);
+        }
+        if !self.is_another_object(copy, found) {
+            self.audit_suspects(copy, folder, vec![found.name.clone()])?;
+        }
+        Ok(self.is_another_object(copy, found))
     }
 
     /// Keeps the inventory files of a copy current and compact. If it fails, the next change retries.

@@ -4,7 +4,7 @@ use std::{collections::BTreeMap, io};
 
 use bursar_domain::archive::{CopyId, Damage};
 use bursar_net::Folder;
-use bursar_protocol::{ArchiveRefusal, ArchiveRefusalCode as Code, Listing, ObjectInfo, ObjectName};
+use bursar_protocol::{ArchiveRefusal, ArchiveRefusalCode as Code, ObjectInfo, ObjectName};
 use bytes::Bytes;
 use tracing::warn;
 
@@ -41,16 +41,11 @@ pub(super) fn remove_damage_record(folder: &dyn Folder, name: &ObjectName) {
 impl ArchiveStore {
     /// Compares the files of a copy with its inventory, and returns all known damage. It reads the contents of no object.
     pub async fn damage(&self, copy: CopyId) -> Result<Option<Damage>, ArchiveRefusal> {
-        or_missing(self.check_suspects(copy, Vec::new()).await)
+        or_missing(self.audit_damage(copy).await)
     }
 
-    /// Audits a copy, with these objects that were not as expected. Their device may have deleted or replaced them.
-    pub(super) async fn check_suspects(&self, copy: CopyId, suspects: Vec<ObjectName>) -> Result<Option<Damage>, ArchiveRefusal> {
-        self.in_copy(copy, move |store, folder| {
-            store.audit_suspects(copy, &*folder, suspects)?;
-            Ok(store.damage_of(copy))
-        })
-        .await
+    async fn audit_damage(&self, copy: CopyId) -> Result<Option<Damage>, ArchiveRefusal> {
+        self.in_copy(copy, move |store, folder| Ok(store.audit(copy, &*folder).map(|_| store.damage_of(copy))?)).await
     }
 
     fn damage_of(&self, copy: CopyId) -> Option<Damage> {
@@ -67,23 +62,17 @@ impl ArchiveStore {
         self.sweep().await;
         let scrub = async {
             let inventory = self.in_copy(copy, move |store, folder| Ok(store.audit(copy, &*folder)?)).await?;
-            let expected = inventory.objects.into_iter().map(|(name, entry)| (name, Some(entry))).collect();
-            self.check_suspects(copy, self.verify_all(copy, expected, Pacer::new(bytes_per_second)).await?).await
+            self.verify_all(copy, inventory.objects.into_keys().collect(), Pacer::new(bytes_per_second)).await?;
+            self.audit_damage(copy).await
         };
         or_missing(scrub.await)
     }
 
-    /// Checks the objects of a leftover in this copy, as far as the device has not deleted or replaced them. Fails if the copy has
-    /// any damage. Without objects, it audits the copy.
-    pub(crate) async fn read_back(&self, copy: CopyId, Listing { objects, unreadable }: Listing) -> Result<(), ArchiveRefusal> {
-        let described = objects.iter().map(|object| (object.name.clone(), Some(Entry::from(object))));
-        let expected: Vec<_> = described.chain(unreadable.into_iter().map(|name| (name, None))).collect();
-        if self.damage_of(copy).is_none() {
-            let is_last = expected.is_empty();
-            let suspects = self.verify_all(copy, expected, Pacer::new(None)).await?;
-            if is_last || !suspects.is_empty() {
-                self.check_suspects(copy, suspects).await?;
-            }
+    /// Checks these objects, as far as the device has not deleted them. Fails if the copy has any damage. Without names, it audits
+    /// the copy.
+    pub(crate) async fn read_back(&self, copy: CopyId, names: Vec<ObjectName>) -> Result<(), ArchiveRefusal> {
+        if self.damage_of(copy).is_none() && (names.is_empty() || !self.verify_all(copy, names, Pacer::new(None)).await?) {
+            self.audit_damage(copy).await?;
         }
         if let Some(Damage::Objects { count, first }) = self.damage_of(copy) {
             return Err(
@@ -94,23 +83,17 @@ impl ArchiveStore {
         self.in_copy(copy, |_, folder| Ok(folder.sync()?)).await
     }
 
-    /// Records the damaged objects, and returns those that are absent or not as expected.
-    async fn verify_all(
-        &self,
-        copy: CopyId,
-        expected: Vec<(ObjectName, Option<Entry>)>,
-        mut pacer: Pacer,
-    ) -> Result<Vec<ObjectName>, ArchiveRefusal> {
-        let mut suspects = Vec::new();
-        for (name, entry) in expected {
+    /// Records the damaged objects, and returns whether all have a file. Only an audit tells deleted objects from vanished ones.
+    async fn verify_all(&self, copy: CopyId, names: Vec<ObjectName>, mut pacer: Pacer) -> Result<bool, ArchiveRefusal> {
+        let mut are_present = true;
+        for name in names {
             match self.verify_at(copy, &name, &mut pacer).await {
-                Ok(found) if entry == Some(Entry::from(&found)) => {}
-                Err(refusal) if refusal.code == Code::ObjectDamaged => {}
-                Err(refusal) if refusal.code != Code::ObjectNotFound => return Err(refusal),
-                _ => suspects.push(name),
+                Err(refusal) if refusal.code == Code::ObjectNotFound => are_present = false,
+                Err(refusal) if refusal.code != Code::ObjectDamaged => return Err(refusal),
+                _ => {}
             }
         }
-        Ok(suspects)
+        Ok(are_present)
     }
 
     pub(crate) async fn verify(&self, copy: CopyId, name: &ObjectName) -> Result<ObjectInfo, ArchiveRefusal> {
@@ -218,7 +201,7 @@ impl ArchiveStore {
         let name = name.clone();
         self.in_copy(copy, move |store, folder| {
             let opened = match open(&*folder, &name) {
-                Ok(reader) if store.is_another_object(copy, &reader.info) => {
+                Ok(reader) if store.check_is_another_object(copy, &*folder, &reader.info)? => {
                     Err(damage("its file has other contents than were stored"))
                 }
                 opened => opened,

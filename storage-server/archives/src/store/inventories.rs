@@ -11,7 +11,7 @@ use bursar_domain::archive::CopyId;
 use bursar_net::Folder;
 use tracing::warn;
 
-use super::{Account, ArchiveStore};
+use super::{Account, ArchiveStore, indexes::index_of};
 use crate::{
     inventory::{Change, Contents, Inventory, InventoryFile, Tail},
     layout::INVENTORY,
@@ -118,10 +118,11 @@ impl ArchiveStore {
     /// A move has completed a copy, whose own inventory has this text and tail.
     pub(crate) fn complete(&self, copy: CopyId, inventory: &Inventory, text: String, own: Tail) {
         let tails = Inventories::of(self, copy, None).catch_up(|| text, [Some(own), None]);
-        let (size, fingerprint) = (inventory.size(), inventory.fingerprint());
+        let (size, index) = (inventory.size(), index_of(inventory));
         self.account(|accounts| {
             accounts.remove(copy);
-            accounts.set(copy, Account { size, fingerprint, tails, is_audited: true, ..Account::default() });
+            accounts.set(copy, Account { size, tails, is_audited: true, ..Account::default() });
+            accounts.indexes.insert(copy, index);
         });
     }
 

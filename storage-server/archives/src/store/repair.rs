@@ -38,7 +38,7 @@ impl ArchiveStore {
     }
 
     /// Whether the inventory has exactly this object, and it is damaged.
-    pub(super) fn is_lacking(&self, copy: CopyId, object: &ObjectInfo) -> bool {
+    fn is_lacking(&self, copy: CopyId, object: &ObjectInfo) -> bool {
         self.entry_of_damaged(copy, &object.name) == Some(Entry::from(object))
     }
 

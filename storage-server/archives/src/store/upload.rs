@@ -13,6 +13,7 @@ use tracing::debug;
 
 use super::{
     ArchiveStore, Limits, Reservation, StoreError,
+    indexes::Key,
     integrity::{not_found, remove_damage_record},
     inventories::Durability,
     is_full,
@@ -206,7 +207,10 @@ impl ArchiveStore {
         let damaged = self.entry_of_damaged(copy, &object.name);
         let is_at_limit = self.account(|accounts| accounts.get(copy).is_some_and(|account| account.size.objects >= OBJECTS_MAX));
         match if_found(ObjectReader::open(folder, &object.name)) {
-            Ok(Some(stored)) if stored.info == *object || self.is_lacking(copy, object) => Ok(Some(Entry::from(object))),
+            Ok(Some(stored)) if self.check_is_another_object(copy, folder, &stored.info)? => {
+                Ok(self.entry_of_damaged(copy, &object.name))
+            }
+            Ok(Some(stored)) if stored.info == *object => Ok(Some(Entry::from(object))),
             Ok(Some(stored)) => {
                 Err(Code::ObjectExists.because(format!("object {} exists with hash {}", object.name, stored.info.hash)).into())
             }
@@ -222,7 +226,9 @@ impl ArchiveStore {
     /// `before` and `after` are `None` if the object is absent.
     fn count_change(&self, copy: CopyId, folder: &dyn Folder, name: &ObjectName, before: Option<Entry>, after: Option<Entry>) {
         let mut was_damaged = false;
+        let [old_key, new_key] = [before, after].map(|entry| entry.map(|entry| Key::new(name, entry)));
         self.account(|accounts| {
+            accounts.indexes.replace(copy, old_key, new_key);
             accounts.change(copy, |account| {
                 // Saturating, because damage can change the size of a file. The next audit corrects the sum.
                 let Size { bytes, objects } = account.size;
@@ -230,8 +236,6 @@ impl ArchiveStore {
                     bytes: bytes.saturating_sub(before.map_or(0, |entry| entry.size)) + after.map_or(0, |entry| entry.size),
                     objects: objects.saturating_sub(before.is_some().into()) + u64::from(after.is_some()),
                 };
-                let others = before.map_or(account.fingerprint, |entry| account.fingerprint.without(name, entry));
-                account.fingerprint = after.map_or(others, |entry| others.with(name, entry));
                 account.replacements += u64::from(before.is_some());
                 if after.is_some() {
                     account.unrecorded_deletions.remove(name);

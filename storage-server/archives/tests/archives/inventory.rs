@@ -93,13 +93,14 @@ async fn disk_in_an_older_state_lacks_named_objects() {
 
 #[tokio::test(start_paused = true)]
 async fn earlier_contents_of_an_object_are_never_restored() {
-    for reader in ["get after the disk was offline", "list", "scrub"] {
+    for reader in ["get", "get after the disk was offline", "list", "scrub"] {
         let mut server = server_with(&["a"]).await;
         let snapshot = server.disk.snapshot();
         server.delete("a").await.unwrap();
         server.put("a", 20).await.unwrap();
         fs::copy(snapshot.path().join(file("a")), server.disk.path(&file("a"))).unwrap();
         match reader {
+            "get" => {}
             "list" => assert!(server.client(Access::Restore).await.list().await.unwrap().objects.is_empty()),
             "scrub" => assert_eq!(server.disk.store.scrub(HOME.copy, None).await.unwrap(), damaged(1, "a")),
             _ => {
@@ -113,6 +114,25 @@ async fn earlier_contents_of_an_object_are_never_restored() {
         server.put("a", 20).await.unwrap();
         assert_eq!(server.disk.store.scrub(HOME.copy, None).await.unwrap(), None);
     }
+}
+
+#[tokio::test(start_paused = true)]
+async fn put_replaces_the_file_of_another_object() {
+    let server = server_with(&["a", "b"]).await;
+    fs::copy(server.disk.path(&file("b")), server.disk.path(&file("a"))).unwrap();
+    server.put("a", 10).await.unwrap();
+    assert_eq!(server.get("a", ByteRange::ALL).await.unwrap(), crate::support::object("a", 10).1);
+    assert_eq!((server.damage().await, size(&server).await), (None, Size { bytes: 20, objects: 2 }));
+}
+
+#[tokio::test(start_paused = true)]
+async fn directory_with_the_name_of_an_object_is_damage() {
+    let server = server_with(&["a"]).await;
+    fs::create_dir_all(server.disk.path(&file("sub/inner"))).unwrap();
+    assert_eq!(server.client(Access::Restore).await.list().await.unwrap().unreadable, ["sub".parse().unwrap()]);
+    assert_eq!(server.disk.store.scrub(HOME.copy, None).await.unwrap(), damaged(1, "sub"));
+    server.delete("sub").await.unwrap();
+    assert_eq!(server.damage().await, None);
 }
 
 #[tokio::test(start_paused = true)]

@@ -15,6 +15,8 @@ use super::{Archives, jobs::JobError};
 
 /// While damage remains, a leftover can come online, or a failed move can leave a new one.
 const RETRY_INTERVAL: Duration = Duration::from_secs(60);
+/// Damage that was unrepairable is tried again after this many rounds, because an operator may have removed a file in the way.
+const ROUNDS_TO_FORGET: usize = 10;
 
 pub(super) async fn run(archives: &Archives, store: &ArchiveStore, damage_found: &Notify) -> Infallible {
     let mut repairer = Repairer { archives, store, rounds: 0, unrepairable: BTreeMap::new() };
@@ -39,7 +41,8 @@ struct Repairer<'r> {
 impl Repairer<'_> {
     async fn round(&mut self) {
         let damaged = self.store.known_damage();
-        self.unrepairable.retain(|(home, _), damage| damaged.get(home) == Some(damage));
+        self.unrepairable
+            .retain(|(home, _), damage| damaged.get(home) == Some(damage) && !self.rounds.is_multiple_of(ROUNDS_TO_FORGET));
         for homes in damaged.keys().copied().collect::<Vec<_>>().chunks(ARCHIVES_PER_PAGE) {
             let found = self.archives.reports.leftovers(LeftoverQuery::OfHomes(homes.to_vec())).await;
             let found = found.inspect_err(|error| warn!(error, "cannot look for leftovers of damaged archives, retrying"));
