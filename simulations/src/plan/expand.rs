@@ -114,14 +114,15 @@ mod tests {
         let kinds_of = |plan: &Plan| -> BTreeSet<String> { plan.faults.iter().map(|fault| kind_name(&fault.kind)).collect() };
         let notifying: Vec<Plan> =
             (0..20).map(|seed| Plan::of_seed_with_notifications(seed, FleetOverrides::default())).collect();
-        let all: BTreeSet<String> = plans.iter().chain(&notifying).flat_map(kinds_of).collect();
+        let archiving = Plan::of_seed_with_archives(0, FleetOverrides::default());
+        let all: BTreeSet<String> = plans.iter().chain(&notifying).chain([&archiving]).flat_map(kinds_of).collect();
         let expected: BTreeSet<String> = variants::of::<FaultKind>().iter().map(|kind| (*kind).to_owned()).collect();
         assert_eq!(all, expected);
         let affects_clients = |kind: &FaultKind| kind.names().hosts.contains(&CLIENT_HOST);
         let client_faults = plans.iter().flat_map(|plan| &plan.faults).filter(|fault| affects_clients(&fault.kind));
         let client_faults: BTreeSet<String> = client_faults.map(|fault| kind_name(&fault.kind)).collect();
         assert_eq!(client_faults.into_iter().collect::<Vec<_>>(), ["one_way", "partition", "reset", "slow_link"]);
-        assert!(plans.iter().all(|plan| kinds_of(plan).len() < all.len() - 4));
+        assert!(plans.iter().all(|plan| kinds_of(plan).len() < all.len() - 5));
         let authorities: BTreeSet<usize> = plans.iter().map(|plan| plan.processes(Role::Authority).count()).collect();
         assert_eq!(authorities, (1..=5).collect());
         assert!(plans.iter().any(|plan| plan.processes(Role::StorageServer).count() > 20));
