@@ -141,7 +141,7 @@ async fn damaged_home_is_repaired_before_the_cleanup() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn leftover_is_kept_until_its_home_is_verified_or_its_archive_deleted() {
+async fn leftover_is_kept_without_a_verified_home() {
     let mut server = ArchiveServer::start(identity).await;
     server.projection.peers.insert(OTHER, other());
     let route = switch(&mut server).await;
