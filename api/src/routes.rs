@@ -33,6 +33,7 @@ mod store_points;
 pub(crate) mod support_bundle;
 pub(crate) mod test_messages;
 pub(crate) mod tokens;
+mod unknown_copies;
 mod upgrades;
 mod users;
 
@@ -86,6 +87,7 @@ nouns! {
     archive::Archive,
     archive_move::Move,
     drain::Drain,
+    unknown_copy::UnknownCopy,
 }
 
 /// A registered object kind: its implementation of [`Resource`].

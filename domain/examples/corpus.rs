@@ -6,6 +6,8 @@
 //! cargo run -p bursar-domain --example corpus
 //! ```
 
+#[path = "../tests/common/adoption_history.rs"]
+mod adoption_history;
 #[path = "../tests/common/archive_history.rs"]
 mod archive_history;
 #[path = "../tests/common/backup_history.rs"]
@@ -38,8 +40,8 @@ use std::{fs, io, path::Path};
 use bursar_domain::{Actor, Command, Hash, Proposal, RequestId, Submission, Timestamp};
 use bursar_testing::Ledger;
 use corpus::{
-    ARCHIVES, BACKUPS, DEVICES, FINALIZATION, FREE_SPACE, NOTIFICATIONS, RELEASES, RETENTION, UPGRADES, USERS, folder, joined,
-    summary,
+    ADOPTION, ARCHIVES, BACKUPS, DEVICES, FINALIZATION, FREE_SPACE, NOTIFICATIONS, RELEASES, RETENTION, UPGRADES, USERS, folder,
+    joined, summary,
 };
 
 /// The time before the first command of a history.
@@ -64,6 +66,7 @@ fn main() -> io::Result<()> {
         (FINALIZATION, SECOND_MS, finalization_history::commands()),
         (NOTIFICATIONS, SECOND_MS, notification_history::commands()),
         (ARCHIVES, SECOND_MS, archive_history::commands()),
+        (ADOPTION, SECOND_MS, adoption_history::commands()),
     ];
     for ([proposed, journal, led_to], step_ms, commands) in histories {
         if [proposed, journal, led_to].iter().all(|file| !folder.join(file).exists()) {

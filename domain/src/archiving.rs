@@ -3,3 +3,4 @@
 pub mod archive;
 pub mod archive_move;
 pub mod drain;
+pub mod unknown_copy;

@@ -35,7 +35,7 @@ mod values;
 
 // The folders group the modules for readers. Their paths are flat: `bursar_domain::site`.
 pub use alerting::{alert, alert_settings, channel, notification};
-pub use archiving::{archive, archive_move, drain};
+pub use archiving::{archive, archive_move, drain, unknown_copy};
 pub use authority::{authority_node, cluster, join_token, operation};
 pub use identity::{access, actor, permission, role, token, user};
 pub use ledger::{
@@ -62,7 +62,7 @@ pub use level::Level;
 pub use nouns::{
     AlertId, AlertSettingsId, ArchiveId, AuthorityNodeId, ChannelId, Command, DestinationId, DeviceGroupId, DeviceId, DrainId,
     Event, JoinTokenId, MoveId, NotificationId, ObjectRef, OperationId, ReleaseId, ReleaseKeyId, RoleId, ServerId, SiteId,
-    StorePointId, TokenId, UpgradeId, UserId,
+    StorePointId, TokenId, UnknownCopyId, UpgradeId, UserId,
 };
 pub use path::AbsolutePath;
 pub use permission::Permission;

@@ -267,7 +267,7 @@ macro_rules! nouns {
             $(pub(crate) $table: Table<crate::$module::$noun>,)*
             /// Derived from the servers and the store points.
             pub(crate) server_index: ServerIndex,
-            /// Derived from the archives and the moves.
+            /// Derived from the archives, the moves and the unknown copies.
             pub(crate) archive_index: ArchiveIndex,
         }
 
@@ -404,6 +404,8 @@ pub struct Counters {
     pub archive_move: u64,
     #[serde(default = "first", skip_serializing_if = "is_first")]
     pub drain: u64,
+    #[serde(default = "first", skip_serializing_if = "is_first")]
+    pub unknown_copy: u64,
 }
 
 impl Default for Counters {
@@ -431,6 +433,7 @@ impl Default for Counters {
             archive: first(),
             archive_move: first(),
             drain: first(),
+            unknown_copy: first(),
         }
     }
 }
@@ -588,5 +591,11 @@ nouns! {
         /// Includes drains that have ended.
         table: drains,
         encoding: 41,
+    }
+    unknown_copy::UnknownCopy {
+        /// The id of an unknown copy.
+        id: UnknownCopyId = "unknown copy",
+        table: unknown_copies,
+        encoding: 42,
     }
 }

@@ -6,6 +6,7 @@
 mod addresses;
 mod architecture;
 mod archive_accidents;
+mod archive_adoption;
 mod archive_balance;
 mod archive_kills;
 mod archives;

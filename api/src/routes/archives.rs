@@ -14,6 +14,7 @@ use bursar_wire::{
 };
 use utoipa_axum::{router::OpenApiRouter, routes};
 
+use super::unknown_copies::other_copies;
 use crate::{
     api::Service,
     auth::{authentication::Caller, visibility::Visibility},
@@ -36,6 +37,7 @@ impl Resource for Archive {
         Field::number("id", |archive| archive.id.0.to_string()),
         Field::text("guid", |archive| archive.guid.to_string()),
         Field::number("device", |archive| archive.device.0.to_string()),
+        Field::text_in_state("device_name", |archive, state| state.name_of(archive.device.into()).unwrap_or_default()),
         Field::number("destination", |archive| archive.destination.0.to_string()),
         Field::number("server", |archive| archive.home.server.0.to_string()),
         Field::number("store_point", |archive| archive.home.store_point.0.to_string()),
@@ -67,7 +69,8 @@ impl Resource for Archive {
 
 /// List archives.
 ///
-/// Supported `filter` fields: `id`, `guid`, `device`, `destination`, `server` and `store_point` (their IDs), `state`
+/// Supported `filter` fields: `id`, `guid`, `device`, `destination`, `server` and `store_point` (their IDs), `device_name`,
+/// `state`
 /// (`creating`, `active`, `cold`, `expired`, `deleting` or `lost`), `damaged` and `moving` (`true` or `false`), `bytes`, and
 /// `deletes_at` (for example `deletes_at~2031-05` for a month). Supported `sort` fields: `id`.
 #[utoipa::path(get, path = "/api/v1/archives", tag = "archives", operation_id = "list_archives", params(ListQuery),
@@ -102,7 +105,8 @@ async fn read(archive: ArchiveRef, read_request: ReadRequest<ReadQuery>) -> Hand
 
 /// Delete an archive now that is cold, expired, missing or lost.
 ///
-/// This cannot be undone.
+/// This cannot be undone, and also deletes the leftover copies of its moves. A dry run names each other copy in a warning with the
+/// code `other_copy`.
 #[utoipa::path(post, path = "/api/v1/archives/{id}/purge", tag = "archives", operation_id = "purge_archive",
     params(("id" = String, Path, description = "The ID or the GUID of the archive.")),
     security(("token" = ["storage.archive.purge"])),
@@ -119,5 +123,6 @@ async fn purge(State(service): State<Service>, archive: ArchiveRef, caller: Call
             if is_retry { ArchiveId(0) } else { archive.find(&view)?.id }
         }
     };
-    service.change(call, archives::purge(id)).await
+    let preview = |state: &domain::State, _: &[_]| other_copies(state, id, "is deleted, too");
+    service.change_with_preview(call, archives::purge(id), preview).await
 }

@@ -55,6 +55,8 @@ impl Resource for Device {
             .routes(routes!(read, edit, remove))
             .routes(routes!(deactivate))
             .routes(routes!(reactivate))
+            .routes(routes!(revoke_secret))
+            .routes(routes!(replace_secret))
     }
 
     fn table(state: &domain::State) -> &Table<Self> {
@@ -139,6 +141,27 @@ fn deletion_warning(state: &domain::State, record: &Record, now: LedgerTime) -> 
         now.to_clock_time(cold.deletion_time(state)?),
     );
     Some(Warning { code: "archive_deletion".to_owned(), detail })
+}
+
+/// Revoke the secret of a device.
+///
+/// The device can then neither check in, nor get tickets, nor enroll again. Its archives stay as they are. Tickets that were
+/// issued earlier stay valid until they expire. Requires feature level 6.
+#[utoipa::path(post, path = "/api/v1/devices/{id}/revoke-secret", tag = "devices", operation_id = "revoke_device_secret",
+    params(("id" = u64, Path)), security(("token" = ["device.edit"])),
+    responses((status = 200, description = "The updated device.", body = devices::Device)))]
+async fn revoke_secret(State(service): State<Service>, Id(id): Id, Bodiless(call): Bodiless) -> HandlerResult {
+    service.change(call, devices::revoke_secret(DeviceId(id))).await
+}
+
+/// Replace the secret of a device: revoke it, and let the device enroll once with a new one.
+///
+/// That enrollment needs the identity of the device and an enrollment key. Requires feature level 6.
+#[utoipa::path(post, path = "/api/v1/devices/{id}/replace-secret", tag = "devices", operation_id = "replace_device_secret",
+    params(("id" = u64, Path)), security(("token" = ["device.edit"])),
+    responses((status = 200, description = "The updated device.", body = devices::Device)))]
+async fn replace_secret(State(service): State<Service>, Id(id): Id, Bodiless(call): Bodiless) -> HandlerResult {
+    service.change(call, devices::replace_secret(DeviceId(id))).await
 }
 
 /// Reactivate a device: make its cold and expired archives active again.

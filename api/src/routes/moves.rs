@@ -37,7 +37,7 @@ impl Resource for Move {
         Field::one_of("stage", &["planned", "copying", "verified", "switched", "cleaned", "cancelled", "failed"], |row| {
             row.stage.code().to_owned()
         }),
-        Field::one_of("reason", &["balance", "drain", "manual"], |row| row.reason.code().to_owned()),
+        Field::one_of("reason", &["balance", "drain", "manual", "recovery"], |row| row.reason.code().to_owned()),
         Field::flag("active", |row| row.stage.is_active().to_string()),
     ];
 
@@ -58,7 +58,7 @@ impl Resource for Move {
 ///
 /// Supported `filter` fields: `id`, `archive` and `destination` (their IDs), `from` and `to` (store point IDs),
 /// `store_point` (the store point that holds the new or the leftover copy), `stage` (`planned`, `copying`, `verified`,
-/// `switched`, `cleaned`, `cancelled` or `failed`), `reason` (`balance`, `drain` or `manual`) and `active` (`true` until the move
+/// `switched`, `cleaned`, `cancelled` or `failed`), `reason` (`balance`, `drain`, `manual` or `recovery`) and `active` (`true` until the move
 /// has switched the home or ended, then `false`). Supported `sort` fields: `id`.
 #[utoipa::path(get, path = "/api/v1/moves", tag = "moves", operation_id = "list_moves", params(ListQuery),
     security(("token" = ["storage.store_point.read"])),

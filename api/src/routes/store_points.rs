@@ -6,6 +6,7 @@ use axum::{body::Body, extract::State};
 use bursar_domain::{
     self as domain, FieldFault, Permission, Rejection, ServerId, StorePointId,
     archive::{self, Amount},
+    excerpt::{Excerpt, LISTED_MAX},
     store_point::{Condition, Findings, Found, StorePoint},
     table::Table,
 };
@@ -16,12 +17,14 @@ use bursar_wire::{
     query::{ListQuery, ObservedQuery, ReadQuery},
     servers::ServerObservations,
     store_points::{
-        self, CreateStorePoint, CreatedStorePoint, EditStorePoint, StorePointCondition, StorePointDetails, StorePointIntent,
+        self, AttachStorePoint, CreateStorePoint, CreatedStorePoint, EditStorePoint, StorePointCondition, StorePointDetails,
+        StorePointIntent,
     },
 };
 use tokio::time::Instant;
 use utoipa_axum::{router::OpenApiRouter, routes};
 
+use super::unknown_copies::other_copies;
 use crate::{
     api::Service,
     http::{
@@ -76,6 +79,7 @@ impl Resource for StorePoint {
             .routes(routes!(drain))
             .routes(routes!(activate))
             .routes(routes!(abandon))
+            .routes(routes!(attach))
     }
 
     fn table(state: &domain::State) -> &Table<Self> {
@@ -135,6 +139,27 @@ async fn create(State(service): State<Service>, Id(id): Id, mutation: Mutation<C
         *response.body_mut() = Body::from(response::encode(&CreatedStorePoint { store_point, warnings: path_warnings }));
     }
     Ok(response)
+}
+
+/// Attach the directory of a former store point as a new store point, with all its archives.
+///
+/// The directory can be that of an abandoned store point, of one that a restore of the authority has lost, or of another cluster.
+/// The server replaces its identity, and reports the archives in it. Lost archives come back; those that the ledger does not have
+/// become unknown copies. The permissions are needed for the whole fleet. Requires feature level 6.
+#[utoipa::path(post, path = "/api/v1/servers/{id}/store-points/attach", tag = "store points", operation_id = "attach_store_point",
+    params(("id" = u64, Path)), request_body = AttachStorePoint,
+    security(("token" = ["storage.store_point.add"])),
+    responses((status = 201, description = "The new store point.", body = store_points::StorePoint),
+        (status = 403, description = "The caller lacks the permission, or `storage.archive.purge`.")))]
+async fn attach(State(service): State<Service>, Id(id): Id, mutation: Mutation<AttachStorePoint>) -> HandlerResult {
+    let (Mutation { call, body }, server) = (mutation, ServerId(id));
+    let best_case = body.clone().command(server, Findings { foreign_identity: true, ..best_findings(&body.directory) });
+    if let Some(response) = service.precheck(&call, best_case, |_| Ok(())).await? {
+        return Ok(response);
+    }
+    let inspection_deadline = call.deadline.min(Instant::now() + INSPECTION_TIMEOUT);
+    let Examined { findings, .. } = service.fleet.examine(server, &body.directory, inspection_deadline).await?;
+    service.change(call, body.command(server, findings)).await
 }
 
 /// Converts a finding about the path into a warning, or into an error if a store point can never work there.
@@ -249,8 +274,9 @@ async fn activate(State(service): State<Service>, Id(id): Id, Bodiless(call): Bo
 
 /// Abandon a store point whose disk is lost: retire it although it holds archives.
 ///
-/// Its archives become lost, and their devices get new ones. This cannot be undone, and is refused while the store point can be
-/// read. A dry run counts the archives in a warning with the code `archives_lost`.
+/// Its archives become lost, and their devices get new ones. It is refused while the store point can be read, or
+/// its server is in maintenance. If the disk returns, attaching it brings the archives back. A dry run counts the archives in a
+/// warning with the code `archives_lost`, and names other copies of them in warnings with the code `other_copy`.
 #[utoipa::path(post, path = "/api/v1/store-points/{id}/abandon", tag = "store points", operation_id = "abandon_store_point",
     params(("id" = u64, Path)),
     security(("token" = ["storage.store_point.remove"])),
@@ -260,8 +286,12 @@ async fn abandon(State(service): State<Service>, Id(id): Id, Bodiless(call): Bod
     let store_point = StorePointId(id);
     let preview = |state: &domain::State, _: &[_]| {
         let Amount { archives, bytes } = archive::holdings(state, store_point).stored;
-        let detail = format!("The archives on the store point will be lost: {archives} with {bytes} bytes in total.");
-        Vec::from_iter((archives > 0).then(|| Warning { code: "archives_lost".to_owned(), detail }))
+        let lost = || archive::on_store_point(state, store_point);
+        let devices: Excerpt<_> = lost().filter_map(|archive| state.name_of(archive.device.into())).collect();
+        let detail =
+            format!("The archives on the store point will be lost: {archives} with {bytes} bytes in total. Devices: {devices}.");
+        let copies = lost().flat_map(|archive| other_copies(state, archive.id, "is kept")).take(LISTED_MAX);
+        (archives > 0).then(|| Warning { code: "archives_lost".to_owned(), detail }).into_iter().chain(copies).collect()
     };
     service.change_with_preview(call, store_points::abandon(store_point), preview).await
 }

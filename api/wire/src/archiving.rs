@@ -4,3 +4,4 @@ pub mod archives;
 pub mod balance;
 pub mod drains;
 pub mod moves;
+pub mod unknown_copies;

@@ -3,5 +3,6 @@
 mod leader;
 mod leftovers;
 mod requests;
+mod surveys;
 
 pub(crate) use leader::run;

@@ -48,6 +48,9 @@ impl Shared {
             ServerRequest::ArchiveReports { request, reports } => self.record_archive_reports(server, &request, reports).await,
             ServerRequest::Archives { store_point, after } => self.list_archives(server, store_point, after).await,
             ServerRequest::Leftovers(query) => self.find_leftovers(server, query).await,
+            ServerRequest::Labels { store_point, copies } => self.find_labels(server, store_point, copies).await,
+            ServerRequest::SurveyRecord { store_point, first } => self.survey_record(server, store_point, first).await,
+            ServerRequest::Survey { request, survey } => self.record_survey(server, &request, survey).await,
         }
     }
 

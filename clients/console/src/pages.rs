@@ -29,6 +29,7 @@ mod sites;
 mod storage;
 mod store_points;
 mod tokens;
+mod unknown_copies;
 mod upgrades;
 mod users;
 
@@ -47,6 +48,7 @@ pub(crate) const AREAS: &[Area] = &[
     device_groups::AREA,
     devices::AREA,
     drains::AREA,
+    unknown_copies::AREA,
     history::AREA,
     invitations::AREA,
     moves::AREA,

@@ -76,7 +76,8 @@ pub enum Outcome {
     },
 }
 
-/// Enrolls the device of a directory. A device that is enrolled again keeps its identity, and stays as it was if that fails.
+/// Enrolls the device of a directory. A device that is enrolled again keeps its identity, and stays as it was if that fails. It
+/// replaces a secret that is revoked.
 pub async fn enroll(
     directory: &Path,
     files: Arc<dyn Files>,
@@ -86,10 +87,10 @@ pub async fn enroll(
     let directory = Directory::new(directory, files);
     let NewDevice { mut enrollment, name, platform, apps } = device;
     let key = std::mem::replace(&mut enrollment.key, Secret::new(""));
-    let identity = match directory.identity()? {
+    let mut identity = match directory.identity()? {
         Some(before) => Identity { platform, enrollment, ..before },
         None => {
-            let secret = Secret::new(random_text(&*entropy) + &random_text(&*entropy));
+            let secret = new_secret(&*entropy);
             let identity = Identity { id: None, guid: random_text(&*entropy), secret, platform, enrollment };
             // It is stored before the request, so that a repetition enrolls the same device.
             directory.write_identity(&identity)?;
@@ -101,12 +102,23 @@ pub async fn enroll(
         None => Some(directory.apps()?).filter(|known| !known.is_empty()).ok_or(DeviceError::NoApps)?,
     };
     let Identity { guid, platform, secret, .. } = identity.clone();
-    let request = EnrollDevice { key, guid, name, platform, apps, secret };
+    let mut request = EnrollDevice { key, guid, name, platform, apps, secret };
     let client = connect(&identity.enrollment, &[], None)?;
-    let enrolled: EnrolledDevice = client.post("devices/enroll", &request, Change::default()).await?.json()?;
+    let mut answer = client.post("devices/enroll", &request, Change::default()).await;
+    if matches!(&answer, Err(ClientError::Problem { problem, .. }) if problem.code == "device_secret_revoked") {
+        identity.secret = new_secret(&*entropy);
+        directory.write_identity(&identity)?;
+        request.secret = identity.secret.clone();
+        answer = client.post("devices/enroll", &request, Change::default()).await;
+    }
+    let enrolled: EnrolledDevice = answer?.json()?;
     directory.write_apps(&request.apps)?;
     directory.write_identity(&Identity { id: Some(enrolled.id), ..identity })?;
     Ok(enrolled)
+}
+
+fn new_secret(entropy: &dyn Entropy) -> Secret {
+    Secret::new(random_text(entropy) + &random_text(entropy))
 }
 
 /// 128 random bits in hexadecimal.

@@ -263,7 +263,10 @@ impl NounCommand for Command {
     }
 
     fn level(&self) -> Level {
-        Level::FIFTH
+        match self {
+            Self::Configure { kind, .. } => kind.level().max(Level::FIFTH),
+            Self::ConfigureGeneral { .. } => Level::FIFTH,
+        }
     }
 }
 

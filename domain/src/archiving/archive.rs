@@ -9,6 +9,7 @@
 //! any status ──> lost ──> (removed)          if its store point is abandoned
 //! ```
 
+mod access;
 mod display;
 mod index;
 mod lifecycle;
@@ -27,19 +28,23 @@ use crate::{
     draft::Draft,
     encoding::{Encoded, Kind},
     ids::ArchiveGuid,
+    level::Level,
     nouns::{ArchiveId, DestinationId, DeviceId, MoveId, ServerId, StorePointId},
     rejection::{Blocker, Rejection},
     state::{Stamp, State, advance_past},
-    store_point::Space,
+    store_point::{Space, WriteObstacle},
     table::Row,
     text::Text,
     time::Timestamp,
 };
 
-pub use index::{Amount, Holdings, by_size, holdings, of_device, on_store_point, past_deadline, pending_tasks, with_guid};
+pub use access::{AccessSummary, ObjectSummary};
+pub use index::{
+    Amount, Holdings, by_size, holdings, of_device, on_store_point, past_deadline, pending_tasks, with_guid, with_task,
+};
 pub(crate) use index::{ArchiveIndex, of_key};
 pub use lifecycle::{ADVANCED_MAX, TASKS_MAX, can_advance};
-pub(crate) use lifecycle::{device_changed, epoch_started};
+pub(crate) use lifecycle::{device_changed, epoch_started, forget, give_up, store_point_abandoned};
 pub use placing::{ARCHIVES_PER_DEVICE_MAX, PlacementReason, placed};
 pub use policy::{DAY_MS, Policy};
 pub use reports::REPORTS_MAX;
@@ -65,6 +70,12 @@ pub struct Archive {
     pub moving: Option<MoveId>,
     /// When its last move failed, or was cancelled by an operator. The planner leaves it in place for a while.
     pub move_failed_at: Option<Timestamp>,
+    /// Whether its server has yet to compare an adopted home with its inventory. From feature level 6 on, like the field below.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub awaits_audit: bool,
+    /// Why its server keeps failing to create, audit or delete the directory.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub job_error: Option<Text>,
     /// The time and actor of the creation.
     pub created: Stamp,
     /// The time and actor of the last change.
@@ -249,6 +260,27 @@ pub enum Report {
         generation: Generation,
         progress: archive_move::Progress,
     },
+    /// The result of [`Action::Audit`], after its findings. From feature level 6 on, like the variants below.
+    Audited {
+        copy: CopyId,
+    },
+    /// The work on a copy keeps failing. Without a move, the copy is a home.
+    JobFailed {
+        copy: CopyId,
+        of_move: Option<MoveId>,
+        detail: String,
+    },
+    Accessed {
+        guid: ArchiveGuid,
+        summary: AccessSummary,
+    },
+    /// `None` if the store point takes writes.
+    WriteObstacle {
+        store_point: StorePointId,
+        obstacle: Option<WriteObstacle>,
+    },
+    /// The store points that a new epoch has taken from the server, with the paths of their directories.
+    DroppedStorePoints(Vec<(StorePointId, String)>),
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -293,6 +325,41 @@ pub enum Event {
         archive: ArchiveId,
         damage: Option<Damage>,
     },
+    /// A copy that is already on a disk becomes the home of this archive, which can be new. From feature level 6 on, like the
+    /// events below.
+    Adopted {
+        archive: ArchiveId,
+        device: DeviceId,
+        destination: DestinationId,
+        home: Location,
+        size: Size,
+    },
+    /// Its server has reported the size and the damage of an adopted home.
+    Audited {
+        archive: ArchiveId,
+        server: ServerId,
+    },
+    JobFailed {
+        archive: ArchiveId,
+        detail: Text,
+    },
+    Accessed {
+        archive: ArchiveId,
+        summary: AccessSummary,
+    },
+}
+
+impl Report {
+    /// The feature level that introduced the report.
+    pub const fn level(&self) -> Level {
+        match self {
+            Self::Created { .. } | Self::Deleted { .. } | Self::Size { .. } | Self::Integrity { .. } => Level::FIFTH,
+            Self::Move { progress: archive_move::Progress::Merged, .. } => Level::SIXTH,
+            Self::Space { .. } | Self::DeviceAddress(_) | Self::Move { .. } => Level::FIFTH,
+            Self::Audited { .. } | Self::JobFailed { .. } | Self::Accessed { .. } => Level::SIXTH,
+            Self::WriteObstacle { .. } | Self::DroppedStorePoints(_) => Level::SIXTH,
+        }
+    }
 }
 
 pub(crate) fn decide(draft: &mut Draft<'_>, command: &Command) -> Outcome {
@@ -326,26 +393,29 @@ pub(crate) fn evolve(state: &mut State, event: &Event, stamp: Stamp) {
     match event {
         Event::TicketKeySet { key } => crate::cluster::set_ticket_key(state, *key),
         Event::Placed { archive, device, destination, home, reasons } => {
-            advance_past(&mut state.header.next.archive, archive.0);
-            state.tables.put_archive(Archive {
-                id: *archive,
-                guid: home.copy.guid,
-                device: *device,
-                destination: *destination,
-                home: *home,
-                status: Status::Creating,
-                placement: reasons.clone(),
-                size: Size::default(),
-                damage: None,
-                moving: None,
-                move_failed_at: None,
-                created: stamp,
-                changed: stamp,
+            insert(state, *archive, (*device, *destination), *home, reasons.clone(), stamp);
+        }
+        Event::Adopted { archive, device, destination, home, size } => {
+            if state.archives().get(*archive).is_none() {
+                insert(state, *archive, (*device, *destination), *home, Vec::new(), stamp);
+            }
+            change(state, *archive, stamp, |row| {
+                (row.home, row.size, row.damage, row.awaits_audit, row.job_error) = (*home, *size, None, true, None);
+                if row.status == Status::Creating {
+                    row.status = Status::Active;
+                }
             });
         }
-        Event::Created { archive, .. } => change(state, *archive, stamp, |row| row.status = Status::Active),
+        Event::Audited { archive, .. } => change(state, *archive, stamp, |row| (row.awaits_audit, row.job_error) = (false, None)),
+        Event::JobFailed { archive, detail } => state.tables.change_archive(*archive, |row| row.job_error = Some(detail.clone())),
+        Event::Accessed { .. } => {}
+        Event::Created { archive, .. } => {
+            change(state, *archive, stamp, |row| (row.status, row.job_error) = (Status::Active, None))
+        }
         Event::StatusChanged { archive, status } => change(state, *archive, stamp, |row| row.status = *status),
-        Event::DeletionRequested { archive, .. } => change(state, *archive, stamp, |row| row.status = Status::Deleting),
+        Event::DeletionRequested { archive, .. } => {
+            change(state, *archive, stamp, |row| (row.status, row.job_error) = (Status::Deleting, None))
+        }
         Event::Removed { archive, .. } => state.tables.remove_archive(*archive),
         Event::Measured { sizes } => {
             for (archive, size) in sizes {
@@ -354,6 +424,34 @@ pub(crate) fn evolve(state: &mut State, event: &Event, stamp: Stamp) {
         }
         Event::Checked { archive, damage } => change(state, *archive, stamp, |row| row.damage.clone_from(damage)),
     }
+}
+
+fn insert(
+    state: &mut State,
+    id: ArchiveId,
+    (device, destination): (DeviceId, DestinationId),
+    home: Location,
+    placement: Vec<PlacementReason>,
+    stamp: Stamp,
+) {
+    advance_past(&mut state.header.next.archive, id.0);
+    state.tables.put_archive(Archive {
+        id,
+        guid: home.copy.guid,
+        device,
+        destination,
+        home,
+        status: Status::Creating,
+        placement,
+        size: Size::default(),
+        damage: None,
+        moving: None,
+        move_failed_at: None,
+        awaits_audit: false,
+        job_error: None,
+        created: stamp,
+        changed: stamp,
+    });
 }
 
 pub(crate) fn change(state: &mut State, archive: ArchiveId, stamp: Stamp, change: impl FnOnce(&mut Archive)) {

@@ -8,6 +8,8 @@
 //! The target copies while the archive accepts writes. It then has the source sealed against writes, copies the rest, and reports
 //! a digest of all objects. The source compares that with its own, and its confirmation switches the home. One of the two copies
 //! is left over in the end, and is deleted only on a request that follows the switch or the end in the journal.
+//!
+//! A [recovery](Reason::Recovery) begins as `switched`: its source is a copy that the ledger has lost track of.
 
 mod display;
 mod noun;
@@ -21,13 +23,16 @@ use crate::{
     drain,
     encoding::{Encoded, Kind},
     hash::Hash,
+    ids::ArchiveGuid,
+    level::Level,
     nouns::{ArchiveId, DestinationId, MoveId, ServerId, StorePointId},
     state::{Stamp, State, advance_past},
     table::Row,
+    text::Text,
     time::Timestamp,
 };
 
-pub(crate) use progress::record_progress;
+pub(crate) use progress::{record_error, record_progress};
 pub use rules::{ACTIVE_MAX, can_clean};
 pub(crate) use rules::{decide, end};
 
@@ -48,6 +53,12 @@ pub struct Move {
     pub copied_bytes: u64,
     /// Set while the [leftover copy](Self::leftover) exists.
     pub cleanup: Option<Cleanup>,
+    /// Whether the leftover may have objects that the home must take over. From feature level 6 on, like the field below.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub awaits_merge: bool,
+    /// Why the work of a server on the current stage keeps failing.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub job_error: Option<Text>,
     /// The time and actor of the plan.
     pub created: Stamp,
     /// The time and actor of the last change, including progress.
@@ -75,6 +86,8 @@ pub enum Reason {
     Drain,
     /// An operator has requested it.
     Manual,
+    /// The source is [another copy](crate::unknown_copy) of the archive, and is merged into the home. From feature level 6 on.
+    Recovery,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -88,7 +101,7 @@ pub enum Stage {
     },
     /// The target is the home.
     Switched,
-    /// The leftover copy is deleted.
+    /// The leftover copy is deleted or adopted.
     Cleaned,
     /// The source stays the home.
     Ended(End),
@@ -147,6 +160,8 @@ pub enum Progress {
     Failed(Failure),
     /// From the server of the leftover copy.
     Cleaned,
+    /// From the same server: the leftover is sealed, and the home has all its objects. From feature level 6 on.
+    Merged,
 }
 
 impl Encoded for Move {
@@ -202,6 +217,15 @@ pub fn active(state: &State, destination: DestinationId) -> impl Iterator<Item =
 /// The moves whose leftover copy may be deleted at `now`, or is being deleted.
 pub fn with_due_leftover(state: &State, now: Timestamp) -> impl Iterator<Item = &Move> {
     state.tables.archive_index.leftovers.range(..=(now, MoveId(u64::MAX))).filter_map(|(_, id)| row(state, *id))
+}
+
+/// The moves of an archive that have a leftover copy, by id.
+pub fn with_leftover(state: &State, archive: ArchiveId) -> impl Iterator<Item = &Move> {
+    of_key(&state.tables.archive_index.leftovers_by_archive, archive).filter_map(|id| row(state, id))
+}
+
+pub(crate) fn with_leftover_of_guid(state: &State, guid: ArchiveGuid) -> impl Iterator<Item = &Move> {
+    of_key(&state.tables.archive_index.leftovers_by_guid, guid).filter_map(|id| row(state, id))
 }
 
 /// The moves for which nothing is left to do, by id, and their number.
@@ -304,27 +328,38 @@ pub enum Event {
     Forgotten {
         moves: Vec<MoveId>,
     },
+    /// The source becomes a leftover, which must be merged. From feature level 6 on, like the events below.
+    Recovered {
+        id: MoveId,
+        archive: ArchiveId,
+        destination: DestinationId,
+        route: Route,
+    },
+    Merged {
+        id: MoveId,
+    },
+    /// The leftover copy is not deleted: it is adopted, or becomes an unknown copy.
+    Released {
+        id: MoveId,
+        server: ServerId,
+    },
+    JobFailed {
+        id: MoveId,
+        detail: Text,
+    },
 }
 
 pub(crate) fn evolve(state: &mut State, event: &Event, stamp: Stamp) {
     match *event {
         Event::Planned { id, archive, destination, route, reason } => {
-            advance_past(&mut state.header.next.archive_move, id.0);
-            let (stage, copied_bytes, cleanup) = (Stage::Planned, 0, None);
-            let (created, changed) = (stamp, stamp);
-            state.tables.put_move(Move {
-                id,
-                archive,
-                destination,
-                route,
-                reason,
-                stage,
-                copied_bytes,
-                cleanup,
-                created,
-                changed,
-            });
+            insert(state, id, (archive, destination), route, reason, stamp);
             archive::change(state, archive, stamp, |archive| archive.moving = Some(id));
+        }
+        Event::Recovered { id, archive, destination, route } => {
+            insert(state, id, (archive, destination), route, Reason::Recovery, stamp);
+            change(state, id, stamp, |row| {
+                (row.stage, row.cleanup, row.awaits_merge) = (Stage::Switched, Some(Cleanup::Scheduled { at: stamp.at }), true);
+            });
         }
         Event::Copying { id, bytes } => change(state, id, stamp, |row| (row.stage, row.copied_bytes) = (Stage::Copying, bytes)),
         Event::Verified { id, digest, size, .. } => {
@@ -349,14 +384,42 @@ pub(crate) fn evolve(state: &mut State, event: &Event, stamp: Stamp) {
         }
         Event::Ended { id, end, keeps_copy, .. } => ended(state, id, end, keeps_copy, stamp),
         Event::CleanupRequested { id, .. } => change(state, id, stamp, |row| row.cleanup = Some(Cleanup::Requested)),
-        Event::Cleaned { id, .. } => change(state, id, stamp, |row| {
-            row.cleanup = None;
+        Event::Merged { id } => change(state, id, stamp, |row| row.awaits_merge = false),
+        // Without a stamp, so that errors do not postpone the timeout of the move.
+        Event::JobFailed { id, ref detail } => state.tables.change_move(id, |row| row.job_error = Some(detail.clone())),
+        Event::Cleaned { id, .. } | Event::Released { id, .. } => change(state, id, stamp, |row| {
+            (row.cleanup, row.awaits_merge) = (None, false);
             if row.stage == Stage::Switched {
                 row.stage = Stage::Cleaned;
             }
         }),
         Event::Forgotten { ref moves } => moves.iter().for_each(|id| state.tables.remove_move(*id)),
     }
+}
+
+fn insert(
+    state: &mut State,
+    id: MoveId,
+    (archive, destination): (ArchiveId, DestinationId),
+    route: Route,
+    reason: Reason,
+    stamp: Stamp,
+) {
+    advance_past(&mut state.header.next.archive_move, id.0);
+    state.tables.put_move(Move {
+        id,
+        archive,
+        destination,
+        route,
+        reason,
+        stage: Stage::Planned,
+        copied_bytes: 0,
+        cleanup: None,
+        awaits_merge: false,
+        job_error: None,
+        created: stamp,
+        changed: stamp,
+    });
 }
 
 /// Applies a shorter cleanup delay to the moves of a destination that have switched, so that operators can free space.
@@ -371,8 +434,13 @@ pub(crate) fn policy_changed(state: &mut State, destination: DestinationId, stam
     }
 }
 
-/// Restarts the cleanup delays, because the lost records may have had the new homes as damaged.
+/// Restarts the cleanup delays, because the lost records may have had the new homes as damaged. They may also have adopted a
+/// leftover, so each is merged before it is deleted.
 pub(crate) fn epoch_started(state: &mut State, stamp: Stamp) {
+    if state.level() >= Level::SIXTH {
+        let leftovers: Vec<_> = with_due_leftover(state, Timestamp(u64::MAX)).map(|row| row.id).collect();
+        leftovers.into_iter().for_each(|id| change(state, id, stamp, |row| row.awaits_merge = true));
+    }
     let restarted = |row: &Move| {
         let Some(Cleanup::Scheduled { at }) = row.cleanup else { return None };
         Some((row.id, at.max(stamp.at.plus_ms(Policy::of(state, row.destination).cleanup_delay_ms()))))
@@ -407,6 +475,6 @@ fn ended(state: &mut State, id: MoveId, end: End, keeps_copy: bool, stamp: Stamp
 fn change(state: &mut State, id: MoveId, stamp: Stamp, change: impl FnOnce(&mut Move)) {
     state.tables.change_move(id, |row| {
         change(row);
-        row.changed = stamp;
+        (row.changed, row.job_error) = (stamp, None);
     });
 }

@@ -96,6 +96,11 @@ impl Storage {
         self == Self::StorePoint(store_point.id) || self == Self::Server(store_point.server)
     }
 
+    /// Whether it holds nothing, by the ledger and by its disks.
+    pub fn is_empty(self, state: &State) -> bool {
+        self.holdings(state).is_empty() && self.store_points(state).iter().all(|row| store_point::is_surveyed(state, row.id))
+    }
+
     pub fn holdings(self, state: &State) -> Holdings {
         self.store_points(state).iter().map(|row| archive::holdings(state, row.id)).fold(Holdings::default(), Holdings::plus)
     }

@@ -40,6 +40,7 @@ use backups::{Backups, Overdue};
 use certificates::{Certificates, Expiring};
 
 pub use epoch::EpochCause;
+pub(crate) use epoch::start as start_epoch;
 pub(crate) use levels::{check_level_supported, raise_level};
 
 /// Settings that all authority nodes share.

@@ -268,7 +268,9 @@ fn store_points(state: &State, found: &mut Vec<Violation>) {
             Some(_) if !store_point.is_present() => true,
             Some(server) => server.is_present() && (!is_known || server.condition == server::Condition::Online),
         };
-        if !is_valid || store_point.directory != store_point::directory_name(store_point.server, store_point.id) {
+        let is_named =
+            store_point.is_attached || store_point.directory == store_point::directory_name(store_point.server, store_point.id);
+        if !is_valid || !is_named {
             found.push(Violation::Condition { object: store_point.id.into() });
         }
     }
@@ -312,6 +314,8 @@ fn alerts(state: &State, found: &mut Vec<Violation>) {
     let destinations = state.destinations().iter().map(|row| ObjectRef::from(row.id));
     let subjects = store_points().map(|subject| (AlertKind::StorePointOffline, subject));
     let subjects = subjects.chain(store_points().map(|subject| (AlertKind::FreeSpaceLow, subject)));
+    let subjects = subjects.chain(store_points().map(|subject| (AlertKind::UnknownCopies, subject)));
+    let subjects = subjects.chain(store_points().map(|subject| (AlertKind::StorePointUnwritable, subject)));
     let subjects = subjects.chain(destinations.map(|subject| (AlertKind::DestinationOffline, subject)));
     let subjects = subjects.chain(servers().map(|subject| (AlertKind::ServerOffline, subject)));
     let subjects = subjects.chain(servers().map(|subject| (AlertKind::VersionConflict, subject)));

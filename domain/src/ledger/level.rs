@@ -22,8 +22,10 @@ impl Level {
     pub const FOURTH: Self = Self(4);
     /// The fifth level, with backups, epochs, notifications and archives.
     pub const FIFTH: Self = Self(5);
+    /// The sixth level, with unknown copies, adoption and records of access.
+    pub const SIXTH: Self = Self(6);
     /// The newest level that this program supports. New clusters start at it.
-    pub const SUPPORTED: Self = Self::FIFTH;
+    pub const SUPPORTED: Self = Self::SIXTH;
 
     #[must_use]
     pub const fn next(self) -> Self {

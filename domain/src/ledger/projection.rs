@@ -79,6 +79,9 @@ pub struct StorePoint {
     pub quota: Quota,
     pub intent: store_point::Intent,
     pub making: DirectoryStatus,
+    /// Whether the directory exists already, with another identity. From feature level 6 on.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_attached: bool,
 }
 
 /// The status of a store point's directory.
@@ -203,9 +206,10 @@ impl Projection {
     }
 
     fn apply_store_point(&mut self, event: &store_point::Event) {
-        use store_point::Event::{Annotated, Created, Edited, Intended, Reported, Sampled, SpaceChanged, SpaceMeasured};
+        use store_point::Event::{Attached, Created, Edited, Intended, Reported};
         let id = event.store_point();
-        if let Created { name, path, directory, flags, quota, .. } = event {
+        if let Created { name, path, directory, flags, quota, .. } | Attached { name, path, directory, flags, quota, .. } = event
+        {
             let created = StorePoint {
                 name: name.clone(),
                 path: path.clone(),
@@ -214,6 +218,7 @@ impl Projection {
                 quota: *quota,
                 intent: store_point::Intent::Active,
                 making: DirectoryStatus::Wanted,
+                is_attached: matches!(event, Attached { .. }),
             };
             self.store_points.insert(id, created);
             return;
@@ -232,7 +237,8 @@ impl Projection {
             }
             Intended { intent, .. } => known.intent = *intent,
             Reported { report, .. } => known.making = (*report).into(),
-            Created { .. } | Annotated { .. } | SpaceChanged { .. } | SpaceMeasured { .. } | Sampled { .. } => {}
+            // Servers read no other events of store points.
+            _ => {}
         }
     }
 }
@@ -247,6 +253,7 @@ impl From<&store_point::StorePoint> for StorePoint {
             quota: row.quota,
             intent: row.intent,
             making: row.condition.into(),
+            is_attached: row.is_attached,
         }
     }
 }

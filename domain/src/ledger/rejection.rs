@@ -305,6 +305,22 @@ pub enum Rejection {
     ServerBusy {
         server: ServerId,
     },
+    /// Its store points are expected to return. Written from feature level 6 on, like the variants below.
+    ServerInMaintenance {
+        server: ServerId,
+    },
+    /// It may hold archives that the ledger does not know yet.
+    StorePointUnsurveyed {
+        store_point: StorePointId,
+    },
+    CannotAdopt {
+        store_point: StorePointId,
+        copy: crate::archive::CopyId,
+        obstacle: crate::unknown_copy::Obstacle,
+    },
+    DeviceSecretRevoked {
+        device: DeviceId,
+    },
 }
 
 /// A store point that cannot take an archive.
@@ -423,6 +439,8 @@ pub enum FieldFault {
     OtherDestination,
     /// The successor of a drain has no store point besides those of the source.
     NoOtherStorePoint,
+    /// The directory has no identity of a store point. Written from feature level 6 on.
+    NotAStorePoint,
 }
 
 /// An object that blocks a removal, or that the caller can choose.
@@ -453,13 +471,16 @@ impl Rejection {
             | Self::ServerKnown { server, .. }
             | Self::ServerJoining { server, .. }
             | Self::ServerBusy { server }
+            | Self::ServerInMaintenance { server }
             | Self::ServerNotOnline { server }
             | Self::ServerNotOffline { server } => Some((*server).into()),
             Self::VersionDiffers { node, .. } => Some((*node).into()),
             Self::AlreadyAcknowledged { alert, .. } => Some((*alert).into()),
             Self::UpgradeActive { upgrade } | Self::WrongPhase { upgrade, .. } => Some((*upgrade).into()),
-            Self::UnexpectedReport { store_point } => Some((*store_point).into()),
-            Self::DeviceDeactivated { device } => Some((*device).into()),
+            Self::UnexpectedReport { store_point }
+            | Self::StorePointUnsurveyed { store_point }
+            | Self::CannotAdopt { store_point, .. } => Some((*store_point).into()),
+            Self::DeviceDeactivated { device } | Self::DeviceSecretRevoked { device } => Some((*device).into()),
             Self::DestinationNotOffered { destination } | Self::NoStorePoint { destination, .. } => Some((*destination).into()),
             Self::StorePointUnsuitable { store_point, .. } | Self::StorePointReadable { store_point } => {
                 Some((*store_point).into())

@@ -138,7 +138,7 @@ fn advancing(state: &State, now: Timestamp) -> Vec<ArchiveId> {
 }
 
 fn finishing(state: &State) -> impl Iterator<Item = Command> {
-    let empty = drain::running(state).filter(|drain| drain.source.holdings(state).is_empty());
+    let empty = drain::running(state).filter(|drain| drain.source.is_empty(state));
     empty.map(|drain| drain::Command::Finish { drain: drain.id }.into())
 }
 

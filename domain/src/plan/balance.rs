@@ -89,6 +89,7 @@ pub fn plan(state: &State, destination: DestinationId, now: Timestamp, moves_max
         Some(first) if is_enabled(first) => slots.err(),
         Some(_) => Some(Idle::BalancingOff),
         None if is_draining || spread_before_ppm > model.variance_ppm() => Some(Idle::NoPossibleMove),
+        None if model.points.iter().any(|point| point.is_balanced() && point.row.is_full()) => Some(Idle::LowSpace),
         None => Some(Idle::Balanced),
     };
     let store_points = model.points.iter().zip(before).map(|(point, before)| StorePointUsage {

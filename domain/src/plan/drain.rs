@@ -9,7 +9,7 @@ use crate::{
     drain::{Drain, Status},
     nouns::{ObjectRef, StorePointId},
     state::State,
-    store_point,
+    store_point::{self, StorePoint},
     time::Timestamp,
 };
 
@@ -43,11 +43,12 @@ pub fn progress(state: &State, drain: &Drain, now: Timestamp) -> Progress {
     let is_source = |id| state.store_points().get(id).is_some_and(|row| drain.source.contains(row));
     let outgoing: Vec<_> =
         archive_move::active(state, destination.id).filter(|row| is_source(row.route.from.store_point)).collect();
-    let mut waits: Vec<_> = outgoing.iter().filter_map(|row| outage(state, row)).collect();
+    let mut waits: Vec<_> = outgoing.iter().filter_map(|row| move_waiting_on(state, row)).collect();
     if holdings.stored.archives > holdings.outgoing.archives {
         let is_moving = waits.len() < outgoing.len();
         waits.extend(planner_waits(state, destination, drain, is_moving, now));
     }
+    waits.extend(drain.source.store_points(state).into_iter().flat_map(|row| store_point_waits(state, row)));
     let leftovers =
         archive_move::with_due_leftover(state, Timestamp(u64::MAX)).filter(|row| is_source(row.leftover().store_point));
     let cleanups = leftovers.filter_map(|row| move_waiting_on(state, row));
@@ -73,6 +74,20 @@ pub fn progress(state: &State, drain: &Drain, now: Timestamp) -> Progress {
     }
 }
 
+/// What keeps a store point from being empty, apart from moves.
+fn store_point_waits(state: &State, row: &StorePoint) -> impl Iterator<Item = Wait> + use<> {
+    let failing = archive::with_task(state, row.server).find(|task| task.home.store_point == row.id && task.job_error.is_some());
+    let waits = [
+        failing.map(|archive| (WaitReason::JobFailing, archive.id.into())),
+        (archive::holdings(state, row.id).unknown.archives > 0).then_some((WaitReason::UnknownCopies, row.id.into())),
+        (!store_point::is_surveyed(state, row.id)).then(|| {
+            let reason = if store_point::is_readable(state, row.id) { WaitReason::Survey } else { WaitReason::SourceOffline };
+            (reason, row.id.into())
+        }),
+    ];
+    waits.into_iter().flatten().map(|(reason, object)| Wait { reason, object, until: None })
+}
+
 fn needs_operator(wait: &Wait) -> bool {
     wait.reason <= WaitReason::CopyNeeded
 }
@@ -95,7 +110,7 @@ fn planner_waits(state: &State, destination: &Destination, drain: &Drain, is_mov
     // The preview ends at the first archive that can move, but operators should learn of these early.
     for row in drain.source.store_points(state) {
         let holdings = archive::holdings(state, row.id);
-        if holdings.stored.archives > 0 && !store_point::is_online(state, row.id) {
+        if holdings.stored.archives > 0 && !store_point::can_be_source(state, row.id) {
             waits.push(wait(WaitReason::SourceOffline, row.id.into(), None));
         } else if holdings.damaged.archives > 0 {
             let damaged = archive::on_store_point(state, row.id).find(|row| row.damage.is_some() && row.status.is_stored());
@@ -137,8 +152,9 @@ fn window_start(destination: &Destination, now: Timestamp) -> Option<Timestamp> 
 
 /// What a move or its cleanup waits for. `None` while its servers work on it, and when nothing is left to do.
 pub fn move_waiting_on(state: &State, row: &Move) -> Option<Wait> {
+    let failing = row.job_error.as_ref().map(|_| Wait { reason: WaitReason::JobFailing, object: row.id.into(), until: None });
     if row.stage.is_active() {
-        return outage(state, row);
+        return outage(state, row).or(failing);
     }
     let (cleanup, leftover) = (row.cleanup?, row.leftover());
     let wait = |reason, object: ObjectRef, until| Some(Wait { reason, object, until });
@@ -146,10 +162,15 @@ pub fn move_waiting_on(state: &State, row: &Move) -> Option<Wait> {
         return None;
     }
     if !store_point::is_online(state, leftover.store_point) {
-        let reason = if leftover == row.route.from { WaitReason::SourceOffline } else { WaitReason::TargetOffline };
+        let reason = match leftover == row.route.from {
+            _ if store_point::can_be_source(state, leftover.store_point) => WaitReason::ReadOnly,
+            true => WaitReason::SourceOffline,
+            false => WaitReason::TargetOffline,
+        };
         return wait(reason, leftover.store_point.into(), None);
     }
     match cleanup {
+        Cleanup::Requested if failing.is_some() => failing,
         Cleanup::Scheduled { at } if archive_move::can_clean(state, row, at) => {
             wait(WaitReason::CleanupDelay, row.id.into(), Some(at))
         }
@@ -170,7 +191,7 @@ pub(super) fn outage(state: &State, row: &Move) -> Option<Wait> {
         Wait { reason, object: id.into(), until: Some(until) }
     };
     let (from, to) = (row.route.from.store_point, row.route.to.store_point);
-    let source = (!store_point::is_online(state, from)).then(|| wait(WaitReason::SourceOffline, from));
+    let source = (!store_point::can_be_source(state, from)).then(|| wait(WaitReason::SourceOffline, from));
     let target = (!store_point::is_online(state, to)).then(|| wait(WaitReason::TargetOffline, to));
     source.into_iter().chain(target).min_by_key(|wait| wait.until)
 }

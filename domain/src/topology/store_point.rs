@@ -4,6 +4,7 @@
 //! the disk was unmounted or swapped, and the store point is offline. A removed store point keeps its row as a tombstone, so
 //! that neither its id nor its directory is ever reused.
 
+mod attachment;
 mod display;
 mod inventory;
 mod noun;
@@ -22,13 +23,16 @@ use crate::{
     text::{Name, Text},
 };
 
-pub(crate) use inventory::record_space;
-pub use inventory::{Inventory, SAMPLE_INTERVAL_MS, SAMPLED_MAX, Sample, Space};
-pub(crate) use rules::decide;
+pub(crate) use attachment::record_dropped;
+pub use inventory::{Inventory, SAMPLE_INTERVAL_MS, SAMPLED_MAX, Sample, Space, WriteObstacle, is_surveyed};
+pub(crate) use inventory::{epoch_started, record_space, record_write_obstacle};
+pub(crate) use rules::{decide, existing_owner};
 pub use space::{LowSpace, Shortage};
 pub(crate) use space::{first_on_file_system, space_change};
 pub(crate) use suitability::existing_target;
-pub use suitability::{Room, Unsuitable, check_target, is_draining, is_online, is_readable, is_retired, on_file_system};
+pub use suitability::{
+    Room, Unsuitable, can_be_source, check_target, is_draining, is_online, is_readable, is_retired, on_file_system,
+};
 
 /// A store point, or the tombstone of a removed one.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -55,6 +59,9 @@ pub struct StorePoint {
     /// From feature level 5 on.
     #[serde(default, skip_serializing_if = "Inventory::is_default")]
     pub inventory: Inventory,
+    /// Whether its directory belonged to another store point before. From feature level 6 on.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_attached: bool,
     /// The time and actor of the creation.
     pub created: Stamp,
     /// The time and actor of the last change.
@@ -167,11 +174,24 @@ impl StorePoint {
     pub fn is_accepting(&self) -> bool {
         self.intent == Intent::Active && self.flags.accepting_data && self.condition == Condition::Online
     }
+
+    /// Whether its file system takes new files, as far as is known.
+    pub fn is_writable(&self) -> bool {
+        self.inventory.write_obstacle.is_none_or(|obstacle| obstacle == WriteObstacle::Quota)
+    }
+
+    /// Whether its file system is too full for backups.
+    pub fn is_full(&self) -> bool {
+        !self.is_writable() || self.low_space.is_some_and(|space| space.shortage == Shortage::Critical)
+    }
 }
+
+/// The beginning of the names of all store point directories.
+pub const DIRECTORY_PREFIX: &str = "CrashPlanArchive_";
 
 /// The name of a store point's directory.
 pub fn directory_name(server: ServerId, store_point: StorePointId) -> String {
-    format!("CrashPlanArchive_m{}x{}", server.0, store_point.0)
+    format!("{DIRECTORY_PREFIX}m{}x{}", server.0, store_point.0)
 }
 
 /// The store points of a server that are not retired, ordered by folded name.
@@ -222,6 +242,16 @@ pub enum Command {
         others: Vec<StorePointId>,
         free_bytes: u64,
         total_bytes: u64,
+    },
+    /// Create a store point from the directory of a former one, with all its archives. From feature level 6 on.
+    Attach {
+        server: ServerId,
+        /// Not validated yet.
+        name: String,
+        /// The path of the directory. Not validated yet.
+        directory: String,
+        /// What the server found at that path.
+        findings: Findings,
     },
 }
 
@@ -311,12 +341,28 @@ pub enum Event {
     SpaceMeasured { store_point: StorePointId, space: Space },
     /// Never empty.
     Sampled { samples: Vec<(StorePointId, Sample)> },
+    /// Like `Created`, but its server takes over an existing directory. From feature level 6 on, like the events below.
+    Attached {
+        store_point: StorePointId,
+        server: ServerId,
+        name: Name,
+        path: AbsolutePath,
+        directory: String,
+        flags: Flags,
+        quota: Quota,
+    },
+    /// Its server has reported all copies that the ledger did not know.
+    Surveyed { store_point: StorePointId },
+    /// It has stopped taking writes, or takes them again.
+    WriteObstacleChanged { store_point: StorePointId, obstacle: Option<WriteObstacle> },
 }
 
 pub(crate) fn evolve(state: &mut State, event: &Event, stamp: Stamp) {
     let store_point = event.store_point();
     match event {
-        Event::Created { server, name, path, directory, flags, quota, .. } => {
+        Event::Created { server, name, path, directory, flags, quota, .. }
+        | Event::Attached { server, name, path, directory, flags, quota, .. } => {
+            let is_attached = matches!(event, Event::Attached { .. });
             advance_past(&mut state.header.next.store_point, store_point.0);
             state.tables.put_store_point(StorePoint {
                 id: store_point,
@@ -330,7 +376,8 @@ pub(crate) fn evolve(state: &mut State, event: &Event, stamp: Stamp) {
                 intent: Intent::Active,
                 condition: Condition::Creating,
                 low_space: None,
-                inventory: Inventory::default(),
+                inventory: Inventory { awaits_survey: is_attached, ..Inventory::default() },
+                is_attached,
                 created: stamp,
                 changed: stamp,
             });
@@ -343,7 +390,16 @@ pub(crate) fn evolve(state: &mut State, event: &Event, stamp: Stamp) {
             row.flags = flags.unwrap_or(row.flags);
             row.quota = quota.unwrap_or(row.quota);
         }),
-        Event::Intended { intent, .. } => change(state, store_point, stamp, |row| row.intent = *intent),
+        Event::Intended { intent, .. } => {
+            change(state, store_point, stamp, |row| row.intent = *intent);
+            if *intent == Intent::Retired {
+                crate::unknown_copy::store_point_retired(state, store_point);
+            }
+        }
+        Event::Surveyed { .. } => change(state, store_point, stamp, |row| row.inventory.awaits_survey = false),
+        Event::WriteObstacleChanged { obstacle, .. } => {
+            change(state, store_point, stamp, |row| row.inventory.write_obstacle = *obstacle);
+        }
         Event::Reported { report, .. } => change(state, store_point, stamp, |row| row.condition = (*report).into()),
         Event::SpaceChanged { others, space, .. } => {
             for id in [store_point].iter().chain(others) {

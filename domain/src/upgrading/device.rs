@@ -66,10 +66,23 @@ pub struct Device {
     /// Whether its archives are in cold storage. From feature level 5 on.
     #[serde(default, skip_serializing_if = "Not::not")]
     pub deactivated: bool,
+    /// Set while its secret is not accepted. From feature level 6 on.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub revocation: Option<Revocation>,
     /// The time and actor of the first enrollment.
     pub created: Stamp,
     /// The time and actor of the last change. A contact is not a change.
     pub changed: Stamp,
+}
+
+/// What a device without a valid secret may do.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum Revocation {
+    /// Nothing.
+    Final,
+    /// It may enroll once with its identity and another secret.
+    UntilEnrollment,
 }
 
 /// An installed app.
@@ -179,6 +192,8 @@ pub enum Command {
         /// At most [`CONTACTS_MAX`].
         devices: Vec<DeviceId>,
     },
+    /// Its archives stay as they are. From feature level 6 on.
+    RevokeSecret { device: DeviceId, revocation: Revocation },
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -229,6 +244,19 @@ pub enum Event {
     Contacted {
         devices: Vec<DeviceId>,
     },
+    /// From feature level 6 on, like the event below.
+    SecretRevoked {
+        device: DeviceId,
+        revocation: Revocation,
+    },
+    /// It is known from the label of an archive, and has no secret until it enrolls.
+    Adopted {
+        device: DeviceId,
+        guid: Name,
+        name: Name,
+        platform: Name,
+        group: DeviceGroupId,
+    },
 }
 
 pub(crate) fn existing(state: &State, device: DeviceId) -> Result<&Device, Rejection> {
@@ -244,8 +272,21 @@ impl Device {
 
 pub(crate) fn evolve(state: &mut State, event: &Event, stamp: Stamp) {
     match event {
-        Event::Enrolled { device, platform, apps, .. } if state.devices().get(*device).is_some() => {
-            change_by_contact(state, *device, stamp, |device| (device.platform, device.apps) = (platform.clone(), apps.clone()));
+        Event::Enrolled { device, platform, apps, secret, .. } if state.devices().get(*device).is_some() => {
+            change_by_contact(state, *device, stamp, |device| {
+                (device.platform, device.apps) = (platform.clone(), apps.clone());
+                if device.revocation.take().is_some() {
+                    device.secret = *secret;
+                }
+            });
+        }
+        Event::SecretRevoked { device, revocation } => {
+            change(state, *device, stamp, |device| device.revocation = Some(*revocation))
+        }
+        Event::Adopted { device, guid, name, platform, group } => {
+            let (device, guid, name, platform, group) = (*device, guid.clone(), name.clone(), platform.clone(), *group);
+            evolve(state, &Event::Enrolled { device, guid, name, platform, group, apps: Vec::new(), secret: Hash::ZERO }, stamp);
+            evolve(state, &Event::SecretRevoked { device, revocation: Revocation::UntilEnrollment }, stamp);
         }
         Event::Enrolled { device, guid, name, platform, group, apps, secret } => {
             join_group(state, *group);
@@ -261,6 +302,7 @@ pub(crate) fn evolve(state: &mut State, event: &Event, stamp: Stamp) {
                 upgrade: None,
                 last_seen: stamp.at,
                 deactivated: false,
+                revocation: None,
                 created: stamp,
                 changed: stamp,
             });
@@ -378,6 +420,7 @@ impl NounCommand for Command {
             | Self::Deactivate { device }
             | Self::Reactivate { device }
             | Self::Remove { device }
+            | Self::RevokeSecret { device, .. }
             | Self::CheckIn { device, .. } => Some((*device).into()),
         }
     }
@@ -387,14 +430,20 @@ impl NounCommand for Command {
             Self::Enroll { .. } | Self::CheckIn { .. } | Self::RecordContact { .. } => {
                 Required::Actor(matches!(actor, Actor::AuthorityNode(_)))
             }
-            Self::Edit { .. } | Self::Deactivate { .. } | Self::Reactivate { .. } | Self::Remove { .. } => {
-                Required::permission(Permission::DeviceEdit, Place::FLEET)
-            }
+            Self::Edit { .. }
+            | Self::Deactivate { .. }
+            | Self::Reactivate { .. }
+            | Self::Remove { .. }
+            | Self::RevokeSecret { .. } => Required::permission(Permission::DeviceEdit, Place::FLEET),
         }
     }
 
     fn level(&self) -> Level {
-        if matches!(self, Self::Deactivate { .. } | Self::Reactivate { .. }) { Level::FIFTH } else { Level::FOURTH }
+        match self {
+            Self::RevokeSecret { .. } => Level::SIXTH,
+            Self::Deactivate { .. } | Self::Reactivate { .. } => Level::FIFTH,
+            _ => Level::FOURTH,
+        }
     }
 }
 
@@ -410,6 +459,8 @@ impl NounEvent for Event {
         Upgraded => "device.upgraded",
         UpgradeFailed => "device.upgrade_failed",
         Contacted => "device.contacted",
+        SecretRevoked => "device.secret_revoked",
+        Adopted => "device.adopted",
     }
 
     fn subject(&self) -> ObjectRef {
@@ -422,6 +473,8 @@ impl NounEvent for Event {
             | Self::AppsChanged { device, .. }
             | Self::UpgradeOffered { device, .. }
             | Self::Upgraded { device }
+            | Self::SecretRevoked { device, .. }
+            | Self::Adopted { device, .. }
             | Self::UpgradeFailed { device, .. } => (*device).into(),
             Self::Contacted { devices } => devices.first().map_or(ObjectRef::Cluster, |device| (*device).into()),
         }
@@ -436,6 +489,7 @@ impl fmt::Display for Command {
             Self::Remove { device } => write!(f, "remove {device}"),
             Self::Deactivate { device } => write!(f, "deactivate {device}"),
             Self::Reactivate { device } => write!(f, "reactivate {device}"),
+            Self::RevokeSecret { device, .. } => write!(f, "revoke the secret of {device}"),
             Self::CheckIn { device, .. } => write!(f, "check-in of {device}"),
             Self::RecordContact { devices } => contacted(f, devices),
         }
@@ -461,6 +515,11 @@ impl fmt::Display for Event {
                 apps.iter().try_for_each(|app| write!(f, " {} {}", app.component, app.version))
             }
             Self::UpgradeOffered { device, release, .. } => write!(f, "{device} was offered {release}"),
+            Self::SecretRevoked { device, revocation: Revocation::Final } => write!(f, "secret of {device} revoked"),
+            Self::SecretRevoked { device, revocation: Revocation::UntilEnrollment } => {
+                write!(f, "secret of {device} revoked until it enrolls with a new one")
+            }
+            Self::Adopted { device, name, group, .. } => write!(f, "{device} “{name}” adopted into {group}"),
             Self::Upgraded { device } => write!(f, "{device} upgraded"),
             Self::UpgradeFailed { device, detail } => {
                 write!(f, "upgrade of {device} failed: {}", escape_control(detail.as_str()))

@@ -10,7 +10,7 @@ use bursar_domain::{
     drain::{self, Drain, Options, Storage},
     encoding::{DecodeError, decode, encode},
     rejection::RejectedStorePoint,
-    store_point::{Inventory, Sample, Space, Unsuitable},
+    store_point::{Inventory, Sample, Space, Unsuitable, WriteObstacle},
 };
 
 use super::{
@@ -43,6 +43,8 @@ const TARGET: Location =
 
 pub(super) fn archives() -> Vec<Specimen> {
     let rows = family! { "archive": Archive => Archive, |row| row, |row| row;
+        "adopted": Archive { awaits_audit: true, .. } =>
+            Archive { awaits_audit: true, job_error: Some(super::text("I/O error")), ..archive() },
         "moving": Archive { moving: Some(_), .. } => Archive { moving: Some(MOVE), move_failed_at: Some(NOW), ..archive() },
         "plain": Archive { .. } => archive(),
     };
@@ -73,6 +75,12 @@ pub(super) fn archives() -> Vec<Specimen> {
         "size": Report::Size { .. } => Report::Size { copy: COPY, size: SIZE },
         "integrity": Report::Integrity { .. } => Report::Integrity { copy: COPY, damage: None },
         "space": Report::Space { .. } => Report::Space { store_point: STORE_POINT, space: SPACE },
+        "audited": Report::Audited { .. } => Report::Audited { copy: COPY },
+        "job_failed": Report::JobFailed { .. } => Report::JobFailed { copy: COPY, of_move: Some(MOVE), detail: "timeout".into() },
+        "accessed": Report::Accessed { .. } => Report::Accessed { guid: COPY.guid, summary: super::unknown_copies::access() },
+        "write_obstacle": Report::WriteObstacle { .. } =>
+            Report::WriteObstacle { store_point: STORE_POINT, obstacle: Some(WriteObstacle::Quota) },
+        "dropped_store_points": Report::DroppedStorePoints(_) => Report::DroppedStorePoints(vec![(STORE_POINT, "/srv/a".into())]),
         "device_address": Report::DeviceAddress(_) => Report::DeviceAddress(Some("ark.example:4287".into())),
         "move": Report::Move { .. } => Report::Move { id: MOVE, generation: cursor(300), progress: Progress::Cleaned },
     };
@@ -82,6 +90,7 @@ pub(super) fn archives() -> Vec<Specimen> {
     }
     let actions = family! { "archive_action": Action => Projection, with_action, |known| &known.tasks.archives[&ARCHIVE].action;
         "create": Action::Create => Action::Create,
+        "audit": Action::Audit => Action::Audit,
         "delete": Action::Delete => Action::Delete,
     };
     fn obstacle(stored: &StoredRequest) -> &Unsuitable {
@@ -101,6 +110,7 @@ pub(super) fn archives() -> Vec<Specimen> {
         "new_archives_off": Unsuitable::NewArchivesOff => Unsuitable::NewArchivesOff,
         "quota_reached": Unsuitable::QuotaReached => Unsuitable::QuotaReached,
         "free_space_limit": Unsuitable::FreeSpaceLimit => Unsuitable::FreeSpaceLimit,
+        "unwritable": Unsuitable::Unwritable => Unsuitable::Unwritable,
         "server_busy": Unsuitable::ServerBusy => Unsuitable::ServerBusy,
     };
     [rows, statuses, damages, reasons, reports, actions, obstacles].into_iter().flatten().collect()
@@ -110,6 +120,7 @@ pub(super) fn moves() -> Vec<Specimen> {
     let reasons = family! { "move_reason": Reason => Move, |reason| Move { reason, ..planned() }, |row| &row.reason;
         "balance": Reason::Balance => Reason::Balance,
         "drain": Reason::Drain => Reason::Drain,
+        "recovery": Reason::Recovery => Reason::Recovery,
         "manual": Reason::Manual => Reason::Manual,
     };
     let stages = family! { "move_stage": Stage => Move, |stage| Move { stage, ..planned() }, |row| &row.stage;
@@ -159,6 +170,7 @@ pub(super) fn moves() -> Vec<Specimen> {
         "verified": Progress::Verified { .. } => Progress::Verified { digest: DIGEST, size: SIZE },
         "confirmed": Progress::Confirmed { .. } => Progress::Confirmed { digest: DIGEST },
         "failed": Progress::Failed(_) => Progress::Failed(Failure::SourceDamaged),
+        "merged": Progress::Merged => Progress::Merged,
         "cleaned": Progress::Cleaned => Progress::Cleaned,
     };
     [reasons, stages, ends, failures, cleanups, reports].into_iter().flatten().collect()
@@ -182,7 +194,7 @@ pub(super) fn reasons() -> Vec<PlacementReason> {
 }
 
 pub(super) fn inventory() -> Inventory {
-    Inventory { space: Some(SPACE), samples: vec![SAMPLE], move_failed_at: Some(LATER) }
+    Inventory { space: Some(SPACE), samples: vec![SAMPLE], move_failed_at: Some(LATER), ..Inventory::default() }
 }
 
 pub(super) fn tasks() -> Tasks {
@@ -217,6 +229,8 @@ fn archive() -> Archive {
         damage: None,
         moving: None,
         move_failed_at: None,
+        awaits_audit: false,
+        job_error: None,
         created: STAMP,
         changed: STAMP,
     }
@@ -232,6 +246,8 @@ fn planned() -> Move {
         stage: Stage::Planned,
         copied_bytes: 1 << 33,
         cleanup: None,
+        awaits_merge: false,
+        job_error: None,
         created: STAMP,
         changed: STAMP,
     }

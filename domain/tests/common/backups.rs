@@ -38,6 +38,7 @@ pub(super) fn epoch_causes() -> Vec<Specimen> {
         cause
     }
     family! { "epoch_cause": EpochCause => Record, wrap, find;
+        "adoption": EpochCause::Adoption => EpochCause::Adoption,
         "restore": EpochCause::Restore => EpochCause::Restore,
         "recovery": EpochCause::Recovery => EpochCause::Recovery,
         "older_copy": EpochCause::OlderCopy { .. } => EpochCause::OlderCopy { server: SERVER, reached: cursor(112) },

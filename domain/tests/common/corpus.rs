@@ -38,8 +38,10 @@ pub const NOTIFICATIONS: [&str; 3] =
     ["notifications.proposals.v1.bin", "notifications.journal.v1.bin", "notifications.journal.v1.txt"];
 /// A history of archives, moves and drains, which exist from [`Level::FIFTH`](bursar_domain::Level::FIFTH) on.
 pub const ARCHIVES: [&str; 3] = ["archives.proposals.v1.bin", "archives.journal.v1.bin", "archives.journal.v1.txt"];
+/// A history of unknown copies and their adoption, which exist from [`Level::SIXTH`](bursar_domain::Level::SIXTH) on.
+pub const ADOPTION: [&str; 3] = ["adoption.proposals.v1.bin", "adoption.journal.v1.bin", "adoption.journal.v1.txt"];
 /// All histories, as (proposals, journal, summary).
-pub const HISTORIES: [[&str; 3]; 12] = [
+pub const HISTORIES: [[&str; 3]; 13] = [
     MIXED,
     FIRST_LEVEL,
     FREE_SPACE,
@@ -52,6 +54,7 @@ pub const HISTORIES: [[&str; 3]; 12] = [
     FINALIZATION,
     NOTIFICATIONS,
     ARCHIVES,
+    ADOPTION,
 ];
 
 /// The directory of the corpus.

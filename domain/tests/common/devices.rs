@@ -30,6 +30,8 @@ pub(super) fn rows() -> Vec<Specimen> {
         group.rollout.as_ref().and_then(|rollout| rollout.paused.as_ref()).expect("a pause")
     }
     let devices = family! { "device": Device => Device, |device| device, |device| device;
+        "revoked": Device { revocation: Some(_), .. } =>
+            Device { revocation: Some(bursar_domain::device::Revocation::Final), ..device() },
         "deactivated": Device { deactivated: true, .. } => Device { deactivated: true, ..device() },
         "upgrading": Device { upgrade: Some(_), .. } => at_step(Step::Offered),
         "plain": Device { .. } => device(),
@@ -118,6 +120,7 @@ fn device() -> Device {
         upgrade: None,
         last_seen: LATER,
         deactivated: false,
+        revocation: None,
         created: STAMP,
         changed: STAMP,
     }

@@ -84,7 +84,11 @@ fn required(state: &State, client: Actor, command: &Command) -> Option<Required>
             Some(Storage::Server(_)) => ("storage.server.activate", at((*drain).into())),
             _ => ("storage.store_point.activate", at((*drain).into())),
         },
-        Command::Archive(_) | Command::Move(_) | Command::Drain(_) => return None,
+        Command::UnknownCopy(bursar_domain::unknown_copy::Command::Adopt(adoption)) => {
+            let permissions = vec!["storage.archive.move", "storage.archive.purge"];
+            return Some(Required::AllOf(permissions, place_of(state, adoption.store_point.into())));
+        }
+        Command::Archive(_) | Command::Move(_) | Command::Drain(_) | Command::UnknownCopy(_) => return None,
         Command::Server(command) => match command {
             server::Command::Add { destination, .. } => ("storage.server.add", vec![of_destination(state, *destination)]),
             server::Command::Replace { server, .. } => ("storage.server.replace", at((*server).into())),
@@ -101,6 +105,9 @@ fn required(state: &State, client: Actor, command: &Command) -> Option<Required>
             store_point::Command::Drain { store_point } => ("storage.store_point.drain", at((*store_point).into())),
             store_point::Command::Activate { store_point } => ("storage.store_point.activate", at((*store_point).into())),
             store_point::Command::Remove { store_point } => ("storage.store_point.remove", at((*store_point).into())),
+            store_point::Command::Attach { .. } => {
+                return Some(Required::AllOf(vec!["storage.store_point.add", "storage.archive.purge"], (None, None)));
+            }
             store_point::Command::Abandon { store_point } => {
                 let permissions = vec!["storage.store_point.remove", "storage.archive.purge"];
                 return Some(Required::AllOf(permissions, place_of(state, (*store_point).into())));
@@ -173,7 +180,8 @@ fn required(state: &State, client: Actor, command: &Command) -> Option<Required>
             device::Command::Edit { .. }
             | device::Command::Deactivate { .. }
             | device::Command::Reactivate { .. }
-            | device::Command::Remove { .. },
+            | device::Command::Remove { .. }
+            | device::Command::RevokeSecret { .. },
         ) => ("device.edit", vec![FLEET]),
         Command::Channel(_) | Command::AlertSettings(_) => ("cluster.notification.edit", vec![FLEET]),
         Command::Device(_) | Command::Notification(_) => return None,
@@ -201,6 +209,7 @@ fn place_of(state: &State, object: ObjectRef) -> Place {
         ObjectRef::StorePoint(id) => state.store_points().get(id).map(|row| place_of(state, row.server.into())),
         ObjectRef::Archive(id) => state.archives().get(id).map(|row| of_destination(state, row.destination)),
         ObjectRef::Move(id) => state.moves().get(id).map(|row| of_destination(state, row.destination)),
+        ObjectRef::UnknownCopy(id) => state.unknown_copies().get(id).map(|row| of_destination(state, row.destination)),
         ObjectRef::Drain(id) => state.drains().get(id).map(|row| of_destination(state, row.destination)),
         ObjectRef::AuthorityNode(id) => state.authority_nodes().get(id).map(|row| (row.site, None)),
         ObjectRef::Alert(id) => state.alerts().get(id).map(|row| place_of(state, row.subject)),

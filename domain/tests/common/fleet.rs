@@ -83,6 +83,11 @@ pub(super) fn servers() -> Vec<Specimen> {
 
 pub(super) fn store_points() -> Vec<Specimen> {
     let rows = family! { "store_point": StorePoint => StorePoint, |store_point| store_point, |store_point| store_point;
+        "attached": StorePoint { is_attached: true, .. } => StorePoint {
+            is_attached: true,
+            inventory: Inventory { awaits_survey: true, ..Inventory::default() },
+            ..store_point()
+        },
         "measured": StorePoint { inventory: Inventory { space: Some(_), .. }, .. } =>
             StorePoint { inventory: super::archives::inventory(), ..store_point() },
         "short_of_space": StorePoint { low_space: Some(_), .. } => StorePoint { low_space: Some(low_space()), ..store_point() },
@@ -207,6 +212,10 @@ pub(super) fn alerts() -> Vec<Specimen> {
         "upgrade_stalled": Kind::UpgradeStalled => Kind::UpgradeStalled,
         "corruption_found": Kind::CorruptionFound => Kind::CorruptionFound,
         "channel_failing": Kind::ChannelFailing => Kind::ChannelFailing,
+        "unknown_copies": Kind::UnknownCopies => Kind::UnknownCopies,
+        "unknown_store_points": Kind::UnknownStorePoints => Kind::UnknownStorePoints,
+        "backups_lost": Kind::BackupsLost => Kind::BackupsLost,
+        "store_point_unwritable": Kind::StorePointUnwritable => Kind::StorePointUnwritable,
         "archive_damaged": Kind::ArchiveDamaged => Kind::ArchiveDamaged,
     };
     fn with_severity(severity: Severity) -> Alert {
@@ -247,6 +256,11 @@ pub(super) fn alerts() -> Vec<Specimen> {
         "damaged_data": Reason::DamagedData => Reason::DamagedData,
         "delivery_failed": Reason::DeliveryFailed => Reason::DeliveryFailed,
         "archive_missing": Reason::ArchiveMissing => Reason::ArchiveMissing,
+        "not_in_ledger": Reason::NotInLedger => Reason::NotInLedger,
+        "abandoned": Reason::Abandoned => Reason::Abandoned,
+        "no_space": Reason::NoSpace => Reason::NoSpace,
+        "file_system_quota": Reason::FileSystemQuota => Reason::FileSystemQuota,
+        "quota_reached": Reason::QuotaReached => Reason::QuotaReached,
         "hash_mismatch": Reason::HashMismatch => Reason::HashMismatch,
     };
     fn with_condition(condition: alert::Condition) -> Alert {
@@ -406,6 +420,7 @@ fn store_point() -> StorePoint {
         condition: store_point::Condition::Online,
         low_space: None,
         inventory: Inventory::default(),
+        is_attached: false,
         created: STAMP,
         changed: STAMP,
     }

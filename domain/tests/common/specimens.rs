@@ -27,6 +27,7 @@ use bursar_domain::{
     store_point,
     text::Address,
     token::{self, Token},
+    unknown_copy,
     upgrade::{self, Machine},
     user,
 };
@@ -92,6 +93,8 @@ mod notifications;
 mod releases;
 #[path = "retention.rs"]
 mod retention;
+#[path = "unknown_copies.rs"]
+mod unknown_copies;
 #[path = "upgrades.rs"]
 mod upgrades;
 
@@ -101,6 +104,7 @@ use devices::{DEVICE, DEVICE_GROUP};
 use fleet::{ALERT, GUID, SERVER, STORE_POINT};
 use notifications::{CHANNEL, NOTIFICATION, SETTINGS};
 use releases::{MINISIGN_KEY, RELEASE, RELEASE_KEY, version};
+use unknown_copies::UNKNOWN_COPY;
 use upgrades::UPGRADE;
 
 /// All specimens.
@@ -142,6 +146,7 @@ pub fn all() -> Vec<Specimen> {
         archives::archives(),
         archives::moves(),
         archives::drains(),
+        unknown_copies::rows(),
     ]
     .into_iter()
     .flatten()
@@ -503,6 +508,19 @@ pub fn commands() -> Vec<Specimen> {
                 reasons: archives::reasons(),
                 ticket_key: archives::KEY,
             }),
+        "unknown_copy.report": Command::UnknownCopy(unknown_copy::Command::Report(_)) =>
+            Command::UnknownCopy(unknown_copy::Command::Report(unknown_copies::survey())),
+        "unknown_copy.adopt": Command::UnknownCopy(unknown_copy::Command::Adopt(_)) =>
+            Command::UnknownCopy(unknown_copy::Command::Adopt(unknown_copies::ADOPTION)),
+        "store_point.attach": Command::StorePoint(store_point::Command::Attach { .. }) =>
+            Command::StorePoint(store_point::Command::Attach {
+                server: SERVER,
+                name: "Disk 1".into(),
+                directory: "/srv/CrashPlanArchive_m1x1".into(),
+                findings: fleet::findings(),
+            }),
+        "device.revoke_secret": Command::Device(device::Command::RevokeSecret { .. }) =>
+            Command::Device(device::Command::RevokeSecret { device: DEVICE, revocation: device::Revocation::Final }),
         "archive.purge": Command::Archive(archive::Command::Purge { .. }) =>
             Command::Archive(archive::Command::Purge { archive: ARCHIVE }),
         "archive.advance": Command::Archive(archive::Command::Advance { .. }) =>
@@ -901,6 +919,69 @@ pub fn events() -> Vec<Specimen> {
                 home: archives::HOME,
                 reasons: archives::reasons(),
             }),
+        "archive.adopted": Event::Archive(archive::Event::Adopted { .. }) =>
+            Event::Archive(archive::Event::Adopted {
+                archive: ARCHIVE,
+                device: DEVICE,
+                destination: DESTINATION,
+                home: archives::HOME,
+                size: archives::SIZE,
+            }),
+        "move.recovered": Event::Move(archive_move::Event::Recovered { .. }) =>
+            Event::Move(archive_move::Event::Recovered {
+                id: MOVE,
+                archive: ARCHIVE,
+                destination: DESTINATION,
+                route: archives::ROUTE,
+            }),
+        "unknown_copy.found": Event::UnknownCopy(unknown_copy::Event::Found { .. }) =>
+            Event::UnknownCopy(unknown_copy::Event::Found {
+                id: UNKNOWN_COPY,
+                destination: DESTINATION,
+                location: archives::HOME,
+                contents: unknown_copies::contents(),
+            }),
+        "store_point.attached": Event::StorePoint(store_point::Event::Attached { .. }) =>
+            Event::StorePoint(store_point::Event::Attached {
+                store_point: STORE_POINT,
+                server: SERVER,
+                name: name("Disk 1"),
+                path: AbsolutePath::parse("path", "/srv").expect("a path"),
+                directory: "CrashPlanArchive_m1x1".into(),
+                flags: store_point::Flags::default(),
+                quota: store_point::Quota::Unlimited,
+            }),
+        "store_point.write_obstacle_changed": Event::StorePoint(store_point::Event::WriteObstacleChanged { .. }) =>
+            Event::StorePoint(store_point::Event::WriteObstacleChanged {
+                store_point: STORE_POINT,
+                obstacle: Some(store_point::WriteObstacle::FileSystemQuota),
+            }),
+        "device.adopted": Event::Device(device::Event::Adopted { .. }) =>
+            Event::Device(device::Event::Adopted {
+                device: DEVICE,
+                guid: name("5f0c"),
+                name: name("ann"),
+                platform: name("x86_64-linux"),
+                group: DEVICE_GROUP,
+            }),
+        "archive.audited": Event::Archive(archive::Event::Audited { .. }) =>
+            Event::Archive(archive::Event::Audited { archive: ARCHIVE, server: SERVER }),
+        "archive.job_failed": Event::Archive(archive::Event::JobFailed { .. }) =>
+            Event::Archive(archive::Event::JobFailed { archive: ARCHIVE, detail: text("I/O error") }),
+        "archive.accessed": Event::Archive(archive::Event::Accessed { .. }) =>
+            Event::Archive(archive::Event::Accessed { archive: ARCHIVE, summary: unknown_copies::access() }),
+        "move.merged": Event::Move(archive_move::Event::Merged { .. }) =>
+            Event::Move(archive_move::Event::Merged { id: MOVE }),
+        "move.released": Event::Move(archive_move::Event::Released { .. }) =>
+            Event::Move(archive_move::Event::Released { id: MOVE, server: SERVER }),
+        "move.job_failed": Event::Move(archive_move::Event::JobFailed { .. }) =>
+            Event::Move(archive_move::Event::JobFailed { id: MOVE, detail: text("I/O error") }),
+        "unknown_copy.resolved": Event::UnknownCopy(unknown_copy::Event::Resolved { .. }) =>
+            Event::UnknownCopy(unknown_copy::Event::Resolved { id: UNKNOWN_COPY }),
+        "store_point.surveyed": Event::StorePoint(store_point::Event::Surveyed { .. }) =>
+            Event::StorePoint(store_point::Event::Surveyed { store_point: STORE_POINT }),
+        "device.secret_revoked": Event::Device(device::Event::SecretRevoked { .. }) =>
+            Event::Device(device::Event::SecretRevoked { device: DEVICE, revocation: device::Revocation::UntilEnrollment }),
         "archive.created": Event::Archive(archive::Event::Created { .. }) =>
             Event::Archive(archive::Event::Created { archive: ARCHIVE, server: SERVER }),
         "archive.status_changed": Event::Archive(archive::Event::StatusChanged { .. }) =>
@@ -1070,6 +1151,11 @@ pub fn rejections() -> Vec<Specimen> {
         "move_switched": Rejection::MoveSwitched { .. } => Rejection::MoveSwitched { id: MOVE },
         "drain_finished": Rejection::DrainFinished { .. } => Rejection::DrainFinished { drain: DRAIN },
         "server_busy": Rejection::ServerBusy { .. } => Rejection::ServerBusy { server: SERVER },
+        "server_in_maintenance": Rejection::ServerInMaintenance { .. } => Rejection::ServerInMaintenance { server: SERVER },
+        "store_point_unsurveyed": Rejection::StorePointUnsurveyed { .. } =>
+            Rejection::StorePointUnsurveyed { store_point: STORE_POINT },
+        "cannot_adopt": Rejection::CannotAdopt { .. } => unknown_copies::cannot_adopt(unknown_copy::Obstacle::NoLabel),
+        "device_secret_revoked": Rejection::DeviceSecretRevoked { .. } => Rejection::DeviceSecretRevoked { device: DEVICE },
         "internal_error": Rejection::Internal => Rejection::Internal,
     }
 }
@@ -1124,6 +1210,7 @@ fn field_faults() -> Vec<Specimen> {
         "unencrypted": FieldFault::Unencrypted => FieldFault::Unencrypted,
         "no_recipient": FieldFault::NoRecipient => FieldFault::NoRecipient,
         "other_destination": FieldFault::OtherDestination => FieldFault::OtherDestination,
+        "not_a_store_point": FieldFault::NotAStorePoint => FieldFault::NotAStorePoint,
         "no_other_store_point": FieldFault::NoOtherStorePoint => FieldFault::NoOtherStorePoint,
     }
 }
@@ -1214,6 +1301,7 @@ fn objects() -> Vec<Specimen> {
         "notification": ObjectRef::Notification(_) => NOTIFICATION.into(),
         "archive": ObjectRef::Archive(_) => ARCHIVE.into(),
         "move": ObjectRef::Move(_) => MOVE.into(),
+        "unknown_copy": ObjectRef::UnknownCopy(_) => UNKNOWN_COPY.into(),
         "drain": ObjectRef::Drain(_) => DRAIN.into(),
     }
 }

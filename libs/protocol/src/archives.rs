@@ -10,7 +10,7 @@ use std::{fmt, str::FromStr};
 use bursar_domain::{Hash, MoveId, archive::Generation};
 use serde::{Deserialize, Serialize};
 
-use crate::SignedTicket;
+use crate::{MergeTerms, SignedTicket};
 
 pub use refusal::{ArchiveRefusal, ArchiveRefusalCode};
 
@@ -156,6 +156,8 @@ pub enum CopyOperation {
     ListLeftover,
     /// From the home to a leftover, like `Read`.
     ReadLeftover(ObjectInfo),
+    /// From a leftover to the home: `Done`, once the home has fetched the objects that it lacked.
+    Merge(MergeTerms),
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]

@@ -44,8 +44,8 @@ pub use files::{FILE_PART_BYTES_MAX, FileRequest, FileResponse};
 pub use joining::{Introduced, JoinRequest, JoinResponse, Membership};
 pub use probes::{MemberId, PROBE_REPORTS_MAX, PROBED_MAX, PortRole, ProbeOutcome, ProbeReport, Probed};
 pub use reports::{
-    ARCHIVES_PER_PAGE, ArchiveFate, ArchivePage, Capacity, Heartbeat, Leftover, LeftoverQuery, ListedArchive, ServerRequest,
-    ServerResponse, StatusUpdate,
+    ARCHIVES_PER_PAGE, ArchiveFate, ArchivePage, COPIES_PER_PAGE, Capacity, Heartbeat, Leftover, LeftoverQuery, ListedArchive,
+    MergeTerms, ServerRequest, ServerResponse, StatusUpdate, SurveyRecord,
 };
 pub use tickets::{Access, SignedTicket, TICKET_LIFETIME_MS, Ticket, TicketSigner};
 pub use upgrades::{AssignedStep, Assignment, SignedRelease};

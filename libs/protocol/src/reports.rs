@@ -4,9 +4,10 @@ use std::collections::BTreeMap;
 
 use bursar_domain::{
     ArchiveId, Cursor, Level, MoveId, Revision, StorePointId, Timestamp, UpgradeId, Version,
-    archive::{self, CopyId, Damage, Location, Size, Status},
+    archive::{self, CopyId, Damage, Generation, Location, Size, Status},
     server::{ProgramFacts, ProjectionState},
-    store_point::Report,
+    store_point::{Report, WriteObstacle},
+    unknown_copy::{Contents, Label, Survey},
     upgrade,
 };
 use serde::{Deserialize, Serialize};
@@ -15,6 +16,8 @@ use crate::{Assignment, CertificateCheck, CertificateResponse, ProbeReport, Sign
 
 /// The maximum number of archives in an [`ArchivePage`].
 pub const ARCHIVES_PER_PAGE: usize = 1_000;
+/// The maximum number of copies in [`ServerRequest::Labels`] and in a [`SurveyRecord`].
+pub const COPIES_PER_PAGE: usize = 100;
 
 /// A request from a storage server to an authority node.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -55,6 +58,20 @@ pub enum ServerRequest {
     },
     /// Requests copies that moves have left behind, if the server has that copy or the home. An older node refuses it.
     Leftovers(LeftoverQuery),
+    /// Asks which of these copies the ledger has on a store point. Sent from [`Level::SIXTH`] on, like the requests below.
+    Labels { store_point: StorePointId, copies: Vec<CopyId> },
+    /// Requests what the ledger has from earlier surveys of a store point.
+    SurveyRecord {
+        store_point: StorePointId,
+        /// [`SurveyRecord::next`] of the previous page.
+        first: Option<CopyId>,
+    },
+    /// Answered like a status update.
+    Survey {
+        /// The request id, which is the same for every retry.
+        request: String,
+        survey: Survey,
+    },
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -85,6 +102,29 @@ pub enum ArchiveFate {
     Lost,
     /// It was purged, or its last period has ended.
     Deleted,
+    /// Like `Stored`, but the home must first take over the objects of the leftover. From [`Level::SIXTH`] on.
+    Unmerged {
+        home: Location,
+        terms: MergeTerms,
+    },
+}
+
+/// How the home writes during a merge: like a device with a [ticket](crate::Ticket).
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct MergeTerms {
+    /// No ticket for the leftover has a higher one.
+    pub fence: Generation,
+    pub reserve_percent: u8,
+}
+
+impl ArchiveFate {
+    pub const fn home(self) -> Option<Location> {
+        match self {
+            Self::Stored { home } | Self::Unmerged { home, .. } => Some(home),
+            Self::Lost | Self::Deleted => None,
+        }
+    }
 }
 
 /// A storage server's heartbeat with its current observations.
@@ -181,6 +221,22 @@ pub enum ServerResponse {
     Archives(ArchivePage),
     /// The response to [`ServerRequest::Leftovers`]: at most [`ARCHIVES_PER_PAGE`].
     Leftovers(Vec<Leftover>),
+    /// The response to [`ServerRequest::Labels`]: the copies that the ledger has, with their labels if their devices exist.
+    Labels(Vec<(CopyId, Option<Label>)>),
+    /// The response to [`ServerRequest::SurveyRecord`].
+    SurveyRecord(SurveyRecord),
+}
+
+/// What the ledger has from the surveys of a store point.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct SurveyRecord {
+    pub is_surveyed: bool,
+    pub write_obstacle: Option<WriteObstacle>,
+    /// A page of its unknown copies.
+    pub unknown: Vec<(CopyId, Contents)>,
+    /// `None` on the last page.
+    pub next: Option<CopyId>,
 }
 
 /// Archives whose home is a store point, in the order of their ids.

@@ -3,7 +3,7 @@
 use std::fmt;
 
 use bursar_domain::{
-    ArchiveId, Timestamp,
+    Actor, ArchiveId, Timestamp,
     archive::{Generation, Location, TicketKey},
 };
 use bursar_net::{ClusterKey, frame};
@@ -17,6 +17,8 @@ pub const TICKET_LIFETIME_MS: u64 = 15 * 60 * 1_000;
 
 /// Names the format of the text.
 const PREFIX: &str = "bursar-ticket-1.";
+/// For the format whose claims are followed by the holder. Servers read it from feature level 6 on.
+const PREFIX_WITH_HOLDER: &str = "bursar-ticket-2.";
 const KEY_PURPOSE: &str = "archive tickets";
 const SIGNATURE_BYTES: usize = 64;
 
@@ -27,6 +29,8 @@ pub enum Access {
     Backup,
     /// List, get and verify.
     Restore,
+    /// List and verify. From feature level 6 on.
+    Verify,
 }
 
 impl Access {
@@ -34,6 +38,7 @@ impl Access {
         match self {
             Self::Backup => "backup",
             Self::Restore => "restore",
+            Self::Verify => "verify",
         }
     }
 }
@@ -69,20 +74,29 @@ impl SignedTicket {
 
     /// Returns the claims if the signature is valid and the ticket has not expired.
     pub fn verify(&self, key: TicketKey, now: Timestamp) -> Result<Ticket, ArchiveRefusal> {
+        self.verify_with_holder(key, now).map(|(ticket, _)| ticket)
+    }
+
+    /// Like [`Self::verify`]. Also returns the user or token that has requested the ticket, if it names one.
+    pub fn verify_with_holder(&self, key: TicketKey, now: Timestamp) -> Result<(Ticket, Option<Actor>), ArchiveRefusal> {
         let invalid = || ArchiveRefusalCode::TicketInvalid.because("the ticket is malformed, or this cluster has not signed it");
-        let ticket = self.claims(key).ok_or_else(invalid)?;
+        let (ticket, holder) = self.claims(key).ok_or_else(invalid)?;
         if now >= ticket.expires_at {
             let seconds = now.since_ms(ticket.expires_at) / 1_000;
             return Err(ArchiveRefusalCode::TicketExpired.because(format!("the ticket expired {seconds} s ago")));
         }
-        Ok(ticket)
+        Ok((ticket, holder))
     }
 
-    fn claims(&self, key: TicketKey) -> Option<Ticket> {
-        let bytes = BASE64URL_NOPAD.decode(self.0.strip_prefix(PREFIX)?.as_bytes()).ok()?;
+    fn claims(&self, key: TicketKey) -> Option<(Ticket, Option<Actor>)> {
+        let with_holder = self.0.strip_prefix(PREFIX_WITH_HOLDER);
+        let bytes = BASE64URL_NOPAD.decode(with_holder.or(self.0.strip_prefix(PREFIX))?.as_bytes()).ok()?;
         let (signature, claims) = bytes.split_at_checked(SIGNATURE_BYTES)?;
         UnparsedPublicKey::new(&ED25519, key.0).verify(claims, signature).ok()?;
-        frame::decode(claims).ok()
+        match with_holder {
+            Some(_) => frame::decode(claims).ok().map(|(ticket, holder)| (ticket, Some(holder))),
+            None => frame::decode(claims).ok().map(|ticket| (ticket, None)),
+        }
     }
 }
 
@@ -105,7 +119,16 @@ impl TicketSigner {
     }
 
     pub fn sign(&self, ticket: &Ticket) -> SignedTicket {
-        let claims = frame::encode(ticket).expect("a ticket can be encoded");
-        SignedTicket(format!("{PREFIX}{}", BASE64URL_NOPAD.encode(&[self.0.sign(&claims).as_ref(), &claims].concat())))
+        self.sign_claims(PREFIX, ticket)
+    }
+
+    /// Names the holder, so that the server can report who has used the ticket.
+    pub fn sign_for(&self, ticket: &Ticket, holder: Actor) -> SignedTicket {
+        self.sign_claims(PREFIX_WITH_HOLDER, &(ticket, holder))
+    }
+
+    fn sign_claims(&self, prefix: &str, claims: &impl Serialize) -> SignedTicket {
+        let claims = frame::encode(claims).expect("a ticket can be encoded");
+        SignedTicket(format!("{prefix}{}", BASE64URL_NOPAD.encode(&[self.0.sign(&claims).as_ref(), &claims].concat())))
     }
 }

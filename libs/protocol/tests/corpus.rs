@@ -15,8 +15,9 @@ use bursar_domain::{
     projection::NodeAddresses,
     release::File,
     server::{Addresses, Intent, Ports, ProgramFacts, ProjectionState},
-    store_point::{Findings, Found, OfflineReason, Report},
+    store_point::{Findings, Found, OfflineReason, Report, WriteObstacle},
     text::{Address as DomainAddress, Name},
+    unknown_copy::{Contents, Label, Survey},
     upgrade,
 };
 use bursar_net::{Address, CertificateRequest, ClusterKey, Fingerprint, frame};
@@ -25,8 +26,8 @@ use bursar_protocol::{
     AuthorityRequest, AuthorityResponse, ByteRange, Capacity, CertificateCheck, CertificateFiles, CertificateResponse,
     CopyOperation, CopyRequest, DeviceRequest, Examined, FeedItem, FileRequest, FileResponse, Follow, Heartbeat,
     InstalledCertificate, Introduced, JoinRequest, JoinResponse, Leftover, LeftoverQuery, ListedArchive, Listing, MemberId,
-    Membership, ObjectInfo, ObjectName, PathWarning, PortRole, ProbeOutcome, ProbeReport, Probed, ServerRequest, ServerResponse,
-    SignedRelease, StatusUpdate, Ticket, TicketSigner,
+    Membership, MergeTerms, ObjectInfo, ObjectName, PathWarning, PortRole, ProbeOutcome, ProbeReport, Probed, ServerRequest,
+    ServerResponse, SignedRelease, StatusUpdate, SurveyRecord, Ticket, TicketSigner,
 };
 use serde::{Serialize, de::DeserializeOwned};
 use serde_bytes::ByteBuf;
@@ -189,6 +190,14 @@ fn samples() -> BTreeMap<&'static str, Sample> {
         "file_response.end": FileResponse::End => FileResponse::End,
     }
     every! { samples, ServerRequest:
+        "server_question.labels": ServerRequest::Labels { .. } =>
+            ServerRequest::Labels { store_point: StorePointId(5), copies: vec![copy()] },
+        "server_question.survey_record": ServerRequest::SurveyRecord { .. } =>
+            ServerRequest::SurveyRecord { store_point: StorePointId(5), first: Some(copy()) },
+        "server_question.survey": ServerRequest::Survey { .. } => ServerRequest::Survey {
+            request: "request-1".into(),
+            survey: Survey { store_point: StorePointId(5), epoch: Epoch(2), found: vec![], gone: vec![copy()], is_last: true },
+        },
         "server_question.heartbeat": ServerRequest::Heartbeat { .. } =>
             ServerRequest::Heartbeat { heartbeat: Box::new(heartbeat()), reported: vec![StatusUpdate::Program(program())] },
         "server_question.notice": ServerRequest::StatusUpdate { .. } =>
@@ -217,6 +226,7 @@ fn samples() -> BTreeMap<&'static str, Sample> {
     let location = archive::Location { server: ServerId(2), store_point: StorePointId(5), copy: copy() };
     every! { samples, ArchiveFate:
         "archive_fate.stored": ArchiveFate::Stored { .. } => ArchiveFate::Stored { home: location },
+        "archive_fate.unmerged": ArchiveFate::Unmerged { .. } => ArchiveFate::Unmerged { home: location, terms: terms() },
         "archive_fate.lost": ArchiveFate::Lost => ArchiveFate::Lost,
         "archive_fate.deleted": ArchiveFate::Deleted => ArchiveFate::Deleted,
     }
@@ -263,6 +273,13 @@ fn samples() -> BTreeMap<&'static str, Sample> {
             }],
             next: Some(ArchiveId(9)),
         }),
+        "server_answer.labels": ServerResponse::Labels(_) => ServerResponse::Labels(vec![(copy(), contents().label)]),
+        "server_answer.survey_record": ServerResponse::SurveyRecord(_) => ServerResponse::SurveyRecord(SurveyRecord {
+            is_surveyed: true,
+            write_obstacle: Some(WriteObstacle::NoSpace),
+            unknown: vec![(copy(), contents())],
+            next: Some(copy()),
+        }),
         "server_answer.leftovers": ServerResponse::Leftovers(_) =>
             ServerResponse::Leftovers(vec![Leftover { id: MoveId(3), location, archive: ArchiveFate::Lost }]),
     }
@@ -306,6 +323,15 @@ fn copy() -> CopyId {
     CopyId { guid: ArchiveGuid([7; 16]), generation: cursor(5) }
 }
 
+fn terms() -> MergeTerms {
+    MergeTerms { fence: cursor(6), reserve_percent: 5 }
+}
+
+fn contents() -> Contents {
+    let label = Label { guid: "5f0c".into(), name: "ann".into(), platform: "x86_64-linux".into() };
+    Contents { size: Size { bytes: 3, objects: 1 }, is_complete: true, seal: Some(cursor(6)), label: Some(label) }
+}
+
 fn add_data_path(samples: &mut BTreeMap<&'static str, Sample>) {
     let name = || ObjectName::parse("a.tar").unwrap();
     let object = || ObjectInfo::of(name(), b"abc");
@@ -318,11 +344,14 @@ fn add_data_path(samples: &mut BTreeMap<&'static str, Sample>) {
         expires_at: Timestamp(1_900_000_000_000),
     };
     // The signature also shows a change in the derivation of the key.
-    let ticket = TicketSigner::new(&ClusterKey::from_bytes(&[9; 32]).unwrap()).sign(&ticket);
+    let signer = TicketSigner::new(&ClusterKey::from_bytes(&[9; 32]).unwrap());
+    samples.insert("ticket.level_6", sample(&signer.sign_for(&ticket, bursar_domain::Actor::Token(bursar_domain::TokenId(3)))));
+    let ticket = signer.sign(&ticket);
     samples.insert("device_request", sample(&DeviceRequest { ticket, operation: ArchiveOperation::List }));
     samples.insert("copy_request", sample(&CopyRequest { id: MoveId(3), generation: cursor(6), operation: CopyOperation::Seal }));
     every! { samples, Access:
         "access.backup": Access::Backup => Access::Backup,
+        "access.verify": Access::Verify => Access::Verify,
         "access.restore": Access::Restore => Access::Restore,
     }
     every! { samples, ArchiveOperation:
@@ -335,6 +364,7 @@ fn add_data_path(samples: &mut BTreeMap<&'static str, Sample>) {
     }
     every! { samples, CopyOperation:
         "copy_operation.list": CopyOperation::List => CopyOperation::List,
+        "copy_operation.merge": CopyOperation::Merge(_) => CopyOperation::Merge(terms()),
         "copy_operation.seal": CopyOperation::Seal => CopyOperation::Seal,
         "copy_operation.read": CopyOperation::Read(_) => CopyOperation::Read(vec![(object(), 1)]),
         "copy_operation.verify": CopyOperation::Verify(_) => CopyOperation::Verify(name()),

@@ -150,6 +150,7 @@ impl Member {
             self.owner(),
             environment.clone(),
             directory.inventory_mirrors(),
+            self.dialer(FRAME_BYTES_MAX),
             Arc::clone(&reports),
             fleet_projection.subscribe(),
             Arc::clone(&disk_usage),
@@ -205,7 +206,8 @@ impl Member {
         let archives = Arc::new(Archives {
             settings: server.settings.clone(),
             clock: Arc::clone(&environment.clock),
-            dialer: self.dialer(FRAME_BYTES_MAX),
+            entropy: Arc::clone(&environment.entropy),
+            level: Arc::clone(&level),
             stores,
             reports,
             scrub_positions: Arc::new(directory.scrub_positions(Arc::clone(&environment.blocking), fleet_projection.subscribe())),

@@ -33,8 +33,7 @@ pub(crate) use self::{
     identity::{DirectoryOwner, read_owner},
 };
 
-/// Prefix of the names of all store point directories.
-pub(crate) const DIRECTORY_PREFIX: &str = "CrashPlanArchive_";
+pub(crate) use bursar_domain::store_point::DIRECTORY_PREFIX;
 
 /// The storage server that owns store points.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

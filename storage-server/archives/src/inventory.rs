@@ -126,8 +126,14 @@ fn checksum(fact: &str) -> u32 {
     u32::from_be_bytes(*Hash::of(fact.as_bytes()).0.first_chunk().expect("32 bytes"))
 }
 
-fn line(fact: &str) -> String {
+pub(crate) fn line(fact: &str) -> String {
     format!("{:08x} {fact}\n", checksum(fact))
+}
+
+/// `None` if the line, which has no line feed, does not match its checksum.
+pub(crate) fn fact_of(line: &[u8]) -> Option<&str> {
+    let (found, fact) = str::from_utf8(line).ok()?.split_once(' ')?;
+    (u32::from_str_radix(found, 16) == Ok(checksum(fact))).then_some(fact)
 }
 
 /// What a file holds up to its first invalid line.
@@ -155,10 +161,7 @@ struct Parser {
 impl Parser {
     /// `None` if the line is invalid.
     fn push(&mut self, line: &[u8]) -> Option<()> {
-        let (found, fact) = str::from_utf8(line).ok()?.split_once(' ')?;
-        if u32::from_str_radix(found, 16) != Ok(checksum(fact)) || (self.lines == 0) != (fact == FORMAT) {
-            return None;
-        }
+        let fact = fact_of(line).filter(|fact| (self.lines == 0) == (*fact == FORMAT))?;
         if let Some(version) = fact.strip_prefix("version ") {
             (self.inventory.version, self.has_version) = (version.parse().ok()?, true);
         } else if self.lines > 0 {

@@ -3,6 +3,7 @@
 //! ```text
 //! <copy>/object.<name>             an object
 //! <copy>/inventory                 the objects that the copy must hold
+//! <copy>/label                     the device that it belongs to
 //! <copy>/damaged.<name>            empty: the object was found damaged
 //! <copy>/seal.<generation>         empty: a move has sealed the copy
 //! <copy>/upload.<number>           temporary
@@ -23,6 +24,7 @@ use tracing::warn;
 
 pub(crate) const OBJECT: &str = "object.";
 pub(crate) const INVENTORY: &str = "inventory";
+pub(crate) const LABEL: &str = "label";
 pub(crate) const DAMAGED: &str = "damaged.";
 pub(crate) const SEAL: &str = "seal.";
 pub(crate) const UPLOAD: &str = "upload.";
@@ -88,7 +90,7 @@ pub(crate) fn remove_deleted(root: &dyn Folder, copy: CopyId) -> io::Result<()> 
     root.sync()?;
     let mut has_foreign = false;
     for name in folder.names("")? {
-        let is_own = name.strip_suffix(REPLACEMENT).unwrap_or(&name) == INVENTORY
+        let is_own = [INVENTORY, LABEL].contains(&name.strip_suffix(REPLACEMENT).unwrap_or(&name))
             || OWN_PREFIXES.iter().any(|prefix| name.starts_with(prefix));
         match is_own.then(|| folder.remove(&name)) {
             Some(Ok(())) => {}

@@ -30,8 +30,15 @@ pub struct Pair {
 
 impl ArchiveStore {
     pub(crate) async fn list_leftover(&self, copy: CopyId) -> Result<Listing, ArchiveRefusal> {
+        if self.is_complete(copy).await? {
+            return self.list(copy).await;
+        }
         let Some(folder) = self.open_leftover(copy).await? else { return Ok(Listing::default()) };
         self.list_folder(folder).await
+    }
+
+    pub(crate) async fn is_complete(&self, copy: CopyId) -> Result<bool, ArchiveRefusal> {
+        self.locked(copy, move |store| Ok(if_found(store.root()?.open(&copy.to_string()))?.is_some())).await
     }
 
     /// The leftover of a failed move can be incomplete.
@@ -67,9 +74,10 @@ pub async fn read_back(pair: Pair, home: Source, leftover: &ArchiveStore) -> Res
 pub async fn repair(pair: Pair, leftover: Source, home: &ArchiveStore) -> Result<u64, ClientError> {
     let (mut leftover, copy) = (SourceClient::of_pair(leftover, pair, pair.leftover), pair.home.copy);
     let available = leftover.list_leftover().await?.objects;
-    let mut repaired = 0;
+    // The objects already count for the quota.
+    let (limits, mut repaired) = (Limits { quota: Quota::Unlimited, reserve_percent: 0 }, 0);
     for object in home.prepare_repair(copy, available).await? {
-        match fetch(&mut leftover, home, copy, object).await {
+        match fetch(&mut leftover, object.clone(), (home, copy), object, Author::Repair, limits).await {
             Ok(()) => repaired += 1,
             // The leftover has lost the object too, or the device has put or deleted it meanwhile.
             Err(error)
@@ -83,12 +91,18 @@ pub async fn repair(pair: Pair, leftover: Source, home: &ArchiveStore) -> Result
     Ok(repaired)
 }
 
-async fn fetch(leftover: &mut SourceClient, home: &ArchiveStore, copy: CopyId, object: ObjectInfo) -> Result<(), ClientError> {
-    // The object already counts for the quota.
-    let limits = Limits { quota: Quota::Unlimited, reserve_percent: 0 };
+/// Copies an object of the leftover into the home, where it is `stored`.
+pub(crate) async fn fetch(
+    leftover: &mut SourceClient,
+    object: ObjectInfo,
+    (home, copy): (&ArchiveStore, CopyId),
+    stored: ObjectInfo,
+    author: Author,
+    limits: Limits,
+) -> Result<(), ClientError> {
     let transfer = async {
         let mut remaining = object.size;
-        let mut upload = home.begin_upload(copy, Author::Repair, object.clone(), limits).await?;
+        let mut upload = home.begin_upload(copy, author, stored, limits).await?;
         let mut download = leftover.read_leftover(object).await?;
         while let Some(pieces) = download.next().await? {
             let data: Vec<_> = pieces.into_iter().filter_map(Piece::into_data).collect();

@@ -2,7 +2,8 @@
 //!
 //! An [`ArchiveStore`] keeps the copies of archives on one store point. The [`ArchiveService`] serves them to devices, which use
 //! an [`ArchiveClient`], and to the targets of moves, which run [`copy`]. A copy that a move has left behind is
-//! deleted only after [`read_back`], and until then it can [`repair`] the home. The messages are in [`bursar_protocol`].
+//! deleted only after [`read_back`], and until then it can [`repair`] the home. One that has diverged needs a [`merge`] first.
+//! The messages are in [`bursar_protocol`].
 
 mod channel;
 mod client;
@@ -10,6 +11,7 @@ mod copy;
 mod inventory;
 mod layout;
 mod leftover;
+mod merge;
 mod object;
 mod pacer;
 mod service;
@@ -18,6 +20,7 @@ mod store;
 pub use client::{ArchiveClient, ClientError, Endpoint, describe};
 pub use copy::{Copied, CopyError, Source, copy};
 pub use leftover::{Pair, read_back, repair};
+pub use merge::merge;
 pub use service::{ArchiveService, Host, HostedStorePoint};
 pub use store::ArchiveStore;
 

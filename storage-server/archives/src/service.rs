@@ -8,8 +8,8 @@ use std::{sync::Arc, time::Duration};
 
 use async_trait::async_trait;
 use bursar_domain::{
-    MoveId, ServerId, StorePointId,
-    archive::{Location, TicketKey},
+    ArchiveGuid, MoveId, ServerId, StorePointId,
+    archive::{AccessSummary, Location, TicketKey},
     archive_move::Route,
     store_point::Quota,
 };
@@ -21,7 +21,7 @@ use bursar_protocol::{ArchiveRefusal, ArchiveRefusalCode as Code, ArchiveRespons
 use tokio::time::timeout;
 use tracing::debug;
 
-use crate::{ArchiveStore, Pair, channel::Channel};
+use crate::{ArchiveStore, Pair, Source, channel::Channel};
 use peers::Peer;
 use permits::Permits;
 
@@ -42,6 +42,14 @@ pub trait Host: Send + Sync + 'static {
     async fn pair(&self, _id: MoveId) -> Option<Pair> {
         None
     }
+
+    /// How to reach another copy, or why that is impossible. Successive attempts alternate between the addresses of its server.
+    fn reach(&self, copy: Location, _attempt: usize) -> Result<Source, String> {
+        Err(format!("this server cannot connect to {}", copy.server))
+    }
+
+    /// A client has begun to read an object, or has deleted one.
+    fn record_access(&self, _guid: ArchiveGuid, _summary: AccessSummary) {}
 }
 
 #[derive(Clone)]

@@ -10,6 +10,7 @@ mod integrity;
 mod inventories;
 mod repair;
 mod seal;
+mod survey;
 mod upload;
 
 use std::{
@@ -163,6 +164,12 @@ impl ArchiveStore {
     /// The bytes that count for the quota: objects, incoming copies, and uploads with their full size.
     pub fn used_bytes(&self) -> u64 {
         self.account(|accounts| accounts.used_bytes())
+    }
+
+    /// Whether the last put of a device was refused because of the quota, and `quota` still has no room for its object.
+    pub fn is_quota_exhausted(&self, quota: Quota) -> bool {
+        let needed = self.account(|accounts| accounts.refused_bytes.map(|bytes| accounts.used_bytes().saturating_add(bytes)));
+        matches!((quota, needed), (Quota::Bytes(quota), Some(needed)) if needed > quota)
     }
 
     /// Returns when [`take_changes`](Self::take_changes) has something. Cancel safe.

@@ -46,6 +46,7 @@ fn creation(state: &State, kind: &str, number: u64) -> Option<(ObjectRef, Revisi
         "site" => find_in!(state.sites()),
         "store_point" => find_in!(state.store_points()),
         "token" => find_in!(state.tokens()),
+        "unknown_copy" => find_in!(state.unknown_copies()),
         "upgrade" => find_in!(state.upgrades()),
         "user" => find_in!(state.users()),
         _ => None,
@@ -66,19 +67,20 @@ fn last_event(state: &State, object: ObjectRef) -> Option<Revision> {
         | ObjectRef::DeviceGroup(_)
         | ObjectRef::Drain(_)
         | ObjectRef::JoinToken(_)
-        | ObjectRef::Move(_)
         | ObjectRef::Notification(_)
         | ObjectRef::Operation(_)
         | ObjectRef::ReleaseKey(_)
         | ObjectRef::Role(_)
         | ObjectRef::Site(_)
         | ObjectRef::StorePoint(_)
+        | ObjectRef::UnknownCopy(_)
         | ObjectRef::Upgrade(_) => state.changed_at(object),
         // `server.introduced` and `server.welcomed` do not, but they directly follow an event that does.
         ObjectRef::Server(_) => state.changed_at(object).map(|changed| changed.plus(2)),
         // They have events at any time that do not, such as `archive.measured`, `device.contacted`, `token.refused` and failed
         // sign-ins.
         ObjectRef::Archive(_)
+        | ObjectRef::Move(_)
         | ObjectRef::Cluster
         | ObjectRef::Device(_)
         | ObjectRef::Release(_)

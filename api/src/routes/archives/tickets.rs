@@ -2,7 +2,7 @@
 
 use axum::extract::{Request, State};
 use bursar_domain::{
-    self as domain, Actor, ArchiveId, DestinationId, Permission, Rejection, Reply, Timestamp,
+    self as domain, Actor, ArchiveId, DestinationId, Level, Permission, Rejection, Reply, Timestamp,
     archive::{Archive, Status},
     server::Server,
     store_point,
@@ -45,7 +45,7 @@ pub(in crate::routes) fn device_routes() -> OpenApiRouter<Service> {
     params(("id" = String, Path, description = "The ID or the GUID of the archive.")), request_body = RequestTicket,
     security(("token" = ["storage.store_point.read"])),
     responses((status = 200, description = "The ticket.", body = ArchiveTicket),
-        (status = 403, description = "The caller lacks the permission, `cpd.login` or `storage.archive.purge` for a backup, or `cpd.restore` for a restore.")))]
+        (status = 403, description = "The caller lacks the permission, `cpd.login` or `storage.archive.purge` for a backup, `cpd.restore` for a restore, or `storage.archive.move` for a verification.")))]
 async fn issue(
     State(service): State<Service>,
     archive: ArchiveRef,
@@ -66,11 +66,13 @@ async fn issue(
     let permissions: &[_] = match access {
         TicketAccess::Backup => &[Permission::DeviceLogin, Permission::ArchivePurge],
         TicketAccess::Restore => &[Permission::DeviceRestore],
+        TicketAccess::Verify => &[Permission::ArchiveMove],
     };
     for permission in permissions {
         caller.check_permission(*permission, view.place_of(archive.id.into()), &view)?;
     }
-    let ticket = service.ticket(&view, archive, access).map_err(|rejection| Failure::refused(&rejection, &view))?;
+    let ticket =
+        service.ticket(&view, archive, access, Some(call.actor)).map_err(|rejection| Failure::refused(&rejection, &view))?;
     if call.dry_run {
         return Ok(response::dry_run_response(&view, Reply::unchanged(archive.id), &[], Vec::new()));
     }
@@ -99,12 +101,18 @@ async fn issue_to_device(State(service): State<Service>, request: Request) -> Ha
     if archive.status == Status::Creating {
         return Err(Failure::archive_not_created(archive));
     }
-    Ok(response::secret(state, &service.ticket(state, archive, TicketAccess::Backup).map_err(refused)?))
+    Ok(response::secret(state, &service.ticket(state, archive, TicketAccess::Backup, None).map_err(refused)?))
 }
 
 impl Service {
     /// A store point that is offline gets tickets, too: clients may reach a server that the authority cannot reach.
-    fn ticket(&self, state: &domain::State, archive: &Archive, access: TicketAccess) -> Result<ArchiveTicket, Rejection> {
+    fn ticket(
+        &self,
+        state: &domain::State,
+        archive: &Archive,
+        access: TicketAccess,
+        holder: Option<Actor>,
+    ) -> Result<ArchiveTicket, Rejection> {
         let Archive { id, guid, device, destination, home, status, .. } = *archive;
         let unavailable = || Rejection::ArchiveUnavailable { archive: id };
         if !status.is_stored() || store_point::is_retired(state, home.store_point) {
@@ -120,8 +128,17 @@ impl Service {
         let expires_at = Timestamp(self.clock.now_unix_ms()).plus_ms(TICKET_LIFETIME_MS);
         let claims =
             Ticket { archive: id, home, access: access.into(), fence: archive.fence(state), reserve_percent, expires_at };
+        // A server that was left behind by an upgrade cannot read the newer tickets.
+        let level = state.level().min(server.facts.program.supported);
+        if access == TicketAccess::Verify && level < Level::SIXTH {
+            return Err(Rejection::LevelRequired { needed: Level::SIXTH, current: level });
+        }
+        let signed = match holder.filter(|_| level >= Level::SIXTH) {
+            Some(holder) => self.ticket_signer.sign_for(&claims, holder),
+            None => self.ticket_signer.sign(&claims),
+        };
         Ok(ArchiveTicket {
-            ticket: Secret::new(self.ticket_signer.sign(&claims).as_str()),
+            ticket: Secret::new(signed.as_str()),
             access,
             expires_at: rfc3339(expires_at),
             archive: id.0,

@@ -19,10 +19,11 @@ pub(crate) struct DeviceClient {
 impl DeviceClient {
     /// The device in a version of the state, unless it was removed since.
     pub(crate) fn find<'s>(&self, state: &'s State) -> Result<&'s Device, Failure> {
-        let device = state.devices().get(self.device).filter(|device| device.secret == self.secret);
+        let device =
+            state.devices().get(self.device).filter(|device| device.secret == self.secret && device.revocation.is_none());
         device
             .map(|device| &**device)
-            .ok_or_else(|| Failure::unauthenticated("The device is unknown: it was removed, or its secret is wrong."))
+            .ok_or_else(|| Failure::unauthenticated("The device is unknown: it was removed, or its secret is wrong or revoked."))
     }
 }
 

@@ -69,6 +69,8 @@ pub enum MoveReason {
     Drain,
     /// An operator has requested the move.
     Manual,
+    /// The source is another copy of the archive, and is merged into its home.
+    Recovery,
 }
 
 /// Stage of a move.
@@ -83,7 +85,7 @@ pub enum MoveStage {
     Verified,
     /// The target is the home of the archive.
     Switched,
-    /// The leftover copy is deleted.
+    /// The leftover copy is deleted or adopted.
     Cleaned,
     /// The move was cancelled. The source stays the home.
     Cancelled,
@@ -94,9 +96,9 @@ pub enum MoveStage {
 /// A condition that a move or a drain waits for.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 pub struct ArchiveWait {
-    /// Stable code. These need an operator: `source_offline`, `target_offline`, `archive_damaged`, `no_target`, `no_room` and
-    /// `copy_needed`. These end by themselves: `recent_failure`, `outside_window`, `concurrency_limit`, `server_task` and
-    /// `cleanup_delay`.
+    /// Stable code. These need an operator: `source_offline`, `target_offline`, `archive_damaged`, `no_target`, `no_room`,
+    /// `unknown_copies`, `read_only`, `job_failing` and `copy_needed`. These end by themselves: `recent_failure`, `outside_window`,
+    /// `concurrency_limit`, `server_task`, `cleanup_delay` and `survey`.
     pub code: String,
     /// Object that the condition is about.
     pub object: NamedObject,
@@ -150,7 +152,10 @@ impl ArchiveWait {
         let object = NamedObject::of(state, wait.object);
         Self {
             code: wait.code().into(),
-            reason: format!("{object}: {}", wait.reason),
+            reason: match wait.error(state) {
+                Some(error) => format!("{object}: {}: {}", wait.reason, error.as_str()),
+                None => format!("{object}: {}", wait.reason),
+            },
             object,
             remedy: wait.remedy().into(),
             until: wait.until.map(|until| rfc3339(now.to_clock_time(until))),
@@ -164,6 +169,7 @@ impl From<archive_move::Reason> for MoveReason {
             archive_move::Reason::Balance => Self::Balance,
             archive_move::Reason::Drain => Self::Drain,
             archive_move::Reason::Manual => Self::Manual,
+            archive_move::Reason::Recovery => Self::Recovery,
         }
     }
 }

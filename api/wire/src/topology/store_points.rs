@@ -46,6 +46,11 @@ pub struct StorePoint {
     pub intent: StorePointIntent,
     /// Current state of the store point.
     pub condition: StorePointCondition,
+    /// Why the store point refuses backups although it is online: `no_space`, `file_system_quota` or `quota_reached`. Absent if it
+    /// takes them.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schema(nullable = false)]
+    pub cannot_write: Option<crate::archives::CodedReason>,
     /// Archives on the store point. Changes of it do not change `etag`.
     #[serde(default)]
     pub archives: ArchiveTotals,
@@ -222,6 +227,7 @@ impl StorePoint {
             },
             intent: store_point.intent.into(),
             condition: StorePointCondition::of(store_point.condition, server.map(AsRef::as_ref)),
+            cannot_write: store_point.inventory.write_obstacle.map(|why| crate::archives::CodedReason::new(why.code(), why)),
             archives: archive::holdings(state, store_point.id).into(),
             created: Stamp::of(state, store_point.created),
             changed: Stamp::of(state, store_point.changed),
@@ -246,6 +252,25 @@ pub struct CreateStorePoint {
     pub notes: String,
     /// Maximum size in bytes, at least 1. By default limited only by the disk.
     pub quota_bytes: Option<u64>,
+}
+
+/// A new store point that takes over the directory of a former one.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[serde(deny_unknown_fields)]
+pub struct AttachStorePoint {
+    /// Name of the store point: 1 to 128 characters, without invisible characters or surrounding spaces. Must be unique on its
+    /// server, ignoring case.
+    pub name: String,
+    /// Absolute path of the directory. Its name begins with `CrashPlanArchive_`.
+    #[serde(deserialize_with = "without_closing_slash")]
+    pub directory: String,
+}
+
+impl AttachStorePoint {
+    /// `findings` is the result of the server's inspection of the directory.
+    pub fn command(self, server: ServerId, findings: Findings) -> Command {
+        store_point::Command::Attach { server, name: self.name, directory: self.directory, findings }.into()
+    }
 }
 
 /// Removes the trailing slash that shells add when they complete a directory name. Paths in the ledger have none.

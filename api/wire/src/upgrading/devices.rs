@@ -35,6 +35,11 @@ pub struct Device {
     /// Whether the device is deactivated. Then its archives are in cold storage.
     #[serde(default)]
     pub deactivated: bool,
+    /// Why the device's secret is not accepted: `revoked`, or `awaiting_enrollment` if the device may enroll with a new one. Absent
+    /// if it is accepted.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schema(nullable = false)]
+    pub revocation: Option<crate::archives::CodedReason>,
     /// When and by whom the device was first enrolled.
     pub created: Stamp,
     /// When and by whom the device was last changed.
@@ -132,6 +137,12 @@ impl Device {
             }),
             last_seen: time(device.last_seen),
             deactivated: device.deactivated,
+            revocation: device.revocation.map(|revocation| match revocation {
+                device::Revocation::Final => crate::archives::CodedReason::new("revoked", "revoked"),
+                device::Revocation::UntilEnrollment => {
+                    crate::archives::CodedReason::new("awaiting_enrollment", "none until the device enrolls again")
+                }
+            }),
             created: Stamp::of(state, device.created),
             changed: Stamp::of(state, device.changed),
             etag: etag(state, device.changed),
@@ -162,6 +173,14 @@ pub fn deactivate(device: DeviceId) -> Command {
 
 pub fn reactivate(device: DeviceId) -> Command {
     device::Command::Reactivate { device }.into()
+}
+
+pub fn revoke_secret(device: DeviceId) -> Command {
+    device::Command::RevokeSecret { device, revocation: device::Revocation::Final }.into()
+}
+
+pub fn replace_secret(device: DeviceId) -> Command {
+    device::Command::RevokeSecret { device, revocation: device::Revocation::UntilEnrollment }.into()
 }
 
 pub fn remove(device: DeviceId) -> Command {

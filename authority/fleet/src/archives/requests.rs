@@ -1,6 +1,6 @@
 //! The requests of storage servers about their archives.
 
-use std::time::Duration;
+use std::{sync::Arc, time::Duration};
 
 use bursar_domain::{
     ArchiveId, Command, Rejection, ServerId, State, StorePointId,
@@ -27,19 +27,30 @@ impl Shared {
         store_point: StorePointId,
         after: Option<ArchiveId>,
     ) -> ServerResponse {
-        // The server reports only differences, so a stale list could hide one.
-        let state = match self.node.read(Consistency::Linearizable, None, Instant::now() + READ_TIMEOUT).await {
+        let state = match self.current_state(server, store_point).await {
             Ok(state) => state,
-            Err(error) => return ServerResponse::Unavailable { detail: error.to_string() },
+            Err(response) => return response,
         };
-        if state.store_points().get(store_point).is_none_or(|row| row.server != server) {
-            let rejection = Rejection::NotFound { object: store_point.into() };
-            return refused(rejection.code(), rejection.to_string());
-        }
         match self.blocking.run(move || page(&state, store_point, after)).await {
             Ok(page) => ServerResponse::Archives(page),
             Err(lost) => ServerResponse::Unavailable { detail: lost.to_string() },
         }
+    }
+
+    pub(super) async fn linearizable_state(&self) -> Result<Arc<State>, ServerResponse> {
+        let read = self.node.read(Consistency::Linearizable, None, Instant::now() + READ_TIMEOUT).await;
+        read.map_err(|error| ServerResponse::Unavailable { detail: error.to_string() })
+    }
+
+    /// The state for a request about a store point of the server. The server reports only differences, so a stale state could
+    /// hide one.
+    pub(super) async fn current_state(&self, server: ServerId, store_point: StorePointId) -> Result<Arc<State>, ServerResponse> {
+        let state = self.linearizable_state().await?;
+        if state.store_points().get(store_point).is_none_or(|row| row.server != server) {
+            let rejection = Rejection::NotFound { object: store_point.into() };
+            return Err(refused(rejection.code(), rejection.to_string()));
+        }
+        Ok(state)
     }
 }
 

@@ -1,6 +1,7 @@
 //! `bursar archive`
 
 mod connection;
+mod copies;
 mod get;
 pub(super) mod lookup;
 mod objects;
@@ -30,6 +31,7 @@ use crate::{
     session::{Confirmation, NeededNodes, Session},
 };
 use connection::ArchiveAccess;
+use copies::{Adopt, Copies};
 use get::Get;
 use lookup::ArchiveReference;
 use objects::Delete;
@@ -79,6 +81,10 @@ pub enum ArchiveCommand {
         #[command(flatten)]
         options: ChangeOptions,
     },
+    /// List the copies of an archive, or all copies that the ledger does not know
+    Copies(Copies),
+    /// Make an unknown copy, or one that a move has left behind, the home of its archive
+    Adopt(Adopt),
     /// Permanently delete an archive that is cold, expired, missing or lost
     Purge {
         #[command(flatten)]
@@ -127,6 +133,8 @@ impl ArchiveCommand {
                 session.show_changed::<Archive>(&answer, options.dry_run, effect)
             }
             Self::Object(_) => unreachable!("it opens its own session, if it needs one"),
+            Self::Copies(copies) => copies.run(session).await,
+            Self::Adopt(adopt) => adopt.run(session).await,
             Self::Ticket(save) => save.run(session).await,
             Self::Move { archive, target_store_point, wait, options } => {
                 let archive = archive.find(session, &VersionOptions::default()).await?.id;

@@ -69,6 +69,20 @@ pub enum DeviceCommand {
         #[command(flatten)]
         options: EditOptions,
     },
+    /// Revoke the secret of a device, for instance a stolen one; its archives stay as they are
+    RevokeSecret {
+        /// ID or name of the device
+        device: String,
+        #[command(flatten)]
+        options: EditOptions,
+    },
+    /// Revoke the secret of a device, and let it get a new one with `bursar device enroll`
+    ReplaceSecret {
+        /// ID or name of the device
+        device: String,
+        #[command(flatten)]
+        options: EditOptions,
+    },
     /// Remove a device without archives; it must be enrolled again to check in
     Remove {
         /// ID or name of the device
@@ -112,6 +126,8 @@ impl DeviceCommand {
             }
             Self::Deactivate { device, options } => deactivate(session, &device, &options).await,
             Self::Reactivate { device, options } => session.run_action::<Device>(&device, "reactivate", &options).await,
+            Self::RevokeSecret { device, options } => session.run_action::<Device>(&device, "revoke-secret", &options).await,
+            Self::ReplaceSecret { device, options } => session.run_action::<Device>(&device, "replace-secret", &options).await,
             Self::Remove { device, options } => {
                 session.remove::<Device>(&device, "Remove", "bursar device remove", &options).await
             }
@@ -213,6 +229,7 @@ impl ApiObject for Device {
             ("guid", self.guid.clone()),
             ("group", self.group.to_string()),
             ("deactivated", yes_or_no(self.deactivated).into()),
+            ("secret", self.revocation.as_ref().map_or("valid", |why| &why.detail).into()),
             ("platform", self.platform.clone()),
             ("apps", apps(self)),
             ("upgrade", or_dash(self.upgrade.as_ref().map(|last| format!("{} at {}", upgrade(last), last.since)))),

@@ -171,7 +171,8 @@ impl ApiObject for Move {
         details.extend(self.end.as_ref().map(|end| ("ended", format!("{} ({})", end.detail, end.code))));
         details.extend([("copied", copied(self)), ("rate", rate)]);
         if self.cleanup_pending {
-            let when = self.cleanup_at.as_ref().map_or("being deleted".to_owned(), |at| format!("kept until {at}"));
+            let when =
+                self.cleanup_at.as_ref().map_or("deleted once the home is verified".to_owned(), |at| format!("kept until {at}"));
             details.push(("leftover copy", when));
         }
         details.extend(wait_details(&self.waiting_on));

@@ -9,7 +9,8 @@ use bursar_wire::{
     servers::{Server, StorePointObserved},
     sizes::{self, SizeLimit},
     store_points::{
-        CreateStorePoint, CreatedStorePoint, EditStorePoint, StorePoint, StorePointCondition, StorePointDetails, StorePointIntent,
+        AttachStorePoint, CreateStorePoint, CreatedStorePoint, EditStorePoint, StorePoint, StorePointCondition,
+        StorePointDetails, StorePointIntent,
     },
 };
 use clap::{Args, Subcommand};
@@ -67,6 +68,23 @@ pub enum StorePointCommand {
         /// Maximum size of its archives, for instance 500GB or 2TiB, or unlimited; a number without a unit means bytes
         #[arg(long, value_name = "SIZE", default_value = "unlimited")]
         quota: SizeLimit,
+        #[command(flatten)]
+        options: ChangeOptions,
+    },
+    /// Create a store point from the directory of a former one, with all its archives
+    #[command(
+        after_help = "The directory can be that of an abandoned store point, of one that a restore of the authority has lost, \
+                            or of another cluster. Its former owner can no longer use it."
+    )]
+    Attach {
+        /// Name of the store point; must be unique on the server
+        name: String,
+        /// ID or name of the server
+        #[arg(long)]
+        server: String,
+        /// Absolute path of the directory on the server; its name begins with CrashPlanArchive_
+        #[arg(long)]
+        directory: String,
         #[command(flatten)]
         options: ChangeOptions,
     },
@@ -160,6 +178,11 @@ impl StorePointCommand {
             }
             Self::Add { name, server, path, notes, quota, options } => {
                 add(session, &server, &CreateStorePoint { name, path, notes, quota_bytes: quota.0 }, &options).await
+            }
+            Self::Attach { name, server, directory, options } => {
+                let path = format!("{}/store-points/attach", session.find::<Server>(&server).await?.api_path());
+                let answer = session.client.post(&path, &AttachStorePoint { name, directory }, options.change()).await?;
+                session.show_changed::<StorePoint>(&answer, options.dry_run, "attached")
             }
             Self::Edit { store_point, settings, options } => {
                 let StorePointSettings { name, notes, accepting_data, accepting_new_archives, balancing, quota } = settings;
@@ -270,6 +293,7 @@ impl ApiObject for StorePoint {
             self.name.clone(),
             self.server_name.clone().unwrap_or_else(|| self.server.to_string()),
             match &self.condition {
+                StorePointCondition::Online if self.cannot_write.is_some() => "yes, cannot write".into(),
                 StorePointCondition::Online => "yes".into(),
                 other => condition(other),
             },
@@ -285,12 +309,13 @@ impl ApiObject for StorePoint {
 
     fn details(&self) -> Vec<(&'static str, String)> {
         let server = self.server_name.as_ref().map_or_else(String::new, |name| format!(" “{name}”"));
+        let cannot_write = self.cannot_write.as_ref().map_or_else(String::new, |why| format!(", cannot write: {}", why.detail));
         let state = if self.server_online { "online" } else { "not online" };
         vec![
             ("id", self.id.to_string()),
             ("name", self.name.clone()),
             ("server", format!("{}{server}, {state}", self.server)),
-            ("condition", condition(&self.condition)),
+            ("condition", condition(&self.condition) + &cannot_write),
             ("intent", self.intent.as_str().into()),
             ("path", self.path.clone()),
             ("directory", self.directory.clone()),

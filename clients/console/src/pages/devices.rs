@@ -31,7 +31,7 @@ pub(super) const AREA: Area = Area {
             .shows("device")
             .covers(&[("read_device", "device show")]),
     ],
-    actions: &[&EDIT, &DEACTIVATE, &REACTIVATE, &REMOVE],
+    actions: &[&EDIT, &DEACTIVATE, &REACTIVATE, &REPLACE_SECRET, &REVOKE_SECRET, &REMOVE],
 };
 
 const EDIT: Action = Action::new("edit-device", "Edit", |context| Box::pin(edit(context)))
@@ -43,6 +43,13 @@ const DEACTIVATE: Action = Action::new("deactivate-device", "Deactivate", |conte
 const REACTIVATE: Action = Action::new("reactivate-device", "Reactivate", |context| Box::pin(reactivate(context)))
     .needs(Permission::DeviceEdit)
     .covers(&[("reactivate_device", "device reactivate")]);
+const REPLACE_SECRET: Action =
+    Action::new("replace-device-secret", "Replace secret", |context| Box::pin(replace_secret(context)))
+        .needs(Permission::DeviceEdit)
+        .covers(&[("replace_device_secret", "device replace-secret")]);
+const REVOKE_SECRET: Action = Action::new("revoke-device-secret", "Revoke secret", |context| Box::pin(revoke_secret(context)))
+    .needs(Permission::DeviceEdit)
+    .covers(&[("revoke_device_secret", "device revoke-secret")]);
 const REMOVE: Action = Action::new("remove-device", "Remove", |context| Box::pin(remove(context)))
     .needs(Permission::DeviceEdit)
     .covers(&[("remove_device", "device remove")]);
@@ -96,8 +103,10 @@ async fn show(context: &Context) -> Result<Page> {
         .state(device.deactivated.then(|| Cell::status(Tone::Neutral, "Deactivated")).into())
         .button(EDIT.on(device.id))
         .button(if device.deactivated { REACTIVATE.on(device.id) } else { DEACTIVATE.on(device.id) })
+        .button(REPLACE_SECRET.on(device.id))
+        .button(REVOKE_SECRET.on(device.id))
         .button(REMOVE.on(device.id))
-        .section(Section::untitled("device").facts(facts))
+        .section(Section::untitled("device").facts(facts.fact("Secret", device.revocation.as_ref().map(|why| &why.detail))))
         .optional_section(archives::of_device(context, &device).await?)
         .optional_section(device.upgrade.as_ref().map(last_upgrade)))
 }
@@ -129,6 +138,18 @@ async fn deactivate(context: &Context) -> Result<Dialog> {
 async fn reactivate(context: &Context) -> Result<Dialog> {
     Ok(dialog("Reactivate", Method::POST, "/reactivate", &read(context).await?)
         .description("Its cold and expired archives accept backups again, and are not deleted."))
+}
+
+async fn replace_secret(context: &Context) -> Result<Dialog> {
+    Ok(dialog("Replace secret of", Method::POST, "/replace-secret", &read(context).await?)
+        .submit("Replace secret")
+        .description("Its secret is revoked now. The device gets a new one when it is enrolled again."))
+}
+
+async fn revoke_secret(context: &Context) -> Result<Dialog> {
+    Ok(dialog("Revoke secret of", Method::POST, "/revoke-secret", &read(context).await?)
+        .submit("Revoke secret")
+        .description("The device can no longer check in, back up or enroll. Its archives stay as they are."))
 }
 
 async fn remove(context: &Context) -> Result<Dialog> {

@@ -98,6 +98,7 @@ async fn show(context: &Context) -> Result<Page> {
     Ok(Page::new(title(&row))
         .state(stage(&row))
         .button_if(row.stage.is_active(), CANCEL.on(row.id))
+        .button_if(row.cleanup_pending, super::unknown_copies::ADOPT_LEFTOVER.on(row.id))
         .section(Section::untitled("move").notice(tone(row.stage), end).facts(facts))
         .optional_section(waits(&row.waiting_on)))
 }

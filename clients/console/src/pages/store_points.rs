@@ -14,7 +14,7 @@ use bursar_wire::{
 };
 
 pub(super) use dialogs::ADD;
-use dialogs::{ABANDON, ACTIVATE, DRAIN, EDIT, REMOVE, REPLACE, RETIRE};
+use dialogs::{ABANDON, ACTIVATE, ATTACH, DRAIN, EDIT, REMOVE, REPLACE, RETIRE};
 
 use super::{
     archives, drains,
@@ -43,7 +43,7 @@ pub(super) const AREA: Area = Area {
             .shows("store_point")
             .covers(&[("read_store_point", "store-point show"), ("read_store_point_capacity", "store-point capacity")]),
     ],
-    actions: &[&ADD, &EDIT, &DRAIN, &ACTIVATE, &RETIRE, &REPLACE, &ABANDON, &REMOVE],
+    actions: &[&ADD, &ATTACH, &EDIT, &DRAIN, &ACTIVATE, &RETIRE, &REPLACE, &ABANDON, &REMOVE],
 };
 
 const VIEWS: &[(&str, &str)] = &[
@@ -60,7 +60,7 @@ async fn list(context: &Context) -> Result<Page> {
     let (store_points, controls) = context.list(store_points().search("name").views(VIEWS)).await?;
     let section = Section::untitled("store-points").table(table(context, &store_points, controls, ("Server", server)));
     let can_add = context.status.as_ref().is_none_or(|status| status.counts.servers > status.counts.servers_offline);
-    Ok(Page::new("Store points").button_if(can_add, ADD.button().primary()).section(section))
+    Ok(Page::new("Store points").button_if(can_add, ADD.button().primary()).button_if(can_add, ATTACH.button()).section(section))
 }
 
 /// The store points of a server, for its page.
@@ -130,7 +130,7 @@ async fn show(context: &Context) -> Result<Page> {
         if is_present { Some(context.read(format!("store-points/{id}/capacity")).await?) } else { None };
     let is_in_use = capacity.as_ref().is_some_and(|capacity| !capacity::is_empty(&capacity.holdings));
     let section = Section::untitled("store-point")
-        .notice(tone(store_point), problem(&store_point.condition).filter(|_| is_present))
+        .notice(tone(store_point), problem(store_point).filter(|_| is_present))
         .facts(facts(context, &details).await?);
     Ok(Page::new(&store_point.name)
         .state(state(store_point))
@@ -190,18 +190,22 @@ fn tone(store_point: &StorePoint) -> Tone {
         _ if store_point.intent == StorePointIntent::Retired => Tone::Neutral,
         StorePointCondition::Creating => Tone::Busy,
         StorePointCondition::Failed { .. } => Tone::Bad,
+        StorePointCondition::Online if store_point.cannot_write.is_some() => Tone::Bad,
         StorePointCondition::Online => Tone::Good,
         StorePointCondition::Unknown { .. } if store_point.server_online => Tone::Neutral,
         StorePointCondition::Offline { .. } | StorePointCondition::Unknown { .. } => Tone::Offline,
     }
 }
 
-fn problem(condition: &StorePointCondition) -> Option<String> {
-    match condition {
+fn problem(store_point: &StorePoint) -> Option<String> {
+    match &store_point.condition {
         StorePointCondition::Failed { detail, .. } => Some(with_reason("The server could not create the directory", detail)),
         StorePointCondition::Offline { detail, .. } => Some(with_reason("The server cannot use the store point", detail)),
         StorePointCondition::Unknown { detail, .. } => Some(with_reason("The state of the store point is unknown", detail)),
-        StorePointCondition::Creating | StorePointCondition::Online => None,
+        StorePointCondition::Online => {
+            store_point.cannot_write.as_ref().map(|why| with_reason("The store point refuses backups", &why.detail))
+        }
+        StorePointCondition::Creating => None,
     }
 }
 

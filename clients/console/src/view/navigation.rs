@@ -20,6 +20,7 @@ const MENU: &[(Item, &[Item])] = &[
             ("Archives", "/storage/archives"),
             ("Moves", "/storage/moves"),
             ("Drains", "/storage/drains"),
+            ("Unknown copies", "/storage/unknown-copies"),
             ("Sites", "/storage/sites"),
         ],
     ),

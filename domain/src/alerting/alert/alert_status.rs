@@ -3,7 +3,7 @@
 mod authority;
 
 use crate::{
-    archive::Damage,
+    archive::{self, Damage},
     authority_node,
     cluster::{
         backups::Overdue,
@@ -57,6 +57,8 @@ pub fn alert_status(state: &State, kind: Kind, subject: ObjectRef) -> AlertStatu
         (Kind::CaExpiring, ObjectRef::Cluster) => expiring(state, |expiring| expiring.ca),
         (Kind::ChannelFailing, ObjectRef::Channel(id)) => crate::channel::alert_status(state, id),
         (Kind::ArchiveDamaged, ObjectRef::Archive(id)) => archive_damaged(state, id),
+        (Kind::UnknownCopies, ObjectRef::StorePoint(id)) => unknown_copies(state, id),
+        (Kind::StorePointUnwritable, ObjectRef::StorePoint(id)) => store_point_unwritable(state, id),
         _ if kind.is_incident() => AlertStatus::Undetermined,
         _ => AlertStatus::Inactive,
     }
@@ -228,6 +230,22 @@ fn archive_damaged(state: &State, archive: ArchiveId) -> AlertStatus {
         }
         None => AlertStatus::Inactive,
     }
+}
+
+fn unknown_copies(state: &State, store_point: StorePointId) -> AlertStatus {
+    match archive::holdings(state, store_point).unknown.archives {
+        0 => AlertStatus::Inactive,
+        _ => AlertStatus::Fires { reason: Reason::NotInLedger, extent: Extent::Partial, inhibited_by: None },
+    }
+}
+
+fn store_point_unwritable(state: &State, store_point: StorePointId) -> AlertStatus {
+    let row = state.store_points().get(store_point).filter(|row| row.is_present());
+    row.and_then(|row| row.inventory.write_obstacle).map_or(AlertStatus::Inactive, |obstacle| AlertStatus::Fires {
+        reason: Reason::of_write_obstacle(obstacle),
+        extent: Extent::Partial,
+        inhibited_by: None,
+    })
 }
 
 fn backup_overdue(state: &State, is_overdue: fn(Overdue) -> bool) -> AlertStatus {

@@ -7,6 +7,8 @@ mod step;
 
 use serde::{Deserialize, Serialize};
 
+use crate::level::Level;
+
 use super::Severity;
 
 pub(crate) use placeholders::parents;
@@ -76,6 +78,11 @@ impl Kind {
 
     pub const fn entry(self) -> &'static Entry {
         &ENTRIES[self as usize]
+    }
+
+    /// The lowest feature level at which commands and events can name the kind.
+    pub const fn level(self) -> Level {
+        if self as usize > Self::ArchiveDamaged as usize { Level::SIXTH } else { Level::FIRST }
     }
 
     /// See [`Entry::is_incident`].
@@ -420,8 +427,61 @@ catalogue! {
         remedy: &[
             Step::manual("List the damaged objects.").with("bursar archive verify ARCHIVE"),
             Step::manual("Check the disk of the store point for errors.").with("bursar store-point show STORE_POINT"),
-            Step::manual("Upload the damaged objects again, or delete them. Purge a missing archive, so that its device gets a new one."),
+            Step::manual("Look for another copy of the archive. If the directory is missing, adopt that copy.")
+                .with("bursar archive copies ARCHIVE"),
+            Step::manual("Upload the damaged objects again, or delete them. Purge a missing archive only if it has no other copy."),
             Step::checked(Check::Ended, "Confirm that the archive is intact.").with("bursar archive show ARCHIVE"),
+        ],
+        ..CRITICAL
+    },
+    UnknownCopies = "unknown_copies" => Entry {
+        name: "Unknown copies",
+        text: "Store point holds unknown copies of archives: NAME",
+        cause: "A store point holds archives that the ledger does not have, as after a restore of the authority or the \
+                attachment of a disk.",
+        effects: "Their objects cannot be restored, and the store point cannot be removed. Nothing deletes them.",
+        remedy: &[
+            Step::manual("List the copies and their devices.").with("bursar archive copies"),
+            Step::checked(Check::Ended, "Adopt them. Move the directory of a copy that is not needed off the store point.")
+                .with("bursar archive adopt --all"),
+        ],
+        ..CRITICAL
+    },
+    UnknownStorePoints = "unknown_store_points" => Entry {
+        name: "Unknown store points",
+        text: "Server NAME has store points that the ledger has lost",
+        cause: "The store points were added after the backup or the copy from which the authority was restored.",
+        effects: "The archives in their directories cannot be restored. Nothing deletes them.",
+        remedy: &[
+            Step::manual("Attach each of the directories that the alert names.")
+                .with("bursar store-point attach --server SERVER --directory DIRECTORY NAME"),
+            Step::manual("Adopt the archives that remain unknown.").with("bursar archive adopt --all"),
+        ],
+        ..INCIDENT
+    },
+    BackupsLost = "backups_lost" => Entry {
+        name: "Backups lost",
+        text: "Backups were lost with store point NAME",
+        cause: "An operator has abandoned a store point that held archives.",
+        effects: "The devices have no backups in this destination until they have uploaded their files again.",
+        remedy: &[
+            Step::manual("List the lost archives.").with("bursar archive list --filter state=lost"),
+            Step::manual("If a move has left a copy of an archive behind, adopt that copy.").with("bursar archive copies ARCHIVE"),
+            Step::manual("If the disk returns, attach it. Its archives come back.")
+                .with("bursar store-point attach --server SERVER --directory DIRECTORY NAME"),
+            Step::manual("Otherwise, have the devices back up again."),
+        ],
+        ..INCIDENT
+    },
+    StorePointUnwritable = "store_point_unwritable" => Entry {
+        name: "Store point refuses backups",
+        text: "Store point refuses backups: NAME",
+        cause: "The file system of a store point has no free blocks or inodes, or a quota is used up.",
+        effects: "Backups to the store point fail. Restores still work, and its archives can be moved.",
+        remedy: &[
+            Step::manual("Free blocks or inodes on the file system, or raise the quota.").with("bursar store-point show STORE_POINT"),
+            Step::manual("Or move archives to other store points.").with("bursar store-point drain STORE_POINT"),
+            Step::checked(Check::Ended, "Confirm that the store point takes backups again.").with("bursar store-point show STORE_POINT"),
         ],
         ..CRITICAL
     },

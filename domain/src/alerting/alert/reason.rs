@@ -4,7 +4,7 @@ use std::fmt;
 
 use serde::{Deserialize, Serialize};
 
-use crate::store_point::OfflineReason;
+use crate::store_point::{OfflineReason, WriteObstacle};
 
 use super::Severity;
 
@@ -74,9 +74,22 @@ reasons! {
     DeliveryFailed = "delivery_failed" => "the last attempts to deliver a notification failed",
     ArchiveMissing = "archive_missing" => "its directory is missing",
     HashMismatch = "hash_mismatch" => "objects cannot be read, or do not match their hashes",
+    NotInLedger = "not_in_ledger" => "they are on a disk, but not in the ledger",
+    Abandoned = "abandoned" => "an operator has abandoned the store point",
+    NoSpace = "no_space" => "its file system has no free blocks or inodes",
+    FileSystemQuota = "file_system_quota" => "the quota of its file system is used up",
+    QuotaReached = "quota_reached" => "its quota has no room for an object that a device has sent",
 }
 
 impl Reason {
+    pub const fn of_write_obstacle(obstacle: WriteObstacle) -> Self {
+        match obstacle {
+            WriteObstacle::NoSpace => Self::NoSpace,
+            WriteObstacle::FileSystemQuota => Self::FileSystemQuota,
+            WriteObstacle::Quota => Self::QuotaReached,
+        }
+    }
+
     /// The severity, or `None` if it depends on the kind of the alert only.
     pub const fn severity(self) -> Option<Severity> {
         match self {

@@ -42,9 +42,15 @@ pub(crate) fn server_changed_in(draft: &mut Draft<'_>, destination: DestinationI
 /// Updates alerts after a store point was added, removed or changed its status.
 pub(crate) fn store_point_changed(draft: &mut Draft<'_>, store_point: StorePointId) {
     update(draft, &[(Kind::StorePointOffline, store_point.into()), (Kind::FreeSpaceLow, store_point.into())]);
+    update(draft, &[(Kind::StorePointUnwritable, store_point.into()), (Kind::UnknownCopies, store_point.into())]);
     if let Some(server) = draft.state().store_points().get(store_point).map(|row| row.server) {
         space_changed(draft, server);
     }
+}
+
+/// Updates the alert of a store point after an unknown copy was found or resolved.
+pub(crate) fn unknown_copies_changed(draft: &mut Draft<'_>, store_point: StorePointId) {
+    update(draft, &[(Kind::UnknownCopies, store_point.into())]);
 }
 
 /// Updates alerts after free space crossed a threshold, or another store point became the first on its file system.

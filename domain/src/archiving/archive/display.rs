@@ -107,6 +107,14 @@ impl fmt::Display for Event {
             },
             Self::Checked { archive, damage: Some(damage) } => write!(f, "{archive}: {damage}"),
             Self::Checked { archive, damage: None } => write!(f, "{archive} is intact"),
+            Self::Adopted { archive, device, home, .. } => {
+                write!(f, "{archive} of {device} adopted {} on {} as its home", home.copy, home.store_point)
+            }
+            Self::Audited { archive, server } => write!(f, "{archive} audited on {server}"),
+            Self::JobFailed { archive, detail } => {
+                write!(f, "work on {archive} keeps failing: {}", escape_control(detail.as_str()))
+            }
+            Self::Accessed { archive, summary } => write!(f, "{archive}: {summary}"),
         }
     }
 }

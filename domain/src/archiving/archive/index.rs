@@ -1,6 +1,6 @@
-//! Indexes of archives and moves, and totals for each store point, so that no decision or planner scans all archives.
+//! Indexes of archives, moves and unknown copies, and totals for each store point, so that no decision or planner scans all archives.
 //!
-//! They are derived from the tables: neither stored nor part of the digest. Archives and moves must therefore be changed only
+//! They are derived from the tables: neither stored nor part of the digest. These rows must therefore be changed only
 //! with the methods of [`Tables`] in this file.
 
 use std::ops::RangeInclusive;
@@ -10,9 +10,10 @@ use imbl::{OrdMap, OrdSet};
 use crate::{
     archive_move::{Cleanup, Move},
     ids::ArchiveGuid,
-    nouns::{ArchiveId, DestinationId, DeviceId, MoveId, ServerId, StorePointId, Tables},
+    nouns::{ArchiveId, DestinationId, DeviceId, MoveId, ServerId, StorePointId, Tables, UnknownCopyId},
     state::State,
     time::Timestamp,
+    unknown_copy::UnknownCopy,
 };
 
 use super::{Archive, Status};
@@ -38,6 +39,8 @@ pub struct Holdings {
     pub incoming: Amount,
     /// Copies that moves have left behind, and that are not deleted yet.
     pub leftovers: Amount,
+    /// Copies that belong to no archive of the ledger.
+    pub unknown: Amount,
 }
 
 impl Amount {
@@ -57,7 +60,11 @@ impl Holdings {
 
     /// The bytes that count against the quota.
     pub const fn reserved_bytes(&self) -> u64 {
-        self.stored.bytes.saturating_add(self.incoming.bytes).saturating_add(self.leftovers.bytes)
+        self.stored
+            .bytes
+            .saturating_add(self.incoming.bytes)
+            .saturating_add(self.leftovers.bytes)
+            .saturating_add(self.unknown.bytes)
     }
 
     #[must_use]
@@ -73,6 +80,7 @@ impl Holdings {
             outgoing: self.outgoing.combine(other.outgoing, combine),
             incoming: self.incoming.combine(other.incoming, combine),
             leftovers: self.leftovers.combine(other.leftovers, combine),
+            unknown: self.unknown.combine(other.unknown, combine),
         }
     }
 }
@@ -83,7 +91,7 @@ pub(crate) struct ArchiveIndex {
     /// By home and bytes, except lost archives.
     by_size: OrdSet<(StorePointId, u64, ArchiveId)>,
     deadlines: OrdSet<(Timestamp, ArchiveId)>,
-    /// Archives that their server must create or delete.
+    /// Archives that their server must create, audit or delete.
     pub(super) tasks: OrdSet<(ServerId, ArchiveId)>,
     /// Moves whose leftover copy a server must delete.
     pub(super) cleanup_tasks: OrdSet<(ServerId, MoveId)>,
@@ -91,6 +99,10 @@ pub(crate) struct ArchiveIndex {
     pub(crate) active_moves: OrdSet<(DestinationId, MoveId)>,
     /// Moves with a leftover copy, by the time from which it may be deleted.
     pub(crate) leftovers: OrdSet<(Timestamp, MoveId)>,
+    /// The same moves, by their archive and by the GUID of that copy. The two differ if it is merged into another archive.
+    pub(crate) leftovers_by_archive: OrdSet<(ArchiveId, MoveId)>,
+    pub(crate) leftovers_by_guid: OrdSet<(ArchiveGuid, MoveId)>,
+    pub(crate) unknown_copies: OrdSet<(ArchiveGuid, UnknownCopyId)>,
     /// Moves for which nothing is left to do.
     pub(crate) finished_moves: OrdSet<MoveId>,
     /// Only store points that hold something, so that a rebuilt index is equal.
@@ -130,6 +142,11 @@ pub fn holdings(state: &State, store_point: StorePointId) -> Holdings {
     state.tables.archive_index.holdings.get(&store_point).copied().unwrap_or_default()
 }
 
+/// The archives that a server has yet to create, audit or delete.
+pub fn with_task(state: &State, server: ServerId) -> impl Iterator<Item = &Archive> {
+    of_key(&state.tables.archive_index.tasks, server).filter_map(|id| row(state, id))
+}
+
 /// The number of directories that a server has yet to create or delete.
 pub fn pending_tasks(state: &State, server: ServerId) -> usize {
     let index = &state.tables.archive_index;
@@ -166,6 +183,7 @@ impl ArchiveIndex {
         let mut index = Self::default();
         tables.archives.iter().for_each(|archive| index.update_archive(archive, Update::Add));
         tables.moves.iter().for_each(|row| index.update_move(row, Update::Add));
+        tables.unknown_copies.iter().for_each(|row| index.update_unknown_copy(row, Update::Add));
         index
     }
 
@@ -178,7 +196,7 @@ impl ArchiveIndex {
         if let Some(until) = status.until() {
             update.apply(&mut self.deadlines, (until, id));
         }
-        if matches!(status, Status::Creating | Status::Deleting) {
+        if archive.awaits_audit || matches!(status, Status::Creating | Status::Deleting) {
             update.apply(&mut self.tasks, (home.server, id));
         }
         if matches!(status, Status::Lost { .. }) {
@@ -211,10 +229,18 @@ impl ArchiveIndex {
                 }
             };
             update.apply(&mut self.leftovers, (from, row.id));
+            update.apply(&mut self.leftovers_by_archive, (row.archive, row.id));
+            update.apply(&mut self.leftovers_by_guid, (leftover.copy.guid, row.id));
             self.update_holdings(leftover.store_point, Holdings { leftovers: amount, ..Holdings::default() }, update);
         } else {
             update.apply(&mut self.finished_moves, row.id);
         }
+    }
+
+    fn update_unknown_copy(&mut self, row: &UnknownCopy, update: Update) {
+        update.apply(&mut self.unknown_copies, (row.location.copy.guid, row.id));
+        let share = Holdings { unknown: Amount::one(row.contents.size.bytes), ..Holdings::default() };
+        self.update_holdings(row.location.store_point, share, update);
     }
 
     /// Wraps, so that removing a share undoes adding it, whatever sizes a server reports.
@@ -281,5 +307,19 @@ impl Tables {
             self.archive_index.update_move(former, Update::Remove);
         }
         self.moves.remove(id);
+    }
+
+    /// Inserts or replaces an unknown copy.
+    pub(crate) fn put_unknown_copy(&mut self, row: UnknownCopy) {
+        self.remove_unknown_copy(row.id);
+        self.archive_index.update_unknown_copy(&row, Update::Add);
+        self.unknown_copies.put(row);
+    }
+
+    pub(crate) fn remove_unknown_copy(&mut self, id: UnknownCopyId) {
+        if let Some(former) = self.unknown_copies.get(id) {
+            self.archive_index.update_unknown_copy(former, Update::Remove);
+        }
+        self.unknown_copies.remove(id);
     }
 }

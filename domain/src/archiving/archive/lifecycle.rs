@@ -5,14 +5,17 @@ use crate::{
     archive_move::{self, End},
     decision::{Outcome, Reply},
     draft::Draft,
-    nouns::{ArchiveId, DeviceId, ObjectRef},
+    excerpt::Excerpt,
+    level::Level,
+    nouns::{ArchiveId, DeviceId, ObjectRef, StorePointId},
     rejection::{Rejection, check_count},
     state::{Stamp, State},
     store_point,
     time::Timestamp,
+    unknown_copy,
 };
 
-use super::{Archive, Damage, Event, Policy, Status, change, existing, of_device, past_deadline, pending_tasks};
+use super::{Archive, Damage, Event, Policy, Status, change, existing, of_device, on_store_point, past_deadline, pending_tasks};
 
 /// The maximum number of archives or moves that the leader advances with one command.
 pub const ADVANCED_MAX: u32 = 100;
@@ -45,8 +48,13 @@ pub(super) fn advance(draft: &mut Draft<'_>, archives: &[ArchiveId]) -> Outcome 
             continue;
         };
         match archive.status {
-            Status::Lost { .. } => remove(draft, &archive),
-            _ if store_point::is_retired(state, archive.home.store_point) => give_up(draft, *id)?,
+            Status::Lost { .. } => {
+                if state.level() >= Level::SIXTH {
+                    unknown_copy::keep_leftovers(draft, &archive);
+                }
+                remove(draft, &archive);
+            }
+            _ if store_point::is_retired(state, archive.home.store_point) => give_up(draft, *id),
             Status::Cold { .. } => {
                 // The period starts now, so that an outage of the authority or a jump of its clock cannot skip it.
                 let until = now.plus_ms(Policy::of(state, archive.destination).expired_ms());
@@ -115,18 +123,37 @@ pub(crate) fn epoch_started(state: &mut State, stamp: Stamp) {
 }
 
 /// Gives up an archive whose store point cannot be reached. One that holds no backups is forgotten.
-pub(super) fn give_up(draft: &mut Draft<'_>, id: ArchiveId) -> Result<(), Rejection> {
+pub(crate) fn give_up(draft: &mut Draft<'_>, id: ArchiveId) {
     let now = draft.now();
-    let archive = existing(draft.state(), id)?.clone();
+    let Some(archive) = draft.state().archives().get(id).cloned() else { return };
     if !archive.status.is_stored() {
-        remove(draft, &archive);
-        return Ok(());
+        return remove(draft, &archive);
     }
     let until = now.plus_ms(Policy::of(draft.state(), archive.destination).expired_ms());
     end_move(draft, &archive);
     draft.emit(Event::StatusChanged { archive: id, status: Status::Lost { until } }.into());
     alert::archive_changed(draft, id);
-    Ok(())
+}
+
+/// Removes the record of an archive on an abandoned store point, also before it is marked as lost.
+pub(crate) fn forget(draft: &mut Draft<'_>, archive: &Archive) {
+    end_move(draft, archive);
+    remove(draft, archive);
+    alert::archive_changed(draft, archive.id);
+}
+
+/// Raises the alert that names the devices whose backups are on a store point that is being abandoned.
+pub(crate) fn store_point_abandoned(draft: &mut Draft<'_>, store_point: StorePointId) {
+    let state = draft.state();
+    let stored = on_store_point(state, store_point).rev().filter(|archive| archive.status.is_stored());
+    let names = stored.filter_map(|archive| state.name_of(archive.device.into()));
+    let unknown = unknown_copy::on_store_point(state, store_point, None)
+        .map(|row| row.contents.label.as_ref().map_or_else(|| row.location.copy.to_string(), |label| label.name.clone()));
+    let devices: Excerpt<_> = names.chain(unknown).collect();
+    if !devices.is_empty() {
+        let detail = format!("the backups of {devices}");
+        alert::raise_incident(draft, alert::Kind::BackupsLost, store_point.into(), alert::Reason::Abandoned, &detail);
+    }
 }
 
 fn request_deletion(draft: &mut Draft<'_>, archive: &Archive) {

@@ -11,7 +11,7 @@ use crate::{
     state::State,
 };
 
-use super::{Archive, Command, Event};
+use super::{Archive, Command, Event, Report};
 
 impl Noun for Archive {
     fn display_name(&self) -> Option<String> {
@@ -46,7 +46,8 @@ impl NounCommand for Command {
     }
 
     fn level(&self) -> Level {
-        Level::FIFTH
+        let reports = if let Self::Report { reports, .. } = self { reports.as_slice() } else { &[] };
+        reports.iter().map(Report::level).fold(Level::FIFTH, Level::max)
     }
 }
 
@@ -60,6 +61,10 @@ impl NounEvent for Event {
         Removed => "archive.removed",
         Measured => "archive.measured",
         Checked => "archive.checked",
+        Adopted => "archive.adopted",
+        Audited => "archive.audited",
+        JobFailed => "archive.job_failed",
+        Accessed => "archive.accessed",
     }
 
     fn subject(&self) -> ObjectRef {
@@ -70,6 +75,10 @@ impl NounEvent for Event {
             | Self::StatusChanged { archive, .. }
             | Self::DeletionRequested { archive, .. }
             | Self::Removed { archive, .. }
+            | Self::Adopted { archive, .. }
+            | Self::Audited { archive, .. }
+            | Self::JobFailed { archive, .. }
+            | Self::Accessed { archive, .. }
             | Self::Checked { archive, .. } => (*archive).into(),
             Self::Measured { sizes } => sizes.first().map_or(ObjectRef::Cluster, |(archive, _)| (*archive).into()),
         }
@@ -79,7 +88,12 @@ impl NounEvent for Event {
         match self {
             Self::TicketKeySet { .. } => Audience::Servers,
             Self::Placed { home, .. } | Self::DeletionRequested { home, .. } => Audience::Server(home.server),
-            Self::Created { server, .. } | Self::Removed { server, .. } => Audience::Server(*server),
+            Self::Created { server, .. } | Self::Removed { server, .. } | Self::Audited { server, .. } => {
+                Audience::Server(*server)
+            }
+            // The server of the former home can have a task for it.
+            Self::Adopted { destination, .. } => Audience::Destination(*destination),
+            Self::JobFailed { .. } | Self::Accessed { .. } => Audience::Administrators,
             Self::StatusChanged { .. } | Self::Measured { .. } | Self::Checked { .. } => Audience::Administrators,
         }
     }

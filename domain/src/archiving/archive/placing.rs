@@ -37,11 +37,12 @@ pub enum PlacementReason {
 }
 
 /// The archive that a device uses in a destination. `None` also if a new one must replace it, because its store point was
-/// abandoned, or went offline before the directory was created.
+/// abandoned, or went offline or stopped taking writes before the directory was created.
 pub fn placed(state: &State, device: DeviceId, destination: DestinationId) -> Option<&Archive> {
     let archive = state.archives().find(&(device, destination))?;
     let home = state.store_points().get(archive.home.store_point).filter(|home| home.is_present())?;
-    (archive.status != Status::Creating || home.condition == store_point::Condition::Online).then_some(&**archive)
+    let can_create = home.condition == store_point::Condition::Online && home.is_writable();
+    (archive.status != Status::Creating || can_create).then_some(&**archive)
 }
 
 pub(super) fn place(
@@ -78,7 +79,7 @@ pub(super) fn place(
         draft.emit(Event::TicketKeySet { key: ticket_key }.into());
     }
     if let Some(replaced) = replaced {
-        super::lifecycle::give_up(draft, replaced)?;
+        super::lifecycle::give_up(draft, replaced);
     }
     draft.emit(Event::Placed { archive, device, destination, home, reasons: reasons.to_vec() }.into());
     Ok(Reply::created(archive))

@@ -9,18 +9,20 @@ use crate::{
     alert, archive_move,
     decision::{Outcome, Reply},
     draft::Draft,
+    ids::ArchiveGuid,
     nouns::ServerId,
     rejection::check_count,
     server,
     state::State,
     store_point,
-    text::Address,
+    text::{Address, Text},
 };
 
-use super::{Archive, CopyId, Damage, Event, Report, Status, device_changed, lifecycle, with_guid};
+use super::{AccessSummary, Archive, CopyId, Damage, Event, Report, Status, device_changed, lifecycle, with_guid};
 
 /// The maximum number of reports in a command. Each can cause a few events.
 pub const REPORTS_MAX: u32 = 200;
+const ERROR_CHARACTERS_MAX: usize = 500;
 
 pub(super) fn record(draft: &mut Draft<'_>, server: ServerId, reports: &[Report]) -> Outcome {
     check_count("reports", reports.len(), REPORTS_MAX)?;
@@ -50,6 +52,25 @@ pub(super) fn record(draft: &mut Draft<'_>, server: ServerId, reports: &[Report]
             Report::Move { id, generation, progress } => {
                 archive_move::record_progress(draft, server, *id, *generation, *progress)
             }
+            Report::Audited { copy } => {
+                let audited =
+                    at_home(draft.state(), server, *copy).filter(|row| row.awaits_audit && row.status != Status::Deleting);
+                if let Some(archive) = audited.map(|row| row.id) {
+                    draft.emit(Event::Audited { archive, server }.into());
+                }
+            }
+            Report::JobFailed { copy, of_move, detail } => {
+                let detail = Text::of_output(detail, ERROR_CHARACTERS_MAX);
+                match of_move {
+                    Some(id) => archive_move::record_error(draft, server, *id, *copy, detail),
+                    None => job_failed(draft, server, *copy, detail),
+                }
+            }
+            Report::Accessed { guid, summary } => accessed(draft, server, *guid, summary),
+            Report::WriteObstacle { store_point, obstacle } => {
+                store_point::record_write_obstacle(draft, server, *store_point, *obstacle);
+            }
+            Report::DroppedStorePoints(dropped) => store_point::record_dropped(draft, server, dropped),
         }
     }
     // A later report of the same command can have switched the home.
@@ -71,6 +92,23 @@ fn created(draft: &mut Draft<'_>, server: ServerId, copy: CopyId) {
     let (archive, device) = (archive.id, archive.device);
     draft.emit(Event::Created { archive, server }.into());
     device_changed(draft, device);
+}
+
+fn job_failed(draft: &mut Draft<'_>, server: ServerId, copy: CopyId, detail: Text) {
+    let has_task = |row: &&Archive| row.awaits_audit || matches!(row.status, Status::Creating | Status::Deleting);
+    let failing = at_home(draft.state(), server, copy).filter(has_task).filter(|row| row.job_error.as_ref() != Some(&detail));
+    if let Some(archive) = failing.map(|row| row.id) {
+        draft.emit(Event::JobFailed { archive, detail }.into());
+    }
+}
+
+/// The archive can have moved since, but only within its destination.
+fn accessed(draft: &mut Draft<'_>, server: ServerId, guid: ArchiveGuid, summary: &AccessSummary) {
+    let state = draft.state();
+    let destination = state.servers().get(server).map(|server| server.destination);
+    if let Some(archive) = with_guid(state, guid).filter(|row| Some(row.destination) == destination).map(|row| row.id) {
+        draft.emit(Event::Accessed { archive, summary: summary.sanitized() }.into());
+    }
 }
 
 fn checked(draft: &mut Draft<'_>, server: ServerId, copy: CopyId, damage: Option<Damage>) {

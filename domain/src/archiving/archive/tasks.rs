@@ -45,6 +45,8 @@ pub struct ArchiveTask {
 pub enum Action {
     Create,
     Delete,
+    /// Compare it with its inventory, and report the result. From feature level 6 on.
+    Audit,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -67,7 +69,11 @@ impl Tasks {
     pub(crate) fn of(state: &State, server: &Server) -> Self {
         let index = &state.tables.archive_index;
         let archives = of_key(&index.tasks, server.id).filter_map(|id| state.archives().get(id)).map(|archive| {
-            let action = if archive.status == Status::Creating { Action::Create } else { Action::Delete };
+            let action = match archive.status {
+                Status::Creating => Action::Create,
+                Status::Deleting => Action::Delete,
+                _ => Action::Audit,
+            };
             (archive.id, ArchiveTask { action, home: archive.home })
         });
         let moves = archive_move::active(state, server.destination).filter(|row| row.route.involves(server.id)).map(|row| {
@@ -99,7 +105,13 @@ impl Tasks {
             Event::DeletionRequested { archive, home } if home.server == server => {
                 self.archives.insert(archive, ArchiveTask { action: Action::Delete, home });
             }
-            Event::Created { archive, .. } | Event::Removed { archive, .. } => {
+            Event::Adopted { archive, home, .. } if home.server == server => {
+                self.archives.insert(archive, ArchiveTask { action: Action::Audit, home });
+            }
+            Event::Created { archive, .. }
+            | Event::Removed { archive, .. }
+            | Event::Adopted { archive, .. }
+            | Event::Audited { archive, .. } => {
                 self.archives.remove(&archive);
             }
             _ => {}
@@ -107,7 +119,7 @@ impl Tasks {
     }
 
     pub(crate) fn apply_move(&mut self, server: ServerId, event: &archive_move::Event) {
-        use archive_move::Event::{Cleaned, CleanupRequested, Ended, Planned, Switched, Verified};
+        use archive_move::Event::{Cleaned, CleanupRequested, Ended, Planned, Released, Switched, Verified};
         match *event {
             Planned { id, route, .. } if route.involves(server) => {
                 self.moves.insert(id, MoveTask { route, verified: None });
@@ -123,7 +135,7 @@ impl Tasks {
             CleanupRequested { id, leftover, generation } if leftover.server == server => {
                 self.cleanups.insert(id, CleanupTask { leftover, generation });
             }
-            Cleaned { id, .. } => {
+            Cleaned { id, .. } | Released { id, .. } => {
                 self.cleanups.remove(&id);
             }
             _ => {}

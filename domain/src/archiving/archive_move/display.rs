@@ -2,6 +2,8 @@
 
 use std::fmt;
 
+use crate::text::escape_control;
+
 use super::{Command, End, Event, Failure, Reason, Stage};
 
 impl Reason {
@@ -10,6 +12,7 @@ impl Reason {
             Self::Balance => "balance",
             Self::Drain => "drain",
             Self::Manual => "manual",
+            Self::Recovery => "recovery",
         }
     }
 }
@@ -98,6 +101,12 @@ impl fmt::Display for Event {
             }
             Self::Cleaned { id, .. } => write!(f, "{id} cleaned up"),
             Self::Forgotten { moves } => write!(f, "records of finished moves removed ({})", moves.len()),
+            Self::Recovered { id, archive, route, .. } => {
+                write!(f, "{id} merges {} on {} into {archive}", route.from.copy, route.from.store_point)
+            }
+            Self::Merged { id } => write!(f, "{id} has merged its leftover copy"),
+            Self::Released { id, .. } => write!(f, "{id} released its leftover copy"),
+            Self::JobFailed { id, detail } => write!(f, "work on {id} keeps failing: {}", escape_control(detail.as_str())),
         }
     }
 }

@@ -52,6 +52,10 @@ impl NounEvent for Event {
         CleanupRequested => "move.cleanup_requested",
         Cleaned => "move.cleaned",
         Forgotten => "move.forgotten",
+        Recovered => "move.recovered",
+        Merged => "move.merged",
+        Released => "move.released",
+        JobFailed => "move.job_failed",
     }
 
     fn subject(&self) -> ObjectRef {
@@ -62,6 +66,10 @@ impl NounEvent for Event {
             | Self::Switched { id, .. }
             | Self::Ended { id, .. }
             | Self::CleanupRequested { id, .. }
+            | Self::Recovered { id, .. }
+            | Self::Merged { id }
+            | Self::Released { id, .. }
+            | Self::JobFailed { id, .. }
             | Self::Cleaned { id, .. } => (*id).into(),
             Self::Forgotten { moves } => moves.first().map_or(ObjectRef::Cluster, |id| (*id).into()),
         }
@@ -75,8 +83,9 @@ impl NounEvent for Event {
             | Self::Switched { destination, .. }
             | Self::Ended { destination, .. } => Audience::Destination(*destination),
             Self::CleanupRequested { leftover, .. } => Audience::Server(leftover.server),
-            Self::Cleaned { server, .. } => Audience::Server(*server),
+            Self::Cleaned { server, .. } | Self::Released { server, .. } => Audience::Server(*server),
             Self::Copying { .. } | Self::Forgotten { .. } => Audience::Administrators,
+            Self::Recovered { .. } | Self::Merged { .. } | Self::JobFailed { .. } => Audience::Administrators,
         }
     }
 

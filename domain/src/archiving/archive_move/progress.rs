@@ -2,10 +2,11 @@
 
 use crate::{
     alert,
-    archive::{Generation, Policy},
+    archive::{CopyId, Generation, Policy},
     draft::Draft,
     nouns::{MoveId, ServerId},
     store_point,
+    text::Text,
 };
 
 use super::{Cleanup, End, Event, Failure, Move, Progress, Stage, end, row};
@@ -17,6 +18,12 @@ pub(crate) fn record_progress(draft: &mut Draft<'_>, server: ServerId, id: MoveI
     if progress == Progress::Cleaned {
         if row.cleanup == Some(Cleanup::Requested) && row.leftover().server == server {
             draft.emit(Event::Cleaned { id, server }.into());
+        }
+        return;
+    }
+    if progress == Progress::Merged {
+        if row.awaits_merge && row.cleanup == Some(Cleanup::Requested) && row.leftover().server == server {
+            draft.emit(Event::Merged { id }.into());
         }
         return;
     }
@@ -42,6 +49,19 @@ pub(crate) fn record_progress(draft: &mut Draft<'_>, server: ServerId, id: MoveI
         }
         (_, Progress::Failed(failure)) if is_source || is_target => end(draft, id, End::Failed(failure)),
         _ => {}
+    }
+}
+
+/// Ignores the error of a job that the move no longer has.
+pub(crate) fn record_error(draft: &mut Draft<'_>, server: ServerId, id: MoveId, copy: CopyId, detail: Text) {
+    let Some(row) = row(draft.state(), id).filter(|row| row.job_error.as_ref() != Some(&detail)) else { return };
+    let worked_on = match row.stage {
+        Stage::Planned | Stage::Copying => Some(row.route.to),
+        Stage::Verified { .. } => Some(row.route.from),
+        Stage::Switched | Stage::Cleaned | Stage::Ended(_) => (row.cleanup == Some(Cleanup::Requested)).then(|| row.leftover()),
+    };
+    if worked_on.is_some_and(|location| location.server == server && location.copy == copy) {
+        draft.emit(Event::JobFailed { id, detail }.into());
     }
 }
 

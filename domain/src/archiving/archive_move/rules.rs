@@ -56,8 +56,8 @@ fn start(draft: &mut Draft<'_>, id: ArchiveId, to: StorePointId, reason: Reason)
     if let Some(by) = archive.moving {
         return Err(Rejection::ArchiveMoving { archive: id, by });
     }
-    // A read-only source cannot record the seal.
-    if !archive.status.is_stored() || archive.damage.is_some() || !store_point::is_online(state, archive.home.store_point) {
+    let is_intact = archive.status.is_stored() && archive.damage.is_none() && !archive.awaits_audit;
+    if !is_intact || !store_point::can_be_source(state, archive.home.store_point) {
         return Err(Rejection::ArchiveUnavailable { archive: id });
     }
     if archive.home.store_point == to {
@@ -103,7 +103,8 @@ pub(crate) fn end(draft: &mut Draft<'_>, id: MoveId, end: End) {
 
 /// Whether [`Command::Clean`] would change a move.
 ///
-/// A leftover copy is kept while the archive is damaged, lost or offline, because it may be all that remains.
+/// A leftover copy is kept while the archive is damaged, lost or offline, because it may be all that remains. A merge only
+/// needs both copies to be readable: the server of the leftover has the home verified afterwards.
 pub fn can_clean(state: &State, row: &Move, now: Timestamp) -> bool {
     let leftover = row.leftover();
     let Some(cleanup) = row.cleanup else { return false };
@@ -113,11 +114,12 @@ pub fn can_clean(state: &State, row: &Move, now: Timestamp) -> bool {
     let is_spare = state.archives().get(row.archive).is_none_or(|archive| match archive.status {
         Status::Deleting => true,
         Status::Lost { .. } => false,
-        _ => archive.damage.is_none() && store_point::is_readable(state, archive.home.store_point),
+        _ => (archive.damage.is_none() || row.awaits_merge) && store_point::is_readable(state, archive.home.store_point),
     });
     matches!(cleanup, Cleanup::Scheduled { at } if at <= now)
         && is_spare
-        && store_point::is_online(state, leftover.store_point)
+        && (store_point::is_online(state, leftover.store_point)
+            || (row.awaits_merge && store_point::is_readable(state, leftover.store_point)))
         && archive::pending_tasks(state, leftover.server) < TASKS_MAX
 }
 

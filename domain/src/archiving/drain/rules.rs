@@ -80,7 +80,7 @@ fn check_successor(state: &State, source: Storage, destination: DestinationId, s
 fn finish(draft: &mut Draft<'_>, drain: DrainId) -> Outcome {
     let state = draft.state();
     let Drain { source, status, options, .. } = *existing(state, drain)?;
-    if status != Status::Running || !source.holdings(state).is_empty() {
+    if status != Status::Running || !source.is_empty(state) {
         return Ok(Reply::unchanged(drain));
     }
     let store_points: Vec<_> = source.store_points(state).iter().map(|row| row.id).collect();
@@ -111,7 +111,7 @@ pub(crate) fn intent_changed(draft: &mut Draft<'_>, source: Storage) {
     let event = match (state.drains().find(&source), destination_of(state, source)) {
         (Some(running), None) if is_emptied => Event::Finished { drain: running.id },
         (Some(running), _) if !is_draining => Event::Cancelled { drain: running.id },
-        (None, Some(destination)) if is_draining && !source.holdings(state).is_empty() => {
+        (None, Some(destination)) if is_draining && !source.is_empty(state) => {
             Event::Started { drain: DrainId(state.next().drain), source, destination, options: Options::default() }
         }
         _ => return,

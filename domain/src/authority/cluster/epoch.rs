@@ -40,6 +40,8 @@ pub enum EpochCause {
         /// The position of the server.
         reached: Cursor,
     },
+    /// An adopted copy of an archive comes from a longer history. From feature level 6 on.
+    Adoption,
 }
 
 pub(super) fn restore(draft: &mut Draft<'_>, epoch: Epoch, facts: &Facts, setup_secret: Option<Hash>) -> Outcome {
@@ -75,7 +77,7 @@ pub(super) fn report_loss(draft: &mut Draft<'_>, epoch: Epoch, head: Cursor, ser
     Ok(Reply::changed(ObjectRef::Cluster))
 }
 
-fn start(draft: &mut Draft<'_>, proposed: Epoch, cause: EpochCause) {
+pub(crate) fn start(draft: &mut Draft<'_>, proposed: Epoch, cause: EpochCause) {
     let state = draft.state();
     let after = state.cursor();
     let finalizing = upgrade::current(state).filter(|row| row.finalization_request(state).is_some()).map(|row| row.id);
@@ -110,12 +112,14 @@ pub(super) fn started(state: &mut State, epoch: Epoch, stamp: Stamp) {
     change(state, stamp, |cluster| (cluster.setup_secret, cluster.backups.scheduled_at) = (None, None));
     archive::epoch_started(state, stamp);
     archive_move::epoch_started(state, stamp);
+    crate::store_point::epoch_started(state);
 }
 
 impl fmt::Display for EpochCause {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::Restore => f.write_str("restored from a backup"),
+            Self::Adoption => f.write_str("an archive from a longer history was adopted"),
             Self::Recovery => f.write_str("recovered from one node"),
             Self::OlderCopy { server, reached } => write!(f, "{server} has read lost records up to {reached}"),
         }

@@ -4,12 +4,12 @@ use std::collections::BTreeSet;
 
 use crate::{
     archive::{self, Archive, Location, Status},
-    archive_move::{Move, Stage},
+    archive_move::{Move, Reason, Stage},
     drain::{self, Storage},
     nouns::{DestinationId, ObjectRef},
     server,
     state::State,
-    store_point,
+    store_point, unknown_copy,
 };
 
 use super::Violation;
@@ -26,9 +26,19 @@ pub(super) fn check(state: &State, found: &mut Vec<Violation>) {
     }
     let mut leftovers = BTreeSet::new();
     for row in state.moves().iter() {
-        let is_unique = row.cleanup.is_none() || leftovers.insert(row.leftover().copy);
+        let Location { store_point, copy, .. } = row.leftover();
+        let is_unique = row.cleanup.is_none() || store_point::is_retired(state, store_point) || leftovers.insert(copy);
         report(row.id.into(), &of_move(state, row));
         report(row.id.into(), &[(is_unique, "has the same leftover copy as another move")]);
+    }
+    for row in state.unknown_copies().iter() {
+        let Location { store_point, copy, .. } = row.location;
+        let checks = [
+            (is_in(state, row.location, row.destination), "is outside its destination"),
+            (!store_point::is_retired(state, store_point), "is on a retired store point"),
+            (!unknown_copy::is_known(state, store_point, copy), "is known"),
+        ];
+        report(row.id.into(), &checks);
     }
     for drain in drain::running(state) {
         let is_draining = match drain.source {
@@ -70,6 +80,8 @@ fn of_move(state: &State, row: &Move) -> Checks<5> {
         archive.is_some_and(|archive| archive.moving == Some(row.id) && archive.home == from && archive.status.is_stored());
     let is_new_copy =
         from.store_point != to.store_point && from.copy.guid == to.copy.guid && from.copy.generation < to.copy.generation;
+    let is_finished =
+        (!row.stage.is_active() && row.cleanup.is_none()) || store_point::is_retired(state, row.leftover().store_point);
     let is_cleanup_valid = match row.stage {
         Stage::Switched => row.cleanup.is_some(),
         Stage::Ended(_) => true,
@@ -77,11 +89,11 @@ fn of_move(state: &State, row: &Move) -> Checks<5> {
     };
     [
         (is_in(state, from, row.destination) && is_in(state, to, row.destination), "leaves its destination"),
-        (is_new_copy, "does not create a newer copy on another store point"),
+        (is_new_copy || row.reason == Reason::Recovery, "does not create a newer copy on another store point"),
         (row.stage.is_active() == is_moving, "contradicts its archive"),
         (is_cleanup_valid, "has a cleanup that contradicts its stage"),
         (
-            archive.is_none_or(|archive| archive.home.copy != row.leftover().copy),
+            is_finished || archive.is_none_or(|archive| archive.home.copy != row.leftover().copy),
             "has the home of its archive as its leftover copy",
         ),
     ]

@@ -82,6 +82,10 @@ impl Rejection {
         "archive_in_use",
         "archive_unavailable",
         "archive_moving",
+        "server_in_maintenance",
+        "store_point_unsurveyed",
+        "cannot_adopt",
+        "device_secret_revoked",
         "move_switched",
         "drain_finished",
         "server_busy",
@@ -150,6 +154,10 @@ impl Rejection {
             Self::ArchiveInUse { .. } => "archive_in_use",
             Self::ArchiveUnavailable { .. } => "archive_unavailable",
             Self::ArchiveMoving { .. } => "archive_moving",
+            Self::ServerInMaintenance { .. } => "server_in_maintenance",
+            Self::StorePointUnsurveyed { .. } => "store_point_unsurveyed",
+            Self::CannotAdopt { .. } => "cannot_adopt",
+            Self::DeviceSecretRevoked { .. } => "device_secret_revoked",
             Self::MoveSwitched { .. } => "move_switched",
             Self::DrainFinished { .. } => "drain_finished",
             Self::ServerBusy { .. } => "server_busy",
@@ -216,6 +224,10 @@ impl Rejection {
             | Self::ArchiveInUse { .. }
             | Self::ArchiveUnavailable { .. }
             | Self::ArchiveMoving { .. }
+            | Self::ServerInMaintenance { .. }
+            | Self::StorePointUnsurveyed { .. }
+            | Self::CannotAdopt { .. }
+            | Self::DeviceSecretRevoked { .. }
             | Self::MoveSwitched { .. }
             | Self::DrainFinished { .. }
             | Self::ServerBusy { .. }

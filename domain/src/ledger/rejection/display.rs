@@ -93,6 +93,14 @@ impl fmt::Display for Rejection {
                 )
             }
             Self::ArchiveMoving { archive, by } => write!(f, "{archive} is being moved by {by}"),
+            Self::ServerInMaintenance { server } => {
+                write!(f, "{server} is in maintenance, so its store points are expected to return")
+            }
+            Self::StorePointUnsurveyed { store_point } => {
+                write!(f, "{store_point} may hold archives that the ledger has lost: its server has not surveyed it yet")
+            }
+            Self::CannotAdopt { store_point, copy, obstacle } => write!(f, "cannot adopt {copy} on {store_point}: {obstacle}"),
+            Self::DeviceSecretRevoked { device } => write!(f, "the secret of {device} is revoked"),
             Self::MoveSwitched { id } => write!(f, "{id} has switched the archive to its target already"),
             Self::DrainFinished { drain } => write!(f, "{drain} has finished"),
             Self::ServerBusy { server } => write!(f, "{server} has too many archives to create or delete"),
@@ -151,6 +159,9 @@ impl fmt::Display for FieldFault {
             Self::SecretRequired => f.write_str("must be given again when the server, the user or the encryption changes"),
             Self::Unencrypted => f.write_str("must be starttls or tls when a password is sent to another host"),
             Self::OtherDestination => f.write_str("must belong to the same destination"),
+            Self::NotAStorePoint => {
+                f.write_str("must be the directory of a former store point, whose name begins with CrashPlanArchive_")
+            }
             Self::NoOtherStorePoint => f.write_str("must have a store point that is not drained"),
             Self::NoRecipient => f.write_str("must not be empty unless a role is given"),
         }

@@ -34,7 +34,7 @@ impl Rejection {
             Self::UserDisabled { .. } => "Ask an administrator to enable the user.",
             Self::NotPermitted { .. } => "Use an administrator's token.",
             Self::PermissionMissing { .. } => "Ask an administrator for a role that includes the permission.",
-            Self::LevelRequired { .. } => "Install this release on all nodes, then run `bursar cluster raise-level`.",
+            Self::LevelRequired { .. } => "Install this release on all nodes, then run `bursar cluster raise-level --to newest`.",
             Self::SignInRefused => {
                 "Check the name and the password. An administrator can set a new one with `bursar user edit NAME --password-file FILE`."
             }
@@ -108,6 +108,16 @@ impl Rejection {
             Self::ArchiveInUse { .. } => "Deactivate the device first, with `bursar device deactivate`.",
             Self::ArchiveUnavailable { .. } => "Check the archive and its store point with `bursar archive show`.",
             Self::ArchiveMoving { .. } => "Wait for that move, or cancel it.",
+            Self::ServerInMaintenance { .. } => {
+                "If the disk is really lost, end the maintenance with `bursar server activate` first."
+            }
+            Self::StorePointUnsurveyed { .. } => {
+                "Bring it online, and repeat the request. If its disk is lost, use `bursar store-point abandon`."
+            }
+            Self::CannotAdopt { obstacle, .. } => obstacle.remedy(),
+            Self::DeviceSecretRevoked { .. } => {
+                "Allow a new secret with `bursar device replace-secret`, and enroll the device with one."
+            }
             Self::MoveSwitched { .. } => "Move the archive back with a new move.",
             Self::DrainFinished { .. } => "Activate the store point or the server to use it again.",
             Self::ServerBusy { .. } => "Check that the server is online, and repeat the request later.",

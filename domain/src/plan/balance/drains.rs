@@ -33,7 +33,7 @@ pub(super) fn plan(model: &mut Model<'_>, is_included: impl Fn(&StorePoint) -> b
         if model.is_complete() || !point.is_draining || point.usage.archives == 0 || !is_included(row) {
             continue;
         }
-        if !store_point::is_online(model.state, row.id) {
+        if !store_point::can_be_source(model.state, row.id) {
             model.reject(row.id, Obstacle::SourceOffline);
             continue;
         }

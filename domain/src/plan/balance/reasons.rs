@@ -34,6 +34,7 @@ impl Obstacle {
         Self::Unsuitable(Unsuitable::QuotaReached),
         Self::Unsuitable(Unsuitable::FreeSpaceLimit),
         Self::Unsuitable(Unsuitable::ServerBusy),
+        Self::Unsuitable(Unsuitable::Unwritable),
         Self::BalancingOff,
         Self::CapacityUnknown,
         Self::Successor,
@@ -74,13 +75,13 @@ impl fmt::Display for Obstacle {
             Self::BalancingOff => "its balancing flag is off",
             Self::CapacityUnknown => "it has no quota, and its server has not reported its size",
             Self::Successor => "it is reserved as the successor of a drain",
-            Self::SourceOffline => "its archives cannot move, because it is offline or read-only",
+            Self::SourceOffline => "its archives cannot move, because it is offline",
             Self::NoTarget => "no suitable store point has room for its archives",
             Self::NoMovableArchive => "none of its archives can move",
             Self::ArchivesTooLarge => "its archives are too large to make the usage more even",
             Self::RecentFailure => "its last move failed or was cancelled recently",
             Self::Moving => "it is moving already",
-            Self::NotStored => "it is being created or deleted",
+            Self::NotStored => "it is being created, adopted or deleted",
             Self::Damaged => "it is damaged",
             Self::NoRoom => "no suitable store point has room for it",
         })
@@ -95,11 +96,13 @@ pub enum Idle {
     BalancingOff,
     OutsideWindow,
     ConcurrencyLimit,
+    /// The archives are spread evenly, but do not account for all that fills a disk.
+    LowSpace,
 }
 
 impl Idle {
     pub const ALL: &[Self] =
-        &[Self::Balanced, Self::NoPossibleMove, Self::BalancingOff, Self::OutsideWindow, Self::ConcurrencyLimit];
+        &[Self::Balanced, Self::NoPossibleMove, Self::BalancingOff, Self::OutsideWindow, Self::ConcurrencyLimit, Self::LowSpace];
 
     pub const fn code(self) -> &'static str {
         match self {
@@ -108,6 +111,7 @@ impl Idle {
             Self::BalancingOff => "balancing_off",
             Self::OutsideWindow => "outside_window",
             Self::ConcurrencyLimit => "concurrency_limit",
+            Self::LowSpace => "low_space",
         }
     }
 }
@@ -120,6 +124,7 @@ impl fmt::Display for Idle {
             Self::BalancingOff => "balancing is off for the destination",
             Self::OutsideWindow => "the time window for moves is closed",
             Self::ConcurrencyLimit => "the maximum number of moves is running",
+            Self::LowSpace => "usage is even, but a disk is too full for backups: free space on it, or drain its store point",
         })
     }
 }

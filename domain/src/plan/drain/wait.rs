@@ -2,7 +2,7 @@
 
 use std::fmt;
 
-use crate::{nouns::ObjectRef, time::Timestamp};
+use crate::{nouns::ObjectRef, state::State, text::Text, time::Timestamp};
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Wait {
@@ -20,6 +20,11 @@ pub enum WaitReason {
     ArchiveDamaged,
     NoTarget,
     NoRoom,
+    UnknownCopies,
+    /// A leftover copy cannot be deleted.
+    ReadOnly,
+    /// The move or the archive has the error.
+    JobFailing,
     /// The leftover copy may be all that remains of the archive.
     CopyNeeded,
     RecentFailure,
@@ -28,6 +33,7 @@ pub enum WaitReason {
     /// A server creates or deletes an archive, or deletes a leftover copy.
     ServerTask,
     CleanupDelay,
+    Survey,
 }
 
 impl WaitReason {
@@ -37,12 +43,16 @@ impl WaitReason {
         Self::ArchiveDamaged,
         Self::NoTarget,
         Self::NoRoom,
+        Self::UnknownCopies,
+        Self::ReadOnly,
+        Self::JobFailing,
         Self::CopyNeeded,
         Self::RecentFailure,
         Self::OutsideWindow,
         Self::ConcurrencyLimit,
         Self::ServerTask,
         Self::CleanupDelay,
+        Self::Survey,
     ];
 
     pub const fn code(self) -> &'static str {
@@ -58,6 +68,10 @@ impl WaitReason {
             Self::ConcurrencyLimit => "concurrency_limit",
             Self::ServerTask => "server_task",
             Self::CleanupDelay => "cleanup_delay",
+            Self::UnknownCopies => "unknown_copies",
+            Self::ReadOnly => "read_only",
+            Self::JobFailing => "job_failing",
+            Self::Survey => "survey",
         }
     }
 
@@ -72,13 +86,18 @@ impl WaitReason {
             Self::NoTarget | Self::NoRoom => {
                 "Add a store point, free space, or choose another successor. `bursar destination balance NAME --dry-run` shows details."
             }
-            Self::CopyNeeded => "Repair the archive or bring its store point online, or delete it with `bursar archive purge`.",
+            Self::CopyNeeded => {
+                "Repair the archive or bring its store point online, or use the copy with `bursar archive adopt`."
+            }
             Self::RecentFailure => {
                 "Wait for the retry, or use `bursar archive move`. `bursar move list` shows why the move ended."
             }
             Self::OutsideWindow => "Wait, or change the window with `bursar destination edit`.",
             Self::ConcurrencyLimit => "Wait, or allow more moves at a time with `bursar destination edit`.",
-            Self::ServerTask => "Wait. If it takes long, check the log of the server.",
+            Self::UnknownCopies => "List them with `bursar archive copies`, and adopt them with `bursar archive adopt --all`.",
+            Self::ReadOnly => "Make it writable. Or wait until its archives have moved, then use `bursar store-point abandon`.",
+            Self::JobFailing => "Remove the cause. The server retries by itself.",
+            Self::ServerTask | Self::Survey => "Wait. If it takes long, check the log of the server.",
             Self::CleanupDelay => {
                 "Wait, or shorten the delay with `bursar destination archive-policy NAME --cleanup-delay SPAN`."
             }
@@ -87,6 +106,15 @@ impl WaitReason {
 }
 
 impl Wait {
+    /// The server's last error, if that is the reason.
+    pub fn error<'s>(&self, state: &'s State) -> Option<&'s Text> {
+        match (self.reason, self.object) {
+            (WaitReason::JobFailing, ObjectRef::Move(id)) => state.moves().get(id)?.job_error.as_ref(),
+            (WaitReason::JobFailing, ObjectRef::Archive(id)) => state.archives().get(id)?.job_error.as_ref(),
+            _ => None,
+        }
+    }
+
     pub const fn code(&self) -> &'static str {
         self.reason.code()
     }
@@ -110,6 +138,10 @@ impl fmt::Display for WaitReason {
             Self::ConcurrencyLimit => "the maximum number of moves is running",
             Self::ServerTask => "the server has yet to create or delete a directory",
             Self::CleanupDelay => "its leftover copy is not due for deletion yet",
+            Self::UnknownCopies => "it holds copies of archives that the ledger does not know",
+            Self::ReadOnly => "it is read-only, so a leftover copy cannot be deleted",
+            Self::JobFailing => "the server's work on it keeps failing",
+            Self::Survey => "its server has yet to compare it with the ledger",
         })
     }
 }

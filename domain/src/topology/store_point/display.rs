@@ -51,6 +51,18 @@ impl fmt::Display for OfflineReason {
     }
 }
 
+impl super::WriteObstacle {
+    pub const fn code(self) -> &'static str {
+        crate::alert::Reason::of_write_obstacle(self).code()
+    }
+}
+
+impl fmt::Display for super::WriteObstacle {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        crate::alert::Reason::of_write_obstacle(*self).fmt(f)
+    }
+}
+
 impl fmt::Display for Shortage {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(match self {
@@ -83,6 +95,7 @@ impl fmt::Display for Command {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::Create { server, name, path, .. } => write!(f, "create store point “{name}” on {server} at {path}"),
+            Self::Attach { server, name, directory, .. } => write!(f, "attach {directory} to {server} as store point “{name}”"),
             Self::Edit { store_point, .. } => write!(f, "edit {store_point}"),
             Self::Drain { store_point } => write!(f, "drain {store_point}"),
             Self::Activate { store_point } => write!(f, "activate {store_point}"),
@@ -103,6 +116,14 @@ impl fmt::Display for Event {
             Self::Created { store_point, server, name, path, directory, .. } => {
                 write!(f, "{store_point} “{name}” created on {server} as {}", path.child(directory))
             }
+            Self::Attached { store_point, server, name, path, directory, .. } => {
+                write!(f, "{store_point} “{name}” attached to {server} from {}", path.child(directory))
+            }
+            Self::Surveyed { store_point } => write!(f, "{store_point} surveyed"),
+            Self::WriteObstacleChanged { store_point, obstacle: Some(obstacle) } => {
+                write!(f, "{store_point} refuses backups: {obstacle}")
+            }
+            Self::WriteObstacleChanged { store_point, obstacle: None } => write!(f, "{store_point} takes backups again"),
             Self::Annotated { store_point, .. } => write!(f, "notes of {store_point} changed"),
             Self::Edited { store_point, name, flags, quota, .. } => {
                 write!(f, "{store_point} edited")?;

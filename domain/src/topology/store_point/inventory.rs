@@ -1,11 +1,14 @@
-//! The recorded space of a store point, and its history. Nothing is recorded until the cluster has its first archive.
+//! What a server has found on the disk of a store point, and the history of its space. Space is recorded from the cluster's first
+//! archive on.
 
 use serde::{Deserialize, Serialize};
 
 use crate::{
+    alert,
     archive::{self, DAY_MS},
     decision::{Outcome, Reply},
     draft::Draft,
+    level::Level,
     nouns::{ObjectRef, ServerId, StorePointId},
     rejection::check_count,
     state::State,
@@ -32,6 +35,24 @@ pub struct Inventory {
     pub samples: Vec<Sample>,
     /// When a move to it last failed because it was full or unavailable.
     pub move_failed_at: Option<Timestamp>,
+    /// Whether it may hold [unknown copies](crate::unknown_copy) that its server has not reported yet. From feature level 6 on,
+    /// like the field below.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub awaits_survey: bool,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub write_obstacle: Option<WriteObstacle>,
+}
+
+/// Why a store point that is online refuses backups.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum WriteObstacle {
+    /// The file system has no free blocks or no free inodes.
+    NoSpace,
+    /// The file system's quota for the server's user, group or project is used up.
+    FileSystemQuota,
+    /// The store point's own quota has no room for an object that a device has tried to store.
+    Quota,
 }
 
 /// The file system of a store point.
@@ -82,6 +103,35 @@ pub(crate) fn record_space(draft: &mut Draft<'_>, server: ServerId, store_point:
     let own = draft.state().store_points().get(store_point).filter(|row| row.is_present() && row.server == server);
     if own.is_some_and(|row| row.inventory.space != Some(space)) {
         draft.emit(Event::SpaceMeasured { store_point, space }.into());
+    }
+}
+
+pub(crate) fn record_write_obstacle(
+    draft: &mut Draft<'_>,
+    server: ServerId,
+    store_point: StorePointId,
+    obstacle: Option<WriteObstacle>,
+) {
+    let own = draft.state().store_points().get(store_point).filter(|row| row.is_present() && row.server == server);
+    if own.is_some_and(|row| row.inventory.write_obstacle != obstacle) {
+        draft.emit(Event::WriteObstacleChanged { store_point, obstacle }.into());
+        alert::store_point_changed(draft, store_point);
+    }
+}
+
+/// Whether the ledger knows all copies on a store point. One whose directory could not be created or attached has none.
+pub fn is_surveyed(state: &State, store_point: StorePointId) -> bool {
+    let row = state.store_points().get(store_point);
+    row.is_none_or(|row| !row.inventory.awaits_survey || matches!(row.condition, Condition::Failed(_)))
+}
+
+/// The lost records may have placed or moved archives to any store point.
+pub(crate) fn epoch_started(state: &mut State) {
+    if state.level() >= Level::SIXTH {
+        let present: Vec<_> = state.store_points().iter().filter(|row| row.is_present()).map(|row| row.id).collect();
+        for id in present {
+            state.tables.change_store_point(id, |row| row.inventory.awaits_survey = true);
+        }
     }
 }
 

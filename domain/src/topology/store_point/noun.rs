@@ -26,7 +26,7 @@ impl Noun for StorePoint {
 impl NounCommand for Command {
     fn subject(&self) -> Option<ObjectRef> {
         match self {
-            Self::Create { .. } | Self::Sample { .. } => None,
+            Self::Create { .. } | Self::Attach { .. } | Self::Sample { .. } => None,
             Self::Edit { store_point, .. }
             | Self::Drain { store_point }
             | Self::Activate { store_point }
@@ -44,6 +44,8 @@ impl NounCommand for Command {
             Self::Report { .. } => Required::Actor(matches!(actor, Actor::Server(_))),
             Self::ReportSpace { .. } => Required::Actor(actor == Actor::Duty(Duty::FailureDetection)),
             Self::Create { server, .. } => Required::permission(Permission::StorePointAdd, state.place_of((*server).into())),
+            // The directory can hold the backups of any site.
+            Self::Attach { .. } => Required::All(vec![Permission::StorePointAdd, Permission::ArchivePurge], Place::FLEET),
             Self::Edit { store_point, .. } => at(Permission::StorePointEdit, store_point),
             Self::Drain { store_point } => at(Permission::StorePointDrain, store_point),
             Self::Activate { store_point } => at(Permission::StorePointActivate, store_point),
@@ -56,7 +58,11 @@ impl NounCommand for Command {
     }
 
     fn level(&self) -> Level {
-        if matches!(self, Self::Abandon { .. } | Self::Sample { .. }) { Level::FIFTH } else { Level::FIRST }
+        match self {
+            Self::Attach { .. } => Level::SIXTH,
+            Self::Abandon { .. } | Self::Sample { .. } => Level::FIFTH,
+            _ => Level::FIRST,
+        }
     }
 }
 
@@ -70,6 +76,9 @@ impl NounEvent for Event {
         SpaceChanged => "store_point.space_changed",
         SpaceMeasured => "store_point.space_measured",
         Sampled => "store_point.sampled",
+        Attached => "store_point.attached",
+        Surveyed => "store_point.surveyed",
+        WriteObstacleChanged => "store_point.write_obstacle_changed",
     }
 
     fn subject(&self) -> ObjectRef {
@@ -80,9 +89,11 @@ impl NounEvent for Event {
     fn audience(&self) -> Audience {
         match self {
             Self::Created { server, .. }
+            | Self::Attached { server, .. }
             | Self::Edited { server, .. }
             | Self::Intended { server, .. }
             | Self::Reported { server, .. } => Audience::Server(*server),
+            Self::Surveyed { .. } | Self::WriteObstacleChanged { .. } => Audience::Administrators,
             Self::Annotated { .. } | Self::SpaceChanged { .. } | Self::SpaceMeasured { .. } | Self::Sampled { .. } => {
                 Audience::Administrators
             }
@@ -99,6 +110,9 @@ impl Event {
     pub(crate) fn store_point(&self) -> StorePointId {
         match self {
             Self::Created { store_point, .. }
+            | Self::Attached { store_point, .. }
+            | Self::Surveyed { store_point }
+            | Self::WriteObstacleChanged { store_point, .. }
             | Self::Annotated { store_point, .. }
             | Self::Edited { store_point, .. }
             | Self::Intended { store_point, .. }

@@ -8,18 +8,19 @@ use crate::{
     drain::{self, Storage},
     excerpt::Excerpt,
     level::Level,
-    nouns::{ServerId, StorePointId},
+    nouns::{DestinationId, ServerId, StorePointId},
     path::AbsolutePath,
     rejection::{Blocker, FieldFault, Rejection},
     server,
     state::State,
     text::{Name, Text},
     time::Timestamp,
+    unknown_copy,
 };
 
 use super::{
-    Change, Command, Condition, Event, Findings, Flags, Found, Intent, Quota, Report, StorePoint, directory_name, inventory,
-    is_readable, of_server, space_change,
+    Change, Command, Condition, Event, Findings, Flags, Found, Intent, Quota, Report, StorePoint, attachment, directory_name,
+    inventory, is_readable, is_retired, is_surveyed, of_server, space_change,
 };
 
 pub(crate) fn decide(draft: &mut Draft<'_>, command: &Command) -> Outcome {
@@ -40,6 +41,7 @@ pub(crate) fn decide(draft: &mut Draft<'_>, command: &Command) -> Outcome {
             }
             Ok(Reply::created(store_point))
         }
+        Command::Attach { server, name, directory, findings } => attachment::attach(draft, *server, name, directory, findings),
         Command::Edit { store_point, change } => edit(draft, *store_point, change),
         Command::Drain { store_point } => set_intent(draft, *store_point, Intent::Draining),
         Command::Activate { store_point } => set_intent(draft, *store_point, Intent::Active),
@@ -50,8 +52,9 @@ pub(crate) fn decide(draft: &mut Draft<'_>, command: &Command) -> Outcome {
         }
         Command::Sample { store_points } => inventory::sample(draft, store_points),
         Command::Abandon { store_point } => {
-            if is_readable(draft.state(), *store_point) {
-                return Err(Rejection::StorePointReadable { store_point: *store_point });
+            check_abandonment(draft.state(), *store_point)?;
+            if draft.state().level() >= Level::SIXTH && !is_retired(draft.state(), *store_point) {
+                archive::store_point_abandoned(draft, *store_point);
             }
             set_intent(draft, *store_point, Intent::Retired)?;
             Ok(Reply::removed(*store_point))
@@ -79,18 +82,46 @@ pub(super) fn existing(state: &State, store_point: StorePointId) -> Result<&Stor
     found.map(|row| &**row).ok_or(Rejection::NotFound { object: store_point.into() })
 }
 
-/// Checks that it holds no archive, and no copy of a move.
+/// The server and the destination of a store point.
+pub(crate) fn existing_owner(state: &State, store_point: StorePointId) -> Result<(ServerId, DestinationId), Rejection> {
+    let server = existing(state, store_point)?.server;
+    Ok((server, state.servers().get(server).ok_or(Rejection::NotFound { object: server.into() })?.destination))
+}
+
+/// A store point that can be read must be drained instead. A read-only one keeps the leftovers of that drain.
+fn check_abandonment(state: &State, store_point: StorePointId) -> Result<(), Rejection> {
+    let refused = Err(Rejection::StorePointReadable { store_point });
+    if state.level() < Level::SIXTH {
+        return if is_readable(state, store_point) { refused } else { Ok(()) };
+    }
+    let row = existing(state, store_point)?;
+    if state.servers().get(row.server).is_some_and(|server| matches!(server.intent, server::Intent::Maintenance { .. })) {
+        return Err(Rejection::ServerInMaintenance { server: row.server });
+    }
+    let archive::Holdings { stored, unknown, .. } = archive::holdings(state, store_point);
+    let is_drained = || {
+        let mut leftovers = archive_move::with_due_leftover(state, Timestamp(u64::MAX));
+        stored.archives + unknown.archives == 0
+            && is_surveyed(state, store_point)
+            && !leftovers.any(|row| row.awaits_merge && row.leftover().store_point == store_point)
+    };
+    if row.condition == Condition::Online || (is_readable(state, store_point) && !is_drained()) { refused } else { Ok(()) }
+}
+
+/// Checks that it holds no archive, no copy of a move, and no unknown copy.
 fn check_empty(state: &State, store_point: StorePointId) -> Result<(), Rejection> {
     let destination = state.servers().get(existing(state, store_point)?.server).map(|server| server.destination);
     if archive::holdings(state, store_point).is_empty() {
-        return Ok(());
+        return if is_surveyed(state, store_point) { Ok(()) } else { Err(Rejection::StorePointUnsurveyed { store_point }) };
     }
+    let unknown = unknown_copy::on_store_point(state, store_point, None);
+    let unknown = unknown.map(|row| Blocker { object: row.id.into(), name: row.location.copy.to_string() });
     let active = destination.into_iter().flat_map(|destination| archive_move::active(state, destination));
     let moves = active.chain(archive_move::with_due_leftover(state, Timestamp(u64::MAX)));
     let moves = moves.filter(|row| row.leftover().store_point == store_point);
     let moves = moves.map(|row| Blocker { object: row.id.into(), name: row.leftover().copy.guid.to_string() });
     let blockers: Excerpt<_> =
-        archive::on_store_point(state, store_point).map(archive::Archive::as_blocker).chain(moves).collect();
+        archive::on_store_point(state, store_point).map(archive::Archive::as_blocker).chain(moves).chain(unknown).collect();
     Err(Rejection::InUse { object: store_point.into(), blockers })
 }
 
@@ -159,7 +190,7 @@ fn report_condition(draft: &mut Draft<'_>, store_point: StorePointId, report: Re
     Ok(Reply::changed(store_point))
 }
 
-fn unused_name(state: &State, server: ServerId, name: &str, own: Option<StorePointId>) -> Result<Name, Rejection> {
+pub(super) fn unused_name(state: &State, server: ServerId, name: &str, own: Option<StorePointId>) -> Result<Name, Rejection> {
     let current = own.and_then(|own| state.store_points().get(own)).map(|store_point| &store_point.name);
     let name = Name::parse_at(state.level(), "name", name, current)?;
     match state.store_points().holder(state.level(), &name, own, |key| (server, key)) {
@@ -178,19 +209,10 @@ fn checked_quota(quota: Quota) -> Result<Quota, Rejection> {
 /// Returns the path if a store point can be created there: it is canonical, empty, writable, and does not overlap another store
 /// point.
 fn checked_path(state: &State, server: ServerId, path: AbsolutePath, findings: &Findings) -> Result<AbsolutePath, Rejection> {
-    let Findings { found, canonical_path, writable, within, foreign_identity, free_bytes } = findings;
+    let Findings { writable, within, foreign_identity, free_bytes, .. } = findings;
     let taken_by =
         of_server(state, server).find(|other| other.path == path || other.path.child(&other.directory).contains(&path));
-    let fault = match found {
-        Found::Nothing => Some(FieldFault::PathMissing),
-        Found::SomethingElse => Some(FieldFault::NotADirectory),
-        Found::Directory if *canonical_path != path.as_str() => {
-            let leads_to = AbsolutePath::parse("findings/canonical_path", canonical_path)?;
-            Some(FieldFault::SymbolicLink { leads_to })
-        }
-        Found::Directory => None,
-    };
-    let fault = fault
+    let fault = location_fault(&path, findings)?
         .or(within.or(taken_by.map(|other| other.id)).map(|store_point| FieldFault::WithinStorePoint { store_point }))
         .or(foreign_identity.then_some(FieldFault::ForeignIdentity))
         .or((!writable).then_some(FieldFault::NotWritable))
@@ -201,6 +223,19 @@ fn checked_path(state: &State, server: ServerId, path: AbsolutePath, findings: &
     }
 }
 
-fn invalid_field(field: &str, fault: FieldFault) -> Rejection {
+/// Why there is no directory exactly at the path.
+pub(super) fn location_fault(path: &AbsolutePath, findings: &Findings) -> Result<Option<FieldFault>, Rejection> {
+    Ok(match findings.found {
+        Found::Nothing => Some(FieldFault::PathMissing),
+        Found::SomethingElse => Some(FieldFault::NotADirectory),
+        Found::Directory if findings.canonical_path != path.as_str() => {
+            let leads_to = AbsolutePath::parse("findings/canonical_path", &findings.canonical_path)?;
+            Some(FieldFault::SymbolicLink { leads_to })
+        }
+        Found::Directory => None,
+    })
+}
+
+pub(super) fn invalid_field(field: &str, fault: FieldFault) -> Rejection {
     Rejection::InvalidField { field: field.into(), fault }
 }

@@ -6,6 +6,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::{
     archive::{self, TASKS_MAX},
+    level::Level,
     nouns::{DestinationId, StorePointId},
     rejection::Rejection,
     server,
@@ -32,6 +33,8 @@ pub enum Unsuitable {
     /// Its free space would be below the critical threshold of the destination.
     FreeSpaceLimit,
     ServerBusy,
+    /// From feature level 6 on.
+    Unwritable,
 }
 
 /// How many more bytes a store point can take, after the active moves. `None` if there is no limit, or none is known.
@@ -84,6 +87,7 @@ pub fn check_target(state: &State, target: &StorePoint, destination: Destination
         (matches!(server.intent, server::Intent::Maintenance { .. }), Unsuitable::Maintenance),
         (!target.flags.accepting_data, Unsuitable::InboundBackupOff),
         (!target.flags.accepting_new_archives, Unsuitable::NewArchivesOff),
+        (!target.is_writable(), Unsuitable::Unwritable),
         (is_critical, Unsuitable::FreeSpaceLimit),
         // Deletions stop at `TASKS_MAX`, so they do not keep new archives out.
         (archive::pending_tasks(state, server.id) >= 2 * TASKS_MAX, Unsuitable::ServerBusy),
@@ -126,6 +130,11 @@ pub fn is_readable(state: &State, store_point: StorePointId) -> bool {
     row.is_some_and(|row| matches!(row.condition, Condition::Online | Condition::Offline(OfflineReason::ReadOnly)))
 }
 
+/// Whether its archives can move. From feature level 6 on, servers record the seal of a read-only source on their own disk.
+pub fn can_be_source(state: &State, store_point: StorePointId) -> bool {
+    if state.level() >= Level::SIXTH { is_readable(state, store_point) } else { is_online(state, store_point) }
+}
+
 impl Unsuitable {
     pub const fn code(self) -> &'static str {
         match self {
@@ -139,6 +148,7 @@ impl Unsuitable {
             Self::QuotaReached => "quota_reached",
             Self::FreeSpaceLimit => "free_space_limit",
             Self::ServerBusy => "server_busy",
+            Self::Unwritable => "unwritable",
         }
     }
 }
@@ -156,6 +166,7 @@ impl fmt::Display for Unsuitable {
             Self::QuotaReached => "its quota would be exceeded",
             Self::FreeSpaceLimit => "its free space would be below the limit",
             Self::ServerBusy => "its server has too many archives to create or delete",
+            Self::Unwritable => "its file system takes no new files",
         })
     }
 }

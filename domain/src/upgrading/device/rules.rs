@@ -11,7 +11,7 @@ use crate::{
     text::Name,
 };
 
-use super::{APPS_INTERVAL_MS, APPS_MAX, App, CONTACTS_MAX, Command, DEVICES_MAX, Event, Step, existing};
+use super::{APPS_INTERVAL_MS, APPS_MAX, App, CONTACTS_MAX, Command, DEVICES_MAX, Event, Revocation, Step, existing};
 
 pub(crate) fn decide(draft: &mut Draft<'_>, command: &Command) -> Outcome {
     match command {
@@ -23,6 +23,10 @@ pub(crate) fn decide(draft: &mut Draft<'_>, command: &Command) -> Outcome {
             let name = Name::parse_at(level, "name", name, None)?;
             let platform = Name::parse_at(level, "platform", platform, None)?;
             let (reply, device, name, group) = match state.devices().find(&guid.comparison_key()) {
+                Some(known) if known.revocation == Some(Revocation::UntilEnrollment) && known.secret != *secret => {
+                    (Reply::changed(known.id), known.id, known.name.clone(), known.group)
+                }
+                Some(known) if known.revocation.is_some() => return Err(Rejection::DeviceSecretRevoked { device: known.id }),
                 // Many people have the key, so it must not suffice to take over a device.
                 Some(known) if known.secret != *secret => {
                     return Err(Rejection::NameTaken { name: guid.to_string(), holder: known.id.into() });
@@ -54,6 +58,12 @@ pub(crate) fn decide(draft: &mut Draft<'_>, command: &Command) -> Outcome {
             check_count("apps", apps.len().max(available.as_ref().map_or(0, |(_, apps)| apps.len())), APPS_MAX)?;
             record_report(draft, *device, apps, failure.as_deref())?;
             device_group::advance(draft, *device, available.as_ref())?;
+            Ok(Reply::of(draft, *device))
+        }
+        Command::RevokeSecret { device, revocation } => {
+            if existing(draft.state(), *device)?.revocation != Some(*revocation) {
+                draft.emit(Event::SecretRevoked { device: *device, revocation: *revocation }.into());
+            }
             Ok(Reply::of(draft, *device))
         }
         Command::RecordContact { devices } => record_contact(draft, devices),

@@ -29,6 +29,7 @@ mod servers;
 mod sites;
 mod store_points;
 mod texts;
+mod unknown_copies;
 mod upgrades;
 
 use std::collections::BTreeSet;

@@ -131,6 +131,7 @@ pub(super) fn object_at(state: &State, object: ObjectRef) -> Option<ReturnedObje
         | ObjectRef::Archive(_)
         | ObjectRef::Move(_)
         | ObjectRef::Drain(_)
+        | ObjectRef::UnknownCopy(_)
         | ObjectRef::Release(_)
         | ObjectRef::Upgrade(_) => None,
     };

@@ -1,10 +1,12 @@
-//! The server's work on archives. It starts when the projection has a ticket key, that is, with the cluster's first archive.
+//! The server's work on archives. Apart from the survey, it starts with the cluster's first archive, which brings the ticket key.
 //!
 //! ```text
-//! projection ── tasks ──> jobs: create, delete, copy, confirm, clean ──┐
-//!            └─ store points ──> accounting, scrub, repair ────────────┴──> reporter ──> authority node
+//! projection ── tasks ──> jobs: create, audit, delete, copy, confirm, clean ──┐
+//!            └─ store points ──> survey, accounting, scrub, repair ───────────┼──> reporter ──> authority node
+//! requests of clients ──> access log ─────────────────────────────────────────┘
 //! ```
 
+mod access_log;
 mod accounting;
 mod cleanup;
 mod jobs;
@@ -14,20 +16,18 @@ mod reporter;
 mod scrub;
 mod scrub_positions;
 mod stores;
+mod survey;
 mod transfer;
+mod write_obstacle;
 
 use std::{convert::Infallible, future::pending, sync::Arc};
 
-use bursar_archives::Source;
-use bursar_domain::{
-    StorePointId,
-    archive::{Location, Report},
-    text,
-};
-use bursar_net::{Address, Dialer, WallClock};
+use bursar_domain::{Epoch, Level, Projection, StorePointId, archive::Report, text};
+use bursar_net::{Entropy, WallClock};
 use tokio::sync::Notify;
+use tracing::warn;
 
-use crate::{member::fleet_projection::dial_address, settings::Settings};
+use crate::{member::AgreedLevel, settings::Settings};
 
 use self::{jobs::Job, keyed_tasks::KeyedTasks};
 pub(super) use self::{
@@ -40,33 +40,44 @@ pub(crate) use self::{scrub_positions::ScrubPositions, stores::Mirrors};
 pub(super) struct Archives {
     pub settings: Settings,
     pub clock: Arc<dyn WallClock>,
-    /// Connects to the servers of other copies.
-    pub dialer: Dialer,
+    pub entropy: Arc<dyn Entropy>,
+    pub level: Arc<AgreedLevel>,
     pub stores: Arc<Stores>,
     pub reports: Arc<Reports>,
     pub scrub_positions: Arc<ScrubPositions>,
 }
 
 impl Archives {
-    /// Keeps the running work equal to what the projection requires.
     pub(super) async fn run(self: Arc<Self>) -> Infallible {
+        tokio::select! {
+            biased;
+            never = Arc::clone(&self).follow_projection() => never,
+            never = access_log::run(&self) => never,
+            never = self.report_dropped_store_points() => never,
+        }
+    }
+
+    /// Keeps the running work equal to what the projection requires.
+    async fn follow_projection(self: Arc<Self>) -> Infallible {
         let mut updates = self.stores.fleet_projection.clone();
         let (mut jobs, mut store_points) = (KeyedTasks::default(), KeyedTasks::default());
         let mut recorded_address = None;
         loop {
             let current = updates.borrow_and_update().clone();
-            if let Some((fleet, position)) = current.projection.as_ref().filter(|(fleet, _)| fleet.tasks.ticket_key.is_some()) {
+            if let Some((fleet, position)) = &current.projection {
+                let has_archives = fleet.tasks.ticket_key.is_some();
                 // Before any job, because the tickets for a new archive have this address.
                 let recorded = Some((position.epoch, fleet.tasks.device_address.clone()));
-                if recorded != recorded_address {
+                if has_archives && recorded != recorded_address {
                     self.report_device_address(fleet.tasks.device_address.as_ref());
                     recorded_address = recorded;
                 }
                 let required = Job::all(fleet, position.epoch, current.is_confirmed);
                 jobs.reconcile(required, |_, job| job.run(Arc::clone(&self)));
                 // A restored ledger can lack reports, so each epoch starts anew.
-                let required = fleet.store_points.keys().map(|id| (*id, position.epoch)).collect();
-                store_points.reconcile(required, |id, _| Arc::clone(&self).supervise(id));
+                let required = fleet.store_points.keys().map(|id| (*id, (position.epoch, has_archives))).collect();
+                store_points
+                    .reconcile(required, |id, (epoch, has_archives)| Arc::clone(&self).supervise(id, epoch, has_archives));
                 self.stores.forget_removed();
             }
             tokio::select! {
@@ -81,21 +92,29 @@ impl Archives {
         }
     }
 
-    /// Returns the source for another copy. Successive attempts alternate between the addresses of its server.
-    fn reach(&self, copy: Location, attempt: usize) -> Result<Source, String> {
-        let find = || {
-            let fleet = self.stores.fleet()?;
-            if copy.server == fleet.server {
-                return Some(Source::Local(self.stores.get(copy.store_point)?.store.clone()));
+    /// A restored ledger lacks the store points that were added after its backup. Only their server still knows their paths.
+    async fn report_dropped_store_points(&self) -> Infallible {
+        let mut updates = self.stores.fleet_projection.clone();
+        let mut before: Option<(Arc<Projection>, Epoch)> = None;
+        loop {
+            let current = updates.borrow_and_update().projection.clone();
+            if let Some((fleet, position)) = current
+                && let Some((former, epoch)) = before.replace((Arc::clone(&fleet), position.epoch))
+                && epoch != position.epoch
+            {
+                let dropped = former.store_points.iter().filter(|(id, _)| !fleet.store_points.contains_key(id));
+                let dropped: Vec<_> =
+                    dropped.map(|(id, config)| (*id, config.path.child(&config.directory).to_string())).collect();
+                if !dropped.is_empty() {
+                    warn!(?dropped, "the ledger has lost store points of this server");
+                    self.level.wait_for(Level::SIXTH).await;
+                    self.reports.queue(Report::DroppedStorePoints(dropped));
+                }
             }
-            let known = &fleet.peers.get(&copy.server)?.addresses;
-            let control = [&known.primary].into_iter().chain(&known.secondary).filter_map(dial_address).cycle().nth(attempt)?;
-            Some(Source::Remote {
-                dialer: self.dialer.clone(),
-                address: Address::new(control.host(), known.ports.transfer).ok()?,
-            })
-        };
-        find().ok_or_else(|| format!("the projection lacks {}, or an address of {}", copy.store_point, copy.server))
+            if updates.changed().await.is_err() {
+                return pending().await;
+            }
+        }
     }
 
     fn report_device_address(&self, recorded: Option<&text::Address>) {
@@ -105,8 +124,8 @@ impl Archives {
         }
     }
 
-    /// Runs the accounting, scrub and repair of a store point whenever it is readable. Its disk can change in between.
-    async fn supervise(self: Arc<Self>, id: StorePointId) -> Infallible {
+    /// Runs the work on a store point whenever it is readable. Its disk can change in between.
+    async fn supervise(self: Arc<Self>, id: StorePointId, epoch: Epoch, has_archives: bool) -> Infallible {
         // Without a store, the store point was removed and this task is about to be stopped.
         let Some(local) = self.stores.get(id) else { return pending().await };
         loop {
@@ -115,9 +134,11 @@ impl Archives {
             tokio::select! {
                 biased;
                 () = self.stores.disk_usage.wait_for_readable(id, false) => local.store.forget_audits(),
-                never = accounting::run(&self, id, &local.store, &round_started, &damage_found) => return never,
-                never = scrub::run(&self, id, &local.store, &round_started) => return never,
-                never = repair::run(&self, &local.store, &damage_found) => return never,
+                never = survey::run(&self, id, epoch, &local.store) => return never,
+                never = write_obstacle::run(&self, id, &local.store) => return never,
+                never = accounting::run(&self, id, &local.store, &round_started, &damage_found), if has_archives => return never,
+                never = scrub::run(&self, id, &local.store, &round_started), if has_archives => return never,
+                never = repair::run(&self, &local.store, &damage_found), if has_archives => return never,
             }
         }
     }

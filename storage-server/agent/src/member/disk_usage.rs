@@ -5,7 +5,10 @@ use std::{
     sync::{Mutex, MutexGuard, PoisonError},
 };
 
-use bursar_domain::{Level, StorePointId, store_point};
+use bursar_domain::{
+    Level, StorePointId,
+    store_point::{self, WriteObstacle},
+};
 use bursar_net::Space;
 use bursar_protocol::Capacity;
 use tokio::sync::watch;
@@ -20,6 +23,7 @@ pub(crate) struct DiskUsage {
 #[derive(Clone, Copy, Debug, Default)]
 struct Usage {
     space: Option<Space>,
+    write_obstacle: Option<WriteObstacle>,
     used: Option<u64>,
     /// The bytes that the archive store counts. They replace `used`, whose measurement visits every file.
     counted: Option<u64>,
@@ -29,6 +33,14 @@ impl DiskUsage {
     /// Sets the space of the file system; `None` if it could not be read.
     pub(crate) fn set_space(&self, store_point: StorePointId, space: Option<Space>) {
         self.store_points().entry(store_point).or_default().space = space;
+    }
+
+    pub(crate) fn set_write_obstacle(&self, store_point: StorePointId, obstacle: Option<WriteObstacle>) {
+        self.store_points().entry(store_point).or_default().write_obstacle = obstacle;
+    }
+
+    pub(super) fn write_obstacle(&self, store_point: StorePointId) -> Option<WriteObstacle> {
+        self.store_points().get(&store_point)?.write_obstacle
     }
 
     /// Sets the disk usage of a store point in bytes.

@@ -71,7 +71,9 @@ impl HeartbeatSender {
                     | ServerResponse::Release(_)
                     | ServerResponse::Certificate(_)
                     | ServerResponse::Archives(_)
-                    | ServerResponse::Leftovers(_),
+                    | ServerResponse::Leftovers(_)
+                    | ServerResponse::Labels(_)
+                    | ServerResponse::SurveyRecord(_),
                 ) => {
                     return "unexpected answer to a heartbeat".to_owned();
                 }

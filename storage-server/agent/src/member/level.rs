@@ -1,20 +1,16 @@
 //! The feature level of the cluster.
 
-use std::sync::atomic::{AtomicU16, Ordering};
-
 use bursar_domain::Level;
+use tokio::sync::watch;
 
 /// The feature level of the cluster, as last reported by an authority node. New fields and enum variants are sent only from their
 /// level on, because older authority nodes refuse unknown ones.
 #[derive(Debug, Default)]
-pub(crate) struct AgreedLevel(AtomicU16);
-
-/// No authority node has answered since the process started.
-const UNKNOWN: u16 = 0;
+pub(crate) struct AgreedLevel(watch::Sender<Option<Level>>);
 
 impl AgreedLevel {
     pub(super) fn set(&self, level: Level) {
-        self.0.store(level.0, Ordering::Relaxed);
+        self.0.send_if_modified(|known| known.replace(level) != Some(level));
     }
 
     /// The level, or the first one if it is unknown.
@@ -22,7 +18,13 @@ impl AgreedLevel {
         self.known().unwrap_or(Level::FIRST)
     }
 
+    /// `None` if no authority node has answered since the process started.
     pub(crate) fn known(&self) -> Option<Level> {
-        Some(self.0.load(Ordering::Relaxed)).filter(|level| *level != UNKNOWN).map(Level)
+        *self.0.borrow()
+    }
+
+    pub(super) async fn wait_for(&self, level: Level) {
+        // `self` holds the sender, so waiting cannot fail.
+        let _ = self.0.subscribe().wait_for(|known| *known >= Some(level)).await;
     }
 }

@@ -138,7 +138,9 @@ impl Outbox {
                     | ServerResponse::Release(_)
                     | ServerResponse::Certificate(_)
                     | ServerResponse::Archives(_)
-                    | ServerResponse::Leftovers(_),
+                    | ServerResponse::Leftovers(_)
+                    | ServerResponse::Labels(_)
+                    | ServerResponse::SurveyRecord(_),
                 ) => {
                     return "unexpected answer to a status update".to_owned();
                 }

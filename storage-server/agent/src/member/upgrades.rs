@@ -117,7 +117,9 @@ impl AuthorityCoordinator {
             | ServerResponse::StatusUpdateRecorded { .. }
             | ServerResponse::Certificate(_)
             | ServerResponse::Archives(_)
-            | ServerResponse::Leftovers(_) => Err("unexpected answer to a request for a release".to_owned()),
+            | ServerResponse::Leftovers(_)
+            | ServerResponse::Labels(_)
+            | ServerResponse::SurveyRecord(_) => Err("unexpected answer to a request for a release".to_owned()),
         }
     }
 

@@ -4,7 +4,7 @@
 
 use std::{io, path::Path};
 
-use bursar_domain::store_point::{OfflineReason, Report};
+use bursar_domain::store_point::{OfflineReason, Report, WriteObstacle};
 use bursar_net::{Folder, Space, Volumes};
 
 use super::{
@@ -24,6 +24,7 @@ pub(super) struct Checked {
     pub first_level_report: Report,
     /// Space of the file system, if it could be read.
     pub space: Option<Space>,
+    pub write_obstacle: Option<WriteObstacle>,
 }
 
 /// Finds a directory that was created but not yet renamed.
@@ -35,15 +36,20 @@ pub(super) fn check(volumes: &dyn Volumes, location: &StorePointLocation) -> Che
         Ok(folder) => folder,
         Err(unverified) => return unverified.into(),
     };
-    let written = try_writing(&*folder);
+    let written = try_writing(&*folder).map_err(|error| error.kind());
     let space = folder.space();
-    let report = match (written.map_err(|error| error.kind()), &space) {
+    let report = match (written, &space) {
         (Err(io::ErrorKind::ReadOnlyFilesystem | io::ErrorKind::PermissionDenied), _) => Report::Offline(OfflineReason::ReadOnly),
         // A full disk still serves restores.
         (Ok(()) | Err(io::ErrorKind::StorageFull | io::ErrorKind::QuotaExceeded), Ok(_)) => Report::Online,
         (Err(_), _) | (_, Err(_)) => Report::Offline(OfflineReason::IoFailing),
     };
-    Checked { space: space.ok(), ..report.into() }
+    let write_obstacle = match written {
+        Err(io::ErrorKind::StorageFull) => Some(WriteObstacle::NoSpace),
+        Err(io::ErrorKind::QuotaExceeded) => Some(WriteObstacle::FileSystemQuota),
+        _ => None,
+    };
+    Checked { space: space.ok(), write_obstacle, ..report.into() }
 }
 
 /// Opens the directory if it belongs to the store point, without any change.
@@ -71,14 +77,14 @@ impl From<OfflineReason> for Unverified {
 
 impl From<Report> for Checked {
     fn from(report: Report) -> Self {
-        Self { report, first_level_report: report, space: None }
+        Self { report, first_level_report: report, space: None, write_obstacle: None }
     }
 }
 
 impl From<Unverified> for Checked {
     fn from(Unverified { reason, first_level_reason }: Unverified) -> Self {
         let [report, first_level_report] = [reason, first_level_reason].map(Report::Offline);
-        Self { report, first_level_report, space: None }
+        Self { report, first_level_report, space: None, write_obstacle: None }
     }
 }
 

@@ -46,6 +46,20 @@ pub(super) fn prepare(volumes: &dyn Volumes, location: &StorePointLocation, id: 
     }
 }
 
+/// Takes over the directory of a former store point by replacing its identity. Its archives stay as they are.
+pub(super) fn attach(volumes: &dyn Volumes, location: &StorePointLocation, id: [u8; 16]) -> Result<Prepared, CreationFailure> {
+    let outer = volumes.open(&location.path).map_err(path_failure)?;
+    let folder = outer.open(&location.directory).map_err(path_failure)?;
+    if read_owner(&*folder, location.owner).map_err(write_failure)? == DirectoryOwner::Unclaimed {
+        return Err(CreationFailure::PathMissing);
+    }
+    let replacement = format!("{IDENTITY_FILE}.new");
+    let _absent_unless_interrupted = folder.remove(&replacement);
+    let written = folder.write_new(&replacement, DirectoryIdentity::of(location, id).to_file().as_bytes());
+    written.and_then(|()| folder.rename(&replacement, IDENTITY_FILE)).and_then(|()| folder.sync()).map_err(write_failure)?;
+    Ok(Prepared { outer, is_temporary: false })
+}
+
 impl Prepared {
     /// Renames the directory to its final name, if necessary, durably.
     pub(super) fn rename(self, location: &StorePointLocation) -> Result<(), CreationFailure> {

@@ -23,7 +23,7 @@ use tracing::{error, info, warn};
 use super::{
     StorePointLocation,
     check::{Checked, check, measure},
-    create::prepare,
+    create::{attach, prepare},
     created::{CreatedStorePoints, CreatedStorePointsError},
 };
 use crate::{
@@ -147,6 +147,7 @@ impl StorePointMonitor {
             return Ok(());
         }
         let id = self.entropy.array();
+        let prepare = if self.desired.borrow().is_attached { attach } else { prepare };
         let prepared = self.on_store_point_disk(move |volumes, location| prepare(volumes, location, id)).await?;
         self.on_own_disk(move |created| created.record(store_point)).await?;
         bursar_net::point!("store-point.recorded");
@@ -192,7 +193,8 @@ impl StorePointMonitor {
         }
     }
 
-    fn handle_result(&self, Checked { report, first_level_report, space }: Checked) {
+    fn handle_result(&self, Checked { report, first_level_report, space, write_obstacle }: Checked) {
+        self.disk_usage.set_write_obstacle(self.location.store_point, write_obstacle);
         self.disk_usage.set_space(self.location.store_point, space);
         let is_readable = matches!(report, Report::Online | Report::Offline(OfflineReason::ReadOnly));
         self.disk_usage.set_readable(self.location.store_point, is_readable);

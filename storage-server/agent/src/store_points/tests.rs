@@ -341,6 +341,7 @@ fn desired(location: &StorePointLocation, making: DirectoryStatus) -> projection
         quota: Quota::Unlimited,
         intent: Intent::Active,
         making,
+        is_attached: false,
     }
 }
 

@@ -2,7 +2,7 @@
 
 use bursar_domain::{MoveId, archive::Location, archive_move::Route};
 use bursar_net::{Address, Dialer, Lane, Member};
-use bursar_protocol::{ArchiveResponse, CopyOperation, CopyRequest, Listing, ObjectInfo, ObjectName};
+use bursar_protocol::{ArchiveResponse, CopyOperation, CopyRequest, Listing, MergeTerms, ObjectInfo, ObjectName};
 
 use super::{Outgoing, Piece};
 use crate::{
@@ -75,6 +75,14 @@ impl SourceClient {
     pub(crate) async fn read_back(&mut self, names: &[ObjectName]) -> Result<(), ClientError> {
         match self.call(CopyOperation::ReadBack(names.to_vec())).await? {
             Call::Local(store) => Ok(store.read_back(self.route.from.copy, names.to_vec()).await?),
+            Call::Remote(channel) => self.receive_done(channel).await,
+        }
+    }
+
+    /// For a home on another server.
+    pub(crate) async fn merge(&mut self, terms: MergeTerms) -> Result<(), ClientError> {
+        match self.call(CopyOperation::Merge(terms)).await? {
+            Call::Local(_) => Err(malformed("a local home needs no request").into()),
             Call::Remote(channel) => self.receive_done(channel).await,
         }
     }

@@ -2,7 +2,10 @@
 
 use std::time::Duration;
 
-use bursar_domain::{Timestamp, archive::CopyId};
+use bursar_domain::{
+    Actor, Timestamp,
+    archive::{AccessSummary, CopyId, ObjectSummary},
+};
 use bursar_net::{Activity, FrameError};
 use bursar_protocol::{
     Access, ArchiveOperation, ArchiveRefusal, ArchiveRefusalCode as Code, ArchiveResponse, ByteRange, DATA_BYTES_MAX,
@@ -15,6 +18,7 @@ use super::{ArchiveService, End, HostedStorePoint};
 use crate::{
     ArchiveStore, CHUNK_BYTES,
     channel::{Channel, FRAME_BYTES_MAX, Frame, Receiver, Sender, malformed},
+    object::ObjectReader,
     store::{Author, Limits},
 };
 
@@ -27,27 +31,37 @@ impl ArchiveService {
     pub(super) async fn answer_device(&self, channel: &mut Channel, activity: &Activity) -> Result<(), End> {
         channel.receiver.set_bytes_max(REQUEST_BYTES_MAX);
         let request: DeviceRequest = channel.receiver.request().await?;
-        let ticket = self.authorize(&request)?;
+        let (ticket, by) = self.authorize(&request)?;
         let (hosted, copy) = (self.store_point(ticket.home)?, ticket.home.copy);
         if !hosted.accepts_backups && matches!(request.operation, ArchiveOperation::Put(_) | ArchiveOperation::Delete(_)) {
             return Err(Code::InboundBackupOff.because(format!("inbound backup is off on {}", ticket.home.store_point)).into());
         }
         let _in_use = (self.permits.for_request(copy.guid)?, activity.work());
         let (store, sender) = (&hosted.store, &mut channel.sender);
+        let record = |read, deleted| self.host.record_access(copy.guid, AccessSummary { by, read, deleted });
+        let only = |name: &ObjectName| Some(ObjectSummary { count: 1, first: name.to_string() });
         match request.operation {
             ArchiveOperation::Put(object) => {
                 let stored = put(&hosted, &ticket, object, channel).await;
                 store.sweep().await;
                 stored?;
             }
-            ArchiveOperation::Get { name, range } => get(store, copy, &name, range, sender).await?,
+            ArchiveOperation::Get { name, range } => {
+                let reader = sender.during(store.open_object(copy, &name)).await??;
+                record(only(&name), None);
+                get(store, copy, reader, range, sender).await?;
+            }
             ArchiveOperation::List => {
                 let _permit = sender.during(self.permits.for_listing()).await?;
                 let listing = sender.during(store.list(copy)).await??;
                 let slow = |_| Code::ServerBusy.because(format!("the listing took more than {} s", LISTING_TIMEOUT.as_secs()));
                 timeout(LISTING_TIMEOUT, sender.send_pages(listing)).await.map_err(slow)??;
             }
-            ArchiveOperation::Delete(name) => sender.during(store.delete_object(copy, ticket.fence, name)).await??,
+            ArchiveOperation::Delete(name) => {
+                let delete =
+                    async { store.delete_object(copy, ticket.fence, name.clone()).await.map(|()| record(None, only(&name))) };
+                sender.during(delete).await??;
+            }
             ArchiveOperation::Verify(name) => {
                 let object = sender.during(store.verify(copy, &name)).await??;
                 sender.feed(&ArchiveResponse::Object(object))?;
@@ -56,18 +70,19 @@ impl ArchiveService {
         Ok(channel.sender.send(&ArchiveResponse::Done).await?)
     }
 
-    fn authorize(&self, request: &DeviceRequest) -> Result<Ticket, ArchiveRefusal> {
+    fn authorize(&self, request: &DeviceRequest) -> Result<(Ticket, Option<Actor>), ArchiveRefusal> {
         let key = self.host.ticket_key().ok_or_else(|| Code::ServerBusy.because("the server has no key for tickets yet"))?;
-        let ticket = request.ticket.verify(key, Timestamp(self.clock.now_unix_ms()))?;
+        let (ticket, holder) = request.ticket.verify_with_holder(key, Timestamp(self.clock.now_unix_ms()))?;
         let needed = match request.operation {
             ArchiveOperation::Put(_) | ArchiveOperation::Delete(_) => Access::Backup,
+            ArchiveOperation::Verify(_) if ticket.access == Access::Verify => Access::Verify,
             ArchiveOperation::Get { .. } | ArchiveOperation::Verify(_) => Access::Restore,
             ArchiveOperation::List => ticket.access,
         };
         if ticket.access != needed {
             return Err(Code::AccessDenied.because(format!("a {} ticket does not allow this request", ticket.access.name())));
         }
-        Ok(ticket)
+        Ok((ticket, holder))
     }
 }
 
@@ -101,9 +116,14 @@ async fn receive_chunk(receiver: &mut Receiver, remaining: &mut u64) -> Result<V
     Ok(chunk)
 }
 
-async fn get(store: &ArchiveStore, copy: CopyId, name: &ObjectName, range: ByteRange, sender: &mut Sender) -> Result<(), End> {
-    let mut reader = sender.during(store.open_object(copy, name)).await??;
-    let size = reader.info.size;
+async fn get(
+    store: &ArchiveStore,
+    copy: CopyId,
+    mut reader: ObjectReader,
+    range: ByteRange,
+    sender: &mut Sender,
+) -> Result<(), End> {
+    let (name, size) = (&reader.info.name, reader.info.size);
     let beyond = || Code::InvalidRange.because(format!("offset {} is beyond the {size} bytes of object {name}", range.offset));
     let length = range.length_within(size).ok_or_else(beyond)?;
     if length < size {

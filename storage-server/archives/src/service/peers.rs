@@ -5,13 +5,14 @@ use bursar_domain::{
     archive::{CopyId, Generation},
     archive_move::Route,
 };
-use bursar_protocol::{ArchiveRefusal, ArchiveRefusalCode as Code, ArchiveResponse, CopyOperation, CopyRequest};
+use bursar_protocol::{ArchiveRefusal, ArchiveRefusalCode as Code, ArchiveResponse, CopyOperation, CopyRequest, MergeTerms};
 
 use super::{ArchiveService, End};
 use crate::{
-    ArchiveStore, Pair,
+    ArchiveStore, ClientError, Pair,
     channel::{Channel, Sender},
     copy::{Outgoing, Piece},
+    merge::take_over,
 };
 
 /// The server at the other end of a connection.
@@ -52,8 +53,28 @@ impl ArchiveService {
                 let outgoing = sender.during(Outgoing::of_leftover(store, copy, object)).await??;
                 send(outgoing, sender).await?;
             }
+            CopyOperation::Merge(terms) => {
+                let pair = self.pair(peer, id, generation).await?;
+                sender.during(self.take_over(pair, terms, &store)).await??;
+            }
         }
         Ok(sender.send(&ArchiveResponse::Done).await?)
+    }
+
+    /// Tries both addresses that the server of the leftover can have.
+    async fn take_over(&self, pair: Pair, terms: MergeTerms, home: &ArchiveStore) -> Result<(), ArchiveRefusal> {
+        let attempt = async |number| {
+            let leftover = self.host.reach(pair.leftover, number).map_err(|detail| Code::ServerBusy.because(detail))?;
+            take_over(pair, terms, leftover, home).await
+        };
+        let merged = match attempt(0).await {
+            Err(error) if error.code().is_none() => attempt(1).await,
+            merged => merged,
+        };
+        merged.map_err(|error| match error {
+            ClientError::Refused(refusal) => refusal,
+            error => Code::ServerBusy.because(format!("{} cannot read the leftover: {error}", self.server)),
+        })
     }
 
     /// The copy on this server that a request is for, if the peer has the other copy.
@@ -68,7 +89,9 @@ impl ArchiveService {
             CopyOperation::List | CopyOperation::Seal | CopyOperation::Read(_) | CopyOperation::Verify(_) => {
                 self.route(peer, id, generation).map(|route| (route.from, route.to))?
             }
-            CopyOperation::ReadBack(_) => self.pair(peer, id, generation).await.map(|pair| (pair.home, pair.leftover))?,
+            CopyOperation::ReadBack(_) | CopyOperation::Merge(_) => {
+                self.pair(peer, id, generation).await.map(|pair| (pair.home, pair.leftover))?
+            }
             CopyOperation::ListLeftover | CopyOperation::ReadLeftover(_) => {
                 self.pair(peer, id, generation).await.map(|pair| (pair.leftover, pair.home))?
             }

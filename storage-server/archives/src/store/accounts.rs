@@ -48,6 +48,8 @@ pub(crate) struct Accounts {
     /// The temporary files of uploads that have ended without a commit.
     pub(super) abandoned: Vec<(CopyId, String)>,
     pub(super) indexes: Indexes,
+    /// The size of the last object that was checked against the quota, if it did not fit.
+    pub(super) refused_bytes: Option<u64>,
     copies: BTreeMap<CopyId, Account>,
     /// With whether the mirror of the inventory exists. It does not if the copy was deleted here, or never created.
     missing: BTreeMap<CopyId, bool>,

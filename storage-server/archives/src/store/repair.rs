@@ -1,14 +1,17 @@
-//! Decides which objects of another copy may replace damaged ones.
+//! Decides which objects of another copy may replace damaged ones, and takes over the losses of that copy.
 
 use std::io;
 
-use bursar_domain::archive::CopyId;
+use bursar_domain::archive::{CopyId, Generation};
 use bursar_net::Folder;
-use bursar_protocol::{ArchiveRefusal, ObjectInfo};
+use bursar_protocol::{ArchiveRefusal, ObjectInfo, ObjectName};
 
-use super::{ArchiveStore, inventories::Inventories};
+use super::{
+    ArchiveStore,
+    inventories::{Durability, Inventories},
+};
 use crate::{
-    inventory::Entry,
+    inventory::{Change, Entry},
     layout::{self, if_found},
     object::read_entry,
 };
@@ -37,8 +40,29 @@ impl ArchiveStore {
         .await
     }
 
+    /// Adds objects to the inventory that a merged copy should have had. They are then damaged, until they are put or deleted.
+    pub(crate) async fn record_lost(
+        &self,
+        copy: CopyId,
+        fence: Generation,
+        lost: Vec<(ObjectName, Entry)>,
+    ) -> Result<(), ArchiveRefusal> {
+        if lost.is_empty() {
+            return Ok(());
+        }
+        self.in_copy(copy, move |store, folder| {
+            store.check_seal(copy, fence)?;
+            let inventory = store.audit(copy, &*folder)?;
+            for (name, entry) in lost.into_iter().filter(|(name, _)| !inventory.objects.contains_key(name)) {
+                store.record(copy, &*folder, Change::Put(name, entry), Durability::Immediate)?;
+            }
+            Ok(store.audit(copy, &*folder).map(drop)?)
+        })
+        .await
+    }
+
     /// Whether the inventory has exactly this object, and it is damaged.
-    fn is_lacking(&self, copy: CopyId, object: &ObjectInfo) -> bool {
+    pub(crate) fn is_lacking(&self, copy: CopyId, object: &ObjectInfo) -> bool {
         self.entry_of_damaged(copy, &object.name) == Some(Entry::from(object))
     }
 

@@ -76,7 +76,12 @@ impl ArchiveStore {
                 // A repair or a retry adds nothing.
                 limits.quota = Quota::Unlimited;
             }
-            let reservation = Reservation::new(store, object.size, limits, folder.space()?)?;
+            let reservation = Reservation::new(store, object.size, limits, folder.space()?);
+            if limits.quota != Quota::Unlimited {
+                let is_refused = reservation.as_ref().is_err_and(|refusal| refusal.code == Code::QuotaReached);
+                store.account(|accounts| accounts.refused_bytes = is_refused.then_some(object.size));
+            }
+            let reservation = reservation?;
             let temporary = store.temporary(copy, &*folder)?;
             let writer = ObjectWriter::open(&*folder, &temporary.name, Checksum::new(object))?;
             Ok(Upload { temporary, writer, reservation, author })
@@ -184,7 +189,7 @@ impl ArchiveStore {
         Ok(Temporary { store: self.clone(), copy, name, is_renamed: false })
     }
 
-    fn check_seal(&self, copy: CopyId, fence: Generation) -> Result<(), ArchiveRefusal> {
+    pub(super) fn check_seal(&self, copy: CopyId, fence: Generation) -> Result<(), ArchiveRefusal> {
         if self.account(|accounts| accounts.seal(copy)) >= Some(fence) {
             return Err(Code::ArchiveMoving.because(format!("a move has sealed archive {} against writes", copy.guid)));
         }

@@ -6,6 +6,7 @@ mod devices;
 mod faults;
 mod inventory;
 mod leftovers;
+mod merges;
 mod moves;
 mod store;
 mod support;

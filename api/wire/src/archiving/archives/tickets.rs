@@ -15,6 +15,8 @@ pub enum TicketAccess {
     Backup,
     /// List, get and verify objects.
     Restore,
+    /// List and verify objects, without reading them. Requires feature level 6.
+    Verify,
 }
 
 impl From<TicketAccess> for Access {
@@ -22,6 +24,7 @@ impl From<TicketAccess> for Access {
         match access {
             TicketAccess::Backup => Self::Backup,
             TicketAccess::Restore => Self::Restore,
+            TicketAccess::Verify => Self::Verify,
         }
     }
 }

@@ -5,7 +5,7 @@ use bursar_wire::{archives::Archive, destinations::Destination, devices::Device}
 use clap::Args;
 
 use crate::{
-    failure::{Exit, Failure},
+    failure::{Exit, Failure, TokenFault},
     object::ApiObject,
     options::{ListOptions, VersionOptions},
     session::{Session, ambiguous},
@@ -50,15 +50,25 @@ impl ArchiveReference {
         if key.parse::<ArchiveGuid>().is_ok() || key.parse::<u64>().is_ok() {
             return Ok(session.find_by_id(version, key).await?.into_iter().collect());
         }
-        match session.find_in::<Device>(version, self.archive.strip_prefix("device:").unwrap_or(&self.archive)).await {
+        let device = self.archive.strip_prefix("device:").unwrap_or(&self.archive);
+        match session.find_in::<Device>(version, device).await {
             Ok(device) => of_device(session, version, device.id).await,
             Err(failure) if failure.exit == Exit::NotFound => Ok(Vec::new()),
+            // Devices belong to the whole fleet, but the users of a site see the names on its archives.
+            Err(failure) if failure.token_fault == Some(TokenFault::Insufficient) => match device.parse() {
+                Ok(id) => of_device(session, version, id).await,
+                Err(_) => matching(session, version, format!("device_name={device}")).await,
+            },
             Err(failure) => Err(failure),
         }
     }
 }
 
 pub(crate) async fn of_device(session: &Session<'_>, version: &VersionOptions, device: u64) -> Result<Vec<Archive>, Failure> {
-    let options = ListOptions { filter: Some(format!("device={device}")), version: version.clone(), ..ListOptions::default() };
+    matching(session, version, format!("device={device}")).await
+}
+
+async fn matching(session: &Session<'_>, version: &VersionOptions, filter: String) -> Result<Vec<Archive>, Failure> {
+    let options = ListOptions { filter: Some(filter), version: version.clone(), ..ListOptions::default() };
     Ok(session.list(&options).await?.0)
 }

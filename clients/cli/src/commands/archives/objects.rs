@@ -39,16 +39,21 @@ async fn listing(connection: &mut Connection<'_>) -> Result<Listing, Failure> {
     connection.request("list the objects", async |client: &mut ArchiveClient, _: &mut Console| client.list().await).await
 }
 
-pub(super) async fn list(access: ArchiveAccess, context: CommandContext<'_>) -> Result<(), Failure> {
-    // Both kinds of tickets can list, but a cold archive has no backup tickets.
-    let mut connection = access.open(TicketAccess::Restore, context).await?;
-    let listing = match listing(&mut connection).await {
+/// Uses tickets with `other` access from now on if the caller may not have those of the connection.
+async fn listing_or_with(other: TicketAccess, connection: &mut Connection<'_>) -> Result<Listing, Failure> {
+    match listing(connection).await {
         Err(failure) if failure.token_fault == Some(TokenFault::Insufficient) => {
-            connection.access = TicketAccess::Backup;
-            listing(&mut connection).await?
+            connection.access = other;
+            listing(connection).await
         }
-        listed => listed?,
-    };
+        listed => listed,
+    }
+}
+
+pub(super) async fn list(access: ArchiveAccess, context: CommandContext<'_>) -> Result<(), Failure> {
+    // All kinds of tickets can list, but a cold archive has no backup tickets.
+    let mut connection = access.open(TicketAccess::Restore, context).await?;
+    let listing = listing_or_with(TicketAccess::Backup, &mut connection).await?;
     connection.show(&listing, || table(&listing.objects, &listing.unreadable))?;
     if listing.unreadable.is_empty() {
         return Ok(());
@@ -113,7 +118,7 @@ struct DamagedObject {
 
 pub(super) async fn verify(access: ArchiveAccess, context: CommandContext<'_>) -> Result<(), Failure> {
     let mut connection = access.open_to_restore(context).await?;
-    let Listing { objects, unreadable } = listing(&mut connection).await?;
+    let Listing { objects, unreadable } = listing_or_with(TicketAccess::Verify, &mut connection).await?;
     let mut result = Verification::default();
     for name in objects.into_iter().map(|object| object.name).chain(unreadable) {
         let verify = async |client: &mut ArchiveClient, _: &mut Console| {

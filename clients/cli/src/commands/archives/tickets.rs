@@ -82,7 +82,7 @@ impl TicketSource {
 pub struct SaveTicket {
     #[command(flatten)]
     archive: ArchiveReference,
-    /// What the ticket allows: backup is put, objects and delete; restore is objects, get and verify
+    /// What the ticket allows: backup is put, objects and delete; restore is objects, get and verify; verify is objects and verify
     #[arg(long, value_parser = access_parser())]
     access: TicketAccess,
     /// New file for the ticket, readable only by its owner
@@ -97,8 +97,11 @@ pub struct SaveTicket {
 }
 
 fn access_parser() -> impl TypedValueParser<Value = TicketAccess> {
-    PossibleValuesParser::new(["backup", "restore"])
-        .map(|name| if name == "backup" { TicketAccess::Backup } else { TicketAccess::Restore })
+    PossibleValuesParser::new(["backup", "restore", "verify"]).map(|name| match name.as_str() {
+        "backup" => TicketAccess::Backup,
+        "restore" => TicketAccess::Restore,
+        _ => TicketAccess::Verify,
+    })
 }
 
 impl SaveTicket {

@@ -63,6 +63,7 @@ impl ApiObject for Archive {
         Fields::ID,
         Fields::plain(&["guid"]),
         Fields::reference(&["device", "destination", "server", "store_point"]),
+        Fields::plain(&["device_name"]),
         Fields::one_of(&["state"], ArchiveState::NAMES),
         Fields::switch(&["damaged", "moving"]),
         Fields::plain(&["bytes"]),

@@ -34,6 +34,9 @@ pub(super) const REPLACE: Action = Action::new("replace-store-point", "Replace",
 pub(super) const ABANDON: Action = Action::new("abandon-store-point", "Abandon", |context| Box::pin(abandon(context)))
     .needs(Permission::ArchivePurge)
     .covers(&[("abandon_store_point", "store-point abandon")]);
+pub(super) const ATTACH: Action = Action::new("attach-store-point", "Attach directory", |context| Box::pin(attach(context)))
+    .needs(Permission::StorePointAdd)
+    .covers(&[("attach_store_point", "store-point attach")]);
 pub(super) const REMOVE: Action = Action::new("remove-store-point", "Remove", |context| Box::pin(remove(context)))
     .needs(Permission::StorePointRemove)
     .covers(&[("remove_store_point", "store-point remove")]);
@@ -52,6 +55,20 @@ async fn add(context: &Context) -> Result<Dialog> {
         .field(quota_field().placeholder("Unlimited").advanced())
         .adjust(|change| {
             change.path = format!("servers/{}/store-points", change.take("/server").unwrap_or_default());
+            Ok(())
+        })
+        .then_open("store_point"))
+}
+
+async fn attach(context: &Context) -> Result<Dialog> {
+    let help = "The full path of a directory whose name begins with CrashPlanArchive_. Its former owner can no longer use it.";
+    Ok(Dialog::new("Attach the directory of a former store point", Method::POST, "", LIST)
+        .submit("Attach")
+        .field(server_field(context).await?)
+        .field(Field::text("/name", "Name").required().positional())
+        .field(Field::text("/directory", "Directory").required().help(help).option("--directory"))
+        .adjust(|change| {
+            change.path = format!("servers/{}/store-points/attach", change.take("/server").unwrap_or_default());
             Ok(())
         })
         .then_open("store_point"))
@@ -121,8 +138,8 @@ fn retirement(verb: &str, store_point: &StorePoint) -> Dialog {
 async fn abandon(context: &Context) -> Result<Dialog> {
     Ok(dialog("Abandon", Method::POST, "/abandon", &read(context).await?)
         .description(
-            "Only for a disk that will never return. The store point is retired permanently, and its archives are lost. \
-             Their devices get new, empty archives.",
+            "Only for a disk that is not expected to return. The store point is retired permanently, and its archives are lost \
+             unless the disk is attached again. Their devices get new, empty archives.",
         )
         .destructive()
         .then_go(LIST))

@@ -1,7 +1,11 @@
 //! Deletes the copy that a move has left behind. The ledger's task is not enough for that: the home must prove that it is intact.
 
-use bursar_archives::{Pair, read_back};
-use bursar_domain::{MoveId, archive::Location};
+use bursar_archives::{Host, Pair, merge, read_back};
+use bursar_domain::{
+    MoveId,
+    archive::{CleanupTask, Report},
+    archive_move::Progress,
+};
 use bursar_protocol::{ArchiveFate, LeftoverQuery};
 use tokio::time::Instant;
 use tracing::info;
@@ -19,16 +23,23 @@ pub(super) async fn run(
     archives: &Archives,
     local: &LocalStore,
     id: MoveId,
-    leftover: Location,
+    CleanupTask { leftover, generation }: CleanupTask,
     backoff: &mut Backoff,
 ) -> Result<(), JobError> {
+    // Before the query, so that its result is fresh.
+    let _permit = local.cleanups.acquire().await;
     let found = archives.reports.leftovers(LeftoverQuery::OfMove(id)).await?.pop().filter(|found| found.location == leftover);
     let archive = found.ok_or_else(|| format!("the authority node does not know the leftover of {id}"))?.archive;
-    let _permit = local.cleanups.acquire().await;
+    let reach = |home| archives.stores.reach(home, backoff.failures);
+    if let ArchiveFate::Unmerged { home, terms } = archive {
+        let merged = merge(Pair { id, leftover, home }, terms, reach(home)?, &local.store).await;
+        merged.map_err(|error| format!("cannot merge the leftover into the home on {}: {error}", home.store_point))?;
+        archives.reports.queue(Report::Move { id, generation, progress: Progress::Merged });
+    }
     match archive {
-        ArchiveFate::Stored { home } => {
+        ArchiveFate::Stored { home } | ArchiveFate::Unmerged { home, .. } => {
             let began = Instant::now();
-            let confirmed = read_back(Pair { id, leftover, home }, archives.reach(home, backoff.failures)?, &local.store).await;
+            let confirmed = read_back(Pair { id, leftover, home }, reach(home)?, &local.store).await;
             backoff.delay_min = began.elapsed() * PAUSE_FACTOR;
             confirmed
                 .map_err(|error| format!("keeping the leftover until the home on {} is verified: {error}", home.store_point))?;

@@ -3,14 +3,14 @@
 use std::{collections::BTreeMap, convert::Infallible, error::Error, fmt::Display, future::pending, sync::Arc, time::Duration};
 
 use bursar_domain::{
-    Epoch, MoveId, Projection, StorePointId,
+    Epoch, Level, MoveId, Projection, StorePointId,
     archive::{Action, ArchiveTask, CleanupTask, CopyId, Location, MoveTask, Report},
     archive_move::{Progress, Route},
 };
-use tokio::time::sleep;
+use tokio::time::{Instant, sleep};
 use tracing::{debug, warn};
 
-use super::{Archives, cleanup, stores::LocalStore, transfer};
+use super::{Archives, cleanup, stores::LocalStore, survey, transfer};
 
 /// The first retry is early: the source of a move often learns of it a moment after the target.
 const BACKOFF_MIN: Duration = Duration::from_millis(20);
@@ -20,12 +20,17 @@ const CLEANUP_BACKOFF_MAX: Duration = Duration::from_secs(30);
 /// How often a result is reported while its task remains. A restore of the authority can lose an acknowledged report.
 const REPEAT_INTERVAL: Duration = Duration::from_secs(30);
 
-/// Why an attempt failed. It is only logged, and the attempt is repeated.
+/// An error is reported once the delay between attempts has grown to this, and then once per interval.
+const ERROR_DELAY_MIN: Duration = Duration::from_secs(2);
+const ERROR_INTERVAL: Duration = Duration::from_secs(300);
+
+/// Why an attempt failed. It is repeated.
 pub(super) type JobError = Box<dyn Error + Send + Sync>;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Job {
     Create(Location),
+    Audit(Location),
     Delete(Location),
     Clean(MoveId, CleanupTask),
     /// As the target of a move.
@@ -41,6 +46,7 @@ impl Job {
         let cleanups = tasks.cleanups.iter().filter(|_| may_delete).map(|(id, task)| Self::Clean(*id, *task));
         let archives = tasks.archives.values().filter_map(|&ArchiveTask { action, home }| match action {
             Action::Create => Some(Self::Create(home)),
+            Action::Audit => Some(Self::Audit(home)),
             Action::Delete => may_delete.then_some(Self::Delete(home)),
         });
         let moves = tasks.moves.iter().filter(|(_, task)| task.route.to.copy.generation.epoch == epoch);
@@ -53,10 +59,17 @@ impl Job {
 
     const fn location(self) -> Location {
         match self {
-            Self::Create(home) | Self::Delete(home) => home,
+            Self::Create(home) | Self::Audit(home) | Self::Delete(home) => home,
             Self::Clean(_, task) => task.leftover,
             Self::Copy(_, route) => route.to,
             Self::Confirm(_, route) => route.from,
+        }
+    }
+
+    const fn of_move(self) -> Option<MoveId> {
+        match self {
+            Self::Create(_) | Self::Audit(_) | Self::Delete(_) => None,
+            Self::Clean(id, _) | Self::Copy(id, _) | Self::Confirm(id, _) => Some(id),
         }
     }
 
@@ -68,7 +81,7 @@ impl Job {
         let report = loop {
             match self.attempt(&archives, &local, &mut backoff).await {
                 Ok(report) => break report,
-                Err(error) => backoff.wait(&error).await,
+                Err(error) => backoff.wait(&archives, &error).await,
             }
         };
         debug!(?report, "archive job finished");
@@ -81,18 +94,31 @@ impl Job {
     async fn attempt(self, archives: &Archives, local: &LocalStore, backoff: &mut Backoff) -> Result<Report, JobError> {
         let copy = self.location().copy;
         match self {
-            Self::Create(_) => {
+            Self::Create(home) => {
+                let label = survey::label_of(archives, home).await;
                 let _permit = local.short_jobs.acquire().await;
                 local.store.create(copy).await?;
+                survey::write_label(&local.store, copy, label).await;
                 Ok(Report::Created { copy })
+            }
+            Self::Audit(home) => {
+                let label = survey::label_of(archives, home).await;
+                let _permit = local.short_jobs.acquire().await;
+                survey::write_label(&local.store, copy, label).await;
+                let damage = local.store.damage(copy).await?;
+                archives.reports.queue(Report::Integrity { copy, damage });
+                if let Some(contents) = local.store.describe(copy).await? {
+                    archives.reports.queue(Report::Size { copy, size: contents.size });
+                }
+                Ok(Report::Audited { copy })
             }
             Self::Delete(_) => {
                 let _permit = local.deletions.acquire().await;
                 local.store.delete(copy).await?;
                 Ok(Report::Deleted { copy })
             }
-            Self::Clean(id, CleanupTask { leftover, generation }) => {
-                cleanup::run(archives, local, id, leftover, backoff).await?;
+            Self::Clean(id, task @ CleanupTask { generation, .. }) => {
+                cleanup::run(archives, local, id, task, backoff).await?;
                 bursar_net::point!("move.cleaned");
                 Ok(Report::Move { id, generation, progress: Progress::Cleaned })
             }
@@ -119,19 +145,25 @@ pub(super) struct Backoff {
     pub delay_min: Duration,
     pub failures: usize,
     last_warning: Option<String>,
+    reported_at: Option<Instant>,
 }
 
 impl Backoff {
     pub(super) const fn new(job: Job) -> Self {
-        Self { job, delay: BACKOFF_MIN, delay_min: Duration::ZERO, failures: 0, last_warning: None }
+        Self { job, delay: BACKOFF_MIN, delay_min: Duration::ZERO, failures: 0, last_warning: None, reported_at: None }
     }
 
     /// Waits after a failure. Once the delay is at its maximum, it warns of each new error.
-    pub(super) async fn wait(&mut self, error: &(impl Display + Sync)) {
+    pub(super) async fn wait(&mut self, archives: &Archives, error: &(impl Display + Sync)) {
         let (Location { store_point, copy, .. }, delay) = (self.job.location(), self.delay);
         let delay_max = if matches!(self.job, Job::Clean(..)) { CLEANUP_BACKOFF_MAX } else { BACKOFF_MAX };
         (self.delay, self.failures) = ((delay * 2).min(delay_max), self.failures + 1);
         let (delay, error) = (delay.max(std::mem::take(&mut self.delay_min)), error.to_string());
+        let is_due = delay >= ERROR_DELAY_MIN && self.reported_at.is_none_or(|at| at.elapsed() >= ERROR_INTERVAL);
+        if is_due && archives.level.get() >= Level::SIXTH {
+            self.reported_at = Some(Instant::now());
+            archives.reports.queue(Report::JobFailed { copy, of_move: self.job.of_move(), detail: error.clone() });
+        }
         if delay.max(self.delay) >= delay_max && self.last_warning.as_ref() != Some(&error) {
             warn!(%store_point, %copy, %error, "archive job keeps failing, retrying");
             self.last_warning = Some(error);

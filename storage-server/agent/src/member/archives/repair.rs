@@ -2,12 +2,12 @@
 
 use std::{collections::BTreeMap, convert::Infallible, time::Duration};
 
-use bursar_archives::{ArchiveStore, Pair, repair};
+use bursar_archives::{ArchiveStore, Host, Pair, repair};
 use bursar_domain::{
     MoveId,
     archive::{CopyId, Damage},
 };
-use bursar_protocol::{ARCHIVES_PER_PAGE, ArchiveFate, Leftover, LeftoverQuery};
+use bursar_protocol::{ARCHIVES_PER_PAGE, Leftover, LeftoverQuery};
 use tokio::{sync::Notify, time::timeout};
 use tracing::{info, warn};
 
@@ -60,12 +60,12 @@ impl Repairer<'_> {
     }
 
     async fn repair(&self, pair: Pair) -> Result<u64, JobError> {
-        let leftover = self.archives.reach(pair.leftover, self.rounds)?;
+        let leftover = self.archives.stores.reach(pair.leftover, self.rounds)?;
         Ok(repair(pair, leftover, self.store).await?)
     }
 }
 
 /// `None` if the archive has no home.
-pub(super) const fn pair_of(Leftover { id, location, archive }: Leftover) -> Option<Pair> {
-    if let ArchiveFate::Stored { home } = archive { Some(Pair { id, leftover: location, home }) } else { None }
+pub(super) fn pair_of(Leftover { id, location, archive }: Leftover) -> Option<Pair> {
+    archive.home().map(|home| Pair { id, leftover: location, home })
 }

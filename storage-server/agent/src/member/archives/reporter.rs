@@ -13,12 +13,13 @@ use std::{
 };
 
 use bursar_domain::{
-    ArchiveId, MoveId, StorePointId,
+    Actor, ArchiveGuid, ArchiveId, MoveId, StorePointId,
     archive::{CopyId, Generation, REPORTS_MAX, Report},
     hash::hex,
+    unknown_copy::{Label, Survey},
 };
 use bursar_net::{Caller, Entropy, Lane};
-use bursar_protocol::{ArchivePage, Leftover, LeftoverQuery, ServerRequest, ServerResponse};
+use bursar_protocol::{ArchivePage, Leftover, LeftoverQuery, ServerRequest, ServerResponse, SurveyRecord};
 use tokio::{
     sync::{Notify, mpsc, oneshot, watch},
     time::{Instant, sleep, sleep_until},
@@ -51,11 +52,17 @@ pub(in crate::member) struct Reports {
 enum Subject {
     DeviceAddress,
     Space(StorePointId),
+    WriteObstacle(StorePointId),
+    DroppedStorePoints,
+    JobError(CopyId),
     Directory(CopyId),
     // Before the moves, because damage keeps a leftover copy from being deleted.
     Integrity(CopyId),
     Move(MoveId, Generation),
     Size(CopyId),
+    // After its findings.
+    Audit(CopyId),
+    Access(ArchiveGuid, Option<Actor>),
 }
 
 impl Reports {
@@ -64,8 +71,8 @@ impl Reports {
         (Arc::new(Self { unsent: Mutex::default(), queued: Notify::new(), queries }), Queries(receiver))
     }
 
-    /// Replaces an unsent report of the same subject.
-    pub(super) fn queue(&self, report: Report) {
+    /// Replaces an unsent report of the same subject. Summaries of access are added up instead.
+    pub(super) fn queue(&self, mut report: Report) {
         let subject = match report {
             Report::DeviceAddress(_) => Subject::DeviceAddress,
             Report::Space { store_point, .. } => Subject::Space(store_point),
@@ -73,8 +80,20 @@ impl Reports {
             Report::Integrity { copy, .. } => Subject::Integrity(copy),
             Report::Move { id, generation, .. } => Subject::Move(id, generation),
             Report::Size { copy, .. } => Subject::Size(copy),
+            Report::Audited { copy } => Subject::Audit(copy),
+            Report::JobFailed { copy, .. } => Subject::JobError(copy),
+            Report::Accessed { guid, ref summary } => Subject::Access(guid, summary.by),
+            Report::WriteObstacle { store_point, .. } => Subject::WriteObstacle(store_point),
+            Report::DroppedStorePoints(_) => Subject::DroppedStorePoints,
         };
-        self.unsent().insert(subject, report);
+        let mut unsent = self.unsent();
+        if let (Some(Report::Accessed { summary: earlier, .. }), Report::Accessed { summary, .. }) =
+            (unsent.remove(&subject), &mut report)
+        {
+            let later = std::mem::replace(summary, earlier);
+            summary.add(later);
+        }
+        unsent.insert(subject, report);
         self.queued.notify_one();
     }
 
@@ -90,6 +109,32 @@ impl Reports {
             ServerResponse::Leftovers(found) => Ok(found),
             _ => Err("unexpected response to a request for leftovers".to_owned()),
         }
+    }
+
+    /// Those of the copies that the ledger has on the store point.
+    pub(super) async fn labels(
+        &self,
+        store_point: StorePointId,
+        copies: Vec<CopyId>,
+    ) -> Result<Vec<(CopyId, Option<Label>)>, String> {
+        match self.query(ServerRequest::Labels { store_point, copies }).await? {
+            ServerResponse::Labels(known) => Ok(known),
+            _ => Err("unexpected response to a request for labels".to_owned()),
+        }
+    }
+
+    pub(super) async fn survey_record(&self, store_point: StorePointId, first: Option<CopyId>) -> Result<SurveyRecord, String> {
+        match self.query(ServerRequest::SurveyRecord { store_point, first }).await? {
+            ServerResponse::SurveyRecord(record) => Ok(record),
+            _ => Err("unexpected response to a request for the record of surveys".to_owned()),
+        }
+    }
+
+    /// Waits until the ledger has a part of a survey.
+    pub(super) async fn survey(&self, survey: Survey, entropy: &dyn Entropy) -> Result<(), String> {
+        self.query(ServerRequest::Survey { request: request_id(entropy), survey }).await?;
+        sleep(BATCH_INTERVAL).await;
+        Ok(())
     }
 
     /// Waits until an authority node has responded. Fails with the reason of a refusal.
@@ -116,6 +161,10 @@ impl Reports {
         // Every statement leaves the entries consistent, so a poisoned lock can be used.
         self.unsent.lock().unwrap_or_else(PoisonError::into_inner)
     }
+}
+
+fn request_id(entropy: &dyn Entropy) -> String {
+    hex::encode(&entropy.array::<16>())
 }
 
 /// Has a connection to the authority only while there is something to send.
@@ -151,7 +200,7 @@ impl Reporter {
     }
 
     async fn send(&mut self, reports: Vec<Report>) {
-        let (request, next_batch) = (hex::encode(&self.entropy.array::<16>()), Instant::now() + BATCH_INTERVAL);
+        let (request, next_batch) = (request_id(&*self.entropy), Instant::now() + BATCH_INTERVAL);
         if let ServerResponse::Refused { code, detail } = self.call(&ServerRequest::ArchiveReports { request, reports }).await {
             warn!(code, detail, "archive reports rejected by the authority");
         }

@@ -9,19 +9,23 @@ use std::{
 };
 
 use async_trait::async_trait;
-use bursar_archives::{ArchiveStore, Host, HostedStorePoint, Pair};
-use bursar_domain::{MoveId, Projection, StorePointId, archive::TicketKey, archive_move::Route};
-use bursar_net::{Files, Folder, Volumes};
+use bursar_archives::{ArchiveStore, Host, HostedStorePoint, Pair, Source};
+use bursar_domain::{
+    ArchiveGuid, MoveId, Projection, StorePointId,
+    archive::{AccessSummary, Location, TicketKey},
+    archive_move::Route,
+};
+use bursar_net::{Address, Dialer, Files, Folder, Volumes};
 use bursar_protocol::LeftoverQuery;
 use tokio::{
     sync::{Semaphore, watch},
     time::timeout,
 };
 
-use super::{Reports, repair::pair_of};
+use super::{Reports, access_log::AccessLog, repair::pair_of};
 use crate::{
     environment::Environment,
-    member::{DiskUsage, FleetProjection},
+    member::{DiskUsage, FleetProjection, fleet_projection::dial_address},
     store_points::{Owner, StorePointLocation},
 };
 
@@ -53,7 +57,10 @@ pub(in crate::member) struct Stores {
     owner: Owner,
     environment: Environment,
     mirrors: Mirrors,
+    /// Connects to the servers of other copies.
+    dialer: Dialer,
     reports: Arc<Reports>,
+    pub(super) access_log: AccessLog,
     pub(super) fleet_projection: watch::Receiver<FleetProjection>,
     pub(super) disk_usage: Arc<DiskUsage>,
     /// A store holds the locks of its copies, so it is kept while its store point is offline.
@@ -76,11 +83,22 @@ impl Stores {
         owner: Owner,
         environment: Environment,
         mirrors: Mirrors,
+        dialer: Dialer,
         reports: Arc<Reports>,
         fleet_projection: watch::Receiver<FleetProjection>,
         disk_usage: Arc<DiskUsage>,
     ) -> Self {
-        Self { owner, environment, mirrors, reports, fleet_projection, disk_usage, stores: Mutex::default() }
+        Self {
+            owner,
+            environment,
+            mirrors,
+            dialer,
+            reports,
+            access_log: AccessLog::default(),
+            fleet_projection,
+            disk_usage,
+            stores: Mutex::default(),
+        }
     }
 
     pub(super) fn fleet(&self) -> Option<Arc<Projection>> {
@@ -139,6 +157,26 @@ impl Host for Stores {
     fn active_move(&self, id: MoveId) -> Option<Route> {
         let (fleet, position) = self.fleet_projection.borrow().projection.clone()?;
         fleet.tasks.moves.get(&id).map(|task| task.route).filter(|route| route.to.copy.generation.epoch == position.epoch)
+    }
+
+    fn reach(&self, copy: Location, attempt: usize) -> Result<Source, String> {
+        let find = || {
+            let fleet = self.fleet()?;
+            if copy.server == fleet.server {
+                return Some(Source::Local(self.get(copy.store_point)?.store.clone()));
+            }
+            let known = &fleet.peers.get(&copy.server)?.addresses;
+            let control = [&known.primary].into_iter().chain(&known.secondary).filter_map(dial_address).cycle().nth(attempt)?;
+            Some(Source::Remote {
+                dialer: self.dialer.clone(),
+                address: Address::new(control.host(), known.ports.transfer).ok()?,
+            })
+        };
+        find().ok_or_else(|| format!("the projection lacks {}, or an address of {}", copy.store_point, copy.server))
+    }
+
+    fn record_access(&self, guid: ArchiveGuid, summary: AccessSummary) {
+        self.access_log.add(guid, summary);
     }
 
     async fn pair(&self, id: MoveId) -> Option<Pair> {

@@ -6,7 +6,7 @@ use std::{
     time::Duration,
 };
 
-use bursar_archives::{Copied, CopyError, copy};
+use bursar_archives::{Copied, CopyError, Host, copy};
 use bursar_domain::{
     MoveId,
     archive_move::{Failure, Progress, Route},
@@ -18,6 +18,7 @@ use super::{
     Archives,
     jobs::{Backoff, Job, move_report},
     stores::LocalStore,
+    survey,
 };
 
 const PROGRESS_INTERVAL: Duration = Duration::from_secs(30);
@@ -27,13 +28,14 @@ const STALL_TIMEOUT: Duration = Duration::from_secs(15 * 60);
 /// Returns [`Progress::Verified`] or [`Progress::Failed`].
 pub(super) async fn run(archives: &Archives, target: &LocalStore, id: MoveId, route: Route) -> Progress {
     let transfer = Transfer { archives, target, id, route, copied_bytes: AtomicU64::new(0) };
-    let result = tokio::select! {
+    let (label, result) = tokio::select! {
         biased;
         never = transfer.report_progress() => match never {},
-        result = transfer.copy_with_retries() => result,
+        both = async { tokio::join!(biased; survey::label_of(archives, route.to), transfer.copy_with_retries()) } => both,
     };
     match result {
         Ok(Copied { digest, size }) => {
+            survey::write_label(&target.store, route.to.copy, label).await;
             bursar_net::point!("move.verified");
             Progress::Verified { digest, size }
         }
@@ -84,7 +86,7 @@ impl Transfer<'_> {
             if since.elapsed() >= STALL_TIMEOUT {
                 return Err(error);
             }
-            backoff.wait(&error).await;
+            backoff.wait(self.archives, &error).await;
         }
     }
 
@@ -95,7 +97,7 @@ impl Transfer<'_> {
             self.report(0);
         }
         let unavailable = |detail| CopyError { failure: Failure::SourceUnavailable, is_retryable: true, detail };
-        let source = archives.reach(route.from, attempts).map_err(unavailable)?;
+        let source = archives.stores.reach(route.from, attempts).map_err(unavailable)?;
         let quota = archives.stores.fleet().and_then(|fleet| Some(fleet.store_points.get(&route.to.store_point)?.quota));
         let quota = quota.ok_or_else(|| unavailable(format!("the projection lacks {}", route.to.store_point)))?;
         let progress = |bytes| {

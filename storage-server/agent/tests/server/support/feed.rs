@@ -73,6 +73,7 @@ pub fn store_point(id: u64, path: &std::path::Path, making: DirectoryStatus) -> 
         quota: Quota::Unlimited,
         intent: Intent::Active,
         making,
+        is_attached: false,
     };
     (StorePointId(id), point)
 }

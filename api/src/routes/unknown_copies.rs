@@ -1,0 +1,121 @@
+//! Unknown copies of archives, and the adoption of copies.
+
+use axum::extract::State;
+use bursar_domain::{
+    self as domain, ArchiveId, Epoch, Event, Permission, Record, StorePointId, Timestamp, archive_move, cluster, device,
+    table::Table,
+    unknown_copy::{self, UnknownCopy},
+};
+use bursar_wire::{
+    archives,
+    page::{Page, Warning},
+    query::ListQuery,
+    sizes,
+    unknown_copies::{self, AdoptCopy},
+};
+use utoipa_axum::{router::OpenApiRouter, routes};
+
+use crate::{
+    api::Service,
+    http::{parameters::Id, response::HandlerResult},
+    read::resource::{Field, ReadRequest, Resource, View},
+    write::mutation::Mutation,
+};
+
+impl Resource for UnknownCopy {
+    type Representation = unknown_copies::UnknownCopy;
+
+    const COLLECTION: &'static str = "unknown-copies";
+
+    const READ: Permission = Permission::StorePointRead;
+
+    const FIELDS: &'static [Field<Self>] = &[
+        Field::number("id", |row| row.id.0.to_string()),
+        Field::text("guid", |row| row.location.copy.guid.to_string()),
+        Field::number("destination", |row| row.destination.0.to_string()),
+        Field::number("server", |row| row.location.server.0.to_string()),
+        Field::number("store_point", |row| row.location.store_point.0.to_string()),
+    ];
+
+    fn routes() -> OpenApiRouter<Service> {
+        OpenApiRouter::new().routes(routes!(list)).routes(routes!(adopt))
+    }
+
+    fn table(state: &domain::State) -> &Table<Self> {
+        state.unknown_copies()
+    }
+
+    fn show(&self, view: &View) -> Self::Representation {
+        unknown_copies::UnknownCopy::of(view, self)
+    }
+}
+
+/// List unknown copies: archives that are on a store point, but not in the ledger.
+///
+/// Supported `filter` fields: `id`, `guid`, and `destination`, `server` and `store_point` (their IDs). Supported `sort` fields:
+/// `id`.
+#[utoipa::path(get, path = "/api/v1/unknown-copies", tag = "archives", operation_id = "list_unknown_copies", params(ListQuery),
+    security(("token" = ["storage.store_point.read"])),
+    responses((status = 200, description = "A page of unknown copies.", body = Page<unknown_copies::UnknownCopy>)))]
+async fn list(read_request: ReadRequest<ListQuery>) -> HandlerResult {
+    read_request.list::<UnknownCopy>().await
+}
+
+/// Adopt an unknown copy, or the leftover copy of a move: make it the home of its archive.
+///
+/// The former home and the other unknown copies of the archive are merged into it. If its device has got another archive in the
+/// destination, the copy is merged into that one instead. A device that is known only from the copy's label is created, which
+/// requires `device.edit`. A dry run names these effects in warnings with the codes `copy_merged`, `device_created` and
+/// `epoch_started`. Requires feature level 6.
+#[utoipa::path(post, path = "/api/v1/store-points/{id}/adopt", tag = "archives", operation_id = "adopt_copy",
+    params(("id" = u64, Path)), request_body = AdoptCopy,
+    security(("token" = ["storage.archive.move"])),
+    responses((status = 200, description = "The archive.", body = archives::Archive),
+        (status = 403, description = "The caller lacks the permission, or `storage.archive.purge`.")))]
+async fn adopt(State(service): State<Service>, Id(id): Id, mutation: Mutation<AdoptCopy>) -> HandlerResult {
+    let epoch = Epoch::starting_at(Timestamp(service.clock.now_unix_ms()));
+    let command = mutation.body.command(StorePointId(id), service.ticket_signer.public_key(), epoch)?;
+    let preview = |state: &_, records: &[Record]| records.iter().filter_map(|record| effect(state, &record.event)).collect();
+    service.change_with_preview(mutation.call, command, preview).await
+}
+
+fn effect(state: &domain::State, event: &Event) -> Option<Warning> {
+    let (code, detail) = match event {
+        Event::Move(archive_move::Event::Recovered { archive, route, .. }) => {
+            let copy = described(state, route.from, route.bytes);
+            ("copy_merged", format!("The copy {copy} is merged into {archive}, and then deleted."))
+        }
+        Event::Device(device::Event::Adopted { name, .. }) => {
+            ("device_created", format!("The device “{name}” is created. It must enroll again to back up."))
+        }
+        Event::Cluster(cluster::Event::EpochStarted { .. }) => (
+            "epoch_started",
+            "The copy comes from a longer history, so a new epoch starts. Cursors and unused join tokens become invalid."
+                .to_owned(),
+        ),
+        _ => return None,
+    };
+    Some(Warning { code: code.to_owned(), detail })
+}
+
+/// A warning with the code `other_copy` for each copy of an archive besides its home. `fate` says what happens to leftovers.
+pub(super) fn other_copies(state: &domain::State, archive: ArchiveId, fate: &str) -> Vec<Warning> {
+    let Some(row) = state.archives().get(archive) else { return Vec::new() };
+    let leftovers = archive_move::with_leftover(state, archive).map(|row| (row.leftover(), row.route.bytes, fate));
+    let unknown = unknown_copy::with_guid(state, row.guid).map(|row| (row.location, row.contents.size.bytes, "is kept"));
+    let warning = |(location, bytes, fate)| Warning {
+        code: "other_copy".to_owned(),
+        detail: format!(
+            "Archive {} has another copy, which {fate}: {}. `bursar archive adopt` makes it the home.",
+            archive.0,
+            described(state, location, bytes)
+        ),
+    };
+    leftovers.chain(unknown).map(warning).collect()
+}
+
+fn described(state: &domain::State, location: domain::archive::Location, bytes: u64) -> String {
+    let name = |object: domain::ObjectRef| state.name_of(object).unwrap_or_else(|| object.to_string());
+    let (server, store_point) = (name(location.server.into()), name(location.store_point.into()));
+    format!("{} on {server} / {store_point} ({})", location.copy, sizes::display(bytes))
+}

@@ -1,0 +1,66 @@
+//! Who has read or deleted objects. Servers report summaries, so that the journal does not grow with each object.
+
+use std::fmt;
+
+use serde::{Deserialize, Serialize};
+
+use crate::{
+    actor::Actor,
+    text::{Text, escape_control},
+};
+
+/// The requests of one client for one archive, within a few minutes.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct AccessSummary {
+    /// The holder of the tickets. `None` for the archive's device, and for tickets from before feature level 6.
+    pub by: Option<Actor>,
+    pub read: Option<ObjectSummary>,
+    pub deleted: Option<ObjectSummary>,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct ObjectSummary {
+    pub count: u64,
+    /// The name of the first one.
+    pub first: String,
+}
+
+impl AccessSummary {
+    /// Adds later requests of the same client.
+    pub fn add(&mut self, later: Self) {
+        for (summary, later) in [(&mut self.read, later.read), (&mut self.deleted, later.deleted)] {
+            match (summary, later) {
+                (Some(summary), Some(later)) => summary.count = summary.count.saturating_add(later.count),
+                (summary, later) => *summary = summary.take().or(later),
+            }
+        }
+    }
+
+    pub(super) fn sanitized(&self) -> Self {
+        let sanitized = |objects: &ObjectSummary| ObjectSummary {
+            count: objects.count,
+            first: Text::of_output(&objects.first, 200).as_str().to_owned(),
+        };
+        Self { by: self.by, read: self.read.as_ref().map(sanitized), deleted: self.deleted.as_ref().map(sanitized) }
+    }
+}
+
+impl fmt::Display for AccessSummary {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self.by {
+            Some(actor) => actor.fmt(f)?,
+            None => f.write_str("its device")?,
+        }
+        let done = [("read", &self.read), ("deleted", &self.deleted)];
+        let done = done.into_iter().filter_map(|(verb, objects)| Some((verb, objects.as_ref()?)));
+        for (index, (verb, ObjectSummary { count, first })) in done.enumerate() {
+            write!(f, "{} {verb} “{}”", if index == 0 { "" } else { " and" }, escape_control(first))?;
+            if *count > 1 {
+                write!(f, " and {} more", count - 1)?;
+            }
+        }
+        Ok(())
+    }
+}

@@ -1,0 +1,82 @@
+//! Merges a copy that has diverged from the home of its archive, as after a restore of the authority.
+//!
+//! The home ends up with the objects of both. It cannot tell an object that it never had from one that the device has deleted
+//! there, so such objects come back. If the two have other contents under one name, it keeps both.
+
+use bursar_domain::{
+    archive::{CopyId, Generation},
+    store_point::Quota,
+};
+use bursar_protocol::{
+    ArchiveRefusal, ArchiveRefusalCode as Code, Listing, MergeTerms, OBJECT_NAME_BYTES_MAX, ObjectInfo, ObjectName,
+};
+use tracing::warn;
+
+use crate::{
+    ArchiveStore, ClientError, Pair, Source,
+    copy::SourceClient,
+    inventory::Entry,
+    leftover::fetch,
+    store::{Author, Limits},
+};
+
+/// Seals the leftover, and has the home take over its objects. It can be repeated.
+pub async fn merge(pair: Pair, terms: MergeTerms, home: Source, leftover: &ArchiveStore) -> Result<(), ClientError> {
+    leftover.seal_leftover(pair.leftover.copy, terms.fence).await?;
+    match home {
+        Source::Local(home) => take_over(pair, terms, Source::Local(leftover.clone()), &home).await,
+        remote => SourceClient::of_pair(remote, pair, pair.home).merge(terms).await,
+    }
+}
+
+impl ArchiveStore {
+    /// The leftover may have been the home until now, and devices may still have tickets for it.
+    async fn seal_leftover(&self, copy: CopyId, fence: Generation) -> Result<(), ArchiveRefusal> {
+        if self.is_complete(copy).await? { self.seal(copy, fence).await } else { Ok(()) }
+    }
+}
+
+/// The home's part of a merge. Objects that the leftover has lost become damage of the home, so that their loss is noticed.
+pub(crate) async fn take_over(pair: Pair, terms: MergeTerms, leftover: Source, home: &ArchiveStore) -> Result<(), ClientError> {
+    let (mut leftover, copy) = (SourceClient::of_pair(leftover, pair, pair.leftover), pair.home.copy);
+    let (own, offered) = (home.list(copy).await?, leftover.list_leftover().await?);
+    // The objects are in the fleet already, so a quota must not keep them from their archive.
+    let (author, limits) =
+        (Author::Device { fence: terms.fence }, Limits { quota: Quota::Unlimited, reserve_percent: terms.reserve_percent });
+    let unreadable = offered.unreadable.into_iter().filter(|name| !has_name(&own, name));
+    let mut lost: Vec<_> = unreadable.map(|name| (name, Entry { size: 0, hash: None })).collect();
+    for object in offered.objects {
+        // The repair replaces what is damaged.
+        let is_stored = |object: &ObjectInfo| find(&own, &object.name) == Some(object) || home.is_lacking(copy, object);
+        let name = if has_name(&own, &object.name) { conflict_name(&object) } else { object.name.clone() };
+        let stored = ObjectInfo { name, ..object.clone() };
+        if is_stored(&object) || is_stored(&stored) {
+            continue;
+        }
+        if stored.name != object.name {
+            warn!(%copy, object = %object.name, kept_as = %stored.name, "merged copies differ in an object, keeping both");
+        }
+        match fetch(&mut leftover, object, (home, copy), stored.clone(), author, limits).await {
+            Err(error) if matches!(error.code(), Some(Code::ObjectDamaged | Code::ObjectNotFound | Code::HashMismatch)) => {
+                lost.push((stored.name.clone(), Entry::from(&stored)));
+            }
+            fetched => fetched?,
+        }
+    }
+    Ok(home.record_lost(copy, terms.fence, lost).await?)
+}
+
+fn find<'l>(listing: &'l Listing, name: &ObjectName) -> Option<&'l ObjectInfo> {
+    listing.objects.binary_search_by(|object| object.name.cmp(name)).ok().map(|index| &listing.objects[index])
+}
+
+fn has_name(listing: &Listing, name: &ObjectName) -> bool {
+    find(listing, name).is_some() || listing.unreadable.binary_search(name).is_ok()
+}
+
+/// For instance `notes.txt.conflict-9b1e40c2d7aa`. It depends only on the object, so a repeated merge adds nothing.
+fn conflict_name(object: &ObjectInfo) -> ObjectName {
+    let suffix = format!(".conflict-{:.12}", object.hash.to_string());
+    let (name, room) = (object.name.as_str(), OBJECT_NAME_BYTES_MAX - suffix.len());
+    ObjectName::parse(&format!("{name:.room$}{suffix}")).expect("a name with hexadecimal digits appended is valid")
+}

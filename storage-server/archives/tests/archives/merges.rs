@@ -1,0 +1,66 @@
+//! Merges. The server under test has the former home; the copy on its second disk has become the home, and the two have diverged.
+
+use bursar_archives::{Pair, Source, merge, read_back};
+use bursar_domain::archive::Size;
+use bursar_protocol::{Access, ArchiveRefusalCode as Code, MergeTerms, Ticket};
+
+use crate::support::{HOME, MIB, MOVE, ROUTE, Server, code, damaged, file, generation, object};
+
+const PAIR: Pair = Pair { id: MOVE, leftover: HOME, home: ROUTE.to };
+const TERMS: MergeTerms = MergeTerms { fence: generation(20), reserve_percent: 0 };
+
+/// Both copies have `both`. The former home also has `late`, and other contents as `replaced`.
+async fn diverged() -> Server {
+    let server = Server::start().await;
+    for name in ["both", "replaced"] {
+        server.put(name, 10).await.unwrap();
+    }
+    server.copy().await.unwrap();
+    let mut client = server.client_with(Ticket { fence: generation(11), ..server.ticket(Access::Backup) }).await;
+    client.delete(&"replaced".parse().unwrap()).await.unwrap();
+    for (info, contents) in [object("late", 3 * MIB), object("replaced", 20)] {
+        client.put(&info, &contents[..]).await.unwrap();
+    }
+    server
+}
+
+async fn merge_leftover(server: &Server) {
+    merge(PAIR, TERMS, Source::Local(server.target.store.clone()), &server.disk.store).await.unwrap();
+}
+
+#[tokio::test(start_paused = true)]
+async fn merge_keeps_the_objects_of_both_copies() {
+    let server = diverged().await;
+    let conflict = format!("object.replaced.conflict-{:.12}", object("replaced", 20).0.hash.to_string());
+    for _repetition in 0..2 {
+        merge_leftover(&server).await;
+        let names = server.target.names(&PAIR.home.copy.to_string());
+        assert_eq!(names, ["inventory", "object.both", "object.late", "object.replaced", &conflict]);
+    }
+    assert_eq!(server.target.store.scrub(PAIR.home.copy, None).await.unwrap(), None);
+    let size = server.target.store.describe(PAIR.home.copy).await.unwrap().unwrap().size;
+    assert_eq!(size, Size { bytes: 3 * MIB as u64 + 40, objects: 4 });
+}
+
+#[tokio::test(start_paused = true)]
+async fn merged_leftover_refuses_the_tickets_for_it() {
+    let server = diverged().await;
+    merge_leftover(&server).await;
+    let mut client = server.client_with(Ticket { fence: TERMS.fence, ..server.ticket(Access::Backup) }).await;
+    let (info, contents) = object("too-late", 1);
+    assert_eq!(code(client.put(&info, &contents[..]).await), Code::ArchiveMoving);
+}
+
+#[tokio::test(start_paused = true)]
+async fn object_that_the_leftover_has_lost_is_damage_of_the_home() {
+    type Strike = fn(&Server);
+    let accidents: [Strike; 2] = [|server| server.disk.damage(&file("late"), MIB), |server| server.disk.remove(&file("late"))];
+    for strike in accidents {
+        let server = diverged().await;
+        strike(&server);
+        merge_leftover(&server).await;
+        assert_eq!(server.target.reopen().damage(PAIR.home.copy).await.unwrap(), damaged(1, "late"));
+        let confirmed = read_back(PAIR, Source::Local(server.target.store.clone()), &server.disk.store).await;
+        assert_eq!(code(confirmed), Code::ObjectDamaged);
+    }
+}

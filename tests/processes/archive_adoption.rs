@@ -1,0 +1,210 @@
+//! The disks have archives that the ledger lacks: after a restore of the authority, an abandonment, or in a new cluster.
+
+use std::{fs, path::Path};
+
+use bursar_wire::{
+    archives::{Archive, ArchiveState, TicketAccess},
+    drains::Drain,
+    moves::MoveStage,
+    unknown_copies::UnknownCopy,
+};
+
+use crate::support::{
+    Fleet, Node,
+    archives::{Objects, Vault, assert_restorable, connect, create_archive, fill, list, put, read},
+    manual::Manual,
+    recovery::{RECOVERY_PAGE, commands_of, take_backup},
+    stderr_of,
+    storage::{alerts, until_offline},
+    until,
+};
+
+impl Vault {
+    /// Loses the only authority node, and restores the backup of [`take_backup`].
+    async fn restore_authority(&mut self) {
+        let (shell, addresses) = (Manual::of(&self.fleet, &[]).shell, self.fleet.addresses_of(1));
+        self.fleet.kill_all();
+        fs::remove_dir_all(self.fleet.remove_node(1).dir).expect("the data is lost");
+        let dir = self.fleet.folder().join("restored");
+        shell.output_of(&commands_of(RECOVERY_PAGE, "Restore a backup", &dir, &addresses)[0]);
+        let restored = self.fleet.add_node(Node::member(addresses, &dir));
+        self.fleet.wait_until_ready(restored).await;
+        self.client = self.fleet.client();
+    }
+
+    fn run(&self, command: &str) -> String {
+        let output = self.fleet.run_command(command.split(' '));
+        assert!(output.status.success(), "{command}: {output:?}");
+        String::from_utf8_lossy(&output.stdout).into_owned() + &stderr_of(&output)
+    }
+
+    fn attach(&self, directory: &Path) {
+        self.run(&format!("store-point attach attached --server store-1 --directory {}", directory.display()));
+    }
+
+    async fn add_object(&self, archive: u64, name: &str, objects: &mut Objects) {
+        let object = put(&mut connect(&self.client, archive, TicketAccess::Backup).await, name, 3_000).await.expect("a put");
+        objects.insert(object.name.clone(), object);
+    }
+
+    async fn move_away(&self, archive: &Archive, stage: MoveStage) {
+        let id = self.start_move(archive.id, 3 - archive.home.store_point).await;
+        self.until_stage(id, stage).await;
+    }
+
+    async fn until_alert(&self, kind: &str) -> String {
+        until(kind, async || alerts(&self.fleet, Some(&format!("kind={kind}"))).await.pop()).await.text
+    }
+
+    async fn until_unknown_copies(&self, count: usize) {
+        let has_count = async || (list::<UnknownCopy>(&self.client, "unknown-copies", None).await.len() == count).then_some(());
+        until("the unknown copies are reported", has_count).await;
+    }
+
+    /// Waits until the archive of a device has as many objects, and restores them.
+    async fn assert_has(&self, device: &str, objects: &Objects) -> Archive {
+        let archive = until(&format!("the archive of {device} has its objects"), async || {
+            let found = list::<Archive>(&self.client, "archives", Some(&format!("device_name={device}"))).await;
+            found.into_iter().find(|archive| archive.state == ArchiveState::Active && archive.objects == objects.len() as u64)
+        })
+        .await;
+        assert_restorable(&self.client, archive.id, objects).await;
+        archive
+    }
+}
+
+#[tokio::test]
+async fn restored_authority_finds_all_archives_on_the_disks() {
+    let mut vault = Vault::new(Fleet::single_node().await, 2, 1).await;
+    let (cleaned, diverged) = (create_archive(&vault.client, 1).await, create_archive(&vault.client, 2).await);
+    let of_cleaned = fill(&vault.client, cleaned.id, &[5_000]).await;
+    let mut of_diverged = fill(&vault.client, diverged.id, &[5_000]).await;
+    take_backup(&Manual::of(&vault.fleet, &[]).shell);
+    let placed = create_archive(&vault.client, 3).await;
+    let of_placed = fill(&vault.client, placed.id, &[5_000]).await;
+    vault.move_away(&cleaned, MoveStage::Cleaned).await;
+    vault.run("destination archive-policy 1 --cleanup-delay 1h");
+    vault.move_away(&diverged, MoveStage::Switched).await;
+    vault.add_object(diverged.id, "in-the-new-home", &mut of_diverged).await;
+
+    // While the server of the newer copy is down, the device backs up to the home that the restored ledger has.
+    let newer = 2 - diverged.home.server as usize;
+    vault.servers[newer].kill();
+    vault.restore_authority().await;
+    vault.add_object(diverged.id, "in-the-former-home", &mut of_diverged).await;
+    vault.servers[newer].start();
+
+    vault.assert_has("laptop-2", &of_diverged).await;
+    until("the archive that has moved is found", async || {
+        (read::<Archive>(&vault.client, "archives/1").await.home.store_point != cleaned.home.store_point).then_some(())
+    })
+    .await;
+    vault.assert_has("laptop-1", &of_cleaned).await;
+    vault.until_alert("unknown_copies").await;
+    assert!(vault.run("archive copies").contains("laptop-3"));
+    let removal = vault.fleet.run_command(["store-point", "remove", &placed.home.store_point.to_string(), "--yes"]);
+    assert!(stderr_of(&removal).contains(&placed.guid), "{removal:?}");
+
+    vault.run("archive adopt --all");
+    let adopted = vault.assert_has("laptop-3", &of_placed).await;
+    assert_eq!(create_archive(&vault.client, 3).await.id, adopted.id, "the device enrolls again, and keeps its archive");
+    vault.until_only_homes_exist().await;
+}
+
+#[tokio::test]
+async fn store_point_that_a_restore_has_lost_is_offered() {
+    let mut vault = Vault::new(Fleet::single_node().await, 1, 0).await;
+    take_backup(&Manual::of(&vault.fleet, &[]).shell);
+    let disk = vault.servers[0].disk();
+    vault.servers[0].create_store_point(&vault.fleet, "late", &disk).await;
+    let objects = fill(&vault.client, create_archive(&vault.client, 1).await.id, &[100]).await;
+    vault.restore_authority().await;
+
+    let directory = disk.join("CrashPlanArchive_m1x1");
+    assert!(vault.until_alert("unknown_store_points").await.ends_with(&directory.display().to_string()));
+    until("the server is online", async || vault.run("server list --filter condition=online").contains("store-1").then_some(()))
+        .await;
+    vault.attach(&directory);
+    vault.until_unknown_copies(1).await;
+    vault.run("archive adopt --all");
+    vault.assert_has("laptop-1", &objects).await;
+}
+
+#[tokio::test]
+async fn disk_is_attached_to_a_new_cluster() {
+    let former = Vault::new(Fleet::single_node().await, 1, 2).await;
+    // The generation of the copy must be beyond the history of the new cluster.
+    (0..5).for_each(|number| drop(former.run(&format!("site add site-{number}"))));
+    let archive = create_archive(&former.client, 1).await;
+    let mut objects = fill(&former.client, archive.id, &[100, 5_000]).await;
+    former.move_away(&archive, MoveStage::Cleaned).await;
+    let directory = former.directories[&(3 - archive.home.store_point)].clone();
+    let Vault { servers, fleet: mut lost, .. } = former;
+    drop(servers);
+    lost.kill_all();
+
+    let vault = Vault::new(Fleet::single_node().await, 1, 1).await;
+    vault.attach(&directory);
+    vault.until_unknown_copies(1).await;
+    assert!(vault.run("archive adopt --all --dry-run").contains("a new epoch starts"));
+    vault.run("archive adopt --all");
+    let adopted = vault.assert_has("laptop-1", &objects).await;
+    vault.add_object(adopted.id, "in-the-new-cluster", &mut objects).await;
+    vault.until_stage(vault.start_move(adopted.id, 1).await, MoveStage::Cleaned).await;
+    vault.assert_has("laptop-1", &objects).await;
+}
+
+#[tokio::test]
+async fn abandoned_archive_comes_back_with_its_disk() {
+    let vault = Vault::new(Fleet::single_node().await, 1, 2).await;
+    let archive = create_archive(&vault.client, 1).await;
+    let mut objects = fill(&vault.client, archive.id, &[5_000]).await;
+    let (id, unplugged) = (archive.home.store_point, vault.fleet.folder().join("CrashPlanArchive_unplugged"));
+    fs::rename(&vault.directories[&id], &unplugged).expect("the disk is removed");
+    until_offline(&vault.fleet, id, "missing").await;
+    vault.run(&format!("store-point abandon {id} --yes"));
+    assert!(vault.until_alert("backups_lost").await.ends_with("the backups of laptop-1"));
+    vault.add_object(create_archive(&vault.client, 1).await.id, "after-the-loss", &mut objects).await;
+
+    vault.attach(&unplugged);
+    vault.assert_has("laptop-1", &objects).await;
+}
+
+#[tokio::test]
+async fn leftover_is_offered_before_a_purge_and_can_be_adopted() {
+    let mut vault = Vault::new(Fleet::single_node().await, 2, 1).await;
+    let archive = create_archive(&vault.client, 1).await;
+    let objects = fill(&vault.client, archive.id, &[5_000]).await;
+    vault.run("destination archive-policy 1 --cleanup-delay 1h");
+    vault.move_away(&archive, MoveStage::Switched).await;
+    // Without the mirror of its inventory, the home cannot repair itself.
+    let moved: Archive = read(&vault.client, "archives/1").await;
+    fs::remove_dir_all(vault.directory_of(&moved)).expect("the home is lost");
+    let server = &mut vault.servers[moved.home.server as usize - 1];
+    server.kill();
+    fs::remove_dir_all(server.dir.join("inventories")).expect("the mirror is lost");
+    server.start();
+    vault.until_alert("archive_damaged").await;
+
+    for command in ["archive purge laptop-1 --dry-run", "archive copies laptop-1"] {
+        assert!(vault.run(command).contains(&archive.home.directory), "{command}");
+    }
+    vault.run(&format!("archive adopt {}", archive.home.directory));
+    vault.assert_has("laptop-1", &objects).await;
+    vault.until_only_homes_exist().await;
+}
+
+#[tokio::test]
+async fn drain_shows_the_error_of_a_job() {
+    let vault = Vault::new(Fleet::single_node().await, 1, 2).await;
+    let archive = create_archive(&vault.client, 1).await;
+    fill(&vault.client, archive.id, &[100]).await;
+    // A deletion renames the copy to this name first.
+    fs::write(format!("{}.deleted", vault.directory_of(&archive).display()), "").expect("a file is in the way");
+    vault.run(&format!("store-point retire {} --yes", archive.home.store_point));
+    let wait = until("the drain waits for the failing job", async || {
+        read::<Drain>(&vault.client, "drains/1").await.waiting_on.into_iter().find(|wait| wait.code == "job_failing")
+    })
+    .await;
+    assert!(wait.reason.contains("Not a directory"), "{wait:?}");
+}
