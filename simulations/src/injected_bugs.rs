@@ -52,6 +52,8 @@ pub const INJECTED_BUGS: &[InjectedBug] = &[
     bug("archive-copy-not-synced", "a copy is durable before it becomes the home"),
     bug("archive-cleanup-unconfirmed", "a leftover is deleted only after the home has read its objects back"),
     bug("archive-vanished-object-ignored", "an object that has vanished is not taken for a deleted one"),
+    bug("emergency-unknown-copy-ignored", "the copies that a restored ledger lacks are reported"),
+    bug("emergency-merge-skipped", "a diverged copy is merged before it is deleted"),
 ];
 
 const fn bug(name: &'static str, breaks: &'static str) -> InjectedBug {
@@ -68,5 +70,10 @@ impl InjectedBug {
     /// Reports whether only plans with archives can detect it.
     pub fn needs_archives(self) -> bool {
         self.name.starts_with("archive-")
+    }
+
+    /// Reports whether only plans with emergencies can detect it.
+    pub fn needs_emergencies(self) -> bool {
+        self.name.starts_with("emergency-")
     }
 }

@@ -11,6 +11,7 @@
 //! and whether the authority still accepts the server, which the files do not show.
 
 mod addresses;
+mod disk_space;
 mod expiry;
 mod report;
 mod running;
@@ -48,6 +49,7 @@ pub async fn run(world: &World, options: arguments::Doctor) -> ExitCode {
     } else if DataDirectory::may_have_node(world, directory) {
         authority_node(world, directory, &mut report).await;
         expiry::examine(world, directory, CERTIFICATE_FILE, &mut report);
+        disk_space::examine(world, directory, &mut report);
     } else {
         return print_invalid_directory(world, directory);
     }

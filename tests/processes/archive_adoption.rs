@@ -4,15 +4,18 @@ use std::{fs, path::Path};
 
 use bursar_wire::{
     archives::{Archive, ArchiveState, TicketAccess},
+    client::Change,
     drains::Drain,
     moves::MoveStage,
     unknown_copies::UnknownCopy,
 };
+use serde_json::json;
 
 use crate::support::{
     Fleet, Node,
     archives::{Objects, Vault, assert_restorable, connect, create_archive, fill, list, put, read},
     manual::Manual,
+    mounts::{self, Mount},
     recovery::{RECOVERY_PAGE, commands_of, take_backup},
     stderr_of,
     storage::{alerts, until_offline},
@@ -201,10 +204,77 @@ async fn drain_shows_the_error_of_a_job() {
     fill(&vault.client, archive.id, &[100]).await;
     // A deletion renames the copy to this name first.
     fs::write(format!("{}.deleted", vault.directory_of(&archive).display()), "").expect("a file is in the way");
-    vault.run(&format!("store-point retire {} --yes", archive.home.store_point));
+    let drain = json!({ "store_point": archive.home.store_point, "retire": true });
+    vault.client.post("drains", &drain, Change::default()).await.expect("a drain");
     let wait = until("the drain waits for the failing job", async || {
         read::<Drain>(&vault.client, "drains/1").await.waiting_on.into_iter().find(|wait| wait.code == "job_failing")
     })
     .await;
     assert!(wait.reason.contains("Not a directory"), "{wait:?}");
+}
+
+#[tokio::test]
+async fn reads_and_deletions_are_recorded_with_their_client() {
+    let vault = Vault::new(Fleet::single_node().await, 1, 1).await;
+    let objects = fill(&vault.client, create_archive(&vault.client, 1).await.id, &[100]).await;
+    assert_restorable(&vault.client, 1, &objects).await;
+    let events = || vault.run("event list --kind archive.accessed");
+    until("the read is recorded", async || events().contains("token 1 read “1.0”").then_some(())).await;
+
+    let shell = Manual::of(&vault.fleet, &[]).shell;
+    shell.output_of("bursar device-group enrollment laptops --out laptops.toml");
+    let enroll = "bursar device enroll laptops.toml --dir ann --name ann --no-apps";
+    let put = "bursar archive put --device-dir ann --destination 1 laptops.toml";
+    shell.output_of(&format!("{enroll} && {put} && bursar archive delete --device-dir ann --destination 1 laptops.toml --yes"));
+    until("the deletion is recorded", async || events().contains("its device deleted “laptops.toml”").then_some(())).await;
+
+    shell.output_of("bursar device revoke-secret ann");
+    assert!(!shell.run(put).status.success() && !shell.run(enroll).status.success());
+    shell.output_of(&format!("bursar device replace-secret ann && {enroll} && {put}"));
+}
+
+#[tokio::test]
+async fn disk_without_inodes_and_full_quota_raise_the_alert() {
+    if !mounts::are_possible() {
+        return;
+    }
+    let vault = Vault::new(Fleet::single_node().await, 1, 1).await;
+    let path = vault.fleet.folder().join("small");
+    let disk = Mount::disk(&path);
+    let small = vault.servers[0].create_store_point(&vault.fleet, "small", &path).await;
+    let archive = create_archive(&vault.client, 1).await;
+    vault.patch("store-points/1", json!({ "quota_bytes": 1_000 })).await;
+    disk.use_up_inodes();
+    assert!(vault.until_alert("store_point_unwritable").await.ends_with("small"));
+    assert_eq!((archive.home.store_point, create_archive(&vault.client, 2).await.home.store_point), (1, 1), "not on {small}");
+
+    put(&mut connect(&vault.client, archive.id, TicketAccess::Backup).await, "large", 2_000)
+        .await
+        .expect_err("it exceeds the quota");
+    until("the quota is reported", async || vault.run("store-point show 1").contains("cannot write: its quota").then_some(()))
+        .await;
+}
+
+#[tokio::test]
+async fn read_only_disk_is_drained_and_then_abandoned() {
+    if !mounts::are_possible() {
+        return;
+    }
+    let vault = Vault::new(Fleet::single_node().await, 1, 0).await;
+    let path = vault.fleet.folder().join("failing");
+    let disk = Mount::disk(&path);
+    vault.servers[0].create_store_point(&vault.fleet, "failing", &path).await;
+    let objects = fill(&vault.client, create_archive(&vault.client, 1).await.id, &[5_000; 2]).await;
+    vault.servers[0].create_store_point(&vault.fleet, "new", &vault.servers[0].disk()).await;
+    disk.make_read_only();
+    until_offline(&vault.fleet, 1, "read_only").await;
+
+    vault.client.post("drains", &json!({ "store_point": 1 }), Change::default()).await.expect("a drain");
+    until("only the leftover remains", async || {
+        read::<Drain>(&vault.client, "drains/1").await.waiting_on.into_iter().find(|wait| wait.code == "read_only")
+    })
+    .await;
+    vault.run("store-point abandon failing --yes");
+    assert_eq!(vault.assert_has("laptop-1", &objects).await.home.store_point, 2);
+    assert!(alerts(&vault.fleet, Some("kind=backups_lost")).await.is_empty());
 }

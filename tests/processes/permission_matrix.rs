@@ -29,14 +29,26 @@ use crate::support::{
 };
 
 /// The collections whose objects belong to a site. All others belong to the whole fleet.
-const AT_A_SITE: [&str; 10] =
-    ["alerts", "archives", "destinations", "drains", "events", "moves", "operations", "servers", "sites", "store-points"];
+const AT_A_SITE: [&str; 11] = [
+    "alerts",
+    "archives",
+    "destinations",
+    "drains",
+    "events",
+    "moves",
+    "operations",
+    "servers",
+    "sites",
+    "store-points",
+    "unknown-copies",
+];
 /// The collections of the whole fleet whose objects can be read at any scope. Clients of all sites connect to all authority nodes,
 /// and the machines of all sites take part in upgrades.
 const READ_ANYWHERE: [&str; 5] = ["alert-settings", "cluster/members", "release-keys", "releases", "upgrades"];
 
 /// The version of a release that no machine can install, so its upgrade ends before a machine restarts.
 const RELEASE: &str = "9.0.0";
+const UNKNOWN_COPY: &str = "07070707070707070707070707070707.1-1";
 const BROKEN_PROGRAM: &str = "#!/bin/sh\nexit 1\n";
 
 /// The scope of a caller's role.
@@ -189,7 +201,9 @@ impl Route {
             // Tokens other than the caller's.
             "GET tokens/{id}" => ("token.read", RequiredScope::Fleet),
             "DELETE tokens/{id}" => ("token.revoke", RequiredScope::Fleet),
-            "GET cluster/backups/file" | "GET support-bundle" => (permission, RequiredScope::Fleet),
+            "GET cluster/backups/file" | "GET support-bundle" | "POST servers/{id}/store-points/attach" => {
+                (permission, RequiredScope::Fleet)
+            }
             // Users other than the caller's.
             "GET users/{id}/explain" => ("user.read", RequiredScope::Fleet),
             _ if permission == "own" => return true,
@@ -228,6 +242,7 @@ impl Route {
             "POST archives/{id}/tickets" => Some("cpd.restore"),
             "POST drains" => Some("storage.store_point.drain"),
             "POST drains/{id}/cancel" => Some("storage.store_point.activate"),
+            "POST store-points/{id}/adopt" | "POST servers/{id}/store-points/attach" => Some("storage.archive.purge"),
             "POST store-points/{id}/abandon" | "PUT destinations/{id}/archive-policy" => Some("storage.archive.purge"),
             _ => None,
         }
@@ -246,6 +261,8 @@ impl Route {
             "POST servers/{id}/maintenance" => json!({ "for_seconds": 60 }),
             // The empty name is rejected before the server inspects the path.
             "POST servers/{id}/store-points" => json!({ "name": "", "path": "/" }),
+            "POST servers/{id}/store-points/attach" => json!({ "name": "", "directory": "/" }),
+            "POST store-points/{id}/adopt" => json!({ "directory": UNKNOWN_COPY }),
             "POST destinations/{id}/servers" | "POST servers/{id}/replace" | "POST servers/inspect" => {
                 json!({ "connection_string": objects.connection_string })
             }
@@ -352,6 +369,7 @@ impl Objects {
             ("sites", own_site.id),
             ("store-points", store_point),
             ("tokens", issue_token(fleet, "spare".into(), GrantRequest { role, site: None, destination: None }).await.id),
+            ("unknown-copies", 1),
             ("upgrades", upgrade),
             ("users", create(fleet, "users", &json!({ "name": "vera" })).await),
         ]);
@@ -440,12 +458,15 @@ async fn archive_with_move_and_drain(fleet: &Fleet, server: &StorageServer, devi
         server.create_store_point(fleet, name, &path).await
     };
     let attic = store_point("attic").await;
+    let copy = server.dir.with_extension("attic").join(format!("CrashPlanArchive_m1x{attic}")).join(UNKNOWN_COPY);
+    fs::create_dir(&copy).and_then(|()| fs::write(copy.join("object.a"), "")).expect("an unknown copy");
     let archive = create(fleet, "archives", &json!({ "device": device, "destination": destination })).await;
     until("the archive is created", async || {
         let shown: Value = fleet.client().get(&format!("archives/{archive}"), &()).await.ok()?.json().ok()?;
         (shown["state"] == "active").then_some(())
     })
     .await;
+    until("the unknown copy is found", async || fleet.client().get("unknown-copies/1", &()).await.ok()).await;
     let archive_move = create(fleet, "moves", &json!({ "archive": archive, "to": store_point("cellar").await })).await;
     (archive, archive_move, create(fleet, "drains", &json!({ "store_point": attic })).await)
 }

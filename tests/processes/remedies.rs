@@ -16,12 +16,13 @@ use crate::support::{
     stderr_of,
 };
 
-/// Commands that need a situation which this fleet is not in, and how they say so. The tests of upgrades and replaced
-/// servers run them in that situation.
+/// Commands that need a situation which this fleet is not in, and how they say so. The tests of upgrades, replaced
+/// servers and adoption run them in that situation.
 const NOT_APPLICABLE: &[(&str, &str)] = &[
     ("bursar upgrade exclude", "No upgrade is in progress"),
     ("bursar upgrade", "Not found: upgrade"),
     ("bursar release download", "Not found: release"),
+    ("bursar store-point attach", "must be the directory of a former store point"),
     ("bursar server replace", "connection string"),
 ];
 

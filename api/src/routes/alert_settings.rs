@@ -41,7 +41,8 @@ pub(super) fn routes() -> OpenApiRouter<Service> {
     responses((status = 200, description = "The settings.", body = AlertSettingsList)))]
 async fn list(read_request: ReadRequest<ReadQuery>) -> HandlerResult {
     let view = read_request.view().await?;
-    let items = Kind::ALL.iter().map(|kind| AlertSettings::of(&view, *kind)).collect();
+    let items =
+        Kind::ALL.iter().filter(|kind| kind.level() <= view.level()).map(|kind| AlertSettings::of(&view, *kind)).collect();
     Ok(response::json(&view, &AlertSettingsList { items }))
 }
 

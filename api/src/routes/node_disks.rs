@@ -2,19 +2,13 @@
 
 use std::collections::BTreeMap;
 
-use bursar_domain::{AuthorityNodeId, State};
+use bursar_domain::{AuthorityNodeId, State, authority_node::disk_shortage, store_point::Shortage};
 use bursar_wire::{
     servers::NodeDisk,
     status::{Check, Grade},
 };
 
 const DISK_SPACE_LOW: &str = "disk_space_low";
-/// Below this percentage of free space, a disk is nearly full, unless it has at least [`ENOUGH_BYTES`] free.
-const LOW_PERCENT: u128 = 10;
-/// With this much free space, a disk is not nearly full, whatever its size: nodes write little.
-const ENOUGH_BYTES: u64 = 10_000_000_000;
-/// Below this percentage of free space, a disk counts as full.
-const FULL_PERCENT: u128 = 1;
 
 /// A check for each node whose disk is full or nearly full.
 pub(super) fn checks(disks: &BTreeMap<AuthorityNodeId, NodeDisk>, state: &State) -> Vec<Check> {
@@ -24,11 +18,10 @@ pub(super) fn checks(disks: &BTreeMap<AuthorityNodeId, NodeDisk>, state: &State)
 
 fn check(node: AuthorityNodeId, disk: NodeDisk) -> Option<Check> {
     let NodeDisk { free_bytes, total_bytes } = disk;
-    let is_below = |percent: u128| u128::from(free_bytes) * 100 < u128::from(total_bytes) * percent;
-    if !is_below(LOW_PERCENT) || free_bytes >= ENOUGH_BYTES {
-        return None;
-    }
-    let (severity, how) = if is_below(FULL_PERCENT) { (Grade::Err, "full") } else { (Grade::Warn, "nearly full") };
+    let (severity, how) = match disk_shortage(free_bytes, total_bytes)? {
+        Shortage::Warning => (Grade::Warn, "nearly full"),
+        Shortage::Critical => (Grade::Err, "full"),
+    };
     let [free, total] = [free_bytes, total_bytes].map(|bytes| bytes / 1_000_000);
     Some(Check {
         code: DISK_SPACE_LOW.into(),

@@ -2,14 +2,15 @@
 
 use axum::extract::State;
 use bursar_domain::{
-    self as domain, ArchiveId, Epoch, Event, Permission, Record, StorePointId, Timestamp, archive_move, cluster, device,
+    self as domain, ArchiveId, Epoch, Event, Permission, Record, StorePointId, Timestamp, UnknownCopyId, archive_move, cluster,
+    device,
     table::Table,
     unknown_copy::{self, UnknownCopy},
 };
 use bursar_wire::{
     archives,
     page::{Page, Warning},
-    query::ListQuery,
+    query::{ListQuery, ReadQuery},
     sizes,
     unknown_copies::{self, AdoptCopy},
 };
@@ -38,7 +39,7 @@ impl Resource for UnknownCopy {
     ];
 
     fn routes() -> OpenApiRouter<Service> {
-        OpenApiRouter::new().routes(routes!(list)).routes(routes!(adopt))
+        OpenApiRouter::new().routes(routes!(list)).routes(routes!(read)).routes(routes!(adopt))
     }
 
     fn table(state: &domain::State) -> &Table<Self> {
@@ -59,6 +60,15 @@ impl Resource for UnknownCopy {
     responses((status = 200, description = "A page of unknown copies.", body = Page<unknown_copies::UnknownCopy>)))]
 async fn list(read_request: ReadRequest<ListQuery>) -> HandlerResult {
     read_request.list::<UnknownCopy>().await
+}
+
+/// Get an unknown copy.
+#[utoipa::path(get, path = "/api/v1/unknown-copies/{id}", tag = "archives", operation_id = "read_unknown_copy",
+    params(("id" = u64, Path), ReadQuery),
+    security(("token" = ["storage.store_point.read"])),
+    responses((status = 200, description = "The unknown copy.", body = unknown_copies::UnknownCopy)))]
+async fn read(Id(id): Id, read_request: ReadRequest<ReadQuery>) -> HandlerResult {
+    read_request.object(UnknownCopyId(id)).await
 }
 
 /// Adopt an unknown copy, or the leftover copy of a move: make it the home of its archive.
@@ -90,7 +100,8 @@ fn effect(state: &domain::State, event: &Event) -> Option<Warning> {
         }
         Event::Cluster(cluster::Event::EpochStarted { .. }) => (
             "epoch_started",
-            "The copy comes from a longer history, so a new epoch starts. Cursors and unused join tokens become invalid."
+            "The copy comes from a longer history, so a new epoch starts. Active moves fail, and cursors and unused join tokens \
+             become invalid."
                 .to_owned(),
         ),
         _ => return None,

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use bursar_domain::{Actor, Command, ObjectRef, RequestId, Submission, authority_node, would_change};
+use bursar_domain::{Actor, Command, ObjectRef, RequestId, Submission, authority_node, store_point::Shortage, would_change};
 use bursar_raft::{Node, internal_submission};
 use tokio::time::Instant;
 
@@ -15,6 +15,11 @@ pub async fn report_corruption(node: &Node, detail: String) {
     report(node, "corruption", node.id().into(), command.into()).await;
 }
 
+/// Raises or resolves the alert about the disk of this node. Below feature level 6, it does nothing.
+pub async fn report_disk(node: &Node, shortage: Option<Shortage>) {
+    report(node, "disk", node.id().into(), authority_node::Command::ReportDisk { node: node.id(), shortage }.into()).await;
+}
+
 /// Submits the report of an incident. `name` keeps its request id apart from those of other reports about the same subject.
 pub(crate) async fn report(node: &Node, name: &'static str, subject: ObjectRef, command: Command) {
     let (state, actor) = (node.latest(), Actor::AuthorityNode(node.id()));
@@ -22,7 +27,7 @@ pub(crate) async fn report(node: &Node, name: &'static str, subject: ObjectRef, 
     if !would_change(&state, actor, &command) {
         return;
     }
-    tracing::warn!(incident = name, %subject, "incident found, raising its alert");
+    tracing::warn!(incident = name, %subject, "reporting an incident");
     let planned = internal_submission(actor, state.revision(), subject, command);
     let request = RequestId::minted(&format!("{name}.{}", planned.request.as_str())).expect("the prefix is visible ASCII");
     let submission = Submission { request, planned_on: None, ..planned };

@@ -59,7 +59,7 @@ pub use config::{FleetConfig, FleetParts};
 pub use failure_detection::DataDisk;
 pub use fleet::Fleet;
 pub use heartbeats::Observations;
-pub use incidents::report_corruption;
+pub use incidents::{report_corruption, report_disk};
 pub use join::{CertificateStep, IssueError, Issuer};
 pub use lost_history::{ServerPosition, server_positions};
 pub use renewal::submit_certificate_command;

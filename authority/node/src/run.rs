@@ -39,6 +39,7 @@ use crate::{
     setup::init::facts,
     tasks::{
         certificates::{Renewal, check_certificates},
+        disk_space,
         first_start::finish_initialisation,
         notifications::Notifier,
         releases::replicate,
@@ -266,6 +267,7 @@ pub async fn run_extended(
         never = notifier.run() => match never {},
         never = renewal.run(&node, &*world.blocking) => match never {},
         never = check_certificates(&node) => match never {},
+        never = disk_space::run(world, &node, root) => match never {},
         never = retention::run(&node, &*world.blocking) => match never {},
         never = node_upgrade(&world.program, &node, &programs, &releases).run() => match never {},
         never = confirm_program(&node, &*programs, upgrades.probation) => match never {},

@@ -4,6 +4,7 @@
 //! |---|---|---|
 //! | `first_start` | each node | finishes what a command has prepared in the data directory |
 //! | `certificates` | each node, leader | renews the node's certificate; checks the expiry of all certificates |
+//! | `disk_space` | each node | reports that its disk is nearly full |
 //! | `releases` | each node | fetches and deletes the files of releases |
 //! | `upgrades` | each node | carries out the node's part of an upgrade |
 //! | `notifications` | leader | sends notifications |
@@ -13,6 +14,7 @@
 //! The leader's tasks for storage servers are in [`bursar_fleet`], and those for membership and clocks in [`bursar_raft`].
 
 pub(crate) mod certificates;
+pub(crate) mod disk_space;
 pub(crate) mod first_start;
 pub(crate) mod notifications;
 pub(crate) mod releases;

@@ -405,6 +405,7 @@ pub(crate) fn evolve(state: &mut State, event: &Event, stamp: Stamp) {
                     row.status = Status::Active;
                 }
             });
+            archive_move::home_adopted(state, *archive, stamp);
         }
         Event::Audited { archive, .. } => change(state, *archive, stamp, |row| (row.awaits_audit, row.job_error) = (false, None)),
         Event::JobFailed { archive, detail } => state.tables.change_archive(*archive, |row| row.job_error = Some(detail.clone())),

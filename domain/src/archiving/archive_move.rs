@@ -24,7 +24,6 @@ use crate::{
     encoding::{Encoded, Kind},
     hash::Hash,
     ids::ArchiveGuid,
-    level::Level,
     nouns::{ArchiveId, DestinationId, MoveId, ServerId, StorePointId},
     state::{Stamp, State, advance_past},
     table::Row,
@@ -217,6 +216,17 @@ pub fn active(state: &State, destination: DestinationId) -> impl Iterator<Item =
 /// The moves whose leftover copy may be deleted at `now`, or is being deleted.
 pub fn with_due_leftover(state: &State, now: Timestamp) -> impl Iterator<Item = &Move> {
     state.tables.archive_index.leftovers.range(..=(now, MoveId(u64::MAX))).filter_map(|(_, id)| row(state, *id))
+}
+
+/// The moves whose leftover copy is on a store point, and may have objects that no other copy has.
+pub(crate) fn with_needed_leftover(state: &State, store_point: StorePointId) -> impl Iterator<Item = &Move> {
+    with_due_leftover(state, Timestamp(u64::MAX)).filter(move |row| {
+        let is_needed = |archive: &archive::Archive| {
+            let is_lost = crate::store_point::is_retired(state, archive.home.store_point);
+            archive.status != archive::Status::Deleting && (row.awaits_merge || archive.damage.is_some() || is_lost)
+        };
+        row.leftover().store_point == store_point && state.archives().get(row.archive).is_some_and(|archive| is_needed(archive))
+    })
 }
 
 /// The moves of an archive that have a leftover copy, by id.
@@ -434,13 +444,27 @@ pub(crate) fn policy_changed(state: &mut State, destination: DestinationId, stam
     }
 }
 
-/// Restarts the cleanup delays, because the lost records may have had the new homes as damaged. They may also have adopted a
-/// leftover, so each is merged before it is deleted.
-pub(crate) fn epoch_started(state: &mut State, stamp: Stamp) {
-    if state.level() >= Level::SIXTH {
-        let leftovers: Vec<_> = with_due_leftover(state, Timestamp(u64::MAX)).map(|row| row.id).collect();
-        leftovers.into_iter().for_each(|id| change(state, id, stamp, |row| row.awaits_merge = true));
+/// An adopted home does not descend from the leftovers of its archive, so each of them is merged at once.
+pub(crate) fn home_adopted(state: &mut State, archive: ArchiveId, stamp: Stamp) {
+    let leftovers: Vec<_> = with_leftover(state, archive).map(|row| row.id).collect();
+    for id in leftovers {
+        change(state, id, stamp, |row| {
+            row.awaits_merge = true;
+            if let Some(Cleanup::Scheduled { at }) = &mut row.cleanup {
+                *at = stamp.at;
+            }
+        });
     }
+}
+
+/// The lost records may have adopted a leftover, so each is merged before it is deleted.
+pub(crate) fn history_lost(state: &mut State, stamp: Stamp) {
+    let leftovers: Vec<_> = with_due_leftover(state, Timestamp(u64::MAX)).map(|row| row.id).collect();
+    leftovers.into_iter().for_each(|id| change(state, id, stamp, |row| row.awaits_merge = true));
+}
+
+/// Restarts the cleanup delays, because the lost records may have had the new homes as damaged.
+pub(crate) fn epoch_started(state: &mut State, stamp: Stamp) {
     let restarted = |row: &Move| {
         let Some(Cleanup::Scheduled { at }) = row.cleanup else { return None };
         Some((row.id, at.max(stamp.at.plus_ms(Policy::of(state, row.destination).cleanup_delay_ms()))))

@@ -53,7 +53,7 @@ pub struct UnknownCopy {
 #[serde(deny_unknown_fields)]
 pub struct Contents {
     pub size: Size,
-    /// `false` if a move has not finished it. Such a copy is merged, but never becomes a home.
+    /// `false` if a move has not finished it, or if its directory cannot be read. Such a copy is merged, but never becomes a home.
     pub is_complete: bool,
     pub seal: Option<Generation>,
     pub label: Option<Label>,

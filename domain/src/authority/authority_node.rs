@@ -27,11 +27,14 @@ use crate::{
     rejection::{FieldFault, Rejection},
     site,
     state::{Stamp, State, advance_past},
+    store_point::Shortage,
     table::Row,
     text::{Address, Name},
     upgrade::{self, Machine},
     version::Version,
 };
+
+pub use health::disk_shortage;
 
 /// An authority node, or the tombstone of a removed one.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -68,6 +71,9 @@ pub struct AuthorityNode {
     /// Whether its clock differs from those of the other machines.
     #[serde(default, skip_serializing_if = "Not::not")]
     pub clock_skewed: bool,
+    /// Set while the disk of its data directory is nearly full. From feature level 6 on.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub disk_shortage: Option<Shortage>,
     /// The time and actor of the admission.
     pub created: Stamp,
     /// The time and actor of the last change.
@@ -196,6 +202,11 @@ pub enum Command {
         node: AuthorityNodeId,
         skewed: bool,
     },
+    /// A node reports the [`disk_shortage`] of its data directory. From feature level 6 on.
+    ReportDisk {
+        node: AuthorityNodeId,
+        shortage: Option<Shortage>,
+    },
     /// A node reports that it has found damaged data, and continues to run.
     ReportCorruption {
         node: AuthorityNodeId,
@@ -259,6 +270,11 @@ pub enum Event {
         node: AuthorityNodeId,
         skewed: bool,
     },
+    /// Its disk is nearly full, or has room again. From feature level 6 on.
+    DiskReported {
+        node: AuthorityNodeId,
+        shortage: Option<Shortage>,
+    },
 }
 
 pub(crate) fn decide(draft: &mut Draft<'_>, command: &Command) -> Outcome {
@@ -282,6 +298,7 @@ pub(crate) fn decide(draft: &mut Draft<'_>, command: &Command) -> Outcome {
         Command::WentOffline { node } => health::set_offline(draft, *node, true),
         Command::CameOnline { node } => health::set_offline(draft, *node, false),
         Command::ReportClock { node, skewed } => health::report_clock(draft, *node, *skewed),
+        Command::ReportDisk { node, shortage } => health::report_disk(draft, *node, *shortage),
         Command::ReportCorruption { node, detail } => health::report_corruption(draft, *node, detail),
     }
 }
@@ -491,6 +508,9 @@ pub(crate) fn evolve(state: &mut State, event: &Event, stamp: Stamp) {
         }
         Event::WentOffline { node } => nodes.change(*node, |node| (node.offline, node.changed) = (true, stamp)),
         Event::CameOnline { node } => nodes.change(*node, |node| (node.offline, node.changed) = (false, stamp)),
+        Event::DiskReported { node, shortage } => {
+            nodes.change(*node, |node| (node.disk_shortage, node.changed) = (*shortage, stamp))
+        }
         Event::ClockReported { node, skewed } => nodes.change(*node, |node| (node.clock_skewed, node.changed) = (*skewed, stamp)),
     }
 }
@@ -514,6 +534,7 @@ fn put(state: &mut State, id: AuthorityNodeId, public_key: Option<Hash>, facts: 
         certificate,
         offline: false,
         clock_skewed: false,
+        disk_shortage: None,
         created: stamp,
         changed: stamp,
     });

@@ -405,7 +405,7 @@ pub(crate) fn evolve(state: &mut State, event: &Event, stamp: Stamp) {
         Event::RetentionSet { policy } => retention::policy_set(state, *policy, stamp),
         Event::FloorRaised { floor } => retention::floor_raised(state, *floor),
         Event::ObjectsExpired { objects } => retention::objects_expired(state, objects),
-        Event::EpochStarted { epoch, .. } => epoch::started(state, *epoch, stamp),
+        Event::EpochStarted { epoch, cause, .. } => epoch::started(state, *epoch, *cause, stamp),
         Event::CertificateRenewalRequested { machine } => certificates::renewal_requested(state, *machine),
         Event::CertificateReported { machine, ca, expires_at } => certificates::reported(state, *machine, *ca, *expires_at),
         Event::CaRotated { ca_certificate, cross_certificate, sealed_ca_key, expires_at } => {

@@ -65,6 +65,10 @@ impl<'s> Draft<'s> {
         self.events.is_empty()
     }
 
+    pub(crate) const fn event_count(&self) -> usize {
+        self.events.len()
+    }
+
     pub(crate) fn into_events(self) -> Vec<Event> {
         self.events
     }

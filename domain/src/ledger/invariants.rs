@@ -326,6 +326,7 @@ fn alerts(state: &State, found: &mut Vec<Violation>) {
     let subjects = subjects.chain(upgrades().map(|subject| (AlertKind::UpgradeStalled, subject)));
     let nodes = || state.authority_nodes().iter().map(|row| ObjectRef::from(row.id));
     let subjects = subjects.chain(nodes().map(|subject| (AlertKind::AuthorityNodeDown, subject)));
+    let subjects = subjects.chain(nodes().map(|subject| (AlertKind::AuthorityDiskLow, subject)));
     let subjects = subjects.chain(nodes().chain(servers()).map(|subject| (AlertKind::ClockSkew, subject)));
     let subjects = subjects.chain([(AlertKind::NoFailureTolerance, ObjectRef::Cluster)]);
     let groups = state.device_groups().iter().map(|row| ObjectRef::from(row.id));

@@ -158,8 +158,8 @@ impl Projection {
 
     fn apply_authority_node(&mut self, event: &authority_node::Event) {
         use authority_node::Event::{
-            Admitted, Announced, CameOnline, ClockReported, Edited, Founded, Joined, RemovalStarted, Removed, Restored,
-            WentOffline,
+            Admitted, Announced, CameOnline, ClockReported, DiskReported, Edited, Founded, Joined, RemovalStarted, Removed,
+            Restored, WentOffline,
         };
         match event {
             Restored { node, facts } | Admitted { node, facts, .. } | Announced { node, facts } => {
@@ -171,7 +171,7 @@ impl Projection {
                 self.authority.remove(node);
             }
             Founded { .. } | Edited { .. } | Joined { .. } | RemovalStarted { .. } => {}
-            WentOffline { .. } | CameOnline { .. } | ClockReported { .. } => {}
+            WentOffline { .. } | CameOnline { .. } | ClockReported { .. } | DiskReported { .. } => {}
         }
     }
 

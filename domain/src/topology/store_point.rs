@@ -25,7 +25,7 @@ use crate::{
 
 pub(crate) use attachment::record_dropped;
 pub use inventory::{Inventory, SAMPLE_INTERVAL_MS, SAMPLED_MAX, Sample, Space, WriteObstacle, is_surveyed};
-pub(crate) use inventory::{epoch_started, record_space, record_write_obstacle};
+pub(crate) use inventory::{history_lost, record_space, record_write_obstacle};
 pub(crate) use rules::{decide, existing_owner};
 pub use space::{LowSpace, Shortage};
 pub(crate) use space::{first_on_file_system, space_change};

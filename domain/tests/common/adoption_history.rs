@@ -1,11 +1,12 @@
 //! A history of unknown copies, their adoption, and the other events of the sixth level.
 
 use bursar_domain::{
-    Actor, ArchiveGuid, Command, Cursor, Epoch, MoveId, Revision, ServerId, StorePointId,
+    Actor, ArchiveGuid, AuthorityNodeId, Command, Cursor, Epoch, MoveId, Revision, ServerId, StorePointId,
     archive::{AccessSummary, CopyId, ObjectSummary, Report},
     archive_move::{self, Progress, Stage},
+    authority_node,
     device::{self, Revocation},
-    store_point::{self, Findings, OfflineReason, WriteObstacle},
+    store_point::{self, Findings, OfflineReason, Shortage, WriteObstacle},
 };
 use bursar_testing::{ADMINISTRATOR, Fleet, findings};
 
@@ -31,6 +32,7 @@ pub fn commands() -> Vec<(Actor, Command)> {
     let summary = AccessSummary { by: Some(ADMINISTRATOR), read, deleted: None };
     fleet.report(server, Report::Accessed { guid: former.copy.guid, summary });
     fleet.report(server, Report::WriteObstacle { store_point: second, obstacle: Some(WriteObstacle::NoSpace) });
+    fleet.run(Fleet::NODE, authority_node::Command::ReportDisk { node: AuthorityNodeId(1), shortage: Some(Shortage::Warning) });
     let device = fleet.archive(archive).device;
     fleet.run(ADMINISTRATOR, device::Command::RevokeSecret { device, revocation: Revocation::Final });
 

@@ -44,7 +44,8 @@ const TARGET: Location =
 pub(super) fn archives() -> Vec<Specimen> {
     let rows = family! { "archive": Archive => Archive, |row| row, |row| row;
         "adopted": Archive { awaits_audit: true, .. } =>
-            Archive { awaits_audit: true, job_error: Some(super::text("I/O error")), ..archive() },
+            Archive { awaits_audit: true, ..archive() },
+        "failing": Archive { job_error: Some(_), .. } => Archive { job_error: Some(super::text("I/O error")), ..archive() },
         "moving": Archive { moving: Some(_), .. } => Archive { moving: Some(MOVE), move_failed_at: Some(NOW), ..archive() },
         "plain": Archive { .. } => archive(),
     };

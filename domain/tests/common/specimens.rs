@@ -521,6 +521,8 @@ pub fn commands() -> Vec<Specimen> {
             }),
         "device.revoke_secret": Command::Device(device::Command::RevokeSecret { .. }) =>
             Command::Device(device::Command::RevokeSecret { device: DEVICE, revocation: device::Revocation::Final }),
+        "authority_node.report_disk": Command::AuthorityNode(authority_node::Command::ReportDisk { .. }) =>
+            Command::AuthorityNode(authority_node::Command::ReportDisk { node: AuthorityNodeId(2), shortage: None }),
         "archive.purge": Command::Archive(archive::Command::Purge { .. }) =>
             Command::Archive(archive::Command::Purge { archive: ARCHIVE }),
         "archive.advance": Command::Archive(archive::Command::Advance { .. }) =>
@@ -982,6 +984,11 @@ pub fn events() -> Vec<Specimen> {
             Event::StorePoint(store_point::Event::Surveyed { store_point: STORE_POINT }),
         "device.secret_revoked": Event::Device(device::Event::SecretRevoked { .. }) =>
             Event::Device(device::Event::SecretRevoked { device: DEVICE, revocation: device::Revocation::UntilEnrollment }),
+        "authority_node.disk_reported": Event::AuthorityNode(authority_node::Event::DiskReported { .. }) =>
+            Event::AuthorityNode(authority_node::Event::DiskReported {
+                node: AuthorityNodeId(2),
+                shortage: Some(store_point::Shortage::Critical),
+            }),
         "archive.created": Event::Archive(archive::Event::Created { .. }) =>
             Event::Archive(archive::Event::Created { archive: ARCHIVE, server: SERVER }),
         "archive.status_changed": Event::Archive(archive::Event::StatusChanged { .. }) =>
@@ -1662,6 +1669,7 @@ fn authority_node() -> AuthorityNode {
         certificate: None,
         offline: false,
         clock_skewed: false,
+        disk_shortage: None,
         created: STAMP,
         changed: STAMP,
     }

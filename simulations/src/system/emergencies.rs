@@ -2,6 +2,7 @@
 //!
 //! Acknowledged changes are lost here, so the invariants of [`crate::system::production`] do not hold. [`Epochs`] has those that do.
 
+mod archives;
 mod operator;
 
 use std::collections::BTreeSet;
@@ -15,6 +16,7 @@ use bursar_net::MasterLicenseKey;
 use futures_util::future::LocalBoxFuture;
 use tokio::time::{Instant, sleep};
 
+use self::archives::Devices;
 use self::operator::{Backup, Operator};
 use crate::checks::invariants::{Epochs, InvariantViolation};
 use crate::faults::nemesis::DueFault;
@@ -36,6 +38,7 @@ const ALERT_TIMEOUT: Duration = Duration::from_secs(10);
 pub struct Emergencies {
     fleet: OnceLock<Fleet>,
     operator: OnceLock<Operator>,
+    devices: OnceLock<Devices>,
     epochs: Mutex<Epochs>,
 }
 
@@ -46,6 +49,8 @@ impl Emergencies {
         let credentials = fleet.set_up(&simulation.plan).await.map_err(|error| InvariantViolation::new("setup", error))?;
         let operator = Operator::set_up(fleet, fleet.client("operator", &credentials, 0)).await?;
         self.operator.get_or_init(|| operator);
+        let devices = Devices::set_up(fleet.client_factory("devices", &credentials, 0)).await?;
+        self.devices.get_or_init(|| devices).back_up(simulation).await;
         Ok(())
     }
 
@@ -53,6 +58,7 @@ impl Emergencies {
         for Emergency { at_ms, process, kind } in &simulation.plan.emergencies {
             simulation.until(*at_ms).await;
             simulation.trace.record("check", format_args!("{kind:?} of {process} begins"));
+            self.devices().back_up(simulation).await;
             let handled = match *kind {
                 EmergencyKind::Restore { times, power_loss_at_sync } => {
                     self.restore(simulation, process, times, power_loss_at_sync).await
@@ -103,6 +109,7 @@ impl Emergencies {
 
     /// Makes changes that storage servers read, and whose revisions are assigned again after the loss. Returns their epoch.
     async fn make_changes_to_lose(&self, simulation: &Simulation) -> Result<Epoch, InvariantViolation> {
+        self.devices().back_up(simulation).await;
         self.operator().rename_servers(self.fleet(), simulation.elapsed().as_millis()).await?;
         sleep(SETTLE_DELAY).await;
         Ok(self.epochs().newest())
@@ -171,6 +178,10 @@ impl Emergencies {
         self.operator.get().expect("the fleet is set up first")
     }
 
+    fn devices(&self) -> &Devices {
+        self.devices.get().expect("the fleet is set up first")
+    }
+
     fn epochs(&self) -> MutexGuard<'_, Epochs> {
         self.epochs.lock().unwrap_or_else(PoisonError::into_inner)
     }
@@ -219,7 +230,12 @@ impl SystemUnderTest for Emergencies {
         self.wait_for_convergence(simulation, core).await?;
         // Only after a detection window does the ledger show whether the storage servers send heartbeats.
         sleep(Duration::from_millis(self.fleet().detection_window_ms()) + SETTLE_DELAY).await;
-        self.wait_for_convergence(simulation, core).await
+        self.wait_for_convergence(simulation, core).await?;
+        if self.fleet().processes().all(|(_, process)| core.contains(process)) {
+            let objects = self.devices().check_recovery().await?;
+            simulation.trace.record("check", format_args!("{objects} acknowledged objects were restored"));
+        }
+        self.check_new(simulation)
     }
 
     async fn check_history(&self, simulation: &Arc<Simulation>) -> Result<(), InvariantViolation> {

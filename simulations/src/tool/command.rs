@@ -126,12 +126,38 @@ struct Seeds {
     archives: bool,
 }
 
-/// The plan of a seed in a sweep.
-fn plan_of(seed: u64, archives: bool) -> Plan {
-    if archives { Plan::of_seed_with_archives(seed, FleetOverrides::default()) } else { Plan::of_seed(seed) }
+/// How the plan of a seed is drawn in a child process.
+#[derive(Clone, Copy)]
+enum PlanKind {
+    Plain,
+    Archives,
+    Emergencies,
+}
+
+impl PlanKind {
+    fn plan(self, seed: u64) -> Plan {
+        match self {
+            Self::Plain => Plan::of_seed(seed),
+            Self::Archives => Plan::of_seed_with_archives(seed, FleetOverrides::default()),
+            Self::Emergencies => Plan::of_seed_with_emergencies(seed, None),
+        }
+    }
+
+    /// The option of `run` that draws the same plan.
+    const fn option(self) -> Option<&'static str> {
+        match self {
+            Self::Plain => None,
+            Self::Archives => Some("--archives"),
+            Self::Emergencies => Some("--emergencies"),
+        }
+    }
 }
 
 impl Seeds {
+    const fn kind(&self) -> PlanKind {
+        if self.archives { PlanKind::Archives } else { PlanKind::Plain }
+    }
+
     fn parallel_runs(&self) -> usize {
         usize::try_from(self.jobs).unwrap_or(usize::MAX)
     }
@@ -405,7 +431,7 @@ fn print_result(
 async fn check_determinism(chosen: &Seeds) -> Result<(), CommandError> {
     let child_runner = ChildRunner::new(DETERMINISM_LIMIT_SECONDS)?;
     let runs = stream::iter(chosen.seeds.clone().flat_map(|seed| [seed, seed]))
-        .map(|seed| child_runner.run_seed(seed, chosen.archives, None));
+        .map(|seed| child_runner.run_seed(seed, chosen.kind(), None));
     let mut pairs = pin!(runs.buffered(chosen.parallel_runs()).try_chunks(2));
     while let Some(pair) = pairs.next().await {
         let pair = pair.map_err(|TryChunksError(_, error)| error)?;

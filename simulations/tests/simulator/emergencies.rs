@@ -29,6 +29,8 @@ fn run(directory: &Path, seed: &str, restores: usize) -> (String, String) {
         (": restored from a backup\n", restores),
         (": recovered from one node\n", 1),
         (" alert cloned_directory ", 2),
+        (" archive.adopted ", 1),
+        (" acknowledged objects were restored", 1),
     ] {
         let found = trace.matches(expected).count();
         assert!(found >= at_least, "seed {seed} has {expected:?} {found} times, expected {at_least}\n{}", steps(&trace));

@@ -33,7 +33,7 @@ impl ArchiveStore {
         if self.is_complete(copy).await? {
             return self.list(copy).await;
         }
-        let Some(folder) = self.open_leftover(copy).await? else { return Ok(Listing::default()) };
+        let Some(folder) = self.open_leftover(copy).await? else { return self.list_vanished(copy).await };
         self.list_folder(folder).await
     }
 

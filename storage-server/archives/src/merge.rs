@@ -48,17 +48,19 @@ pub(crate) async fn take_over(pair: Pair, terms: MergeTerms, leftover: Source, h
     for object in offered.objects {
         // The repair replaces what is damaged.
         let is_stored = |object: &ObjectInfo| find(&own, &object.name) == Some(object) || home.is_lacking(copy, object);
-        let name = if has_name(&own, &object.name) { conflict_name(&object) } else { object.name.clone() };
-        let stored = ObjectInfo { name, ..object.clone() };
-        if is_stored(&object) || is_stored(&stored) {
+        if is_stored(&object) {
             continue;
         }
-        if stored.name != object.name {
-            warn!(%copy, object = %object.name, kept_as = %stored.name, "merged copies differ in an object, keeping both");
-        }
+        let conflicts = has_name(&own, &object.name) && !home.lacks_any(copy, &object.name);
+        let stored = ObjectInfo { name: if conflicts { conflict_name(&object) } else { object.name.clone() }, ..object.clone() };
         match fetch(&mut leftover, object, (home, copy), stored.clone(), author, limits).await {
             Err(error) if matches!(error.code(), Some(Code::ObjectDamaged | Code::ObjectNotFound | Code::HashMismatch)) => {
                 lost.push((stored.name.clone(), Entry::from(&stored)));
+            }
+            // The read-back before the cleanup knows only the names of the leftover.
+            Ok(()) if conflicts => {
+                warn!(%copy, kept_as = %stored.name, "merged copies differ in an object, keeping both");
+                home.verify(copy, &stored.name).await?;
             }
             fetched => fetched?,
         }

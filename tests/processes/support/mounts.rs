@@ -48,6 +48,12 @@ impl Mount {
         run(Command::new("mount").args(["-o", "remount,ro"]).arg(&self.at));
     }
 
+    /// Leaves its blocks free.
+    pub fn use_up_inodes(&self) {
+        run(Command::new("mount").args(["-o", "remount,nr_inodes=64"]).arg(&self.at));
+        assert!((0..64).any(|number| fs::write(self.at.join(format!("empty-{number}")), "").is_err()), "inodes remain");
+    }
+
     /// Remounts it writable.
     pub fn make_writable(&self) {
         run(Command::new("mount").args(["-o", "remount,rw"]).arg(&self.at));

@@ -8,7 +8,11 @@ use bursar_domain::{
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
-use crate::{archives::ArchiveLocation, objects::Stamp, problem::FieldError};
+use crate::{
+    archives::ArchiveLocation,
+    objects::{Stamp, etag},
+    problem::FieldError,
+};
 
 /// The directory of an archive that a storage server has found, and that belongs to no archive of the ledger.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
@@ -27,7 +31,7 @@ pub struct UnknownCopy {
     pub device_guid: Option<String>,
     /// Name of that device when the label was written; null if the copy has no label.
     pub device_name: Option<String>,
-    /// Whether the copy can become a home. A copy that a move has not finished cannot.
+    /// Whether the copy can become a home. One that a move has not finished, or that cannot be read, cannot.
     pub complete: bool,
     /// Size of the objects in bytes.
     pub bytes: u64,
@@ -35,6 +39,10 @@ pub struct UnknownCopy {
     pub objects: u64,
     /// When the copy was found.
     pub created: Stamp,
+    /// When its contents last changed.
+    pub changed: Stamp,
+    /// Entity tag.
+    pub etag: String,
 }
 
 impl UnknownCopy {
@@ -52,6 +60,8 @@ impl UnknownCopy {
             bytes: row.contents.size.bytes,
             objects: row.contents.size.objects,
             created: Stamp::of(state, row.created),
+            changed: Stamp::of(state, row.changed),
+            etag: etag(state, row.changed),
         }
     }
 }

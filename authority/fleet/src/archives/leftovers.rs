@@ -1,6 +1,6 @@
 //! Tells the servers of a leftover copy and of its home about each other.
 //!
-//! The state must be current: a leftover can be adopted, or come to need a merge.
+//! A cleanup needs the current state, because a leftover can be adopted, or come to need a merge.
 
 use std::collections::BTreeSet;
 
@@ -15,15 +15,18 @@ use crate::fleet::Shared;
 
 impl Shared {
     pub(crate) async fn find_leftovers(&self, server: ServerId, query: LeftoverQuery) -> ServerResponse {
-        let state = match self.linearizable_state().await {
-            Ok(state) => state,
-            Err(response) => return response,
-        };
         let found = match query {
             LeftoverQuery::OfMove(id) => {
+                let state = match self.linearizable_state().await {
+                    Ok(state) => state,
+                    Err(response) => return response,
+                };
                 Ok(state.moves().get(id).and_then(|row| leftover(&state, row, server)).into_iter().collect())
             }
-            LeftoverQuery::OfHomes(homes) => self.blocking.run(move || of_homes(&state, homes, server)).await,
+            LeftoverQuery::OfHomes(homes) => {
+                let state = self.node.latest();
+                self.blocking.run(move || of_homes(&state, homes, server)).await
+            }
         };
         found.map_or_else(|lost| ServerResponse::Unavailable { detail: lost.to_string() }, ServerResponse::Leftovers)
     }

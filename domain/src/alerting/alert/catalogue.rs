@@ -467,9 +467,20 @@ catalogue! {
         remedy: &[
             Step::manual("List the lost archives.").with("bursar archive list --filter state=lost"),
             Step::manual("If a move has left a copy of an archive behind, adopt that copy.").with("bursar archive copies ARCHIVE"),
-            Step::manual("If the disk returns, attach it. Its archives come back.")
+            Step::manual("If the disk returns, make it writable and attach it. Its archives come back.")
                 .with("bursar store-point attach --server SERVER --directory DIRECTORY NAME"),
             Step::manual("Otherwise, have the devices back up again."),
+        ],
+        ..INCIDENT
+    },
+    MergeFailed = "merge_failed" => Entry {
+        name: "Merge failed",
+        text: "Another copy cannot be merged into archive NAME",
+        cause: "The home of an archive has repeatedly failed to take over the objects of another copy.",
+        effects: "Objects that only the other copy has cannot be restored until the merge succeeds. The copy is kept.",
+        remedy: &[
+            Step::manual("Remove the cause that the alert names. The server retries by itself."),
+            Step::manual("Confirm that no leftover copy remains.").with("bursar archive copies ARCHIVE"),
         ],
         ..INCIDENT
     },
@@ -484,5 +495,16 @@ catalogue! {
             Step::checked(Check::Ended, "Confirm that the store point takes backups again.").with("bursar store-point show STORE_POINT"),
         ],
         ..CRITICAL
+    },
+    AuthorityDiskLow = "authority_disk_low" => Entry {
+        name: "Authority node low on space",
+        text: "Authority node is running out of space: NAME",
+        cause: "The disk with the data directory of an authority node is nearly full. Below 1 %, the alert is critical.",
+        effects: "A node that cannot write stops.",
+        remedy: &[
+            Step::checked(Check::Ended, "Free space on the disk, or enlarge it.").with(DOCTOR),
+            Step::manual("If the history fills the disk, set a retention policy."),
+        ],
+        ..WARNING
     },
 }

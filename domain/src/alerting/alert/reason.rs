@@ -76,6 +76,9 @@ reasons! {
     HashMismatch = "hash_mismatch" => "objects cannot be read, or do not match their hashes",
     NotInLedger = "not_in_ledger" => "they are on a disk, but not in the ledger",
     Abandoned = "abandoned" => "an operator has abandoned the store point",
+    DiskLow = "disk_low" => "less than 10 % and less than 10 GB are free",
+    DiskFull = "disk_full" => "less than 1 % and less than 10 GB are free",
+    JobFailing = "job_failing" => "the work of a server keeps failing",
     NoSpace = "no_space" => "its file system has no free blocks or inodes",
     FileSystemQuota = "file_system_quota" => "the quota of its file system is used up",
     QuotaReached = "quota_reached" => "its quota has no room for an object that a device has sent",
@@ -93,8 +96,8 @@ impl Reason {
     /// The severity, or `None` if it depends on the kind of the alert only.
     pub const fn severity(self) -> Option<Severity> {
         match self {
-            Self::SpaceLow | Self::ExpiresSoon => Some(Severity::Warning),
-            Self::SpaceCritical | Self::ExpiryImminent => Some(Severity::Critical),
+            Self::SpaceLow | Self::ExpiresSoon | Self::DiskLow => Some(Severity::Warning),
+            Self::SpaceCritical | Self::ExpiryImminent | Self::DiskFull => Some(Severity::Critical),
             _ => None,
         }
     }

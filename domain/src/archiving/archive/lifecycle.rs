@@ -1,9 +1,11 @@
 //! The rules for cold storage, deletion and loss.
 
+use std::collections::BTreeSet;
+
 use crate::{
     alert,
     archive_move::{self, End},
-    decision::{Outcome, Reply},
+    decision::{EVENTS_MAX, Outcome, Reply},
     draft::Draft,
     excerpt::Excerpt,
     level::Level,
@@ -43,6 +45,10 @@ pub(super) fn advance(draft: &mut Draft<'_>, archives: &[ArchiveId]) -> Outcome 
     check_count("archives", archives.len(), ADVANCED_MAX)?;
     let now = draft.now();
     for id in archives {
+        // Each leftover of a lost archive causes events. The leader proposes the remaining archives again.
+        if draft.state().level() >= Level::SIXTH && draft.event_count() > EVENTS_MAX / 2 {
+            break;
+        }
         let state = draft.state();
         let Some(archive) = state.archives().get(*id).filter(|archive| can_advance(state, archive, now)).cloned() else {
             continue;
@@ -145,11 +151,14 @@ pub(crate) fn forget(draft: &mut Draft<'_>, archive: &Archive) {
 /// Raises the alert that names the devices whose backups are on a store point that is being abandoned.
 pub(crate) fn store_point_abandoned(draft: &mut Draft<'_>, store_point: StorePointId) {
     let state = draft.state();
-    let stored = on_store_point(state, store_point).rev().filter(|archive| archive.status.is_stored());
-    let names = stored.filter_map(|archive| state.name_of(archive.device.into()));
+    let stored = on_store_point(state, store_point).filter(|archive| archive.status.is_stored());
+    let needed = archive_move::with_needed_leftover(state, store_point).filter_map(|row| state.archives().get(row.archive));
+    let names = stored.chain(needed.map(|archive| &**archive)).filter_map(|archive| state.name_of(archive.device.into()));
     let unknown = unknown_copy::on_store_point(state, store_point, None)
         .map(|row| row.contents.label.as_ref().map_or_else(|| row.location.copy.to_string(), |label| label.name.clone()));
-    let devices: Excerpt<_> = names.chain(unknown).collect();
+    let unsurveyed =
+        (!store_point::is_surveyed(state, store_point)).then(|| "any device whose archive the ledger has lost".into());
+    let devices: Excerpt<_> = BTreeSet::from_iter(names.chain(unknown)).into_iter().chain(unsurveyed).collect();
     if !devices.is_empty() {
         let detail = format!("the backups of {devices}");
         alert::raise_incident(draft, alert::Kind::BackupsLost, store_point.into(), alert::Reason::Abandoned, &detail);

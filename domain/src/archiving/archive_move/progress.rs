@@ -4,7 +4,7 @@ use crate::{
     alert,
     archive::{CopyId, Generation, Policy},
     draft::Draft,
-    nouns::{MoveId, ServerId},
+    nouns::{MoveId, ObjectRef, ServerId},
     store_point,
     text::Text,
 };
@@ -61,7 +61,15 @@ pub(crate) fn record_error(draft: &mut Draft<'_>, server: ServerId, id: MoveId, 
         Stage::Switched | Stage::Cleaned | Stage::Ended(_) => (row.cleanup == Some(Cleanup::Requested)).then(|| row.leftover()),
     };
     if worked_on.is_some_and(|location| location.server == server && location.copy == copy) {
-        draft.emit(Event::JobFailed { id, detail }.into());
+        let unmerged = row.awaits_merge.then_some(ObjectRef::from(row.archive));
+        draft.emit(Event::JobFailed { id, detail: detail.clone() }.into());
+        let is_unreported = |archive: &ObjectRef| {
+            let alert = draft.state().alerts().find(&(alert::Kind::MergeFailed, *archive));
+            alert.is_none_or(|alert| !alert.is_firing())
+        };
+        if let Some(archive) = unmerged.filter(is_unreported) {
+            alert::raise_incident(draft, alert::Kind::MergeFailed, archive, alert::Reason::JobFailing, detail.as_str());
+        }
     }
 }
 

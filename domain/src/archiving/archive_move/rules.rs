@@ -114,6 +114,8 @@ pub fn can_clean(state: &State, row: &Move, now: Timestamp) -> bool {
     let is_spare = state.archives().get(row.archive).is_none_or(|archive| match archive.status {
         Status::Deleting => true,
         Status::Lost { .. } => false,
+        // Until the audit, the server of an adopted leftover may not have stopped its cleanup.
+        _ if archive.awaits_audit => false,
         _ => (archive.damage.is_none() || row.awaits_merge) && store_point::is_readable(state, archive.home.store_point),
     });
     matches!(cleanup, Cleanup::Scheduled { at } if at <= now)

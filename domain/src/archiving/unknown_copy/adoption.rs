@@ -7,7 +7,7 @@ use serde::{Deserialize, Serialize};
 use crate::{
     access::{Place, Required, check_required},
     archive::{self, Archive, Damage, Location, Status},
-    archive_move::Stage,
+    archive_move::{End, Failure, Stage},
     cluster::{self, EpochCause, existing_cluster},
     decision::{Outcome, Reply},
     device::{self, DEVICES_MAX},
@@ -23,7 +23,7 @@ use crate::{
 use super::{
     Adoption, Contents, Label, find,
     reconciliation::{
-        contents_of_leftover, give_to_device, has_room, is_in_the_past, is_lost, known_locations, leftover_at, make_home,
+        can_have_archive, contents_of_leftover, give_to_device, is_in_the_past, is_lost, known_locations, leftover_at, make_home,
         reconcile_siblings,
     },
 };
@@ -47,7 +47,7 @@ pub enum Obstacle {
 }
 
 /// What a copy is given to.
-enum Taker {
+enum Recipient {
     Archive(Box<Archive>),
     Device(DeviceId),
     NewDevice(device::Event),
@@ -64,8 +64,8 @@ pub(super) fn adopt(draft: &mut Draft<'_>, adoption: &Adoption) -> Outcome {
         return Ok(Reply::unchanged(archive.id));
     }
     let contents = contents(state, location).map_err(|obstacle| refusal(adoption, obstacle))?;
-    let taker = taker(state, adoption, destination, &contents)?;
-    if matches!(taker, Taker::NewDevice(_)) {
+    let recipient = recipient(state, adoption, destination, &contents)?;
+    if matches!(recipient, Recipient::NewDevice(_)) {
         check_required(state, actor, &Required::permission(Permission::DeviceEdit, Place::FLEET))?;
     }
     let needs_epoch = !is_in_the_past(state, copy, &contents);
@@ -84,13 +84,13 @@ pub(super) fn adopt(draft: &mut Draft<'_>, adoption: &Adoption) -> Outcome {
     if needs_key {
         draft.emit(archive::Event::TicketKeySet { key: ticket_key }.into());
     }
-    let archive = match taker {
-        Taker::Archive(archive) => {
+    let archive = match recipient {
+        Recipient::Archive(archive) => {
             make_home(draft, &archive, location, contents.size);
             archive.id
         }
-        Taker::Device(device) => give_to_device(draft, device, destination, location, contents.size),
-        Taker::NewDevice(adopted) => {
+        Recipient::Device(device) => give_to_device(draft, device, destination, location, contents.size),
+        Recipient::NewDevice(adopted) => {
             let device = DeviceId(draft.state().next().device);
             draft.emit(adopted.into());
             give_to_device(draft, device, destination, location, contents.size)
@@ -114,8 +114,9 @@ fn check_device(adoption: &Adoption, archive: &Archive) -> Result<(), Rejection>
 fn contents(state: &State, location: Location) -> Result<Contents, Obstacle> {
     let leftover = || {
         let row = leftover_at(state, location)?;
-        // The target of a failed move has all objects if it had reported as much.
-        let is_complete = row.stage == Stage::Switched || (row.copied_bytes > 0 && row.copied_bytes == row.route.bytes);
+        // A move can fail because of its source after the target has all objects.
+        let blames_source = matches!(row.stage, Stage::Ended(End::Failed(Failure::SourceDamaged | Failure::DigestMismatch)));
+        let is_complete = row.stage == Stage::Switched || (blames_source && row.copied_bytes == row.route.bytes);
         Some(Contents { is_complete, ..contents_of_leftover(state, row) })
     };
     let unknown = find(state, location.store_point, location.copy).map(|row| row.contents.clone());
@@ -133,7 +134,12 @@ fn contents(state: &State, location: Location) -> Result<Contents, Obstacle> {
     }
 }
 
-fn taker(state: &State, adoption: &Adoption, destination: DestinationId, contents: &Contents) -> Result<Taker, Rejection> {
+fn recipient(
+    state: &State,
+    adoption: &Adoption,
+    destination: DestinationId,
+    contents: &Contents,
+) -> Result<Recipient, Rejection> {
     let archive = archive::with_guid(state, adoption.copy.guid);
     match archive {
         Some(archive) if archive.status == Status::Deleting => return Err(refusal(adoption, Obstacle::ArchiveDeleting)),
@@ -142,7 +148,7 @@ fn taker(state: &State, adoption: &Adoption, destination: DestinationId, content
             if archive.destination != destination {
                 return Err(refusal(adoption, Obstacle::OtherDestination));
             }
-            return Ok(Taker::Archive(Box::new(archive.clone())));
+            return Ok(Recipient::Archive(Box::new(archive.clone())));
         }
         Some(_) | None => {}
     }
@@ -156,15 +162,15 @@ fn taker(state: &State, adoption: &Adoption, destination: DestinationId, content
             let label = contents.label.as_ref().ok_or(refusal(adoption, Obstacle::NoLabel))?;
             match state.devices().find(&name(state, &label.guid)?.comparison_key()) {
                 Some(device) => device.id,
-                None => return new_device(state, adoption, label).map(Taker::NewDevice),
+                None => return new_device(state, adoption, label).map(Recipient::NewDevice),
             }
         }
     };
-    if !has_room(state, device, destination) {
+    if !can_have_archive(state, device, destination) {
         let fault = FieldFault::TooMany { entries_max: archive::ARCHIVES_PER_DEVICE_MAX };
         return Err(Rejection::InvalidField { field: "archives".into(), fault });
     }
-    Ok(Taker::Device(device))
+    Ok(Recipient::Device(device))
 }
 
 fn new_device(state: &State, adoption: &Adoption, label: &Label) -> Result<device::Event, Rejection> {
@@ -202,7 +208,9 @@ impl Obstacle {
             Self::Duplicate => "Compare the two directories, and move the one that is not needed off its store point.",
             Self::OtherDestination => "Move the directory to a store point of the archive's destination.",
             Self::OtherDevice => "Repeat the request without a device.",
-            Self::ArchiveDeleting => "Wait until the archive is deleted, then adopt the copy.",
+            Self::ArchiveDeleting => {
+                "Its leftover copies are deleted with it. An unknown copy is kept, and can be adopted afterwards."
+            }
             Self::NoLabel => "Name the device that the backups belong to.",
             Self::NoGroup => "Name the group for the device. If there is none, create one with `bursar device-group add`.",
             Self::FromTheFuture => "Check the clocks of the authority nodes, and the name of the directory.",

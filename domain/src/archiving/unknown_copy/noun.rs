@@ -31,9 +31,8 @@ impl NounCommand for Command {
 
     fn required(&self, state: &State, actor: Actor) -> Required {
         match self {
-            Self::Report(Survey { store_point, .. }) => {
-                Required::Actor(state.store_points().get(*store_point).is_some_and(|row| actor == Actor::Server(row.server)))
-            }
+            // The rules check that the store point belongs to the server.
+            Self::Report(_) => Required::Actor(matches!(actor, Actor::Server(_))),
             // It changes which objects an archive has, like a backup ticket.
             Self::Adopt(Adoption { store_point, .. }) => {
                 Required::All(vec![Permission::ArchiveMove, Permission::ArchivePurge], state.place_of((*store_point).into()))

@@ -4,6 +4,7 @@
 //! choice decides only which contents keep their name if the two differ.
 
 use crate::{
+    actor::Actor,
     alert,
     archive::{self, Archive, CopyId, Location, Size, Status, next_generation},
     archive_move::{self, End, Failure, Move, Route, Stage},
@@ -11,7 +12,7 @@ use crate::{
     draft::Draft,
     level::Level,
     nouns::{ArchiveId, DestinationId, DeviceId, MoveId, StorePointId},
-    rejection::check_count,
+    rejection::{Rejection, check_count},
     state::State,
     store_point,
     text::Name,
@@ -43,8 +44,12 @@ pub(super) fn record_survey(draft: &mut Draft<'_>, survey: &Survey) -> Outcome {
     let Survey { store_point, epoch, ref found, ref gone, is_last } = *survey;
     check_count("found", found.len(), SURVEYED_MAX)?;
     check_count("gone", gone.len(), SURVEYED_MAX)?;
+    let actor = draft.actor();
     let state = draft.state();
     let (server, destination) = store_point::existing_owner(state, store_point)?;
+    if actor != Actor::Server(server) {
+        return Err(Rejection::NotPermitted { actor });
+    }
     if epoch != state.epoch() {
         return Ok(Reply::unchanged(store_point));
     }
@@ -56,7 +61,7 @@ pub(super) fn record_survey(draft: &mut Draft<'_>, survey: &Survey) -> Outcome {
         }
         if let Some(archive) = reconcile(draft, destination, location, contents) {
             reconcile_siblings(draft, archive, *copy);
-        } else if contents.size.objects == 0 {
+        } else if contents.is_complete && contents.size.objects == 0 {
             resolve(draft, store_point, *copy);
         } else if draft.state().unknown_copies().len() < UNKNOWN_COPIES_MAX {
             record(draft, destination, location, Contents { label: contents.label.clone().filter(is_valid), ..*contents });
@@ -93,7 +98,7 @@ fn reconcile(draft: &mut Draft<'_>, destination: DestinationId, location: Locati
         // With an older copy, the loss of the newer objects would go unnoticed.
         let is_current = contents.is_complete && copy.generation >= archive.home.copy.generation;
         let device = archive.device;
-        return (is_current && has_room(state, device, destination))
+        return (is_current && can_have_archive(state, device, destination))
             .then(|| give_to_device(draft, device, destination, location, contents.size));
     }
     // If this history has planned the copy and nothing was lost since, the copy is the remainder of a failed move.
@@ -114,10 +119,11 @@ pub(super) fn reconcile_siblings(draft: &mut Draft<'_>, archive: ArchiveId, copy
     let siblings: Vec<_> = with_guid(draft.state(), copy.guid).take(SIBLINGS_MAX).cloned().collect();
     for sibling in siblings {
         let state = draft.state();
-        let Some(taker) = state.archives().get(archive).filter(|taker| taker.destination == sibling.destination) else {
+        let Some(recipient) = state.archives().get(archive).filter(|recipient| recipient.destination == sibling.destination)
+        else {
             continue;
         };
-        if taker.guid == copy.guid {
+        if recipient.guid == copy.guid {
             reconcile(draft, sibling.destination, sibling.location, &sibling.contents);
         } else if known_locations(state, sibling.location.copy).count() == 0 {
             merge(draft, archive, sibling.location, sibling.contents.size.bytes);
@@ -126,7 +132,7 @@ pub(super) fn reconcile_siblings(draft: &mut Draft<'_>, archive: ArchiveId, copy
 }
 
 /// Whether a device exists, and can have an archive in a destination.
-pub(super) fn has_room(state: &State, device: DeviceId, destination: DestinationId) -> bool {
+pub(super) fn can_have_archive(state: &State, device: DeviceId, destination: DestinationId) -> bool {
     let others = archive::of_device(state, device).filter(|other| other.destination != destination).count();
     state.devices().get(device).is_some() && others < archive::ARCHIVES_PER_DEVICE_MAX as usize
 }
@@ -140,7 +146,7 @@ pub(super) fn give_to_device(
     location: Location,
     size: Size,
 ) -> ArchiveId {
-    take(draft, location);
+    claim(draft, location);
     let mut leftovers = Vec::new();
     if let Some(lost) = archive::with_guid(draft.state(), location.copy.guid).cloned() {
         leftovers = keep_leftovers(draft, &lost);
@@ -172,7 +178,7 @@ pub(super) fn make_home(draft: &mut Draft<'_>, archive: &Archive, home: Location
         let is_restored = draft.state().moves().get(moving).cloned().is_some_and(|row| row.is_from_former_epoch(draft.state()));
         archive_move::end(draft, moving, if is_restored { End::Failed(Failure::Restored) } else { End::Obsolete });
     }
-    take(draft, home);
+    claim(draft, home);
     draft.emit(archive::Event::Adopted { archive: id, device, destination, home, size }.into());
     archive::device_changed(draft, device);
     alert::archive_changed(draft, id);
@@ -184,7 +190,7 @@ pub(super) fn make_home(draft: &mut Draft<'_>, archive: &Archive, home: Location
 
 /// Makes a copy a leftover of an archive, whose objects the home must take over before it is deleted.
 pub(super) fn merge(draft: &mut Draft<'_>, archive: ArchiveId, from: Location, bytes: u64) {
-    take(draft, from);
+    claim(draft, from);
     let state = draft.state();
     let Some((to, destination)) = state.archives().get(archive).map(|row| (row.home, row.destination)) else { return };
     let reserve_percent = state.destinations().get(destination).map_or(0, |row| row.free_space.critical_percent);
@@ -193,8 +199,8 @@ pub(super) fn merge(draft: &mut Draft<'_>, archive: ArchiveId, from: Location, b
     draft.emit(archive_move::Event::Recovered { id, archive, destination, route }.into());
 }
 
-/// Ends the part of a copy as an unknown or a leftover copy.
-fn take(draft: &mut Draft<'_>, location: Location) {
+/// Removes the record of a copy as unknown or as a leftover, before it gets another role.
+fn claim(draft: &mut Draft<'_>, location: Location) {
     resolve(draft, location.store_point, location.copy);
     if let Some(id) = leftover_at(draft.state(), location).map(|row| row.id) {
         draft.emit(archive_move::Event::Released { id, server: location.server }.into());
@@ -224,7 +230,7 @@ pub(crate) fn keep_leftovers(draft: &mut Draft<'_>, lost: &Archive) -> Vec<CopyI
         archive_move::with_leftover(state, lost.id).filter(|row| !store_point::is_retired(state, row.leftover().store_point));
     let kept: Vec<_> = rows.map(|row| (row.leftover(), contents_of_leftover(state, row))).collect();
     let keep = |(location, contents): (Location, Contents)| {
-        take(draft, location);
+        claim(draft, location);
         record(draft, lost.destination, location, contents);
         location.copy
     };

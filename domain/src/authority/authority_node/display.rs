@@ -17,6 +17,7 @@ impl fmt::Display for Command {
             Self::CameOnline { node } => write!(f, "report that {node} is online"),
             Self::ReportClock { node, skewed: true } => write!(f, "report that the clock of {node} is skewed"),
             Self::ReportClock { node, skewed: false } => write!(f, "report that the clock of {node} is correct"),
+            Self::ReportDisk { node, .. } => write!(f, "report the free space of {node}"),
             Self::ReportCorruption { node, .. } => write!(f, "report damaged data on {node}"),
         }
     }
@@ -40,6 +41,8 @@ impl fmt::Display for Event {
             Self::Removed { node } => write!(f, "{node} removed"),
             Self::WentOffline { node } => write!(f, "{node} went offline"),
             Self::CameOnline { node } => write!(f, "{node} came online"),
+            Self::DiskReported { node, shortage: Some(shortage) } => write!(f, "the disk of {node} is low on space ({shortage})"),
+            Self::DiskReported { node, shortage: None } => write!(f, "the disk of {node} has enough space"),
             Self::ClockReported { node, skewed: true } => write!(f, "the clock of {node} is skewed"),
             Self::ClockReported { node, skewed: false } => write!(f, "the clock of {node} is correct"),
         }

@@ -34,6 +34,7 @@ impl NounCommand for Command {
             | Self::WentOffline { node }
             | Self::CameOnline { node }
             | Self::ReportClock { node, .. }
+            | Self::ReportDisk { node, .. }
             | Self::ReportCorruption { node, .. } => Some((*node).into()),
         }
     }
@@ -41,7 +42,7 @@ impl NounCommand for Command {
     fn required(&self, _: &State, actor: Actor) -> Required {
         match self {
             Self::Admit { .. } => Required::Actor(actor == Actor::Joiner),
-            Self::Announce { node, .. } | Self::ReportCorruption { node, .. } => {
+            Self::Announce { node, .. } | Self::ReportDisk { node, .. } | Self::ReportCorruption { node, .. } => {
                 Required::Actor(actor == Actor::AuthorityNode(*node))
             }
             Self::Settle { .. } => Required::Actor(actor == Actor::Duty(Duty::Membership)),
@@ -61,6 +62,7 @@ impl NounCommand for Command {
             Self::WentOffline { .. } | Self::CameOnline { .. } | Self::ReportClock { .. } | Self::ReportCorruption { .. } => {
                 Level::FIFTH
             }
+            Self::ReportDisk { .. } => Level::SIXTH,
         }
     }
 }
@@ -78,6 +80,7 @@ impl NounEvent for Event {
         WentOffline => "authority_node.went_offline",
         CameOnline => "authority_node.came_online",
         ClockReported => "authority_node.clock_reported",
+        DiskReported => "authority_node.disk_reported",
     }
 
     fn subject(&self) -> ObjectRef {
@@ -92,6 +95,7 @@ impl NounEvent for Event {
             | Self::Removed { node }
             | Self::WentOffline { node }
             | Self::CameOnline { node }
+            | Self::DiskReported { node, .. }
             | Self::ClockReported { node, .. } => (*node).into(),
         }
     }
@@ -106,6 +110,7 @@ impl NounEvent for Event {
             | Self::RemovalStarted { .. }
             | Self::WentOffline { .. }
             | Self::CameOnline { .. }
+            | Self::DiskReported { .. }
             | Self::ClockReported { .. } => Audience::Administrators,
         }
     }

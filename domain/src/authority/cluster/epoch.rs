@@ -16,8 +16,10 @@ use crate::{
     decision::{Outcome, Reply},
     draft::Draft,
     hash::Hash,
+    level::Level,
     nouns::{AuthorityNodeId, ObjectRef, ServerId},
     state::{Stamp, State},
+    store_point,
     upgrade::{self, Pause},
 };
 
@@ -97,7 +99,7 @@ fn continue_alone(draft: &mut Draft<'_>, node: AuthorityNodeId, setup_secret: Op
     }
 }
 
-pub(super) fn started(state: &mut State, epoch: Epoch, stamp: Stamp) {
+pub(super) fn started(state: &mut State, epoch: Epoch, cause: EpochCause, stamp: Stamp) {
     state.header.epoch = epoch;
     let next = &mut state.header.next;
     next.authority_node += SKIPPED_NODE_IDS;
@@ -112,7 +114,15 @@ pub(super) fn started(state: &mut State, epoch: Epoch, stamp: Stamp) {
     change(state, stamp, |cluster| (cluster.setup_secret, cluster.backups.scheduled_at) = (None, None));
     archive::epoch_started(state, stamp);
     archive_move::epoch_started(state, stamp);
-    crate::store_point::epoch_started(state);
+    if state.level() >= Level::SIXTH && cause != EpochCause::Adoption {
+        distrust_copies(state, stamp);
+    }
+}
+
+/// The lost records may have placed, moved or adopted any copy of an archive.
+pub(super) fn distrust_copies(state: &mut State, stamp: Stamp) {
+    archive_move::history_lost(state, stamp);
+    store_point::history_lost(state);
 }
 
 impl fmt::Display for EpochCause {

@@ -1,7 +1,8 @@
 //! Raising the feature level of the cluster.
 
-use super::{Event, change, existing_cluster};
+use super::{Event, change, epoch, existing_cluster};
 use crate::{
+    cursor::Epoch,
     decision::{Outcome, Reply},
     draft::Draft,
     excerpt::Excerpt,
@@ -49,5 +50,9 @@ pub(crate) fn raise_level(draft: &mut Draft<'_>, to: Level) {
 pub(super) fn raised(state: &mut State, level: Level, stamp: Stamp) {
     role::level_raised(state, state.level(), level, stamp);
     state.header.level = level;
+    // An earlier restore could not record this.
+    if level == Level::SIXTH && state.epoch() != Epoch::FIRST {
+        epoch::distrust_copies(state, stamp);
+    }
     change(state, stamp, |_| {});
 }

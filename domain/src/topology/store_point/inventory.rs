@@ -8,7 +8,6 @@ use crate::{
     archive::{self, DAY_MS},
     decision::{Outcome, Reply},
     draft::Draft,
-    level::Level,
     nouns::{ObjectRef, ServerId, StorePointId},
     rejection::check_count,
     state::State,
@@ -126,12 +125,10 @@ pub fn is_surveyed(state: &State, store_point: StorePointId) -> bool {
 }
 
 /// The lost records may have placed or moved archives to any store point.
-pub(crate) fn epoch_started(state: &mut State) {
-    if state.level() >= Level::SIXTH {
-        let present: Vec<_> = state.store_points().iter().filter(|row| row.is_present()).map(|row| row.id).collect();
-        for id in present {
-            state.tables.change_store_point(id, |row| row.inventory.awaits_survey = true);
-        }
+pub(crate) fn history_lost(state: &mut State) {
+    let present: Vec<_> = state.store_points().iter().filter(|row| row.is_present()).map(|row| row.id).collect();
+    for id in present {
+        state.tables.change_store_point(id, |row| row.inventory.awaits_survey = true);
     }
 }
 

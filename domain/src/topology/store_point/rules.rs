@@ -100,10 +100,9 @@ fn check_abandonment(state: &State, store_point: StorePointId) -> Result<(), Rej
     }
     let archive::Holdings { stored, unknown, .. } = archive::holdings(state, store_point);
     let is_drained = || {
-        let mut leftovers = archive_move::with_due_leftover(state, Timestamp(u64::MAX));
         stored.archives + unknown.archives == 0
             && is_surveyed(state, store_point)
-            && !leftovers.any(|row| row.awaits_merge && row.leftover().store_point == store_point)
+            && archive_move::with_needed_leftover(state, store_point).next().is_none()
     };
     if row.condition == Condition::Online || (is_readable(state, store_point) && !is_drained()) { refused } else { Ok(()) }
 }

@@ -23,6 +23,8 @@ fn servers_read_only_events_that_concern_them() {
         "archive.placed" | "archive.created" | "archive.deletion_requested" | "archive.removed" => Audience::Server(SERVER),
         "move.planned" | "move.verified" | "move.switched" | "move.ended" => Audience::Destination(DESTINATION),
         "move.cleanup_requested" | "move.cleaned" | "server.device_address_reported" => Audience::Server(SERVER),
+        "archive.audited" | "move.released" | "store_point.attached" => Audience::Server(SERVER),
+        "archive.adopted" => Audience::Destination(DESTINATION),
         _ => Audience::Administrators,
     };
     for specimen in specimens::events() {

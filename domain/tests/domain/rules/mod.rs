@@ -67,6 +67,7 @@ fn every_event_and_rejection_has_a_case() {
         sites::CASES,
         store_points::CASES,
         texts::CASES,
+        unknown_copies::CASES,
         upgrades::CASES,
     ];
     for case in cases_by_file.into_iter().flatten() {

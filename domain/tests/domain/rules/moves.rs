@@ -70,7 +70,7 @@ rules! {
         when(&an_archive(), Fleet::LEADER, Command::Plan { moves }).then([planned.into()]);
     }
 
-    fn move_needs_an_online_archive_at_rest() {
+    fn move_needs_a_readable_archive_at_rest() {
         let create = || Command::Create { archive: ARCHIVE, to: TARGET };
         when(&a_move(VERIFIED), ADMINISTRATOR, create()).refused("archive_moving");
         let mut fleet = an_archive();
@@ -80,7 +80,7 @@ rules! {
         fleet.set_condition(SOURCE, MISSING);
         when(&fleet, ADMINISTRATOR, create()).refused("archive_unavailable");
         fleet.set_condition(SOURCE, store_point::Report::Offline(store_point::OfflineReason::ReadOnly));
-        when(&fleet, ADMINISTRATOR, create()).refused("archive_unavailable");
+        fleet.run(ADMINISTRATOR, create());
     }
 
     fn target_needs_room_after_the_active_moves() {

@@ -215,12 +215,13 @@ fn permissions_are_enforced_for_every_command() {
             vec!["detection duty"]
         }
         "archive.place" => vec!["administrator", "node", "another node"],
+        "authority_node.report_disk" => vec!["node"],
         "archive.report" => vec!["server"],
         "archive.advance" | "drain.finish" | "store_point.sample" => vec!["archives duty"],
         "move.plan" | "move.end" | "move.clean" | "move.forget" => vec!["archives duty"],
         "server.announce" | "server.report_projection" => vec!["server"],
         // The rules of store points check that the store point belongs to the server.
-        "store_point.report" => vec!["server", "another server"],
+        "store_point.report" | "unknown_copy.report" => vec!["server", "another server"],
         _ => vec!["administrator"],
     };
     let given = two_nodes().and([site_created(1, "Dublin"), destination_created(1, "vault", 1)]);

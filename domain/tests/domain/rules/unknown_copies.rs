@@ -1,10 +1,11 @@
 //! Surveys, adoption, and the return of abandoned disks.
 
 use bursar_domain::{
-    Actor, ArchiveGuid, ArchiveId, Cursor, DeviceId, DrainId, Effect, Epoch, FieldFault, Hash, Level, Rejection, Revision,
-    ServerId, StorePointId, alert,
-    archive::{self, CopyId, DAY_MS, Damage, Location, Report, Status},
-    archive_move::{self, Stage},
+    AbsolutePath, Actor, AlertId, ArchiveGuid, ArchiveId, AuthorityNodeId, Cursor, DeviceGroupId, DeviceId, DrainId, Effect,
+    Epoch, FieldFault, Hash, Level, MoveId, Rejection, Revision, ServerId, StorePointId, UnknownCopyId, alert,
+    archive::{self, AccessSummary, CopyId, DAY_MS, Damage, Location, ObjectSummary, Report, Size, Status},
+    archive_move::{self, Progress, Route, Stage},
+    authority_node,
     device::{self, Revocation},
     drain::{self, Options, Storage},
     invariants,
@@ -16,7 +17,7 @@ use bursar_domain::{
 use bursar_testing::{Fleet, findings};
 
 use super::{
-    archives::{ARCHIVE, DEVICE, SOURCE, TARGET, advance, an_archive, restore, when},
+    archives::{ARCHIVE, DEVICE, SOURCE, TARGET, advance, an_archive, restore, when, when_reported},
     notation::*,
 };
 
@@ -198,6 +199,98 @@ rules! {
         assert_eq!((fleet.archive(ARCHIVE).home.copy, unmerged(&fleet, ARCHIVE)), (copy, vec![TARGET]));
     }
 
+    fn adoption_merges_all_other_copies_after_the_audit() {
+        let mut fleet = Fleet::new(3, 1);
+        fleet.add_archive(SOURCE, 100);
+        let (first, third) = (fleet.archive(ARCHIVE).home, StorePointId(3));
+        for to in [TARGET, third] {
+            let id = fleet.start_move(ARCHIVE, to);
+            fleet.advance_move(id, Stage::Switched);
+        }
+        let (destination, size, from) = (Fleet::DESTINATION, Size { bytes: 100, objects: 0 }, fleet.archive(ARCHIVE).home);
+        let route = Route { from, to: first, bytes: 100, rate_bytes_per_second: None, reserve_percent: 5 };
+        when(&fleet, ADMINISTRATOR, Fleet::adoption(SOURCE, first.copy)).then([
+            archive_move::Event::Released { id: MoveId(1), server: first.server }.into(),
+            archive::Event::Adopted { archive: ARCHIVE, device: DEVICE, destination, home: first, size }.into(),
+            archive_move::Event::Recovered { id: MoveId(3), archive: ARCHIVE, destination, route }.into(),
+        ]);
+        fleet.run(ADMINISTRATOR, Fleet::adoption(SOURCE, first.copy));
+        assert_eq!(unmerged(&fleet, ARCHIVE), [TARGET, third]);
+
+        let (id, detail) = (MoveId(3), description("I/O error"));
+        let clean = archive_move::Command::Clean { moves: vec![id] };
+        when(&fleet, Fleet::LEADER, clean.clone()).then([]);
+        let failed = |copy, of_move| Report::JobFailed { copy, of_move, detail: "I/O error".into() };
+        when_reported(&fleet, first.server, [failed(first.copy, None), Report::Audited { copy: first.copy }]).then([
+            archive::Event::JobFailed { archive: ARCHIVE, detail }.into(),
+            archive::Event::Audited { archive: ARCHIVE, server: first.server }.into(),
+        ]);
+        fleet.report(first.server, Report::Audited { copy: first.copy });
+        fleet.run(Fleet::LEADER, clean);
+        fleet.report(from.server, failed(from.copy, Some(id)));
+        assert_eq!(firing(&fleet, alert::Kind::MergeFailed).len(), 1);
+        let merged = Report::Move { id, generation: first.copy.generation, progress: Progress::Merged };
+        when_reported(&fleet, from.server, [merged]).then([archive_move::Event::Merged { id }.into()]);
+    }
+
+    fn unknown_copy_is_recorded_until_it_is_gone_or_adopted() {
+        let (mut fleet, _) = restored();
+        fleet.survey(TARGET, [(CopyId { guid: ArchiveGuid([8; 16]), ..STRANGER }, Fleet::contents("bob"))]);
+        let (id, destination, contents) = (UnknownCopyId(2), Fleet::DESTINATION, Fleet::contents("ann"));
+        let (location, size) = (Location { server: ServerId(2), store_point: TARGET, copy: STRANGER }, contents.size);
+        let report = |fleet: &Fleet, found, gone| {
+            let survey = Survey { store_point: TARGET, epoch: Epoch(2), found, gone, is_last: true };
+            when(fleet, Actor::Server(location.server), unknown_copy::Command::Report(survey))
+        };
+        report(&fleet, vec![(STRANGER, Contents { size: Size::default(), ..contents.clone() })], vec![]).then([]);
+        report(&fleet, vec![(STRANGER, contents.clone())], vec![])
+            .then([unknown_copy::Event::Found { id, destination, location, contents: contents.clone() }.into()]);
+        fleet.survey(TARGET, [(STRANGER, contents)]);
+        report(&fleet, vec![], vec![STRANGER]).then([unknown_copy::Event::Resolved { id }.into()]);
+        let (device, platform, group) = (DeviceId(2), name("x86_64-linux"), DeviceGroupId(1));
+        when(&fleet, ADMINISTRATOR, Fleet::adoption(TARGET, STRANGER)).then([
+            device::Event::Adopted { device, guid: name("ann"), name: name("ann"), platform, group }.into(),
+            unknown_copy::Event::Resolved { id }.into(),
+            archive::Event::Adopted { archive: ArchiveId(2), device, destination, home: location, size }.into(),
+        ]);
+    }
+
+    fn errors_and_accesses_are_recorded_from_the_right_server() {
+        let mut fleet = an_archive();
+        let id = fleet.start_move(ARCHIVE, TARGET);
+        let Route { from, to, .. } = fleet.archive_move(id).route;
+        let failed = Report::JobFailed { copy: to.copy, of_move: Some(id), detail: "time\nout".into() };
+        when_reported(&fleet, from.server, [failed.clone()]).then([]);
+        when_reported(&fleet, to.server, [failed.clone(), failed])
+            .then([archive_move::Event::JobFailed { id, detail: description("time out") }.into()]);
+        let summary = AccessSummary { by: None, read: None, deleted: Some(ObjectSummary { count: 2, first: "a".into() }) };
+        let accessed = Report::Accessed { guid: from.copy.guid, summary: summary.clone() };
+        when_reported(&fleet, from.server, [accessed.clone()]).then([archive::Event::Accessed { archive: ARCHIVE, summary }.into()]);
+        let destination = fleet.add_destination();
+        let elsewhere = fleet.add_server(destination);
+        when_reported(&fleet, elsewhere, [accessed]).then([]);
+    }
+
+    fn full_disks_have_alerts_until_they_have_room() {
+        let (mut fleet, node) = (an_archive(), AuthorityNodeId(1));
+        let of_store_point = |obstacle| Report::WriteObstacle { store_point: SOURCE, obstacle };
+        fleet.report(ServerId(1), of_store_point(Some(WriteObstacle::Quota)));
+        fleet.run(Fleet::NODE, authority_node::Command::ReportDisk { node, shortage: Some(store_point::Shortage::Warning) });
+        let resolved = |number| alert::Event::Resolved { alerts: vec![AlertId(number)] }.into();
+        when_reported(&fleet, ServerId(1), [of_store_point(None)])
+            .then([store_point::Event::WriteObstacleChanged { store_point: SOURCE, obstacle: None }.into(), resolved(1)]);
+        when(&fleet, Fleet::NODE, authority_node::Command::ReportDisk { node, shortage: None })
+            .then([authority_node::Event::DiskReported { node, shortage: None }.into(), resolved(2)]);
+    }
+
+    fn abandoning_an_unmerged_or_unsurveyed_disk_is_a_loss() {
+        let (mut fleet, moved) = restored();
+        fleet.survey(TARGET, [(moved, Fleet::contents("1"))]);
+        abandon(&mut fleet, SOURCE);
+        let [text] = firing(&fleet, alert::Kind::BackupsLost)[..] else { panic!("expected one alert") };
+        assert!(text.ends_with("the backups of laptop-1, any device whose archive the ledger has lost"), "{text}");
+    }
+
     fn leftover_outlives_the_record_of_a_lost_archive() {
         let mut fleet = an_archive();
         let copy = fleet.archive(ARCHIVE).home.copy;
@@ -244,6 +337,16 @@ rules! {
         let refused = |within| when(&fleet, ADMINISTRATOR, attachment(within)).refused("invalid_field");
         refused(Some(SOURCE)).for_field("directory", FieldFault::WithinStorePoint { store_point: SOURCE });
         refused(None).for_field("directory", FieldFault::NotAStorePoint);
+        when(&fleet, ADMINISTRATOR, attachment(Some(StorePointId(9)))).then([store_point::Event::Attached {
+            store_point: StorePointId(3),
+            server: ServerId(1),
+            name: name("returned"),
+            path: AbsolutePath::parse("path", "/mnt").unwrap(),
+            directory: "CrashPlanArchive_m1x1".into(),
+            flags: store_point::Flags::default(),
+            quota: store_point::Quota::Unlimited,
+        }
+        .into()]);
     }
 
     fn archive_that_cannot_be_created_is_placed_elsewhere() {

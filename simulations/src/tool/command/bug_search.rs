@@ -6,7 +6,7 @@ use futures_util::{StreamExt, TryStreamExt, stream};
 
 use super::child_runner::ChildRunner;
 use super::output::{print, warn};
-use super::{CommandError, Seeds, failed_plans, parse_injected_bug, parse_positive, patched_program, plan_of, save_plan};
+use super::{CommandError, PlanKind, Seeds, failed_plans, parse_injected_bug, parse_positive, patched_program, save_plan};
 use crate::injected_bugs::{INJECTED_BUGS, InjectedBug};
 use crate::tool::report::ReplayCommand;
 
@@ -80,12 +80,16 @@ pub(super) async fn run(arguments: &Arguments) -> Result<bool, CommandError> {
     print(format_args!("{HEAD}"))?;
     let bugs = arguments.part.unwrap_or(Part::ALL).bugs();
     for bug in bugs.filter(|bug| arguments.only.is_empty() || arguments.only.contains(bug)) {
-        let archives = arguments.seeds.archives || bug.needs_archives();
-        let result = search(&child_runner, bug, &arguments.seeds, archives).await?;
+        let kind = match bug {
+            _ if bug.needs_emergencies() => PlanKind::Emergencies,
+            _ if bug.needs_archives() => PlanKind::Archives,
+            _ => arguments.seeds.kind(),
+        };
+        let result = search(&child_runner, bug, &arguments.seeds, kind).await?;
         all_found &= result.found.is_some();
         print(format_args!("{}\n", result.row(bug)))?;
         if let Some(Finding { seed, .. }) = result.found {
-            match save_plan(&failed_plans, &plan_of(seed, archives).with_injected(Some(bug))) {
+            match save_plan(&failed_plans, &kind.plan(seed).with_injected(Some(bug))) {
                 Ok(plan) => warn(format_args!("replay: {}\n", ReplayCommand { plan: &plan, options: "" })),
                 Err(error) => warn(format_args!("error: {error}\n")),
             }
@@ -99,9 +103,9 @@ async fn search(
     child_runner: &ChildRunner,
     bug: InjectedBug,
     chosen: &Seeds,
-    archives: bool,
+    kind: PlanKind,
 ) -> Result<SearchResult, CommandError> {
-    let runs = stream::iter(chosen.seeds.clone()).map(|seed| child_runner.run_seed(seed, archives, Some(bug)));
+    let runs = stream::iter(chosen.seeds.clone()).map(|seed| child_runner.run_seed(seed, kind, Some(bug)));
     let mut reports = runs.buffered(chosen.parallel_runs());
     let mut result = SearchResult::default();
     while let (None, Some(report)) = (&result.found, reports.try_next().await?) {
@@ -109,7 +113,7 @@ async fn search(
         result.virtual_ms += report.virtual_ms;
         let Some(broken) = report.failure else { continue };
         // A seed that also fails without the bug has not found it.
-        if child_runner.run_seed(report.seed, archives, None).await?.failure.is_none() {
+        if child_runner.run_seed(report.seed, kind, None).await?.failure.is_none() {
             result.found = Some(Finding { invariant: broken.invariant, seed: report.seed });
         }
     }

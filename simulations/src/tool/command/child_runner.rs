@@ -7,7 +7,7 @@ use std::time::Duration;
 use tokio::process::Command;
 use tokio::time::timeout;
 
-use super::CommandError;
+use super::{CommandError, PlanKind};
 use crate::checks::invariants::InvariantViolation;
 use crate::injected_bugs::InjectedBug;
 use crate::runtime::shim;
@@ -30,11 +30,11 @@ impl ChildRunner {
         Ok(Self { program, limit: Duration::from_secs(limit_seconds) })
     }
 
-    /// Runs a seed, optionally with archives or an injected bug. Dropping the future kills the process.
-    pub(super) async fn run_seed(&self, seed: u64, archives: bool, bug: Option<InjectedBug>) -> Result<Report, CommandError> {
+    /// Runs a seed, optionally with an injected bug. Dropping the future kills the process.
+    pub(super) async fn run_seed(&self, seed: u64, kind: PlanKind, bug: Option<InjectedBug>) -> Result<Report, CommandError> {
         let mut command = Command::new(&self.program);
         command.args(["run", "--json", "--seed", &seed.to_string()]);
-        command.args(archives.then_some("--archives"));
+        command.args(kind.option());
         if let Some(bug) = bug {
             command.args(["--bug", bug.name]);
         }

@@ -11,7 +11,7 @@ use tokio::time::Instant;
 
 use super::child_runner::ChildRunner;
 use super::output::{print, warn};
-use super::{CommandError, Seeds, coverage_gate, failed_plans, parse_positive, plan_of, report_failure};
+use super::{CommandError, Seeds, coverage_gate, failed_plans, parse_positive, report_failure};
 use crate::checks::coverage::CoverageBySeed;
 use crate::tool::report::Report;
 
@@ -78,13 +78,14 @@ pub(super) async fn run(arguments: &Arguments) -> Result<bool, CommandError> {
     let may_start =
         |seed: u64| (arguments.all || !has_failed.get()) && arguments.is_within_budget(seed - seeds.start, begun.elapsed());
     let chosen = stream::iter(seeds.clone()).take_while(|seed| ready(may_start(*seed)));
-    let mut reports =
-        chosen.map(|seed| child_runner.run_seed(seed, archives, None)).buffer_unordered(arguments.seeds.parallel_runs());
+    let mut reports = chosen
+        .map(|seed| child_runner.run_seed(seed, arguments.seeds.kind(), None))
+        .buffer_unordered(arguments.seeds.parallel_runs());
     while let Some(report) = reports.next().await {
         let report = report?;
         if report.failure.is_some() {
             has_failed.set(true);
-            report_failure(&report, &failed_plans, &plan_of(report.seed, archives));
+            report_failure(&report, &failed_plans, &arguments.seeds.kind().plan(report.seed));
         }
         tally.add(&report);
         coverage.add(report.seed, archives, report.coverage);

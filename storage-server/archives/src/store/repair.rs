@@ -4,7 +4,7 @@ use std::io;
 
 use bursar_domain::archive::{CopyId, Generation};
 use bursar_net::Folder;
-use bursar_protocol::{ArchiveRefusal, ObjectInfo, ObjectName};
+use bursar_protocol::{ArchiveRefusal, Listing, ObjectInfo, ObjectName};
 
 use super::{
     ArchiveStore,
@@ -38,6 +38,17 @@ impl ArchiveStore {
             Ok(available)
         })
         .await
+    }
+
+    /// The objects of a copy without a directory, as the mirror of its inventory has them. A deleted copy has no mirror.
+    pub(crate) async fn list_vanished(&self, copy: CopyId) -> Result<Listing, ArchiveRefusal> {
+        let mirrored = self.locked(copy, move |store| Ok(Inventories::of(store, copy, None).read()?.newest)).await?;
+        Ok(Listing { objects: Vec::new(), unreadable: mirrored.objects.into_keys().collect() })
+    }
+
+    /// Whether an object is damaged, and its hash unknown. Any contents are then better than none.
+    pub(crate) fn lacks_any(&self, copy: CopyId, name: &ObjectName) -> bool {
+        self.entry_of_damaged(copy, name).is_some_and(|entry| entry.hash.is_none())
     }
 
     /// Adds objects to the inventory that a merged copy should have had. They are then damaged, until they are put or deleted.

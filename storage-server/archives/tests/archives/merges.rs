@@ -52,6 +52,14 @@ async fn merged_leftover_refuses_the_tickets_for_it() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn objects_of_a_vanished_leftover_are_damage_of_the_home() {
+    let server = diverged().await;
+    std::fs::remove_dir_all(server.disk.path(&HOME.copy.to_string())).unwrap();
+    merge_leftover(&server).await;
+    assert_eq!(server.target.store.damage(PAIR.home.copy).await.unwrap(), damaged(1, "late"));
+}
+
+#[tokio::test(start_paused = true)]
 async fn object_that_the_leftover_has_lost_is_damage_of_the_home() {
     type Strike = fn(&Server);
     let accidents: [Strike; 2] = [|server| server.disk.damage(&file("late"), MIB), |server| server.disk.remove(&file("late"))];

@@ -4,7 +4,7 @@ use bursar_wire::{
     archives::{Archive, ArchiveLocation},
     device_groups::DeviceGroup,
     devices::Device,
-    moves::{Move, MoveStage},
+    moves::{Move, MoveReason, MoveStage},
     page::DryRun,
     sizes,
     store_points::StorePoint,
@@ -38,7 +38,10 @@ pub struct Copies {
 
 /// `bursar archive adopt`
 #[derive(Args, Clone, Debug)]
-#[command(after_help = "No object is lost: the former home and the other copies are merged into the new home.")]
+#[command(
+    after_help = "The former home and the other copies are merged into the new home. Objects that none of them has any more \
+                        are reported as damaged."
+)]
 pub struct Adopt {
     /// Directory of the copy, as `bursar archive copies` lists it
     #[arg(required_unless_present = "all")]
@@ -62,7 +65,7 @@ pub struct Adopt {
 /// A copy of an archive.
 #[derive(Serialize)]
 struct Listed {
-    /// `home`, `leftover`, `unknown` or `unfinished`.
+    /// `home`, `leftover`, `merging`, `unknown` or `unfinished`.
     kind: &'static str,
     device_name: Option<String>,
     location: ArchiveLocation,
@@ -76,8 +79,9 @@ impl From<UnknownCopy> for Listed {
 }
 
 impl From<Move> for Listed {
-    fn from(Move { stage, from, to, device_name, bytes, .. }: Move) -> Self {
-        Self { kind: "leftover", device_name, location: if stage == MoveStage::Switched { from } else { to }, bytes }
+    fn from(Move { stage, reason, from, to, device_name, bytes, .. }: Move) -> Self {
+        let kind = if reason == MoveReason::Recovery { "merging" } else { "leftover" };
+        Self { kind, device_name, location: if stage == MoveStage::Switched { from } else { to }, bytes }
     }
 }
 

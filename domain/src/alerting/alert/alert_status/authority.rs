@@ -6,6 +6,7 @@ use crate::{
     authority_node::{AuthorityNode, Intent},
     nouns::{AuthorityNodeId, ObjectRef},
     state::State,
+    store_point::Shortage,
     upgrade::{self, Machine},
 };
 
@@ -39,6 +40,14 @@ pub(super) fn no_failure_tolerance(state: &State) -> AlertStatus {
 
 pub(super) fn clock_skew(state: &State, node: AuthorityNodeId) -> AlertStatus {
     if voter(state, node).is_some_and(|row| row.clock_skewed) { whole(Reason::ClockDiffers, None) } else { AlertStatus::Inactive }
+}
+
+pub(super) fn disk_low(state: &State, node: AuthorityNodeId) -> AlertStatus {
+    match voter(state, node).and_then(|row| row.disk_shortage) {
+        Some(Shortage::Warning) => whole(Reason::DiskLow, None),
+        Some(Shortage::Critical) => whole(Reason::DiskFull, None),
+        None => AlertStatus::Inactive,
+    }
 }
 
 fn voter(state: &State, node: AuthorityNodeId) -> Option<&AuthorityNode> {

@@ -26,10 +26,12 @@ pub(super) async fn run(
     CleanupTask { leftover, generation }: CleanupTask,
     backoff: &mut Backoff,
 ) -> Result<(), JobError> {
-    // Before the query, so that its result is fresh.
     let _permit = local.cleanups.acquire().await;
-    let found = archives.reports.leftovers(LeftoverQuery::OfMove(id)).await?.pop().filter(|found| found.location == leftover);
-    let archive = found.ok_or_else(|| format!("the authority node does not know the leftover of {id}"))?.archive;
+    let fate = async || {
+        let found = archives.reports.leftovers(LeftoverQuery::OfMove(id)).await?.pop().filter(|found| found.location == leftover);
+        found.map(|found| found.archive).ok_or_else(|| format!("the authority node does not know the leftover of {id}"))
+    };
+    let archive = fate().await?;
     let reach = |home| archives.stores.reach(home, backoff.failures);
     if let ArchiveFate::Unmerged { home, terms } = archive {
         let merged = merge(Pair { id, leftover, home }, terms, reach(home)?, &local.store).await;
@@ -43,6 +45,11 @@ pub(super) async fn run(
             backoff.delay_min = began.elapsed() * PAUSE_FACTOR;
             confirmed
                 .map_err(|error| format!("keeping the leftover until the home on {} is verified: {error}", home.store_point))?;
+            // The read-back can take hours, in which an operator can adopt the leftover or another copy.
+            let (now, is_merged) = (fate().await?, matches!(archive, ArchiveFate::Unmerged { .. }));
+            if now.home() != Some(home) || (matches!(now, ArchiveFate::Unmerged { .. }) && !is_merged) {
+                return Err("keeping the leftover, because its archive has changed during the verification".into());
+            }
             info!(%id, copy = %leftover.copy, verified_copy = %home.copy, verified_on = %home.store_point, "deleting a leftover");
         }
         ArchiveFate::Deleted => info!(%id, copy = %leftover.copy, "deleting a leftover of a deleted archive"),

@@ -154,7 +154,11 @@ impl Reports {
             self.queued.notified().await;
         }
         let mut unsent = self.unsent();
-        from_fn(|| unsent.pop_first()).map(|(_, report)| report).take(REPORTS_MAX as usize).collect()
+        // A ledger that was restored to a lower level refuses a whole batch because of one newer report.
+        let level = unsent.values().next().map(Report::level);
+        from_fn(|| unsent.first_entry().filter(|first| Some(first.get().level()) == level).map(|first| first.remove()))
+            .take(REPORTS_MAX as usize)
+            .collect()
     }
 
     fn unsent(&self) -> MutexGuard<'_, BTreeMap<Subject, Report>> {

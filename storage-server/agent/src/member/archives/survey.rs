@@ -9,10 +9,10 @@ use std::{
 use bursar_archives::ArchiveStore;
 use bursar_domain::{
     Epoch, Level, StorePointId,
-    archive::{CopyId, Location},
+    archive::{CopyId, Location, Size},
     unknown_copy::{Contents, Label, SURVEYED_MAX, Survey},
 };
-use bursar_protocol::COPIES_PER_PAGE;
+use bursar_protocol::{ArchiveRefusalCode, COPIES_PER_PAGE};
 use tokio::time::{Instant, sleep};
 use tracing::{debug, warn};
 
@@ -20,6 +20,8 @@ use super::{Archives, jobs::JobError};
 
 /// How often the directories are listed. The authority is asked only about new ones.
 const INTERVAL: Duration = Duration::from_secs(30);
+/// How often it is asked for its unknown copies, although the disk has not changed. A leftover can become one.
+const RECORD_INTERVAL: Duration = Duration::from_secs(600);
 /// How often it is asked about all of them, which updates the labels of renamed devices.
 const FULL_INTERVAL: Duration = Duration::from_secs(24 * 3_600);
 
@@ -27,7 +29,8 @@ pub(super) async fn run(archives: &Archives, id: StorePointId, epoch: Epoch, sto
     archives.level.wait_for(Level::SIXTH).await;
     loop {
         let began = Instant::now();
-        let mut surveyor = Surveyor { archives, id, epoch, store, known: BTreeSet::new(), reported: None };
+        let mut surveyor =
+            Surveyor { archives, id, epoch, store, known: BTreeSet::new(), reported: BTreeMap::new(), compared_at: None };
         while began.elapsed() < FULL_INTERVAL {
             if let Err(error) = surveyor.round().await {
                 warn!(store_point = %id, %error, "cannot survey a store point, retrying");
@@ -62,16 +65,15 @@ struct Surveyor<'s> {
     /// The copies that the ledger has known in this epoch.
     known: BTreeSet<CopyId>,
     /// The other copies, as of the last complete round.
-    reported: Option<BTreeMap<CopyId, Contents>>,
+    reported: BTreeMap<CopyId, Contents>,
+    compared_at: Option<Instant>,
 }
 
 impl Surveyor<'_> {
     async fn round(&mut self) -> Result<(), JobError> {
-        if self.reported.is_some() {
+        if self.compared_at.is_some_and(|at| at.elapsed() < RECORD_INTERVAL) {
             let others = self.other_copies().await?;
-            if let (current, Ok(())) = self.describe(others).await
-                && self.reported == Some(current)
-            {
+            if self.describe(others).await? == self.reported {
                 return Ok(());
             }
         }
@@ -87,14 +89,13 @@ impl Surveyor<'_> {
         }
         let gone: Vec<_> = recorded.keys().copied().filter(|copy| !others.contains(copy)).collect();
         // The disk is read again after the ledger, because a task may have deleted a copy that the ledger knew until then.
-        let (current, all_read) = self.describe(others).await;
+        let current = self.describe(others).await?;
         let is_news = |(copy, contents): &(&CopyId, &Contents)| {
-            [Some(&recorded), self.reported.as_ref()].into_iter().flatten().all(|told| told.get(copy) != Some(contents))
+            [&recorded, &self.reported].iter().all(|told| told.get(copy) != Some(contents))
         };
         let found = current.iter().filter(is_news).map(|(copy, contents)| (*copy, contents.clone())).collect();
-        self.report(found, gone, !is_surveyed && all_read.is_ok()).await?;
-        all_read?;
-        self.reported = Some(current);
+        self.report(found, gone, !is_surveyed).await?;
+        (self.reported, self.compared_at) = (current, Some(Instant::now()));
         Ok(())
     }
 
@@ -104,16 +105,20 @@ impl Surveyor<'_> {
         Ok(&all - &self.known)
     }
 
-    /// One directory that cannot be read must not hide the others.
-    async fn describe(&self, copies: BTreeSet<CopyId>) -> (BTreeMap<CopyId, Contents>, Result<(), JobError>) {
-        let (mut described, mut all_read) = (BTreeMap::new(), Ok(()));
+    /// A directory that cannot be read counts as incomplete, so that it neither hides the others nor goes unnoticed.
+    async fn describe(&self, copies: BTreeSet<CopyId>) -> Result<BTreeMap<CopyId, Contents>, JobError> {
+        let mut described = BTreeMap::new();
         for copy in copies {
-            match self.store.describe(copy).await {
-                Ok(contents) => described.extend(contents.map(|contents| (copy, contents))),
-                Err(error) => all_read = Err(format!("cannot read {copy}: {error}").into()),
-            }
+            let contents = match self.store.describe(copy).await {
+                Err(error) if error.code == ArchiveRefusalCode::DiskError => {
+                    warn!(%copy, %error, "cannot read an unknown copy");
+                    Some(Contents { size: Size::default(), is_complete: false, seal: None, label: None })
+                }
+                described => described?,
+            };
+            described.extend(contents.map(|contents| (copy, contents)));
         }
-        (described, all_read)
+        Ok(described)
     }
 
     /// Whether the ledger has a complete survey, and the unknown copies that it has.

@@ -1,0 +1,178 @@
+//! Devices back up and archives move before, between and after the losses of history.
+//!
+//! `archives-recovered`: once the operator has adopted the unknown copies, each acknowledged object can be restored from the archive
+//! of its device, and no other copy remains to be merged. Every attempt of a put has a name of its own.
+
+use std::collections::BTreeMap;
+use std::error::Error;
+use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::time::Duration;
+
+use bursar_archives::{ArchiveClient, Endpoint};
+use bursar_domain::ServerId;
+use bursar_net::ClusterId;
+use bursar_protocol::{ByteRange, ObjectInfo, ObjectName, SignedTicket};
+use bursar_wire::archives::{Archive, ArchiveTicket, PlaceArchive, RequestTicket, TicketAccess};
+use bursar_wire::client::{Change, Client};
+use bursar_wire::devices::EnrolledDevice;
+use bursar_wire::moves::{CreateMove, Move};
+use bursar_wire::query::{Consistency, ListQuery};
+use bursar_wire::store_points::StorePoint;
+use bursar_wire::unknown_copies::{AdoptCopy, UnknownCopy};
+use serde::de::DeserializeOwned;
+use serde_json::json;
+use tokio::time::{Instant, sleep, timeout};
+
+use super::POLL_INTERVAL;
+use crate::checks::invariants::InvariantViolation;
+use crate::runtime::random::RandomStreams;
+use crate::simulation::Simulation;
+use crate::system::fleet::ClientFactory;
+
+const NAME: &str = "archives-recovered";
+const ENROLLMENT_KEY: &str = "the enrollment key of the devices in an emergency";
+/// A step that a fault delays for longer is skipped.
+const STEP_TIMEOUT: Duration = Duration::from_secs(5);
+const RECOVERY_TIMEOUT: Duration = Duration::from_secs(300);
+
+type Attempt<T = ()> = Result<T, Box<dyn Error + Send + Sync>>;
+
+pub(super) struct Devices {
+    clients: ClientFactory,
+    operator: Client,
+    progress: Mutex<Progress>,
+}
+
+#[derive(Default)]
+struct Progress {
+    rounds: u64,
+    /// By the number of their device.
+    acknowledged: BTreeMap<u64, Vec<ObjectName>>,
+}
+
+impl Devices {
+    pub async fn set_up(clients: ClientFactory) -> Result<Self, InvariantViolation> {
+        let operator = clients.client();
+        let policy = json!({ "cold_days": 365, "expired_days": 20, "cleanup_delay_seconds": 1, "move_timeout_seconds": 5 });
+        let configured = async {
+            operator.put("destinations/1/archive-policy", &policy, Change::default()).await?;
+            operator.post("device-groups", &json!({ "name": "devices" }), Change::default()).await?;
+            operator.put("device-groups/1/enrollment-key", &json!({ "key": ENROLLMENT_KEY }), Change::default()).await
+        };
+        configured.await.map_err(|error| InvariantViolation::new("setup", format_args!("cannot prepare archives: {error}")))?;
+        Ok(Self { clients, operator, progress: Mutex::default() })
+    }
+
+    /// A new device and all earlier ones put an object, start a move at random, and put another one while it runs.
+    pub async fn back_up(&self, simulation: &Simulation) {
+        let round = {
+            let mut progress = self.progress();
+            progress.rounds += 1;
+            progress.rounds
+        };
+        let device = async |device: u64| {
+            let mut dice = [0; 2];
+            RandomStreams::of_seed(simulation.plan.seed).stream(&format!("moves-{round}-{device}")).fill(&mut dice);
+            let archive = self.place(device).await?;
+            self.put(device, archive.id, format!("before-{round}-{device}")).await?;
+            if dice[0] % 4 > 0 {
+                let _refused_if_unsuitable = self.start_move(&archive, dice[0] / 4).await;
+            }
+            sleep(Duration::from_millis(u64::from(dice[1]) * 4)).await;
+            self.put(device, archive.id, format!("after-{round}-{device}")).await
+        };
+        futures_util::future::join_all((1..=round).map(|number| timeout(STEP_TIMEOUT, device(number)))).await;
+    }
+
+    /// Adopts unknown copies until all objects can be restored. Returns their number.
+    pub async fn check_recovery(&self) -> Result<usize, InvariantViolation> {
+        let deadline = Instant::now() + RECOVERY_TIMEOUT;
+        loop {
+            match self.adopt_and_restore().await {
+                Ok(objects) => return Ok(objects),
+                Err(error) if Instant::now() >= deadline => return Err(InvariantViolation::new(NAME, error)),
+                Err(_) => sleep(4 * POLL_INTERVAL).await,
+            }
+        }
+    }
+
+    async fn adopt_and_restore(&self) -> Attempt<usize> {
+        for copy in self.list::<UnknownCopy>("unknown-copies", None).await?.into_iter().filter(|copy| copy.complete) {
+            let request = AdoptCopy { directory: copy.location.directory, ..AdoptCopy::default() };
+            let path = format!("store-points/{}/adopt", copy.location.store_point);
+            // An earlier adoption can have taken it in, and a power loss can have taken its label.
+            let _refused = self.operator.post(&path, &request, Change::default()).await;
+        }
+        let acknowledged = self.progress().acknowledged.clone();
+        for (device, names) in &acknowledged {
+            let archive = self.list::<Archive>("archives", Some(format!("device_name=device-{device}"))).await?.pop();
+            let archive = archive.ok_or_else(|| format!("device {device} has no archive"))?;
+            let mut client = self.connect(archive.id, TicketAccess::Restore).await?;
+            for name in names {
+                let mut read = Vec::new();
+                client.get(name, ByteRange::ALL, &mut read).await.map_err(|error| format!("cannot restore {name}: {error}"))?;
+                if read != contents_of(name) {
+                    return Err(format!("{name} has other bytes than were put").into());
+                }
+            }
+        }
+        match self.list::<Move>("moves", None).await?.into_iter().find(|row| row.cleanup_pending || row.stage.is_active()) {
+            Some(unfinished) => Err(format!("move {} is not finished: {:?}", unfinished.id, unfinished.waiting_on).into()),
+            None => Ok(acknowledged.values().map(Vec::len).sum()),
+        }
+    }
+
+    /// Enrolls the device first, because the ledger may have lost it.
+    async fn place(&self, device: u64) -> Attempt<Archive> {
+        let (name, secret) = (format!("device-{device}"), format!("a simulated secret with many characters {device}"));
+        let enroll =
+            json!({ "key": ENROLLMENT_KEY, "guid": name, "name": name, "platform": "linux", "apps": [], "secret": secret });
+        let enrolled: EnrolledDevice = self.operator.post("devices/enroll", &enroll, Change::default()).await?.json()?;
+        Ok(self
+            .operator
+            .post("archives", &PlaceArchive { device: enrolled.id, destination: 1 }, Change::default())
+            .await?
+            .json()?)
+    }
+
+    async fn put(&self, device: u64, archive: u64, name: String) -> Attempt {
+        let name = ObjectName::parse(&name).expect("a short name in lower case");
+        let contents = contents_of(&name);
+        self.connect(archive, TicketAccess::Backup).await?.put(&ObjectInfo::of(name.clone(), &contents), &contents[..]).await?;
+        self.progress().acknowledged.entry(device).or_default().push(name);
+        Ok(())
+    }
+
+    async fn start_move(&self, archive: &Archive, choice: u8) -> Attempt {
+        let mut targets = self.list::<StorePoint>("store-points", None).await?;
+        targets.retain(|target| target.id != archive.home.store_point);
+        let to = targets[usize::from(choice).checked_rem(targets.len()).ok_or("there is no other store point")?].id;
+        self.operator.post("moves", &CreateMove { archive: archive.id, to }, Change::default()).await?;
+        Ok(())
+    }
+
+    async fn connect(&self, archive: u64, access: TicketAccess) -> Attempt<ArchiveClient> {
+        let request = RequestTicket { access, consistency: Consistency::default() };
+        let issued: ArchiveTicket =
+            self.operator.post(&format!("archives/{archive}/tickets"), &request, Change::default()).await?.json()?;
+        let endpoint = Endpoint {
+            addresses: issued.addresses.iter().map(|address| address.parse().expect("a valid address")).collect(),
+            cluster: ClusterId::new(&issued.cluster).expect("a valid cluster name"),
+            server: ServerId(issued.server),
+            authorities_pem: issued.ca_certificates,
+        };
+        Ok(self.clients.archive_client(endpoint, SignedTicket::new(issued.ticket.expose().to_owned())).await?)
+    }
+
+    async fn list<T: DeserializeOwned>(&self, path: &str, filter: Option<String>) -> Attempt<Vec<T>> {
+        Ok(self.operator.page(path, &ListQuery { filter, limit: Some(1_000), ..ListQuery::default() }).await?.items)
+    }
+
+    fn progress(&self) -> MutexGuard<'_, Progress> {
+        self.progress.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+fn contents_of(name: &ObjectName) -> Vec<u8> {
+    name.as_str().repeat(100).into_bytes()
+}
