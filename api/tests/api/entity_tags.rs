@@ -77,7 +77,7 @@ async fn world_of_everything() -> World {
     let world = World::new().await;
     let vault = world.vault().await;
     let ark = world.server(vault, "ark");
-    world.store_point(ark, "shelf");
+    world.find_unknown_copy(world.store_point(ark, "shelf"));
     world.mark_offline(ark);
     crate::notifications::enqueue_message(&world).await;
     assert_eq!(world.post("/api/v1/cluster/members", &json!({})).send().await.status, StatusCode::CREATED);

@@ -4,10 +4,12 @@ use axum::http::StatusCode;
 use bursar_api::Authority;
 use bursar_domain::{
     Actor, ArchiveId, Hash, MoveId, ServerId, StorePointId,
-    archive::{self, Location, Report, Size, Status},
+    archive::{self, CopyId, Location, Report, Size, Status},
     archive_move::Progress,
     store_point::Space,
+    unknown_copy::{self, Survey},
 };
+use bursar_testing::Fleet;
 use serde_json::{Value, json};
 
 use super::{TestRequest, TestResponse, World};
@@ -80,6 +82,14 @@ impl World {
 
     pub fn report_on_archives(&self, server: ServerId, report: Report) {
         self.authority.command(Actor::Server(server), archive::Command::Report { server, reports: vec![report] }.into());
+    }
+
+    /// Its server finds a copy on a store point.
+    pub fn find_unknown_copy(&self, store_point: StorePointId) {
+        let (state, copy) = (self.authority.state(), CopyId::parse(&format!("{}.1-1", "07".repeat(16))).unwrap());
+        let (found, server) = (vec![(copy, Fleet::contents("ann"))], state.store_points().get(store_point).unwrap().server);
+        let survey = Survey { store_point, epoch: state.epoch(), found, gone: Vec::new(), is_last: true };
+        self.authority.command(Actor::Server(server), unknown_copy::Command::Report(survey).into());
     }
 
     pub fn report_size(&self, archive: u64, bytes: u64) {
