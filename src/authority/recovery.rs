@@ -30,6 +30,7 @@ pub async fn restore_command(world: &World, arguments: &Restore) -> Result<(), R
     let Restored { backup, started, expected_addresses } = restore(world, restoring).await?;
     println!("Cluster {} restored from its backup of {}. All later changes are lost.", backup.cluster, backup.taken_at);
     println!("Make sure that no former node runs: a majority of them would continue as a second cluster.");
+    println!("Later backups of devices are still on the disks. When the storage servers are back, run `bursar archive copies`.");
     println!("The retention policy is off. If the cluster had one, set it again with `bursar cluster retention`.");
     if !expected_addresses.is_empty() && !expected_addresses.contains(&control_address) {
         eprintln!(

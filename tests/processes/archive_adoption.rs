@@ -158,6 +158,40 @@ async fn disk_is_attached_to_a_new_cluster() {
 }
 
 #[tokio::test]
+async fn device_with_the_name_of_another_is_adopted_only_on_request() {
+    let back_up_ann = |vault: &Vault| {
+        let shell = Manual::of(&vault.fleet, &[]).shell;
+        shell.output_of("bursar device-group enrollment laptops --out laptops.toml");
+        shell.output_of("bursar device enroll laptops.toml --dir ann --name ann --no-apps");
+        shell.output_of("bursar archive put --device-dir ann --destination 1 laptops.toml");
+    };
+    let former = Vault::new(Fleet::single_node().await, 1, 1).await;
+    back_up_ann(&former);
+    let copy = read::<Archive>(&former.client, "archives/1").await.home.directory;
+    let Vault { servers, fleet: mut lost, directories, .. } = former;
+    drop(servers);
+    lost.kill_all();
+    let vault = Vault::new(Fleet::single_node().await, 1, 1).await;
+    back_up_ann(&vault);
+    vault.attach(&directories[&1]);
+    vault.until_unknown_copies(1).await;
+    let refusal = |command: &str| {
+        let output = vault.fleet.run_command(command.split(' '));
+        assert!(!output.status.success(), "{command}: {output:?}");
+        stderr_of(&output)
+    };
+
+    for command in ["archive adopt --all --dry-run", "archive adopt --all"] {
+        assert!(refusal(command).contains("Another device is named “ann”"), "{command}");
+    }
+    vault.run(&format!("archive adopt {}/", directories[&1].join(copy).display()));
+    let ambiguity = refusal("archive objects ann");
+    let listed: Vec<_> = ambiguity.split_whitespace().filter(|word| word.starts_with("device:id:")).collect();
+    assert_eq!(listed.len(), 2, "{ambiguity}");
+    assert!(vault.run(&format!("archive objects {}", listed[1])).contains("laptops.toml"));
+}
+
+#[tokio::test]
 async fn abandoned_archive_comes_back_with_its_disk() {
     let vault = Vault::new(Fleet::single_node().await, 1, 2).await;
     let archive = create_archive(&vault.client, 1).await;

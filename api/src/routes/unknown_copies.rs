@@ -76,7 +76,7 @@ async fn read(Id(id): Id, read_request: ReadRequest<ReadQuery>) -> HandlerResult
 /// The former home and the other unknown copies of the archive are merged into it. If its device has got another archive in the
 /// destination, the copy is merged into that one instead. A device that is known only from the copy's label is created, which
 /// requires `device.edit`. A dry run names these effects in warnings with the codes `copy_merged`, `device_created` and
-/// `epoch_started`. Requires feature level 6.
+/// `epoch_started`, and `device_name_in_use` if another device has the name of the new one. Requires feature level 6.
 #[utoipa::path(post, path = "/api/v1/store-points/{id}/adopt", tag = "archives", operation_id = "adopt_copy",
     params(("id" = u64, Path)), request_body = AdoptCopy,
     security(("token" = ["storage.archive.move"])),
@@ -85,15 +85,17 @@ async fn read(Id(id): Id, read_request: ReadRequest<ReadQuery>) -> HandlerResult
 async fn adopt(State(service): State<Service>, Id(id): Id, mutation: Mutation<AdoptCopy>) -> HandlerResult {
     let epoch = Epoch::starting_at(Timestamp(service.clock.now_unix_ms()));
     let command = mutation.body.command(StorePointId(id), service.ticket_signer.public_key(), epoch)?;
-    let preview = |state: &_, records: &[Record]| records.iter().filter_map(|record| effect(state, &record.event)).collect();
+    let preview = |state: &_, records: &[Record]| {
+        records.iter().flat_map(|record| [effect(state, &record.event), namesake(state, &record.event)]).flatten().collect()
+    };
     service.change_with_preview(mutation.call, command, preview).await
 }
 
 fn effect(state: &domain::State, event: &Event) -> Option<Warning> {
     let (code, detail) = match event {
-        Event::Move(archive_move::Event::Recovered { archive, route, .. }) => {
+        Event::Move(archive_move::Event::Recovered { route, .. }) => {
             let copy = described(state, route.from, route.bytes);
-            ("copy_merged", format!("The copy {copy} is merged into {archive}, and then deleted."))
+            ("copy_merged", format!("The copy {copy} is merged into the archive of its device, and then deleted."))
         }
         Event::Device(device::Event::Adopted { name, .. }) => {
             ("device_created", format!("The device “{name}” is created. It must enroll again to back up."))
@@ -107,6 +109,14 @@ fn effect(state: &domain::State, event: &Event) -> Option<Warning> {
         _ => return None,
     };
     Some(Warning { code: code.to_owned(), detail })
+}
+
+/// A reinstalled device has its former name and a new GUID. Its two archives cannot be joined after the adoption.
+fn namesake(state: &domain::State, event: &Event) -> Option<Warning> {
+    let Event::Device(device::Event::Adopted { device, name, .. }) = event else { return None };
+    let other = state.devices().iter().find(|row| row.id != *device && row.name.as_str().eq_ignore_ascii_case(name.as_str()))?;
+    let detail = format!("Another device is named “{name}”, with the ID {}. It does not get these backups.", other.id.0);
+    Some(Warning { code: "device_name_in_use".to_owned(), detail })
 }
 
 /// A warning with the code `other_copy` for each copy of an archive besides its home. `fate` says what happens to leftovers.

@@ -6,7 +6,7 @@
 //! <copy>/label                     the device that it belongs to
 //! <copy>/damaged.<name>            empty: the object was found damaged
 //! <copy>/seal.<generation>         empty: a move has sealed the copy
-//! <copy>/upload.<number>           temporary
+//! <copy>/upload.<anything>         temporary
 //! <copy>.incoming/object.<name>    an object that a move has verified and synced
 //! <copy>.incoming/part.<name>      the beginning of one
 //! <copy>.deleted/                  temporary

@@ -118,7 +118,7 @@ rules! {
         fleet.run(ADMINISTRATOR, drain::Command::Start { source: Storage::Server(ServerId(2)), options });
         let waits = |fleet: &Fleet| {
             when(fleet, Fleet::LEADER, drain::Command::Finish { drain: DrainId(1) }).then([]);
-            let drain = fleet.state().drains().get(DrainId(1)).unwrap();
+            let drain = fleet.state().drains().get(DrainId(1)).expect("the drain");
             progress(fleet.state(), drain, fleet.now).waiting_on.iter().map(|wait| wait.reason).collect::<Vec<_>>()
         };
         assert_eq!(waits(&fleet), [WaitReason::Survey]);
@@ -147,7 +147,7 @@ rules! {
         fleet.run(ADMINISTRATOR, Fleet::adoption(SOURCE, STRANGER));
         let adopted = fleet.archive(ArchiveId(2));
         assert_eq!((adopted.home.copy, adopted.status, unmerged(&fleet, adopted.id)), (newer, Status::Active, vec![SOURCE]));
-        assert_eq!(fleet.state().devices().get(adopted.device).unwrap().revocation, Some(Revocation::UntilEnrollment));
+        assert_eq!(fleet.state().devices().get(adopted.device).expect("the device").revocation, Some(Revocation::UntilEnrollment));
         assert!(firing(&fleet, alert::Kind::UnknownCopies).is_empty());
         when(&fleet, ADMINISTRATOR, Fleet::adoption(TARGET, newer)).then([]).returns(Effect::Unchanged, ArchiveId(2));
     }
@@ -341,7 +341,7 @@ rules! {
             store_point: StorePointId(3),
             server: ServerId(1),
             name: name("returned"),
-            path: AbsolutePath::parse("path", "/mnt").unwrap(),
+            path: AbsolutePath::parse("path", "/mnt").expect("a valid path"),
             directory: "CrashPlanArchive_m1x1".into(),
             flags: store_point::Flags::default(),
             quota: store_point::Quota::Unlimited,

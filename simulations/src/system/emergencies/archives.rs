@@ -100,7 +100,7 @@ impl Devices {
         for copy in self.list::<UnknownCopy>("unknown-copies", None).await?.into_iter().filter(|copy| copy.complete) {
             let request = AdoptCopy { directory: copy.location.directory, ..AdoptCopy::default() };
             let path = format!("store-points/{}/adopt", copy.location.store_point);
-            // An earlier adoption can have taken it in, and a power loss can have taken its label.
+            // An earlier adoption can have taken it in, and a copy without objects can lack its label.
             let _refused = self.operator.post(&path, &request, Change::default()).await;
         }
         let acknowledged = self.progress().acknowledged.clone();

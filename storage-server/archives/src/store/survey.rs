@@ -21,7 +21,7 @@ use bursar_protocol::ArchiveRefusal;
 use super::{ArchiveStore, measure};
 use crate::{
     inventory::{fact_of, line},
-    layout::{INCOMING, LABEL, OBJECT, if_found, incoming_name, object_names},
+    layout::{INCOMING, LABEL, OBJECT, UPLOAD, if_found, incoming_name, object_names},
     object::is_damage,
 };
 
@@ -53,13 +53,18 @@ impl ArchiveStore {
         .await
     }
 
-    /// Gives a complete copy its label. The file is not synced: the next survey replaces one that a power failure has torn.
+    /// Durably gives a complete copy its label. After a restore of the authority, nothing else may know its device.
     pub async fn label(&self, copy: CopyId, label: Label) -> Result<(), ArchiveRefusal> {
         self.locked(copy, move |store| {
             let Some(folder) = if_found(store.root()?.open(&copy.to_string()))? else { return Ok(()) };
             if read_label(&*folder)?.as_ref() != Some(&label) {
-                if_found(folder.remove(LABEL))?;
-                folder.append_file(LABEL)?.append(text_of(&label).as_bytes())?;
+                let temporary = format!("{UPLOAD}{LABEL}");
+                if_found(folder.remove(&temporary))?;
+                let mut file = folder.append_file(&temporary)?;
+                file.append(text_of(&label).as_bytes())?;
+                file.sync()?;
+                folder.rename(&temporary, LABEL)?;
+                folder.sync()?;
             }
             Ok(())
         })

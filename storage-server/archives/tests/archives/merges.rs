@@ -1,7 +1,7 @@
 //! Merges. The server under test has the former home; the copy on its second disk has become the home, and the two have diverged.
 
 use bursar_archives::{Pair, Source, merge, read_back};
-use bursar_domain::archive::Size;
+use bursar_domain::{archive::Size, unknown_copy::Label};
 use bursar_protocol::{Access, ArchiveRefusalCode as Code, MergeTerms, Ticket};
 
 use crate::support::{HOME, MIB, MOVE, ROUTE, Server, code, damaged, file, generation, object};
@@ -71,4 +71,15 @@ async fn object_that_the_leftover_has_lost_is_damage_of_the_home() {
         let confirmed = read_back(PAIR, Source::Local(server.target.store.clone()), &server.disk.store).await;
         assert_eq!(code(confirmed), Code::ObjectDamaged);
     }
+}
+
+#[tokio::test(start_paused = true)]
+async fn label_is_synced_and_can_be_replaced() {
+    let server = Server::start().await;
+    for name in ["ann", "renamed"] {
+        let label = Label { guid: "5f0c".into(), name: name.into(), platform: "linux".into() };
+        server.disk.store.label(HOME.copy, label.clone()).await.unwrap();
+        assert_eq!(server.disk.reopen().describe(HOME.copy).await.unwrap().unwrap().label, Some(label));
+    }
+    assert_eq!(server.disk.faults.synced_files().iter().filter(|name| name.ends_with("label")).count(), 2);
 }

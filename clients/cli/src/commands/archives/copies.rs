@@ -2,6 +2,7 @@
 
 use bursar_wire::{
     archives::{Archive, ArchiveLocation},
+    client::Change,
     device_groups::DeviceGroup,
     devices::Device,
     moves::{Move, MoveReason, MoveStage},
@@ -16,7 +17,7 @@ use serde::Serialize;
 
 use super::{lookup::ArchiveReference, views::short_location};
 use crate::{
-    failure::{Exit, Failure},
+    failure::{Exit, Failure, Invocation},
     fields::Fields,
     object::ApiObject,
     options::{ChangeOptions, ListOptions, VersionOptions},
@@ -132,7 +133,7 @@ impl Adopt {
     pub(super) async fn run(self, session: &mut Session<'_>) -> Result<(), Failure> {
         let store_point = session.find_optional::<StorePoint>(self.store_point.as_deref()).await?;
         let request = AdoptCopy {
-            directory: self.directory.as_deref().unwrap_or_default().trim().trim_end_matches('/').to_ascii_lowercase(),
+            directory: self.directory.as_deref().map(last_component).unwrap_or_default().to_ascii_lowercase(),
             device: session.find_optional::<Device>(self.device.as_deref()).await?,
             device_group: session.find_optional::<DeviceGroup>(self.group.as_deref()).await?,
         };
@@ -153,28 +154,26 @@ impl Adopt {
         let mut copies = matching::<UnknownCopy>(session, filter.clone()).await?;
         copies.sort_by_key(|copy| (copy.guid.clone(), !copy.complete, copy.device_guid.is_none()));
         copies.dedup_by(|later, first| later.guid == first.guid);
-        let mut adopted = Vec::new();
-        for UnknownCopy { location, device_name, .. } in copies {
-            let request = AdoptCopy { directory: location.directory.clone(), ..request.clone() };
-            let described =
-                format!("{} of {} on {}", location.directory, or_dash(device_name.as_ref()), short_location(&location));
-            match session.client.post(&path(location.store_point), &request, self.options.change()).await.map_err(Failure::from) {
-                Ok(answer) if self.options.dry_run => {
-                    session.console.eprintln(&format!("would adopt {described}"))?;
-                    session.show_warnings(&answer.json::<DryRun>()?.warnings)?;
-                }
-                Ok(answer) => {
-                    session.console.eprintln(&format!("adopted {described}"))?;
-                    adopted.push(answer.json::<Archive>()?);
-                }
+        let (mut adopted, mut refused) = (Vec::new(), 0);
+        for copy in copies {
+            match self.adopt_one_of_all(session, copy, &request).await {
+                Ok(archive) => adopted.extend(archive),
                 Err(failure) if matches!(failure.exit, Exit::Conflict | Exit::Usage) => {
-                    session.console.eprintln(&format!("error: {failure}"))?
+                    refused += 1;
+                    session.console.eprintln(&format!("error: {failure}"))?;
+                    if let Some(hint) = failure.hint {
+                        session.console.eprintln(&format!("hint: {}", hint.text(&Invocation::default())))?;
+                    }
                 }
                 Err(failure) => return Err(failure),
             }
         }
         if self.options.dry_run {
-            return session.console.eprintln("dry run, nothing was changed");
+            session.console.eprintln("dry run, nothing was changed")?;
+            return match refused {
+                0 => Ok(()),
+                _ => Err(Failure::new(Exit::Failed, format!("Copies that cannot be adopted: {refused}."), LIST)),
+            };
         }
         session
             .show(&serde_json::json!({ "items": adopted }), || format!("{} adopted", counted(adopted.len() as u64, "archive")))?;
@@ -183,6 +182,41 @@ impl Adopt {
             left => Err(Failure::new(Exit::Failed, format!("Unknown copies that remain: {left}."), LIST)),
         }
     }
+
+    /// A dry run comes first, for its warnings. Returns `None` if that is all that the user wants.
+    async fn adopt_one_of_all(
+        &self,
+        session: &mut Session<'_>,
+        UnknownCopy { location, device_name, .. }: UnknownCopy,
+        request: &AdoptCopy,
+    ) -> Result<Option<Archive>, Failure> {
+        let (path, request) =
+            (path(location.store_point), AdoptCopy { directory: location.directory.clone(), ..request.clone() });
+        let described = format!("{} of {} on {}", location.directory, or_dash(device_name.as_ref()), short_location(&location));
+        let preview = Change { dry_run: true, ..Change::default() };
+        let DryRun { warnings, .. } = session.client.post(&path, &request, preview).await?.json()?;
+        if let Some(namesake) = warnings.iter().find(|warning| warning.code == "device_name_in_use") {
+            let hint = format!(
+                "If it is the same computer, run `bursar archive adopt {} --device ID`. If not, omit --device.",
+                location.directory
+            );
+            return Err(Failure::new(Exit::Conflict, format!("Skipped {described}. {}", namesake.detail), LIST).with_hint(hint));
+        }
+        // An idempotency key is for one request. An adoption can be repeated without one.
+        let archive = if self.options.dry_run {
+            None
+        } else {
+            Some(session.client.post(&path, &request, Change::default()).await?.json()?)
+        };
+        session.console.eprintln(&format!("{} {described}", if archive.is_some() { "adopted" } else { "would adopt" }))?;
+        session.show_warnings(&warnings)?;
+        Ok(archive)
+    }
+}
+
+/// Users also paste the whole path of a directory.
+fn last_component(path: &str) -> &str {
+    path.trim().rsplit('/').find(|name| !name.is_empty()).unwrap_or_default()
 }
 
 fn path(store_point: u64) -> String {

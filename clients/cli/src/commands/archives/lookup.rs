@@ -59,6 +59,10 @@ impl ArchiveReference {
                 Ok(id) => of_device(session, version, id).await,
                 Err(_) => matching(session, version, format!("device_name={device}")).await,
             },
+            Err(mut failure) if failure.exit == Exit::Usage && !failure.details.is_empty() => {
+                failure.details.iter_mut().filter(|line| line.starts_with("id:")).for_each(|line| line.insert_str(0, "device:"));
+                Err(failure.with_hint("Name one of them as it is listed here. Without `device:`, an ID is that of an archive."))
+            }
             Err(failure) => Err(failure),
         }
     }

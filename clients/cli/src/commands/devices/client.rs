@@ -15,7 +15,7 @@ use tokio::time::sleep;
 
 use crate::{
     Console,
-    failure::{Exit, Failure, Next},
+    failure::{Cause, Exit, Failure, Next},
     options::Format,
     output,
 };
@@ -139,8 +139,14 @@ pub(crate) fn explain(error: DeviceError) -> Failure {
             Failure { next: "bursar device enroll --help".into(), token_fault: None, ..failure }
         }
         DeviceError::Client(error @ ClientError::Unreachable { .. }) => {
-            let failure = Failure::from(error).with_hint("Check that the device can reach the URLs in its enrollment file.");
-            Failure { next: Next::Help, ..failure }
+            let failure = Failure { next: Next::Help, ..Failure::from(error) };
+            if failure.cause != Cause::UntrustedCertificate {
+                return failure.with_hint("Check that the device can reach the URLs in its enrollment file.");
+            }
+            let cause =
+                "The certificate of the authority node is not signed by the certificate authority in the enrollment file.";
+            Failure { cause: cause.into(), ..failure }
+                .with_hint("Enroll the device with a current enrollment file of this cluster.")
         }
         DeviceError::Client(error) => error.into(),
         error => Failure::usage(error.to_string(), "bursar device enroll --help"),

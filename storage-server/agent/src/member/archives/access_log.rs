@@ -24,7 +24,8 @@ use super::Archives;
 const DELAY: Duration = Duration::from_secs(1);
 const PERIOD: Duration = Duration::from_secs(300);
 
-type Client = (ArchiveGuid, Option<Actor>);
+/// With whether it deletes, so that a first deletion does not wait for the period of earlier reads.
+type Client = (ArchiveGuid, Option<Actor>, bool);
 
 #[derive(Default)]
 pub(super) struct AccessLog {
@@ -34,7 +35,7 @@ pub(super) struct AccessLog {
 
 impl AccessLog {
     pub(super) fn add(&self, guid: ArchiveGuid, summary: AccessSummary) {
-        match self.unreported().entry((guid, summary.by)) {
+        match self.unreported().entry((guid, summary.by, summary.deleted.is_some())) {
             Entry::Occupied(mut earlier) => earlier.get_mut().add(summary),
             Entry::Vacant(none) => drop(none.insert(summary)),
         }
@@ -46,7 +47,7 @@ impl AccessLog {
         reported_at.retain(|_, at| at.elapsed() < PERIOD);
         let due: Vec<_> = self.unreported().extract_if(.., |client, _| !reported_at.contains_key(client)).collect();
         reported_at.extend(due.iter().map(|(client, _)| (*client, Instant::now())));
-        due.into_iter().map(|((guid, _), summary)| Report::Accessed { guid, summary }).collect()
+        due.into_iter().map(|((guid, ..), summary)| Report::Accessed { guid, summary }).collect()
     }
 
     fn unreported(&self) -> MutexGuard<'_, BTreeMap<Client, AccessSummary>> {
