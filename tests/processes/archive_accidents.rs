@@ -6,6 +6,7 @@ use bursar_wire::{
     alerts::AlertCondition,
     archives::{Archive, TicketAccess},
     client::Change,
+    drains::Drain,
     moves::MoveStage,
 };
 use serde_json::json;
@@ -100,6 +101,26 @@ async fn home_that_returns_without_the_archive_is_repaired() {
     scene.clean_up(id).await;
     assert_restorable(&scene.vault.client, scene.archive.id, &scene.objects).await;
     scene.until_alert(true).await;
+}
+
+#[tokio::test]
+async fn drain_moves_what_is_intact_and_keeps_the_rest_until_the_loss_is_accepted() {
+    let mut scene = Scene::new(&[5_000; 3]).await;
+    let (vault, source) = (&scene.vault, scene.vault.directory_of(&scene.archive));
+    fs::write(source.join("object.1.0"), "").expect("the file is truncated");
+    scene.objects.retain(|name, _| name.as_str() != "1.0");
+    let drain = json!({ "store_point": scene.archive.home.store_point });
+    vault.client.post("drains", &drain, Change::default()).await.expect("a drain");
+
+    let waits = async || read::<Drain>(&vault.client, "drains/1").await.waiting_on;
+    until("the leftover is kept", async || waits().await.into_iter().find(|wait| wait.code == "copy_needed")).await;
+    assert_eq!(read::<Archive>(&vault.client, "archives/1").await.home.store_point, scene.other_store_point());
+    scene.until_alert(false).await;
+    assert!(scene.failed_verification().contains("1.0") && source.exists());
+
+    assert!(vault.fleet.run_command(["archive", "delete", "laptop-1", "1.0", "--yes"]).status.success());
+    until("the leftover is deleted", async || (!source.exists()).then_some(())).await;
+    assert_restorable(&vault.client, scene.archive.id, &scene.objects).await;
 }
 
 #[tokio::test]

@@ -27,6 +27,7 @@ mod failover_members;
 mod failover_pause;
 mod failover_quorum;
 mod failure_detection;
+mod file_systems;
 mod high_latency;
 mod install_manual;
 mod interrupted_setup;

@@ -31,9 +31,10 @@ use crate::{
     time::Timestamp,
 };
 
+pub use progress::digest_with_damage;
 pub(crate) use progress::{record_error, record_progress};
 pub use rules::{ACTIVE_MAX, can_clean};
-pub(crate) use rules::{decide, end};
+pub(crate) use rules::{can_drain, decide, end};
 
 /// The time that a server gets to report the damage that has made a move fail.
 const DAMAGE_REPORT_MS: u64 = 10_000;
@@ -384,7 +385,7 @@ pub(crate) fn evolve(state: &mut State, event: &Event, stamp: Stamp) {
             change(state, id, stamp, |row| {
                 (row.stage, row.cleanup) = (Stage::Switched, Some(Cleanup::Scheduled { at: cleanup_at }))
             });
-            // The target has verified every object of the new home.
+            // The target has verified every object that it has. If it lacks any, the next event says so.
             archive::change(state, archive, stamp, |archive| {
                 (archive.home, archive.moving, archive.move_failed_at, archive.damage) = (home, None, None, None);
             });

@@ -113,7 +113,8 @@ fn planner_waits(state: &State, destination: &Destination, drain: &Drain, is_mov
         if holdings.stored.archives > 0 && !store_point::can_be_source(state, row.id) {
             waits.push(wait(WaitReason::SourceOffline, row.id.into(), None));
         } else if holdings.damaged.archives > 0 {
-            let damaged = archive::on_store_point(state, row.id).find(|row| row.damage.is_some() && row.status.is_stored());
+            let damaged =
+                archive::on_store_point(state, row.id).find(|row| !archive_move::can_drain(state, row) && row.status.is_stored());
             waits.extend(damaged.map(|archive| wait(WaitReason::ArchiveDamaged, archive.id.into(), None)));
         }
     }

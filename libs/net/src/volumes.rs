@@ -66,6 +66,11 @@ pub trait Folder: Send {
     /// The space of the file system.
     fn space(&self) -> io::Result<Space>;
 
+    /// Identifies the file system where several [devices](Space::device) share its space, as the subvolumes of btrfs do.
+    fn shared_device(&self) -> Option<u64> {
+        None
+    }
+
     /// Disk usage of all contents in bytes, recursively. It visits every entry.
     fn used_bytes(&self) -> io::Result<u64>;
 }

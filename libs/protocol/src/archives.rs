@@ -158,6 +158,8 @@ pub enum CopyOperation {
     ReadLeftover(ObjectInfo),
     /// From a leftover to the home: `Done`, once the home has fetched the objects that it lacked.
     Merge(MergeTerms),
+    /// Like `List`: the objects that are known to be damaged, as they were stored. Those with an unknown hash are unreadable.
+    ListDamaged,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]

@@ -364,6 +364,7 @@ fn add_data_path(samples: &mut BTreeMap<&'static str, Sample>) {
     }
     every! { samples, CopyOperation:
         "copy_operation.list": CopyOperation::List => CopyOperation::List,
+        "copy_operation.list_damaged": CopyOperation::ListDamaged => CopyOperation::ListDamaged,
         "copy_operation.merge": CopyOperation::Merge(_) => CopyOperation::Merge(terms()),
         "copy_operation.seal": CopyOperation::Seal => CopyOperation::Seal,
         "copy_operation.read": CopyOperation::Read(_) => CopyOperation::Read(vec![(object(), 1)]),

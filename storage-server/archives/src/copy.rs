@@ -4,6 +4,7 @@
 //! until little is left. The last pass follows the seal.
 
 mod batch;
+mod manifest;
 mod outgoing;
 mod source;
 
@@ -16,18 +17,20 @@ use bursar_domain::{
     store_point::Quota,
 };
 use bursar_net::Folder;
-use bursar_protocol::{ArchiveRefusal, ArchiveRefusalCode as Code, ObjectInfo, ObjectName, PAGE_OBJECTS_MAX};
+use bursar_protocol::{ArchiveRefusal, ArchiveRefusalCode as Code, Listing, ObjectInfo, ObjectName, PAGE_OBJECTS_MAX};
 
 use crate::{
     ArchiveStore, ClientError,
     channel::malformed,
     inventory::{Inventory, InventoryFile},
     layout::{self, INVENTORY, OBJECT, PART, file_name, if_found, incoming_name, object_names},
-    object::{self, Checksum, ObjectReader},
+    object::{Checksum, ObjectReader},
     pacer::Pacer,
     store::{Limits, Reservation, StoreError},
 };
 use batch::{Batch, Rejected, discard};
+pub(crate) use manifest::Manifest;
+pub use manifest::OnDamage;
 pub(crate) use outgoing::{Outgoing, Piece};
 pub use source::Source;
 pub(crate) use source::SourceClient;
@@ -81,13 +84,6 @@ fn inconsistent(detail: String) -> CopyError {
     CopyError { failure: Failure::SourceUnavailable, is_retryable: true, detail }
 }
 
-impl Copied {
-    fn of(objects: &[ObjectInfo]) -> Self {
-        let size = Size { bytes: objects.iter().map(|object| object.size).sum(), objects: objects.len() as u64 };
-        Self { digest: object::digest(objects), size }
-    }
-}
-
 /// Copies the archive of a move to `target` and seals the source. `progress` receives the bytes of the new copy.
 ///
 /// A later call resumes an interrupted one, and never changes a complete copy. Only one call per move may run at a time.
@@ -99,15 +95,27 @@ pub async fn copy(
     quota: Quota,
     progress: impl Fn(u64) + Send + Sync,
 ) -> Result<Copied, CopyError> {
+    copy_with(OnDamage::Fail, id, route, source, target, quota, progress).await
+}
+
+/// Like [`copy`], which fails at the first damaged object.
+pub async fn copy_with(
+    on_damage: OnDamage,
+    id: MoveId,
+    route: Route,
+    source: Source,
+    target: &ArchiveStore,
+    quota: Quota,
+    progress: impl Fn(u64) + Send + Sync,
+) -> Result<Copied, CopyError> {
     let copy = route.to.copy;
     let (folder, is_complete) = target.locked(copy, move |store| begin(store, copy)).await?;
-    let listing = target.list_folder(folder).await?;
     if is_complete {
-        return match listing.unreadable.first() {
-            Some(name) => Err(Code::ObjectDamaged.because(format!("object {name} is damaged")).into()),
-            None => Ok(Copied::of(&listing.objects)),
-        };
+        let manifest = target.manifest(copy, on_damage).await?;
+        let manifest = manifest.map_err(|name| Code::ObjectDamaged.because(format!("object {name} is damaged")))?;
+        return Ok(manifest.copied(manifest.intact.len()));
     }
+    let listing = target.list_folder(folder).await?;
     target.prepare_for(quota).await?;
     let mut copier = Copier {
         source: SourceClient::new(source, id, route),
@@ -116,6 +124,8 @@ pub async fn copy(
         limits: Limits { quota, reserve_percent: route.reserve_percent },
         present: listing.objects.into_iter().map(|object| (object.name.clone(), object)).collect(),
         progress: &progress,
+        on_damage,
+        has_met_damage: false,
     };
     copier.remove(OBJECT, listing.unreadable).await?;
     for _ in 0..PASSES_MAX {
@@ -125,12 +135,17 @@ pub async fn copy(
     }
     copier.source.seal().await?;
     bursar_net::point!("archive.copy.sealed");
-    let (objects, _) = copier.pass().await?;
-    if !copier.present.values().eq(&objects) {
+    let (manifest, _) = copier.pass().await?;
+    if !manifest.intact.iter().all(|object| copier.present.contains_key(&object.name)) {
         return Err(inconsistent("the sealed source did not send all its objects".to_owned()));
     }
-    let copied = Copied::of(&objects);
-    target.locked(copy, move |store| finish(store, copy, &Inventory::of(&objects))).await?;
+    let (copied, inventory) = (manifest.copied(copier.present.len()), manifest.inventory());
+    let lacks_objects = copier.present.len() < inventory.objects.len();
+    target.locked(copy, move |store| finish(store, copy, &inventory)).await?;
+    if lacks_objects {
+        // The audit makes them known as damage.
+        target.damage(copy).await?;
+    }
     Ok(copied)
 }
 
@@ -172,28 +187,62 @@ struct Copier<'c> {
     /// The verified and synced objects of the incoming copy.
     present: BTreeMap<ObjectName, ObjectInfo>,
     progress: &'c (dyn Fn(u64) + Send + Sync),
+    on_damage: OnDamage,
+    /// From then on, it leaves out what the source knows to be damaged.
+    has_met_damage: bool,
 }
 
 impl Copier<'_> {
-    /// Returns the listing of the source, and how many bytes of it were missing.
-    async fn pass(&mut self) -> Result<(Vec<ObjectInfo>, u64), CopyError> {
-        let listing = self.source.list().await?;
-        if let Some(name) = listing.unreadable.first() {
-            return Err(self.suspect(name).await);
+    /// Returns what the source holds, and how many bytes of that were missing.
+    async fn pass(&mut self) -> Result<(Manifest, u64), CopyError> {
+        match self.try_pass().await {
+            Err(error) if error.failure == Failure::SourceDamaged && self.on_damage == OnDamage::Carry => {
+                self.has_met_damage = true;
+                self.find_all_damage().await?;
+                // The disk may have lost further objects since.
+                self.try_pass().await.map_err(|error| CopyError {
+                    is_retryable: error.is_retryable || error.failure == Failure::SourceDamaged,
+                    ..error
+                })
+            }
+            passed => passed,
         }
-        let objects = listing.objects;
-        let listed = |name: &ObjectName| objects.binary_search_by(|object| object.name.cmp(name)).ok().map(|at| &objects[at]);
-        let stale = self.present.extract_if(.., |name, object| listed(name) != Some(&*object)).map(|(name, _)| name).collect();
+    }
+
+    /// Has the source verify the objects that are still to be copied, so that not each damaged one costs a pass.
+    async fn find_all_damage(&mut self) -> Result<(), CopyError> {
+        let Listing { objects, unreadable } = self.source.list().await?;
+        let missing = objects.into_iter().filter(|object| self.present.get(&object.name) != Some(object));
+        for name in missing.map(|object| object.name).chain(unreadable) {
+            match self.source.verify(&name).await {
+                Err(error) if !matches!(error.code(), Some(Code::ObjectDamaged | Code::ObjectNotFound)) => {
+                    return Err(error.into());
+                }
+                _ => {}
+            }
+        }
+        Ok(())
+    }
+
+    async fn try_pass(&mut self) -> Result<(Manifest, u64), CopyError> {
+        let listing = self.source.list().await?;
+        let damaged = if self.has_met_damage { self.source.list_damaged().await? } else { Listing::default() };
+        let manifest = match Manifest::of(listing, damaged) {
+            Ok(manifest) => manifest,
+            Err(name) => return Err(self.suspect(&name).await),
+        };
+        let stale = self.present.extract_if(.., |_, object| !manifest.includes(object)).map(|(name, _)| name).collect();
         self.remove(OBJECT, stale).await?;
         let mut resumed = BTreeMap::new();
         for name in self.in_incoming(|_, folder| Ok(object_names(&*folder, PART)?)).await? {
-            let wanted = listed(&name).filter(|_| !self.present.contains_key(&name));
+            let wanted = manifest.find_intact(&name).filter(|_| !self.present.contains_key(&name));
             match self.resume(wanted).await? {
                 Some(checksum) => resumed.extend([(name, checksum)]),
                 None => self.remove(PART, vec![name]).await?,
             }
         }
-        let missing: Vec<&ObjectInfo> = objects.iter().filter(|object| !self.present.contains_key(&object.name)).collect();
+        let missing: Vec<&ObjectInfo> =
+            manifest.intact.iter().filter(|object| !self.present.contains_key(&object.name)).collect();
         let resumed_bytes: u64 = resumed.values().map(Checksum::bytes).sum();
         let bytes = missing.iter().fold(0, |sum: u64, object| sum.saturating_add(object.size)) - resumed_bytes;
         let mut reservation = self.reserve(resumed_bytes, bytes).await?;
@@ -206,7 +255,7 @@ impl Copier<'_> {
             }
             reservation = self.transfer(wanted, reservation).await?;
         }
-        Ok((objects, bytes))
+        Ok((manifest, bytes))
     }
 
     /// Hashes the part of an object that an earlier attempt has left. `None` if it is of no use.

@@ -18,7 +18,7 @@ mod service;
 mod store;
 
 pub use client::{ArchiveClient, ClientError, Endpoint, describe};
-pub use copy::{Copied, CopyError, Source, copy};
+pub use copy::{Copied, CopyError, OnDamage, Source, copy, copy_with};
 pub use leftover::{Pair, read_back, repair};
 pub use merge::merge;
 pub use service::{ArchiveService, Host, HostedStorePoint};

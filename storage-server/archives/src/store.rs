@@ -26,7 +26,7 @@ use bursar_domain::{
     store_point::Quota,
 };
 use bursar_net::{Blocking, Folder};
-use bursar_protocol::{ArchiveRefusal, ArchiveRefusalCode as Code, Listing, ObjectInfo, PAGE_OBJECTS_MAX};
+use bursar_protocol::{ArchiveRefusal, ArchiveRefusalCode as Code, Listing, ObjectInfo, ObjectName, PAGE_OBJECTS_MAX};
 use tokio::{
     sync::{Mutex as AsyncMutex, Semaphore, watch},
     time::timeout,
@@ -34,6 +34,7 @@ use tokio::{
 use tracing::warn;
 
 use crate::{
+    copy::{Manifest, OnDamage},
     inventory::Entry,
     layout::{self, DELETED, INCOMING, OBJECT, PART, UPLOAD, file_name, if_found, incoming_name, object_names},
     object,
@@ -185,21 +186,37 @@ impl ArchiveStore {
 
     /// The report of a move's source once the target has verified its copy.
     pub async fn confirm(&self, route: &Route) -> Result<Progress, ArchiveRefusal> {
+        self.confirm_with(OnDamage::Fail, route).await
+    }
+
+    /// Like [`confirm`](Self::confirm), which reports damage as a failure.
+    pub async fn confirm_with(&self, on_damage: OnDamage, route: &Route) -> Result<Progress, ArchiveRefusal> {
         let copy = route.from.copy;
-        let listing = match self.list(copy).await {
+        let manifest = match self.manifest(copy, on_damage).await {
             Err(refusal) if refusal.code == Code::ArchiveNotHere => return Ok(Progress::Failed(Failure::SourceDamaged)),
             listed => listed?,
         };
         if self.account(|accounts| accounts.seal(copy)) != Some(route.to.copy.generation) {
             return Ok(Progress::Failed(Failure::DigestMismatch));
         }
-        if let Some(name) = listing.unreadable.first() {
-            // This records the damage, which keeps the target's copy from being deleted.
-            let _recorded = self.verify(copy, name).await;
-            return Ok(Progress::Failed(Failure::SourceDamaged));
-        }
+        let Ok(manifest) = manifest else { return Ok(Progress::Failed(Failure::SourceDamaged)) };
         bursar_net::point!("archive.confirm.checked");
-        Ok(Progress::Confirmed { digest: object::digest(&listing.objects) })
+        Ok(Progress::Confirmed { digest: manifest.digest() })
+    }
+
+    /// The inner error is a damaged object that is not carried.
+    pub(crate) async fn manifest(
+        &self,
+        copy: CopyId,
+        on_damage: OnDamage,
+    ) -> Result<Result<Manifest, ObjectName>, ArchiveRefusal> {
+        let listing = self.list(copy).await?;
+        for name in &listing.unreadable {
+            // This records the damage, which keeps the other copy of the move from being deleted.
+            let _recorded = self.verify(copy, name).await;
+        }
+        let carries_damage = on_damage == OnDamage::Carry && !listing.unreadable.is_empty();
+        Ok(Manifest::of(listing, if carries_damage { self.list_damaged(copy).await? } else { Listing::default() }))
     }
 
     /// An object is listed as unreadable if its file has vanished, or is that of another object.

@@ -13,6 +13,9 @@ use super::{leftovers, skip, stderr_of};
 /// The size of a test disk, in bytes.
 pub const DISK_BYTES: u64 = 1 << 20;
 
+/// The size of a disk in a loop device. XFS needs 300 MB.
+pub const IMAGE_BYTES: u64 = 320 << 20;
+
 /// A mounted file system. Dropping it unmounts it; anything mounted on top must be gone before.
 pub struct Mount {
     at: PathBuf,
@@ -32,6 +35,17 @@ impl Mount {
     pub fn disk(at: &Path) -> Self {
         fs::create_dir_all(at).expect("a mount point");
         run(Command::new("mount").args(["-t", "tmpfs", "-o", &format!("size={DISK_BYTES},mode=700"), "bursar-test"]).arg(at));
+        leftovers::register_mount(at);
+        Self { at: at.to_owned() }
+    }
+
+    /// Mounts a new file system of this type, from an image beside the mount point.
+    pub fn formatted(kind: &str, at: &Path) -> Self {
+        let image = at.with_extension("img");
+        fs::create_dir_all(at).expect("a mount point");
+        fs::File::create(&image).and_then(|file| file.set_len(IMAGE_BYTES)).expect("an image");
+        run(Command::new(format!("mkfs.{kind}")).arg(&image));
+        run(Command::new("mount").args(["-o", "loop"]).args([&image, at]));
         leftovers::register_mount(at);
         Self { at: at.to_owned() }
     }

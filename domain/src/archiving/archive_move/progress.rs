@@ -1,15 +1,22 @@
 //! The rules for the reports of servers on moves.
 
 use crate::{
-    alert,
-    archive::{CopyId, Generation, Policy},
+    Level, alert,
+    archive::{self, CopyId, Damage, Generation, Policy},
     draft::Draft,
+    hash::Hash,
     nouns::{MoveId, ObjectRef, ServerId},
     store_point,
     text::Text,
 };
 
-use super::{Cleanup, End, Event, Failure, Move, Progress, Stage, end, row};
+use super::{Cleanup, End, Event, Failure, Move, Progress, Reason, Stage, can_drain, end, row};
+
+/// What a target reports instead of the digest of its inventory if it lacks objects that the source has lost. The source cannot
+/// know that: the target may have copied them in time.
+pub fn digest_with_damage(digest: Hash) -> Hash {
+    Hash::of(&[b"bursar archive digest with damage 1", &digest.0[..]].concat())
+}
 
 /// Ignores a report that is outdated, or comes from the wrong server.
 pub(crate) fn record_progress(draft: &mut Draft<'_>, server: ServerId, id: MoveId, generation: Generation, progress: Progress) {
@@ -42,7 +49,13 @@ pub(crate) fn record_progress(draft: &mut Draft<'_>, server: ServerId, id: MoveI
         }
         (Stage::Verified { digest }, Progress::Confirmed { digest: confirmed }) if is_source => {
             if confirmed == digest {
-                switch(draft, &row);
+                switch(draft, &row, None);
+            } else if state.level() >= Level::SIXTH && digest_with_damage(confirmed) == digest {
+                let archive = state.archives().get(row.archive).filter(|archive| can_drain(state, archive));
+                match archive.and_then(|archive| archive.damage.clone()).filter(|_| row.reason == Reason::Drain) {
+                    None => end(draft, id, End::Failed(Failure::SourceDamaged)),
+                    damage => switch(draft, &row, damage),
+                }
             } else {
                 end(draft, id, End::Failed(Failure::DigestMismatch));
             }
@@ -73,7 +86,8 @@ pub(crate) fn record_error(draft: &mut Draft<'_>, server: ServerId, id: MoveId, 
     }
 }
 
-fn switch(draft: &mut Draft<'_>, row: &Move) {
+/// `damage` is what the new home takes over from the source. It keeps the leftover from being deleted.
+fn switch(draft: &mut Draft<'_>, row: &Move, damage: Option<Damage>) {
     let Move { id, archive, destination, route, .. } = *row;
     // The target can have failed since it verified its copy.
     if !store_point::is_online(draft.state(), route.to.store_point) {
@@ -81,5 +95,8 @@ fn switch(draft: &mut Draft<'_>, row: &Move) {
     }
     let cleanup_at = draft.now().plus_ms(Policy::of(draft.state(), destination).cleanup_delay_ms());
     draft.emit(Event::Switched { id, archive, destination, home: route.to, cleanup_at }.into());
+    if damage.is_some() {
+        draft.emit(archive::Event::Checked { archive, damage }.into());
+    }
     alert::archive_changed(draft, archive);
 }

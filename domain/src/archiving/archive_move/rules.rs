@@ -1,7 +1,8 @@
 //! The rules for the commands of operators and of the leader on moves.
 
 use crate::{
-    archive::{self, ADVANCED_MAX, CopyId, Location, Status, TASKS_MAX},
+    Level,
+    archive::{self, ADVANCED_MAX, Archive, CopyId, Damage, Location, Status, TASKS_MAX},
     decision::{Outcome, Reply},
     destination,
     draft::Draft,
@@ -50,14 +51,25 @@ pub(crate) fn decide(draft: &mut Draft<'_>, command: &Command) -> Outcome {
     Ok(Reply::of(draft, ObjectRef::Cluster))
 }
 
+/// Whether the damage of an archive, if any, lets a drain move it. A failing disk is the one that most needs to be emptied.
+pub(crate) fn can_drain(state: &State, archive: &Archive) -> bool {
+    match archive.damage {
+        None => true,
+        Some(Damage::Objects { .. }) => state.level() >= Level::SIXTH,
+        Some(Damage::Missing) => false,
+    }
+}
+
 fn start(draft: &mut Draft<'_>, id: ArchiveId, to: StorePointId, reason: Reason) -> Result<MoveId, Rejection> {
     let state = draft.state();
     let archive = archive::existing(state, id)?;
     if let Some(by) = archive.moving {
         return Err(Rejection::ArchiveMoving { archive: id, by });
     }
-    let is_intact = archive.status.is_stored() && archive.damage.is_none() && !archive.awaits_audit;
-    if !is_intact || !store_point::can_be_source(state, archive.home.store_point) {
+    let is_movable = archive.status.is_stored()
+        && !archive.awaits_audit
+        && if reason == Reason::Drain { can_drain(state, archive) } else { archive.damage.is_none() };
+    if !is_movable || !store_point::can_be_source(state, archive.home.store_point) {
         return Err(Rejection::ArchiveUnavailable { archive: id });
     }
     if archive.home.store_point == to {

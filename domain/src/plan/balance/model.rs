@@ -138,12 +138,17 @@ impl<'s> Model<'s> {
             _ if archive.moving.is_some() => Obstacle::Moving,
             archive::Status::Creating | archive::Status::Deleting | archive::Status::Lost { .. } => Obstacle::NotStored,
             _ if archive.awaits_audit => Obstacle::NotStored,
-            _ if archive.damage.is_some() => Obstacle::Damaged,
+            _ if archive.damage.is_some() && !self.is_drained_with_damage(archive) => Obstacle::Damaged,
             _ if self.is_paused(archive.move_failed_at) => Obstacle::RecentFailure,
             _ => return true,
         };
         self.reject(archive.id, obstacle);
         false
+    }
+
+    fn is_drained_with_damage(&self, archive: &Archive) -> bool {
+        let is_draining = self.index_of(archive.home.store_point).is_some_and(|point| self.points[point].is_draining);
+        is_draining && crate::archive_move::can_drain(self.state, archive)
     }
 
     fn is_paused(&self, failed_at: Option<Timestamp>) -> bool {

@@ -3,7 +3,7 @@
 use bursar_domain::{
     Effect, Event, Hash, MoveId, Rejection, ServerId, State,
     archive::{self, Damage, Generation, Report, Size},
-    archive_move::{Command, End, Event as MoveEvent, Failure, Progress, Proposed, Reason, Stage},
+    archive_move::{Command, End, Event as MoveEvent, Failure, Progress, Proposed, Reason, Stage, digest_with_damage},
     device,
     encoding::{decode, encode},
     invariants::{self, Violation},
@@ -192,6 +192,21 @@ rules! {
             when_cleaned(&fleet).then([]);
             fleet.wait_ms(HOUR_MS);
             when_cleaned(&fleet).then([cleanup_requested(&fleet)]);
+        }
+    }
+
+    fn only_a_drain_switches_to_a_copy_that_lacks_lost_objects() {
+        let damage = Some(Damage::Objects { count: 1, first: "a".into() });
+        for (reason, damage, switches) in [(Reason::Drain, &damage, true), (Reason::Drain, &None, false), (Reason::Balance, &damage, false)] {
+            let mut fleet = an_archive();
+            let moves = vec![Proposed { archive: ARCHIVE, from: SOURCE, to: TARGET, reason }];
+            fleet.run(Fleet::LEADER, Command::Plan { moves });
+            fleet.set_damage(ARCHIVE, damage.clone());
+            fleet.report(SECOND, report(&fleet, Progress::Verified { digest: digest_with_damage(Fleet::DIGEST), size: SIZE }));
+            fleet.report(FIRST, report(&fleet, CONFIRMED));
+            let expected = if switches { Stage::Switched } else { Stage::Ended(End::Failed(Failure::SourceDamaged)) };
+            assert_eq!(fleet.archive_move(MOVE).stage, expected);
+            assert_eq!(fleet.state().archives().get(ARCHIVE).map(|row| &row.damage), Some(damage));
         }
     }
 

@@ -29,7 +29,8 @@ const BLOCK_BYTES: u64 = 512;
 const IN_MEMORY: [i128; 2] = [0x0102_1994, 0x8584_58f6];
 /// File system types that implement `syncfs`: ext2 to ext4, XFS, btrfs and F2FS. On others, such as FUSE, it can succeed without
 /// syncing anything.
-const WITH_SYNCFS: [i128; 4] = [0xef53, 0x5846_5342, 0x9123_683e, 0xf2f5_2010];
+const WITH_SYNCFS: [i128; 4] = [0xef53, 0x5846_5342, BTRFS, 0xf2f5_2010];
+const BTRFS: i128 = 0x9123_683e;
 
 #[derive(Clone, Copy, Debug, Default)]
 pub struct DiskVolumes;
@@ -154,6 +155,12 @@ impl Folder for DiskFolder {
         let device = fstat(&self.0).map_err(to_io_error)?.st_dev;
         let in_memory = IN_MEMORY.contains(&self.file_system_type()?);
         Ok(Space { total: bytes(found.f_blocks), free: bytes(found.f_bavail), device, in_memory })
+    }
+
+    fn shared_device(&self) -> Option<u64> {
+        self.file_system_type().ok().filter(|kind| *kind == BTRFS)?;
+        // Only the upper half of the ID depends on the subvolume. The added bit sets it apart from the numbers of devices.
+        Some((1 << 32) | (fstatvfs(&self.0).ok()?.f_fsid & u64::from(u32::MAX)))
     }
 
     fn used_bytes(&self) -> io::Result<u64> {

@@ -32,16 +32,18 @@ pub(super) fn check_new(state: &State, fleet: &Fleet, backups: &Backups) -> Resu
         let path = directory_of_copy(state, archive.home);
         let missing = || format!("at revision {revision}, {} has no durable directory {}", archive.id, path.display());
         let files = fleet.disks_of(archive.home.server).durable_entries(&path).ok_or_else(|| broken(INTACT, missing()))?;
-        homes.insert(archive.id, (path, files));
+        homes.insert(archive.id, (path, files, archive.damage.is_some()));
     }
     // A node can issue a ticket and stop before its newest records are compared.
     for ((archive, name), acknowledged) in backups.objects.iter().filter(|(_, acknowledged)| acknowledged.since <= revision) {
         let homeless = || broken(INTACT, format!("at revision {revision}, {archive} with the object {name} has no home"));
-        let (path, files) = homes.get(archive).ok_or_else(homeless)?;
+        let (path, files, is_reported) = homes.get(archive).ok_or_else(homeless)?;
         let file = files.get(&file_of_object(name)).and_then(Option::as_ref);
         let Err(fault) = check_object(acknowledged.stored.as_ref(), file) else { continue };
         let detail = format!("at revision {revision}, the object {name} of {archive} {fault} in {}", path.display());
-        let Some(stored) = acknowledged.stored.as_ref().filter(|_| backups.damaged.contains(&(*archive, name.clone()))) else {
+        // A drain leaves out what its source cannot read, and must report that.
+        let is_excused = backups.damaged.contains(&(*archive, name.clone())) || (*is_reported && file.is_none());
+        let Some(stored) = acknowledged.stored.as_ref().filter(|_| is_excused) else {
             return Err(broken(INTACT, detail));
         };
         if !is_on_any_disk(state, fleet, name, stored) {

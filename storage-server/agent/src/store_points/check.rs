@@ -37,7 +37,7 @@ pub(super) fn check(volumes: &dyn Volumes, location: &StorePointLocation) -> Che
         Err(unverified) => return unverified.into(),
     };
     let written = try_writing(&*folder).map_err(|error| error.kind());
-    let space = folder.space();
+    let space = folder.space().map(|space| Space { device: folder.shared_device().unwrap_or(space.device), ..space });
     let report = match (written, &space) {
         (Err(io::ErrorKind::ReadOnlyFilesystem | io::ErrorKind::PermissionDenied), _) => Report::Offline(OfflineReason::ReadOnly),
         // A full disk still serves restores.

@@ -52,6 +52,13 @@ impl SourceClient {
         }
     }
 
+    pub(super) async fn list_damaged(&mut self) -> Result<Listing, ClientError> {
+        match self.call(CopyOperation::ListDamaged).await? {
+            Call::Local(store) => Ok(store.list_damaged(self.route.from.copy).await?),
+            Call::Remote(channel) => self.receive_listing(channel).await,
+        }
+    }
+
     pub(crate) async fn list_leftover(&mut self) -> Result<Listing, ClientError> {
         match self.call(CopyOperation::ListLeftover).await? {
             Call::Local(store) => Ok(store.list_leftover(self.route.from.copy).await?),

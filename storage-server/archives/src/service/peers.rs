@@ -38,6 +38,10 @@ impl ArchiveService {
                 let listing = sender.during(store.list(copy)).await??;
                 sender.send_pages(listing).await?;
             }
+            CopyOperation::ListDamaged => {
+                let listing = sender.during(store.list_damaged(copy)).await??;
+                sender.send_pages(listing).await?;
+            }
             CopyOperation::Seal => sender.during(store.seal(copy, generation)).await??,
             CopyOperation::Read(wanted) => send(Outgoing::new(store, &self.route(peer, id, generation)?, wanted), sender).await?,
             CopyOperation::Verify(name) => {
@@ -86,9 +90,11 @@ impl ArchiveService {
         operation: &CopyOperation,
     ) -> Result<(ArchiveStore, CopyId), ArchiveRefusal> {
         let (own, other) = match operation {
-            CopyOperation::List | CopyOperation::Seal | CopyOperation::Read(_) | CopyOperation::Verify(_) => {
-                self.route(peer, id, generation).map(|route| (route.from, route.to))?
-            }
+            CopyOperation::List
+            | CopyOperation::ListDamaged
+            | CopyOperation::Seal
+            | CopyOperation::Read(_)
+            | CopyOperation::Verify(_) => self.route(peer, id, generation).map(|route| (route.from, route.to))?,
             CopyOperation::ReadBack(_) | CopyOperation::Merge(_) => {
                 self.pair(peer, id, generation).await.map(|pair| (pair.home, pair.leftover))?
             }

@@ -4,7 +4,7 @@ use std::{collections::BTreeMap, io};
 
 use bursar_domain::archive::{CopyId, Damage};
 use bursar_net::Folder;
-use bursar_protocol::{ArchiveRefusal, ArchiveRefusalCode as Code, ObjectInfo, ObjectName};
+use bursar_protocol::{ArchiveRefusal, ArchiveRefusalCode as Code, Listing, ObjectInfo, ObjectName};
 use bytes::Bytes;
 use tracing::warn;
 
@@ -55,6 +55,19 @@ impl ArchiveStore {
     /// The damage that has been found so far. It does not access the disk.
     pub fn known_damage(&self) -> BTreeMap<CopyId, Damage> {
         self.account(|accounts| accounts.damage())
+    }
+
+    /// The entries of the objects that are known to be damaged. Those without a hash are listed as unreadable.
+    pub(crate) async fn list_damaged(&self, copy: CopyId) -> Result<Listing, ArchiveRefusal> {
+        let inventory = self.in_copy(copy, move |store, folder| Ok(store.audit(copy, &*folder)?)).await?;
+        let mut listing = Listing::default();
+        for (name, Entry { size, hash }) in inventory.objects.into_iter().filter(|(name, _)| self.is_damaged(copy, name)) {
+            match hash {
+                Some(hash) => listing.objects.push(ObjectInfo { name, size, hash }),
+                None => listing.unreadable.push(name),
+            }
+        }
+        Ok(listing)
     }
 
     /// Checks all objects of a copy against their hashes.

@@ -85,7 +85,8 @@ impl Folder for FaultyFolder {
     }
 
     fn append_file(&self, name: &str) -> io::Result<Box<dyn OpenFile>> {
-        self.faults.check_write().and_then(|()| self.folder.append_file(name))
+        self.faults.check_write()?;
+        Ok(Box::new(WatchedFile { file: self.folder.append_file(name)?, name: name.to_owned(), faults: self.faults.clone() }))
     }
 
     fn remove(&self, name: &str) -> io::Result<()> {

@@ -6,11 +6,11 @@ use std::{
     time::Duration,
 };
 
-use bursar_archives::{ArchiveStore, Copied, CopyError, Source, copy};
+use bursar_archives::{ArchiveStore, Copied, CopyError, OnDamage, Source, copy, copy_with};
 use bursar_domain::{
     ServerId,
     archive::{Damage, Size},
-    archive_move::{Failure, Progress, Route},
+    archive_move::{Failure, Progress, Route, digest_with_damage},
     store_point::Quota,
 };
 use bursar_net::{Blocking, Job, Worker};
@@ -22,7 +22,7 @@ use tokio::{
 };
 
 use crate::faults::{ENOSPC, EROFS, Fault};
-use crate::support::{Disk, HOME, MIB, MOVE, ROUTE, Server, code, file, generation, location, object};
+use crate::support::{Disk, HOME, MIB, MOVE, ROUTE, Server, code, damaged, file, generation, location, object};
 
 const SLOW: Route = Route { rate_bytes_per_second: Some(100_000), ..ROUTE };
 
@@ -242,6 +242,56 @@ async fn damaged_source_fails_the_move_and_is_not_sealed() {
         server.put("a", 10).await.unwrap();
         assert_moved(&server, server.copy().await.unwrap(), &["a"]).await;
     }
+}
+
+async fn carry(server: &Server) -> Copied {
+    *server.projection.route.lock().unwrap() = Some(ROUTE);
+    let source = server.source_for(ROUTE.to.server);
+    copy_with(OnDamage::Carry, MOVE, ROUTE, source, &server.target.store, Quota::Unlimited, |_| {}).await.unwrap()
+}
+
+async fn confirmed_digest(server: &Server) -> bursar_domain::Hash {
+    match server.disk.store.confirm_with(OnDamage::Carry, &ROUTE).await.unwrap() {
+        Progress::Confirmed { digest } => digest,
+        other => panic!("{other:?}"),
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn intact_objects_move_and_the_others_stay_damaged() {
+    for vanishes in [false, true] {
+        let server = Server::start().await;
+        for name in ["a", "b", "c", "d", "e"] {
+            server.put(name, 10).await.unwrap();
+        }
+        server.disk.damage(&file("b"), 60);
+        server.disk.damage(&file("c"), 60);
+        if vanishes {
+            server.disk.remove(&file("d"))
+        } else {
+            server.disk.damage(&file("d"), 60)
+        }
+        let copied = carry(&server).await;
+        assert_eq!(
+            copied,
+            Copied { digest: digest_with_damage(confirmed_digest(&server).await), size: Size { bytes: 50, objects: 5 } }
+        );
+        assert_eq!(server.target.names(&ROUTE.to.copy.to_string()), ["inventory", "object.a", "object.e"]);
+        assert_eq!(server.target.store.known_damage().remove(&ROUTE.to.copy), damaged(3, "b"));
+        assert_eq!(carry(&server).await, copied, "a repetition reports the same");
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn object_that_is_lost_after_it_was_copied_is_kept() {
+    let server = Server::start().await;
+    server.put("a", 10).await.unwrap();
+    server.copy().await.unwrap();
+    let copy = ROUTE.to.copy;
+    fs::rename(server.target.path(&copy.to_string()), server.target.path(&format!("{copy}.incoming"))).unwrap();
+    server.disk.remove(&file("a"));
+    assert_eq!(carry(&server).await.digest, confirmed_digest(&server).await);
+    assert_eq!(server.target.store.scrub(copy, None).await.unwrap(), None);
 }
 
 #[tokio::test(start_paused = true)]

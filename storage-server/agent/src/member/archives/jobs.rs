@@ -125,7 +125,11 @@ impl Job {
             Self::Copy(id, route) => Ok(move_report(id, &route, transfer::run(archives, local, id, route).await)),
             Self::Confirm(id, route) => {
                 let _permit = local.short_jobs.acquire().await;
-                let progress = local.store.confirm(&route).await?;
+                let progress = local.store.confirm_with(transfer::on_damage(archives), &route).await?;
+                // The ledger must know of the damage before it decides on the switch.
+                if let Some(damage) = local.store.known_damage().remove(&copy) {
+                    archives.reports.queue(Report::Integrity { copy, damage: Some(damage) });
+                }
                 bursar_net::point!("move.confirmed");
                 Ok(move_report(id, &route, progress))
             }

@@ -6,9 +6,9 @@ use std::{
     time::Duration,
 };
 
-use bursar_archives::{Copied, CopyError, Host, copy};
+use bursar_archives::{Copied, CopyError, Host, OnDamage, copy_with};
 use bursar_domain::{
-    MoveId,
+    Level, MoveId,
     archive_move::{Failure, Progress, Route},
 };
 use tokio::time::{Instant, sleep};
@@ -44,6 +44,11 @@ pub(super) async fn run(archives: &Archives, target: &LocalStore, id: MoveId, ro
             Progress::Failed(failure)
         }
     }
+}
+
+/// The ledger decides whether a copy with damage becomes the home.
+pub(super) fn on_damage(archives: &Archives) -> OnDamage {
+    if archives.level.get() >= Level::SIXTH { OnDamage::Carry } else { OnDamage::Fail }
 }
 
 struct Transfer<'t> {
@@ -103,6 +108,6 @@ impl Transfer<'_> {
         let progress = |bytes| {
             copied_bytes.fetch_max(bytes, Relaxed);
         };
-        copy(*id, *route, source, &target.store, quota, progress).await
+        copy_with(on_damage(archives), *id, *route, source, &target.store, quota, progress).await
     }
 }
