@@ -1,4 +1,5 @@
-//! Plans the moves of a destination: first those that empty draining store points, then those that even out usage.
+//! Plans the moves of a destination: first those that empty draining store points, then those that free full disks, then those
+//! that even out usage.
 //!
 //! A plan counts the space that its moves take, but not the space that they free, because the former copies are deleted later.
 //! It moves an archive at most once.
@@ -6,6 +7,7 @@
 mod drains;
 mod model;
 mod reasons;
+mod relief;
 mod spread;
 
 use crate::{
@@ -77,6 +79,7 @@ pub fn plan(state: &State, destination: DestinationId, now: Timestamp, moves_max
     let mut model = Model::of(state, destination, now, moves_max.clamp(1, MOVES_MAX));
     let (before, spread_before_ppm) = (model.points.iter().map(|point| point.usage).collect::<Vec<_>>(), model.spread_ppm());
     drains::plan(&mut model, |_| true);
+    relief::plan(&mut model);
     spread::plan(&mut model);
 
     let slots = free_slots(state, destination, now);
@@ -114,6 +117,7 @@ pub(super) fn due_moves(state: &State, destination: &Destination, now: Timestamp
     let mut model = Model::of(state, destination, now, slots);
     drains::plan(&mut model, |_| true);
     if destination.balancing.enabled {
+        relief::plan(&mut model);
         spread::plan(&mut model);
     }
     model.moves.iter().map(|&PlannedMove { archive, from, to, reason, .. }| Proposed { archive, from, to, reason }).collect()

@@ -163,8 +163,12 @@ pub fn move_waiting_on(state: &State, row: &Move) -> Option<Wait> {
         return None;
     }
     if !store_point::is_online(state, leftover.store_point) {
+        let is_read_only = store_point::can_be_source(state, leftover.store_point);
+        if is_read_only && state.archives().get(row.archive).is_some_and(|archive| archive.damage.is_some()) {
+            return wait(WaitReason::CopyNeeded, row.archive.into(), None);
+        }
         let reason = match leftover == row.route.from {
-            _ if store_point::can_be_source(state, leftover.store_point) => WaitReason::ReadOnly,
+            _ if is_read_only => WaitReason::ReadOnly,
             true => WaitReason::SourceOffline,
             false => WaitReason::TargetOffline,
         };

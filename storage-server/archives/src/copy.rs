@@ -8,7 +8,7 @@ mod manifest;
 mod outgoing;
 mod source;
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use bursar_domain::{
     Hash, MoveId,
@@ -125,7 +125,6 @@ pub async fn copy_with(
         present: listing.objects.into_iter().map(|object| (object.name.clone(), object)).collect(),
         progress: &progress,
         on_damage,
-        has_met_damage: false,
     };
     copier.remove(OBJECT, listing.unreadable).await?;
     for _ in 0..PASSES_MAX {
@@ -188,8 +187,6 @@ struct Copier<'c> {
     present: BTreeMap<ObjectName, ObjectInfo>,
     progress: &'c (dyn Fn(u64) + Send + Sync),
     on_damage: OnDamage,
-    /// From then on, it leaves out what the source knows to be damaged.
-    has_met_damage: bool,
 }
 
 impl Copier<'_> {
@@ -197,7 +194,6 @@ impl Copier<'_> {
     async fn pass(&mut self) -> Result<(Manifest, u64), CopyError> {
         match self.try_pass().await {
             Err(error) if error.failure == Failure::SourceDamaged && self.on_damage == OnDamage::Carry => {
-                self.has_met_damage = true;
                 self.find_all_damage().await?;
                 // The disk may have lost further objects since.
                 self.try_pass().await.map_err(|error| CopyError {
@@ -212,8 +208,14 @@ impl Copier<'_> {
     /// Has the source verify the objects that are still to be copied, so that not each damaged one costs a pass.
     async fn find_all_damage(&mut self) -> Result<(), CopyError> {
         let Listing { objects, unreadable } = self.source.list().await?;
+        let known = self.source.list_damaged().await?;
+        if let Some(name) = known.unreadable.first() {
+            let detail = format!("object {name} is damaged and cannot be left behind. Store it again, or delete it");
+            return Err(CopyError { failure: Failure::SourceDamaged, is_retryable: false, detail });
+        }
+        let known: BTreeSet<_> = known.objects.into_iter().map(|object| object.name).collect();
         let missing = objects.into_iter().filter(|object| self.present.get(&object.name) != Some(object));
-        for name in missing.map(|object| object.name).chain(unreadable) {
+        for name in missing.map(|object| object.name).chain(unreadable).filter(|name| !known.contains(name)) {
             match self.source.verify(&name).await {
                 Err(error) if !matches!(error.code(), Some(Code::ObjectDamaged | Code::ObjectNotFound)) => {
                     return Err(error.into());
@@ -226,7 +228,7 @@ impl Copier<'_> {
 
     async fn try_pass(&mut self) -> Result<(Manifest, u64), CopyError> {
         let listing = self.source.list().await?;
-        let damaged = if self.has_met_damage { self.source.list_damaged().await? } else { Listing::default() };
+        let damaged = if self.on_damage == OnDamage::Carry { self.source.list_damaged().await? } else { Listing::default() };
         let manifest = match Manifest::of(listing, damaged) {
             Ok(manifest) => manifest,
             Err(name) => return Err(self.suspect(&name).await),

@@ -423,7 +423,7 @@ catalogue! {
         name: "Archive damaged",
         text: "Archive is damaged: NAME",
         cause: "Its server found objects that do not match their hashes, or did not find its directory.",
-        effects: "The damaged objects cannot be restored, and the archive cannot be moved. Other objects are not affected.",
+        effects: "The damaged objects cannot be restored, and only a drain moves the archive. Other objects are not affected.",
         remedy: &[
             Step::manual("List the damaged objects.").with("bursar archive verify ARCHIVE"),
             Step::manual("Check the disk of the store point for errors.").with("bursar store-point show STORE_POINT"),

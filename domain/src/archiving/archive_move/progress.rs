@@ -10,7 +10,7 @@ use crate::{
     text::Text,
 };
 
-use super::{Cleanup, End, Event, Failure, Move, Progress, Reason, Stage, can_drain, end, row};
+use super::{Cleanup, End, Event, Failure, Move, Progress, Reason, Stage, end, row, rules::can_carry_damage};
 
 /// What a target reports instead of the digest of its inventory if it lacks objects that the source has lost. The source cannot
 /// know that: the target may have copied them in time.
@@ -51,7 +51,7 @@ pub(crate) fn record_progress(draft: &mut Draft<'_>, server: ServerId, id: MoveI
             if confirmed == digest {
                 switch(draft, &row, None);
             } else if state.level() >= Level::SIXTH && digest_with_damage(confirmed) == digest {
-                let archive = state.archives().get(row.archive).filter(|archive| can_drain(state, archive));
+                let archive = state.archives().get(row.archive).filter(|archive| can_carry_damage(state, archive));
                 match archive.and_then(|archive| archive.damage.clone()).filter(|_| row.reason == Reason::Drain) {
                     None => end(draft, id, End::Failed(Failure::SourceDamaged)),
                     damage => switch(draft, &row, damage),

@@ -51,13 +51,21 @@ pub(crate) fn decide(draft: &mut Draft<'_>, command: &Command) -> Outcome {
     Ok(Reply::of(draft, ObjectRef::Cluster))
 }
 
-/// Whether the damage of an archive, if any, lets a drain move it. A failing disk is the one that most needs to be emptied.
-pub(crate) fn can_drain(state: &State, archive: &Archive) -> bool {
+/// Whether a drain can move an archive with its damage, if any. A failing disk is the one that most needs to be emptied.
+pub(super) fn can_carry_damage(state: &State, archive: &Archive) -> bool {
     match archive.damage {
         None => true,
         Some(Damage::Objects { .. }) => state.level() >= Level::SIXTH,
         Some(Damage::Missing) => false,
     }
+}
+
+/// Whether the damage of an archive, if any, lets a drain start a move. No copy of a damaged archive is deleted, so attempts that
+/// keep failing would fill the targets.
+pub(crate) fn can_drain(state: &State, archive: &Archive) -> bool {
+    const FAILED_COPIES_MAX: usize = 2;
+    let failed_copies = || super::with_leftover(state, archive.id).filter(|row| matches!(row.stage, Stage::Ended(_))).count();
+    archive.damage.is_none() || (can_carry_damage(state, archive) && failed_copies() < FAILED_COPIES_MAX)
 }
 
 fn start(draft: &mut Draft<'_>, id: ArchiveId, to: StorePointId, reason: Reason) -> Result<MoveId, Rejection> {

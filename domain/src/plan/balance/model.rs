@@ -37,7 +37,7 @@ pub(super) struct Point<'s> {
     /// The bytes that the planned moves add to it.
     planned_bytes: u64,
     /// An index into [`Model::planned_bytes`].
-    file_system: usize,
+    pub file_system: usize,
 }
 
 /// A store point that can take archives.
@@ -98,6 +98,11 @@ impl<'s> Model<'s> {
 
     pub fn variance_ppm(&self) -> u64 {
         u64::from(self.destination.balancing.allowed_variance_percent) * PERCENT_PPM
+    }
+
+    /// The share of a file system that balancing keeps free.
+    pub fn reserve_percent(&self) -> u8 {
+        self.destination.free_space.warning_percent.max(self.destination.free_space.critical_percent)
     }
 
     pub fn reject(&mut self, object: impl Into<ObjectRef>, reason: Obstacle) {

@@ -96,7 +96,7 @@ pub enum Idle {
     BalancingOff,
     OutsideWindow,
     ConcurrencyLimit,
-    /// The archives are spread evenly, but do not account for all that fills a disk.
+    /// A disk refuses backups, and no further move would change that.
     LowSpace,
 }
 
@@ -124,7 +124,7 @@ impl fmt::Display for Idle {
             Self::BalancingOff => "balancing is off for the destination",
             Self::OutsideWindow => "the time window for moves is closed",
             Self::ConcurrencyLimit => "the maximum number of moves is running",
-            Self::LowSpace => "usage is even, but a disk is too full for backups: free space on it, or drain its store point",
+            Self::LowSpace => "a disk is too full for backups, and no further move helps: wait for the cleanup of its moves, or free space on it",
         })
     }
 }

@@ -12,7 +12,8 @@ use crate::{
     drain,
     plan::capacity::{self, Usage},
     server,
-    store_point::{self, Unsuitable},
+    state::State,
+    store_point::{self, StorePoint, Unsuitable},
 };
 
 use super::{
@@ -81,8 +82,8 @@ fn balanced(model: &mut Model<'_>) -> Vec<usize> {
     balanced
 }
 
-fn targets(model: &mut Model<'_>, balanced: &[usize]) -> BTreeMap<Rank, Target> {
-    let (state, thresholds) = (model.state, model.destination.free_space);
+pub(super) fn targets(model: &mut Model<'_>, balanced: &[usize]) -> BTreeMap<Rank, Target> {
+    let state = model.state;
     let unfinished = model.points.iter().filter(|point| point.is_draining && point.usage.archives > 0);
     let successors = unfinished.filter_map(|point| drain::of_store_point(state, point.row)?.options.successor);
     let reserved: BTreeSet<_> = successors.flat_map(|successor| successor.store_points(state)).map(|row| row.id).collect();
@@ -93,11 +94,21 @@ fn targets(model: &mut Model<'_>, balanced: &[usize]) -> BTreeMap<Rank, Target> 
             model.reject(row.id, Obstacle::Successor);
         } else if row.low_space.is_some() {
             model.reject(row.id, Obstacle::Unsuitable(Unsuitable::FreeSpaceLimit));
-        } else if let Some(target) = model.target(point, thresholds.warning_percent.max(thresholds.critical_percent)) {
+        } else if let Some(target) = model.target(point, model.reserve_percent()) {
             targets.insert(rank(model, point), target);
         }
     }
     targets
+}
+
+pub(super) fn check_source(state: &State, row: &StorePoint) -> Result<(), Obstacle> {
+    if !store_point::is_online(state, row.id) {
+        return Err(Obstacle::SourceOffline);
+    }
+    if state.servers().get(row.server).is_some_and(|server| matches!(server.intent, server::Intent::Maintenance { .. })) {
+        return Err(Obstacle::Unsuitable(Unsuitable::Maintenance));
+    }
+    Ok(())
 }
 
 /// The emptiest target that an archive of the source can move to, and the archive that evens out the two best.
@@ -108,12 +119,7 @@ fn choose<'s>(
     capacity_max: u64,
 ) -> Result<(&'s Archive, usize), Obstacle> {
     let (state, row, usage) = (model.state, model.points[source].row, model.points[source].usage);
-    if !store_point::is_online(state, row.id) {
-        return Err(Obstacle::SourceOffline);
-    }
-    if state.servers().get(row.server).is_some_and(|server| matches!(server.intent, server::Intent::Maintenance { .. })) {
-        return Err(Obstacle::Unsuitable(Unsuitable::Maintenance));
-    }
+    check_source(state, row)?;
     let source_ppm = rank(model, source).0;
     let mut emptier = targets.range(..(source_ppm.saturating_sub(model.variance_ppm()), 0)).peekable();
     emptier.peek().ok_or(Obstacle::NoTarget)?;

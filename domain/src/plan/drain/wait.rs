@@ -81,13 +81,13 @@ impl WaitReason {
                 "Bring the store point online. If its disk is lost, give it up with `bursar store-point abandon`."
             }
             Self::ArchiveDamaged => {
-                "Upload or delete the damaged objects, then run `bursar archive verify`. Or deactivate the device and purge it."
+                "Upload or delete the objects that `bursar archive verify` names. If the directory is missing, look for another copy with `bursar archive copies`."
             }
             Self::NoTarget | Self::NoRoom => {
                 "Add a store point, free space, or choose another successor. `bursar destination balance NAME --dry-run` shows details."
             }
             Self::CopyNeeded => {
-                "Repair the archive or bring its store point online, or use the copy with `bursar archive adopt`."
+                "Upload or delete the damaged objects, or bring the archive's store point online. Or use the copy with `bursar archive adopt`."
             }
             Self::RecentFailure => {
                 "Wait for the retry, or use `bursar archive move`. `bursar move list` shows why the move ended."

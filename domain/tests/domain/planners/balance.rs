@@ -1,7 +1,7 @@
 use std::collections::BTreeSet;
 
 use bursar_domain::{
-    ArchiveId, ServerId,
+    Actor, ArchiveId, Duty, ServerId,
     archive::{Damage, Report},
     archive_move::{End, Failure},
     plan::{balance::Idle, drain::WaitReason},
@@ -31,6 +31,40 @@ fn archive_that_would_only_swap_the_usage_stays() {
     let plan = dry_run(&fleet_with(&[&[900], &[], &[50, 50, 50]]));
     assert_eq!(plan.idle, Some(Idle::NoPossibleMove), "the other two are within the variance of each other");
     assert_rejected(&plan, A, Obstacle::ArchivesTooLarge);
+}
+
+/// A disk of 1,000 bytes with these archives and 10 free bytes, and another one with 150 bytes of archives.
+fn full_disk(sizes: &[u64], free_elsewhere: u64) -> Fleet {
+    let mut fleet = fleet_with(&[sizes, &[150]]);
+    fleet.set_space(A, 1_000, 10);
+    fleet.set_space(B, 1_000, free_elsewhere);
+    let full = store_point::Command::ReportSpace { store_point: A, others: Vec::new(), free_bytes: 10, total_bytes: 1_000 };
+    fleet.run(Actor::Duty(Duty::FailureDetection), full);
+    fleet
+}
+
+#[test]
+fn full_disk_is_freed_up_to_the_warning_threshold() {
+    assert_eq!(routes(&dry_run(&full_disk(&[20, 95, 120], 850))), [(95, A, B)]);
+    assert_eq!(routes(&dry_run(&full_disk(&[10, 30, 40, 60], 850))), [(60, A, B), (30, A, B)]);
+}
+
+#[test]
+fn full_disk_counts_the_copies_that_are_leaving_it() {
+    let mut fleet = full_disk(&[20, 95, 120], 850);
+    lead(&mut fleet);
+    let id = active_moves(&fleet)[0];
+    for stage in [Stage::Planned, Stage::Switched] {
+        fleet.advance_move(id, stage);
+        assert_eq!(dry_run(&fleet).idle, Some(Idle::LowSpace), "{stage:?}");
+    }
+}
+
+#[test]
+fn full_disk_does_not_fill_another_one() {
+    let plan = dry_run(&full_disk(&[95, 120], 100));
+    assert_eq!(plan.idle, Some(Idle::LowSpace));
+    assert_rejected(&plan, A, Obstacle::NoTarget);
 }
 
 #[test]

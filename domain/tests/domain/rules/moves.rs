@@ -210,6 +210,20 @@ rules! {
         }
     }
 
+    fn drain_of_a_damaged_archive_stops_after_two_failed_copies() {
+        let mut fleet = an_archive();
+        fleet.set_damage(ARCHIVE, Some(Damage::Objects { count: 1, first: "a".into() }));
+        for attempt in 1..=3 {
+            let moves = vec![Proposed { archive: ARCHIVE, from: SOURCE, to: TARGET, reason: Reason::Drain }];
+            fleet.run(Fleet::LEADER, Command::Plan { moves });
+            if let Some(row) = fleet.state().moves().get(MoveId(attempt)) {
+                let report = Report::Move { id: row.id, generation: row.generation(), progress: Progress::Failed(Failure::TargetFull) };
+                fleet.report(SECOND, report);
+            }
+        }
+        assert_eq!(fleet.state().moves().iter().count(), 2);
+    }
+
     fn shorter_cleanup_delay_applies_to_earlier_moves() {
         let mut fleet = a_move(Stage::Switched);
         let policy = archive::Policy { cleanup_delay_seconds: 0, ..Default::default() };

@@ -22,19 +22,17 @@ pub enum OnDamage {
 pub(crate) struct Manifest {
     /// Sorted by name.
     pub(super) intact: Vec<ObjectInfo>,
-    damaged: BTreeMap<ObjectName, Entry>,
+    damaged: BTreeMap<ObjectName, ObjectInfo>,
 }
 
 impl Manifest {
-    /// `damaged` has the inventory's entries of the damaged objects, with those without a hash as unreadable. Fails with an
-    /// object that `listing` cannot read, and that is not among them.
+    /// `damaged` is the source's list of its damaged objects. Fails with an object that can neither be copied nor left behind.
     pub(crate) fn of(listing: Listing, damaged: Listing) -> Result<Self, ObjectName> {
-        let with_hash = damaged.objects.iter().map(|object| (object.name.clone(), Entry::from(object)));
-        let without_hash = damaged.unreadable.into_iter().map(|name| (name, Entry { size: 0, hash: None }));
-        let damaged: BTreeMap<_, _> = with_hash.chain(without_hash).collect();
         let Listing { objects: mut intact, unreadable } = listing;
-        intact.retain(|object| !damaged.contains_key(&object.name));
-        unreadable.into_iter().find(|name| !damaged.contains_key(name)).map_or(Ok(Self { intact, damaged }), Err)
+        let lost: BTreeMap<_, _> = damaged.objects.into_iter().map(|object| (object.name.clone(), object)).collect();
+        intact.retain(|object| !lost.contains_key(&object.name));
+        let obstacle = damaged.unreadable.into_iter().chain(unreadable).find(|name| !lost.contains_key(name));
+        obstacle.map_or(Ok(Self { intact, damaged: lost }), Err)
     }
 
     pub(super) fn find_intact(&self, name: &ObjectName) -> Option<&ObjectInfo> {
@@ -43,12 +41,12 @@ impl Manifest {
 
     /// True also if the source has lost the object since it was copied.
     pub(super) fn includes(&self, object: &ObjectInfo) -> bool {
-        self.find_intact(&object.name) == Some(object) || self.damaged.get(&object.name) == Some(&Entry::from(object))
+        self.find_intact(&object.name) == Some(object) || self.damaged.get(&object.name) == Some(object)
     }
 
     pub(super) fn inventory(&self) -> Inventory {
         let mut inventory = Inventory::of(&self.intact);
-        inventory.objects.extend(self.damaged.clone());
+        inventory.objects.extend(self.damaged.iter().map(|(name, object)| (name.clone(), Entry::from(object))));
         inventory
     }
 
@@ -57,13 +55,14 @@ impl Manifest {
         if self.damaged.is_empty() {
             return object::digest(&self.intact);
         }
-        let info = |(name, entry): (_, Entry)| ObjectInfo { name, size: entry.size, hash: entry.hash.unwrap_or(Hash::ZERO) };
-        object::digest(&self.inventory().objects.into_iter().map(info).collect::<Vec<_>>())
+        let mut all: Vec<_> = self.intact.iter().chain(self.damaged.values()).cloned().collect();
+        all.sort_unstable_by(|one, other| one.name.cmp(&other.name));
+        object::digest(&all)
     }
 
     /// The report of a copy that has this many of the objects.
     pub(super) fn copied(&self, present: usize) -> Copied {
-        let sizes = self.intact.iter().map(|object| object.size).chain(self.damaged.values().map(|entry| entry.size));
+        let sizes = self.intact.iter().chain(self.damaged.values()).map(|object| object.size);
         let objects = self.intact.len() + self.damaged.len();
         let digest = if present < objects { digest_with_damage(self.digest()) } else { self.digest() };
         Copied { digest, size: Size { bytes: sizes.fold(0, u64::saturating_add), objects: objects as u64 } }

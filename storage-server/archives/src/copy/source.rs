@@ -104,7 +104,10 @@ impl SourceClient {
     pub(super) async fn verify(&mut self, name: &ObjectName) -> Result<ObjectInfo, ClientError> {
         match self.call(CopyOperation::Verify(name.clone())).await? {
             Call::Local(store) => Ok(store.verify(self.route.from.copy, name).await?),
-            Call::Remote(mut channel) => channel.receiver.object().await,
+            Call::Remote(mut channel) => {
+                let object = channel.receiver.object().await?;
+                self.receive_done(channel).await.map(|()| object)
+            }
         }
     }
 

@@ -13,7 +13,7 @@ use crate::{
     CHUNK_BYTES,
     inventory::Entry,
     layout::{DAMAGED, OBJECT, file_name, if_found},
-    object::{ObjectReader, damage, is_damage, stored_bytes},
+    object::{ObjectReader, damage, is_damage, read_entry, stored_bytes},
     pacer::{BLOCK_BYTES, Pacer},
 };
 
@@ -57,17 +57,25 @@ impl ArchiveStore {
         self.account(|accounts| accounts.damage())
     }
 
-    /// The entries of the objects that are known to be damaged. Those without a hash are listed as unreadable.
+    /// The entries of the objects that are known to be damaged. Those that a move must not leave behind are listed as unreadable:
+    /// without a hash, no repair could follow, and a file with other contents may be their only copy.
     pub(crate) async fn list_damaged(&self, copy: CopyId) -> Result<Listing, ArchiveRefusal> {
-        let inventory = self.in_copy(copy, move |store, folder| Ok(store.audit(copy, &*folder)?)).await?;
-        let mut listing = Listing::default();
-        for (name, Entry { size, hash }) in inventory.objects.into_iter().filter(|(name, _)| self.is_damaged(copy, name)) {
-            match hash {
-                Some(hash) => listing.objects.push(ObjectInfo { name, size, hash }),
-                None => listing.unreadable.push(name),
+        self.in_copy(copy, move |store, folder| {
+            let mut listing = Listing::default();
+            if store.damage_of(copy).is_none() {
+                return Ok(listing);
             }
-        }
-        Ok(listing)
+            let inventory = store.audit(copy, &*folder)?;
+            for (name, entry) in inventory.objects.into_iter().filter(|(name, _)| store.is_damaged(copy, name)) {
+                let has_other_contents = read_entry(&*folder, &name)?.is_some_and(|found| found.contradicts(entry));
+                match entry.hash.filter(|_| !has_other_contents) {
+                    Some(hash) => listing.objects.push(ObjectInfo { name, size: entry.size, hash }),
+                    None => listing.unreadable.push(name),
+                }
+            }
+            Ok(listing)
+        })
+        .await
     }
 
     /// Checks all objects of a copy against their hashes.

@@ -283,6 +283,22 @@ async fn intact_objects_move_and_the_others_stay_damaged() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn file_with_other_contents_is_not_left_behind() {
+    let server = Server::start().await;
+    server.put("a", 10).await.unwrap();
+    let path = server.disk.path(&file("a"));
+    let former = fs::read(&path).unwrap();
+    server.delete("a").await.unwrap();
+    server.put("a", 20).await.unwrap();
+    fs::write(&path, former).unwrap();
+    *server.projection.route.lock().unwrap() = Some(ROUTE);
+    let source = server.source_for(ROUTE.to.server);
+    let copied = copy_with(OnDamage::Carry, MOVE, ROUTE, source, &server.target.store, Quota::Unlimited, |_| {}).await;
+    let CopyError { failure, is_retryable, detail } = copied.unwrap_err();
+    assert_eq!((failure, is_retryable), (Failure::SourceDamaged, false), "{detail}");
+}
+
+#[tokio::test(start_paused = true)]
 async fn object_that_is_lost_after_it_was_copied_is_kept() {
     let server = Server::start().await;
     server.put("a", 10).await.unwrap();

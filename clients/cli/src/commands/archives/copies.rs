@@ -48,7 +48,7 @@ pub struct Adopt {
     #[arg(required_unless_present = "all")]
     directory: Option<String>,
     /// Adopt all unknown copies
-    #[arg(long, conflicts_with_all = ["directory", "device"])]
+    #[arg(long, conflicts_with_all = ["directory", "device", "idempotency_key"])]
     all: bool,
     /// ID or name of the device that gets the archive, instead of the one on the copy's label
     #[arg(long)]
@@ -202,7 +202,6 @@ impl Adopt {
             );
             return Err(Failure::new(Exit::Conflict, format!("Skipped {described}. {}", namesake.detail), LIST).with_hint(hint));
         }
-        // An idempotency key is for one request. An adoption can be repeated without one.
         let archive = if self.options.dry_run {
             None
         } else {
