@@ -32,6 +32,7 @@ use tokio::sync::oneshot;
 pub use engines::HostEngines;
 pub use files::HostFiles;
 pub use folders::HostVolumes;
+pub use volume::Snapshot;
 
 use crate::runtime::random::RandomStream;
 use crate::trace::Trace;
@@ -210,7 +211,20 @@ impl Disks {
         machine.volume(file.volume).flip_bit(file.inode, bit)
     }
 
-    /// Deletes a directory of the system disk permanently, regardless of disk faults: an operator erased it, or its disk was
+    /// The contents of the disk that holds `path`, synced or not, without its stores.
+    pub fn snapshot(&self, path: &Path) -> Snapshot {
+        let machine = self.machine();
+        machine.volumes[&machine.volume_of(path)].snapshot()
+    }
+
+    /// Returns the disk that holds `path` to an earlier state. The machine must be off.
+    pub fn roll_back(&self, path: &Path, snapshot: Snapshot) {
+        let mut machine = self.machine();
+        let id = machine.volume_of(path);
+        machine.volume(id).roll_back(snapshot);
+    }
+
+    /// Deletes a file or directory permanently, regardless of disk faults: an operator erased it, or its disk was
     /// lost. No program may have any of it open.
     pub fn erase(&self, directory: &Path) {
         self.erase_stores(directory);

@@ -106,8 +106,12 @@ fn emergencies(seed: u64) -> Vec<Emergency> {
     ]
 }
 
-/// Reports whether a fault only stops processes or disturbs the network. No process ends by itself because of these.
-const fn accompanies_emergencies(kind: &FaultKind) -> bool {
+/// Reports whether a fault only stops processes, disturbs the network, or keeps a disk for archives from being written. No process
+/// ends by itself because of these.
+fn accompanies_emergencies(kind: &FaultKind) -> bool {
+    if let FaultKind::FullDisk { path, .. } | FaultKind::ReadOnlyDisk { path, .. } = kind {
+        return path != "/";
+    }
     matches!(
         kind,
         FaultKind::PowerLoss { .. }

@@ -2,6 +2,7 @@
 //!
 //! Acknowledged changes are lost here, so the invariants of [`crate::system::production`] do not hold. [`Epochs`] has those that do.
 
+mod accidents;
 mod archives;
 mod operator;
 
@@ -16,7 +17,8 @@ use bursar_net::MasterLicenseKey;
 use futures_util::future::LocalBoxFuture;
 use tokio::time::{Instant, sleep};
 
-use self::archives::Devices;
+use self::accidents::History;
+use self::archives::{Devices, Recovered};
 use self::operator::{Backup, Operator};
 use crate::checks::invariants::{Epochs, InvariantViolation};
 use crate::faults::nemesis::DueFault;
@@ -50,7 +52,7 @@ impl Emergencies {
         let operator = Operator::set_up(fleet, fleet.client("operator", &credentials, 0)).await?;
         self.operator.get_or_init(|| operator);
         let devices = Devices::set_up(fleet.client_factory("devices", &credentials, 0)).await?;
-        self.devices.get_or_init(|| devices).back_up(simulation).await;
+        self.devices.get_or_init(|| devices).back_up(simulation, fleet, History::Kept).await;
         Ok(())
     }
 
@@ -58,7 +60,7 @@ impl Emergencies {
         for Emergency { at_ms, process, kind } in &simulation.plan.emergencies {
             simulation.until(*at_ms).await;
             simulation.trace.record("check", format_args!("{kind:?} of {process} begins"));
-            self.devices().back_up(simulation).await;
+            self.devices().back_up(simulation, self.fleet(), History::Kept).await;
             let handled = match *kind {
                 EmergencyKind::Restore { times, power_loss_at_sync } => {
                     self.restore(simulation, process, times, power_loss_at_sync).await
@@ -109,7 +111,7 @@ impl Emergencies {
 
     /// Makes changes that storage servers read, and whose revisions are assigned again after the loss. Returns their epoch.
     async fn make_changes_to_lose(&self, simulation: &Simulation) -> Result<Epoch, InvariantViolation> {
-        self.devices().back_up(simulation).await;
+        self.devices().back_up(simulation, self.fleet(), History::Lost).await;
         self.operator().rename_servers(self.fleet(), simulation.elapsed().as_millis()).await?;
         sleep(SETTLE_DELAY).await;
         Ok(self.epochs().newest())
@@ -232,8 +234,9 @@ impl SystemUnderTest for Emergencies {
         sleep(Duration::from_millis(self.fleet().detection_window_ms()) + SETTLE_DELAY).await;
         self.wait_for_convergence(simulation, core).await?;
         if self.fleet().processes().all(|(_, process)| core.contains(process)) {
-            let objects = self.devices().check_recovery().await?;
-            simulation.trace.record("check", format_args!("{objects} acknowledged objects were restored"));
+            let Recovered { restored, reported } = self.devices().check_recovery(self.fleet()).await?;
+            let outcome = format_args!("{restored} acknowledged objects were restored, and {reported} reported as lost");
+            simulation.trace.record("check", outcome);
         }
         self.check_new(simulation)
     }

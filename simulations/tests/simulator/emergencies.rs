@@ -30,6 +30,7 @@ fn run(directory: &Path, seed: &str, restores: usize) -> (String, String) {
         (": recovered from one node\n", 1),
         (" alert cloned_directory ", 2),
         (" archive.adopted ", 1),
+        (" accident: ", 1),
         (" acknowledged objects were restored", 1),
     ] {
         let found = trace.matches(expected).count();

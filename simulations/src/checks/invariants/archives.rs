@@ -129,6 +129,10 @@ pub(crate) fn file_of_object(name: &ObjectName) -> String {
     format!("{OBJECT_PREFIX}{name}")
 }
 
+pub(crate) fn object_of_file(file: &str) -> Option<ObjectName> {
+    ObjectName::parse(file.strip_prefix(OBJECT_PREFIX)?).ok()
+}
+
 fn store_point_of(state: &State, location: Location) -> &StorePoint {
     state.store_points().get(location.store_point).expect("the journal has created it, and keeps removed ones")
 }

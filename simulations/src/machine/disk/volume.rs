@@ -39,6 +39,9 @@ pub struct Volume {
 
 type Tree = BTreeMap<Inode, Node>;
 
+/// The contents of a disk at one time.
+pub struct Snapshot(Tree);
+
 #[derive(Clone, Debug)]
 struct Node {
     mode: u32,
@@ -322,6 +325,15 @@ impl Volume {
         };
         let Self { unsynced, visible, .. } = self;
         unsynced.retain(|change| visible.contains_key(&change.to) && !(change.to == directory && affects(&change.kind)));
+    }
+
+    pub fn snapshot(&self) -> Snapshot {
+        Snapshot(reachable(&self.visible))
+    }
+
+    pub fn roll_back(&mut self, Snapshot(tree): Snapshot) {
+        assert!(!self.powered, "no program may have the disk open");
+        (self.durable, self.visible) = (tree.clone(), tree);
     }
 
     /// Keeps the durable state, a random number of the unsynced changes, and perhaps a torn part of the next one. Returns how

@@ -1,9 +1,13 @@
-//! Devices back up and archives move before, between and after the losses of history.
+//! Devices back up, archives move and disks have accidents before, between and after the losses of history.
 //!
-//! `archives-recovered`: once the operator has adopted the unknown copies, each acknowledged object can be restored from the archive
-//! of its device, and no other copy remains to be merged. Every attempt of a put has a name of its own.
+//! Once the operator has adopted the unknown copies, these hold for each acknowledged object. Every attempt of a put has a name of
+//! its own.
+//!
+//! - `archives-recovered`: if a disk has it, it can be restored from the archive of its device. Otherwise an accident, and not the
+//!   product, has destroyed its last copy. No copy of an undamaged archive remains to be merged or deleted.
+//! - `losses-reported`: if it is destroyed, its archive still knows it, and has an alert.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::error::Error;
 use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
@@ -11,10 +15,12 @@ use std::time::Duration;
 use bursar_archives::{ArchiveClient, Endpoint};
 use bursar_domain::ServerId;
 use bursar_net::ClusterId;
-use bursar_protocol::{ByteRange, ObjectInfo, ObjectName, SignedTicket};
+use bursar_protocol::{ArchiveRefusalCode, ByteRange, ObjectInfo, ObjectName, SignedTicket};
+use bursar_wire::alerts::{Alert, AlertCondition};
 use bursar_wire::archives::{Archive, ArchiveTicket, PlaceArchive, RequestTicket, TicketAccess};
 use bursar_wire::client::{Change, Client};
 use bursar_wire::devices::EnrolledDevice;
+use bursar_wire::drains::StartDrain;
 use bursar_wire::moves::{CreateMove, Move};
 use bursar_wire::query::{Consistency, ListQuery};
 use bursar_wire::store_points::StorePoint;
@@ -24,12 +30,14 @@ use serde_json::json;
 use tokio::time::{Instant, sleep, timeout};
 
 use super::POLL_INTERVAL;
+use super::accidents::{self, History};
 use crate::checks::invariants::InvariantViolation;
 use crate::runtime::random::RandomStreams;
 use crate::simulation::Simulation;
-use crate::system::fleet::ClientFactory;
+use crate::system::fleet::{ClientFactory, Fleet};
 
-const NAME: &str = "archives-recovered";
+const RECOVERED: &str = "archives-recovered";
+const REPORTED: &str = "losses-reported";
 const ENROLLMENT_KEY: &str = "the enrollment key of the devices in an emergency";
 /// A step that a fault delays for longer is skipped.
 const STEP_TIMEOUT: Duration = Duration::from_secs(5);
@@ -48,6 +56,15 @@ struct Progress {
     rounds: u64,
     /// By the number of their device.
     acknowledged: BTreeMap<u64, Vec<ObjectName>>,
+    /// Accidents have taken their last copies.
+    destroyed: BTreeSet<ObjectName>,
+}
+
+/// Numbers of acknowledged objects.
+#[derive(Default)]
+pub(super) struct Recovered {
+    pub restored: usize,
+    pub reported: usize,
 }
 
 impl Devices {
@@ -63,8 +80,9 @@ impl Devices {
         Ok(Self { clients, operator, progress: Mutex::default() })
     }
 
-    /// A new device and all earlier ones put an object, start a move at random, and put another one while it runs.
-    pub async fn back_up(&self, simulation: &Simulation) {
+    /// A new device and all earlier ones put an object, start a move at random, and put another one while it runs. Meanwhile
+    /// a store point may drain, and a disk has an accident.
+    pub async fn back_up(&self, simulation: &Simulation, fleet: &Fleet, history: History) {
         let round = {
             let mut progress = self.progress();
             progress.rounds += 1;
@@ -81,45 +99,98 @@ impl Devices {
             sleep(Duration::from_millis(u64::from(dice[1]) * 4)).await;
             self.put(device, archive.id, format!("after-{round}-{device}")).await
         };
-        futures_util::future::join_all((1..=round).map(|number| timeout(STEP_TIMEOUT, device(number)))).await;
+        let mut rng = RandomStreams::of_seed(simulation.plan.seed).stream(&format!("accidents-{round}"));
+        let drained = (rng.below(2) == 0).then(|| rng.index(1 << 10));
+        let (_, _, destroyed) = tokio::join!(
+            biased;
+            futures_util::future::join_all((1..=round).map(|number| timeout(STEP_TIMEOUT, device(number)))),
+            timeout(STEP_TIMEOUT, self.drain_only(drained)),
+            accidents::happen(simulation, fleet, &mut rng, history),
+        );
+        self.progress().destroyed.extend(destroyed);
     }
 
-    /// Adopts unknown copies until all objects can be restored. Returns their number.
-    pub async fn check_recovery(&self) -> Result<usize, InvariantViolation> {
+    /// Ends all drains, and starts that of one store point, if there is a choice.
+    async fn drain_only(&self, choice: Option<usize>) -> Attempt {
+        let store_points = self.list::<StorePoint>("store-points", None).await?;
+        for store_point in &store_points {
+            let _refused_if_active =
+                self.operator.act(&format!("store-points/{}/activate", store_point.id), Change::default()).await;
+        }
+        if let Some(choice) = choice {
+            let drain = StartDrain { store_point: Some(store_points[choice % store_points.len()].id), ..StartDrain::default() };
+            self.operator.post("drains", &drain, Change::default()).await?;
+        }
+        Ok(())
+    }
+
+    /// Adopts unknown copies until each object can be restored, or is reported as lost.
+    pub async fn check_recovery(&self, fleet: &Fleet) -> Result<Recovered, InvariantViolation> {
         let deadline = Instant::now() + RECOVERY_TIMEOUT;
         loop {
-            match self.adopt_and_restore().await {
-                Ok(objects) => return Ok(objects),
-                Err(error) if Instant::now() >= deadline => return Err(InvariantViolation::new(NAME, error)),
-                Err(_) => sleep(4 * POLL_INTERVAL).await,
+            let failed = |error| InvariantViolation::new(RECOVERED, error);
+            match self.adopt_and_restore(fleet).await.unwrap_or_else(|error| Err(failed(error))) {
+                Err(_) if Instant::now() < deadline => sleep(4 * POLL_INTERVAL).await,
+                checked => return checked,
             }
         }
     }
 
-    async fn adopt_and_restore(&self) -> Attempt<usize> {
+    /// The outer error is one of `archives-recovered`.
+    async fn adopt_and_restore(&self, fleet: &Fleet) -> Attempt<Result<Recovered, InvariantViolation>> {
         for copy in self.list::<UnknownCopy>("unknown-copies", None).await?.into_iter().filter(|copy| copy.complete) {
             let request = AdoptCopy { directory: copy.location.directory, ..AdoptCopy::default() };
             let path = format!("store-points/{}/adopt", copy.location.store_point);
             // An earlier adoption can have taken it in, and a copy without objects can lack its label.
             let _refused = self.operator.post(&path, &request, Change::default()).await;
         }
-        let acknowledged = self.progress().acknowledged.clone();
+        let (acknowledged, mut lost) = {
+            let progress = self.progress();
+            (progress.acknowledged.clone(), progress.destroyed.clone())
+        };
+        // A disk in an older state can have brought one back.
+        lost = &lost - &accidents::intact_objects(fleet);
+        let mut recovered = Recovered::default();
         for (device, names) in &acknowledged {
             let archive = self.list::<Archive>("archives", Some(format!("device_name=device-{device}"))).await?.pop();
             let archive = archive.ok_or_else(|| format!("device {device} has no archive"))?;
             let mut client = self.connect(archive.id, TicketAccess::Restore).await?;
             for name in names {
                 let mut read = Vec::new();
-                client.get(name, ByteRange::ALL, &mut read).await.map_err(|error| format!("cannot restore {name}: {error}"))?;
-                if read != contents_of(name) {
-                    return Err(format!("{name} has other bytes than were put").into());
+                match client.get(name, ByteRange::ALL, &mut read).await {
+                    Ok(_) if read == contents_of(name) => recovered.restored += 1,
+                    Ok(_) => return Err(format!("{name} has other bytes than were put").into()),
+                    Err(error) if !lost.contains(name) => return Err(format!("cannot restore {name}: {error}").into()),
+                    Err(error)
+                        if error.code() == Some(ArchiveRefusalCode::ObjectNotFound) || !self.has_alert(&archive).await? =>
+                    {
+                        let detail = format_args!("{name} of archive {} is destroyed, but not reported: {error}", archive.id);
+                        return Ok(Err(InvariantViolation::new(REPORTED, detail)));
+                    }
+                    Err(_) => {
+                        recovered.reported += 1;
+                        client = self.connect(archive.id, TicketAccess::Restore).await?;
+                    }
                 }
             }
         }
-        match self.list::<Move>("moves", None).await?.into_iter().find(|row| row.cleanup_pending || row.stage.is_active()) {
+        // Accidents also destroy objects whose put was not acknowledged.
+        let archives = self.list::<Archive>("archives", None).await?;
+        let has_lost =
+            |archive: &&Archive| lost.iter().any(|name| Some(format!("device-{}", device_of(name))) == archive.device_name);
+        let damaged: BTreeSet<_> = archives.iter().filter(has_lost).map(|archive| archive.id).collect();
+        let is_unfinished = |row: &Move| row.stage.is_active() || (row.cleanup_pending && !damaged.contains(&row.archive));
+        match self.list::<Move>("moves", None).await?.into_iter().find(is_unfinished) {
             Some(unfinished) => Err(format!("move {} is not finished: {:?}", unfinished.id, unfinished.waiting_on).into()),
-            None => Ok(acknowledged.values().map(Vec::len).sum()),
+            None => Ok(Ok(recovered)),
         }
+    }
+
+    async fn has_alert(&self, archive: &Archive) -> Attempt<bool> {
+        let alerts = self.list::<Alert>("alerts", Some("kind=archive_damaged".to_owned())).await?;
+        Ok(alerts
+            .iter()
+            .any(|alert| alert.subject.id == archive.id && !matches!(alert.condition, AlertCondition::Resolved { .. })))
     }
 
     /// Enrolls the device first, because the ledger may have lost it.
@@ -173,6 +244,11 @@ impl Devices {
     }
 }
 
-fn contents_of(name: &ObjectName) -> Vec<u8> {
+/// The number of the device that has put an object.
+fn device_of(name: &ObjectName) -> &str {
+    name.as_str().rsplit('-').next().unwrap_or_default()
+}
+
+pub(super) fn contents_of(name: &ObjectName) -> Vec<u8> {
     name.as_str().repeat(100).into_bytes()
 }

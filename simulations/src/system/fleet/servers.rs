@@ -36,7 +36,7 @@ const WRONG_PHASE: &str = "wrong_phase";
 pub struct StorageServer {
     pub location: ProcessLocation,
     /// The paths of its store points, each on its own disk.
-    pub(super) disks: Vec<String>,
+    pub disks: Vec<String>,
     /// How it introduces itself, after its data directory was initialised.
     connection_details: Arc<Mutex<Option<ConnectionDetails>>>,
     /// Whether it was removed from the fleet, and has stopped for that reason. It is not restarted then.
