@@ -54,6 +54,7 @@ pub const INJECTED_BUGS: &[InjectedBug] = &[
     bug("archive-vanished-object-ignored", "an object that has vanished is not taken for a deleted one"),
     bug("emergency-unknown-copy-ignored", "the copies that a restored ledger lacks are reported"),
     bug("emergency-merge-skipped", "a diverged copy is merged before it is deleted"),
+    bug("emergency-vanished-object-ignored", "the loss of the last copy of an object is reported"),
 ];
 
 const fn bug(name: &'static str, breaks: &'static str) -> InjectedBug {

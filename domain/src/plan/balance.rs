@@ -91,8 +91,9 @@ pub fn plan(state: &State, destination: DestinationId, now: Timestamp, moves_max
     let idle = match model.moves.first() {
         Some(first) if is_enabled(first) => slots.err(),
         Some(_) => Some(Idle::BalancingOff),
-        None if is_draining || spread_before_ppm > model.variance_ppm() => Some(Idle::NoPossibleMove),
+        None if is_draining => Some(Idle::NoPossibleMove),
         None if model.points.iter().any(|point| point.is_balanced() && point.row.is_full()) => Some(Idle::LowSpace),
+        None if spread_before_ppm > model.variance_ppm() => Some(Idle::NoPossibleMove),
         None => Some(Idle::Balanced),
     };
     let store_points = model.points.iter().zip(before).map(|(point, before)| StorePointUsage {

@@ -41,7 +41,8 @@ fn run(directory: &Path, seed: &str, restores: usize) -> (String, String) {
 
 #[test]
 fn restored_and_recovered_clusters_work_with_tls() {
-    run(tempfile::tempdir().unwrap().path(), "0", 1);
+    let (_, trace) = run(tempfile::tempdir().unwrap().path(), "0", 1);
+    assert!(!trace.contains(" and 0 reported as lost"), "no accident has destroyed an object\n{}", steps(&trace));
 }
 
 #[test]

@@ -39,6 +39,7 @@ impl ArchiveStore {
 /// The home's part of a merge. Objects that the leftover has lost become damage of the home, so that their loss is noticed.
 pub(crate) async fn take_over(pair: Pair, terms: MergeTerms, leftover: Source, home: &ArchiveStore) -> Result<(), ClientError> {
     let (mut leftover, copy) = (SourceClient::of_pair(leftover, pair, pair.leftover), pair.home.copy);
+    home.prepare_merge(copy).await?;
     let (own, offered) = (home.list(copy).await?, leftover.list_leftover().await?);
     // The objects are in the fleet already, so a quota must not keep them from their archive.
     let (author, limits) =

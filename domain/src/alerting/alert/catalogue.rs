@@ -206,7 +206,7 @@ catalogue! {
         text: "Store point is running out of space: NAME",
         cause: "The free space of a store point's file system is below the warning threshold of its destination. Below the \
                 critical threshold, the alert is critical.",
-        effects: "When the file system is full, backups to the store point fail. Restores still work.",
+        effects: "Below the critical threshold, backups to the store point fail. Restores still work.",
         remedy: &[
             Step::checked(
                 Check::FreeSpace,

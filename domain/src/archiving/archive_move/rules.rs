@@ -63,9 +63,13 @@ pub(super) fn can_carry_damage(state: &State, archive: &Archive) -> bool {
 /// Whether the damage of an archive, if any, lets a drain start a move. No copy of a damaged archive is deleted, so attempts that
 /// keep failing would fill the targets.
 pub(crate) fn can_drain(state: &State, archive: &Archive) -> bool {
-    const FAILED_COPIES_MAX: usize = 2;
-    let failed_copies = || super::with_leftover(state, archive.id).filter(|row| matches!(row.stage, Stage::Ended(_))).count();
-    archive.damage.is_none() || (can_carry_damage(state, archive) && failed_copies() < FAILED_COPIES_MAX)
+    const FAILED_ATTEMPTS_MAX: usize = 10;
+    let failed = || super::with_leftover(state, archive.id).filter(|row| matches!(row.stage, Stage::Ended(_)));
+    let may_retry = || {
+        let wasted_bytes = failed().map(|row| row.copied_bytes).fold(0, u64::saturating_add);
+        failed().count() < FAILED_ATTEMPTS_MAX && wasted_bytes / 2 < archive.size.bytes.max(1)
+    };
+    archive.damage.is_none() || (can_carry_damage(state, archive) && may_retry())
 }
 
 fn start(draft: &mut Draft<'_>, id: ArchiveId, to: StorePointId, reason: Reason) -> Result<MoveId, Rejection> {

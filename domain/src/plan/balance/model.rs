@@ -21,7 +21,7 @@ pub(super) struct Model<'s> {
     /// By id. The planners refer to a store point by its index.
     pub points: Vec<Point<'s>>,
     pub moves: Vec<PlannedMove>,
-    now: Timestamp,
+    pub now: Timestamp,
     moves_max: usize,
     /// The bytes that the planned moves add to each file system.
     planned_bytes: Vec<u64>,

@@ -96,7 +96,7 @@ pub enum Idle {
     BalancingOff,
     OutsideWindow,
     ConcurrencyLimit,
-    /// A disk refuses backups, and no further move would change that.
+    /// A disk refuses backups. It waits for cleanups, or balancing cannot free it.
     LowSpace,
 }
 
@@ -124,7 +124,7 @@ impl fmt::Display for Idle {
             Self::BalancingOff => "balancing is off for the destination",
             Self::OutsideWindow => "the time window for moves is closed",
             Self::ConcurrencyLimit => "the maximum number of moves is running",
-            Self::LowSpace => "a disk is too full for backups, and no further move helps: wait for the cleanup of its moves, or free space on it",
+            Self::LowSpace => "a disk is too full for backups: wait for the cleanup delay of its moves, free space on it, or drain its store point",
         })
     }
 }

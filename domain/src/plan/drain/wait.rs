@@ -87,7 +87,7 @@ impl WaitReason {
                 "Add a store point, free space, or choose another successor. `bursar destination balance NAME --dry-run` shows details."
             }
             Self::CopyNeeded => {
-                "Upload or delete the damaged objects, or bring the archive's store point online. Or use the copy with `bursar archive adopt`."
+                "Upload or delete the objects that `bursar archive verify` names, or bring the archive's store point online. If the archive is lost, use the copy with `bursar archive adopt`."
             }
             Self::RecentFailure => {
                 "Wait for the retry, or use `bursar archive move`. `bursar move list` shows why the move ended."

@@ -54,10 +54,22 @@ fn full_disk_counts_the_copies_that_are_leaving_it() {
     let mut fleet = full_disk(&[20, 95, 120], 850);
     lead(&mut fleet);
     let id = active_moves(&fleet)[0];
-    for stage in [Stage::Planned, Stage::Switched] {
+    for stage in [Stage::Planned, Stage::Switched, Stage::Cleaned] {
         fleet.advance_move(id, stage);
         assert_eq!(dry_run(&fleet).idle, Some(Idle::LowSpace), "{stage:?}");
     }
+    fleet.wait_ms(60_000);
+    assert_eq!(routes(&dry_run(&fleet)), [(120, A, B)], "the disk is still full");
+}
+
+#[test]
+fn full_disk_does_not_count_on_a_copy_that_is_kept() {
+    let mut fleet = full_disk(&[20, 95, 120], 850);
+    lead(&mut fleet);
+    let id = active_moves(&fleet)[0];
+    fleet.advance_move(id, Stage::Switched);
+    fleet.set_damage(fleet.archive_move(id).archive, Some(Damage::Missing));
+    assert_eq!(routes(&dry_run(&fleet)), [(120, A, B)]);
 }
 
 #[test]

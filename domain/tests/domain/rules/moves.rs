@@ -210,18 +210,21 @@ rules! {
         }
     }
 
-    fn drain_of_a_damaged_archive_stops_after_two_failed_copies() {
-        let mut fleet = an_archive();
-        fleet.set_damage(ARCHIVE, Some(Damage::Objects { count: 1, first: "a".into() }));
-        for attempt in 1..=3 {
-            let moves = vec![Proposed { archive: ARCHIVE, from: SOURCE, to: TARGET, reason: Reason::Drain }];
-            fleet.run(Fleet::LEADER, Command::Plan { moves });
-            if let Some(row) = fleet.state().moves().get(MoveId(attempt)) {
-                let report = Report::Move { id: row.id, generation: row.generation(), progress: Progress::Failed(Failure::TargetFull) };
-                fleet.report(SECOND, report);
+    fn failed_drains_of_a_damaged_archive_do_not_pile_up() {
+        for (bytes, attempts) in [(0, 10), (SIZE.bytes, 2)] {
+            let mut fleet = an_archive();
+            fleet.set_size(ARCHIVE, SIZE.bytes);
+            fleet.set_damage(ARCHIVE, Some(Damage::Objects { count: 1, first: "a".into() }));
+            for id in (1..=11).map(MoveId) {
+                let moves = vec![Proposed { archive: ARCHIVE, from: SOURCE, to: TARGET, reason: Reason::Drain }];
+                fleet.run(Fleet::LEADER, Command::Plan { moves });
+                let Some(generation) = fleet.state().moves().get(id).map(|row| row.generation()) else { break };
+                for progress in [Progress::Copied { bytes }, Progress::Failed(Failure::TargetFull)] {
+                    fleet.report(SECOND, Report::Move { id, generation, progress });
+                }
             }
+            assert_eq!(fleet.state().moves().iter().count(), attempts);
         }
-        assert_eq!(fleet.state().moves().iter().count(), 2);
     }
 
     fn shorter_cleanup_delay_applies_to_earlier_moves() {

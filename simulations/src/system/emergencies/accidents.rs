@@ -1,4 +1,4 @@
-//! Accidents with the disks for archives. They spare nothing, so they can destroy the only copy of an object.
+//! Accidents with the disks for archives. They can hit any copy of an object, also the only one.
 //!
 //! The disks are read without the production code, and only what is certain to survive a power loss counts.
 
@@ -33,8 +33,9 @@ pub(super) enum History {
     Lost,
 }
 
-/// Lets one accident happen soon. Returns the objects that no disk has any more because of it.
-pub(super) async fn happen(
+/// Injects one accident within two seconds, unless its server stops or its disk is empty.
+/// Returns the objects that no disk has any more because of it.
+pub(super) async fn inject(
     simulation: &Simulation,
     fleet: &Fleet,
     rng: &mut RandomStream,
@@ -50,7 +51,7 @@ pub(super) async fn happen(
     disks.volumes().open(Path::new("/")).and_then(|root| root.sync_file_system()).expect("the system disk works");
     let record = |what: &str, path: &Path| simulation.trace.record("fault", format_args!("accident: {} {what}", path.display()));
 
-    // A copy that both its disk and the ledger have forgotten is beyond the product's knowledge.
+    // A copy that both its disk and the ledger have forgotten leaves nothing to detect.
     let harmed: Vec<_> = if history == History::Kept && rng.below(3) > 0 {
         record("returns in an older state", disk);
         host.power_off();

@@ -105,7 +105,7 @@ impl Devices {
             biased;
             futures_util::future::join_all((1..=round).map(|number| timeout(STEP_TIMEOUT, device(number)))),
             timeout(STEP_TIMEOUT, self.drain_only(drained)),
-            accidents::happen(simulation, fleet, &mut rng, history),
+            accidents::inject(simulation, fleet, &mut rng, history),
         );
         self.progress().destroyed.extend(destroyed);
     }
@@ -167,6 +167,9 @@ impl Devices {
                         let detail = format_args!("{name} of archive {} is destroyed, but not reported: {error}", archive.id);
                         return Ok(Err(InvariantViolation::new(REPORTED, detail)));
                     }
+                    Err(error) if !explains_loss(&archive, error.code()) => {
+                        return Err(format!("cannot get {name}: {error}").into());
+                    }
                     Err(_) => {
                         recovered.reported += 1;
                         client = self.connect(archive.id, TicketAccess::Restore).await?;
@@ -178,7 +181,8 @@ impl Devices {
         let archives = self.list::<Archive>("archives", None).await?;
         let has_lost =
             |archive: &&Archive| lost.iter().any(|name| Some(format!("device-{}", device_of(name))) == archive.device_name);
-        let damaged: BTreeSet<_> = archives.iter().filter(has_lost).map(|archive| archive.id).collect();
+        let damaged: BTreeSet<_> =
+            archives.iter().filter(|archive| has_lost(archive) || is_missing(archive)).map(|archive| archive.id).collect();
         let is_unfinished = |row: &Move| row.stage.is_active() || (row.cleanup_pending && !damaged.contains(&row.archive));
         match self.list::<Move>("moves", None).await?.into_iter().find(is_unfinished) {
             Some(unfinished) => Err(format!("move {} is not finished: {:?}", unfinished.id, unfinished.waiting_on).into()),
@@ -242,6 +246,14 @@ impl Devices {
     fn progress(&self) -> MutexGuard<'_, Progress> {
         self.progress.lock().unwrap_or_else(PoisonError::into_inner)
     }
+}
+
+fn is_missing(archive: &Archive) -> bool {
+    archive.damage.as_ref().is_some_and(|damage| damage.code == "missing")
+}
+
+fn explains_loss(archive: &Archive, code: Option<ArchiveRefusalCode>) -> bool {
+    code == Some(if is_missing(archive) { ArchiveRefusalCode::ArchiveNotHere } else { ArchiveRefusalCode::ObjectDamaged })
 }
 
 /// The number of the device that has put an object.

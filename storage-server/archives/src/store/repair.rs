@@ -8,7 +8,7 @@ use bursar_protocol::{ArchiveRefusal, Listing, ObjectInfo, ObjectName};
 
 use super::{
     ArchiveStore,
-    inventories::{Durability, Inventories},
+    inventories::{Durability, Found, Inventories},
 };
 use crate::{
     inventory::{Change, Entry},
@@ -36,6 +36,23 @@ impl ArchiveStore {
             store.audit(copy, &*store.open_copy(copy)?)?;
             available.retain(|object| store.is_lacking(copy, object));
             Ok(available)
+        })
+        .await
+    }
+
+    /// Creates a missing directory again, so that a merge can fill it. That needs the mirror of its inventory, which names what is lost.
+    pub(crate) async fn prepare_merge(&self, copy: CopyId) -> Result<(), ArchiveRefusal> {
+        self.locked(copy, move |store| {
+            let root = store.root()?;
+            if if_found(root.open(&copy.to_string()))?.is_some() {
+                return Ok(());
+            }
+            let Found { newest, tails: [_, mirror], .. } = Inventories::of(store, copy, None).read()?;
+            if mirror.is_some() || !newest.objects.is_empty() {
+                layout::create_durably(&*root, &copy.to_string())?;
+                store.audit(copy, &*store.open_copy(copy)?)?;
+            }
+            Ok(())
         })
         .await
     }

@@ -60,6 +60,15 @@ async fn objects_of_a_vanished_leftover_are_damage_of_the_home() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn merge_fills_a_home_whose_directory_is_missing() {
+    let server = diverged().await;
+    std::fs::remove_dir_all(server.target.path(&PAIR.home.copy.to_string())).unwrap();
+    merge_leftover(&server).await;
+    assert!(server.target.names(&PAIR.home.copy.to_string()).contains(&"object.late".to_owned()));
+    assert_eq!(server.target.store.damage(PAIR.home.copy).await.unwrap(), damaged(2, "both"));
+}
+
+#[tokio::test(start_paused = true)]
 async fn object_that_the_leftover_has_lost_is_damage_of_the_home() {
     type Strike = fn(&Server);
     let accidents: [Strike; 2] = [|server| server.disk.damage(&file("late"), MIB), |server| server.disk.remove(&file("late"))];
