@@ -74,6 +74,10 @@ pub trait FaultContext {
     /// Reports whether the disk for archives at `path` has ever failed, hung or been mounted elsewhere. Reports about it may then
     /// be late.
     fn archive_disk_ever_failed(&self, process: &str, path: &str) -> bool;
+
+    /// Reports whether the disk for archives at `path` was full, and the data directory of its server was full or lost. Neither
+    /// inventory may then have a deletion, and the object counts as missing.
+    fn both_inventories_ever_failed(&self, process: &str, path: &str) -> bool;
 }
 
 /// The API clients whose observations are checked.

@@ -138,6 +138,12 @@ impl FaultContext for InjectedFaults<'_> {
             _ => false,
         })
     }
+
+    fn both_inventories_ever_failed(&self, process: &str, path: &str) -> bool {
+        let occurred = |fault: FaultKind| self.fault_log.occurred(EVER_MS, |kind| *kind == fault);
+        let was_full = |path: &str| occurred(FaultKind::FullDisk { host: self.host_of(process).into(), path: path.into() });
+        was_full(path) && (was_full(SYSTEM_DISK) || occurred(FaultKind::LostServer { process: process.into() }))
+    }
 }
 
 #[cfg(test)]

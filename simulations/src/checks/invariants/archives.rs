@@ -87,7 +87,10 @@ pub(super) fn check_final(
     // An object that could not be read counts as damaged until the next scrub, and so long its leftover copies are kept.
     let keeps_copies = |archive: &Archive| {
         let home = store_point_of(state, archive.home);
-        archive.damage.is_some() && fault_context.archive_disk_ever_failed(fleet.process_of(home.server), home.path.as_str())
+        let (process, path) = (fleet.process_of(home.server), home.path.as_str());
+        archive.damage.is_some()
+            && (fault_context.archive_disk_ever_failed(process, path)
+                || fault_context.both_inventories_ever_failed(process, path))
     };
     for row in state.moves().iter() {
         let is_kept = state.archives().get(row.archive).is_some_and(|archive| keeps_copies(archive));
