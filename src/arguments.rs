@@ -5,6 +5,7 @@ use std::{
     path::{Path, PathBuf},
 };
 
+use bursar_domain::{Level, text::Name};
 use bursar_net::Address;
 use clap::{ArgMatches, Args, CommandFactory, FromArgMatches, Parser, Subcommand, error::ErrorKind, value_parser};
 
@@ -147,6 +148,21 @@ pub struct Addresses {
     pub listen_control: Option<Address>,
 }
 
+/// The name and the site of a new authority node.
+#[derive(Args, Clone, Debug, Default)]
+pub struct NodeLabels {
+    /// Name of the node, 1 to 128 characters
+    #[arg(long, value_name = "NAME", value_parser = parse_name)]
+    pub name: Option<String>,
+    /// Name of the node's site, which is created if it does not exist
+    #[arg(long, value_name = "NAME", value_parser = parse_name)]
+    pub site: Option<String>,
+}
+
+fn parse_name(text: &str) -> Result<String, String> {
+    Name::parse_at(Level::SUPPORTED, "name", text, None).map(|name| name.to_string()).map_err(|rejection| rejection.to_string())
+}
+
 /// `bursar authority init`
 #[derive(Args, Debug)]
 pub struct Init {
@@ -155,6 +171,8 @@ pub struct Init {
     pub dir: PathBuf,
     #[command(flatten)]
     pub addresses: Addresses,
+    #[command(flatten)]
+    pub labels: NodeLabels,
     /// Master license key file; without it a new key is generated
     #[arg(long, value_name = "FILE")]
     pub license_key_file: Option<PathBuf>,
@@ -171,6 +189,8 @@ pub struct Join {
     pub token_file: PathBuf,
     #[command(flatten)]
     pub addresses: Addresses,
+    #[command(flatten)]
+    pub labels: NodeLabels,
     /// Timeout for joining, in seconds
     #[arg(long = "timeout", alias = "patience", value_name = "SECONDS", default_value_t = 60)]
     pub timeout_s: u64,
@@ -207,7 +227,7 @@ pub struct Recover {
     /// Confirm that all other nodes are permanently removed, and that changes may be lost
     #[arg(short, long)]
     pub yes: bool,
-    /// Recover although a storage server knows a later epoch, because that cluster is lost too
+    /// Recover although most storage servers do not answer, or one of them knows a later epoch
     #[arg(long)]
     pub force: bool,
     /// Also write a new setup secret, which creates an administrator

@@ -25,13 +25,17 @@ impl Signals {
         Ok(Self { terminate: signal(SignalKind::terminate())?, interrupt: signal(SignalKind::interrupt())? })
     }
 
-    /// Installs the handlers for a service. With `own_session`, the process first starts a new session, so that the end of the
+    /// Installs the handlers for a service, which ignores SIGHUP. With `own_session`, the process first starts a new session, so that the end of the
     /// parent's session does not stop it.
     pub fn of_service(own_session: bool) -> Result<Self, SignalError> {
         if own_session {
             setsid().map_err(|error| SignalError { action: "start a new session", source: error.into() })?;
         }
-        Self::new().map_err(|source| SignalError { action: "listen for signals", source })
+        let failed = |source| SignalError { action: "listen for signals", source };
+        // Log rotation and closed terminals send SIGHUP, and systemd does not restart a service that it has ended. The handler
+        // stays installed without a receiver.
+        drop(signal(SignalKind::hangup()).map_err(failed)?);
+        Self::new().map_err(failed)
     }
 
     /// Waits for a signal, and returns its name.

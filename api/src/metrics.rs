@@ -12,6 +12,7 @@ use bursar_domain::{
     State,
     alert::{Alert, Kind, Severity},
 };
+use bursar_raft::{NodeStatus, SyncTimes};
 
 pub(crate) const CONTENT_TYPE: &str = "text/plain; version=0.0.4; charset=utf-8";
 
@@ -94,6 +95,27 @@ impl Histogram {
         page.sample("bursar_http_request_seconds_bucket", &[("kind", kind), ("le", "+Inf")], count);
         page.sample("bursar_http_request_seconds_sum", &[("kind", kind)], seconds(self.sum_us.load(Relaxed)));
         page.sample("bursar_http_request_seconds_count", &[("kind", kind)], count);
+    }
+}
+
+/// Writes the durations of syncs, the round trips and the timeouts.
+pub(crate) fn write_observations(page: &mut Page, status: &NodeStatus) {
+    let of = |duration: Duration| seconds(u64::try_from(duration.as_micros()).unwrap_or(u64::MAX));
+    let (observations, syncs) = (&status.observations, status.observations.syncs);
+    page.family("bursar_log_sync_seconds", "histogram", "Time to write and sync a batch of the log.");
+    for (bound_ms, count) in SyncTimes::BOUNDS_MS.iter().zip(syncs.within) {
+        page.sample("bursar_log_sync_seconds_bucket", &[("le", &seconds(bound_ms * 1_000))], count);
+    }
+    page.sample("bursar_log_sync_seconds_bucket", &[("le", "+Inf")], syncs.count);
+    page.sample("bursar_log_sync_seconds_sum", &[], of(syncs.total));
+    page.sample("bursar_log_sync_seconds_count", &[], syncs.count);
+    let (pending, is_stalled) = (of(syncs.pending.unwrap_or_default()), observations.stall(status.id).is_some());
+    page.single("bursar_log_sync_pending_seconds", "gauge", "Duration of the sync in progress, or 0.", pending);
+    page.single("bursar_raft_stalled", "gauge", "1 if this node makes no progress.", u8::from(is_stalled));
+    page.single("bursar_raft_lease_seconds", "gauge", "Current length of the leader's lease.", of(observations.timeouts.lease));
+    page.family("bursar_raft_round_trip_seconds", "gauge", "Round trip to a peer that responds.");
+    for (node, round_trip_ms) in observations.reports.get(&status.id).into_iter().flat_map(|report| &report.round_trips_ms) {
+        page.sample("bursar_raft_round_trip_seconds", &[("node", &node.0.to_string())], seconds(round_trip_ms * 1_000));
     }
 }
 

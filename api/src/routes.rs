@@ -27,6 +27,7 @@ pub(crate) mod releases;
 mod retention;
 mod roles;
 mod servers;
+mod site_tolerance;
 mod sites;
 pub(crate) mod status;
 mod store_points;

@@ -27,6 +27,8 @@ mod notification_history;
 mod release_history;
 #[path = "../tests/common/retention_history.rs"]
 mod retention_history;
+#[path = "../tests/common/site_history.rs"]
+mod site_history;
 #[path = "../tests/common/specimens.rs"]
 #[allow(dead_code, reason = "the tests use the functions for reading")]
 mod specimens;
@@ -40,8 +42,8 @@ use std::{fs, io, path::Path};
 use bursar_domain::{Actor, Command, Hash, Proposal, RequestId, Submission, Timestamp};
 use bursar_testing::Ledger;
 use corpus::{
-    ADOPTION, ARCHIVES, BACKUPS, DEVICES, FINALIZATION, FREE_SPACE, NOTIFICATIONS, RELEASES, RETENTION, UPGRADES, USERS, folder,
-    joined, summary,
+    ADOPTION, ARCHIVES, BACKUPS, DEVICES, FINALIZATION, FREE_SPACE, NOTIFICATIONS, RELEASES, RETENTION, SITES, UPGRADES, USERS,
+    folder, joined, summary,
 };
 
 /// The time before the first command of a history.
@@ -67,6 +69,7 @@ fn main() -> io::Result<()> {
         (NOTIFICATIONS, SECOND_MS, notification_history::commands()),
         (ARCHIVES, SECOND_MS, archive_history::commands()),
         (ADOPTION, SECOND_MS, adoption_history::commands()),
+        (SITES, SECOND_MS, site_history::commands()),
     ];
     for ([proposed, journal, led_to], step_ms, commands) in histories {
         if [proposed, journal, led_to].iter().all(|file| !folder.join(file).exists()) {

@@ -18,10 +18,11 @@ pub struct NodeConfig {
     pub id: AuthorityNodeId,
     /// Interval of the leader's heartbeats.
     pub heartbeat: Duration,
-    /// The end of the range is the leader's lease: for this long after the leader's last message no node votes for another one,
-    /// and a leader that no quorum has confirmed for this long accepts no changes. A node starts an election when the lease
-    /// has expired and a random time from the range has passed: after 1.5 to 2 times the end, if the start is half of it.
+    /// The end of the range is the leader's lease: for this long after the leader's last message no node votes for another one.
+    /// The first election starts when the lease has expired and the start of the range has passed.
     pub election_timeout: Range<Duration>,
+    /// Whether the heartbeat and the election timeout are only lower bounds, and grow with the round trips between the nodes.
+    pub follows_round_trips: bool,
     /// Write a checkpoint after this many revisions or log entries, or a multiple if the state is large.
     pub checkpoint_every: u64,
     /// Write a checkpoint after this many bytes of records. This limits the replay at startup even if records are large.
@@ -65,6 +66,7 @@ impl NodeConfig {
             id,
             heartbeat: Duration::from_millis(150),
             election_timeout: Duration::from_millis(600)..Duration::from_millis(1_200),
+            follows_round_trips: true,
             checkpoint_every: 50_000,
             checkpoint_bytes: 64 << 20,
             log_kept: 10_000,
@@ -81,14 +83,9 @@ impl NodeConfig {
         (self.election_timeout.end * 2).max(Duration::from_secs(2))
     }
 
-    /// A node that is silent for longer counts as unreachable. By then the election of a new leader has started.
-    pub(crate) fn silence_max(&self) -> Duration {
-        self.election_timeout.end * 2
-    }
-
-    /// Timeout of one round that confirms the leadership.
-    pub(crate) fn round_timeout(&self) -> Duration {
-        self.election_timeout.end
+    /// The core gives up a heartbeat after this long. It takes this from its heartbeat interval.
+    pub(crate) fn heartbeat_timeout(&self) -> Duration {
+        self.heartbeat.max(HEARTBEAT_TIMEOUT_MIN)
     }
 
     /// Converts this to openraft's configuration, and checks it against the maximum frame size.
@@ -100,11 +97,23 @@ impl NodeConfig {
             return Err(StartError::Config(detail));
         }
         let milliseconds = |span: Duration| u64::try_from(span.as_millis()).unwrap_or(u64::MAX);
+        let (heartbeat, election) = (self.heartbeat, &self.election_timeout);
+        if heartbeat.is_zero() || election.start <= heartbeat || election.is_empty() {
+            let detail =
+                format!("invalid timeouts: the heartbeat of {heartbeat:?} must be below a non-empty range, not {election:?}");
+            return Err(StartError::Config(detail));
+        }
+        let lease_ms = milliseconds(election.end.max(self.heartbeat_timeout() * 3 / 2));
         let config = openraft::Config {
             cluster_name,
-            heartbeat_interval: milliseconds(self.heartbeat),
-            election_timeout_min: milliseconds(self.election_timeout.start),
-            election_timeout_max: milliseconds(self.election_timeout.end),
+            // The `elections` module has the timers. These values only limit how long the core waits for responses, and how long
+            // a leader without a quorum accepts changes. They are fixed, so they must suit the longest round trip.
+            enable_elect: false,
+            heartbeat_interval: milliseconds(self.heartbeat_timeout()),
+            election_timeout_min: lease_ms - 1,
+            election_timeout_max: lease_ms,
+            // A follower that has lost the end of its log gets it again. The `repair` module keeps it from voting until then.
+            allow_log_reversion: Some(true),
             // A node that cannot win an election must not raise the term of nodes that follow a live leader.
             enable_pre_vote: Some(true),
             // A restarted leader must not resume its term: if it lost an unsynced tail, it would reuse log ids for other entries.
@@ -113,7 +122,7 @@ impl NodeConfig {
             snapshot_policy: SnapshotPolicy::Never,
             // A leader without a quorum that still reaches a follower would keep that follower from voting for another node. So
             // it pauses its heartbeats, for long enough that the follower's lease expires and two elections can follow.
-            quorum_loss_probe_interval: Some(milliseconds(self.election_timeout.end * 3)),
+            quorum_loss_probe_interval: Some(milliseconds(election.end * 3).max(lease_ms.saturating_mul(2))),
             // The `retention` module purges the log.
             max_in_snapshot_log_to_keep: u64::MAX,
             // Limits the whole transfer. Its steps have their own timeouts.
@@ -126,6 +135,7 @@ impl NodeConfig {
     }
 }
 
+const HEARTBEAT_TIMEOUT_MIN: Duration = Duration::from_secs(1);
 /// Timeout for sending a complete snapshot.
 const SNAPSHOT_TIMEOUT: Duration = Duration::from_secs(30 * 60);
 

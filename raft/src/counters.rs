@@ -15,7 +15,7 @@ impl Counter {
         self.0.fetch_add(count, Ordering::Relaxed);
     }
 
-    fn get(&self) -> u64 {
+    pub(crate) fn get(&self) -> u64 {
         self.0.load(Ordering::Relaxed)
     }
 }
@@ -58,6 +58,8 @@ counters! {
     pre_votes_received,
     /// Leadership transfers received.
     transfers_received,
+    /// Leadership transfers started by this node.
+    transfers_started,
     /// Append requests received, including heartbeats.
     appends_received,
     /// Snapshots sent completely.

@@ -3,7 +3,7 @@
 //! ```text
 //! submission ──> Proposer: limits ──> ProposalBatcher: timestamps ──> Raft core
 //! read       ──> ReadIndex: one round confirms the leadership for all waiting reads
-//! tasks      ──> membership, clocks: run while this node leads
+//! tasks      ──> membership, clocks, succession: run while this node leads
 //! ```
 
 pub(crate) mod batcher;
@@ -19,4 +19,5 @@ pub(crate) mod removal;
 pub(crate) mod responses;
 pub(crate) mod rounds;
 pub(crate) mod rpc;
+pub(crate) mod succession;
 pub(crate) mod transfer;

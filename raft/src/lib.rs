@@ -14,14 +14,14 @@
 //!
 //! | module | contents |
 //! |---|---|
-//! | [`Node`] | the public handle; status, readiness, current leader, retries, background tasks |
-//! | `log` | the Raft log for openraft, and when it is purged |
+//! | [`Node`] | the public handle; status, readiness, current leader, elections, the monitor, retries, background tasks |
+//! | `log` | the Raft log for openraft, when it is purged, and its repair |
 //! | `state_machine` | applies committed entries; publishes the state; builds checkpoints |
 //! | `network` | connections between nodes, both sides, and their messages |
 //! | `leader` | work of the leader |
 //! | `decisions` | reads the journal in whole decisions, for event streams and feeds |
 //! | `offline` | makes a stopped node the only member, for a restore or a recovery |
-//! | `config`, `error`, `stop`, `counters` | configuration, errors, stop reasons, counters |
+//! | `config`, `timing`, `error`, `stop`, `counters` | configuration, current timeouts, errors, stop reasons, counters |
 //! | `types`, `convert`, `runtime` | openraft's types, conversions to our own, and its async runtime |
 
 mod config;
@@ -37,8 +37,10 @@ mod offline;
 mod runtime;
 mod state_machine;
 mod stop;
+mod timing;
 mod types;
 
+pub use bursar_storage::log::SyncTimes;
 pub use config::{Limits, NodeConfig, Parts};
 pub use convert::net_store;
 pub use counters::Counters;
@@ -50,10 +52,12 @@ pub use leader::rpc::LeaderRpc;
 pub use log::store::LogStore;
 pub use network::address_override::AddressOverride;
 pub use node::floor::NodeHistory;
+pub use node::monitor::{NodeReport, Observations};
 pub use node::status::{LeaderStatus, NodeStatus, PeerStatus, RaftRole};
 pub use node::{Consistency, Node};
 pub use offline::StoppedNode;
 pub use state_machine::StateMachine;
 pub use state_machine::snapshot::{SnapshotBuilder, SnapshotData};
 pub use stop::{StopReason, StopSignal};
+pub use timing::Timeouts;
 pub use types::{Applied, ProposalBytes, TypeConfig};

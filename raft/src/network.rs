@@ -14,6 +14,7 @@ pub(crate) mod lanes;
 pub(crate) mod peers;
 pub(crate) mod snapshot_receiver;
 pub(crate) mod snapshot_sender;
+pub(crate) mod vote_server;
 pub(crate) mod wire;
 
 use std::{

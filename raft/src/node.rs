@@ -3,9 +3,11 @@
 
 pub(crate) mod backoff;
 mod checkpoints;
-mod failover;
+mod elections;
 pub(crate) mod floor;
 pub(crate) mod leadership;
+pub(crate) mod lease;
+pub(crate) mod monitor;
 pub(crate) mod readiness;
 mod requests;
 pub(crate) mod search;
@@ -40,9 +42,9 @@ use crate::{
     leader::{
         batcher::ProposalBatcher, clock_duty::ClockMonitor, duty, ledger_clock::LedgerClock, limiter::SubmissionLimiter,
         membership::MembershipReconciler, proposer::Proposer, read_index::ReadIndex, removal::RemovalCheck,
-        responses::ResponseCheck, transfer::LeadershipTransfer,
+        responses::ResponseCheck, succession::Succession, transfer::LeadershipTransfer,
     },
-    log::{retention, startup_repair, store::LogStore},
+    log::{repair::LogRepair, retention, startup_repair, store::LogStore},
     network::{
         Network,
         admission::MemberAdmission,
@@ -51,15 +53,19 @@ use crate::{
         lanes::Lanes,
         peers::Peers,
         snapshot_receiver::{SnapshotReceiver, TransferLock},
+        vote_server::VoteServer,
     },
     node::{
-        failover::Failover,
+        elections::Elections,
         leadership::{Leader, Leadership},
-        readiness::{ReadinessCheck, ReadinessResult, Timing},
+        lease::Lease,
+        monitor::Monitor,
+        readiness::{ReadinessCheck, ReadinessResult},
         status::{NodeStatus, node_status},
     },
     state_machine::{StateMachine, published::PublishedState},
     stop::{StopReason, StopSignal},
+    timing::Timing,
     types::Raft,
 };
 
@@ -91,6 +97,8 @@ struct Inner {
     readiness: watch::Receiver<ReadinessResult>,
     tasks: Mutex<TaskSet<()>>,
     ledger_clock: Arc<LedgerClock>,
+    timing: Timing,
+    monitor: Arc<Monitor>,
 }
 
 impl Node {
@@ -129,16 +137,20 @@ impl Node {
             None => StartError::Core(fatal.to_string()),
         })?;
 
-        let leadership = Leadership::new(id, &raft, config.silence_max());
+        let timing = Timing::of(&config);
+        let leadership = Leadership::new(id, &raft, timing.clone());
+        let (lease, repair) = (Lease::new(&raft, timing.clone()), LogRepair::of(&log));
+        let monitor = Arc::new(Monitor::new(config.id, timing.clone(), log.clone()));
         let ledger_clock = Arc::new(LedgerClock::new(Arc::clone(&wall_clock), Arc::clone(&published), leadership.clone()));
         let (proposer, batcher) = Proposer::new(raft.clone(), Arc::clone(&ledger_clock), Arc::clone(&meter), config.limits);
         let proposer = Arc::new(proposer);
-        let reads = Arc::new(ReadIndex::new(&config, &raft, &leadership, &peers, &meter));
+        let reads = Arc::new(ReadIndex::new(&timing, &raft, &leadership, &peers, &meter));
         let transfer = Arc::new(LeadershipTransfer {
             id,
             raft: raft.clone(),
             leadership: leadership.clone(),
-            silence_max: config.silence_max(),
+            timing: timing.clone(),
+            meter: Arc::clone(&meter),
         });
         let forward = Arc::new(ForwardServer {
             proposer: Arc::clone(&proposer),
@@ -151,18 +163,25 @@ impl Node {
                 leadership: leadership.clone(),
                 reads: Arc::clone(&reads),
                 published: Arc::clone(&published),
-                timeout: config.round_timeout(),
+                timing: timing.clone(),
             },
-            responses: ResponseCheck {
-                leadership: leadership.clone(),
-                reads: Arc::clone(&reads),
-                timeout: config.round_timeout(),
-            },
+            responses: ResponseCheck { leadership: leadership.clone(), reads: Arc::clone(&reads), timing: timing.clone() },
+            monitor: Arc::clone(&monitor),
             meter: Arc::clone(&meter),
         });
         let lanes = Arc::new(Lanes {
             raft: raft.clone(),
             forward: Arc::clone(&forward),
+            votes: Arc::new(VoteServer {
+                id,
+                raft: raft.clone(),
+                log: log.clone(),
+                lease: lease.clone(),
+                repair: repair.clone(),
+                meter: Arc::clone(&meter),
+            }),
+            lease,
+            repair,
             snapshots: SnapshotReceiver {
                 raft: raft.clone(),
                 log: log.clone(),
@@ -185,7 +204,7 @@ impl Node {
             forwarder: forwarder.clone(),
             transfer: Arc::clone(&transfer),
             clock: Arc::clone(&ledger_clock),
-            heartbeat: config.heartbeat,
+            heartbeat_timeout: config.heartbeat_timeout(),
             slow_nodes: Mutex::default(),
             is_ahead: AtomicBool::default(),
         });
@@ -209,6 +228,8 @@ impl Node {
             readiness,
             tasks: Mutex::default(),
             ledger_clock,
+            timing,
+            monitor,
         }));
         node.start_tasks(readiness_results, batcher, clock);
         Ok(node)
@@ -216,7 +237,7 @@ impl Node {
 
     fn start_tasks(&self, readiness_results: watch::Sender<ReadinessResult>, batcher: ProposalBatcher, clock: Arc<ClockMonitor>) {
         let inner = &*self.0;
-        let Inner { config, raft, leadership, published, log, ledger, meter, stop, .. } = inner;
+        let Inner { config, raft, leadership, published, log, ledger, stop, timing, lanes, .. } = inner;
         let membership = MembershipReconciler {
             raft: raft.clone(),
             leadership: leadership.clone(),
@@ -224,13 +245,20 @@ impl Node {
             transfer: Arc::clone(&inner.transfer),
             reads: Arc::clone(&inner.reads),
             published: Arc::clone(published),
-            silence_max: config.silence_max(),
+            timing: timing.clone(),
         };
         let readiness = ReadinessCheck {
             reads: Arc::clone(&inner.reads),
             published: Arc::clone(published),
-            timing: Timing::of(config),
+            timing: timing.clone(),
             results: readiness_results,
+        };
+        let succession = Succession {
+            leadership: leadership.clone(),
+            monitor: Arc::clone(&inner.monitor),
+            transfer: Arc::clone(&inner.transfer),
+            published: Arc::clone(published),
+            clock: Arc::clone(&inner.ledger_clock),
         };
         let mut tasks = inner.tasks.lock().unwrap_or_else(PoisonError::into_inner);
         let mut spawn = |task, work: BoxFuture<'static, ()>| {
@@ -240,16 +268,23 @@ impl Node {
         spawn("proposal batcher", Box::pin(batcher.run()));
         spawn("core watcher", Box::pin(tasks::watch_core(leadership.clone(), stop.clone())));
         spawn("log watcher", Box::pin(tasks::watch_log(log.clone(), stop.clone())));
-        spawn("election counter", Box::pin(tasks::count_elections(leadership.clone(), Arc::clone(meter))));
-        let failover = Failover {
+        spawn("monitor", Box::pin(self.clone().monitor()));
+        let peers = &inner.forwarder.peers;
+        let repair = lanes.repair.clone().run(raft.clone(), leadership.clone(), Arc::clone(peers), Arc::clone(&inner.blocking));
+        spawn("log repair", Box::pin(repair));
+        let elections = Elections {
             id: config.id.0,
             raft: raft.clone(),
             leadership: leadership.clone(),
-            peers: Arc::clone(&inner.forwarder.peers),
-            connections: inner.lanes.append_connections.clone(),
-            turn: config.heartbeat / 3,
+            lease: lanes.lease.clone(),
+            timing: timing.clone(),
+            peers: Arc::clone(peers),
+            connections: lanes.append_connections.clone(),
+            published: Arc::clone(published),
+            log: log.clone(),
+            repair: lanes.repair.clone(),
         };
-        spawn("failover", Box::pin(failover.run()));
+        spawn("elections", Box::pin(elections.run()));
         let distance = checkpoints::Distance { changes: config.checkpoint_every, bytes: config.checkpoint_bytes };
         let checkpoints = checkpoints::write_when_due(raft.clone(), ledger.clone(), Arc::clone(published), distance);
         spawn("checkpoint writer", Box::pin(checkpoints));
@@ -261,7 +296,16 @@ impl Node {
         spawn("membership check", Box::pin(tasks::check_membership(self.clone(), config.facts.clone())));
         let follower_clock = Arc::clone(&clock);
         spawn("clock comparison", Box::pin(async move { follower_clock.run_as_follower().await }));
-        spawn("leadership", Box::pin(duty::run(membership, clock, leadership.clone(), Arc::clone(published))));
+        spawn("leadership", Box::pin(duty::run(membership, clock, succession, leadership.clone(), Arc::clone(published))));
+    }
+
+    async fn monitor(self) {
+        let Inner { monitor, leadership, forwarder, published, lanes, meter, .. } = &*self.0;
+        tokio::join!(
+            monitor.probe_others(leadership, forwarder, published),
+            monitor.watch_progress(leadership, published, &lanes.repair),
+            monitor.watch_elections(leadership, meter),
+        );
     }
 
     /// Initialises a cluster with this node as its only member. The caller must then submit the command that founds the cluster
@@ -392,18 +436,18 @@ impl Node {
 
     /// Status of this node and, on the leader, of its peers.
     pub fn status(&self) -> NodeStatus {
-        let Inner { leadership, published, readiness, log, .. } = &*self.0;
-        node_status(&leadership.metrics(), leadership, published, *readiness.borrow(), log.counters())
+        let Inner { leadership, published, readiness, log, monitor, .. } = &*self.0;
+        node_status(&leadership.metrics(), leadership, published, *readiness.borrow(), log.counters(), monitor.observations())
     }
 
     /// Waits until `wanted` accepts the status and returns it. `None` at `deadline` or if the core has stopped.
     pub async fn status_when(&self, deadline: Instant, mut wanted: impl FnMut(&NodeStatus) -> bool) -> Option<NodeStatus> {
-        let Inner { leadership, published, readiness, log, .. } = &*self.0;
+        let Inner { leadership, published, readiness, log, monitor, .. } = &*self.0;
         let mut changes = readiness.clone();
         loop {
             let found = *changes.borrow_and_update();
             let taken = leadership.until(deadline, |metrics| {
-                let status = node_status(metrics, leadership, published, found, log.counters());
+                let status = node_status(metrics, leadership, published, found, log.counters(), monitor.observations());
                 wanted(&status).then_some(status)
             });
             tokio::select! {

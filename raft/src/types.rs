@@ -35,8 +35,9 @@ pub(crate) type SnapshotMeta = alias::SnapshotMetaOf<TypeConfig>;
 /// The status reported by the Raft core.
 pub(crate) type Metrics = openraft::RaftMetrics<TypeConfig>;
 pub(crate) type MetricsReceiver = alias::WatchReceiverOf<TypeConfig, Metrics>;
-/// Receives only the metrics that concern the leadership.
-pub(crate) type RolesReceiver = alias::WatchReceiverOf<TypeConfig, openraft::metrics::RaftServerMetrics<TypeConfig>>;
+/// The metrics that concern the leadership.
+pub(crate) type Roles = openraft::metrics::RaftServerMetrics<TypeConfig>;
+pub(crate) type RolesReceiver = alias::WatchReceiverOf<TypeConfig, Roles>;
 
 /// An encoded proposal. openraft treats it as opaque; clones share the bytes.
 #[derive(Clone, PartialEq, Eq)]

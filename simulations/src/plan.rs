@@ -130,7 +130,7 @@ pub struct Knobs {
     pub restart_after_ms: u64,
     /// The number of clients.
     pub clients: u32,
-    /// The Raft heartbeat interval, in milliseconds. Must be longer than the round trip to the farthest node, as in production.
+    /// The Raft heartbeat interval, in milliseconds. With 100, the default, the timeouts follow the round trips.
     pub heartbeat_ms: u64,
     /// The number of revisions between two checkpoints.
     pub checkpoint_every: u64,

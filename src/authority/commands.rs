@@ -7,6 +7,7 @@ use std::{
 
 use bursar_net::shell::quoted_path;
 use bursar_net::{Address, CheckedSettings, FileError, Files};
+use bursar_node::{DataDirectory, DirectoryError, Introduction};
 use bursar_wire::invitation::{Invitation, InvitationError};
 
 use super::{
@@ -15,7 +16,7 @@ use super::{
 };
 use crate::{
     World,
-    arguments::{Addresses, Init, Join},
+    arguments::{Addresses, Init, Join, NodeLabels},
     license::{LicenseFileError, read_license_key},
 };
 
@@ -60,6 +61,7 @@ pub fn init_command(world: &World, init: Init) -> Result<(), CommandError> {
     let config = config(&init.addresses)?;
     let license_key = init.license_key_file.map(|file| read_license_key(&*world.files, &file)).transpose()?;
     let founded = found(Founding { world, directory: &init.dir, config, license_key })?;
+    write_labels(world, &init.dir, init.labels).map_err(ClusterInitError::from)?;
     println!("Cluster {} initialised. The data of its first node is in {}.", founded.cluster, init.dir.display());
     println!("  setup secret        {}", founded.setup_secret_file.display());
     if let Some(file) = founded.license_key_file {
@@ -82,10 +84,18 @@ pub async fn join_command(world: &World, arguments: Join) -> Result<(), CommandE
     let invitation = read_invitation(&*world.files, &arguments.token_file)?;
     let timeout = Duration::from_secs(arguments.timeout_s);
     let node = join(Joining { world, directory: &arguments.dir, config, invitation, timeout }).await?;
+    write_labels(world, &arguments.dir, arguments.labels).map_err(JoinError::from)?;
     println!("This machine joined the cluster as {node}.");
-    println!("Next, start the node. It becomes a voter when it has caught up:");
+    println!("Next, start the node. It becomes a member when it has caught up:");
     println!("  bursar authority run --dir {}", quoted_path(&arguments.dir));
     Ok(())
+}
+
+fn write_labels(world: &World, dir: &Path, NodeLabels { name, site }: NodeLabels) -> Result<(), DirectoryError> {
+    if name.is_none() && site.is_none() {
+        return Ok(());
+    }
+    DataDirectory::open(world, dir)?.write_introduction(&Introduction { name, site })
 }
 
 fn read_invitation(files: &dyn Files, file: &Path) -> Result<Invitation, CommandError> {

@@ -28,11 +28,11 @@ use crate::support::{Fleet, free_addresses, site, until, within_timeout};
 
 /// The distant node.
 const DISTANT: u64 = 3;
-/// The Raft timing of the cluster. A heartbeat may take three quarters of `heartbeat_ms`.
+/// The Raft timing of the cluster. A heartbeat may take 750 ms.
 const RAFT_SETTINGS: &str = "heartbeat_ms = 400\nelection_ms_min = 4000\nelection_ms_max = 8000";
 /// The one-way latency to the distant node. The round trip takes longer than a heartbeat may, but less than the second within
 /// which a leader expects another node's time.
-const LATENCY: Duration = Duration::from_millis(200);
+const LATENCY: Duration = Duration::from_millis(400);
 
 /// A proxy that adds latency to the connections to an address.
 struct LatencyProxy {

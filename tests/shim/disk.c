@@ -8,6 +8,7 @@
  *                  The times are CLOCK_MONOTONIC, which all processes of a machine share. The bytes of a sync are the size of
  *                  the file when the sync began. The errno is -1 if the process was killed in the call.
  *   DISK_DELAY_US  the delay added to each sync
+ *   DISK_HUNG      a file; syncs block while it exists
  *   DISK_NO_SYNC   if set, syncs do nothing, leave no line, and report success
  *   DISK_FAULT     <sync|write|call>:<errno>:<part of the path>; `call` means either. The fault is armed while the file
  *                  DISK_ARMED exists. The file contains the number of calls that succeed before the fault, and is deleted by
@@ -32,7 +33,7 @@
 #include <time.h>
 #include <unistd.h>
 
-static const char *folder, *armed, *fault_path, *from;
+static const char *folder, *armed, *hung, *fault_path, *from;
 static int events = -1, ignore_syncs, fault_errno, fault_on_sync, fault_on_write;
 static long delay_us;
 static pthread_mutex_t fault_lock = PTHREAD_MUTEX_INITIALIZER;
@@ -51,6 +52,7 @@ __attribute__((constructor)) static void read_environment(void) {
     if (getenv("DISK_DELAY_US"))
         delay_us = atol(getenv("DISK_DELAY_US"));
     armed = getenv("DISK_ARMED");
+    hung = getenv("DISK_HUNG");
     from = getenv("DISK_FROM");
     counting = from == NULL;
     char *fault = getenv("DISK_FAULT");
@@ -150,6 +152,8 @@ static int sync_file(long number, int fd) {
         errno = fault_errno;
         return -1;
     }
+    while (hung && access(hung, F_OK) == 0)
+        usleep(10000);
     int result = syscall(number, fd);
     int error = result ? errno : 0;
     if (delay_us)

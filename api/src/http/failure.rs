@@ -46,6 +46,11 @@ impl Failure {
         Problem::new(status.as_u16(), code, title, detail).into()
     }
 
+    /// Whether the cluster could not decide or confirm the request in time.
+    pub(crate) fn is_unavailable(&self) -> bool {
+        self.problem.status == StatusCode::SERVICE_UNAVAILABLE
+    }
+
     /// A command that the ledger rejected when it was decided on `state`.
     pub(crate) fn refused(rejection: &Rejection, state: &State) -> Self {
         let failure = Self::from(named::problem(rejection, state));

@@ -125,6 +125,10 @@ fn sealed_change(service: &Service, values: ChannelValues) -> Result<Box<channel
     }
     let password = values.password.as_ref().map(|password| seal(service, "/password", password.expose())).transpose()?;
     let secret = values.secret.as_ref().map(|secret| seal(service, "/secret", signing_secret(secret.expose())?)).transpose()?;
+    // Services that watch heartbeats check no signature.
+    let needs_no_secret = secret.is_none() && values.url.is_some() && values.heartbeat_seconds.is_some();
+    let random = || seal(service, "/secret", &bursar_domain::hash::hex::encode(&service.entropy.array::<32>()));
+    let secret = if needs_no_secret { Some(random()?) } else { secret };
     let url = values.url.as_ref().map(|url| seal_url(service, url.expose())).transpose()?;
     Ok(Box::new(values.change(password, url, secret)))
 }

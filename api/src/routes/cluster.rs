@@ -14,8 +14,8 @@ use bursar_net::Fingerprint;
 use bursar_wire::{
     Secret,
     cluster::{
-        self, AgreedLevel, EditMember, InviteMember, IssuedInvitation, Leadership, Member, MemberRole, Provider, RaiseLevel,
-        SetProvider, TransferLeadership,
+        self, AgreedLevel, EditMember, InviteMember, IssuedInvitation, LeaderSites, Leadership, Member, MemberRole, Provider,
+        RaiseLevel, SetLeaderSites, SetProvider, TransferLeadership,
     },
     invitation::Invitation,
     operations::Operation,
@@ -48,6 +48,7 @@ const FAULT_TOLERANCE_REDUCED: &str = "fault_tolerance_reduced";
 pub(super) fn routes() -> OpenApiRouter<Service> {
     OpenApiRouter::new()
         .routes(routes!(transfer_leadership))
+        .routes(routes!(read_leader_sites, set_leader_sites))
         .routes(routes!(read_level, raise_level))
         .routes(routes!(read_provider, set_provider))
 }
@@ -138,7 +139,7 @@ async fn read_member(Id(id): Id, read_request: ReadRequest<ReadQuery>) -> Handle
     read_request.object(AuthorityNodeId(id)).await
 }
 
-/// Change the site of an authority node.
+/// Change the name or the site of an authority node.
 #[utoipa::path(patch, path = "/api/v1/cluster/members/{id}", tag = "cluster", operation_id = "edit_member",
     params(("id" = u64, Path)), request_body = EditMember,
     security(("token" = ["cluster.member.edit"])),
@@ -187,7 +188,7 @@ impl Service {
 
 /// A warning if the cluster tolerates fewer failures after the removal of `node`.
 fn reduced_tolerance(state: &domain::State, node: AuthorityNodeId) -> Option<Warning> {
-    let voters = || state.authority_nodes().iter().filter(|voter| voter.intent == Intent::Voting);
+    let voters = || state.authority_nodes().iter().filter(|voter| voter.is_voter());
     let tolerance = |voters: usize| FaultTolerance::of(u32::try_from(voters).unwrap_or(u32::MAX), None);
     let (before, after) = (tolerance(voters().count()), tolerance(voters().filter(|voter| voter.id != node).count()));
     if after.failures_tolerated >= before.failures_tolerated {
@@ -233,7 +234,10 @@ async fn invite(State(service): State<Service>, mutation: Mutation<InviteMember>
     let is_time_given = mutation.body.expires_in_seconds.is_some();
     let time = service.authority.time();
     let mut command = mutation.body.command(secret.hash(), time.clock)?;
-    if let Command::JoinToken(join_token::Command::Issue { expires_at, .. }) = &mut command {
+    if let Command::JoinToken(
+        join_token::Command::Issue { expires_at, .. } | join_token::Command::IssueWithProfile { expires_at, .. },
+    ) = &mut command
+    {
         let actor = mutation.call.actor;
         if is_time_given {
             let expiry = token::issued_expiry(&latest, actor, "expires_in_seconds", Some(time.of_clock_time(*expires_at)));
@@ -308,6 +312,30 @@ async fn transfer_leadership(
     }
     let leader = service.authority.transfer_leadership(to, call.deadline).await?;
     Ok(response::json(&state, &Leadership { leader: leader.0 }))
+}
+
+/// Get the sites that are preferred for the leader.
+#[utoipa::path(get, path = "/api/v1/cluster/leader-sites", tag = "cluster", operation_id = "read_leader_sites", params(ReadQuery),
+    security(("token" = ["cluster.read"])),
+    responses((status = 200, description = "The preferred sites.", body = LeaderSites)))]
+async fn read_leader_sites(read_request: ReadRequest<ReadQuery>) -> HandlerResult {
+    read_request.shown(|view| Ok(leader_sites(view))).await
+}
+
+/// Set the sites that are preferred for the leader.
+///
+/// The leader hands over to a voter at a more preferred site once that voter has been healthy for some time.
+#[utoipa::path(put, path = "/api/v1/cluster/leader-sites", tag = "cluster", operation_id = "set_leader_sites",
+    request_body = SetLeaderSites,
+    security(("token" = ["cluster.member.edit"])),
+    responses((status = 200, description = "The preferred sites.", body = LeaderSites)))]
+async fn set_leader_sites(State(service): State<Service>, mutation: Mutation<SetLeaderSites>) -> HandlerResult {
+    service.change_settings(mutation.call, mutation.body.command(), |state| Ok(leader_sites(state))).await
+}
+
+fn leader_sites(state: &domain::State) -> Representation {
+    let revision = state.sites().iter().map(|site| site.changed.revision).max().unwrap_or_default();
+    Representation { body: response::encode(&LeaderSites::of(state)), changed: Cursor { epoch: state.epoch(), revision } }
 }
 
 /// Get the feature level of the cluster.

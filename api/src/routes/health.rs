@@ -8,7 +8,7 @@ use axum::{
     http::{HeaderMap, HeaderValue, StatusCode, header},
     response::{IntoResponse, Response},
 };
-use bursar_domain::Permission;
+use bursar_domain::{self as domain, Permission};
 use bursar_wire::{
     query::ReadinessQuery,
     servers::FleetCounters,
@@ -19,7 +19,7 @@ use utoipa_axum::{router::OpenApiRouter, routes};
 use crate::{
     api::Service,
     auth::authentication::Caller,
-    backends::authority::{Counters, RaftRole},
+    backends::authority::{Counters, NodeStatus, RaftRole},
     http::{failure::Failure, parameters::Parameters, response},
     metrics::{self, Page},
 };
@@ -47,8 +47,8 @@ async fn livez(State(service): State<Service>) -> Response {
 
 /// Check whether the node is ready to serve linearizable reads and changes.
 ///
-/// A node is ready if it has recovered, knows a leader, and a quorum has confirmed within the last three election timeouts that
-/// it is up to date. Load balancers should send requests to ready nodes only. A node that is not ready still serves reads with
+/// A node is ready if it has recovered, knows a leader, a quorum has confirmed within the last three election timeouts that it is
+/// up to date, and neither it nor the leader is stalled. Load balancers should send requests to ready nodes only. A node that is not ready still serves reads with
 /// `consistency=stale`.
 #[utoipa::path(get, path = "/readyz", tag = "health", operation_id = "readyz", params(ReadinessQuery),
     responses(
@@ -58,13 +58,27 @@ async fn livez(State(service): State<Service>) -> Response {
 async fn readyz(State(service): State<Service>, Parameters(query): Parameters<ReadinessQuery>) -> Response {
     let state = service.authority.latest();
     let status = service.authority.status();
+    let checks = readiness_checks(&status, &state);
+    let ready = checks.iter().all(|check| check.passed);
+    let cluster = state.cluster().map(|cluster| cluster.id.to_string());
+    let (cluster, checks) = if query.verbose.is_some() { (cluster, checks) } else { (None, Vec::new()) };
+    let mut response = response::json(&state, &Readiness { ready, cluster, checks });
+    if !ready {
+        *response.status_mut() = StatusCode::SERVICE_UNAVAILABLE;
+    }
+    response
+}
+
+fn readiness_checks(status: &NodeStatus, state: &domain::State) -> Vec<ReadinessCheck> {
     let check = |code: &str, passed: bool, good: String, bad: &str| ReadinessCheck {
         code: code.into(),
         passed,
         detail: if passed { good } else { bad.to_owned() },
     };
     let leader = status.leader.map(|leader| leader.to_string()).unwrap_or_default();
-    let checks = vec![
+    let stalled =
+        [Some(status.id), status.leader].into_iter().flatten().find_map(|node| Some((node, status.observations.stall(node)?)));
+    vec![
         check("running", status.role != RaftRole::Stopped, "The node is running.".into(), "The node has stopped."),
         check(
             "recovered",
@@ -85,15 +99,13 @@ async fn readyz(State(service): State<Service>, Parameters(query): Parameters<Re
             "A quorum has recently confirmed that the node is up to date.".into(),
             "No quorum has recently confirmed that the node is up to date.",
         ),
-    ];
-    let ready = checks.iter().all(|check| check.passed);
-    let cluster = state.cluster().map(|cluster| cluster.id.to_string());
-    let (cluster, checks) = if query.verbose.is_some() { (cluster, checks) } else { (None, Vec::new()) };
-    let mut response = response::json(&state, &Readiness { ready, cluster, checks });
-    if !ready {
-        *response.status_mut() = StatusCode::SERVICE_UNAVAILABLE;
-    }
-    response
+        check(
+            "progress",
+            stalled.is_none(),
+            "Neither the node nor its leader is stalled.".into(),
+            &stalled.map(|(node, stall)| format!("Authority node {} makes no progress: {stall}.", node.0)).unwrap_or_default(),
+        ),
+    ]
 }
 
 /// Get the metrics of the node in the Prometheus text format.
@@ -139,6 +151,13 @@ impl Service {
         page.single("bursar_streams_open", "gauge", "Open event streams.", self.streams.total());
         page.single("bursar_http_buffer_bytes", "gauge", "Memory for request bodies and unread responses.", self.buffers.total());
         page.single("bursar_transfers_open", "gauge", "Release files being uploaded or downloaded.", self.transfers.count());
+        let is_ready = readiness_checks(&status, &state).iter().all(|check| check.passed);
+        page.single(
+            "bursar_ready",
+            "gauge",
+            "1 if this node serves changes and linearizable reads, as in /readyz.",
+            u8::from(is_ready),
+        );
         page.single("bursar_revision", "gauge", "Last revision applied by this node.", state.revision());
         page.single("bursar_epoch", "gauge", "Epoch of the ledger; rises with each restore or recovery.", state.epoch());
         page.single("bursar_raft_term", "gauge", "Current Raft term.", status.term);
@@ -170,6 +189,7 @@ impl Service {
         ] {
             page.single(name, "counter", help, count);
         }
+        metrics::write_observations(page, &status);
         metrics::write_alerts(page, &state);
         write_counters(page, &self.authority.counters());
         write_fleet_counters(page, &self.fleet.counters());

@@ -5,7 +5,9 @@ use std::{collections::BTreeSet, sync::Arc};
 use axum::{extract::State, response::Response};
 
 use bursar_domain::{
-    AuthorityNodeId, Cursor, LedgerTime, Level, Permission, Timestamp, authority_node::AuthorityNode, server::ProgramFacts,
+    AuthorityNodeId, Cursor, LedgerTime, Level, Permission, Timestamp,
+    authority_node::{AuthorityNode, Stall},
+    server::ProgramFacts,
 };
 use bursar_wire::{
     backups::BackupStatus,
@@ -14,7 +16,8 @@ use bursar_wire::{
     problem::code::{NO_LEADER, NO_QUORUM},
     query::{Consistency, CurrentQuery, StatusQuery},
     status::{
-        Check, Counts, FaultTolerance, Grade, MemberObserved, MemberStatus, NodeFigures, NodeRole, Staleness, Status, Version,
+        Check, Counts, FaultTolerance, Grade, MemberObserved, MemberStatus, NodeFigures, NodeRole, RaftTimeouts, RoundTrip,
+        Staleness, Status, Version,
     },
     times::rfc3339,
 };
@@ -27,7 +30,7 @@ use crate::{
     auth::{authentication::Caller, visibility::Visibility},
     backends::authority::{LeaderStatus, NodeStatus, RaftRole},
     http::{failure::Failure, parameters::Parameters, response},
-    routes::{backups, cluster::role, node_disks},
+    routes::{backups, cluster::role, node_disks, site_tolerance},
 };
 
 /// The permissions to read the objects that are counted.
@@ -76,7 +79,11 @@ async fn status(
         .authority_nodes()
         .iter()
         .filter(|member| member.intent.is_present())
-        .map(|member| MemberStatus::of(member, role(observer, member.id), observed(observer, member)))
+        .map(|member| MemberStatus {
+            stall: node.observations.stall(member.id).map(Into::into),
+            round_trips: round_trips(&node, member.id),
+            ..MemberStatus::of(member, role(observer, member.id), observed(observer, member))
+        })
         .collect();
     let now = Timestamp(service.clock.now_unix_ms());
     let mut checks = checks(observer, &members, now);
@@ -87,6 +94,9 @@ async fn status(
     // The permission of the route is for the cluster, so each kind of object is counted by its own.
     let visibility = Visibility::of(Caller { permission: None, ..caller }, Arc::clone(&state));
     let visible = visibility.within(&state);
+    let working = (observer.role == RaftRole::Leader).then(|| working_voters(observer));
+    let sites = site_tolerance::of(&state, &observer.voters, working.as_ref(), |site| visible.includes_object(site.into()));
+    checks.extend(site_tolerance::check(&state, &sites, observer.voters.len()));
     let floor = Cursor { revision: service.floor(&state), ..state.cursor() };
     let body = Status {
         cluster: cluster.id.to_string(),
@@ -102,6 +112,8 @@ async fn status(
         health: health(observer, &checks),
         checks,
         fault_tolerance: fault_tolerance(observer),
+        sites,
+        timeouts: Some(timeouts(&node)),
         members,
         unobserved_reason: (observer.role != RaftRole::Leader).then(|| unobserved_reason(&node)),
         counts: Counts::of(&state, |object| visible.includes_object(object)),
@@ -150,6 +162,19 @@ fn observed_of(leader: &NodeStatus, member: AuthorityNodeId) -> MemberObserved {
     }
 }
 
+fn round_trips(node: &NodeStatus, member: AuthorityNodeId) -> Vec<RoundTrip> {
+    let measured = node.observations.reports.get(&member).into_iter().flat_map(|report| &report.round_trips_ms);
+    measured.map(|(to, ms)| RoundTrip { to: to.0, ms: *ms }).collect()
+}
+
+fn timeouts(node: &NodeStatus) -> RaftTimeouts {
+    let timeouts = node.observations.timeouts;
+    let [round_trip_ms, heartbeat_ms, election_ms] =
+        [timeouts.round_trip, timeouts.heartbeat, timeouts.lease + timeouts.election_delay]
+            .map(|span| u64::try_from(span.as_millis()).unwrap_or(u64::MAX));
+    RaftTimeouts { round_trip_ms, heartbeat_ms, election_ms }
+}
+
 fn unobserved_reason(node: &NodeStatus) -> String {
     match (node.leader, &node.leader_api_address) {
         (Some(leader), Some(address)) => format!("only the leader observes other members: use {leader} at {address}"),
@@ -158,13 +183,18 @@ fn unobserved_reason(node: &NodeStatus) -> String {
     }
 }
 
-fn is_reachable(node: &NodeStatus, voter: AuthorityNodeId) -> bool {
-    voter == node.id || node.peers.iter().any(|peer| peer.id == voter && peer.responds())
+/// A voter counts only while it makes progress. A leader that cannot commit is not the cause of that.
+fn is_working(node: &NodeStatus, voter: AuthorityNodeId) -> bool {
+    let responds = voter == node.id || node.peers.iter().any(|peer| peer.id == voter && peer.responds());
+    responds && node.observations.stall(voter).is_none_or(|stall| stall == Stall::Commit)
+}
+
+fn working_voters(leader: &NodeStatus) -> BTreeSet<AuthorityNodeId> {
+    leader.voters.iter().copied().filter(|voter| is_working(leader, *voter)).collect()
 }
 
 fn fault_tolerance(node: &NodeStatus) -> FaultTolerance {
-    let reachable = |voter: &&AuthorityNodeId| is_reachable(node, **voter);
-    let voters_reachable = (node.role == RaftRole::Leader).then(|| count(node.voters.iter().filter(reachable)));
+    let voters_reachable = (node.role == RaftRole::Leader).then(|| count(working_voters(node).iter()));
     FaultTolerance::of(count(node.voters.iter()), voters_reachable)
 }
 
@@ -195,16 +225,21 @@ fn checks(node: &NodeStatus, members: &[MemberStatus], now: Timestamp) -> Vec<Ch
     }
     let tolerance = fault_tolerance(node);
     if let Some(reachable) = tolerance.voters_reachable.filter(|reachable| *reachable < tolerance.quorum) {
-        let FaultTolerance { voters, quorum, .. } = tolerance;
-        let summary =
-            format!("No quorum: {reachable} of {voters} voters reachable, {quorum} needed. The cluster accepts no changes.");
-        let silent = listed(&unreachable_voters(node, &node.voters));
-        let remedy = format!("Start {silent}, and check that the members can reach each other.");
-        checks.push(check(NO_QUORUM, Grade::Err, summary, &remedy));
+        let mut silent = unreachable_voters(node, &node.voters);
+        silent.retain(|voter| node.observations.stall(*voter).is_none());
+        let remedy = match silent.as_slice() {
+            [] => "Repair the members that make no progress.".to_owned(),
+            silent => format!("Start {}, and check that the members can reach each other.", listed(silent)),
+        };
+        checks.push(check(NO_QUORUM, Grade::Err, tolerance.without_quorum(reachable), &remedy));
     }
     checks.extend(stuck_membership_change(node));
-    for member in members.iter().filter(|member| is_unresponsive(member)) {
-        checks.push(unreachable_member(node, member, now));
+    for member in members {
+        match node.observations.stall(AuthorityNodeId(member.id)).filter(|_| member.intent == MemberIntent::Voting) {
+            Some(stall) => checks.push(stalled_member(member, stall)),
+            None if is_unresponsive(member) => checks.push(unreachable_member(node, member, now)),
+            None => {}
+        }
     }
     let voters = node.voters.len();
     if voters == 2 {
@@ -231,9 +266,9 @@ fn stuck_membership_change(node: &NodeStatus) -> Option<Check> {
     Some(check("membership_change_stuck", Grade::Err, summary, &remedy))
 }
 
-/// The voters that the leader cannot reach.
+/// The voters that the leader cannot reach, or that make no progress.
 fn unreachable_voters(leader: &NodeStatus, voters: &BTreeSet<AuthorityNodeId>) -> Vec<AuthorityNodeId> {
-    voters.iter().copied().filter(|voter| !is_reachable(leader, *voter)).collect()
+    voters.iter().copied().filter(|voter| !is_working(leader, *voter)).collect()
 }
 
 fn listed(nodes: &[AuthorityNodeId]) -> String {
@@ -249,10 +284,25 @@ fn is_unresponsive(member: &MemberStatus) -> bool {
     member.intent != MemberIntent::Leaving && member.observed.as_ref().is_some_and(|observed| !observed.reachable)
 }
 
+fn stalled_member(member: &MemberStatus, stall: Stall) -> Check {
+    let MemberStatus { id, peer_address, .. } = member;
+    let remedy = match stall {
+        Stall::Disk => format!("Check the disk with its data directory. If the disk is lost, run `bursar cluster remove {id}`."),
+        Stall::LogRepair => "Start all other voters. The node then gets the end of its log from them.".to_owned(),
+        Stall::Behind => "Wait if it is receiving a snapshot. Otherwise check its log, its disk and its network.".to_owned(),
+        Stall::Commit => "Check the disks and the network of the other voters.".to_owned(),
+    };
+    let severity = if stall == Stall::Commit { Grade::Err } else { Grade::Warn };
+    check("member_stalled", severity, format!("Authority node {id} at {peer_address} makes no progress: {stall}."), &remedy)
+}
+
 /// The check for an unreachable member.
 fn unreachable_member(node: &NodeStatus, member: &MemberStatus, now: Timestamp) -> Check {
     let MemberStatus { id, peer_address, .. } = member;
-    let start = format!("Start it with `bursar authority run`, and check that the other members can reach {peer_address}.");
+    let start = match node.observations.reports.contains_key(&AuthorityNodeId(*id)) {
+        true => format!("It has just responded to a probe. Check its disk, and that the other members can reach {peer_address}."),
+        false => format!("Start it with `bursar authority run`, and check that the other members can reach {peer_address}."),
+    };
     if member.intent == MemberIntent::Joining {
         let summary = format!("Authority node {id} at {peer_address} is joining, but does not answer the leader.");
         return check(MEMBER_UNREACHABLE, Grade::Warn, summary, &start);
@@ -351,6 +401,7 @@ mod tests {
             peers: Vec::new(),
             quorum_last_ack_ms,
             recovered: true,
+            observations: Default::default(),
             confirmed: true,
             confirmed_ms_ago: Some(0),
             log: LogCounters::default(),
@@ -394,6 +445,10 @@ mod tests {
         let node = leader_of(&[1, 2, 3], Some(90_000));
         let member = |id: u64| MemberStatus {
             id,
+            name: None,
+            non_voting: false,
+            stall: None,
+            round_trips: Vec::new(),
             site: None,
             api_address: format!("10.0.0.{id}:4285"),
             peer_address: format!("10.0.0.{id}:4283"),
@@ -432,6 +487,10 @@ mod tests {
     fn silent_member(intent: MemberIntent, last_answer_ms: Option<u64>) -> MemberStatus {
         MemberStatus {
             id: 2,
+            name: None,
+            non_voting: false,
+            stall: None,
+            round_trips: Vec::new(),
             site: None,
             api_address: "10.0.0.2:4285".into(),
             peer_address: "10.0.0.2:4283".into(),

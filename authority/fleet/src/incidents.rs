@@ -2,7 +2,10 @@
 
 use std::time::Duration;
 
-use bursar_domain::{Actor, Command, ObjectRef, RequestId, Submission, authority_node, store_point::Shortage, would_change};
+use bursar_domain::{
+    Actor, AuthorityNodeId, Command, Cursor, ObjectRef, RequestId, Submission, authority_node, store_point::Shortage,
+    would_change,
+};
 use bursar_raft::{Node, internal_submission};
 use tokio::time::Instant;
 
@@ -18,6 +21,18 @@ pub async fn report_corruption(node: &Node, detail: String) {
 /// Raises or resolves the alert about the disk of this node. Below feature level 6, it does nothing.
 pub async fn report_disk(node: &Node, shortage: Option<Shortage>) {
     report(node, "disk", node.id().into(), authority_node::Command::ReportDisk { node: node.id(), shortage }.into()).await;
+}
+
+/// Raises the alert for the events up to `reached` that only the removed node `other` has.
+pub async fn report_left_behind(node: &Node, other: AuthorityNodeId, common: Cursor, reached: Cursor) {
+    let command = authority_node::Command::ReportLeftBehind { node: other, common, reached };
+    report(node, "left-behind", other.into(), command.into()).await;
+}
+
+/// Raises the alert for frequent elections, if this node has seen enough of them.
+pub(crate) async fn report_elections(node: &Node, count: u32) {
+    let command = authority_node::Command::ReportElections { node: node.id(), count };
+    report(node, "elections", node.id().into(), command.into()).await;
 }
 
 /// Submits the report of an incident. `name` keeps its request id apart from those of other reports about the same subject.

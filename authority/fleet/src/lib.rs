@@ -19,7 +19,7 @@
 //! | `probes` | port probes by every node, the leader's reachability matrix, latency |
 //! | `failure_detection` | detection of failed machines, wrong clocks and stalled upgrades; free disk space of the authority nodes |
 //! | `clones` | detection of data directories that run twice |
-//! | `incidents` | reports that raise the alerts for clones and damaged data |
+//! | `incidents` | reports that raise the alerts for clones, damaged data, frequent elections and lost history |
 //! | `join` | inspection of a machine, its admission, its certificate |
 //! | `renewal` | renewal of the certificates of storage servers |
 //! | `upgrades` | upgrades: the leader's task, and what each machine is assigned |
@@ -59,7 +59,7 @@ pub use config::{FleetConfig, FleetParts};
 pub use failure_detection::DataDisk;
 pub use fleet::Fleet;
 pub use heartbeats::Observations;
-pub use incidents::{report_corruption, report_disk};
+pub use incidents::{report_corruption, report_disk, report_left_behind};
 pub use join::{CertificateStep, IssueError, Issuer};
 pub use lost_history::{ServerPosition, server_positions};
 pub use renewal::submit_certificate_command;

@@ -23,7 +23,7 @@ impl RecoveryError {
             Self::Directory(error) => error.advice(directory, help),
             Self::Certificate(_) => Advice::next(help).with_hint(CLOCK),
             Self::Store(_) | Self::Unusable(_) => Advice::run_doctor(directory),
-            Self::OtherNodeRuns(_) | Self::LaterEpoch { .. } => recover("--dry-run"),
+            Self::OtherNodeRuns(_) | Self::LaterEpoch { .. } | Self::PerhapsCutOff { .. } => recover("--dry-run"),
             Self::LevelTooLow(_) => recover("--new-setup-secret --dry-run"),
             Self::Unconfirmed { with_setup_secret: true } => recover("--new-setup-secret --yes"),
             Self::Unconfirmed { with_setup_secret: false } => recover("--yes"),
@@ -49,6 +49,7 @@ impl RunError {
             Self::Certificate(_) => Advice::run_doctor(directory).with_hint(CERTIFICATE),
             Self::Listen { .. } | Self::ListenerStopped { .. } => again(),
             Self::Cloned(_) => Advice::next(LIST_ALERTS),
+            Self::LeftBehind(_) => Advice::next(LIST_ALERTS),
             Self::Stopped(StopReason::Removed) => Advice::next(JOIN_HELP),
             Self::Stopped(StopReason::Outdated { .. } | StopReason::UnreadableProposal { .. }) => {
                 Advice::next("bursar --version")

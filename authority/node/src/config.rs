@@ -55,8 +55,8 @@ pub struct Advertised {
 
 /// Raft timing in milliseconds.
 ///
-/// A node starts an election after `election_ms_max` without a heartbeat (the leader's lease) plus a random time from
-/// `election_ms_min` to `election_ms_max`. With the defaults this takes 1.2 to 1.6 s.
+/// The first election starts after `election_ms_max` without a heartbeat (the leader's lease) plus `election_ms_min`; further
+/// voters follow in turns. The defaults grow with the round trips between the nodes. Any other values are used as they are.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields, default)]
 pub struct RaftTiming {
@@ -64,7 +64,7 @@ pub struct RaftTiming {
     pub heartbeat_ms: u64,
     /// Minimum time from the end of the leader's lease to an election.
     pub election_ms_min: u64,
-    /// Maximum time from the end of the leader's lease to an election, and the length of the lease.
+    /// The length of the lease.
     pub election_ms_max: u64,
 }
 

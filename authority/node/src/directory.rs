@@ -10,8 +10,10 @@
 //! joining         while a node joins: its store id and key
 //! members         on a joined node until its ledger has them: the members that it received when it joined
 //! peers.toml      until the ledger has them: the addresses of moved nodes, from `bursar authority set-peers`
+//! introduction.toml  until the ledger has them: the name and the site from `init` or `join`
 //! founding        on the first node until its first start: the command that initialises the cluster
 //! removed         on a node that was notified of its removal from the cluster
+//! left-behind     on a node with events that the cluster lacks since a recovery, once the cluster knows that
 //! restoring       while a backup is restored into the directory
 //! setup-secret    on the first node, or after a request for a new one, until an administrator is created with it
 //! setup-request   until the ledger has the new setup secret
@@ -31,6 +33,7 @@ mod checked;
 mod error;
 mod founder;
 pub(crate) mod identity;
+mod introduction;
 pub(crate) mod joiner;
 mod joining;
 pub(crate) mod members;
@@ -56,6 +59,7 @@ use crate::config::{Config, ConfigFault};
 
 use error::RESTORE;
 use identity::Identity;
+pub use introduction::Introduction;
 use stores::Copies;
 
 pub use error::DirectoryError;
@@ -73,6 +77,7 @@ const FOUNDING_FILE: &str = "founding";
 const SETUP_SECRET_FILE: &str = "setup-secret";
 const SETUP_REQUEST_FILE: &str = "setup-request";
 const RESTORING_FILE: &str = "restoring";
+const LEFT_BEHIND_FILE: &str = "left-behind";
 const REMOVED_FILE: &str = "removed";
 const LICENSE_FILE: &str = "license.key";
 /// The lock file in the data directory. It names the process that holds it.
@@ -274,6 +279,21 @@ impl DataDirectory {
     /// Whether the node was notified of its removal from the cluster.
     pub fn was_removed(&self) -> Result<bool, DirectoryError> {
         Ok(self.base.contains(REMOVED_FILE)?)
+    }
+
+    /// Records that the cluster knows of the events that only this node has.
+    pub(crate) fn record_left_behind(&self, explanation: &str) -> Result<(), DirectoryError> {
+        self.write_file(LEFT_BEHIND_FILE, explanation.as_bytes())
+    }
+
+    /// The explanation, if the cluster has continued without some events of this node.
+    pub fn left_behind(&self) -> Result<Option<String>, DirectoryError> {
+        let bytes = self.base.contains(LEFT_BEHIND_FILE)?.then(|| self.base.read(LEFT_BEHIND_FILE)).transpose()?;
+        Ok(bytes.map(|bytes| String::from_utf8_lossy(&bytes).into_owned()))
+    }
+
+    pub(crate) fn delete_left_behind(&self) -> Result<(), DirectoryError> {
+        self.remove_if_present(LEFT_BEHIND_FILE)
     }
 
     pub fn root(&self) -> &Path {

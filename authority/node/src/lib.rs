@@ -30,7 +30,7 @@ mod tasks;
 
 pub use config::{Advertised, Checkpoints, Config, ConfigFault, FleetTiming, Listen, RaftTiming};
 pub use directory::{
-    CA_FILE, CERTIFICATE_FILE, DataDirectory, DirectoryError, LOCK_FILE, NewNode,
+    CA_FILE, CERTIFICATE_FILE, DataDirectory, DirectoryError, Introduction, LOCK_FILE, NewNode,
     identity::Identity,
     members::Members,
     stores::{StoreError, Stores, check_stores_exist, compare_stores, open_ledger, open_log},

@@ -4,6 +4,7 @@ use std::{io, path::Path, sync::Arc, time::Duration};
 
 use bursar_api::{Api, Routers, ServeLimits};
 use bursar_artifacts::ArtifactStore;
+use bursar_domain::authority_node::Intent;
 use bursar_domain::{Rejection, server::ProgramFacts};
 use bursar_fleet::{DataDisk, Fleet, FleetConfig, FleetParts, Observations, check_for_clone};
 use bursar_host::{
@@ -22,7 +23,7 @@ use tracing::{error, info, warn};
 
 use crate::{
     FRAME_BYTES_MAX,
-    config::{Advertised, Config},
+    config::{Advertised, Config, RaftTiming},
     directory::{
         DataDirectory, DirectoryError,
         identity::Identity,
@@ -33,6 +34,7 @@ use crate::{
     services::{
         admission::{JoinHandler, Lanes},
         diagnostics::NodeDiagnostics,
+        farewell,
         releases::{ReleaseStore, WithFiles},
         storage_servers::StorageServers,
     },
@@ -41,6 +43,7 @@ use crate::{
         certificates::{Renewal, check_certificates},
         disk_space,
         first_start::finish_initialisation,
+        heartbeat_channels,
         notifications::Notifier,
         releases::replicate,
         retention,
@@ -90,6 +93,9 @@ pub enum RunError {
     /// The Raft node stopped.
     #[error("the node stopped: {0}")]
     Stopped(StopReason),
+    /// The cluster continues without the last events of this node.
+    #[error("the node stopped: {0}")]
+    LeftBehind(String),
     /// The ledger rejected the command that initialises the cluster.
     #[error("cannot initialise the cluster: {0}")]
     ClusterInit(Rejection),
@@ -189,7 +195,7 @@ pub async fn run_extended(
     watch(&node);
     let releases = release_store(world, &directory, &node, &dialer);
     let programs = world.installer.programs(root);
-    let fleet_parts = fleet_parts(world, root, dialer, observations, cluster_key.clone());
+    let fleet_parts = fleet_parts(world, root, Arc::clone(&dialer), observations, cluster_key.clone());
     let fleet = Fleet::new(node.clone(), fleet_config, fleet_parts);
 
     let (trigger, shutdown) = shutdown_channel();
@@ -258,13 +264,14 @@ pub async fn run_extended(
             info!("shutting down to switch to another version");
             Ok(Ended::Switch)
         }
-        reason = node.stopped() => Err(RunError::Stopped(record_if_removed(&directory, reason))),
+        reason = node.stopped() => Err(RunError::Stopped(reason)),
         cloned = fleet.detect_clone(peer) => Err(refuse_clone(cloned)),
         Err(refused) = finish_initialisation(&directory, founding, &overrides, &node) => Err(refused),
         never = fleet.run_background_tasks() => match never {},
         never = replicate(&releases) => match never {},
         never = backups.run() => match never {},
         never = notifier.run() => match never {},
+        never = heartbeat_channels::run(&notifier) => match never {},
         never = renewal.run(&node, &*world.blocking) => match never {},
         never = check_certificates(&node) => match never {},
         never = disk_space::run(world, &node, root) => match never {},
@@ -272,6 +279,10 @@ pub async fn run_extended(
         never = node_upgrade(&world.program, &node, &programs, &releases).run() => match never {},
         never = confirm_program(&node, &*programs, upgrades.probation) => match never {},
         listener_stopped = listener_stopped(&mut ports) => Err(listener_stopped),
+    };
+    let ended = match ended {
+        Err(RunError::Stopped(StopReason::Removed)) => Err(record_removal(&directory, &dialer, &node).await),
+        ended => ended,
     };
     trigger.request();
     if tokio::time::timeout(DRAIN_TIMEOUT, async { while ports.join_next().await.is_some() {} }).await.is_err() {
@@ -285,13 +296,22 @@ pub async fn run_extended(
 }
 
 /// Records a removal in the data directory, because the doctor could not detect it on a stopped node.
-fn record_if_removed(directory: &DataDirectory, reason: StopReason) -> StopReason {
-    if reason == StopReason::Removed
-        && let Err(error) = directory.record_removal()
-    {
+/// A node with events that the cluster lacks does not count as removed: it can still be recovered.
+async fn record_removal(directory: &DataDirectory, dialer: &Dialer, node: &Node) -> RunError {
+    if let Ok(Some(explanation)) = directory.left_behind() {
+        return RunError::LeftBehind(explanation);
+    }
+    let state = node.latest();
+    let is_member = state.authority_nodes().get(node.id()).is_some_and(|row| row.intent == Intent::Voting);
+    let left_behind = if is_member { farewell::send(dialer, &state, node.id()).await } else { None };
+    let (recorded, error) = match left_behind.map(|left_behind| left_behind.to_string()) {
+        Some(explanation) => (directory.record_left_behind(&explanation), RunError::LeftBehind(explanation)),
+        None => (directory.record_removal(), RunError::Stopped(StopReason::Removed)),
+    };
+    if let Err(error) = recorded {
         warn!(%error, "cannot record that this node was removed from the cluster");
     }
-    reason
+    error
 }
 
 /// Stops the node if the future that runs it is dropped.
@@ -427,6 +447,8 @@ fn node_config(program: &ProgramFacts, identity: &Identity, config: &Config) -> 
     NodeConfig {
         heartbeat: Duration::from_millis(timing.heartbeat_ms),
         election_timeout: Duration::from_millis(timing.election_ms_min)..Duration::from_millis(timing.election_ms_max),
+        // The settings file lists all settings, so only other values than the defaults are a choice of the operator.
+        follows_round_trips: timing == RaftTiming::default(),
         checkpoint_every: checkpoints.every,
         log_kept: checkpoints.log_kept,
         supported: program.supported,

@@ -8,6 +8,7 @@
 //! | `releases` | each node | fetches and deletes the files of releases |
 //! | `upgrades` | each node | carries out the node's part of an upgrade |
 //! | `notifications` | leader | sends notifications |
+//! | `heartbeat_channels` | leader | calls the URLs that outside services watch |
 //! | `retention` | leader | applies the retention policy |
 //! | `scheduled_backups` | leader | takes backups |
 //!
@@ -16,6 +17,7 @@
 pub(crate) mod certificates;
 pub(crate) mod disk_space;
 pub(crate) mod first_start;
+pub(crate) mod heartbeat_channels;
 pub(crate) mod notifications;
 pub(crate) mod releases;
 pub(crate) mod retention;

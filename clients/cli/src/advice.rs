@@ -93,8 +93,9 @@ impl Advice {
             Self::StartMembers => {
                 let stale = if invocation.has_stale { ", or read with --stale from a single node" } else { "" };
                 format!(
-                    "Start the unreachable members{stale}. With --timeout SECONDS, the command waits for a quorum. If they are \
-                     permanently lost, see `bursar authority recover --help`."
+                    "Start the unreachable members{stale}. With --timeout SECONDS, the command waits for a quorum. If only this \
+                     site is cut off, the others continue: repair the link. Only if you have confirmed that they are permanently \
+                     lost, see `bursar authority recover --help`."
                 )
             }
             Self::Retry { allows_stale: true, .. } if invocation.has_stale => {

@@ -95,7 +95,10 @@ impl<'s> Session<'s> {
     ) -> Result<Self, Failure> {
         let mut session = Self::open(options, environment)?;
         match needed {
-            NeededNodes::Quorum => session.client = quorum::prepare(session.client, session.timeout).await?,
+            NeededNodes::Quorum => {
+                session.client = quorum::prepare(session.client, session.timeout).await?;
+                session.remember_node();
+            }
             NeededNodes::Any | NeededNodes::One if session.timeout.is_some() => {}
             NeededNodes::Any => drop(quorum::prefer_reachable_node(&session.client).await),
             NeededNodes::One => {
@@ -105,6 +108,19 @@ impl<'s> Session<'s> {
             }
         }
         Ok(session)
+    }
+
+    /// Moves the node that has responded to the front of the context, so that the next command starts with it. If the context
+    /// cannot be saved, that command only takes longer.
+    fn remember_node(&self) {
+        let (Some(StoredContext { name, file: path, .. }), node) = (&self.context, self.client.last_node()) else { return };
+        if self.client.nodes().first() != Some(node)
+            && let Ok(mut file) = ConfigFile::load(path)
+            && let Some(context) = file.contexts.get_mut(name)
+        {
+            context.urls.sort_by_key(|url| url.parse().ok().as_ref() != Some(node));
+            let _unsaved = file.save(path);
+        }
     }
 
     /// Saves the members' URLs and a copy of the certificate authority in the context, so that the context keeps working after

@@ -33,6 +33,8 @@ pub use recipients::{RECIPIENTS_MAX, Recipients};
 pub const CHANNELS_MAX: u32 = 20;
 /// The number of consecutive failed attempts that raises an alert.
 pub const FAILURES_ALERTED: u32 = 3;
+/// The longest interval of a heartbeat channel.
+pub const HEARTBEAT_SECONDS_MAX: u32 = 86_400;
 /// The purpose for which the passwords, secrets and URLs of channels are sealed.
 pub const SEALED_SECRET: &str = "channel secret";
 
@@ -47,6 +49,9 @@ pub struct Channel {
     pub recipients: Recipients,
     /// A disabled channel gets no new messages, and keeps its pending ones.
     pub enabled: bool,
+    /// If set, the leader calls the webhook at this interval, and sends it no alerts. From feature level 6 on.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub heartbeat_seconds: Option<u32>,
     /// When it was last enabled or got other recipients. Alerts that were resolved before are not notified.
     pub active_since: Timestamp,
     /// `None` if the last attempt succeeded.
@@ -149,6 +154,9 @@ pub struct Change {
     pub sealed_secret: Option<SealedSecret>,
     /// An empty text removes it.
     pub ca_certificate: Option<String>,
+    /// Only for a new webhook, or one that has it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub heartbeat_seconds: Option<u32>,
 }
 
 /// What operators configure.
@@ -159,6 +167,8 @@ pub struct Configuration {
     pub endpoint: Endpoint,
     pub recipients: Recipients,
     pub enabled: bool,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub heartbeat_seconds: Option<u32>,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -197,8 +207,9 @@ pub(crate) fn decide(draft: &mut Draft<'_>, command: &Command) -> Outcome {
         Command::Edit { channel, change } => {
             let current = existing(*channel)?;
             let configuration = configured(state, current.endpoint.medium(), Some(current), change)?;
-            let Configuration { name, endpoint, recipients, enabled } = &*configuration;
+            let Configuration { name, endpoint, recipients, enabled, heartbeat_seconds } = &*configuration;
             if (name, endpoint, recipients, enabled) == (&current.name, &current.endpoint, &current.recipients, &current.enabled)
+                && *heartbeat_seconds == current.heartbeat_seconds
             {
                 return Ok(Reply::unchanged(*channel));
             }
@@ -237,7 +248,17 @@ fn configured(
         Medium::Webhook => Recipients::default(),
     };
     let enabled = change.enabled.unwrap_or(current.is_none_or(|channel| channel.enabled));
-    Ok(Box::new(Configuration { name, endpoint, recipients, enabled }))
+    let heartbeat_seconds = match change.heartbeat_seconds {
+        None => current.and_then(|channel| channel.heartbeat_seconds),
+        Some(_) if medium == Medium::Mail || current.is_some_and(|channel| channel.heartbeat_seconds.is_none()) => {
+            return Err(invalid("heartbeat_seconds", FieldFault::NotApplicable));
+        }
+        Some(seconds @ 1..=HEARTBEAT_SECONDS_MAX) => Some(seconds),
+        Some(_) => {
+            return Err(invalid("heartbeat_seconds", FieldFault::OutOfRange { min: 1, max: HEARTBEAT_SECONDS_MAX.into() }));
+        }
+    };
+    Ok(Box::new(Configuration { name, endpoint, recipients, enabled, heartbeat_seconds }))
 }
 
 /// Whether the alert about a failing channel should fire.
@@ -253,13 +274,14 @@ pub(crate) fn evolve(state: &mut State, event: &Event, stamp: Stamp) {
     match event {
         Event::Created { channel, configuration } => {
             advance_past(&mut state.header.next.channel, channel.0);
-            let Configuration { name, endpoint, recipients, enabled } = Configuration::clone(configuration);
+            let Configuration { name, endpoint, recipients, enabled, heartbeat_seconds } = Configuration::clone(configuration);
             state.tables.channels.put(Channel {
                 id: *channel,
                 name,
                 endpoint,
                 recipients,
                 enabled,
+                heartbeat_seconds,
                 active_since: stamp.at,
                 failure: None,
                 notified: BTreeMap::new(),
@@ -279,14 +301,14 @@ fn edit(state: &mut State, id: ChannelId, configuration: &Configuration, stamp: 
     let Some(before) = state.channels().get(id) else { return };
     let (has_failed, has_other_recipients) = (before.failure.is_some(), before.recipients != configuration.recipients);
     state.tables.channels.change(id, |channel| {
-        let Configuration { name, endpoint, recipients, enabled } = configuration.clone();
+        let Configuration { name, endpoint, recipients, enabled, heartbeat_seconds } = configuration.clone();
         if !channel.enabled || has_other_recipients {
             channel.active_since = stamp.at;
         }
         // The edit may have repaired the channel, so the backoff ends.
         channel.failure = channel.failure.take().filter(|_| enabled).map(|failure| Failure { retry_at: stamp.at, ..failure });
         (channel.name, channel.endpoint, channel.recipients, channel.enabled) = (name, endpoint, recipients, enabled);
-        channel.changed = stamp;
+        (channel.heartbeat_seconds, channel.changed) = (heartbeat_seconds, stamp);
     });
     if has_failed {
         notification::repeat_refused(state, id);
@@ -309,7 +331,10 @@ impl NounCommand for Command {
     }
 
     fn level(&self) -> Level {
-        Level::FIFTH
+        match self {
+            Self::Create { values: change, .. } | Self::Edit { change, .. } if change.heartbeat_seconds.is_some() => Level::SIXTH,
+            Self::Create { .. } | Self::Edit { .. } | Self::Remove { .. } => Level::FIFTH,
+        }
     }
 }
 

@@ -6,6 +6,7 @@
 mod display;
 mod health;
 mod noun;
+mod profile;
 
 use std::ops::Not;
 
@@ -14,6 +15,7 @@ use serde::{Deserialize, Serialize};
 use crate::{
     alert,
     cluster::{certificates::Certificate, existing_cluster},
+    cursor::Cursor,
     decision::{Outcome, Reply},
     draft::Draft,
     encoding::{Encoded, Kind},
@@ -34,7 +36,8 @@ use crate::{
     version::Version,
 };
 
-pub use health::disk_shortage;
+pub use health::{FREQUENT_ELECTIONS, RECENT_ELECTIONS_MS, Stall, disk_shortage};
+pub use profile::Profile;
 
 /// An authority node, or the tombstone of a removed one.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -74,6 +77,15 @@ pub struct AuthorityNode {
     /// Set while the disk of its data directory is nearly full. From feature level 6 on.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub disk_shortage: Option<Shortage>,
+    /// Set while it runs, but makes no progress. From feature level 6 on, like the fields below.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub stall: Option<Stall>,
+    /// Unique among the nodes that are not removed.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub name: Option<Name>,
+    /// Whether it remains a learner. Its intent is [`Intent::Voting`] all the same once it has joined.
+    #[serde(default, skip_serializing_if = "Not::not")]
+    pub non_voting: bool,
     /// The time and actor of the admission.
     pub created: Stamp,
     /// The time and actor of the last change.
@@ -88,6 +100,7 @@ pub enum Intent {
         /// The operation that tracks the work.
         operation: OperationId,
     },
+    /// It has joined. See [`AuthorityNode::is_voter`].
     Voting,
     /// Being removed from the Raft membership.
     Leaving {
@@ -213,6 +226,36 @@ pub enum Command {
         /// Not validated yet.
         detail: String,
     },
+    /// Set its name and its site. From feature level 6 on, like the commands below.
+    Describe {
+        node: AuthorityNodeId,
+        /// Not validated yet.
+        name: Option<String>,
+        site: Option<SiteId>,
+    },
+    /// A new node reports the name and the site with which it was set up. A site that does not exist is created.
+    Introduce {
+        node: AuthorityNodeId,
+        name: Option<String>,
+        site: Option<String>,
+    },
+    /// The leader reports why it makes no progress, or that it does again.
+    ReportStall {
+        node: AuthorityNodeId,
+        stall: Option<Stall>,
+    },
+    /// A new leader reports the number of elections within [`RECENT_ELECTIONS_MS`].
+    ReportElections {
+        node: AuthorityNodeId,
+        count: u32,
+    },
+    /// Another node reports that this one, which a restore or recovery has removed, has events after the end of its epoch.
+    ReportLeftBehind {
+        node: AuthorityNodeId,
+        /// The last event of that epoch in this ledger.
+        common: Cursor,
+        reached: Cursor,
+    },
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -275,6 +318,24 @@ pub enum Event {
         node: AuthorityNodeId,
         shortage: Option<Shortage>,
     },
+    /// It makes no progress, or does again. From feature level 6 on, like the events below.
+    StallReported {
+        node: AuthorityNodeId,
+        stall: Option<Stall>,
+    },
+    Named {
+        node: AuthorityNodeId,
+        name: Option<Name>,
+    },
+    /// Like `Joined`, for a non-voting node.
+    JoinedAsLearner {
+        node: AuthorityNodeId,
+    },
+    /// It is to remain a learner, or no longer.
+    VotingSet {
+        node: AuthorityNodeId,
+        non_voting: bool,
+    },
 }
 
 pub(crate) fn decide(draft: &mut Draft<'_>, command: &Command) -> Outcome {
@@ -300,6 +361,11 @@ pub(crate) fn decide(draft: &mut Draft<'_>, command: &Command) -> Outcome {
         Command::ReportClock { node, skewed } => health::report_clock(draft, *node, *skewed),
         Command::ReportDisk { node, shortage } => health::report_disk(draft, *node, *shortage),
         Command::ReportCorruption { node, detail } => health::report_corruption(draft, *node, detail),
+        Command::ReportStall { node, stall } => health::report_stall(draft, *node, *stall),
+        Command::ReportElections { node, count } => health::report_elections(draft, *node, *count),
+        Command::ReportLeftBehind { node, common, reached } => health::report_left_behind(draft, *node, *common, *reached),
+        Command::Describe { node, name, site } => profile::describe(draft, *node, name.as_deref(), *site),
+        Command::Introduce { node, name, site } => profile::introduce(draft, *node, name.as_deref(), site.as_deref()),
     }
 }
 
@@ -323,13 +389,16 @@ fn admit(draft: &mut Draft<'_>, secret: Hash, public_key: Hash, facts: &Facts) -
     if let Some(by) = token.used_by {
         return Ok(Reply::unchanged(by));
     }
-    let token = token.id;
+    let (token, profile) = (token.id, token.profile.clone());
     let facts = checked_new_facts(state, facts)?;
     check_version(state, &facts.version)?;
     let node = next_id(state);
     draft.emit(join_token::Event::Used { token, by: node }.into());
     let operation = operation::start(draft, operation::Task::AddAuthorityNode { node });
     draft.emit(Event::Admitted { node, public_key, facts, operation }.into());
+    if let Some(profile) = profile {
+        profile::assign(draft, node, profile);
+    }
     Ok(Reply::created(node))
 }
 
@@ -355,7 +424,7 @@ fn remove(draft: &mut Draft<'_>, node: AuthorityNodeId) -> Outcome {
     if let Intent::Leaving { operation } = current.intent {
         return Ok(Reply::unchanged(operation));
     }
-    let others_vote = state.authority_nodes().iter().any(|other| other.id != node && other.intent == Intent::Voting);
+    let others_vote = state.authority_nodes().iter().any(|other| other.id != node && other.is_voter());
     if !others_vote {
         return Err(Rejection::LastAuthorityNode { node });
     }
@@ -371,7 +440,7 @@ fn remove(draft: &mut Draft<'_>, node: AuthorityNodeId) -> Outcome {
 
 fn settle(draft: &mut Draft<'_>, node: AuthorityNodeId) -> Outcome {
     let (event, operation) = match existing(draft.state(), node)?.intent {
-        Intent::Joining { operation } => (Event::Joined { node }, operation),
+        Intent::Joining { operation } => (joined(draft.state(), node), operation),
         Intent::Leaving { operation } => (Event::Removed { node }, operation),
         Intent::Voting | Intent::Removed => return Ok(Reply::unchanged(node)),
     };
@@ -379,6 +448,11 @@ fn settle(draft: &mut Draft<'_>, node: AuthorityNodeId) -> Outcome {
     draft.emit(operation::Event::Ended { operation, end: operation::End::Succeeded }.into());
     alert::authority_changed(draft);
     Ok(Reply::changed(node))
+}
+
+fn joined(state: &State, node: AuthorityNodeId) -> Event {
+    let is_non_voting = state.authority_nodes().get(node).is_some_and(|row| row.non_voting);
+    if is_non_voting { Event::JoinedAsLearner { node } } else { Event::Joined { node } }
 }
 
 /// Removes a node whose admission is cancelled.
@@ -397,7 +471,8 @@ pub(crate) fn cancel_removal(draft: &mut Draft<'_>, node: AuthorityNodeId, opera
     if state.level() < Level::SECOND || admission_cancelled {
         return Err(Rejection::NotCancellable { operation });
     }
-    draft.emit(Event::Joined { node }.into());
+    let event = joined(state, node);
+    draft.emit(event.into());
     draft.emit(operation::Event::Ended { operation, end: operation::End::Cancelled }.into());
     alert::authority_changed(draft);
     Ok(Reply::changed(operation))
@@ -406,6 +481,9 @@ pub(crate) fn cancel_removal(draft: &mut Draft<'_>, node: AuthorityNodeId, opera
 /// Makes a node the only voter, and removes all others at once. Ends the operations that add or remove nodes.
 pub(crate) fn keep_only(draft: &mut Draft<'_>, survivor: AuthorityNodeId) {
     use operation::End::{Cancelled, Succeeded};
+    if draft.state().authority_nodes().get(survivor).is_some_and(|node| node.non_voting) {
+        draft.emit(Event::VotingSet { node: survivor, non_voting: false }.into());
+    }
     let present = draft.state().authority_nodes().iter().filter(|node| node.intent.is_present());
     for (node, intent) in present.map(|node| (node.id, node.intent)).collect::<Vec<_>>() {
         let stays = node == survivor;
@@ -500,7 +578,7 @@ pub(crate) fn evolve(state: &mut State, event: &Event, stamp: Stamp) {
             node.site = *site;
             node.changed = stamp;
         }),
-        Event::Joined { node } => set_intent(state, *node, Intent::Voting, stamp),
+        Event::Joined { node } | Event::JoinedAsLearner { node } => set_intent(state, *node, Intent::Voting, stamp),
         Event::RemovalStarted { node, operation } => set_intent(state, *node, Intent::Leaving { operation: *operation }, stamp),
         Event::Removed { node } => {
             upgrade::forget(state, Machine::AuthorityNode(*node), stamp);
@@ -510,6 +588,11 @@ pub(crate) fn evolve(state: &mut State, event: &Event, stamp: Stamp) {
         Event::CameOnline { node } => nodes.change(*node, |node| (node.offline, node.changed) = (false, stamp)),
         Event::DiskReported { node, shortage } => {
             nodes.change(*node, |node| (node.disk_shortage, node.changed) = (*shortage, stamp))
+        }
+        Event::StallReported { node, stall } => nodes.change(*node, |node| (node.stall, node.changed) = (*stall, stamp)),
+        Event::Named { node, name } => nodes.change(*node, |node| (node.name, node.changed) = (name.clone(), stamp)),
+        Event::VotingSet { node, non_voting } => {
+            nodes.change(*node, |node| (node.non_voting, node.changed) = (*non_voting, stamp))
         }
         Event::ClockReported { node, skewed } => nodes.change(*node, |node| (node.clock_skewed, node.changed) = (*skewed, stamp)),
     }
@@ -535,6 +618,9 @@ fn put(state: &mut State, id: AuthorityNodeId, public_key: Option<Hash>, facts: 
         offline: false,
         clock_skewed: false,
         disk_shortage: None,
+        stall: None,
+        name: None,
+        non_voting: false,
         created: stamp,
         changed: stamp,
     });
@@ -548,6 +634,11 @@ fn set_intent(state: &mut State, node: AuthorityNodeId, intent: Intent, stamp: S
 }
 
 impl AuthorityNode {
+    /// Whether it has joined, and votes.
+    pub fn is_voter(&self) -> bool {
+        self.intent == Intent::Voting && !self.non_voting
+    }
+
     /// The addresses that storage servers use.
     pub fn addresses(&self) -> NodeAddresses {
         NodeAddresses { control: self.control_address.clone(), peer: self.peer_address.clone() }

@@ -7,6 +7,7 @@ use serde::{Deserialize, Serialize};
 use crate::{
     access::{Place, Required},
     actor::Actor,
+    authority_node::Profile,
     cluster::existing_cluster,
     decision::{Outcome, Reply},
     draft::Draft,
@@ -34,6 +35,9 @@ pub struct JoinToken {
     pub expires_at: Timestamp,
     /// The node that used it.
     pub used_by: Option<AuthorityNodeId>,
+    /// From feature level 6 on.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub profile: Option<Profile>,
     /// The time and actor of the issue.
     pub created: Stamp,
     /// The time and actor of the last change.
@@ -74,6 +78,8 @@ pub enum Command {
     },
     /// Revoke an unused token.
     Revoke { token: JoinTokenId },
+    /// Issue a token that determines the name, site or vote of its node. From feature level 6 on.
+    IssueWithProfile { secret: Hash, expires_at: Timestamp, profile: Profile<String> },
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -94,6 +100,11 @@ pub enum Event {
     Revoked {
         token: JoinTokenId,
     },
+    /// From feature level 6 on.
+    ProfileSet {
+        token: JoinTokenId,
+        profile: Profile,
+    },
 }
 
 pub(crate) fn decide(draft: &mut Draft<'_>, command: &Command) -> Outcome {
@@ -113,6 +124,12 @@ pub(crate) fn decide(draft: &mut Draft<'_>, command: &Command) -> Outcome {
             let token = JoinTokenId(draft.state().next().join_token);
             draft.emit(Event::Issued { token, secret: *secret, expires_at: *expires_at }.into());
             Ok(Reply::created(token))
+        }
+        Command::IssueWithProfile { secret, expires_at, profile } => {
+            let (token, profile) = (JoinTokenId(draft.state().next().join_token), profile.checked(draft.state())?);
+            let reply = decide(draft, &Command::Issue { secret: *secret, expires_at: *expires_at })?;
+            draft.emit(Event::ProfileSet { token, profile }.into());
+            Ok(reply)
         }
         Command::Revoke { token } => {
             let object = ObjectRef::from(*token);
@@ -137,6 +154,7 @@ pub(crate) fn evolve(state: &mut State, event: &Event, stamp: Stamp) {
                 secret: *secret,
                 expires_at: *expires_at,
                 used_by: None,
+                profile: None,
                 created: stamp,
                 changed: stamp,
             });
@@ -145,6 +163,9 @@ pub(crate) fn evolve(state: &mut State, event: &Event, stamp: Stamp) {
             token.used_by = Some(*by);
             token.changed = stamp;
         }),
+        Event::ProfileSet { token, profile } => {
+            state.tables.join_tokens.change(*token, |token| token.profile = Some(profile.clone()))
+        }
         Event::Revoked { token } => state.tables.join_tokens.remove(*token),
     }
 }
@@ -152,20 +173,26 @@ pub(crate) fn evolve(state: &mut State, event: &Event, stamp: Stamp) {
 impl NounCommand for Command {
     fn subject(&self) -> Option<ObjectRef> {
         match self {
-            Self::Issue { .. } => None,
+            Self::Issue { .. } | Self::IssueWithProfile { .. } => None,
             Self::Revoke { token } => Some((*token).into()),
         }
     }
 
     fn required(&self, _: &State, _: Actor) -> Required {
         match self {
-            Self::Issue { .. } | Self::Revoke { .. } => Required::permission(Permission::ClusterMemberInvite, Place::FLEET),
+            Self::Issue { .. } | Self::IssueWithProfile { .. } | Self::Revoke { .. } => {
+                Required::permission(Permission::ClusterMemberInvite, Place::FLEET)
+            }
         }
+    }
+
+    fn level(&self) -> Level {
+        if matches!(self, Self::IssueWithProfile { .. }) { Level::SIXTH } else { Level::FIRST }
     }
 
     fn deadline_mut(&mut self) -> Option<&mut Timestamp> {
         match self {
-            Self::Issue { expires_at, .. } => Some(expires_at),
+            Self::Issue { expires_at, .. } | Self::IssueWithProfile { expires_at, .. } => Some(expires_at),
             Self::Revoke { .. } => None,
         }
     }
@@ -176,11 +203,14 @@ impl NounEvent for Event {
         Issued => "join_token.issued",
         Used => "join_token.used",
         Revoked => "join_token.revoked",
+        ProfileSet => "join_token.profile_set",
     }
 
     fn subject(&self) -> ObjectRef {
         match self {
-            Self::Issued { token, .. } | Self::Used { token, .. } | Self::Revoked { token } => (*token).into(),
+            Self::Issued { token, .. } | Self::Used { token, .. } | Self::Revoked { token } | Self::ProfileSet { token, .. } => {
+                (*token).into()
+            }
         }
     }
 }
@@ -188,7 +218,7 @@ impl NounEvent for Event {
 impl fmt::Display for Command {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            Self::Issue { .. } => f.write_str("issue a join token"),
+            Self::Issue { .. } | Self::IssueWithProfile { .. } => f.write_str("issue a join token"),
             Self::Revoke { token } => write!(f, "revoke {token}"),
         }
     }
@@ -199,6 +229,11 @@ impl fmt::Display for Event {
         match self {
             Self::Issued { token, expires_at, .. } => write!(f, "{token} issued, expires at {expires_at}"),
             Self::Used { token, by } => write!(f, "{token} used by {by}"),
+            Self::ProfileSet { token, profile: Profile { name, site, non_voting } } => {
+                write!(f, "{token} is for a {} node", if *non_voting { "non-voting" } else { "voting" })?;
+                name.iter().try_for_each(|name| write!(f, " “{name}”"))?;
+                site.iter().try_for_each(|site| write!(f, " at {site}"))
+            }
             Self::Revoked { token } => write!(f, "{token} revoked"),
         }
     }

@@ -223,7 +223,7 @@ fn operations(state: &State, found: &mut Vec<Violation>) {
 /// At least one node is a voter, and every node supports the cluster's feature level.
 fn members(state: &State, found: &mut Vec<Violation>) {
     let present = || state.authority_nodes().iter().filter(|node| node.intent.is_present());
-    if state.cluster().is_some() && !present().any(|node| node.intent == Intent::Voting) {
+    if state.cluster().is_some() && !present().any(|node| node.is_voter()) {
         found.push(Violation::NoVoter);
     }
     let required = state.level();
@@ -327,6 +327,7 @@ fn alerts(state: &State, found: &mut Vec<Violation>) {
     let nodes = || state.authority_nodes().iter().map(|row| ObjectRef::from(row.id));
     let subjects = subjects.chain(nodes().map(|subject| (AlertKind::AuthorityNodeDown, subject)));
     let subjects = subjects.chain(nodes().map(|subject| (AlertKind::AuthorityDiskLow, subject)));
+    let subjects = subjects.chain(nodes().map(|subject| (AlertKind::AuthorityNodeStalled, subject)));
     let subjects = subjects.chain(nodes().chain(servers()).map(|subject| (AlertKind::ClockSkew, subject)));
     let subjects = subjects.chain([(AlertKind::NoFailureTolerance, ObjectRef::Cluster)]);
     let groups = state.device_groups().iter().map(|row| ObjectRef::from(row.id));

@@ -158,8 +158,8 @@ impl Projection {
 
     fn apply_authority_node(&mut self, event: &authority_node::Event) {
         use authority_node::Event::{
-            Admitted, Announced, CameOnline, ClockReported, DiskReported, Edited, Founded, Joined, RemovalStarted, Removed,
-            Restored, WentOffline,
+            Admitted, Announced, CameOnline, ClockReported, DiskReported, Edited, Founded, Joined, JoinedAsLearner, Named,
+            RemovalStarted, Removed, Restored, StallReported, VotingSet, WentOffline,
         };
         match event {
             Restored { node, facts } | Admitted { node, facts, .. } | Announced { node, facts } => {
@@ -172,6 +172,7 @@ impl Projection {
             }
             Founded { .. } | Edited { .. } | Joined { .. } | RemovalStarted { .. } => {}
             WentOffline { .. } | CameOnline { .. } | ClockReported { .. } | DiskReported { .. } => {}
+            StallReported { .. } | Named { .. } | VotingSet { .. } | JoinedAsLearner { .. } => {}
         }
     }
 

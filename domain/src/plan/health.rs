@@ -1,4 +1,4 @@
-//! Detects authority nodes that do not respond, wrong clocks, and upgrades without progress.
+//! Detects authority nodes that do not respond or make no progress, wrong clocks, and upgrades without progress.
 //!
 //! A transition is proposed after its condition has held in each check for some time. That time is counted in checks, not read
 //! from a clock, so a pause of the leader counts as one check. A new leader starts from zero.
@@ -11,7 +11,7 @@ use std::{
 use crate::{
     alert::Kind,
     alert_settings,
-    authority_node::{self, Intent},
+    authority_node::{self, Intent, Stall},
     level::Level,
     nouns::{AuthorityNodeId, Command, ObjectRef},
     server::{self, Condition},
@@ -25,11 +25,16 @@ pub const CHECK_INTERVAL_MS: u64 = 1_000;
 /// How long a clock must be wrong or correct, or an upgrade overdue, before that is recorded, in milliseconds.
 pub const CONFIRMATION_MS: u64 = 30_000;
 
+/// How long a stalled node must make progress before that is recorded, in milliseconds.
+pub const RECOVERY_MS: u64 = 10_000;
+
 /// What the leader observes in one check.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct ObservedMachines {
     /// The authority nodes that have responded to this leader recently, including the leader.
     pub responding: BTreeSet<AuthorityNodeId>,
+    /// The nodes that run, but make no progress. They need not be among those that respond.
+    pub stalls: BTreeMap<AuthorityNodeId, Stall>,
     /// How far each clock is ahead of the leader's, in milliseconds, including the leader's. Machines without a current
     /// measurement are missing.
     pub clocks_ahead_ms: BTreeMap<Machine, i64>,
@@ -68,7 +73,8 @@ impl HealthMonitor {
         if state.level() < Level::FIFTH {
             return Vec::new();
         }
-        let mut transitions = node_transitions(state, &observed.responding);
+        let mut transitions = node_transitions(state, observed);
+        transitions.extend(stall_transitions(state, observed));
         transitions.extend(clock_transitions(state, &observed.clocks_ahead_ms, self.clock_confirmation_ms));
         transitions.extend(upgrade_stall(state, now));
         let mut commands = Vec::new();
@@ -87,16 +93,39 @@ fn threshold_ms(state: &State, kind: Kind) -> u64 {
     alert_settings::of(state, kind).threshold_ms.expect("the catalogue has a threshold for this kind")
 }
 
-fn node_transitions(state: &State, responding: &BTreeSet<AuthorityNodeId>) -> Vec<Transition> {
+/// Below the sixth level a stall cannot be recorded, so a stalled node counts as offline.
+fn node_transitions(state: &State, observed: &ObservedMachines) -> Vec<Transition> {
     let voters = state.authority_nodes().iter().filter(|row| row.intent == Intent::Voting);
     let transitions = voters.filter_map(|row| {
-        let (node, offline) = (row.id, !responding.contains(&row.id));
+        let (node, is_stalled) = (row.id, observed.stalls.contains_key(&row.id));
+        let offline = if is_stalled { state.level() < Level::SIXTH } else { !observed.responding.contains(&node) };
+        // Until its stall is recorded, a node that comes back stalled would count as healthy.
+        if is_stalled && row.offline && row.stall.is_none() {
+            return None;
+        }
         let (after_ms, command) = match (row.offline, offline) {
             (false, true) => (threshold_ms(state, Kind::AuthorityNodeDown), authority_node::Command::WentOffline { node }),
             (true, false) => (0, authority_node::Command::CameOnline { node }),
             (false, false) | (true, true) => return None,
         };
         Some(Transition { key: (Kind::AuthorityNodeDown, node.into(), offline), after_ms, command: command.into() })
+    });
+    transitions.collect()
+}
+
+fn stall_transitions(state: &State, observed: &ObservedMachines) -> Vec<Transition> {
+    let members = state.authority_nodes().iter().filter(|row| row.intent == Intent::Voting && state.level() >= Level::SIXTH);
+    let transitions = members.filter_map(|row| {
+        let (node, stall) = (row.id, observed.stalls.get(&row.id).copied());
+        // A stalled node that stops responding has not recovered.
+        let is_known = stall.is_some() || observed.responding.contains(&node) || row.offline;
+        // A new leader needs some seconds to notice a stall.
+        let after_ms = if stall.is_some() { threshold_ms(state, Kind::AuthorityNodeDown) } else { RECOVERY_MS };
+        (is_known && stall != row.stall).then(|| Transition {
+            key: (Kind::AuthorityNodeStalled, node.into(), stall.is_some()),
+            after_ms,
+            command: authority_node::Command::ReportStall { node, stall }.into(),
+        })
     });
     transitions.collect()
 }

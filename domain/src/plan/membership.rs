@@ -9,7 +9,7 @@
 //! several leaving voters, unreachable ones are removed first, because that does not need their answer.
 //!
 //! Only nodes in the ledger are changed. A Raft member that is not in the ledger may have an admission that is not applied yet,
-//! and is ignored. A node that should be a voter but is not a Raft member is added again.
+//! and is ignored. A node that should be a member but is not is added again. A non-voting node remains a learner.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -39,6 +39,10 @@ impl ObservedMembership {
     /// Whether the node answers the leader, or is the leader.
     fn answers(&self, node: AuthorityNodeId) -> bool {
         self.leader == Some(node) || self.lag.contains_key(&node)
+    }
+
+    fn is_caught_up_learner(&self, node: AuthorityNodeId) -> bool {
+        self.learners.contains(&node) && self.lag.get(&node).is_some_and(|lag| *lag <= CAUGHT_UP_ENTRIES)
     }
 
     /// The unreachable voters that prevent a change to `next`. Empty if majorities of both the current voters and `next`
@@ -87,6 +91,10 @@ fn leaves(state: &State, node: AuthorityNodeId) -> bool {
     matches!(intent, Some(Intent::Leaving { .. } | Intent::Removed))
 }
 
+fn is_non_voting(state: &State, node: AuthorityNodeId) -> bool {
+    state.authority_nodes().get(node).is_some_and(|node| node.non_voting)
+}
+
 /// A step of the plan.
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[allow(clippy::large_enum_variant, reason = "a plan is a handful of actions")]
@@ -117,6 +125,7 @@ pub fn plan(state: &State, observed: &ObservedMembership) -> Vec<Action> {
 /// Completes the intents that the membership matches.
 fn settled(state: &State, observed: &ObservedMembership) -> Vec<Action> {
     let reached = |intent, node| match intent {
+        Intent::Joining { .. } if is_non_voting(state, node) => observed.is_caught_up_learner(node) && !observed.changing,
         Intent::Joining { .. } => observed.voters.contains(&node) && !observed.changing,
         Intent::Leaving { .. } => !observed.voters.contains(&node) && !observed.learners.contains(&node) && !observed.changing,
         Intent::Voting | Intent::Removed => false,
@@ -142,6 +151,7 @@ fn reports(state: &State, observed: &ObservedMembership) -> Vec<Action> {
             Intent::Joining { operation } if observed.learners.contains(&node.id) => match observed.lag.get(&node.id) {
                 None => (operation, Some(Step::Learning), on_itself(WaitCode::NodeUnreachable)),
                 Some(lag) if *lag > CAUGHT_UP_ENTRIES => (operation, Some(Step::Learning), on_itself(WaitCode::NodeCatchingUp)),
+                Some(_) if node.non_voting => continue,
                 Some(_) => (operation, Some(Step::CaughtUp), change(node.id, &with(&observed.voters, node.id))),
             },
             Intent::Leaving { operation } if observed.voters.contains(&node.id) => {
@@ -167,7 +177,7 @@ fn without(voters: &BTreeSet<AuthorityNodeId>, node: AuthorityNodeId) -> BTreeSe
 fn next_change(state: &State, observed: &ObservedMembership) -> Option<Action> {
     let nodes = || state.authority_nodes().iter();
     let intent = |node: &AuthorityNodeId| state.authority_nodes().get(*node).map(|node| node.intent);
-    let is_to_vote = |intent| matches!(intent, Intent::Joining { .. } | Intent::Voting);
+    let stays = |intent| matches!(intent, Intent::Joining { .. } | Intent::Voting);
     let mut leaving: Vec<_> = observed.voters.iter().copied().filter(|node| leaves(state, *node)).collect();
     leaving.sort_by_key(|node| observed.answers(*node));
     for node in leaving {
@@ -184,13 +194,14 @@ fn next_change(state: &State, observed: &ObservedMembership) -> Option<Action> {
     if let Some(node) = observed.learners.iter().find(|node| leaves(state, **node)) {
         return Some(Action::RemoveLearner(*node));
     }
-    let caught_up = |node: &AuthorityNodeId| observed.lag.get(node).is_some_and(|lag| *lag <= CAUGHT_UP_ENTRIES);
-    let promotable = |node: &&AuthorityNodeId| caught_up(node) && intent(node).is_some_and(is_to_vote);
+    let promotable = |node: &&AuthorityNodeId| {
+        observed.is_caught_up_learner(**node) && intent(node).is_some_and(stays) && !is_non_voting(state, **node)
+    };
     let grown = observed.learners.iter().find(promotable).map(|node| with(&observed.voters, *node));
     if let Some(grown) = grown.filter(|grown| observed.missing(grown).is_empty()) {
         return Some(Action::SetVoters(grown));
     }
-    let to_add = nodes()
-        .find(|node| is_to_vote(node.intent) && !observed.learners.contains(&node.id) && !observed.voters.contains(&node.id));
+    let to_add =
+        nodes().find(|node| stays(node.intent) && !observed.learners.contains(&node.id) && !observed.voters.contains(&node.id));
     to_add.map(|node| Action::AddLearner(node.id))
 }

@@ -8,6 +8,7 @@ pub mod drain;
 pub mod failure_detection;
 pub mod free_space;
 pub mod health;
+pub mod leadership;
 pub mod ledger_clock;
 pub mod membership;
 pub mod notification;

@@ -54,7 +54,8 @@ pub fn due_messages(state: &State, now: Timestamp) -> impl Iterator<Item = Messa
 }
 
 fn active_channels(state: &State) -> impl Iterator<Item = &Arc<Channel>> {
-    state.channels().iter().filter(move |channel| channel.enabled && alert_settings::general(state).enabled)
+    let for_alerts = state.channels().iter().filter(|channel| channel.heartbeat_seconds.is_none());
+    for_alerts.filter(move |channel| channel.enabled && alert_settings::general(state).enabled)
 }
 
 /// The alerts of one message.

@@ -265,14 +265,14 @@ fn running_since(state: &State, machine: Machine) -> Option<Timestamp> {
     Some(changed.at)
 }
 
-fn voting_nodes(state: &State) -> impl Iterator<Item = AuthorityNodeId> {
+fn joined_nodes(state: &State) -> impl Iterator<Item = AuthorityNodeId> {
     state.authority_nodes().iter().filter(|node| node.intent == Intent::Voting).map(|node| node.id)
 }
 
 /// The nodes that vote. A node that leaves votes until it is removed.
 fn voters(state: &State) -> impl Iterator<Item = AuthorityNodeId> {
     let voters = state.authority_nodes().iter().filter(|node| matches!(node.intent, Intent::Voting | Intent::Leaving { .. }));
-    voters.map(|node| node.id)
+    voters.filter(|node| !node.non_voting).map(|node| node.id)
 }
 
 /// The nodes that would be missing if another one restarted.
@@ -297,7 +297,7 @@ fn next_node(turn: &Turn<'_>, observed: &ObservedNodes) -> Option<Action> {
     if !may_restart_node(state, upgrade, Some(observed)) {
         return None;
     }
-    let ready = || voting_nodes(state).filter(|node| observed.up_to_date.contains(node));
+    let ready = || joined_nodes(state).filter(|node| observed.up_to_date.contains(node));
     // A release that does not work on a machine is found before the first one restarts.
     if ready().any(|node| is_preparing(state, upgrade, Machine::AuthorityNode(node))) {
         return None;
@@ -305,11 +305,13 @@ fn next_node(turn: &Turn<'_>, observed: &ObservedNodes) -> Option<Action> {
     let mut candidates: Vec<_> = ready().filter(|node| turn.allows(Machine::AuthorityNode(*node))).collect();
     candidates.sort_by_key(|node| observed.leader == Some(*node));
     let node = *candidates.first()?;
-    if observed.leader != Some(node) || voting_nodes(state).count() == 1 {
+    let can_lead =
+        |other: &AuthorityNodeId| *other != node && state.authority_nodes().get(*other).is_some_and(|row| row.is_voter());
+    if observed.leader != Some(node) || !joined_nodes(state).any(|other| can_lead(&other)) {
         return Some(order(upgrade, Machine::AuthorityNode(node)));
     }
     // All others have switched.
-    ready().find(|other| *other != node).map(Action::TransferLeadership)
+    ready().find(can_lead).map(Action::TransferLeadership)
 }
 
 /// Whether the machine downloads and tests the release.

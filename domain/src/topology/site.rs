@@ -26,6 +26,9 @@ use crate::{
 /// The maximum for [`Site::expected_latency_ms`].
 pub const EXPECTED_LATENCY_MS_MAX: u32 = 60_000;
 
+/// The maximum number of sites that are preferred for the leader.
+pub const LEADER_SITES_MAX: u32 = 16;
+
 /// The name of the site that is created with the first destination if there is none.
 const DEFAULT_NAME: &str = "Default";
 
@@ -37,6 +40,9 @@ pub struct Site {
     pub name: Name,
     /// The expected one-way latency between the site's machines and the authority, in milliseconds.
     pub expected_latency_ms: u32,
+    /// Its position among the sites that are preferred for the leader, from 1. From feature level 6 on.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub leader_rank: Option<u32>,
     /// The time and actor of the creation.
     pub created: Stamp,
     /// The time and actor of the last change.
@@ -89,6 +95,8 @@ pub enum Command {
     },
     /// Fails while anything uses it.
     Remove { site: SiteId },
+    /// Prefer these sites for the leader, in this order, and no others. From feature level 6 on.
+    PreferForLeader { sites: Vec<SiteId> },
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -108,6 +116,11 @@ pub enum Event {
     },
     Removed {
         site: SiteId,
+    },
+    /// From feature level 6 on.
+    LeaderRankSet {
+        site: SiteId,
+        rank: Option<u32>,
     },
 }
 
@@ -142,7 +155,42 @@ pub(crate) fn decide(draft: &mut Draft<'_>, command: &Command) -> Outcome {
             draft.emit(Event::Removed { site: *site }.into());
             Ok(Reply::removed(*site))
         }
+        Command::PreferForLeader { sites } => prefer_for_leader(draft, sites),
     }
+}
+
+/// A site that is named twice keeps its first position.
+fn prefer_for_leader(draft: &mut Draft<'_>, sites: &[SiteId]) -> Outcome {
+    if sites.len() > LEADER_SITES_MAX as usize {
+        let fault = FieldFault::TooMany { entries_max: LEADER_SITES_MAX };
+        return Err(Rejection::InvalidField { field: "sites".into(), fault });
+    }
+    let state = draft.state();
+    sites.iter().try_for_each(|site| checked(state, "sites", *site).map(drop))?;
+    let rank_of = |site| sites.iter().zip(1..).find(|(preferred, _)| **preferred == site).map(|(_, rank)| rank);
+    let changed: Vec<_> = state.sites().iter().filter(|row| row.leader_rank != rank_of(row.id)).map(|row| row.id).collect();
+    for site in changed {
+        draft.emit(Event::LeaderRankSet { site, rank: rank_of(site) }.into());
+    }
+    Ok(Reply::of(draft, ObjectRef::Cluster))
+}
+
+/// The sites that are preferred for the leader, the most preferred first.
+pub fn preferred_for_leader(state: &State) -> Vec<SiteId> {
+    let mut ranked: Vec<_> = state.sites().iter().filter_map(|row| Some((row.leader_rank?, row.id))).collect();
+    ranked.sort_unstable();
+    ranked.into_iter().map(|(_, site)| site).collect()
+}
+
+pub(crate) fn find_or_create(draft: &mut Draft<'_>, name: &str) -> Result<SiteId, Rejection> {
+    let state = draft.state();
+    let name = Name::parse_at(state.level(), "site", name, None)?;
+    if let Some(holder) = state.sites().holder(state.level(), &name, None, |key| key) {
+        return Ok(holder.id);
+    }
+    let site = SiteId(state.next().site);
+    draft.emit(Event::Created { site, name, expected_latency_ms: 0 }.into());
+    Ok(site)
 }
 
 pub(crate) fn existing(state: &State, site: SiteId) -> Result<&Site, Rejection> {
@@ -206,7 +254,7 @@ fn blockers(state: &State, site: SiteId) -> Excerpt<Blocker> {
     let destinations = at_site().map(|destination| Blocker { object: destination.id.into(), name: destination.name.to_string() });
     let servers = at_site().flat_map(|destination| destination::servers(state, destination.id)).map(Server::as_blocker);
     let nodes = state.authority_nodes().iter().filter(|node| node.site == Some(site) && node.intent.is_present());
-    let nodes = nodes.map(|node| Blocker { object: node.id.into(), name: node.peer_address.to_string() });
+    let nodes = nodes.map(|node| Blocker { object: node.id.into(), name: node.display_name().unwrap_or_default() });
     destinations.chain(servers).chain(nodes).collect()
 }
 
@@ -218,6 +266,7 @@ pub(crate) fn evolve(state: &mut State, event: &Event, stamp: Stamp) {
                 id: *site,
                 name: name.clone(),
                 expected_latency_ms: *expected_latency_ms,
+                leader_rank: None,
                 created: stamp,
                 changed: stamp,
             });
@@ -231,6 +280,9 @@ pub(crate) fn evolve(state: &mut State, event: &Event, stamp: Stamp) {
             }
             site.changed = stamp;
         }),
+        Event::LeaderRankSet { site, rank } => {
+            state.tables.sites.change(*site, |site| (site.leader_rank, site.changed) = (*rank, stamp))
+        }
         Event::Removed { site } => state.tables.sites.remove(*site),
     }
 }
@@ -238,7 +290,7 @@ pub(crate) fn evolve(state: &mut State, event: &Event, stamp: Stamp) {
 impl NounCommand for Command {
     fn subject(&self) -> Option<ObjectRef> {
         match self {
-            Self::Create { .. } => None,
+            Self::Create { .. } | Self::PreferForLeader { .. } => None,
             Self::Edit { site, .. } | Self::Remove { site } => Some((*site).into()),
         }
     }
@@ -248,7 +300,12 @@ impl NounCommand for Command {
             Self::Create { .. } => Required::permission(Permission::SiteAdd, Place::FLEET),
             Self::Edit { site, .. } => Required::permission(Permission::SiteEdit, Place::of_site(*site)),
             Self::Remove { site } => Required::permission(Permission::SiteRemove, Place::of_site(*site)),
+            Self::PreferForLeader { .. } => Required::permission(Permission::ClusterMemberEdit, Place::FLEET),
         }
+    }
+
+    fn level(&self) -> Level {
+        if matches!(self, Self::PreferForLeader { .. }) { Level::SIXTH } else { Level::FIRST }
     }
 }
 
@@ -257,11 +314,15 @@ impl NounEvent for Event {
         Created => "site.created",
         Edited => "site.edited",
         Removed => "site.removed",
+        LeaderRankSet => "site.leader_rank_set",
     }
 
     fn subject(&self) -> ObjectRef {
         match self {
-            Self::Created { site, .. } | Self::Edited { site, .. } | Self::Removed { site } => (*site).into(),
+            Self::Created { site, .. }
+            | Self::Edited { site, .. }
+            | Self::Removed { site }
+            | Self::LeaderRankSet { site, .. } => (*site).into(),
         }
     }
 }
@@ -272,6 +333,7 @@ impl fmt::Display for Command {
             Self::Create { name, .. } => write!(f, "create site “{name}”"),
             Self::Edit { site, .. } => write!(f, "edit {site}"),
             Self::Remove { site } => write!(f, "remove {site}"),
+            Self::PreferForLeader { .. } => f.write_str("set the preferred sites of the leader"),
         }
     }
 }
@@ -293,6 +355,8 @@ impl fmt::Display for Event {
                 Ok(())
             }
             Self::Removed { site } => write!(f, "{site} removed"),
+            Self::LeaderRankSet { site, rank: Some(rank) } => write!(f, "{site} is choice {rank} for the leader"),
+            Self::LeaderRankSet { site, rank: None } => write!(f, "{site} is no longer preferred for the leader"),
         }
     }
 }

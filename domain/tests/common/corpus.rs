@@ -40,8 +40,10 @@ pub const NOTIFICATIONS: [&str; 3] =
 pub const ARCHIVES: [&str; 3] = ["archives.proposals.v1.bin", "archives.journal.v1.bin", "archives.journal.v1.txt"];
 /// A history of unknown copies and their adoption, which exist from [`Level::SIXTH`](bursar_domain::Level::SIXTH) on.
 pub const ADOPTION: [&str; 3] = ["adoption.proposals.v1.bin", "adoption.journal.v1.bin", "adoption.journal.v1.txt"];
+/// Authority nodes at several sites.
+pub const SITES: [&str; 3] = ["sites.proposals.v1.bin", "sites.journal.v1.bin", "sites.journal.v1.txt"];
 /// All histories, as (proposals, journal, summary).
-pub const HISTORIES: [[&str; 3]; 13] = [
+pub const HISTORIES: [[&str; 3]; 14] = [
     MIXED,
     FIRST_LEVEL,
     FREE_SPACE,
@@ -55,6 +57,7 @@ pub const HISTORIES: [[&str; 3]; 13] = [
     NOTIFICATIONS,
     ARCHIVES,
     ADOPTION,
+    SITES,
 ];
 
 /// The directory of the corpus.

@@ -46,7 +46,8 @@ fn required(state: &State, client: Actor, command: &Command) -> Option<Required>
         }
         Command::Cluster(cluster::Command::ReplaceLicenseKey { .. }) => ("cluster.license.replace", vec![FLEET]),
         Command::Cluster(cluster::Command::SetRetention { .. }) => ("cluster.retention.edit", vec![FLEET]),
-        Command::AuthorityNode(authority_node::Command::Edit { .. }) => ("cluster.member.edit", vec![FLEET]),
+        Command::AuthorityNode(authority_node::Command::Edit { .. } | authority_node::Command::Describe { .. })
+        | Command::Site(site::Command::PreferForLeader { .. }) => ("cluster.member.edit", vec![FLEET]),
         Command::AuthorityNode(authority_node::Command::Remove { .. }) => ("cluster.member.remove", vec![FLEET]),
         Command::JoinToken(_) => ("cluster.member.invite", vec![FLEET]),
         Command::Site(site::Command::Create { .. }) => ("site.add", vec![FLEET]),

@@ -215,6 +215,8 @@ pub(super) fn alerts() -> Vec<Specimen> {
         "unknown_copies": Kind::UnknownCopies => Kind::UnknownCopies,
         "unknown_store_points": Kind::UnknownStorePoints => Kind::UnknownStorePoints,
         "authority_disk_low": Kind::AuthorityDiskLow => Kind::AuthorityDiskLow,
+        "authority_node_stalled": Kind::AuthorityNodeStalled => Kind::AuthorityNodeStalled,
+        "frequent_elections": Kind::FrequentElections => Kind::FrequentElections,
         "merge_failed": Kind::MergeFailed => Kind::MergeFailed,
         "backups_lost": Kind::BackupsLost => Kind::BackupsLost,
         "store_point_unwritable": Kind::StorePointUnwritable => Kind::StorePointUnwritable,
@@ -266,6 +268,11 @@ pub(super) fn alerts() -> Vec<Specimen> {
         "no_space": Reason::NoSpace => Reason::NoSpace,
         "file_system_quota": Reason::FileSystemQuota => Reason::FileSystemQuota,
         "quota_reached": Reason::QuotaReached => Reason::QuotaReached,
+        "sync_hangs": Reason::SyncHangs => Reason::SyncHangs,
+        "log_repair": Reason::LogRepair => Reason::LogRepair,
+        "replication_stuck": Reason::ReplicationStuck => Reason::ReplicationStuck,
+        "cluster_split": Reason::ClusterSplit => Reason::ClusterSplit,
+        "leader_lost": Reason::LeaderLost => Reason::LeaderLost,
         "hash_mismatch": Reason::HashMismatch => Reason::HashMismatch,
     };
     fn with_condition(condition: alert::Condition) -> Alert {

@@ -99,18 +99,29 @@ pub(super) fn change() -> Box<Change> {
         url: Some(url()),
         sealed_secret: Some(sealed()),
         ca_certificate: Some(CERTIFICATE.into()),
+        heartbeat_seconds: None,
     })
 }
 
 pub(super) fn created() -> Event {
-    let configuration =
-        Configuration { name: name("mail"), endpoint: mail(Security::Tls), recipients: recipients(), enabled: true };
+    let configuration = Configuration {
+        name: name("mail"),
+        endpoint: mail(Security::Tls),
+        recipients: recipients(),
+        enabled: true,
+        heartbeat_seconds: None,
+    };
     channel::Event::Created { channel: CHANNEL, configuration: Box::new(configuration) }.into()
 }
 
 pub(super) fn edited() -> Event {
-    let configuration =
-        Configuration { name: name("hook"), endpoint: webhook(), recipients: Recipients::default(), enabled: false };
+    let configuration = Configuration {
+        name: name("hook"),
+        endpoint: webhook(),
+        recipients: Recipients::default(),
+        enabled: false,
+        heartbeat_seconds: None,
+    };
     channel::Event::Edited { channel: CHANNEL, configuration: Box::new(configuration) }.into()
 }
 
@@ -187,6 +198,7 @@ fn channel_with(endpoint: Endpoint) -> Channel {
         endpoint,
         recipients: recipients(),
         enabled: true,
+        heartbeat_seconds: None,
         active_since: NOW,
         failure: Some(Failure { attempts: 3, since: NOW, answer: text("an answer"), retry_at: LATER }),
         notified: [(ALERT, Notified { at: NOW, occurrences: 2, impact })].into(),

@@ -523,6 +523,28 @@ pub fn commands() -> Vec<Specimen> {
             Command::Device(device::Command::RevokeSecret { device: DEVICE, revocation: device::Revocation::Final }),
         "authority_node.report_disk": Command::AuthorityNode(authority_node::Command::ReportDisk { .. }) =>
             Command::AuthorityNode(authority_node::Command::ReportDisk { node: AuthorityNodeId(2), shortage: None }),
+        "authority_node.describe": Command::AuthorityNode(authority_node::Command::Describe { .. }) =>
+            Command::AuthorityNode(authority_node::Command::Describe { node: NODE, name: Some("fra-1".into()), site: Some(SITE) }),
+        "authority_node.introduce": Command::AuthorityNode(authority_node::Command::Introduce { .. }) =>
+            Command::AuthorityNode(authority_node::Command::Introduce { node: NODE, name: Some("fra-1".into()), site: Some("Dublin".into()) }),
+        "authority_node.report_stall": Command::AuthorityNode(authority_node::Command::ReportStall { .. }) =>
+            Command::AuthorityNode(authority_node::Command::ReportStall { node: NODE, stall: Some(authority_node::Stall::LogRepair) }),
+        "authority_node.report_elections": Command::AuthorityNode(authority_node::Command::ReportElections { .. }) =>
+            Command::AuthorityNode(authority_node::Command::ReportElections { node: NODE, count: 4 }),
+        "authority_node.report_left_behind": Command::AuthorityNode(authority_node::Command::ReportLeftBehind { .. }) =>
+            Command::AuthorityNode(authority_node::Command::ReportLeftBehind {
+                node: NODE,
+                common: Cursor { epoch: Epoch::FIRST, revision: Revision(7) },
+                reached: Cursor { epoch: Epoch::FIRST, revision: Revision(9) },
+            }),
+        "join_token.issue_with_profile": Command::JoinToken(join_token::Command::IssueWithProfile { .. }) =>
+            Command::JoinToken(join_token::Command::IssueWithProfile {
+                secret: Hash([3; 32]),
+                expires_at: LATER,
+                profile: authority_node::Profile { name: Some("fra-1".into()), site: Some(SITE), non_voting: true },
+            }),
+        "site.prefer_for_leader": Command::Site(site::Command::PreferForLeader { .. }) =>
+            Command::Site(site::Command::PreferForLeader { sites: vec![SITE] }),
         "archive.purge": Command::Archive(archive::Command::Purge { .. }) =>
             Command::Archive(archive::Command::Purge { archive: ARCHIVE }),
         "archive.advance": Command::Archive(archive::Command::Advance { .. }) =>
@@ -989,6 +1011,21 @@ pub fn events() -> Vec<Specimen> {
                 node: AuthorityNodeId(2),
                 shortage: Some(store_point::Shortage::Critical),
             }),
+        "authority_node.stall_reported": Event::AuthorityNode(authority_node::Event::StallReported { .. }) =>
+            Event::AuthorityNode(authority_node::Event::StallReported { node: NODE, stall: Some(authority_node::Stall::Disk) }),
+        "authority_node.named": Event::AuthorityNode(authority_node::Event::Named { .. }) =>
+            Event::AuthorityNode(authority_node::Event::Named { node: NODE, name: Some(name("fra-1")) }),
+        "authority_node.voting_set": Event::AuthorityNode(authority_node::Event::VotingSet { .. }) =>
+            Event::AuthorityNode(authority_node::Event::VotingSet { node: NODE, non_voting: true }),
+        "authority_node.joined_as_learner": Event::AuthorityNode(authority_node::Event::JoinedAsLearner { .. }) =>
+            Event::AuthorityNode(authority_node::Event::JoinedAsLearner { node: NODE }),
+        "join_token.profile_set": Event::JoinToken(join_token::Event::ProfileSet { .. }) =>
+            Event::JoinToken(join_token::Event::ProfileSet {
+                token: JOIN_TOKEN,
+                profile: authority_node::Profile { name: Some(name("fra-1")), site: Some(SITE), non_voting: true },
+            }),
+        "site.leader_rank_set": Event::Site(site::Event::LeaderRankSet { .. }) =>
+            Event::Site(site::Event::LeaderRankSet { site: SITE, rank: Some(1) }),
         "archive.created": Event::Archive(archive::Event::Created { .. }) =>
             Event::Archive(archive::Event::Created { archive: ARCHIVE, server: SERVER }),
         "archive.status_changed": Event::Archive(archive::Event::StatusChanged { .. }) =>
@@ -1476,7 +1513,8 @@ fn scalars() -> Vec<Specimen> {
 
 fn rows() -> Vec<Specimen> {
     let sites = family! { "site": Site => Site, |site| site, |site| site;
-        "plain": Site { .. } => Site { id: SITE, name: name("Dublin"), expected_latency_ms: 2, created: STAMP, changed: STAMP },
+        "plain": Site { .. } =>
+            Site { id: SITE, name: name("Dublin"), expected_latency_ms: 2, leader_rank: None, created: STAMP, changed: STAMP },
     };
     let destinations = family! { "destination": Destination => Destination, |destination| destination, |destination| destination;
         "with_archive_policy": Destination { archive_policy: archives::POLICY, .. } =>
@@ -1670,6 +1708,9 @@ fn authority_node() -> AuthorityNode {
         offline: false,
         clock_skewed: false,
         disk_shortage: None,
+        stall: None,
+        name: None,
+        non_voting: false,
         created: STAMP,
         changed: STAMP,
     }
@@ -1723,5 +1764,5 @@ fn token(expires_at: Option<Timestamp>) -> Token {
 }
 
 fn join_token(used_by: Option<AuthorityNodeId>) -> JoinToken {
-    JoinToken { id: JOIN_TOKEN, secret: Hash([3; 32]), expires_at: LATER, used_by, created: STAMP, changed: STAMP }
+    JoinToken { id: JOIN_TOKEN, secret: Hash([3; 32]), expires_at: LATER, used_by, profile: None, created: STAMP, changed: STAMP }
 }

@@ -52,6 +52,7 @@ fn hello(lane: Lane) -> Sample {
         | Lane::Control
         | Lane::Probe
         | Lane::Files
+        | Lane::Farewell
         | Lane::Instance
         | Lane::Copy => (Some(member(2)), Some(StoreId([1; 16]))),
     };
@@ -83,7 +84,7 @@ fn sealed() -> Sample {
 fn samples() -> BTreeMap<String, Sample> {
     let lanes = every! { Lane: Append => "append", Vote => "vote", Snapshot => "snapshot", Forward => "forward", Join => "join",
     Follow => "follow", Control => "control", Probe => "probe", Files => "files", Instance => "instance",
-    Archive => "archive", Copy => "copy", };
+    Archive => "archive", Copy => "copy", Farewell => "farewell", };
     let codes = every! { RefusalCode:
         MalformedHello => "malformed_hello", UnsupportedProtocol => "unsupported_protocol", ForeignCluster => "foreign_cluster",
         CertificateRequired => "certificate_required", IdentityMismatch => "identity_mismatch", WrongNode => "wrong_node",

@@ -46,6 +46,8 @@ pub enum Lane {
     Archive,
     /// The target of a move copies an archive from the source. Dialled from feature level 5 on.
     Copy,
+    /// A removed authority node says where its history ends. Older versions refuse it.
+    Farewell,
 }
 
 /// First frame of the dialling node.

@@ -128,6 +128,7 @@ const fn needs_credential(lane: Lane) -> bool {
         | Lane::Follow
         | Lane::Control
         | Lane::Files
+        | Lane::Farewell
         | Lane::Instance
         | Lane::Copy => true,
     }

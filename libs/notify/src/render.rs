@@ -33,6 +33,15 @@ impl Renderer<'_> {
         self.message(key, recipients, None)
     }
 
+    /// The regular call of a heartbeat channel.
+    pub fn heartbeat(&self, key: &str) -> Result<Message, SendError> {
+        let mut message = self.message(key, &[], None)?;
+        if let Payload::Webhook(webhook) = &mut message.payload {
+            webhook.body = json::without_data("heartbeat", self.state, key).to_string();
+        }
+        Ok(message)
+    }
+
     fn message(&self, key: &str, recipients: &[Email], content: Option<&Content>) -> Result<Message, SendError> {
         let (payload, ca_certificate) = match &self.channel.endpoint {
             Endpoint::Mail { host, port, security, user, sealed_password, from, ca_certificate } => {

@@ -31,6 +31,8 @@ pub enum Access {
     Restore,
     /// List and verify. From feature level 6 on.
     Verify,
+    /// Put and list. A node without a quorum issues it instead of [`Self::Backup`]. From feature level 6 on.
+    Append,
 }
 
 impl Access {
@@ -39,6 +41,7 @@ impl Access {
             Self::Backup => "backup",
             Self::Restore => "restore",
             Self::Verify => "verify",
+            Self::Append => "append",
         }
     }
 }

@@ -352,6 +352,7 @@ fn add_data_path(samples: &mut BTreeMap<&'static str, Sample>) {
     every! { samples, Access:
         "access.backup": Access::Backup => Access::Backup,
         "access.verify": Access::Verify => Access::Verify,
+        "access.append": Access::Append => Access::Append,
         "access.restore": Access::Restore => Access::Restore,
     }
     every! { samples, ArchiveOperation:

@@ -46,9 +46,8 @@ pub(crate) struct ClockMonitor {
     pub(crate) forwarder: Forwarder,
     pub(crate) transfer: Arc<LeadershipTransfer>,
     pub(crate) clock: Arc<LedgerClock>,
-    /// Interval of the leader's heartbeats.
-    pub(crate) heartbeat: Duration,
-    /// Nodes with a round trip that is too long for this interval, and for which this was logged.
+    pub(crate) heartbeat_timeout: Duration,
+    /// Nodes with a round trip that is too long for heartbeats, and for which this was logged.
     pub(crate) slow_nodes: Mutex<BTreeSet<u64>>,
     /// Whether it was logged that ledger time is ahead.
     pub(crate) is_ahead: AtomicBool,
@@ -143,10 +142,9 @@ impl ClockMonitor {
         observed
     }
 
-    /// The core drops a heartbeat that is not answered within three quarters of the heartbeat interval. If the round trip is
-    /// longer, writes still work, but no quorum ever confirms this leader.
+    /// The leader loses its quorum between two heartbeats if the round trip takes more than three quarters of their timeout.
     fn check_round_trip(&self, node: u64, round_trip: Duration) {
-        let bound = self.heartbeat * 3 / 4;
+        let bound = self.heartbeat_timeout * 3 / 4;
         let mut slow_nodes = self.slow_nodes.lock().unwrap_or_else(PoisonError::into_inner);
         if round_trip <= bound {
             slow_nodes.remove(&node);

@@ -6,7 +6,7 @@ use bursar_domain::{Actor, Command, Duty, Hash, ObjectRef, RequestId, Revision, 
 use tokio::time::{MissedTickBehavior, interval};
 
 use crate::{
-    leader::{clock_duty::ClockMonitor, membership::MembershipReconciler},
+    leader::{clock_duty::ClockMonitor, membership::MembershipReconciler, succession::Succession},
     node::leadership::Leadership,
     state_machine::published::PublishedState,
 };
@@ -20,6 +20,7 @@ const RECONCILE_DELAY: Duration = Duration::from_millis(50);
 pub(crate) async fn run(
     membership: MembershipReconciler,
     clock: Arc<ClockMonitor>,
+    succession: Succession,
     leadership: Leadership,
     published: Arc<PublishedState>,
 ) {
@@ -29,6 +30,7 @@ pub(crate) async fn run(
         tokio::select! {
             () = reconcile_periodically(&membership, &published) => {}
             () = clock.run() => {}
+            () = succession.run() => {}
             () = leadership.wait_for_leadership_loss(term) => tracing::info!("lost leadership, stopping background tasks"),
         }
     }

@@ -23,6 +23,7 @@ use crate::{
     leader::{duty, proposer::Proposer, read_index::ReadIndex, removal::responding_since, transfer::LeadershipTransfer},
     node::{leadership::Leadership, status::responding_peers},
     state_machine::published::PublishedState,
+    timing::Timing,
     types::{Metrics, Raft, TypeConfig},
 };
 
@@ -37,8 +38,7 @@ pub(crate) struct MembershipReconciler {
     pub(crate) transfer: Arc<LeadershipTransfer>,
     pub(crate) reads: Arc<ReadIndex>,
     pub(crate) published: Arc<PublishedState>,
-    /// A node that has not responded for this long counts as unreachable.
-    pub(crate) silence_max: Duration,
+    pub(crate) timing: Timing,
 }
 
 type ChangeError = RaftError<TypeConfig, ClientWriteError<TypeConfig>>;
@@ -73,7 +73,7 @@ impl MembershipReconciler {
     fn observe(&self, metrics: &Metrics) -> ObservedMembership {
         let membership = metrics.membership_config.membership();
         let mut lag: BTreeMap<_, _> =
-            responding_peers(metrics, self.silence_max).filter_map(|peer| Some((peer.id, peer.lag?))).collect();
+            responding_peers(metrics, self.timing.get().silence_max()).filter_map(|peer| Some((peer.id, peer.lag?))).collect();
         lag.insert(AuthorityNodeId(metrics.id), 0);
         ObservedMembership {
             leader: metrics.current_leader.map(AuthorityNodeId),
@@ -118,7 +118,7 @@ impl MembershipReconciler {
             let is_majority = |voters: &BTreeSet<AuthorityNodeId>| voters.intersection(&responding).count() * 2 > voters.len();
             (is_majority(&current) && is_majority(next)).then_some(())
         };
-        self.leadership.until(sent_at + self.silence_max, responded).await.is_some()
+        self.leadership.until(sent_at + self.timing.get().silence_max(), responded).await.is_some()
     }
 
     async fn propose(&self, state: &State, command: Command) {

@@ -13,7 +13,6 @@ use openraft::{
 use tokio::time::Instant;
 
 use crate::{
-    config::NodeConfig,
     counters::Meter,
     error::Unavailability,
     leader::rounds::Rounds,
@@ -25,6 +24,7 @@ use crate::{
         },
     },
     node::leadership::{Leader, Leadership},
+    timing::Timing,
     types::Raft,
 };
 
@@ -50,20 +50,21 @@ pub(crate) struct ReadIndex {
 }
 
 impl ReadIndex {
-    pub(crate) fn new(config: &NodeConfig, raft: &Raft, leadership: &Leadership, peers: &Arc<Peers>, meter: &Arc<Meter>) -> Self {
-        let timeout = config.round_timeout();
+    pub(crate) fn new(timing: &Timing, raft: &Raft, leadership: &Leadership, peers: &Arc<Peers>, meter: &Arc<Meter>) -> Self {
+        let timing = timing.clone();
+        let timeout = move || timing.get().round();
         let no_quorum = Err(RoundError::Unavailable(Unavailability::NoQuorum));
         let local = {
             let (raft, meter) = (raft.clone(), Arc::clone(meter));
-            Rounds::new(timeout, no_quorum, move || {
+            Rounds::new(timeout.clone(), no_quorum, move || {
                 meter.read_rounds.increment();
                 confirm(raft.clone())
             })
         };
         let remote = {
             let (leadership, peers) = (leadership.clone(), Arc::clone(peers));
-            Rounds::new(timeout, no_quorum, move || {
-                request_read_index(leadership.clone(), Arc::clone(&peers), Instant::now() + timeout)
+            Rounds::new(timeout.clone(), no_quorum, move || {
+                request_read_index(leadership.clone(), Arc::clone(&peers), Instant::now() + timeout())
             })
         };
         Self { leadership: leadership.clone(), local, remote }

@@ -1,6 +1,6 @@
 //! Removal check: whether a voter can leave without stopping the cluster. The leader runs it before a removal is proposed.
 
-use std::{collections::BTreeSet, sync::Arc, time::Duration};
+use std::{collections::BTreeSet, sync::Arc};
 
 use bursar_domain::{
     AuthorityNodeId,
@@ -13,6 +13,7 @@ use crate::{
     leader::read_index::{ReadIndex, RoundError},
     node::leadership::Leadership,
     state_machine::published::PublishedState,
+    timing::Timing,
     types::Metrics,
 };
 
@@ -21,8 +22,7 @@ pub(crate) struct RemovalCheck {
     pub(crate) leadership: Leadership,
     pub(crate) reads: Arc<ReadIndex>,
     pub(crate) published: Arc<PublishedState>,
-    /// Timeout for the responses of the voters.
-    pub(crate) timeout: Duration,
+    pub(crate) timing: Timing,
 }
 
 impl RemovalCheck {
@@ -42,7 +42,7 @@ impl RemovalCheck {
             responding.insert(node);
             shortage(metrics, responding).is_none().then_some(())
         };
-        if self.leadership.until(sent_at + self.timeout, suffices).await.is_some() {
+        if self.leadership.until(sent_at + self.timing.get().round(), suffices).await.is_some() {
             return Ok(None);
         }
         let metrics = self.leadership.metrics();

@@ -16,7 +16,7 @@ pub(crate) struct Rounds<T> {
     query: Box<dyn Fn() -> BoxFuture<'static, T> + Send + Sync>,
     /// The answer of a round that times out or panics.
     fallback: T,
-    timeout: Duration,
+    timeout: Box<dyn Fn() -> Duration + Send + Sync>,
     waiting: Mutex<Waiting<T>>,
 }
 
@@ -27,14 +27,18 @@ struct Waiting<T> {
 
 impl<T: Clone + Send + Sync + 'static> Rounds<T> {
     /// Creates rounds of `query`. A round that exceeds `timeout` ends with the answer `fallback`.
-    pub(crate) fn new<F>(timeout: Duration, fallback: T, query: impl Fn() -> F + Send + Sync + 'static) -> Arc<Self>
+    pub(crate) fn new<F>(
+        timeout: impl Fn() -> Duration + Send + Sync + 'static,
+        fallback: T,
+        query: impl Fn() -> F + Send + Sync + 'static,
+    ) -> Arc<Self>
     where
         F: Future<Output = T> + Send + 'static,
     {
         Arc::new(Self {
             query: Box::new(move || Box::pin(query())),
             fallback,
-            timeout,
+            timeout: Box::new(timeout),
             waiting: Mutex::new(Waiting { callers: Vec::new(), is_running: false }),
         })
     }
@@ -57,7 +61,7 @@ impl<T: Clone + Send + Sync + 'static> Rounds<T> {
         while let Some(callers) = self.take_callers() {
             // Further rounds must follow after a panic.
             let round = AssertUnwindSafe(async { (self.query)().await }).catch_unwind();
-            let answer = match timeout(self.timeout, round).await {
+            let answer = match timeout((self.timeout)(), round).await {
                 Ok(Ok(answer)) => answer,
                 Ok(Err(_)) | Err(_) => self.fallback.clone(),
             };
@@ -93,14 +97,18 @@ mod tests {
     async fn callers_during_a_round_wait_for_the_next_one() {
         let (begun, may_end) = (Arc::new(AtomicU64::new(0)), Arc::new(Semaphore::new(0)));
         let (starts, ends) = (Arc::clone(&begun), Arc::clone(&may_end));
-        let rounds = Rounds::new(Duration::from_secs(60), 0, move || {
-            let (starts, ends) = (Arc::clone(&starts), Arc::clone(&ends));
-            async move {
-                let number = starts.fetch_add(1, Ordering::SeqCst) + 1;
-                ends.acquire().await.expect("never closed").forget();
-                number
-            }
-        });
+        let rounds = Rounds::new(
+            || Duration::from_secs(60),
+            0,
+            move || {
+                let (starts, ends) = (Arc::clone(&starts), Arc::clone(&ends));
+                async move {
+                    let number = starts.fetch_add(1, Ordering::SeqCst) + 1;
+                    ends.acquire().await.expect("never closed").forget();
+                    number
+                }
+            },
+        );
         let call = || {
             let rounds = Arc::clone(&rounds);
             tokio::spawn(async move { rounds.next().await })
@@ -123,7 +131,7 @@ mod tests {
 
     #[tokio::test(start_paused = true)]
     async fn round_ends_at_its_timeout() {
-        let rounds = Rounds::new(Duration::from_millis(10), "fallback", std::future::pending);
+        let rounds = Rounds::new(|| Duration::from_millis(10), "fallback", std::future::pending);
         assert_eq!(rounds.next().await, "fallback");
         assert_eq!(rounds.next().await, "fallback");
     }
@@ -131,10 +139,14 @@ mod tests {
     #[tokio::test]
     async fn rounds_continue_after_a_panic() {
         let count = AtomicU64::new(0);
-        let rounds = Rounds::new(Duration::from_secs(60), 0, move || {
-            let number = count.fetch_add(1, Ordering::SeqCst) + 1;
-            async move { if number == 1 { panic!("injected") } else { number } }
-        });
+        let rounds = Rounds::new(
+            || Duration::from_secs(60),
+            0,
+            move || {
+                let number = count.fetch_add(1, Ordering::SeqCst) + 1;
+                async move { if number == 1 { panic!("injected") } else { number } }
+            },
+        );
         assert_eq!(rounds.next().await, 0, "a panicked round has the fallback answer");
         assert_eq!(rounds.next().await, 2);
     }

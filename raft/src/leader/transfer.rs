@@ -1,16 +1,19 @@
 //! Leadership transfer, on the leader.
 
-use std::time::Duration;
+use std::sync::Arc;
 
 use tokio::time::Instant;
 
 use crate::{
+    counters::Meter,
     error::{RequestOutcome, Unavailability},
+    leader::removal::responding_since,
     node::{
         leadership::{Leader, Leadership},
-        status::{PeerStatus, responding_peers},
+        status::{PeerStatus, peers},
     },
-    types::Raft,
+    timing::Timing,
+    types::{Metrics, Raft},
 };
 
 /// Transfers the leadership from this node to another.
@@ -18,8 +21,8 @@ pub(crate) struct LeadershipTransfer {
     pub(crate) id: u64,
     pub(crate) raft: Raft,
     pub(crate) leadership: Leadership,
-    /// A node that has not responded for this long counts as unreachable.
-    pub(crate) silence_max: Duration,
+    pub(crate) timing: Timing,
+    pub(crate) meter: Arc<Meter>,
 }
 
 /// Why the leadership was not transferred.
@@ -72,7 +75,11 @@ impl LeadershipTransfer {
             Some(to) => LeadershipTransferError::Silent(to),
             None => LeadershipTransferError::not_done(Unavailability::NoQuorum),
         })?;
-        self.transfer_to(target, deadline).await
+        match self.transfer_to(target, deadline).await? {
+            // The target has failed meanwhile, and an election has followed.
+            leader if to.is_some_and(|to| to != leader) => Err(LeadershipTransferError::Silent(target)),
+            leader => Ok(leader),
+        }
     }
 
     /// Transfers the leadership to the most up-to-date of `candidates` that responds. All of them must be voters. Returns the new
@@ -86,16 +93,23 @@ impl LeadershipTransfer {
         self.transfer_to(target, deadline).await
     }
 
-    /// The candidate that can take over soonest; `None` if none of them responds.
+    /// The candidate that can take over soonest; `None` if none of them responds. A transfer cannot be called off, so only
+    /// responses to requests that are sent after this call count.
     async fn target(&self, candidates: &[u64], deadline: Instant) -> Option<u64> {
-        // A new leader has not received any responses yet.
-        let response_deadline = deadline.min(Instant::now() + self.silence_max);
-        self.leadership
-            .until(response_deadline, |metrics| most_up_to_date(responding_peers(metrics, self.silence_max), candidates))
-            .await
+        let (sent_at, timeouts) = (Instant::now(), self.timing.get());
+        let responding = |metrics: &Metrics| {
+            let responding = responding_since(metrics, sent_at);
+            peers(metrics).into_iter().filter(move |peer| responding.contains(&peer.id) && candidates.contains(&peer.id.0))
+        };
+        // The first to respond need not be the most up-to-date one.
+        let all = |metrics: &Metrics| (responding(metrics).count() == candidates.len()).then_some(());
+        let _in_time = self.leadership.until(deadline.min(sent_at + timeouts.heartbeat * 2), all).await;
+        let best = |metrics: &Metrics| most_up_to_date(responding(metrics), candidates);
+        self.leadership.until(deadline.min(sent_at + timeouts.silence_max()), best).await
     }
 
     async fn transfer_to(&self, target: u64, deadline: Instant) -> Result<u64, LeadershipTransferError> {
+        self.meter.transfers_started.increment();
         self.raft.trigger().transfer_leader(target).await.map_err(|_| LeadershipTransferError::Stopped)?;
         let other = self.leadership.until_leader(deadline, |leader| match leader {
             Leader::Other(leader) => Some(leader),

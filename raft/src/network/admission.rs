@@ -19,8 +19,8 @@ pub(crate) struct MemberAdmission {
 impl Admission for MemberAdmission {
     fn admit(&self, hello: &Hello, _certificate: Option<&VerifiedIdentity>) -> Result<(), Refusal> {
         let refuse = |code, reason: String, remedy: &str| Err(Refusal { code, reason, remedy: remedy.to_owned() });
-        // A probe needs no more than a valid certificate.
-        if matches!(hello.lane, Lane::Join | Lane::Probe) {
+        // A probe and the farewell of a removed node need no more than a valid certificate.
+        if matches!(hello.lane, Lane::Join | Lane::Probe | Lane::Farewell) {
             return Ok(());
         }
         // These lanes belong to the control port. Nothing serves them here, not even for members.

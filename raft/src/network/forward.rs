@@ -30,6 +30,7 @@ use crate::{
     },
     node::{
         leadership::{Leader, Leadership},
+        monitor::{Monitor, NodeReport},
         status::{LeaderStatus, leader_status},
     },
     types::Applied,
@@ -184,6 +185,13 @@ impl Forwarder {
         }
     }
 
+    /// Reads the report of another node. `None` if it does not respond by the deadline.
+    pub(crate) async fn report(&self, id: u64, deadline: Instant) -> Option<NodeReport> {
+        let response = self.peers.call(id, Lane::Forward, wire::encode(&ForwardRequest::Report), deadline).await.ok()?;
+        // A node may have returned to an older version since it was announced.
+        Some(if let Ok(ForwardResponse::Report { report }) = wire::decode(&response) { report } else { NodeReport::default() })
+    }
+
     /// Asks `leader` to transfer its leadership.
     pub(crate) async fn transfer(&self, leader: u64, to: Option<u64>, deadline: Instant) -> Result<u64, LeadershipTransferError> {
         let request = wire::encode(&ForwardRequest::TransferLeadership { to, remaining_ms: wire::remaining_ms(deadline) });
@@ -218,6 +226,7 @@ pub(crate) struct ForwardServer {
     pub(crate) relayed: Arc<dyn LeaderRpc>,
     pub(crate) removals: RemovalCheck,
     pub(crate) responses: ResponseCheck,
+    pub(crate) monitor: Arc<Monitor>,
     pub(crate) meter: Arc<Meter>,
 }
 
@@ -254,6 +263,7 @@ impl ForwardServer {
                     Err(_) => self.not_leader(),
                 }
             }
+            Ok(ForwardRequest::Report) => ForwardResponse::Report { report: self.monitor.report() },
             Ok(ForwardRequest::LeaderStatus) => match self.status_as_leader() {
                 Ok(status) => ForwardResponse::LeaderStatus { status },
                 Err(_) => self.not_leader(),

@@ -13,16 +13,15 @@ use tokio::sync::mpsc;
 use crate::{
     convert,
     counters::Meter,
+    log::repair::LogRepair,
     network::{
         append_connections::AppendConnections,
         forward::ForwardServer,
         snapshot_receiver::SnapshotReceiver,
-        wire::{
-            self, append,
-            vote::{VoteLaneRequest, VoteLaneResponse},
-        },
+        vote_server::VoteServer,
+        wire::{self, append},
     },
-    node::leadership::Leadership,
+    node::{leadership::Leadership, lease::Lease},
     state_machine::published::PublishedState,
     types::{Raft, TypeConfig},
 };
@@ -37,6 +36,9 @@ const FORWARDS_MAX: usize = 4_096;
 pub(crate) struct Lanes {
     pub(crate) raft: Raft,
     pub(crate) forward: Arc<ForwardServer>,
+    pub(crate) votes: Arc<VoteServer>,
+    pub(crate) lease: Lease,
+    pub(crate) repair: LogRepair,
     pub(crate) snapshots: SnapshotReceiver,
     pub(crate) published: Arc<PublishedState>,
     pub(crate) leadership: Leadership,
@@ -50,6 +52,7 @@ impl LaneHandler for Lanes {
         let caller = caller(&hello);
         let serving = async {
             match hello.lane {
+                Lane::Append | Lane::Snapshot if !self.repair.allows_leader().await => {}
                 Lane::Append => self.serve_appends(caller, reader, writer).await,
                 Lane::Vote => self.serve_votes(caller, reader, writer).await,
                 Lane::Snapshot => self.snapshots.serve(caller, reader, writer).await,
@@ -86,7 +89,12 @@ impl Lanes {
         // openraft reads the requests in its own task, which ends when this future drops the channel.
         let (requests, received) = mpsc::channel(APPENDS_MAX);
         let received = stream::unfold(received, |mut received| async { Some((received.recv().await?, received)) });
-        let answers = self.raft.stream_append(received);
+        // The leader sends its next heartbeat only after the response, which may have waited for a slow disk.
+        let answers = self.raft.stream_append(received).inspect(|answer| {
+            if matches!(answer, Ok(Ok(_))) {
+                self.lease.renew();
+            }
+        });
         let receiving = self.receive_appends(caller, reader, requests);
         let answering = send_answers(writer, Box::pin(answers));
         let ended = tokio::select! {
@@ -102,9 +110,13 @@ impl Lanes {
             let frame = reader.receive_raw().await?;
             let malformed = |reason| FrameError::Malformed { reason };
             let request = append::decode_request(&frame).map_err(|error| malformed(error.to_string()))?;
-            check_sender(caller, convert::vote_to_store(request.vote)).map_err(malformed)?;
+            let vote = convert::vote_to_store(request.vote);
+            check_sender(caller, vote).map_err(malformed)?;
             self.meter.appends_received.increment();
-            self.leadership.record_append(caller);
+            if !self.leadership.is_outdated(vote.term) {
+                self.leadership.record_append(caller);
+                self.lease.renew();
+            }
             if requests.send(request).await.is_err() {
                 // The core takes no more requests; the last answer is still being sent.
                 std::future::pending::<()>().await;
@@ -114,8 +126,8 @@ impl Lanes {
 
     async fn serve_votes(&self, caller: u64, reader: FrameReader, writer: FrameWriter) {
         let handler = |request: Bytes| {
-            let (raft, meter) = (self.raft.clone(), Arc::clone(&self.meter));
-            async move { wire::encode(&vote(&raft, &meter, caller, &request).await) }
+            let votes = Arc::clone(&self.votes);
+            async move { wire::encode(&votes.answer(caller, &request).await) }
         };
         if let Err(error) = answer(reader, writer, VOTES_MAX, handler).await {
             tracing::debug!(%error, "vote lane closed");
@@ -164,32 +176,6 @@ where
         writer.flush().await?;
     }
     writer.close().await
-}
-
-async fn vote(raft: &Raft, meter: &Meter, caller: u64, request: &[u8]) -> VoteLaneResponse {
-    let stopped = |detail: String| VoteLaneResponse::Stopped { detail };
-    let request = wire::decode::<VoteLaneRequest>(request).map_err(|error| error.to_string());
-    match request.and_then(|request| check_sender(caller, request.sender_vote()).map(|()| request)) {
-        Ok(VoteLaneRequest::Vote(candidacy)) => {
-            meter.votes_received.increment();
-            let response = raft.vote(candidacy.into()).await;
-            response.map_or_else(|error| stopped(error.to_string()), |ballot| VoteLaneResponse::Ballot(ballot.into()))
-        }
-        Ok(VoteLaneRequest::PreVote(candidacy)) => {
-            meter.pre_votes_received.increment();
-            let response = raft.pre_vote(candidacy.into()).await;
-            response.map_or_else(|error| stopped(error.to_string()), |ballot| VoteLaneResponse::Ballot(ballot.into()))
-        }
-        Ok(VoteLaneRequest::TransferLeader(transfer)) => {
-            meter.transfers_received.increment();
-            let response = raft.handle_transfer_leader(transfer.into()).await;
-            response.map_or_else(|error| stopped(error.to_string()), VoteLaneResponse::from)
-        }
-        Err(refusal) => {
-            tracing::warn!(caller, refusal, "rejected a request on the vote lane");
-            stopped(refusal)
-        }
-    }
 }
 
 fn log_end(lane: Lane, ended: Result<(), FrameError>) {

@@ -114,8 +114,16 @@ impl Peers {
         request: Bytes,
         deadline: Instant,
     ) -> Result<Bytes, PeerCallError> {
-        let lane = Arc::clone(lock(&self.lanes).entry((id, lane)).or_insert_with(|| Arc::new(CallLane::new(self, id, lane))));
-        lane.call(request, deadline).await
+        self.lane(id, lane).call(request, deadline).await
+    }
+
+    /// Opens the connection of a request/response lane, unless it is open.
+    pub(crate) async fn connect(self: &Arc<Self>, id: u64, lane: Lane, deadline: Instant) -> Result<(), PeerCallError> {
+        self.lane(id, lane).caller(deadline).await.map(drop)
+    }
+
+    fn lane(self: &Arc<Self>, id: u64, lane: Lane) -> Arc<CallLane> {
+        Arc::clone(lock(&self.lanes).entry((id, lane)).or_insert_with(|| Arc::new(CallLane::new(self, id, lane))))
     }
 
     /// Dials a node once, without backoff.

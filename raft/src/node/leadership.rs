@@ -1,7 +1,5 @@
 //! The current leader, as known to this node.
 
-use std::time::Duration;
-
 use openraft::{ServerState, alias::WatchReceiverOf, async_runtime::watch::WatchReceiver, metrics::RaftServerMetrics};
 use tokio::{
     sync::watch,
@@ -10,6 +8,7 @@ use tokio::{
 
 use crate::{
     convert,
+    timing::Timing,
     types::{Metrics, MetricsReceiver, Raft, RolesReceiver, TypeConfig},
 };
 
@@ -49,13 +48,17 @@ pub(crate) struct Leadership {
     roles: RolesReceiver,
     /// The node that last sent an append request, and when. Notifies only if it is a different node, or was silent before.
     last_append: watch::Sender<Option<(u64, Instant)>>,
-    /// A leader that is silent for longer counts as unknown.
-    silence_max: Duration,
+    timing: Timing,
 }
 
 impl Leadership {
-    pub(crate) fn new(id: u64, raft: &Raft, silence_max: Duration) -> Self {
-        Self { id, metrics: raft.metrics(), roles: raft.server_metrics(), last_append: watch::Sender::default(), silence_max }
+    pub(crate) fn new(id: u64, raft: &Raft, timing: Timing) -> Self {
+        Self { id, metrics: raft.metrics(), roles: raft.server_metrics(), last_append: watch::Sender::default(), timing }
+    }
+
+    /// Whether this node knows a later term.
+    pub(crate) fn is_outdated(&self, term: u64) -> bool {
+        term < convert::vote_to_store(self.roles.borrow_watched().vote).term
     }
 
     /// Records an append request. Its sender is the leader, or a former leader that does not know of its successor yet.
@@ -68,7 +71,7 @@ impl Leadership {
     }
 
     fn is_silent(&self, last_append: Option<(u64, Instant)>, leader: u64) -> bool {
-        last_append.is_none_or(|(caller, at)| caller != leader || at.elapsed() > self.silence_max)
+        last_append.is_none_or(|(caller, at)| caller != leader || at.elapsed() > self.timing.get().silence_max())
     }
 
     pub(crate) fn leader(&self) -> Leader {
@@ -206,12 +209,12 @@ mod tests {
         }
     }
 
-    #[tokio::test]
+    #[tokio::test(start_paused = true)]
     async fn reported_leader_counts_after_its_first_append() {
         let (_metrics, metrics) = WatchOf::<TypeConfig>::channel(RaftMetrics::new_initial(OWN));
         let (core, roles) = WatchOf::<TypeConfig>::channel(following(None));
-        let silence_max = Duration::from_secs(60);
-        let leadership = Leadership { id: OWN, metrics, roles, last_append: watch::Sender::default(), silence_max };
+        let timing = Timing::of(&crate::NodeConfig::new(bursar_domain::AuthorityNodeId(OWN), bursar_testing::node_facts(1)));
+        let leadership = Leadership { id: OWN, metrics, roles, last_append: watch::Sender::default(), timing };
         leadership.record_append(2);
 
         let follower = leadership.clone();

@@ -3,7 +3,7 @@
 //!
 //! One request covers everything that can be missing: a leader, its quorum, the connection to it, and recent entries.
 
-use std::{sync::Arc, time::Duration};
+use std::sync::Arc;
 
 use tokio::{
     sync::watch,
@@ -11,9 +11,9 @@ use tokio::{
 };
 
 use crate::{
-    config::NodeConfig,
     leader::read_index::{ReadIndex, RoundError},
     state_machine::published::PublishedState,
+    timing::Timing,
 };
 
 /// Whether a node can serve.
@@ -50,24 +50,6 @@ pub(crate) struct ReadinessCheck {
     pub(crate) results: watch::Sender<ReadinessResult>,
 }
 
-/// Intervals and timeout of the checks.
-#[derive(Clone, Copy, Debug)]
-pub(crate) struct Timing {
-    /// Delay after a failed request.
-    retry: Duration,
-    /// Delay after a successful check.
-    every: Duration,
-    /// A node without a successful check for this long counts as unable to serve: as long as an ordinary leader change takes.
-    unready_after: Duration,
-}
-
-impl Timing {
-    pub(crate) fn of(config: &NodeConfig) -> Self {
-        let election = config.election_timeout.end;
-        Self { retry: config.heartbeat, every: election, unready_after: election * 2 }
-    }
-}
-
 impl ReadinessCheck {
     /// Runs until the core stops.
     pub(crate) async fn run(self) {
@@ -75,17 +57,18 @@ impl ReadinessCheck {
         let Some((initial_index, requested_at)) = self.confirm_read_index().await else { return };
         self.published.wait_for_index(initial_index).await;
         self.publish(Readiness::Confirmed, Some(requested_at));
-        sleep(self.timing.every).await;
+        sleep(self.timing.get().lease).await;
         loop {
             let up_to_date = async {
                 let (index, requested_at) = self.confirm_read_index().await?;
                 self.published.wait_for_index(index).await;
                 Some(requested_at)
             };
-            match timeout(self.timing.unready_after, up_to_date).await {
+            // As long as an ordinary change of the leader takes.
+            match timeout(self.timing.get().round() * 2, up_to_date).await {
                 Ok(Some(requested_at)) => {
                     self.publish(Readiness::Confirmed, Some(requested_at));
-                    sleep(self.timing.every).await;
+                    sleep(self.timing.get().lease).await;
                 }
                 Ok(None) => return,
                 // The next check starts at once, so that the first success is noticed without delay.
@@ -102,7 +85,7 @@ impl ReadinessCheck {
             match self.reads.round().await {
                 Ok(index) => return Some((index, requested_at)),
                 Err(RoundError::Stopped) => return None,
-                Err(RoundError::Unavailable(_)) => sleep(self.timing.retry).await,
+                Err(RoundError::Unavailable(_)) => sleep(self.timing.get().heartbeat).await,
             }
         }
     }

@@ -157,7 +157,7 @@ impl Node {
         }
     }
 
-    /// The voters that respond to the leader, including the leader itself. Works on any node, from feature level 3 on.
+    /// The members that respond to the leader, including the leader itself. Works on any node, from feature level 3 on.
     ///
     /// # Errors
     /// See [`ReadError`].

@@ -13,6 +13,7 @@ use serde::{Deserialize, Serialize};
 use crate::{
     node::{
         leadership::Leadership,
+        monitor::Observations,
         readiness::{Readiness, ReadinessResult},
     },
     state_machine::published::PublishedState,
@@ -74,6 +75,8 @@ pub struct NodeStatus {
     pub confirmed_ms_ago: Option<u64>,
     /// Write counters of the log.
     pub log: LogCounters,
+    /// Round trips, timeouts and stalls.
+    pub observations: Observations,
 }
 
 /// The leader's view of the members: the part of its [`NodeStatus`] that other nodes can request.
@@ -104,14 +107,14 @@ pub struct PeerStatus {
 }
 
 impl NodeStatus {
-    /// What an upgrade depends on: the voters that respond and have replicated the log. `None` unless this node leads.
+    /// What an upgrade depends on: the members that respond, make progress and have replicated the log. `None` unless this node leads.
     pub fn observed_nodes(&self) -> Option<ObservedNodes> {
         if self.role != RaftRole::Leader {
             return None;
         }
         let is_up_to_date = |peer: &&PeerStatus| peer.responds() && peer.lag.is_some_and(|lag| lag <= CAUGHT_UP_ENTRIES);
         let peers = self.peers.iter().filter(is_up_to_date).map(|peer| peer.id);
-        let up_to_date = peers.chain([self.id]).filter(|node| self.voters.contains(node)).collect();
+        let up_to_date = peers.chain([self.id]).filter(|node| self.observations.stall(*node).is_none()).collect();
         Some(ObservedNodes { leader: Some(self.id), up_to_date })
     }
 }
@@ -132,6 +135,7 @@ pub(crate) fn node_status(
     published: &PublishedState,
     check: ReadinessResult,
     log: LogCounters,
+    observations: Observations,
 ) -> NodeStatus {
     let membership = metrics.membership_config.membership();
     let state = published.state();
@@ -161,6 +165,7 @@ pub(crate) fn node_status(
         confirmed: check.readiness == Readiness::Confirmed,
         confirmed_ms_ago: check.confirmed.map(|requested_at| milliseconds(requested_at.elapsed())),
         log,
+        observations,
     }
 }
 
@@ -223,7 +228,7 @@ const fn role(state: ServerState) -> RaftRole {
     }
 }
 
-fn milliseconds(span: Duration) -> u64 {
+pub(crate) fn milliseconds(span: Duration) -> u64 {
     u64::try_from(span.as_millis()).unwrap_or(u64::MAX)
 }
 
@@ -232,7 +237,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn upgrade_observes_responding_voters_without_lag() {
+    fn upgrade_observes_responding_members_without_lag() {
         let peer = |id, lag, last_ack_ms| PeerStatus { id: AuthorityNodeId(id), matched: None, lag: Some(lag), last_ack_ms };
         let leader = NodeStatus {
             id: AuthorityNodeId(1),
@@ -260,8 +265,9 @@ mod tests {
             confirmed: true,
             confirmed_ms_ago: None,
             log: LogCounters::default(),
+            observations: Observations::default(),
         };
-        let up_to_date = [1, 2].map(AuthorityNodeId).into();
+        let up_to_date = [1, 2, 5].map(AuthorityNodeId).into();
         assert_eq!(leader.observed_nodes(), Some(ObservedNodes { leader: Some(AuthorityNodeId(1)), up_to_date }));
         assert_eq!(NodeStatus { role: RaftRole::Follower, ..leader }.observed_nodes(), None);
     }

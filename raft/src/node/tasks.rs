@@ -1,4 +1,4 @@
-//! Background tasks of a node: watch the core and the log, count elections, announce the node, detect removal.
+//! Background tasks of a node: watch the core and the log, announce the node, detect removal.
 
 use std::{panic::AssertUnwindSafe, sync::Arc, time::Duration};
 
@@ -11,11 +11,10 @@ use bursar_domain::{
 use bursar_net::panic_message;
 use bursar_storage::log::RaftLog;
 use futures_util::FutureExt;
-use openraft::{ServerState, async_runtime::watch::WatchReceiver, error::Fatal};
+use openraft::{async_runtime::watch::WatchReceiver, error::Fatal};
 use tokio::time::{Instant, sleep};
 
 use crate::{
-    counters::Meter,
     leader::duty::internal_submission,
     node::{Node, leadership::Leadership},
     state_machine::published::PublishedState,
@@ -59,29 +58,6 @@ pub(crate) async fn watch_core(leadership: Leadership, stop: StopSignal) {
 pub(crate) async fn watch_log(log: RaftLog, stop: StopSignal) {
     let failure = log.failed().await;
     stop.stop(StopReason::Storage((*failure).clone()));
-}
-
-/// Counts elections by the role changes of this node.
-pub(crate) async fn count_elections(leadership: Leadership, meter: Arc<Meter>) {
-    let mut roles = leadership.roles();
-    let mut last = roles.borrow_and_update().state;
-    while roles.changed().await.is_ok() {
-        let state = roles.borrow_and_update().state;
-        match (last, state) {
-            // Only the term or the members changed.
-            (before, now) if before == now => {}
-            (_, ServerState::Candidate) => meter.elections_started.increment(),
-            (ServerState::Candidate, ServerState::Leader) => meter.elections_won.increment(),
-            // It was a candidate too briefly to be observed.
-            (_, ServerState::Leader) => {
-                meter.elections_started.increment();
-                meter.elections_won.increment();
-            }
-            (ServerState::Candidate, ServerState::Follower | ServerState::Learner) => meter.elections_lost.increment(),
-            _ => {}
-        }
-        last = state;
-    }
 }
 
 /// Announces the facts of this node whenever they differ from the ledger. Each restart is announced, too, while the leader of an upgrade

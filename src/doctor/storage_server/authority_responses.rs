@@ -84,7 +84,11 @@ impl AuthorityResponses {
             } else {
                 format!("the server is not running; start it with `bursar storage-server run --dir {root}`")
             };
-            return Finding::passed(CHECK, format!("{server} is admitted by {admitting}; {next}"));
+            if self.undecided.is_empty() {
+                return Finding::passed(CHECK, format!("{server} is admitted by {admitting}; {next}"));
+            }
+            let undecided = self.undecided.join(", ");
+            return Finding::warning(CHECK, format!("{server} is admitted by {admitting}, but cannot reach {undecided}; {next}"));
         }
         if was_excluded {
             return excluded("no authority node answers, but in its last run the server was notified");
@@ -166,8 +170,14 @@ mod tests {
     }
 
     #[test]
+    fn unreachable_nodes_are_named() {
+        let found = finding(vec![Ok(()), unreachable()], false, true);
+        assert!(found.is_warning() && found.detail().contains("but cannot reach authority node 2 ("), "{}", found.detail());
+    }
+
+    #[test]
     fn admission_does_not_imply_heartbeats() {
-        let running = finding(vec![Ok(()), unreachable()], false, true);
+        let running = finding(vec![Ok(())], false, true);
         assert!(running.has_passed() && !running.is_warning());
         assert!(running.detail().contains("admitted by authority node 1; run `bursar server show 3`"), "{}", running.detail());
         let stopped = finding(vec![Ok(())], false, false);

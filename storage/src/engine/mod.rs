@@ -67,6 +67,20 @@ pub trait Engine: Send + Sync + 'static {
     fn compact(&self, _space: Space, _range: KeyRange<'_>) -> Result<(), StorageError> {
         Ok(())
     }
+
+    /// Whether the engine has dropped a damaged last write that may have been synced. This lasts, over restarts too, until
+    /// [`confirm_repair`](Self::confirm_repair).
+    fn needs_repair(&self) -> bool {
+        false
+    }
+
+    /// Records that everything which the dropped write may have contained is durable again.
+    ///
+    /// # Errors
+    /// If the engine fails.
+    fn confirm_repair(&self) -> Result<(), StorageError> {
+        Ok(())
+    }
 }
 
 /// Called for each key and value of a scan.

@@ -1,7 +1,7 @@
 //! The engine on disk: RocksDB, configured for low memory use and strict detection of damage.
 
 use std::fs::{self, File};
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
 use std::{fmt, io};
@@ -69,9 +69,13 @@ impl Engines for RocksEngines {
     }
 }
 
+/// An empty file beside those of RocksDB: see [`Engine::needs_repair`].
+const REPAIR_MARKER: &str = "NEEDS-REPAIR";
+
 /// A RocksDB database in its own directory. RocksDB's lock file prevents that two processes open it.
 pub struct RocksEngine {
     database: DB,
+    directory: PathBuf,
     failure_latch: FailureLatch,
     /// Dropped after `database`.
     _counted: Counted<'static>,
@@ -101,6 +105,12 @@ impl RocksEngine {
         }
         wal_audit::audit_manifest(directory)?;
         for torn in wal_audit::audit(directory)? {
+            // What the ledger loses is replayed from the log.
+            if profile == Profile::Log && !torn.is_interrupted_write()? {
+                let marker = directory.join(REPAIR_MARKER);
+                File::create(&marker).map_err(|error| StorageError::io(format!("create {}", marker.display()), error))?;
+                sync_directory(directory)?;
+            }
             torn.truncate()?;
             tracing::warn!(file = %torn.file.display(), offset = torn.offset, bytes = torn.bytes, "truncated torn log file");
         }
@@ -115,7 +125,12 @@ impl RocksEngine {
         // Makes the directory entry, new files and the removal of old log files durable before anything depends on them.
         sync_directory(directory)?;
         sync_parent(directory)?;
-        Ok(RocksEngine { database, failure_latch: FailureLatch::default(), _counted: OPEN.add() })
+        Ok(RocksEngine {
+            database,
+            directory: directory.to_owned(),
+            failure_latch: FailureLatch::default(),
+            _counted: OPEN.add(),
+        })
     }
 
     /// Whether `directory` contains a database.
@@ -132,6 +147,16 @@ impl RocksEngine {
 }
 
 impl Engine for RocksEngine {
+    fn needs_repair(&self) -> bool {
+        self.directory.join(REPAIR_MARKER).try_exists().unwrap_or(true)
+    }
+
+    fn confirm_repair(&self) -> Result<(), StorageError> {
+        let marker = self.directory.join(REPAIR_MARKER);
+        // If a crash undoes the removal, the repair is only checked again.
+        fs::remove_file(&marker).map_err(|error| StorageError::io(format!("remove {}", marker.display()), error))
+    }
+
     fn get(&self, space: Space, key: &[u8]) -> Result<Option<Bytes>, StorageError> {
         self.failure_latch.check()?;
         let value = self.database.get_pinned_cf(self.family(space)?, key);

@@ -12,12 +12,11 @@
 //!   [`crate::REBUILD_FROM_QUORUM`].
 //!
 //! The last record is ambiguous. If its checksum is valid, it is complete. If not, it may be a write that a power failure
-//! interrupted, or a synced record with a flipped bit: no later data proves that it was ever complete. It is treated as torn. A
-//! single flipped bit can thus lose the last group of writes of one node, including its last vote, without any sign on that
-//! node. The checksums and the copies on other nodes limit the effect to that. Conversely, a disk that stores a later part of
-//! an interrupted write before an earlier part leaves a valid record after a gap. This is reported as damage, although no
-//! durable data was lost. Given the choice between losing acknowledged data and refusing to start, this module refuses to
-//! start.
+//! interrupted, or a synced record with a flipped bit. It is truncated in both cases. Unless its end is missing, as after an
+//! [interrupted write](TornTail::is_interrupted_write), the node then gets it back from the other nodes before it votes.
+//! Conversely, a disk that stores a later part of an interrupted write before an earlier part leaves a valid record after a gap.
+//! This is reported as damage, although no durable data was lost. Given the choice between losing acknowledged data and refusing
+//! to start, this module refuses to start.
 //!
 //! The manifest, RocksDB's list of its files, has the same format, and RocksDB also mistakes a flipped length in it for a torn
 //! end. It would then forget files with acknowledged data, and delete them. The engine therefore makes RocksDB write every
@@ -35,6 +34,7 @@ use super::crc32c::Registers;
 use crate::{Location, StorageError};
 
 const BLOCK_BYTES: usize = 32 * 1024;
+const SECTOR_BYTES: usize = 512;
 const HEADER_BYTES: usize = 7;
 const RECYCLABLE_HEADER_BYTES: usize = 11;
 
@@ -49,6 +49,18 @@ pub struct TornTail {
 }
 
 impl TornTail {
+    /// Whether the end of the last record has never reached the disk, so that it cannot have been synced.
+    ///
+    /// # Errors
+    /// If the file cannot be read.
+    pub fn is_interrupted_write(&self) -> Result<bool, StorageError> {
+        let bytes = fs::read(&self.file).map_err(|error| StorageError::io(format!("read {}", self.file.display()), error))?;
+        Ok(match walk(&bytes, log_number(&self.file).unwrap_or(0)) {
+            End::Clean { .. } => true,
+            End::Stopped { at, .. } => lacks_its_end(&bytes, at),
+        })
+    }
+
     /// Truncates the file durably.
     ///
     /// # Errors
@@ -147,8 +159,7 @@ fn log_files(directory: &Path) -> Result<Vec<(u64, PathBuf)>, StorageError> {
     let mut files = Vec::new();
     for entry in listing {
         let path = entry.map_err(failed)?.path();
-        let number = path.file_stem().and_then(|stem| stem.to_str()).and_then(|stem| stem.parse().ok());
-        if let Some(number) = number
+        if let Some(number) = log_number(&path)
             && path.extension().is_some_and(|extension| extension == "log")
         {
             files.push((number, path));
@@ -156,6 +167,24 @@ fn log_files(directory: &Path) -> Result<Vec<(u64, PathBuf)>, StorageError> {
     }
     files.sort();
     Ok(files)
+}
+
+fn log_number(path: &Path) -> Option<u64> {
+    path.file_stem()?.to_str()?.parse().ok()
+}
+
+/// Whether the file ends within the invalid record at `at`, or has zeros in place of its last sector.
+fn lacks_its_end(bytes: &[u8], at: usize) -> bool {
+    let Some((header, _)) = bytes[at..].split_first_chunk::<HEADER_BYTES>() else { return true };
+    let [crc @ .., length_low, length_high, _] = *header;
+    let end = at + HEADER_BYTES + usize::from(u16::from_le_bytes([length_low, length_high]));
+    if end > bytes.len() {
+        // If only the length is wrong, the checksum matches the rest of the file.
+        let block = Block::around(bytes, at);
+        return masked(block.registers.checksum(at - block.start + 6, block.bytes.len())) != u32::from_le_bytes(crc);
+    }
+    let unwritten = &bytes[at.max((end - 1) / SECTOR_BYTES * SECTOR_BYTES)..];
+    unwritten.len() > HEADER_BYTES && is_zero(unwritten)
 }
 
 /// The result of reading a log file.

@@ -13,6 +13,7 @@
 
 mod entry_cache;
 mod layout;
+mod sync_times;
 pub mod types;
 mod writer;
 
@@ -22,6 +23,7 @@ use std::sync::Arc;
 use bursar_domain::StoreId;
 use bursar_net::Worker;
 
+pub use sync_times::SyncTimes;
 pub use types::{LogEntry, LogPosition, Member, Membership, Payload, Vote};
 pub use writer::LogCounters;
 
@@ -142,6 +144,28 @@ impl RaftLog {
     /// Waits for the first failure of the log. Some failures are reported only here, because nothing waits for a purge.
     pub async fn failed(&self) -> Arc<StorageError> {
         self.writer.failed().await
+    }
+
+    /// Writes and syncs although nothing has changed. All earlier operations are durable when `done` is called with success.
+    pub fn sync(&self, done: Done) {
+        self.writer.sync(done);
+    }
+
+    /// Whether the log may have lost its last durable entries or vote: see [`Engine::needs_repair`].
+    pub fn needs_repair(&self) -> bool {
+        self.writer.engine.needs_repair()
+    }
+
+    /// Records that what the log may have lost is durable again. Blocks.
+    ///
+    /// # Errors
+    /// If the engine fails.
+    pub fn confirm_repair(&self) -> Result<(), StorageError> {
+        self.writer.engine.confirm_repair()
+    }
+
+    pub fn sync_times(&self) -> SyncTimes {
+        self.writer.sync_times()
     }
 
     /// The activity of the writer since the log was opened.

@@ -8,12 +8,12 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard};
 
 use bursar_net::{Worker, panic_message};
-use tokio::sync::watch;
+use tokio::{sync::watch, time::Instant};
 
 use super::entry_cache::EntryCache;
 use super::layout::{self, Recovered};
 use super::types::{LogEntry, LogPosition, Vote};
-use super::{Bounds, Done, Outcome};
+use super::{Bounds, Done, Outcome, SyncTimes};
 use crate::StorageError;
 use crate::engine::{Batch, Engine};
 
@@ -29,7 +29,7 @@ pub struct LogCounters {
 }
 
 pub(super) struct Writer {
-    engine: Arc<dyn Engine>,
+    pub(super) engine: Arc<dyn Engine>,
     worker: Arc<dyn Worker>,
     view: Mutex<View>,
     groups: AtomicU64,
@@ -48,6 +48,7 @@ struct View {
     /// Incremented when entries are removed, so that a concurrent read from the engine notices it.
     removals: u64,
     queue: Queue,
+    sync_times: SyncTimes,
     /// The first failure, which all later calls return.
     failure: watch::Sender<Option<Arc<StorageError>>>,
 }
@@ -59,8 +60,8 @@ struct Queue {
     committed: Option<Option<LogPosition>>,
     /// The number of the newest operation, starting at 1.
     newest: u64,
-    /// Whether the writer is scheduled or running.
-    scheduled: bool,
+    /// When the writer's current turn was scheduled. `None` while it is idle.
+    scheduled: Option<Instant>,
 }
 
 enum Operation {
@@ -68,6 +69,7 @@ enum Operation {
     Append { entries: Vec<LogEntry>, done: Done },
     Truncate { removed: Range<u64> },
     Purge { up_to: LogPosition, first_index: Option<u64> },
+    Sync { done: Done },
 }
 
 /// All operations that were waiting when the writer started its turn.
@@ -91,6 +93,7 @@ impl Writer {
                 entry_cache: EntryCache::new(cache_bytes),
                 removals: 0,
                 queue: Queue::default(),
+                sync_times: SyncTimes::default(),
                 failure: watch::Sender::new(None),
             }),
             groups: AtomicU64::new(0),
@@ -118,6 +121,18 @@ impl Writer {
             syncs: self.syncs.load(Ordering::Relaxed),
             entries: self.entries.load(Ordering::Relaxed),
         }
+    }
+
+    pub(super) fn sync_times(&self) -> SyncTimes {
+        let view = self.view();
+        SyncTimes { pending: view.queue.scheduled.map(|since| since.elapsed()), ..view.sync_times }
+    }
+
+    pub(super) fn sync(self: &Arc<Self>, done: Done) {
+        let mut view = self.view();
+        // A sync without new data need not reach the disk.
+        view.queue.committed = Some(view.committed);
+        self.enqueue(view, Operation::Sync { done });
     }
 
     pub(super) async fn failed(&self) -> Arc<StorageError> {
@@ -247,7 +262,8 @@ impl Writer {
     fn enqueue(self: &Arc<Self>, mut view: MutexGuard<'_, View>, operation: Operation) {
         view.queue.operations.push(operation);
         view.queue.newest += 1;
-        let idle = !std::mem::replace(&mut view.queue.scheduled, true);
+        let idle = view.queue.scheduled.is_none();
+        view.queue.scheduled.get_or_insert_with(Instant::now);
         drop(view);
         if idle {
             self.schedule();
@@ -267,7 +283,10 @@ impl Writer {
             stored.map_err(|error| self.view().fail(error))
         });
         if outcome.is_ok() {
-            self.view().entry_cache.shrink(group.newest);
+            let mut view = self.view();
+            view.entry_cache.shrink(group.newest);
+            let duration = view.queue.scheduled.map(|since| since.elapsed());
+            view.sync_times.record(duration.unwrap_or_default());
         }
         for done in group.callbacks() {
             // A panic in a callback must not prevent the following callbacks.
@@ -277,8 +296,8 @@ impl Writer {
         }
         // After the callbacks, so that operations submitted by a callback cannot overtake the remaining callbacks.
         let mut view = self.view();
-        view.queue.scheduled = !view.queue.operations.is_empty();
-        let more = view.queue.scheduled;
+        let more = !view.queue.operations.is_empty();
+        view.queue.scheduled = more.then(Instant::now);
         drop(view);
         if more {
             self.schedule();
@@ -372,6 +391,7 @@ impl Group {
                 }
                 Operation::Truncate { removed } => layout::delete_backward(&mut batch, removed.clone()),
                 Operation::Purge { up_to, first_index } => layout::put_purged(&mut batch, *up_to, *first_index),
+                Operation::Sync { .. } => {}
             }
         }
         if let Some(position) = self.committed {
@@ -391,7 +411,7 @@ impl Group {
     /// The callbacks of all operations, in order.
     fn callbacks(self) -> impl Iterator<Item = Done> {
         self.operations.into_iter().filter_map(|operation| match operation {
-            Operation::SaveVote { done, .. } | Operation::Append { done, .. } => Some(done),
+            Operation::SaveVote { done, .. } | Operation::Append { done, .. } | Operation::Sync { done } => Some(done),
             Operation::Truncate { .. } | Operation::Purge { .. } => None,
         })
     }

@@ -65,6 +65,7 @@ impl Shim {
             ("LD_PRELOAD", self.library.display().to_string()),
             ("DISK_FOLDER", format!("{}/", dir.display())),
             ("DISK_EVENTS", events.display().to_string()),
+            ("DISK_HUNG", armed.with_extension("hung").display().to_string()),
             ("DISK_ARMED", armed.display().to_string()),
         ];
         Watched { environment, events, armed }
@@ -129,6 +130,12 @@ impl Watched {
     fn with(mut self, name: &'static str, value: String) -> Self {
         self.environment.push((name, value));
         self
+    }
+
+    /// Blocks all syncs, or lets them continue.
+    pub fn hang(&self, is_hung: bool) {
+        let file = self.armed.with_extension("hung");
+        if is_hung { fs::write(file, "") } else { fs::remove_file(file) }.expect("the test's own file");
     }
 
     /// Enables the fault; this many calls still succeed before it.

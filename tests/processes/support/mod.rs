@@ -2,6 +2,7 @@
 
 pub mod archives;
 pub mod disk;
+pub mod distances;
 pub mod disturbance;
 pub mod durable;
 pub mod history;

@@ -1,19 +1,22 @@
 //! Issues tickets for archives. A ticket is derived from the state, and is not recorded in the ledger.
 
+use std::time::Duration;
+
 use axum::extract::{Request, State};
 use bursar_domain::{
     self as domain, Actor, ArchiveId, DestinationId, Level, Permission, Rejection, Reply, Timestamp,
-    archive::{Archive, Status},
+    archive::{self, Archive, Status},
     server::Server,
     store_point,
 };
-use bursar_protocol::{TICKET_LIFETIME_MS, Ticket};
+use bursar_protocol::{Access, TICKET_LIFETIME_MS, Ticket};
 use bursar_wire::{
     Secret,
     archives::{ArchiveTicket, RequestDeviceTicket, RequestTicket, TicketAccess},
     query::{Consistency, ReadQuery},
     times::rfc3339,
 };
+use tokio::time::Instant;
 use tracing::info;
 use utoipa_axum::{router::OpenApiRouter, routes};
 
@@ -28,6 +31,9 @@ use crate::{
     write::mutation::Mutation,
 };
 
+/// How long a node that has lost its quorum waits for it before it issues a ticket from its own state.
+const QUORUM_TIMEOUT: Duration = Duration::from_secs(2);
+
 pub(super) fn routes() -> OpenApiRouter<Service> {
     OpenApiRouter::new().routes(routes!(issue))
 }
@@ -40,7 +46,7 @@ pub(in crate::routes) fn device_routes() -> OpenApiRouter<Service> {
 ///
 /// With it, a client uses the archive on its storage server for 15 minutes, even while no authority node is reachable. A ticket
 /// cannot be revoked. The archive must be active, or for a restore also cold or expired. This changes nothing, so a retry issues
-/// another ticket.
+/// another ticket. A backup ticket from a stale read allows no deletion.
 #[utoipa::path(post, path = "/api/v1/archives/{id}/tickets", tag = "archives", operation_id = "issue_archive_ticket",
     params(("id" = String, Path, description = "The ID or the GUID of the archive.")), request_body = RequestTicket,
     security(("token" = ["storage.store_point.read"])),
@@ -56,8 +62,9 @@ async fn issue(
     if call.if_match.is_some() {
         return Err(Failure::malformed("If-Match is not supported: this request changes no existing object."));
     }
-    if access == TicketAccess::Backup && consistency == Consistency::Stale {
-        // An isolated node would give a revoked token the right to delete.
+    // An isolated node would give a revoked token the right to delete.
+    let is_append_only = access == TicketAccess::Backup && consistency == Consistency::Stale;
+    if is_append_only && service.authority.latest().level() < Level::SIXTH {
         return Err(Failure::malformed("A backup ticket cannot be issued from a stale read. Request it without one."));
     }
     let view = service.read(caller, &ReadQuery { consistency: Some(consistency), ..ReadQuery::default() }).await?;
@@ -71,8 +78,9 @@ async fn issue(
     for permission in permissions {
         caller.check_permission(*permission, view.place_of(archive.id.into()), &view)?;
     }
+    let granted = if is_append_only { Access::Append } else { access.into() };
     let ticket =
-        service.ticket(&view, archive, access, Some(call.actor)).map_err(|rejection| Failure::refused(&rejection, &view))?;
+        service.ticket(&view, archive, granted, Some(call.actor)).map_err(|rejection| Failure::refused(&rejection, &view))?;
     if call.dry_run {
         return Ok(response::dry_run_response(&view, Reply::unchanged(archive.id), &[], Vec::new()));
     }
@@ -82,7 +90,8 @@ async fn issue(
 
 /// Issue a backup ticket to a device, for its own archive in a destination.
 ///
-/// If the device has no archive there, one is placed first. The secret of a device never allows a restore.
+/// If the device has no archive there, one is placed first. The secret of a device never allows a restore. A node
+/// without a quorum issues a ticket for an existing archive from its own state; that ticket allows no deletion.
 #[utoipa::path(post, path = "/api/v1/devices/archive-tickets", tag = "devices", operation_id = "issue_device_archive_ticket",
     request_body = RequestDeviceTicket,
     security(("device" = [])),
@@ -92,7 +101,22 @@ async fn issue(
 async fn issue_to_device(State(service): State<Service>, request: Request) -> HandlerResult {
     let client = service.authenticate_device(request.headers()).await?;
     let Mutation { call, body } = Mutation::<RequestDeviceTicket>::receive(request, &service, Actor::Founder).await?;
-    let placed = service.place_archive(service.device_call(&call), client.device, DestinationId(body.destination)).await?;
+    let (mut placing, destination) = (service.device_call(&call), DestinationId(body.destination));
+    let unconfirmed = || {
+        let state = service.authority.latest();
+        client.find(&state).ok().filter(|_| !call.dry_run)?;
+        let archive = archive::of_device(&state, client.device)
+            .find(|row| row.destination == destination && row.status == Status::Active)?;
+        Some(response::secret(&state, &service.ticket(&state, archive, Access::Append, None).ok()?))
+    };
+    let is_cut_off = !service.authority.status().confirmed;
+    if is_cut_off && unconfirmed().is_some() {
+        placing.deadline = placing.deadline.min(Instant::now() + QUORUM_TIMEOUT);
+    }
+    let placed = match service.place_archive(placing, client.device, destination).await {
+        Err(failure) if failure.is_unavailable() => return unconfirmed().ok_or(failure),
+        placed => placed?,
+    };
     client.find(&placed.state)?;
     let (Ok(reply), false) = (&placed.outcome, call.dry_run) else { return service.respond(placed) };
     let (state, id) = (&placed.state, ArchiveId(reply.object.number()));
@@ -101,7 +125,7 @@ async fn issue_to_device(State(service): State<Service>, request: Request) -> Ha
     if archive.status == Status::Creating {
         return Err(Failure::archive_not_created(archive));
     }
-    Ok(response::secret(state, &service.ticket(state, archive, TicketAccess::Backup, None).map_err(refused)?))
+    Ok(response::secret(state, &service.ticket(state, archive, Access::Backup, None).map_err(refused)?))
 }
 
 impl Service {
@@ -110,7 +134,7 @@ impl Service {
         &self,
         state: &domain::State,
         archive: &Archive,
-        access: TicketAccess,
+        access: Access,
         holder: Option<Actor>,
     ) -> Result<ArchiveTicket, Rejection> {
         let Archive { id, guid, device, destination, home, status, .. } = *archive;
@@ -119,18 +143,17 @@ impl Service {
             return Err(unavailable());
         }
         // A stored archive is active exactly while its device is.
-        if access == TicketAccess::Backup && status != Status::Active {
+        if matches!(access, Access::Backup | Access::Append) && status != Status::Active {
             return Err(Rejection::DeviceDeactivated { device });
         }
         let cluster = state.cluster().ok_or(Rejection::NotFounded)?;
         let server = state.servers().get(home.server).ok_or_else(unavailable)?;
         let reserve_percent = state.destinations().get(destination).ok_or_else(unavailable)?.free_space.critical_percent;
         let expires_at = Timestamp(self.clock.now_unix_ms()).plus_ms(TICKET_LIFETIME_MS);
-        let claims =
-            Ticket { archive: id, home, access: access.into(), fence: archive.fence(state), reserve_percent, expires_at };
+        let claims = Ticket { archive: id, home, access, fence: archive.fence(state), reserve_percent, expires_at };
         // A server that was left behind by an upgrade cannot read the newer tickets.
         let level = state.level().min(server.facts.program.supported);
-        if access == TicketAccess::Verify && level < Level::SIXTH {
+        if matches!(access, Access::Verify | Access::Append) && level < Level::SIXTH {
             return Err(Rejection::LevelRequired { needed: Level::SIXTH, current: level });
         }
         let signed = match holder.filter(|_| level >= Level::SIXTH) {
@@ -139,7 +162,12 @@ impl Service {
         };
         Ok(ArchiveTicket {
             ticket: Secret::new(signed.as_str()),
-            access,
+            access: match access {
+                Access::Backup | Access::Append => TicketAccess::Backup,
+                Access::Restore => TicketAccess::Restore,
+                Access::Verify => TicketAccess::Verify,
+            },
+            append_only: access == Access::Append,
             expires_at: rfc3339(expires_at),
             archive: id.0,
             guid: guid.to_string(),

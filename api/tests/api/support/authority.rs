@@ -319,6 +319,7 @@ impl Authority for MemoryAuthority {
             peers: Vec::new(),
             quorum_last_ack_ms: Some(0),
             recovered: true,
+            observations: Default::default(),
             confirmed: leader.is_some() && !self.unconfirmed.load(Ordering::SeqCst),
             confirmed_ms_ago: Some(40_000),
             log: LogCounters::default(),

@@ -30,6 +30,9 @@ pub struct Channel {
     pub webhook_origin: Option<String>,
     /// Certificates that are trusted besides those of the system, in PEM format; null if there are none.
     pub ca_certificate: Option<String>,
+    /// Interval at which the leader calls the webhook, in seconds; null for a channel that gets alerts.
+    #[serde(default)]
+    pub heartbeat_seconds: Option<u32>,
     /// Number of pending messages.
     pub pending: u64,
     /// Consecutive failed attempts; null if the last attempt succeeded.
@@ -114,6 +117,7 @@ impl Channel {
             mail,
             webhook_origin,
             ca_certificate: ca_certificate.clone(),
+            heartbeat_seconds: channel.heartbeat_seconds,
             pending: notification::pending(state, channel.id).count() as u64,
             failure: channel.failure.as_ref().map(|failure| ChannelFailure {
                 attempts: failure.attempts,
@@ -161,6 +165,10 @@ pub struct ChannelValues {
     pub secret: Option<Secret>,
     /// Certificates to trust besides those of the system, in PEM format. An empty string removes them.
     pub ca_certificate: Option<String>,
+    /// Makes a new webhook a heartbeat channel: it gets no alerts, but the leader calls it at this interval, of 1 to 86,400
+    /// seconds. With it, `secret` is optional.
+    #[schema(maximum = 4_294_967_295_u32)]
+    pub heartbeat_seconds: Option<u32>,
 }
 
 impl ChannelValues {
@@ -194,6 +202,7 @@ impl ChannelValues {
             url,
             sealed_secret,
             ca_certificate: self.ca_certificate,
+            heartbeat_seconds: self.heartbeat_seconds,
         }
     }
 }

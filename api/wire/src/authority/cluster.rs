@@ -2,8 +2,8 @@
 
 use bursar_domain::{
     AuthorityNodeId, Command, Hash, JoinTokenId, Level, SiteId, State, Timestamp,
-    authority_node::{self, AuthorityNode, Intent},
-    cluster, join_token,
+    authority_node::{self, AuthorityNode, Intent, Profile},
+    cluster, join_token, site,
 };
 use bursar_wire_macros::{AsStr, omit_none};
 use serde::{Deserialize, Serialize};
@@ -11,7 +11,7 @@ use utoipa::ToSchema;
 
 use crate::{
     FieldError, Secret,
-    objects::{Stamp, etag},
+    objects::{NamedObject, Stamp, etag},
     times::rfc3339,
 };
 
@@ -27,6 +27,12 @@ pub const INVITATION_SECONDS_MAX: u64 = 30 * 86_400;
 pub struct Member {
     /// ID of the authority node.
     pub id: u64,
+    /// Name of the node; null if not set.
+    #[serde(default)]
+    pub name: Option<String>,
+    /// Whether the node stays a learner. It serves clients and storage servers, but does not count for the quorum.
+    #[serde(default)]
+    pub non_voting: bool,
     /// Identity of the data directory, 32 hexadecimal digits.
     pub store: String,
     /// ID of the node's site; null if not set.
@@ -61,12 +67,19 @@ pub struct Member {
 pub enum MemberIntent {
     /// The node is being added and will become a voter.
     Joining,
-    /// The node is a voter.
+    /// The node has joined. It is a voter unless it is `non_voting`.
     Voting,
     /// The node is being removed.
     Leaving,
     /// The node was removed. Its ID and data directory are never accepted again.
     Removed,
+}
+
+impl MemberIntent {
+    /// The intent for people.
+    pub const fn described(self, non_voting: bool) -> &'static str {
+        if non_voting && matches!(self, Self::Voting) { "non-voting" } else { self.as_str() }
+    }
 }
 
 /// Role of an authority node in the Raft group.
@@ -86,6 +99,8 @@ impl Member {
         let (intent, operation) = intent(node.intent);
         Self {
             id: node.id.0,
+            name: node.name.as_ref().map(ToString::to_string),
+            non_voting: node.non_voting,
             store: node.store.to_string(),
             site: node.site.map(|site| site.0),
             peer_address: node.peer_address.to_string(),
@@ -120,12 +135,17 @@ pub(crate) const fn intent(intent: Intent) -> (MemberIntent, Option<u64>) {
 pub struct EditMember {
     /// ID of the node's site; null removes it.
     pub site: Option<Option<u64>>,
+    /// Name of the node: 1 to 128 characters, unique among the nodes; null removes it.
+    pub name: Option<Option<String>>,
 }
 
 impl EditMember {
     pub fn command(self, current: &AuthorityNode) -> Command {
         let site = self.site.map_or(current.site, |site| site.map(SiteId));
-        Command::AuthorityNode(authority_node::Command::Edit { node: current.id, site })
+        Command::AuthorityNode(match self.name {
+            Some(name) => authority_node::Command::Describe { node: current.id, name, site },
+            None => authority_node::Command::Edit { node: current.id, site },
+        })
     }
 }
 
@@ -141,6 +161,12 @@ pub struct InviteMember {
     /// Lifetime in seconds: 60 to 2,592,000 (30 days), by default 86,400 (one day). The join token cannot expire later than the
     /// token that issues it.
     pub expires_in_seconds: Option<u64>,
+    /// Name of the new node: 1 to 128 characters, unique among the nodes.
+    pub name: Option<String>,
+    /// ID of the new node's site.
+    pub site: Option<u64>,
+    /// Whether the new node stays a learner; by default false.
+    pub non_voting: Option<bool>,
 }
 
 impl InviteMember {
@@ -152,7 +178,11 @@ impl InviteMember {
             return Err(FieldError::new("/expires_in_seconds", range));
         }
         let expires_at = now.plus_ms(seconds * 1_000);
-        Ok(Command::JoinToken(join_token::Command::Issue { secret, expires_at }))
+        let profile = Profile { name: self.name, site: self.site.map(SiteId), non_voting: self.non_voting == Some(true) };
+        Ok(Command::JoinToken(match profile == Profile::default() {
+            true => join_token::Command::Issue { secret, expires_at },
+            false => join_token::Command::IssueWithProfile { secret, expires_at, profile },
+        }))
     }
 }
 
@@ -218,6 +248,33 @@ pub struct TransferLeadership {
 pub struct Leadership {
     /// ID of the leader.
     pub leader: u64,
+}
+
+/// The sites at which the leader should be.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+pub struct LeaderSites {
+    /// The most preferred site first; empty if no site is preferred.
+    pub sites: Vec<NamedObject>,
+}
+
+impl LeaderSites {
+    pub fn of(state: &State) -> Self {
+        Self { sites: site::preferred_for_leader(state).into_iter().map(|site| NamedObject::of(state, site.into())).collect() }
+    }
+}
+
+/// A new order of the sites at which the leader should be.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[serde(deny_unknown_fields)]
+pub struct SetLeaderSites {
+    /// IDs of at most 16 sites, the most preferred first.
+    pub sites: Vec<u64>,
+}
+
+impl SetLeaderSites {
+    pub fn command(self) -> Command {
+        Command::Site(site::Command::PreferForLeader { sites: self.sites.into_iter().map(SiteId).collect() })
+    }
 }
 
 /// A new feature level. A level cannot be lowered.

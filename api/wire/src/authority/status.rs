@@ -3,7 +3,7 @@
 use bursar_domain::{
     ObjectRef, State,
     alert::{Alert, Severity},
-    authority_node::AuthorityNode,
+    authority_node::{AuthorityNode, Stall},
     operation, server,
     store_point::{self, StorePoint},
 };
@@ -52,6 +52,13 @@ pub struct Status {
     pub checks: Vec<Check>,
     /// Failures that the cluster can tolerate.
     pub fault_tolerance: FaultTolerance,
+    /// The sites that have authority nodes.
+    #[serde(default)]
+    pub sites: Vec<SiteTolerance>,
+    /// The Raft timeouts that the responding node uses now.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schema(nullable = false)]
+    pub timeouts: Option<RaftTimeouts>,
     /// Authority nodes that have not been removed.
     pub members: Vec<MemberStatus>,
     /// Why `observed` of the authority nodes is null; otherwise null.
@@ -71,6 +78,22 @@ pub struct Status {
     pub certificates: Option<CertificateStatus>,
     /// Raft state of the responding node.
     pub node: NodeFigures,
+}
+
+impl Status {
+    /// Says the loss of which sites the quorum survives now. `None` if no node has a site, or the nodes are not observed.
+    pub fn site_failures(&self) -> Option<String> {
+        let named = |tolerated| {
+            let sites: Vec<_> =
+                self.sites.iter().filter(|site| site.loss_tolerated == Some(tolerated)).map(SiteTolerance::label).collect();
+            (!sites.is_empty()).then(|| sites.join(" or "))
+        };
+        match (named(true), named(false)) {
+            (Some(survived), Some(fatal)) => Some(format!("survives the loss of {survived}, but not of {fatal}")),
+            (Some(survived), None) => Some(format!("survives the loss of {survived}")),
+            (None, fatal) => fatal.map(|fatal| format!("does not survive the loss of {fatal}")),
+        }
+    }
 }
 
 /// Age of the data of a node that no quorum confirms to be up to date.
@@ -129,7 +152,7 @@ pub struct FaultTolerance {
     pub quorum: u32,
     /// Number of voters that may fail while all others are reachable.
     pub failures_tolerated: u32,
-    /// Number of voters that the leader can reach; null if the authority nodes are not observed.
+    /// Number of voters that the leader can reach and that make progress; null if the authority nodes are not observed.
     pub voters_reachable: Option<u32>,
 }
 
@@ -138,6 +161,81 @@ impl FaultTolerance {
         let quorum = voters / 2 + 1;
         Self { voters, quorum, failures_tolerated: voters.saturating_sub(quorum), voters_reachable }
     }
+
+    /// The summary for a node that reaches too few voters. The others may be a quorum that is only cut off from it.
+    pub fn without_quorum(&self, reachable: u32) -> String {
+        let Self { voters, quorum, .. } = *self;
+        let effect = match voters.saturating_sub(reachable) >= quorum {
+            true => "This side accepts no changes. If the other voters run, they continue without it.",
+            false => "The cluster accepts no changes.",
+        };
+        format!("No quorum: {reachable} of {voters} voters reachable, {quorum} needed. {effect}")
+    }
+}
+
+/// What the loss of a site would mean for the quorum.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+pub struct SiteTolerance {
+    /// ID of the site.
+    pub site: u64,
+    /// Name of the site; null if the caller may not see it.
+    pub name: Option<String>,
+    /// Number of voters at the site.
+    pub voters: u32,
+    /// Whether the voters that work at other sites now are a quorum; null if the authority nodes are not observed.
+    pub loss_tolerated: Option<bool>,
+}
+
+impl SiteTolerance {
+    /// The site in a text.
+    pub fn label(&self) -> String {
+        self.name.clone().unwrap_or_else(|| format!("site {}", self.site))
+    }
+}
+
+/// The timeouts of Raft. They follow the round trips, unless the settings of the node have other values than the defaults.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+pub struct RaftTimeouts {
+    /// Longest round trip between two authority nodes, in steps of 20 milliseconds.
+    pub round_trip_ms: u64,
+    /// Interval of the leader's heartbeats, in milliseconds.
+    pub heartbeat_ms: u64,
+    /// Time without a heartbeat after which the first election starts, in milliseconds.
+    pub election_ms: u64,
+}
+
+/// The round trip to another authority node.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+pub struct RoundTrip {
+    /// ID of the other node.
+    pub to: u64,
+    /// Shortest of the last three measurements, in milliseconds.
+    pub ms: u64,
+}
+
+/// Why a running authority node makes no progress.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema, AsStr)]
+#[serde(rename_all = "snake_case")]
+pub enum MemberStall {
+    /// Its disk does not complete a sync.
+    Disk,
+    /// The end of its log was damaged, and is not restored yet.
+    LogRepair,
+    /// It does not store or apply new log entries.
+    Behind,
+    /// It is the leader, and no quorum stores its log entries.
+    Commit,
+}
+
+impl From<Stall> for MemberStall {
+    fn from(stall: Stall) -> Self {
+        match stall {
+            Stall::Disk => Self::Disk,
+            Stall::LogRepair => Self::LogRepair,
+            Stall::Behind => Self::Behind,
+            Stall::Commit => Self::Commit,
+        }
+    }
 }
 
 /// Status of an authority node, as observed by the responding node.
@@ -145,6 +243,12 @@ impl FaultTolerance {
 pub struct MemberStatus {
     /// ID of the authority node.
     pub id: u64,
+    /// Name of the node; null if not set.
+    #[serde(default)]
+    pub name: Option<String>,
+    /// Whether the node stays a learner.
+    #[serde(default)]
+    pub non_voting: bool,
     /// ID of the node's site; null if not set.
     pub site: Option<u64>,
     /// Address of the API, `host:port`.
@@ -159,6 +263,12 @@ pub struct MemberStatus {
     pub role: Option<MemberRole>,
     /// Observations of the leader; null if the responding node does not have them, as explained by `unobserved_reason`.
     pub observed: Option<MemberObserved>,
+    /// Why the node makes no progress although it runs; null if it does, or if that is unknown.
+    #[serde(default)]
+    pub stall: Option<MemberStall>,
+    /// Round trips to the nodes that it reaches; empty if the responding node does not reach it.
+    #[serde(default)]
+    pub round_trips: Vec<RoundTrip>,
 }
 
 /// Observations of the leader about an authority node.
@@ -176,6 +286,8 @@ impl MemberStatus {
     pub fn of(node: &AuthorityNode, role: Option<MemberRole>, observed: Option<MemberObserved>) -> Self {
         Self {
             id: node.id.0,
+            name: node.name.as_ref().map(ToString::to_string),
+            non_voting: node.non_voting,
             site: node.site.map(|site| site.0),
             api_address: node.api_address.to_string(),
             peer_address: node.peer_address.to_string(),
@@ -183,6 +295,8 @@ impl MemberStatus {
             intent: intent(node.intent).0,
             role,
             observed,
+            stall: None,
+            round_trips: Vec::new(),
         }
     }
 }

@@ -159,7 +159,9 @@ fn requests_reject_unknown_fields_and_null() {
 
 #[test]
 fn invitation_lifetime_is_limited_and_joining_is_an_operation() {
-    let invite = |seconds| InviteMember { expires_in_seconds: Some(seconds) }.command(Hash::of(b"join"), Timestamp(0));
+    let invite = |seconds| {
+        InviteMember { expires_in_seconds: Some(seconds), ..InviteMember::default() }.command(Hash::of(b"join"), Timestamp(0))
+    };
     assert_eq!(invite(59).unwrap_err().pointer, "/expires_in_seconds");
     assert!(invite(2_592_001).is_err());
 

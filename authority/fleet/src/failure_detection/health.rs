@@ -11,7 +11,7 @@ use bursar_raft::NodeStatus;
 use tokio::time::sleep;
 
 use super::propose_all;
-use crate::duties::LeaderTasks;
+use crate::{duties::LeaderTasks, incidents::report_elections};
 
 const CHECK_INTERVAL: Duration = Duration::from_millis(CHECK_INTERVAL_MS);
 /// A proposal that is not decided within this time is planned again.
@@ -21,6 +21,8 @@ const PROPOSAL_TIMEOUT: Duration = Duration::from_secs(2);
 pub(crate) async fn run(tasks: &LeaderTasks<'_>) -> Infallible {
     let node = &tasks.fleet.node;
     let mut monitor = HealthMonitor::new(tasks.fleet.config.detection_window_ms());
+    // Once in each term, so that an acknowledged alert returns only with another election.
+    let mut has_reported_elections = false;
     loop {
         // Not an interval: the monitor counts checks, so they must never follow each other faster.
         sleep(CHECK_INTERVAL).await;
@@ -28,6 +30,9 @@ pub(crate) async fn run(tasks: &LeaderTasks<'_>) -> Infallible {
         if status.confirmed {
             let commands = monitor.plan(&state, &observe(tasks, &status, &state), node.time().ledger);
             propose_all(tasks, &state, commands, PROPOSAL_TIMEOUT).await;
+            if !std::mem::replace(&mut has_reported_elections, true) {
+                report_elections(node, status.observations.recent_elections).await;
+            }
         }
     }
 }
@@ -38,5 +43,6 @@ fn observe(tasks: &LeaderTasks<'_>, status: &NodeStatus, state: &State) -> Obser
     let nodes = nodes.map(|(node, ahead_ms)| (Machine::AuthorityNode(node), ahead_ms));
     let servers = tasks.observations.clocks_ahead_ms(state).into_iter();
     let servers = servers.map(|(server, ahead_ms)| (Machine::Server(server), ahead_ms));
-    ObservedMachines { responding: peers.chain([status.id]).collect(), clocks_ahead_ms: nodes.chain(servers).collect() }
+    let stalls = state.authority_nodes().iter().filter_map(|row| Some((row.id, status.observations.stall(row.id)?))).collect();
+    ObservedMachines { responding: peers.chain([status.id]).collect(), stalls, clocks_ahead_ms: nodes.chain(servers).collect() }
 }

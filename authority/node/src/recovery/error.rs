@@ -51,6 +51,11 @@ pub enum RecoveryError {
          that cluster is permanently lost, add --force"
     )]
     LaterEpoch { server: ServerId, reached: Cursor },
+    #[error(
+        "{silent} of {servers} storage servers do not answer either, so this site may only be cut off while the other nodes go on. \
+         Nothing was changed. If you have confirmed that the other nodes are permanently lost, add --force"
+    )]
+    PerhapsCutOff { silent: usize, servers: usize },
     #[error("nothing was changed: a recovery permanently removes all other nodes, so it needs --yes")]
     Unconfirmed { with_setup_secret: bool },
     #[error(
@@ -76,7 +81,12 @@ impl RecoveryError {
     pub const fn exit_code(&self) -> u8 {
         match self {
             Self::Key { .. } | Self::Addresses(_) | Self::Unconfirmed { .. } => 2,
-            Self::Rejected(_) | Self::NoMember(_) | Self::OtherNodeRuns(_) | Self::LaterEpoch { .. } | Self::LevelTooLow(_) => 5,
+            Self::Rejected(_)
+            | Self::NoMember(_)
+            | Self::OtherNodeRuns(_)
+            | Self::LaterEpoch { .. }
+            | Self::PerhapsCutOff { .. }
+            | Self::LevelTooLow(_) => 5,
             Self::File(_)
             | Self::Backup { .. }
             | Self::NoNode(_)

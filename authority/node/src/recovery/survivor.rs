@@ -38,7 +38,7 @@ impl Survey {
 #[derive(Clone, Copy, Debug, Default)]
 pub struct RecoveryOptions {
     pub with_setup_secret: bool,
-    /// Recover although the cluster has continued in a later epoch.
+    /// Recover although the cluster has continued in a later epoch, or may go on elsewhere.
     pub ignores_later_epoch: bool,
 }
 
@@ -59,9 +59,14 @@ pub async fn recover(world: &World, root: &Path, options: RecoveryOptions) -> Re
     {
         return Err(RecoveryError::LaterEpoch { server, reached });
     }
+    let (silent, servers) = (survey.servers.iter().filter(|server| server.position.is_err()).count(), survey.servers.len());
+    if silent * 2 > servers && !survey.others.is_empty() && !options.ignores_later_epoch {
+        return Err(RecoveryError::PerhapsCutOff { silent, servers });
+    }
     let command = |epoch, setup_secret| cluster::Command::Recover { epoch, survivor: survey.node, setup_secret };
     let started = start_epoch(world, &directory, &mut node, options.with_setup_secret, command)?;
     node.lead_alone(survey.node).await?;
+    directory.delete_left_behind()?;
     Ok((survey, started))
 }
 

@@ -71,7 +71,7 @@ pub(crate) struct Welcome {
     pub members: Members,
 }
 
-/// The lanes of an authority node: those of Raft, the join lane, and the check for clones.
+/// The lanes of an authority node: those of Raft, joining and farewell, and the check for clones.
 pub(crate) struct Lanes {
     pub raft: Arc<dyn LaneHandler>,
     pub instance: Arc<dyn LaneHandler>,
@@ -84,6 +84,7 @@ impl LaneHandler for Lanes {
         match hello.lane {
             Lane::Join => self.join_handler.serve(&hello, reader, writer).await,
             Lane::Append | Lane::Vote | Lane::Snapshot | Lane::Forward => self.raft.serve(hello, reader, writer).await,
+            Lane::Farewell => super::farewell::serve(&self.join_handler.node, &hello, reader, writer).await,
             Lane::Instance => self.instance.serve(hello, reader, writer).await,
             // A probe ends with the welcome message.
             Lane::Probe => {}

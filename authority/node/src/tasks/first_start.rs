@@ -1,13 +1,17 @@
-//! One-time tasks after a start: initialise the cluster, submit a new setup secret, and delete files that are no longer needed.
+//! One-time tasks after a start: initialise the cluster, submit a new setup secret or the name and site of the node, and
+//! delete files that are no longer needed.
 
 use std::{convert::Infallible, time::Duration};
 
-use bursar_domain::{Actor, Hash, Rejection, RequestId, State, Submission, cluster};
-use bursar_raft::{AddressOverride, Applied, Node, StartError};
+use bursar_domain::{Actor, Hash, Rejection, RequestId, State, Submission, authority_node, cluster};
+use bursar_raft::{AddressOverride, Applied, Node, StartError, internal_submission};
 use tokio::time::{Instant, sleep};
 use tracing::{debug, info, warn};
 
-use crate::{directory::DataDirectory, run::RunError};
+use crate::{
+    directory::{DataDirectory, Introduction},
+    run::RunError,
+};
 
 /// Timeout of one attempt to commit a command.
 const SUBMIT_TIMEOUT: Duration = Duration::from_secs(10);
@@ -26,7 +30,11 @@ pub(crate) async fn finish_initialisation(
     if let Some(setup_secret) = directory.requested_setup_secret()? {
         issue_setup_secret(directory, setup_secret, node).await?;
     }
-    tokio::join!(delete_setup_secret(directory, node), delete_address_overrides(directory, overrides, node));
+    tokio::join!(
+        introduce(directory, node),
+        delete_setup_secret(directory, node),
+        delete_address_overrides(directory, overrides, node)
+    );
     std::future::pending().await
 }
 
@@ -68,6 +76,25 @@ async fn issue_setup_secret(directory: &DataDirectory, setup_secret: Hash, node:
         Err(rejection) => warn!(%rejection, "new setup secret rejected"),
     }
     Ok(())
+}
+
+/// Commits the name and the site that `init` or `join` has written.
+async fn introduce(directory: &DataDirectory, node: &Node) {
+    let Introduction { name, site } = match directory.introduction() {
+        Ok(Some(introduction)) => introduction,
+        Ok(None) => return,
+        Err(error) => return warn!(%error, "cannot read the name and the site of this node, continuing without them"),
+    };
+    let (id, revision) = (node.id(), node.latest().revision());
+    let command = authority_node::Command::Introduce { node: id, name, site };
+    let planned = internal_submission(Actor::AuthorityNode(id), revision, id.into(), command.into());
+    let request = RequestId::minted(&format!("introduce.{}", planned.fingerprint)).expect("an id of visible characters");
+    if let Err(rejection) = submit_until_decided(node, Submission { request, planned_on: None, ..planned }).await.outcome {
+        warn!(%rejection, "name and site of this node refused, set them with `bursar cluster edit`");
+    }
+    if let Err(error) = directory.delete_introduction() {
+        warn!(%error, "cannot delete the file with the name and the site of this node");
+    }
 }
 
 async fn submit_until_decided(node: &Node, submission: Submission) -> Applied {

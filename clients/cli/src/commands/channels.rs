@@ -10,6 +10,7 @@ use std::{
 use bursar_wire::{
     Secret,
     channels::{Channel, ChannelValues, MailSecurity},
+    durations,
     roles::Role,
     text,
     wording::counted,
@@ -30,7 +31,8 @@ use crate::{
 const EXAMPLES: &str = "Examples:\n  \
     bursar channel add mail --host smtp.example.com --user bursar --password-file smtp.password \\\n    \
     --from bursar@example.com --to ops@example.com --role \"Site operator\"\n  \
-    bursar channel add pager --webhook-url https://pager.example.com/bursar --secret-file pager.secret";
+    bursar channel add pager --webhook-url https://pager.example.com/bursar --secret-file pager.secret\n  \
+    bursar channel add watchdog --webhook-url https://watchdog.example.com/ping/bursar --heartbeat 1m";
 
 /// Commands for channels.
 #[derive(Subcommand, Clone, Debug)]
@@ -121,6 +123,9 @@ pub struct ChannelOptions {
     /// Trust only the certificate authorities of the system
     #[arg(long, conflicts_with = "server_ca_file")]
     no_server_ca: bool,
+    /// Interval at which the leader calls the webhook instead of sending alerts to it, as in 60s, 5m
+    #[arg(long, value_name = "SPAN", value_parser = durations::parse, conflicts_with = "host")]
+    heartbeat: Option<u64>,
     /// Whether the channel gets messages [default: on]
     #[arg(long, value_name = "on|off", value_parser = switch_parser())]
     enabled: Option<bool>,
@@ -183,6 +188,7 @@ impl ChannelOptions {
             url: self.webhook_url.map(Secret::new).or(url_in_file),
             secret: self.secret_file.as_deref().map(read_signing_secret).transpose()?,
             ca_certificate: certificates.or(self.no_server_ca.then(String::new)),
+            heartbeat_seconds: self.heartbeat.map(|seconds| u32::try_from(seconds).unwrap_or(u32::MAX)),
         })
     }
 }
@@ -190,7 +196,7 @@ impl ChannelOptions {
 fn missing_option(new: &ChannelValues) -> Option<&'static str> {
     match (&new.host, &new.url) {
         (None, None) => Some("Set --host for a mail server, or --webhook-url for a webhook."),
-        (None, Some(_)) if new.secret.is_none() => Some("A webhook needs --secret-file."),
+        (None, Some(_)) if new.secret.is_none() && new.heartbeat_seconds.is_none() => Some("A webhook needs --secret-file."),
         (Some(_), _) if new.from.is_none() => Some("A mail server needs --from."),
         (Some(_), _) if new.user.is_some() && new.password.is_none() => Some("--user needs --password-file."),
         _ => None,
@@ -223,7 +229,11 @@ fn server(channel: &Channel) -> String {
 }
 
 const fn kind(channel: &Channel) -> &'static str {
-    if channel.mail.is_some() { "mail" } else { "webhook" }
+    match (&channel.mail, channel.heartbeat_seconds) {
+        (Some(_), _) => "mail",
+        (None, Some(_)) => "heartbeat",
+        (None, None) => "webhook",
+    }
 }
 
 impl ApiObject for Channel {
@@ -274,6 +284,7 @@ impl ApiObject for Channel {
                 ("roles", joined(&roles)),
             ]);
         }
+        details.extend(self.heartbeat_seconds.map(|seconds| ("interval", format!("{seconds} s"))));
         let trusted = if self.ca_certificate.is_some() { "those of the system, and its own" } else { "those of the system" };
         details.extend([
             ("certificate authorities", trusted.to_owned()),

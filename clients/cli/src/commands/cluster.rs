@@ -2,6 +2,7 @@
 
 mod backups;
 mod certificates;
+mod leader_sites;
 mod level;
 mod license_key;
 mod provider;
@@ -28,6 +29,7 @@ use crate::{
 };
 use backups::BackupCommand;
 use certificates::CertificatesCommand;
+use leader_sites::LeaderSitesCommand;
 use level::RaiseLevelCommand;
 use license_key::ReplaceLicenseKey;
 use provider::ProviderCommand;
@@ -44,6 +46,15 @@ pub enum ClusterCommand {
         /// Validity of the token in seconds, or with a unit as in 90m, 2h [default: 1d]
         #[arg(long, value_name = "SPAN", value_parser = durations::parse)]
         expires_in: Option<u64>,
+        /// Name of the new node
+        #[arg(long)]
+        name: Option<String>,
+        /// ID or name of the new node's site
+        #[arg(long)]
+        site: Option<String>,
+        /// Keep the new node a learner: it serves clients and storage servers, but does not count for the quorum
+        #[arg(long)]
+        non_voting: bool,
         #[command(flatten)]
         secret: SecretOptions,
         #[command(flatten)]
@@ -59,19 +70,22 @@ pub enum ClusterCommand {
         #[command(flatten)]
         options: ConfirmedOptions,
     },
-    /// Set the site of an authority node
+    /// Set the name or the site of an authority node
     Edit {
-        /// ID or address of the authority node
+        /// ID, name or address of the authority node
         member: String,
-        /// ID or name of the site, or none
+        /// New name; an empty text removes it
         #[arg(long)]
-        site: String,
+        name: Option<String>,
+        /// ID or name of the site, or none
+        #[arg(long, required_unless_present = "name")]
+        site: Option<String>,
         #[command(flatten)]
         options: EditOptions,
     },
     /// Remove an authority node from the cluster
     Remove {
-        /// ID or address of the authority node
+        /// ID, name or address of the authority node
         member: String,
         /// Wait until the node has left
         #[arg(long)]
@@ -81,12 +95,14 @@ pub enum ClusterCommand {
     },
     /// Transfer leadership to another authority node
     TransferLeadership {
-        /// ID or address of the new leader [default: the node with the most complete log]
+        /// ID, name or address of the new leader [default: the node with the most complete log]
         #[arg(long, value_name = "MEMBER")]
         to: Option<String>,
         #[command(flatten)]
         options: ConfirmedOptions,
     },
+    /// Show or set the sites at which the leader should be
+    LeaderSites(LeaderSitesCommand),
     /// Raise the feature level of the cluster; it cannot be lowered again
     RaiseLevel(RaiseLevelCommand),
     /// Show or set the provider that manages the environment; others need its consent for upgrades
@@ -111,21 +127,31 @@ impl ClusterCommand {
                 let present = members.iter().filter(is_present).map(|member| member.api_address.as_str());
                 if is_complete { session.save_member_urls(present) } else { Ok(()) }
             }
-            Self::Invite { expires_in, secret, options } => invite(session, expires_in, secret, &options).await,
+            Self::Invite { expires_in, name, site, non_voting, secret, options } => {
+                let site = match site {
+                    Some(site) => Some(session.find::<Site>(&site).await?.id),
+                    None => None,
+                };
+                let request = InviteMember { expires_in_seconds: expires_in, name, site, non_voting: non_voting.then_some(true) };
+                invite(session, &request, secret, &options).await
+            }
             Self::Invitations(options) => session.show_list::<Invitation>(&options).await.map(drop),
             Self::RevokeInvitation { invitation, options } => {
                 session.remove::<Invitation>(&invitation, "Revoke", "bursar cluster revoke-invitation", &options).await
             }
-            Self::Edit { member, site, options } => {
+            Self::Edit { member, name, site, options } => {
                 let before = find_member(session, &member).await?;
-                let site = match site.as_str() {
-                    "none" => None,
-                    site => Some(session.find::<Site>(site).await?.id),
+                let site = match site.as_deref() {
+                    None => None,
+                    Some("none") => Some(None),
+                    Some(site) => Some(Some(session.find::<Site>(site).await?.id)),
                 };
-                session.edit_found(&before, &EditMember { site: Some(site) }, &options).await
+                let name = name.map(|name| Some(name).filter(|name| !name.is_empty()));
+                session.edit_found(&before, &EditMember { site, name }, &options).await
             }
             Self::Remove { member, wait, options } => remove(session, &member, wait, &options).await,
             Self::TransferLeadership { to, options } => transfer(session, to, &options).await,
+            Self::LeaderSites(command) => command.run(session).await,
             Self::RaiseLevel(command) => command.run(session).await,
             Self::Provider(provider) => provider.run(session).await,
             Self::Certificates(certificates) => certificates.run(session).await,
@@ -138,13 +164,12 @@ impl ClusterCommand {
 
 async fn invite(
     session: &mut Session<'_>,
-    expires_in: Option<u64>,
+    request: &InviteMember,
     secret: SecretOptions,
     options: &ChangeOptions,
 ) -> Result<(), Failure> {
     let output = SecretOutput::open(secret)?;
-    let request = InviteMember { expires_in_seconds: expires_in };
-    let answer = session.client.post(Member::PATH, &request, options.change()).await?;
+    let answer = session.client.post(Member::PATH, request, options.change()).await?;
     if options.dry_run {
         return session.show_dry_run(&answer);
     }
@@ -200,14 +225,17 @@ fn transfer_failure(error: ClientError) -> Failure {
     }
 }
 
-/// Finds a member by ID or by one of its addresses.
+/// Finds a member by ID, by name, or by one of its addresses.
 async fn find_member(session: &Session<'_>, reference: &str) -> Result<Member, Failure> {
     let (members, _) = session.list::<Member>(&ListOptions::default()).await?;
     let number = reference.strip_prefix("id:").unwrap_or(reference).parse().ok();
     let is_match = |member: &Member| {
         let addressed = member.api_address == reference || member.peer_address == reference;
-        // The address of a former member may be in use by another one.
-        Some(member.id) == number || addressed && member.intent != MemberIntent::Removed
+        // A number is always an ID.
+        let is_named =
+            number.is_none() && member.name.as_ref().is_some_and(|name| name.to_lowercase() == reference.to_lowercase());
+        // The address or the name of a former member may be in use by another one.
+        Some(member.id) == number || (addressed || is_named) && member.intent != MemberIntent::Removed
     };
     let missing = || Failure::new(Exit::NotFound, format!("Not found: member “{reference}”."), Member::LIST);
     members.into_iter().find(is_match).ok_or_else(missing)
@@ -230,7 +258,7 @@ impl ApiObject for Member {
     }
 
     fn name(&self) -> &str {
-        &self.api_address
+        self.name.as_deref().unwrap_or(&self.api_address)
     }
 
     fn etag(&self) -> Option<&str> {
@@ -239,9 +267,9 @@ impl ApiObject for Member {
 
     fn row(&self) -> Vec<String> {
         vec![
-            self.id.to_string(),
+            self.name.as_ref().map_or_else(|| self.id.to_string(), |name| format!("{} {name}", self.id)),
             or_dash(self.role.map(|role| role.as_str())),
-            self.intent.as_str().into(),
+            self.intent.described(self.non_voting).into(),
             self.version.clone(),
             or_dash(self.site),
             self.api_address.clone(),
@@ -252,8 +280,9 @@ impl ApiObject for Member {
     fn details(&self) -> Vec<(&'static str, String)> {
         vec![
             ("id", self.id.to_string()),
+            ("name", or_dash(self.name.as_ref())),
             ("role", or_dash(self.role.map(|role| role.as_str()))),
-            ("intent", self.intent.as_str().into()),
+            ("intent", self.intent.described(self.non_voting).into()),
             ("operation", or_dash(self.operation)),
             ("version", self.version.clone()),
             ("supported level", self.supported_level.to_string()),

@@ -7,12 +7,12 @@ use bursar_wire::{
     client::NodeUrl,
     problem::code::{LEADER_UNREACHABLE, NO_LEADER, NO_QUORUM},
     query::ReadQuery,
-    status::{MemberStatus, Status},
+    status::Status,
 };
-use futures_util::future::join_all;
+use futures_util::{StreamExt, stream::FuturesUnordered};
 use tokio::{select, time::timeout};
 
-use super::report::{MemberProbe, first_status, probe_member, reachable_voters};
+use super::report::{MemberProbe, distance, first_status, probe_member, reachable_voters};
 use crate::{
     advice::Advice,
     failure::{Cause, Exit, Failure},
@@ -51,7 +51,7 @@ async fn check_quorum(client: &Client) -> Result<(), Failure> {
         select! {
             _ = &mut read => return Ok(()),
             first_reachable = probe_members(client) => match first_reachable? {
-                // The first node does not respond, but another one does.
+                // The first node does not respond or has no leader, but another one does.
                 Some(node) if node != first_node && *client.last_node() == first_node => {
                     client.start_with(&node);
                     read.set(client.get(QUORUM_READ, &query));
@@ -78,8 +78,8 @@ fn lacks_quorum(error: &ClientError) -> bool {
     matches!(error, ClientError::Problem { problem, .. } if codes.contains(&problem.code.as_str()))
 }
 
-/// Probes all members and fails if too few voters are reachable. Returns the node that responded first. Does not fail if that
-/// node has had a quorum recently, or if members cannot be probed from this machine.
+/// Probes all members and fails if too few voters are reachable. Returns a node with a quorum, or else the one that
+/// responded first. Does not fail if a node has had a quorum recently, or if members cannot be probed from this machine.
 async fn probe_members(client: &Client) -> Result<Option<NodeUrl>, Failure> {
     let Ok((status, node)) = first_status(client).await else { return Ok(None) };
     let addresses = status.members.iter().map(|member| member.api_address.as_str());
@@ -87,10 +87,21 @@ async fn probe_members(client: &Client) -> Result<Option<NodeUrl>, Failure> {
         return Ok(Some(node));
     }
     let others = status.members.iter().filter(|member| member.id != status.node.id);
-    let probe_member = async |member: &MemberStatus| {
-        MemberProbe::of(member.id, &probe_member(client, node.is_secure(), member, MEMBER_TIMEOUT).await)
-    };
-    let mut probes = join_all(others.map(probe_member)).await;
+    let (is_secure, timeout) = (node.is_secure(), MEMBER_TIMEOUT + distance(&status));
+    let mut reports = FuturesUnordered::new();
+    for member in others {
+        reports.push(async move { (member, probe_member(client, is_secure, member, timeout).await) });
+    }
+    let mut probes = Vec::new();
+    while let Some((member, reported)) = reports.next().await {
+        let url = member_urls::of_member(client.nodes(), is_secure, &member.api_address)
+            .ok()
+            .filter(|url| client.nodes().contains(url));
+        if url.is_some() && reported.as_ref().is_ok_and(|reported| reported.stale.is_none()) {
+            return Ok(url);
+        }
+        probes.push(MemberProbe::of(member.id, &reported));
+    }
     probes.push(MemberProbe::reachable(status.node.id, &status));
     probes.sort_by_key(|probe| probe.id);
     let reachable = reachable_voters(&status, &probes);

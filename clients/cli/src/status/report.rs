@@ -73,7 +73,7 @@ impl StatusReport {
         let (status, node) = first_status(&session.client).await?;
         session.client.start_with(&node);
         let is_secure = node.is_secure();
-        let timeout = session.timeout.map_or(MEMBER_TIMEOUT, |timeout| timeout.min(MEMBER_TIMEOUT_MAX));
+        let timeout = session.timeout.map_or(MEMBER_TIMEOUT, |timeout| timeout.min(MEMBER_TIMEOUT_MAX)) + distance(&status);
         if is_confirmed(&status) {
             return Ok(Self::confirmed(status));
         }
@@ -143,6 +143,11 @@ pub(super) struct ProbeError {
     /// Whether it is reachable nevertheless.
     pub reachable: Option<bool>,
     pub why: String,
+}
+
+/// The time that a request to the most distant member needs for its handshakes and its response.
+pub(super) fn distance(status: &Status) -> Duration {
+    Duration::from_millis(status.timeouts.map_or(0, |timeouts| timeouts.round_trip_ms.min(1_000))) * 4
 }
 
 /// The status from the first node that responds, and the node. Tries further nodes in parallel, so that an unresponsive node
@@ -254,9 +259,7 @@ fn add_leader_check(status: &mut Status, probes: &[MemberProbe]) {
         Check {
             code: NO_QUORUM.to_owned(),
             severity: Grade::Err,
-            summary: format!(
-                "No quorum: {reachable} of {voters} voters reachable, {quorum} needed. The cluster accepts no changes."
-            ),
+            summary: tolerance.without_quorum(reachable),
             remedy: format!("Start {down} with `bursar authority run`; if they are running, check the network connection."),
         }
     } else {

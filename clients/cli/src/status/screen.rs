@@ -6,7 +6,7 @@ use bursar_domain::text::escape_control_in_lines;
 use bursar_wire::{
     backups::{BackupStatus, RecordedBackup},
     certificates::CertificateStatus,
-    status::{Counts, Grade, MemberStatus, Status},
+    status::{Counts, Grade, MemberStatus, RaftTimeouts, Status},
     upgrades::{UpgradeProgress, UpgradeSummary},
     wording::counted,
 };
@@ -35,7 +35,14 @@ pub(super) fn render(report: &StatusReport, console: &Console, width: Option<usi
     }
     line("Quorum", quorum(report));
     line("Tolerates", tolerated(report));
+    if let Some(sites) = status.site_failures() {
+        line("Sites", sites);
+    }
     line("Leader", leader(report));
+    let timeouts = status.timeouts.filter(|timeouts| timeouts.round_trip_ms > 0);
+    if let Some(RaftTimeouts { round_trip_ms, heartbeat_ms, election_ms }) = timeouts {
+        line("Timeouts", format!("heartbeat {heartbeat_ms} ms, election {election_ms} ms; round trips up to {round_trip_ms} ms"));
+    }
     line("Cluster", format!("{}, epoch {}, level {}", status.cluster, status.epoch, status.level));
     let as_of = as_of(status).map(|as_of| format!(" ({as_of})")).unwrap_or_default();
     line(
@@ -73,7 +80,23 @@ pub(super) fn render(report: &StatusReport, console: &Console, width: Option<usi
     if let Some(notice) = members.notice() {
         write!(text, "\n({notice})").expect("writing to a String cannot fail");
     }
+    if timeouts.is_some() {
+        write!(text, "\n\n{}", round_trips(status)).expect("writing to a String cannot fail");
+    }
     text
+}
+
+/// The round trip from each member to each other one.
+fn round_trips(status: &Status) -> String {
+    let line = |first: String, cell: &dyn Fn(&MemberStatus) -> String| {
+        status.members.iter().fold(format!("{first:<15}"), |line, to| format!("{line}{:>8}", cell(to)))
+    };
+    let row = |from: &MemberStatus| {
+        let cell = |to: &MemberStatus| or_dash(from.round_trips.iter().find(|trip| trip.to == to.id).map(|trip| trip.ms));
+        line(format!("from {}", from.id), &cell)
+    };
+    let heading = line("ROUND TRIP (ms)".to_owned(), &|to| format!("TO {}", to.id));
+    [heading].into_iter().chain(status.members.iter().map(row)).collect::<Vec<_>>().join("\n")
 }
 
 fn backups(status: &BackupStatus) -> String {
@@ -173,7 +196,10 @@ fn tolerated(report: &StatusReport) -> String {
 fn leader(report: &StatusReport) -> String {
     let status = &report.status;
     let Some(leader) = status.leader else { return "none known".to_owned() };
-    let location = status.members.iter().find(|member| member.id == leader).map(|member| format!(" at {}", member.api_address));
+    let location = status.members.iter().find(|member| member.id == leader).map(|member| match &member.name {
+        Some(name) => format!(" ({name}) at {}", member.api_address),
+        None => format!(" at {}", member.api_address),
+    });
     let unreachable = report.unreachable_leader().map_or("", |_| ", unreachable from this machine");
     format!("authority node {leader}{}{unreachable}", location.unwrap_or_default())
 }
@@ -240,28 +266,34 @@ fn members(report: &StatusReport, width: Option<usize>) -> Fitted {
         let heading = ["id", "role", "intent", "lag", "last response", "version", "site", "api address"];
         return fitted_table(
             &heading,
-            members.iter().map(|member| row(member, observed(member))).collect(),
+            members.iter().map(|member| row(&report.status, member, observed(member))).collect(),
             width,
             &OPTIONAL_COLUMNS,
         );
     }
     let heading = ["id", "role", "intent", "reachable", "revision", "version", "site", "api address"];
     let probed = |member: &MemberStatus| probed(report.probes.iter().find(|probe| probe.id == member.id));
-    fitted_table(&heading, members.iter().map(|member| row(member, probed(member))).collect(), width, &OPTIONAL_COLUMNS)
+    fitted_table(
+        &heading,
+        members.iter().map(|member| row(&report.status, member, probed(member))).collect(),
+        width,
+        &OPTIONAL_COLUMNS,
+    )
 }
 
 /// The columns that a narrow table omits, in this order.
 const OPTIONAL_COLUMNS: [&str; 4] = ["version", "site", "intent", "revision"];
 
-fn row(member: &MemberStatus, [first, second]: [String; 2]) -> Vec<String> {
+fn row(status: &Status, member: &MemberStatus, [first, second]: [String; 2]) -> Vec<String> {
+    let site_name = status.sites.iter().find(|site| Some(site.site) == member.site).and_then(|site| site.name.clone());
     vec![
-        member.id.to_string(),
+        member.name.as_ref().map_or_else(|| member.id.to_string(), |name| format!("{} {name}", member.id)),
         or_dash(member.role.map(|role| role.as_str())),
-        member.intent.as_str().into(),
+        member.intent.described(member.non_voting).into(),
         first,
         second,
         member.version.clone(),
-        or_dash(member.site),
+        site_name.unwrap_or_else(|| or_dash(member.site)),
         member.api_address.clone(),
     ]
 }
@@ -270,6 +302,7 @@ fn row(member: &MemberStatus, [first, second]: [String; 2]) -> Vec<String> {
 fn observed(member: &MemberStatus) -> [String; 2] {
     let Some(observed) = &member.observed else { return ["?", "?"].map(str::to_owned) };
     let last_response = match (observed.reachable, observed.last_answer_ms.map(ago)) {
+        _ if member.stall.is_some() => "stalled".to_owned(),
         (true, ago) => or_dash(ago),
         (false, Some(ago)) => format!("no, {ago}"),
         (false, None) => "not in this term".to_owned(),

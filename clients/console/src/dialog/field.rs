@@ -40,7 +40,7 @@ type AddArguments = dyn Fn(&Value, &mut CommandLine) + Send + Sync;
 /// A value that the user can select.
 #[derive(Clone)]
 pub(crate) struct Choice {
-    pub(super) value: Value,
+    pub(crate) value: Value,
     pub(super) label: String,
 }
 

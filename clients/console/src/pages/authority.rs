@@ -16,7 +16,7 @@ use crate::{
     routes::{Area, Route},
     view::{Cell, Facts, Page, Section, Table, Tone, capitalized},
 };
-use dialogs::{EDIT, REMOVE, TRANSFER_LEADERSHIP};
+use dialogs::{EDIT, LEADER_SITES, REMOVE, TRANSFER_LEADERSHIP};
 
 pub(super) const PAGE: &str = "/authority";
 /// The members in the API.
@@ -34,7 +34,7 @@ pub(super) const AREA: Area = Area {
             .shows("authority_node")
             .covers(&[("read_member", "")]),
     ],
-    actions: &[&EDIT, &REMOVE, &TRANSFER_LEADERSHIP],
+    actions: &[&EDIT, &REMOVE, &TRANSFER_LEADERSHIP, &LEADER_SITES],
 };
 
 async fn list(context: &Context) -> Result<Page> {
@@ -46,6 +46,7 @@ async fn list(context: &Context) -> Result<Page> {
     Ok(Page::new("Authority")
         .button(invitations::INVITE.button().primary())
         .button_if(has_other_voters, TRANSFER_LEADERSHIP.button())
+        .button_if(status.is_some_and(|status| status.sites.len() > 1), LEADER_SITES.button())
         .optional_section(status.map(|status| raft::quorum(status, context.has_quorum)))
         .section(members_section(context, &members, &sites))
         .optional_section(status.and_then(raft::replication_lag))
@@ -56,7 +57,9 @@ async fn list(context: &Context) -> Result<Page> {
 
 fn members_section(context: &Context, members: &[Member], sites: &Names) -> Section {
     let table = Table::of(members, |member| member.id)
-        .column("Member", |member| link(member.id))
+        .column("Member", |member| {
+            member.name.as_ref().map_or_else(|| link(member.id), |name| Cell::object("authority_node", member.id, name))
+        })
         .column("State", |member| state(context, member))
         .column("Role", role)
         .column("API address", |member| Cell::code(&member.api_address))
@@ -80,6 +83,7 @@ async fn show(context: &Context) -> Result<Page> {
     let id = member.id;
     let sites = context.names("site", "sites", member.site.into_iter().collect()).await;
     let facts = Facts::new()
+        .fact("Name", member.name.clone())
         .fact("Role", role(&member))
         .fact("Operation", member.operation.map(|id| Cell::object("operation", id, format!("Operation {id}"))))
         .fact("Replication lag", observed(context, id).and_then(|observed| observed.lag_entries).map(raft::entries))
@@ -92,7 +96,7 @@ async fn show(context: &Context) -> Result<Page> {
         .fact("Data directory ID", Cell::code(&member.store))
         .fact("Added", &member.created);
     let is_staying = matches!(member.intent, MemberIntent::Joining | MemberIntent::Voting);
-    let is_follower = member.intent == MemberIntent::Voting && context.leader != Some(id);
+    let is_follower = member.intent == MemberIntent::Voting && !member.non_voting && context.leader != Some(id);
     let can_lead = is_follower && observed(context, id).is_none_or(|observed| observed.reachable);
     Ok(Page::new(format!("Authority node {id}"))
         .state(state(context, &member))
@@ -120,14 +124,16 @@ fn observed(context: &Context, id: u64) -> Option<&MemberObserved> {
 }
 
 fn role(member: &Member) -> Option<String> {
-    member.role.map(|role| capitalized(role.as_str()))
+    member.role.map(|role| if member.non_voting { "Non-voting".to_owned() } else { capitalized(role.as_str()) })
 }
 
 fn state(context: &Context, member: &Member) -> Cell {
     let status = current_status(context);
     let is_this_node = status.is_some_and(|status| status.node.id == member.id);
     let is_reachable = observed(context, member.id).map(|observed| observed.reachable).or(is_this_node.then_some(true));
+    let is_stalled = status.is_some_and(|status| status.members.iter().any(|row| row.id == member.id && row.stall.is_some()));
     match (member.intent, is_reachable) {
+        (MemberIntent::Voting, _) if is_stalled => Cell::status(Tone::Warning, "Stalled"),
         (MemberIntent::Removed, _) => Cell::status(Tone::Neutral, "Removed"),
         (MemberIntent::Leaving, _) => Cell::status(Tone::Busy, "Leaving"),
         (MemberIntent::Joining, Some(false)) => Cell::status(Tone::Warning, "Joining").and(Cell::muted("unreachable")),

@@ -10,7 +10,7 @@ use hyper::Method;
 use maud::{Markup, html};
 use serde_json::Value;
 
-use super::authority;
+use super::{authority, sites};
 use crate::{
     context::Context,
     dialog::{Dialog, Field},
@@ -65,14 +65,24 @@ async fn show(context: &Context) -> Result<Page> {
         .section(Section::untitled("invitation").facts(facts)))
 }
 
-async fn invite(_: &Context) -> Result<Dialog> {
+async fn invite(context: &Context) -> Result<Dialog> {
     let validity = Field::seconds("/expires_in_seconds", "Valid for")
         .initial(INVITATION_SECONDS)
         .help("From 1m to 30d.")
         .option("--expires-in");
+    let choices = if context.can(Permission::SiteRead) { sites::choices(context).await? } else { Vec::new() };
+    let site = (!choices.is_empty()).then(|| Field::choice("/site", "Site", choices).placeholder("None").option("--site"));
     Ok(Dialog::new("Invite member", Method::POST, authority::MEMBERS, authority::PAGE)
         .description("Issues a join token that admits one new authority node.")
         .field(validity)
+        .field(Field::text("/name", "Name").option("--name"))
+        .fields(site)
+        .field(
+            Field::switch("/non_voting", "Non-voting")
+                .help("The node does not count for the quorum.")
+                .advanced()
+                .arguments(|is_on, command| command.words(is_on.as_bool().filter(|is_on| *is_on).map(|_| "--non-voting"))),
+        )
         .then_show(join_instructions))
 }
 

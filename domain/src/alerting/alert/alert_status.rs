@@ -47,6 +47,7 @@ pub fn alert_status(state: &State, kind: Kind, subject: ObjectRef) -> AlertStatu
         (Kind::NoFailureTolerance, ObjectRef::Cluster) => authority::no_failure_tolerance(state),
         (Kind::ClockSkew, ObjectRef::AuthorityNode(id)) => authority::clock_skew(state, id),
         (Kind::AuthorityDiskLow, ObjectRef::AuthorityNode(id)) => authority::disk_low(state, id),
+        (Kind::AuthorityNodeStalled, ObjectRef::AuthorityNode(id)) => authority::stalled(state, id),
         (Kind::ClockSkew, ObjectRef::Server(id)) => of_server(state, id, clock_skew),
         (Kind::DeviceUpgradePaused, ObjectRef::DeviceGroup(id)) => device_upgrade_paused(state, id),
         (Kind::ServerOffline, ObjectRef::Server(id)) => of_server(state, id, server_offline),

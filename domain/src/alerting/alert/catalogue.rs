@@ -293,8 +293,8 @@ catalogue! {
     HistoryLost = "history_lost" => Entry {
         name: "History lost",
         text: "Changes were lost",
-        cause: "The authority nodes were started from older copies of their data.",
-        effects: "Changes after the copies were made are undone: revoked tokens and removed users may be valid again.",
+        cause: "The authority nodes were started from older copies of their data, or recovered while others went on.",
+        effects: "The later changes are undone: revoked tokens and removed users may be valid again.",
         remedy: &[
             Step::manual("Revoke again the tokens that were revoked since.").with("bursar token list"),
             Step::manual("Remove or disable again the users that were removed or disabled since.").with("bursar user list"),
@@ -504,6 +504,32 @@ catalogue! {
         remedy: &[
             Step::checked(Check::Ended, "Free space on the disk, or enlarge it.").with(DOCTOR),
             Step::manual("If the history fills the disk, set a retention policy."),
+        ],
+        ..WARNING
+    },
+    AuthorityNodeStalled = "authority_node_stalled" => Entry {
+        name: "Authority node stalled",
+        text: "Authority node makes no progress: NAME",
+        cause: "An authority node runs, but has not stored new changes for longer than the threshold of `authority_node_down`.",
+        effects: "The node does not count for the quorum, so the authority tolerates one failure less.",
+        remedy: &[
+            Step::checked(Check::Ended, "Read the cause in the status. If a sync hangs, repair the disk of the node.")
+                .with("bursar status"),
+            Step::manual("If the disk is lost, remove the node.").with("bursar cluster remove AUTHORITY_NODE"),
+            Step::manual("After a removal, invite a new node.").with("bursar cluster invite --out FILE"),
+        ],
+        ..WARNING
+    },
+    FrequentElections = "frequent_elections" => Entry {
+        name: "Frequent elections",
+        text: "The leader changes frequently",
+        is_incident: true,
+        cause: "There were four or more elections within 15 minutes. Leadership transfers do not count.",
+        effects: "Changes wait during each election.",
+        remedy: &[
+            Step::manual("Check the round trips between the nodes, and the logs of former leaders for restarts.")
+                .with("bursar status"),
+            Step::manual("If bursar.toml sets other Raft timeouts than the defaults, raise or remove them."),
         ],
         ..WARNING
     },

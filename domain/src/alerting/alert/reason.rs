@@ -82,6 +82,11 @@ reasons! {
     NoSpace = "no_space" => "its file system has no free blocks or inodes",
     FileSystemQuota = "file_system_quota" => "the quota of its file system is used up",
     QuotaReached = "quota_reached" => "its quota has no room for an object that a device has sent",
+    SyncHangs = "sync_hangs" => "its disk does not complete a sync",
+    LogRepair = "log_repair" => "the end of its log was damaged, and is not restored yet",
+    ReplicationStuck = "replication_stuck" => "new log entries are not stored or not applied",
+    ClusterSplit = "cluster_split" => "other authority nodes went on after the restore or recovery",
+    LeaderLost = "leader_lost" => "the voters have repeatedly lost contact with the leader",
 }
 
 impl Reason {

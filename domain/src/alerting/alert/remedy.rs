@@ -5,7 +5,6 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use crate::{
-    authority_node,
     cluster::{backups::Backups, certificates::Certificate},
     destination,
     nouns::{AuthorityNodeId, ObjectRef, ServerId, StorePointId},
@@ -239,7 +238,7 @@ impl Checker<'_> {
 
     fn voters(&self) -> BTreeSet<AuthorityNodeId> {
         let nodes = self.state.authority_nodes().iter();
-        nodes.filter(|node| node.intent == authority_node::Intent::Voting).map(|node| node.id).collect()
+        nodes.filter(|node| node.is_voter()).map(|node| node.id).collect()
     }
 
     fn responding(&self) -> Result<&BTreeSet<AuthorityNodeId>, String> {

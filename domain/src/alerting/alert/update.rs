@@ -90,7 +90,10 @@ fn nodes_changed(draft: &mut Draft<'_>) {
     update(draft, &[(Kind::NoFailureTolerance, ObjectRef::Cluster)]);
     let nodes = draft.state().authority_nodes().iter().map(|node| ObjectRef::from(node.id));
     let alerts: Vec<_> = nodes
-        .flat_map(|node| [Kind::AuthorityNodeDown, Kind::ClockSkew, Kind::AuthorityDiskLow].map(|kind| (kind, node)))
+        .flat_map(|node| {
+            [Kind::AuthorityNodeDown, Kind::ClockSkew, Kind::AuthorityDiskLow, Kind::AuthorityNodeStalled]
+                .map(|kind| (kind, node))
+        })
         .collect();
     update(draft, &alerts);
 }

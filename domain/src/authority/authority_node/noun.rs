@@ -15,7 +15,7 @@ use super::{AuthorityNode, Command, Event};
 
 impl Noun for AuthorityNode {
     fn display_name(&self) -> Option<String> {
-        Some(self.peer_address.to_string())
+        Some(self.name.as_ref().map_or_else(|| self.peer_address.to_string(), ToString::to_string))
     }
 
     fn place(&self, _: &State) -> Place {
@@ -26,7 +26,7 @@ impl Noun for AuthorityNode {
 impl NounCommand for Command {
     fn subject(&self) -> Option<ObjectRef> {
         match self {
-            Self::Admit { .. } => None,
+            Self::Admit { .. } | Self::ReportLeftBehind { .. } => None,
             Self::Announce { node, .. }
             | Self::Edit { node, .. }
             | Self::Remove { node }
@@ -35,6 +35,10 @@ impl NounCommand for Command {
             | Self::CameOnline { node }
             | Self::ReportClock { node, .. }
             | Self::ReportDisk { node, .. }
+            | Self::ReportStall { node, .. }
+            | Self::ReportElections { node, .. }
+            | Self::Describe { node, .. }
+            | Self::Introduce { node, .. }
             | Self::ReportCorruption { node, .. } => Some((*node).into()),
         }
     }
@@ -42,14 +46,17 @@ impl NounCommand for Command {
     fn required(&self, _: &State, actor: Actor) -> Required {
         match self {
             Self::Admit { .. } => Required::Actor(actor == Actor::Joiner),
-            Self::Announce { node, .. } | Self::ReportDisk { node, .. } | Self::ReportCorruption { node, .. } => {
-                Required::Actor(actor == Actor::AuthorityNode(*node))
-            }
+            Self::Announce { node, .. }
+            | Self::Introduce { node, .. }
+            | Self::ReportElections { node, .. }
+            | Self::ReportDisk { node, .. }
+            | Self::ReportCorruption { node, .. } => Required::Actor(actor == Actor::AuthorityNode(*node)),
+            Self::ReportLeftBehind { .. } => Required::Actor(matches!(actor, Actor::AuthorityNode(_))),
             Self::Settle { .. } => Required::Actor(actor == Actor::Duty(Duty::Membership)),
-            Self::WentOffline { .. } | Self::CameOnline { .. } | Self::ReportClock { .. } => {
+            Self::WentOffline { .. } | Self::CameOnline { .. } | Self::ReportClock { .. } | Self::ReportStall { .. } => {
                 Required::Actor(actor == Actor::Duty(Duty::FailureDetection))
             }
-            Self::Edit { .. } => Required::permission(Permission::ClusterMemberEdit, Place::FLEET),
+            Self::Edit { .. } | Self::Describe { .. } => Required::permission(Permission::ClusterMemberEdit, Place::FLEET),
             Self::Remove { .. } => Required::permission(Permission::ClusterMemberRemove, Place::FLEET),
         }
     }
@@ -62,7 +69,12 @@ impl NounCommand for Command {
             Self::WentOffline { .. } | Self::CameOnline { .. } | Self::ReportClock { .. } | Self::ReportCorruption { .. } => {
                 Level::FIFTH
             }
-            Self::ReportDisk { .. } => Level::SIXTH,
+            Self::ReportDisk { .. }
+            | Self::ReportStall { .. }
+            | Self::ReportElections { .. }
+            | Self::Describe { .. }
+            | Self::Introduce { .. }
+            | Self::ReportLeftBehind { .. } => Level::SIXTH,
         }
     }
 }
@@ -81,6 +93,10 @@ impl NounEvent for Event {
         CameOnline => "authority_node.came_online",
         ClockReported => "authority_node.clock_reported",
         DiskReported => "authority_node.disk_reported",
+        StallReported => "authority_node.stall_reported",
+        Named => "authority_node.named",
+        JoinedAsLearner => "authority_node.joined_as_learner",
+        VotingSet => "authority_node.voting_set",
     }
 
     fn subject(&self) -> ObjectRef {
@@ -96,6 +112,10 @@ impl NounEvent for Event {
             | Self::WentOffline { node }
             | Self::CameOnline { node }
             | Self::DiskReported { node, .. }
+            | Self::StallReported { node, .. }
+            | Self::Named { node, .. }
+            | Self::VotingSet { node, .. }
+            | Self::JoinedAsLearner { node }
             | Self::ClockReported { node, .. } => (*node).into(),
         }
     }
@@ -111,6 +131,10 @@ impl NounEvent for Event {
             | Self::WentOffline { .. }
             | Self::CameOnline { .. }
             | Self::DiskReported { .. }
+            | Self::StallReported { .. }
+            | Self::Named { .. }
+            | Self::VotingSet { .. }
+            | Self::JoinedAsLearner { .. }
             | Self::ClockReported { .. } => Audience::Administrators,
         }
     }

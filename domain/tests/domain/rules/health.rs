@@ -205,7 +205,11 @@ fn observed(nodes: &[i64], servers: &[i64]) -> ObservedMachines {
     let nodes = || (1..).map(AuthorityNodeId).zip(nodes.iter().copied());
     let servers = (1..).map(ServerId).map(Machine::Server).zip(servers.iter().copied());
     let clocks = nodes().map(|(node, ahead_ms)| (Machine::AuthorityNode(node), ahead_ms)).chain(servers);
-    ObservedMachines { responding: nodes().map(|(node, _)| node).collect(), clocks_ahead_ms: clocks.collect() }
+    ObservedMachines {
+        responding: nodes().map(|(node, _)| node).collect(),
+        clocks_ahead_ms: clocks.collect(),
+        ..ObservedMachines::default()
+    }
 }
 
 /// The first commands of a new leader with constant observations, and how long after its first check it plans them.

@@ -18,6 +18,7 @@ mod fleet;
 mod health;
 mod license_key;
 mod moves;
+mod node_profiles;
 mod nodes;
 mod notation;
 mod notifications;
@@ -57,6 +58,7 @@ fn every_event_and_rejection_has_a_case() {
         health::CASES,
         license_key::CASES,
         moves::CASES,
+        node_profiles::CASES,
         nodes::CASES,
         notifications::CASES,
         operations::CASES,

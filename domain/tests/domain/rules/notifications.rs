@@ -59,7 +59,7 @@ fn edit(change: Change) -> Command {
 
 fn configuration(enabled: bool) -> Box<Configuration> {
     let endpoint = Endpoint::Webhook { url: url(), sealed_secret: sealed(), ca_certificate: None };
-    Box::new(Configuration { name: name("hook"), endpoint, recipients: Recipients::default(), enabled })
+    Box::new(Configuration { name: name("hook"), endpoint, recipients: Recipients::default(), enabled, heartbeat_seconds: None })
 }
 
 fn webhook_created() -> Event {

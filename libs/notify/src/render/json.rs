@@ -12,8 +12,7 @@ use super::{cluster_id, link};
 
 /// Without `content`, it is a test message.
 pub(super) fn body(state: &State, key: &str, content: Option<&Content>) -> Value {
-    let cluster = cluster_id(state);
-    let Some(content) = content else { return json!({ "type": "test", "id": key, "cluster": cluster, "data": {} }) };
+    let Some(content) = content else { return without_data("test", state, key) };
     let (cause, entry) = (&content.cause, content.cause.kind.entry());
     let remedy: Vec<Value> = entry
         .remedy
@@ -23,7 +22,7 @@ pub(super) fn body(state: &State, key: &str, content: Option<&Content>) -> Value
     json!({
         "type": format!("alert.{}", content.topic.code()),
         "id": key,
-        "cluster": cluster,
+        "cluster": cluster_id(state),
         "data": {
             "alert": alert(content, cause),
             "cause": entry.cause,
@@ -33,6 +32,10 @@ pub(super) fn body(state: &State, key: &str, content: Option<&Content>) -> Value
             "others": alerts(content, &content.others),
         },
     })
+}
+
+pub(super) fn without_data(kind: &str, state: &State, key: &str) -> Value {
+    json!({ "type": kind, "id": key, "cluster": cluster_id(state), "data": {} })
 }
 
 fn alerts(content: &Content, excerpt: &Excerpt<AlertSnapshot>) -> Value {

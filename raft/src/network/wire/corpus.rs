@@ -144,6 +144,7 @@ fn samples() -> BTreeMap<&'static str, Sample> {
             forward::ForwardRequest::CheckRemoval { .. } => "forward.check_removal",
             forward::ForwardRequest::RespondingNodes { .. } => "forward.responding_nodes",
             forward::ForwardRequest::LeaderStatus => "forward.ask_leader_status",
+            forward::ForwardRequest::Report => "forward.ask_report",
         };
         samples.insert(
             name,
@@ -165,6 +166,7 @@ fn samples() -> BTreeMap<&'static str, Sample> {
             forward::ForwardResponse::TooFewVoters { .. } => "forward.too_few_voters",
             forward::ForwardResponse::Responding { .. } => "forward.responding",
             forward::ForwardResponse::LeaderStatus { .. } => "forward.leader_status",
+            forward::ForwardResponse::Report { .. } => "forward.report",
             forward::ForwardResponse::NotAVoter { .. } => "forward.not_a_voter",
             forward::ForwardResponse::Silent { .. } => "forward.silent",
             forward::ForwardResponse::NoOtherVoter => "forward.nobody_else",
@@ -240,6 +242,7 @@ fn forward_requests() -> Vec<forward::ForwardRequest<'static>> {
         forward::ForwardRequest::CheckRemoval { node: AuthorityNodeId(2), remaining_ms: 2_000 },
         forward::ForwardRequest::RespondingNodes { remaining_ms: 2_000 },
         forward::ForwardRequest::LeaderStatus,
+        forward::ForwardRequest::Report,
     ]
 }
 
@@ -253,6 +256,12 @@ fn forward_answers() -> Vec<forward::ForwardResponse> {
         forward::ForwardResponse::LeadershipTransferred { to: 3 },
         forward::ForwardResponse::Relayed { message: b"\x00answer\xff".to_vec() },
         forward::ForwardResponse::Removable,
+        forward::ForwardResponse::Report {
+            report: crate::NodeReport {
+                round_trips_ms: [(AuthorityNodeId(2), 90)].into(),
+                stalls: [(AuthorityNodeId(1), bursar_domain::authority_node::Stall::Disk)].into(),
+            },
+        },
         forward::ForwardResponse::TooFewVoters {
             voters: [AuthorityNodeId(1), AuthorityNodeId(3)].into(),
             silent: [AuthorityNodeId(3)].into(),

@@ -1,5 +1,5 @@
 //! Requests that are forwarded to the leader: submissions, read index requests, leadership transfers, relayed messages, status
-//! requests, and checks before removals and upgrades. Any node also answers requests for its wall clock.
+//! requests, and checks before removals and upgrades. Any node also answers requests for its wall clock and its report.
 //!
 //! A node never forwards a forwarded request. It answers [`ForwardResponse::NotLeader`], and the caller searches for the leader
 //! again.
@@ -9,7 +9,7 @@ use std::{borrow::Cow, collections::BTreeSet};
 use bursar_domain::{AuthorityNodeId, Outcome, Revision};
 use serde::{Deserialize, Serialize};
 
-use crate::node::status::LeaderStatus;
+use crate::node::{monitor::NodeReport, status::LeaderStatus};
 
 /// Requests on the forward lane. Those that may take long include how long the caller waits.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -46,6 +46,8 @@ pub(crate) enum ForwardRequest<'a> {
     RespondingNodes { remaining_ms: u64 },
     /// Reads the leader's view of the members. Older versions answer [`ForwardResponse::NotUnderstood`].
     LeaderStatus,
+    /// Reads what the node observes. Sent to nodes that support feature level 6.
+    Report,
 }
 
 /// Answers on the forward lane.
@@ -87,6 +89,8 @@ pub(crate) enum ForwardResponse {
     Responding { nodes: BTreeSet<AuthorityNodeId> },
     /// The leader's view of the members.
     LeaderStatus { status: LeaderStatus },
+    /// What the node observes.
+    Report { report: NodeReport },
     /// The leadership was transferred.
     #[serde(rename = "handed_over")]
     LeadershipTransferred {

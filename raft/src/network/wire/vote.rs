@@ -1,6 +1,6 @@
 //! Votes, pre-votes and leadership transfers.
 
-use bursar_storage::log::{self, LogPosition};
+use bursar_storage::log::{self, LogPosition, RaftLog};
 use openraft::raft::{TransferLeaderError, TransferLeaderRequest, TransferLeaderResponse, VoteRequest, VoteResponse};
 use serde::{Deserialize, Serialize};
 
@@ -48,24 +48,31 @@ pub(crate) enum VoteLaneResponse {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub(crate) struct Candidacy {
-    vote: log::Vote,
-    last: Option<LogPosition>,
-    leadership_transfer: bool,
+    pub(crate) vote: log::Vote,
+    pub(crate) last: Option<LogPosition>,
+    pub(crate) leadership_transfer: bool,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub(crate) struct Ballot {
-    vote: log::Vote,
+    pub(crate) vote: log::Vote,
     granted: bool,
-    last: Option<LogPosition>,
+    pub(crate) last: Option<LogPosition>,
+}
+
+impl Ballot {
+    /// The refusal of the node with this log.
+    pub(crate) fn refusal(log: &RaftLog) -> Self {
+        Self { vote: log.vote().unwrap_or_default(), granted: false, last: log.bounds().last }
+    }
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub(crate) struct LeadershipTransferMessage {
     from: log::Vote,
-    to: u64,
+    pub(crate) to: u64,
     last: Option<LogPosition>,
 }
 

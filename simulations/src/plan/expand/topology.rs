@@ -1,4 +1,4 @@
-//! Draws the machines of a fleet, and the settings that suit their distances.
+//! Draws the machines of a fleet, and their settings.
 
 use bursar_domain::plan::failure_detection;
 
@@ -11,11 +11,13 @@ const HEARTBEAT_MS: u64 = 100;
 /// The maximum number of storage servers that a seed draws.
 const STORAGE_SERVERS_DRAWN: u64 = 30;
 const DISK_BYTES: u64 = 64 << 30;
+/// Half of the longest round trip for which the default settings work.
+const LATENCY_MS_MAX: u64 = 200;
 
 pub(super) fn draw(rng: &mut RandomStream, overrides: FleetOverrides, servers_per_host: usize) -> Topology {
     let sites = rng.within(1..=3) as usize;
     // The distance of each site to each site before it. Distances are symmetric.
-    let distances_before: Vec<Vec<u64>> = (0..sites).map(|site| (0..site).map(|_| rng.within(2..=80)).collect()).collect();
+    let distances_before: Vec<Vec<u64>> = (0..sites).map(|site| (0..site).map(|_| rng.within(2..=LATENCY_MS_MAX)).collect()).collect();
     let latency_ms = |one: usize, other: usize| if one == other { 1 } else { distances_before[one.max(other)][one.min(other)] };
     let distances = Distances {
         latency_ms: (0..sites).map(|one| (0..sites).map(|other| latency_ms(one, other)).collect()).collect(),
@@ -59,14 +61,11 @@ fn host(rng: &mut RandomStream, name: String, sites: usize, processes: Vec<Proce
     }
 }
 
-pub(super) fn knobs(rng: &mut RandomStream, distances: &Distances, tls: bool) -> Knobs {
+pub(super) fn knobs(rng: &mut RandomStream, tls: bool) -> Knobs {
     let job_ms = *rng.one_of(&[0, 1, 2, 10]);
-    let farthest = distances.latency_ms.iter().flatten().max().expect("there is a site");
-    // openraft gives up on a heartbeat after three quarters of the heartbeat interval.
-    let round_trip_ms = 2 * (farthest + distances.jitter_ms) + 2 * job_ms;
     Knobs {
         job_ms,
-        heartbeat_ms: (2 * round_trip_ms).max(HEARTBEAT_MS),
+        heartbeat_ms: HEARTBEAT_MS,
         checkpoint_every: *rng.one_of(&[10, 50, 10_000]),
         log_kept: *rng.one_of(&[0, 20, 10_000]),
         disk_bytes: DISK_BYTES,

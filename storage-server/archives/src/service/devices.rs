@@ -74,6 +74,10 @@ impl ArchiveService {
         let key = self.host.ticket_key().ok_or_else(|| Code::ServerBusy.because("the server has no key for tickets yet"))?;
         let (ticket, holder) = request.ticket.verify_with_holder(key, Timestamp(self.clock.now_unix_ms()))?;
         let needed = match request.operation {
+            ArchiveOperation::Put(_) if ticket.access == Access::Append => Access::Append,
+            ArchiveOperation::Delete(_) if ticket.access == Access::Append => {
+                return Err(Code::AccessDenied.because("the ticket was issued without a quorum, and allows no deletion"));
+            }
             ArchiveOperation::Put(_) | ArchiveOperation::Delete(_) => Access::Backup,
             ArchiveOperation::Verify(_) if ticket.access == Access::Verify => Access::Verify,
             ArchiveOperation::Get { .. } | ArchiveOperation::Verify(_) => Access::Restore,

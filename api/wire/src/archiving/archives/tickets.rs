@@ -56,6 +56,9 @@ pub struct ArchiveTicket {
     pub ticket: Secret,
     /// What the ticket allows.
     pub access: TicketAccess,
+    /// Whether a backup ticket allows no deletion, because no quorum has confirmed it.
+    #[serde(default)]
+    pub append_only: bool,
     /// When the ticket expires, RFC 3339 in UTC.
     pub expires_at: String,
     /// ID of the archive.

@@ -1,7 +1,7 @@
 //! The dialogs for members and for the leadership.
 
 use bursar_domain::Permission;
-use bursar_wire::cluster::Member;
+use bursar_wire::cluster::{LeaderSites, Member};
 use hyper::Method;
 use maud::{Markup, html};
 use serde_json::{Value, json};
@@ -26,10 +26,31 @@ pub(super) const TRANSFER_LEADERSHIP: Action =
         .needs(Permission::ClusterMemberEdit)
         .covers(&[("transfer_leadership", "cluster transfer-leadership")]);
 
+pub(super) const LEADER_SITES: Action = Action::new("leader-sites", "Prefer sites", |context| Box::pin(leader_sites(context)))
+    .needs(Permission::ClusterMemberEdit)
+    .covers(&[("set_leader_sites", "cluster leader-sites"), ("read_leader_sites", "")]);
+
+async fn leader_sites(context: &Context) -> Result<Dialog> {
+    let current: LeaderSites = context.read("cluster/leader-sites").await?;
+    // The order of the choices is the order of preference, so the current ones come first.
+    let position = |id: &Value| current.sites.iter().position(|site| *id == site.id).unwrap_or(usize::MAX);
+    let mut choices = sites::choices(context).await?;
+    choices.sort_by_key(|choice| position(&choice.value));
+    let field = Field::choices("/sites", "Preferred sites", choices)
+        .initial(current.sites.iter().map(|site| site.id).collect::<Vec<_>>())
+        .help("The leader prefers the selected sites in this order. A site that you add comes last.")
+        .arguments(|sites, command| match sites.as_array().filter(|sites| !sites.is_empty()) {
+            Some(sites) => sites.iter().for_each(|site| command.words([site.to_string().as_str()])),
+            None => command.words(["--remove"]),
+        });
+    Ok(Dialog::new("Prefer sites for the leader", Method::PUT, "cluster/leader-sites", PAGE).field(field))
+}
+
 async fn edit(context: &Context) -> Result<Dialog> {
     let member = read(context).await?;
     let site = Field::choice("/site", "Site", sites::choices(context).await?).when_empty(Value::Null, "None").option("--site");
-    Ok(dialog("Edit", Method::PATCH, &member).field(site).edits(&member))
+    let name = Field::text("/name", "Name").when_empty(Value::Null, "None").option("--name");
+    Ok(dialog("Edit", Method::PATCH, &member).field(name).field(site).edits(&member))
 }
 
 async fn remove(context: &Context) -> Result<Dialog> {

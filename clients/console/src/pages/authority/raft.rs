@@ -11,7 +11,8 @@ use crate::view::{Bar, Cell, Facts, Section, Table, Tone, capitalized, count, fr
 const LAG_SCALE_MIN: u64 = 100;
 
 const NO_QUORUM: &str = "This node cannot reach a quorum, so it shows its own data. Start the members that are down, and check \
-    that they can reach each other's peer address. If a majority is lost permanently, see `bursar authority recover --help`.";
+    that they can reach each other's peer address. If only this site is cut off, the others continue. Only if a majority is \
+    lost permanently, see `bursar authority recover --help`.";
 
 pub(super) fn quorum(status: &Status, has_quorum: bool) -> Section {
     let FaultTolerance { voters, quorum, voters_reachable, .. } = status.fault_tolerance;
@@ -19,6 +20,14 @@ pub(super) fn quorum(status: &Status, has_quorum: bool) -> Section {
         .fact("Voters", voters_reachable.map_or(voters.to_string(), |reachable| format!("{reachable} of {voters} reachable")))
         .fact("Quorum", format!("{} required", count(quorum.into(), "voter")))
         .fact("Fault tolerance", has_quorum.then(|| fault_tolerance(&status.fault_tolerance)))
+        .fact("Site failures", status.site_failures())
+        .fact(
+            "Longest round trip",
+            status
+                .timeouts
+                .filter(|timeouts| timeouts.round_trip_ms > 0)
+                .map(|timeouts| format!("{} ms", timeouts.round_trip_ms)),
+        )
         .fact("Last event", status.stale.as_ref().filter(|_| !has_quorum).map(|stale| Cell::time(&stale.last_event_at)));
     let section = Section::untitled("quorum").notice(Tone::Bad, (!has_quorum).then(|| Cell::prose(NO_QUORUM)));
     with_checks(section, status).facts(facts)

@@ -22,7 +22,8 @@ pub(super) async fn add_mail(context: &Context) -> Result<Dialog> {
 }
 
 pub(super) async fn add_webhook(_: &Context) -> Result<Dialog> {
-    Ok(add("Add webhook", fields::webhook().map(Field::required)))
+    let [url, secret] = fields::webhook();
+    Ok(add("Add webhook", [url.required(), secret, fields::heartbeat().advanced()]))
 }
 
 pub(super) async fn edit(context: &Context) -> Result<Dialog> {
@@ -41,6 +42,7 @@ pub(super) async fn edit(context: &Context) -> Result<Dialog> {
         .description(format!("{secrets} Pending messages are retried at once."))
         .field(Field::text("/name", "Name").required().option("--name"))
         .fields(own_fields)
+        .fields(channel.heartbeat_seconds.map(|_| fields::heartbeat()))
         .fields(fields::common(channel.enabled))
         .edits(&current_values(&channel)))
 }
@@ -87,6 +89,7 @@ fn current_values(channel: &Channel) -> Value {
     values["roles"] = channel.mail.iter().flat_map(|mail| &mail.roles).map(|role| role.id).collect();
     values["name"] = json!(channel.name);
     values["ca_certificate"] = json!(channel.ca_certificate);
+    values["heartbeat_seconds"] = json!(channel.heartbeat_seconds);
     values["etag"] = json!(channel.etag);
     values
 }

@@ -42,6 +42,12 @@ pub(super) fn webhook() -> [Field; 2] {
     ]
 }
 
+pub(super) fn heartbeat() -> Field {
+    Field::seconds("/heartbeat_seconds", "Heartbeat interval")
+        .help("With an interval, the webhook gets no alerts. The leader calls it regularly, so that its service notices silence.")
+        .option("--heartbeat")
+}
+
 pub(super) fn common(is_enabled: bool) -> [Field; 2] {
     [
         Field::switch("/enabled", "Enabled").initial(is_enabled).option("--enabled"),

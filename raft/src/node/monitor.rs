@@ -1,0 +1,210 @@
+//! Each node probes all others. It measures the round trips, and gets their own measurements and stalls in return. So all nodes
+//! derive the same timeouts, and any of them can name the voters that make no progress.
+
+mod elections;
+mod progress;
+
+use std::{
+    collections::{BTreeMap, VecDeque},
+    sync::{Arc, Mutex, MutexGuard, PoisonError},
+    time::Duration,
+};
+
+use bursar_domain::{AuthorityNodeId, Level, authority_node::Stall};
+use bursar_net::Lane;
+use bursar_storage::log::{RaftLog, SyncTimes};
+use futures_util::{StreamExt, stream::FuturesUnordered};
+use serde::{Deserialize, Serialize};
+use tokio::time::{Instant, sleep, sleep_until};
+
+use crate::{
+    counters::Meter,
+    log::repair::LogRepair,
+    network::forward::Forwarder,
+    node::{leadership::Leadership, status::milliseconds},
+    state_machine::published::PublishedState,
+    timing::{Timeouts, Timing},
+};
+
+use elections::RecentElections;
+use progress::Progress;
+
+const PROBE_INTERVAL: Duration = Duration::from_secs(2);
+/// What a node has reported is dropped when it has not responded for this long.
+const REPORT_AGE_MAX: Duration = Duration::from_secs(5);
+/// The round trip is the shortest of this many probes. The others have waited in a queue or for a processor.
+const SAMPLES: usize = 3;
+const PROGRESS_INTERVAL: Duration = Duration::from_secs(1);
+/// An idle log is synced at this interval. Otherwise a disk that hangs would count until the next change needs it.
+const IDLE_SYNC_INTERVAL: Duration = Duration::from_secs(10);
+
+/// What one node observes.
+// The nodes exchange this type. Unknown fields are ignored, so that later versions can add some.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct NodeReport {
+    /// The round trip to each node that responds to it.
+    pub round_trips_ms: BTreeMap<AuthorityNodeId, u64>,
+    /// Its own stall and, while it leads, those of its followers.
+    pub stalls: BTreeMap<AuthorityNodeId, Stall>,
+}
+
+/// What a node knows about the links and the progress of all nodes.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Observations {
+    pub timeouts: Timeouts,
+    /// The reports of this node and of those that respond to it. That of an older version is empty.
+    pub reports: BTreeMap<AuthorityNodeId, NodeReport>,
+    /// The syncs of this node's log.
+    pub syncs: SyncTimes,
+    /// The elections that this node has seen within [`bursar_domain::authority_node::RECENT_ELECTIONS_MS`]. Leadership transfers
+    /// do not count.
+    pub recent_elections: u32,
+}
+
+impl Observations {
+    /// Why a node makes no progress. The node itself knows the cause better than the leader.
+    pub fn stall(&self, node: AuthorityNodeId) -> Option<Stall> {
+        self.reports.values().filter_map(|report| report.stalls.get(&node).copied()).min()
+    }
+
+    /// The round trip between two nodes, as measured by the first one.
+    pub fn round_trip_ms(&self, from: AuthorityNodeId, to: AuthorityNodeId) -> Option<u64> {
+        self.reports.get(&from)?.round_trips_ms.get(&to).copied()
+    }
+}
+
+pub(crate) struct Monitor {
+    id: AuthorityNodeId,
+    timing: Timing,
+    log: RaftLog,
+    observed: Mutex<Observed>,
+}
+
+#[derive(Default)]
+struct Observed {
+    links: BTreeMap<AuthorityNodeId, Link>,
+    stalls: BTreeMap<AuthorityNodeId, Stall>,
+    elections: RecentElections,
+}
+
+struct Link {
+    samples_ms: VecDeque<u64>,
+    report: NodeReport,
+    responded_at: Instant,
+}
+
+impl Observed {
+    fn current_links(&self) -> impl Iterator<Item = (AuthorityNodeId, &Link)> {
+        self.links.iter().filter(|(_, link)| link.responded_at.elapsed() <= REPORT_AGE_MAX).map(|(node, link)| (*node, link))
+    }
+
+    fn report(&self) -> NodeReport {
+        let round_trips = self.current_links().filter_map(|(node, link)| Some((node, *link.samples_ms.iter().min()?)));
+        NodeReport { round_trips_ms: round_trips.collect(), stalls: self.stalls.clone() }
+    }
+}
+
+impl Monitor {
+    pub(crate) fn new(id: AuthorityNodeId, timing: Timing, log: RaftLog) -> Self {
+        Self { id, timing, log, observed: Mutex::default() }
+    }
+
+    pub(crate) fn report(&self) -> NodeReport {
+        self.observed().report()
+    }
+
+    pub(crate) fn observations(&self) -> Observations {
+        let observed = self.observed();
+        let others = observed.current_links().map(|(node, link)| (node, link.report.clone()));
+        Observations {
+            timeouts: self.timing.get(),
+            reports: others.chain([(self.id, observed.report())]).collect(),
+            syncs: self.log.sync_times(),
+            recent_elections: observed.elections.count(),
+        }
+    }
+
+    pub(crate) async fn probe_others(&self, leadership: &Leadership, forwarder: &Forwarder, published: &PublishedState) {
+        loop {
+            let next_round = Instant::now() + PROBE_INTERVAL;
+            let membership = leadership.metrics().membership_config;
+            let others: Vec<_> =
+                membership.nodes().map(|(node, _)| AuthorityNodeId(*node)).filter(|node| *node != self.id).collect();
+            self.observed().links.retain(|node, _| others.contains(node));
+            let probes: FuturesUnordered<_> =
+                others.iter().map(|node| self.probe(*node, forwarder, published, next_round)).collect();
+            probes.for_each(async |_responded| self.adapt_timeouts()).await;
+            self.adapt_timeouts();
+            sleep_until(next_round).await;
+        }
+    }
+
+    async fn probe(
+        &self,
+        node: AuthorityNodeId,
+        forwarder: &Forwarder,
+        published: &PublishedState,
+        deadline: Instant,
+    ) -> Option<()> {
+        let has_reports = published.state().authority_nodes().get(node).is_some_and(|row| row.supported >= Level::SIXTH);
+        // The handshake must not count as the round trip.
+        forwarder.peers.connect(node.0, Lane::Forward, deadline).await.ok()?;
+        let sent_at = Instant::now();
+        let report = match has_reports {
+            true => forwarder.report(node.0, deadline).await?,
+            false => forwarder.wall_clock(node.0, deadline).await.map(|_| NodeReport::default())?,
+        };
+        self.record(node, milliseconds(sent_at.elapsed()), report);
+        if !self.timing.get().round_trip.is_zero() {
+            // An election would otherwise begin with three round trips for a handshake.
+            forwarder.peers.connect(node.0, Lane::Vote, deadline).await.ok()?;
+        }
+        Some(())
+    }
+
+    fn record(&self, node: AuthorityNodeId, round_trip_ms: u64, report: NodeReport) {
+        let mut observed = self.observed();
+        let mut samples_ms = observed.links.remove(&node).map(|link| link.samples_ms).unwrap_or_default();
+        samples_ms.truncate(SAMPLES - 1);
+        samples_ms.push_front(round_trip_ms);
+        observed.links.insert(node, Link { samples_ms, report, responded_at: Instant::now() });
+    }
+
+    fn adapt_timeouts(&self) {
+        let Observations { reports, timeouts: before, .. } = self.observations();
+        let longest_ms = reports.values().flat_map(|report| report.round_trips_ms.values()).max();
+        self.timing.set_round_trip_ms(longest_ms.copied().unwrap_or(0));
+        let Timeouts { heartbeat, lease, round_trip, .. } = self.timing.get();
+        if lease != before.lease {
+            tracing::info!(?round_trip, ?heartbeat, ?lease, "timeouts adapted");
+        }
+    }
+
+    pub(crate) async fn watch_progress(&self, leadership: &Leadership, published: &PublishedState, repair: &LogRepair) {
+        let (mut progress, mut idle_since) = (Progress::default(), (0, Instant::now()));
+        loop {
+            let syncs = self.log.sync_times();
+            let stalls = progress.stalls(&leadership.metrics(), published.applied_index(), syncs.pending, repair.is_done());
+            let before = std::mem::replace(&mut self.observed().stalls, stalls.clone());
+            for (node, stall) in stalls.iter().filter(|(node, stall)| before.get(node) != Some(stall)) {
+                tracing::warn!(node = node.0, cause = %stall, "node makes no progress");
+            }
+            if syncs.count != idle_since.0 || syncs.pending.is_some() {
+                idle_since = (syncs.count, Instant::now());
+            } else if idle_since.1.elapsed() >= IDLE_SYNC_INTERVAL {
+                // A failure stops the node.
+                self.log.sync(Box::new(drop));
+            }
+            sleep(PROGRESS_INTERVAL).await;
+        }
+    }
+
+    pub(crate) async fn watch_elections(&self, leadership: &Leadership, meter: &Arc<Meter>) {
+        elections::watch(leadership, meter, || self.observed().elections.record()).await;
+    }
+
+    fn observed(&self) -> MutexGuard<'_, Observed> {
+        // No update panics halfway, so the value is consistent even if the lock is poisoned.
+        self.observed.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
