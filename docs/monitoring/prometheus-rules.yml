@@ -2,9 +2,9 @@
 groups:
   - name: bursar
     rules:
-      # Every node reports the same alerts. A node without a leader is left out, because its state may be old.
+      # Every node reports the same alerts. A node that is not ready is left out, because its state may be old.
       - alert: BursarAlert
-        expr: max by (job, kind, severity) (bursar_alerts_needing_attention and on (job, instance) bursar_raft_leader > 0) > 0
+        expr: max by (job, kind, severity) (bursar_alerts_needing_attention and on (job, instance) bursar_ready == 1) > 0
         for: 1m
         annotations:
           summary: "{{ $value }} {{ $labels.severity }} alerts of the kind {{ $labels.kind }} need attention"
@@ -12,12 +12,12 @@ groups:
 
       # Bursar cannot report the following problems itself: without a leader, it raises no alerts and sends no notifications.
       - alert: BursarNoLeader
-        expr: max by (job) (bursar_raft_is_leader) == 0
+        expr: max by (job) (bursar_raft_is_leader * on (job, instance) bursar_ready) == 0
         for: 1m
         labels:
           severity: critical
         annotations:
-          summary: "No authority node of {{ $labels.job }} is the leader"
+          summary: "No authority node of {{ $labels.job }} is a leader with a quorum"
           description: "The authority accepts no changes. Run `bursar status`, and start the nodes that it names."
 
       - alert: BursarClusterUnreachable
@@ -37,6 +37,15 @@ groups:
         annotations:
           summary: "Authority node {{ $labels.instance }} cannot be scraped"
           description: "Run `bursar doctor --dir DIRECTORY` on its machine."
+
+      - alert: BursarNodeStalled
+        expr: bursar_raft_stalled == 1
+        for: 1m
+        labels:
+          severity: critical
+        annotations:
+          summary: "Authority node {{ $labels.instance }} makes no progress"
+          description: "Run `bursar status`, which names the cause. Check the node's disk."
 
       - alert: BursarFrequentElections
         expr: sum by (job) (increase(bursar_raft_elections_won_total[15m])) > 3
