@@ -275,6 +275,7 @@ impl Route {
             }
             "POST cluster/backups" => json!({ "revision": "1-1", "location": "a file" }),
             "POST cluster/certificates/renew" => json!({ "all": true }),
+            "PUT cluster/leader-sites" => json!({ "sites": [] }),
             "PUT cluster/level" => json!({ "level": 1 }),
             "PUT cluster/license-key" => json!({ "public_key": format!("{}=", "A".repeat(43)) }),
             "PUT cluster/provider" => json!({ "provider": "Example Ltd" }),

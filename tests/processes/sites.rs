@@ -69,9 +69,9 @@ async fn non_voting_member_serves_its_site_and_does_not_count() {
 async fn leader_moves_to_the_preferred_site() {
     let fleet = Fleet::start();
     let preferred = fleet.others(fleet.leader_term().await.leader)[1];
-    run(&fleet, "site add Frankfurt");
-    run(&fleet, &format!("cluster edit {preferred} --site Frankfurt"));
-    assert!(run(&fleet, "cluster leader-sites Frankfurt").contains("the leader prefers Frankfurt"));
+    run(&fleet, "site add Amsterdam");
+    run(&fleet, &format!("cluster edit {preferred} --site Amsterdam"));
+    assert!(run(&fleet, "cluster leader-sites Amsterdam").contains("the leader prefers Amsterdam"));
     fleet.leader_among(&[preferred]).await;
 }
 
@@ -101,9 +101,9 @@ async fn frequent_elections_raise_an_alert() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn heartbeat_channel_is_called_while_the_leader_has_a_quorum() {
-    let (fleet, (receiver, url)) = (Fleet::start(), WebhookReceiver::start().await);
+    let (fleet, (receiver, address)) = (Fleet::start(), WebhookReceiver::start().await);
     fleet.ids().into_iter().for_each(|node| fleet.node(node).signal(Signal::HUP));
-    run(&fleet, &format!("channel add watchdog --webhook-url {url} --heartbeat 1s"));
+    run(&fleet, &format!("channel add watchdog --webhook-url http://{address}/ping --heartbeat 1s"));
     until("three heartbeats", async || (receiver.requests(r#""type":"heartbeat""#).len() >= 3).then_some(())).await;
     assert_eq!(fleet.running().len(), 3, "SIGHUP has ended a node");
 }
@@ -116,7 +116,7 @@ async fn device_backs_up_without_a_quorum_but_cannot_delete() {
     fs::write(&file, "notes").unwrap();
     run(&fleet, "device-group add Laptops");
     run(&fleet, &format!("device-group enrollment Laptops --out {key}"));
-    run(&fleet, &format!("device enroll --dir {device} {key} --name laptop"));
+    run(&fleet, &format!("device enroll --dir {device} {key} --name laptop --no-apps"));
     let archive = |verb: &str, rest: &str| format!("archive {verb} --device-dir {device} --destination 1 {rest}");
     run(&fleet, &archive("put", &format!("{file} --name before")));
 

@@ -460,7 +460,8 @@ mod tests {
         let checks = checks(&node, &[2, 3].map(member), Timestamp(1_900_000_000_000));
         let codes: Vec<_> = checks.iter().map(|check| check.code.as_str()).collect();
         assert_eq!(codes, ["no_quorum", "member_unreachable", "member_unreachable"]);
-        assert_eq!(checks[0].summary, "No quorum: 1 of 3 voters reachable, 2 needed. The cluster accepts no changes.");
+        let consequence = "This side accepts no changes. If the other voters run, they continue without it.";
+        assert_eq!(checks[0].summary, format!("No quorum: 1 of 3 voters reachable, 2 needed. {consequence}"));
         let remedy = "Start authority node 2 and authority node 3, and check that the members can reach each other.";
         assert_eq!(checks[0].remedy, remedy);
         assert_eq!(health(&node, &checks), Grade::Err);

@@ -353,7 +353,7 @@ async fn status_readiness_and_metrics_reflect_the_node() {
     assert_eq!((ready.status, &ready.json()["ready"]), (StatusCode::OK, &json!(true)));
     assert_eq!(ready.json()["cluster"], status["cluster"], "the cluster id needs no token");
     let checks: Vec<_> = ready.json()["checks"].as_array().unwrap().iter().map(|check| check["code"].clone()).collect();
-    assert_eq!(checks, ["running", "recovered", "founded", "leader_known", "quorum_confirmed"]);
+    assert_eq!(checks, ["running", "recovered", "founded", "leader_known", "quorum_confirmed", "progress"]);
     let metrics = world.get("/metrics").send().await;
     assert_eq!(metrics.header("content-type"), "text/plain; version=0.0.4; charset=utf-8");
     let text = String::from_utf8(metrics.body.to_vec()).unwrap();

@@ -77,7 +77,7 @@ async fn ticket_without_a_quorum_must_be_requested_as_stale() {
     let stale = world.post(PATH, &json!({ "access": "restore", "consistency": "stale" })).send().await;
     assert_eq!(claims(&world, &stale).home, world.home(1));
     let backup = world.post(PATH, &json!({ "access": "backup", "consistency": "stale" })).send().await;
-    assert_eq!(backup.status.as_u16(), 400, "{backup:?}");
+    assert_eq!((claims(&world, &backup).access, &backup.json()["append_only"]), (Access::Append, &json!(true)));
 }
 
 #[tokio::test]

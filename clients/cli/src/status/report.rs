@@ -297,7 +297,8 @@ mod tests {
         let report = StatusReport::of(without_quorum(), vec![(1, down("connection refused")), (3, down("no answer"))]);
         assert_eq!((codes(&report), report.status.health), (vec![NO_QUORUM], Grade::Err));
         let check = &report.status.checks[0];
-        assert_eq!(check.summary, "No quorum: 1 of 3 voters reachable, 2 needed. The cluster accepts no changes.");
+        let consequence = "This side accepts no changes. If the other voters run, they continue without it.";
+        assert_eq!(check.summary, format!("No quorum: 1 of 3 voters reachable, 2 needed. {consequence}"));
         assert!(
             check.remedy.starts_with("Start authority node 1 at 10.0.0.1:4285, authority node 3 at 10.0.0.3:4285 with"),
             "{}",
