@@ -88,14 +88,16 @@ async fn transfer_to_a_node_that_has_just_died_fails() {
 async fn frequent_elections_raise_an_alert() {
     let mut fleet = Fleet::start();
     // A node that restarts forgets the elections, so the leaders only pause.
-    while !open_alerts(&fleet).await.iter().any(|alert| alert.kind.as_str() == "frequent_elections") {
+    for _ in 0..5 {
         let led = fleet.leader_term().await;
-        assert!(led.term < 20, "no alert after so many elections");
         fleet.node(led.leader).signal(Signal::STOP);
         let successor = fleet.leader_among(&fleet.others(led.leader)).await;
         fleet.node(led.leader).signal(Signal::CONT);
         fleet.wait_until_ready(successor).await;
+        fleet.wait_until_ready(led.leader).await;
     }
+    until("the alert", async || open_alerts(&fleet).await.into_iter().find(|alert| alert.kind.as_str() == "frequent_elections"))
+        .await;
     fleet.kill_all();
 }
 
@@ -139,7 +141,8 @@ async fn recovery_beside_a_working_majority_is_refused_and_then_reported() {
     fleet.client().post("sites", &site("only in the majority"), Change::default()).await.expect("a quorum");
     // For node 3, machines that are cut off look like stopped ones.
     fleet.kill_all();
-    let recover = |options: &[&str]| bursar(&[&["authority", "recover", "--yes"], options].concat(), &fleet.node(3).dir);
+    let recover =
+        |options: &[&str]| bursar(&[&["authority", "recover", "--yes"], options, &["--dir"]].concat(), &fleet.node(3).dir);
     let refused = recover(&[]);
     assert!(refused.status.code() == Some(5) && stderr_of(&refused).contains("only be cut off"), "{}", stderr_of(&refused));
     assert!(recover(&["--force"]).status.success());
@@ -152,5 +155,8 @@ async fn recovery_beside_a_working_majority_is_refused_and_then_reported() {
     let alerts = open_alerts(&fleet).await;
     let lost = alerts.iter().find(|alert| alert.kind.as_str() == "history_lost").expect("the alert");
     assert!(lost.text.contains("authority node 1") && lost.text.contains("has the events up to 1-"), "{}", lost.text);
-    assert!(bursar(&["authority", "recover", "--dry-run"], &fleet.node(1).dir).status.success(), "its data is still usable");
+    assert!(
+        bursar(&["authority", "recover", "--dry-run", "--dir"], &fleet.node(1).dir).status.success(),
+        "its data is still usable"
+    );
 }

@@ -33,8 +33,7 @@ pub fn expand(seed: u64, overrides: FleetOverrides) -> Plan {
 
 fn expand_on(seed: u64, topology: Topology, tls: Option<bool>) -> Plan {
     let random = RandomStreams::of_seed(seed);
-    let knobs =
-        topology::knobs(&mut random.stream("plan/knobs"), tls.unwrap_or(seed.is_multiple_of(TLS_EVERY)));
+    let knobs = topology::knobs(&mut random.stream("plan/knobs"), tls.unwrap_or(seed.is_multiple_of(TLS_EVERY)));
     let mut faults = faults::draw(&random, &topology);
     let upgrades = if seed % UPGRADE_EVERY == FIRST_UPGRADE {
         upgrades::operations(&mut random.stream("plan/upgrades"), &topology, knobs.clients)

@@ -215,7 +215,9 @@ fn permissions_are_enforced_for_every_command() {
             vec!["detection duty"]
         }
         "archive.place" => vec!["administrator", "node", "another node"],
-        "authority_node.report_disk" => vec!["node"],
+        "authority_node.report_disk" | "authority_node.introduce" | "authority_node.report_elections" => vec!["node"],
+        "authority_node.report_left_behind" => vec!["node", "another node"],
+        "authority_node.report_stall" => vec!["detection duty"],
         "archive.report" => vec!["server"],
         "archive.advance" | "drain.finish" | "store_point.sample" => vec!["archives duty"],
         "move.plan" | "move.end" | "move.clean" | "move.forget" => vec!["archives duty"],

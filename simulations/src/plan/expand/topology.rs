@@ -17,7 +17,8 @@ const LATENCY_MS_MAX: u64 = 200;
 pub(super) fn draw(rng: &mut RandomStream, overrides: FleetOverrides, servers_per_host: usize) -> Topology {
     let sites = rng.within(1..=3) as usize;
     // The distance of each site to each site before it. Distances are symmetric.
-    let distances_before: Vec<Vec<u64>> = (0..sites).map(|site| (0..site).map(|_| rng.within(2..=LATENCY_MS_MAX)).collect()).collect();
+    let distances_before: Vec<Vec<u64>> =
+        (0..sites).map(|site| (0..site).map(|_| rng.within(2..=LATENCY_MS_MAX)).collect()).collect();
     let latency_ms = |one: usize, other: usize| if one == other { 1 } else { distances_before[one.max(other)][one.min(other)] };
     let distances = Distances {
         latency_ms: (0..sites).map(|one| (0..sites).map(|other| latency_ms(one, other)).collect()).collect(),
