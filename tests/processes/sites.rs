@@ -27,7 +27,8 @@ fn run(fleet: &Fleet, line: &str) -> String {
 
 /// Joins a node with these options of `cluster invite` and of `authority join`.
 fn join(fleet: &mut Fleet, invite: &str, join: &[&str]) -> u64 {
-    let invitation: IssuedInvitation = serde_json::from_str(&run(fleet, &format!("cluster invite -o json {invite}"))).unwrap();
+    let invitation: IssuedInvitation =
+        serde_json::from_str(&run(fleet, &format!("cluster invite -o json {invite}"))).expect("JSON");
     let (addresses, dir, token) =
         (NodeAddresses::free(fleet.folder()), fleet.folder().join("joined"), fleet.folder().join("join"));
     write_private(&token, invitation.join_token.expose());
