@@ -64,7 +64,7 @@ rules! {
         when(&fleet, ADMINISTRATOR, invitation(&fleet, 2, profile.clone()))
             .then([issued.into(), join_token::Event::ProfileSet { token, profile: checked }.into()]);
         let node = admit(&mut fleet, 2, profile.clone());
-        let row = authority_node::AuthorityNode::clone(fleet.state().authority_nodes().get(node).unwrap());
+        let row = authority_node::AuthorityNode::clone(fleet.state().authority_nodes().get(node).expect("it exists"));
         assert_eq!((row.name, row.site, row.non_voting), (Some(name("dub-2")), Some(DUBLIN), true));
         when(&fleet, SETTLER, Command::Settle { node }).then([Event::JoinedAsLearner { node }.into(), ended(1, End::Succeeded)]);
         when(&fleet, ADMINISTRATOR, invitation(&fleet, 3, Profile { name: Some("DUB-2".into()), ..profile })).refused("name_taken");

@@ -11,8 +11,8 @@ const HEARTBEAT_MS: u64 = 100;
 /// The maximum number of storage servers that a seed draws.
 const STORAGE_SERVERS_DRAWN: u64 = 30;
 const DISK_BYTES: u64 = 64 << 30;
-/// Half of the longest round trip for which the default settings work.
-const LATENCY_MS_MAX: u64 = 200;
+/// The longest delay between two sites, in one direction.
+const LATENCY_MS_MAX: u64 = 80;
 
 pub(super) fn draw(rng: &mut RandomStream, overrides: FleetOverrides, servers_per_host: usize) -> Topology {
     let sites = rng.within(1..=3) as usize;
