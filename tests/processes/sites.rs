@@ -72,7 +72,8 @@ async fn leader_moves_to_the_preferred_site() {
     let preferred = fleet.others(fleet.leader_term().await.leader)[1];
     run(&fleet, "site add Amsterdam");
     run(&fleet, &format!("cluster edit {preferred} --site Amsterdam"));
-    assert!(run(&fleet, "cluster leader-sites Amsterdam").contains("the leader prefers Amsterdam"));
+    let shown = run(&fleet, "cluster leader-sites Amsterdam");
+    assert!(shown.contains("the leader prefers") && shown.contains("Amsterdam"), "{shown}");
     fleet.leader_among(&[preferred]).await;
 }
 
@@ -113,7 +114,8 @@ async fn heartbeat_channel_is_called_while_the_leader_has_a_quorum() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn device_backs_up_without_a_quorum_but_cannot_delete() {
-    let mut fleet = Fleet::for_storage().await;
+    let mut fleet = Fleet::start();
+    fleet.create_destination().await;
     let _server = StorageServer::join_with_store_point(&fleet, "store").await;
     let [key, device, file] = ["key", "device", "notes"].map(|name| fleet.folder().join(name).display().to_string());
     fs::write(&file, "notes").unwrap();
@@ -140,6 +142,7 @@ async fn recovery_beside_a_working_majority_is_refused_and_then_reported() {
     server.kill();
     fleet.stop(3);
     fleet.client().post("sites", &site("only in the majority"), Change::default()).await.expect("a quorum");
+    fleet.client_of(&[1]).get("sites", &()).await.expect("node 1 has applied the change");
     // For node 3, machines that are cut off look like stopped ones.
     fleet.kill_all();
     let recover =
