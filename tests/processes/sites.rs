@@ -73,7 +73,7 @@ async fn leader_moves_to_the_preferred_site() {
     run(&fleet, "site add Amsterdam");
     run(&fleet, &format!("cluster edit {preferred} --site Amsterdam"));
     let shown = run(&fleet, "cluster leader-sites Amsterdam");
-    assert!(shown.contains("the leader prefers") && shown.contains("Amsterdam"), "{shown}");
+    assert!(shown.contains("the leader prefers site") && shown.contains("“Amsterdam”"), "{shown}");
     fleet.leader_among(&[preferred]).await;
 }
 
