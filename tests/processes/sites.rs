@@ -143,7 +143,8 @@ async fn recovery_beside_a_working_majority_is_refused_and_then_reported() {
     fleet.stop(3);
     fleet.client().post("sites", &site("only in the majority"), Change::default()).await.expect("a quorum");
     fleet.client_of(&[1]).get("sites", &()).await.expect("node 1 has applied the change");
-    // For node 3, machines that are cut off look like stopped ones.
+    // For node 3, machines that are cut off look like stopped ones. Node 1 keeps what it has applied, as a running one would.
+    fleet.stop(1);
     fleet.kill_all();
     let recover =
         |options: &[&str]| bursar(&[&["authority", "recover", "--yes"], options, &["--dir"]].concat(), &fleet.node(3).dir);
