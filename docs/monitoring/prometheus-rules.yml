@@ -3,8 +3,9 @@ groups:
   - name: bursar
     rules:
       # Every node reports the same alerts. A node that is not ready is left out, because its state may be old.
+      # Nodes of version 0.1.0 have no bursar_ready, and count as ready.
       - alert: BursarAlert
-        expr: max by (job, kind, severity) (bursar_alerts_needing_attention and on (job, instance) bursar_ready == 1) > 0
+        expr: max by (job, kind, severity) (bursar_alerts_needing_attention unless on (job, instance) bursar_ready == 0) > 0
         for: 1m
         annotations:
           summary: "{{ $value }} {{ $labels.severity }} alerts of the kind {{ $labels.kind }} need attention"
@@ -12,7 +13,7 @@ groups:
 
       # Bursar cannot report the following problems itself: without a leader, it raises no alerts and sends no notifications.
       - alert: BursarNoLeader
-        expr: max by (job) (bursar_raft_is_leader * on (job, instance) bursar_ready) == 0
+        expr: count by (job) (bursar_raft_is_leader) unless count by (job) (bursar_raft_is_leader == 1 unless on (job, instance) bursar_ready == 0)
         for: 1m
         labels:
           severity: critical

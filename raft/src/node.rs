@@ -21,11 +21,11 @@ use std::{
     time::Duration,
 };
 
-use bursar_domain::{AuthorityNodeId, LedgerTime, Revision, State};
+use bursar_domain::{AuthorityNodeId, Cursor, LedgerTime, Revision, State};
 use bursar_net::{Admission, Blocking, LaneHandler, TaskSet};
 use bursar_storage::{
     StorageError,
-    ledger::{Ledger, StateAtError, StoredRecord},
+    ledger::{Ledger, Recovered, StateAtError, StoredRecord},
     log::{Member, RaftLog},
 };
 use futures_util::{
@@ -63,6 +63,7 @@ use crate::{
         readiness::{ReadinessCheck, ReadinessResult},
         status::{NodeStatus, node_status},
     },
+    offline::StoppedNode,
     state_machine::{StateMachine, published::PublishedState},
     stop::{StopReason, StopSignal},
     timing::Timing,
@@ -389,6 +390,21 @@ impl Node {
                 stop.stop(StopReason::Storage(error.clone()));
             }
         })
+    }
+
+    /// The last event that this node has, including those in entries that it does not know to be committed. After a crash, its
+    /// state can be far behind that. Runs on the blocking pool.
+    ///
+    /// # Errors
+    /// Failed or damaged storage; an entry that this program cannot apply.
+    pub async fn end_of_history(&self) -> Result<Cursor, StopReason> {
+        let (log, ledger, supported) = (self.0.log.clone(), self.0.ledger.clone(), self.0.config.supported);
+        let applied = ledger.applied();
+        let failed = |cause: &dyn fmt::Display| StopReason::Storage(StorageError::io("replay the log", cause));
+        let state = self.state_at(applied.revision).await.map_err(|error| failed(&error))?;
+        let replay =
+            move || StoppedNode::open(log, ledger, Recovered { state, applied }, supported).map(|node| node.state().cursor());
+        self.0.blocking.run(replay).await.map_err(|lost| failed(&lost))?
     }
 
     /// The current time by the quorum's clocks and by the ledger. Deadlines in the ledger are compared with ledger time.

@@ -238,6 +238,16 @@ impl Plan {
             .filter(move |(_, process)| process.role == role)
     }
 
+    /// Reports whether the authority node of this process votes.
+    pub fn is_voter(&self, process: &str) -> bool {
+        !self.faults.iter().any(|fault| matches!(&fault.kind, FaultKind::NonVotingNode { process: named } if named == process))
+    }
+
+    /// Reports whether the authority node of this process joins after the setup.
+    pub fn joins_late(&self, process: &str) -> bool {
+        self.faults.iter().any(|fault| fault.kind.joining_node() == Some(process))
+    }
+
     /// The processes that no persistent fault affects.
     pub fn core(&self) -> BTreeSet<&str> {
         let affected: Vec<Named<'_>> = self.left_broken.iter().map(FaultKind::names).collect();

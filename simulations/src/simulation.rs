@@ -23,7 +23,7 @@ use crate::faults::nemesis::{self, DueFault};
 use crate::machine::clock::HostClock;
 use crate::machine::host::Host;
 use crate::machine::network::{HostId, Internet};
-use crate::plan::{Accident, CLIENT_HOST, HostPlan, Operation, Plan, TimeStep};
+use crate::plan::{Accident, CLIENT_HOST, FaultKind, HostPlan, Operation, Plan, TimeStep};
 use crate::runtime::random::RandomStreams;
 use crate::runtime::simulate;
 use crate::trace::{Digest, Trace};
@@ -93,7 +93,7 @@ pub trait SystemUnderTest: Send + Sync + 'static {
     /// The machine of the current leader, if there is one.
     fn leader(&self, simulation: &Simulation) -> Option<HostId>;
 
-    /// Injects [`FaultKind::DamagedHome`](crate::plan::FaultKind::DamagedHome). Returns `None` if it has no target.
+    /// Injects [`FaultKind::DamagedHome`]. Returns `None` if it has no target.
     fn damage_home(&self, _accident: Accident, _choice: u64) -> Option<()> {
         None
     }
@@ -103,6 +103,18 @@ pub trait SystemUnderTest: Send + Sync + 'static {
     /// # Errors
     /// What is missing when the time limit has passed.
     async fn converge(&self, simulation: &Arc<Simulation>, core: &BTreeSet<&str>) -> Result<(), InvariantViolation>;
+
+    /// Carries out [`FaultKind::KillTolerated`] on the given processes, which have converged.
+    ///
+    /// # Errors
+    /// If the cluster does not survive that.
+    fn kill_tolerated<'a>(
+        &'a self,
+        _simulation: &'a Simulation,
+        _core: &'a BTreeSet<&str>,
+    ) -> LocalBoxFuture<'a, Result<(), InvariantViolation>> {
+        Box::pin(std::future::ready(Ok(())))
+    }
 
     /// Checks the history of the whole run, after the system has converged.
     ///
@@ -265,7 +277,15 @@ impl Simulation {
     async fn converge(self: &Arc<Self>, system: &Arc<dyn SystemUnderTest>) -> Result<(), InvariantViolation> {
         if !self.plan.left_broken.is_empty() {
             let broken = nemesis::inject_persistent(self, system);
-            system.converge(self, &self.plan.core()).await?;
+            let core = self.plan.core();
+            system.converge(self, &core).await?;
+            if self.plan.left_broken.contains(&FaultKind::KillTolerated) {
+                tokio::select! {
+                    biased;
+                    failed = self.monitor_invariants(system) => failed?,
+                    survived = system.kill_tolerated(self, &core) => survived?,
+                }
+            }
             drop(broken);
             nemesis::end_all_faults(self);
         }

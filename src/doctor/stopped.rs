@@ -142,6 +142,11 @@ fn next_start(ledger: &Ledger, behind: u64) -> String {
 
 /// Whether the node is still a member, according to its marker file and its own journal. Both may lack a recent removal.
 fn membership(directory: &DataDirectory, node: AuthorityNodeId, state: &State) -> Finding {
+    match directory.left_behind() {
+        Ok(None) => {}
+        Ok(Some(explanation)) => return Finding::failed("membership", explanation),
+        Err(error) => return Finding::failed("membership", error.to_string()),
+    }
     let examined = directory.was_removed().and_then(|was_removed| Ok((was_removed, directory.license_key()?)));
     let (was_removed, license_key) = match examined {
         Ok(examined) => examined,

@@ -44,6 +44,7 @@ mod operations;
 mod partition;
 mod permission_matrix;
 mod program_switch;
+mod prometheus;
 mod readme;
 mod recovery;
 mod recovery_interrupted;

@@ -134,7 +134,7 @@ async fn device_backs_up_without_a_quorum_but_cannot_delete() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn recovery_beside_a_working_majority_is_refused_and_then_reported() {
+async fn recovery_beside_a_working_majority_is_refused_or_reported() {
     let mut fleet = Fleet::start();
     fleet.create_destination().await;
     let mut server = StorageServer::join(&fleet, "store").await;
@@ -142,9 +142,7 @@ async fn recovery_beside_a_working_majority_is_refused_and_then_reported() {
     server.kill();
     fleet.stop(3);
     fleet.client().post("sites", &site("only in the majority"), Change::default()).await.expect("a quorum");
-    fleet.client_of(&[1]).get("sites", &()).await.expect("node 1 has applied the change");
-    // For node 3, machines that are cut off look like stopped ones. Node 1 keeps what it has applied, as a running one would.
-    fleet.stop(1);
+    // For node 3, machines that are cut off look like dead ones. After the kill, the change may be only in the log of node 1.
     fleet.kill_all();
     let recover =
         |options: &[&str]| bursar(&[&["authority", "recover", "--yes"], options, &["--dir"]].concat(), &fleet.node(3).dir);
@@ -160,6 +158,8 @@ async fn recovery_beside_a_working_majority_is_refused_and_then_reported() {
     let alerts = open_alerts(&fleet).await;
     let lost = alerts.iter().find(|alert| alert.kind.as_str() == "history_lost").expect("the alert");
     assert!(lost.text.contains("authority node 1") && lost.text.contains("has the events up to 1-"), "{}", lost.text);
+    let doctor = String::from_utf8(bursar(&["doctor", "--dir"], &fleet.node(1).dir).stdout).unwrap();
+    assert!(doctor.contains("which the cluster lacks") && !doctor.contains("Delete this directory"), "{doctor}");
     assert!(
         bursar(&["authority", "recover", "--dry-run", "--dir"], &fleet.node(1).dir).status.success(),
         "its data is still usable"

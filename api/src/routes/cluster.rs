@@ -324,7 +324,7 @@ async fn read_leader_sites(read_request: ReadRequest<ReadQuery>) -> HandlerResul
 
 /// Set the sites that are preferred for the leader.
 ///
-/// The leader hands over to a voter at a more preferred site once that voter has been healthy for some time.
+/// The leadership is transferred to a voter at a more preferred site once that voter has been healthy for some time.
 #[utoipa::path(put, path = "/api/v1/cluster/leader-sites", tag = "cluster", operation_id = "set_leader_sites",
     request_body = SetLeaderSites,
     security(("token" = ["cluster.member.edit"])),

@@ -48,8 +48,8 @@ async fn livez(State(service): State<Service>) -> Response {
 /// Check whether the node is ready to serve linearizable reads and changes.
 ///
 /// A node is ready if it has recovered, knows a leader, a quorum has confirmed within the last three election timeouts that it is
-/// up to date, and neither it nor the leader is stalled. Load balancers should send requests to ready nodes only. A node that is not ready still serves reads with
-/// `consistency=stale`.
+/// up to date, and neither it nor the leader is stalled. Load balancers should send requests to ready nodes only. A node that is
+/// not ready still serves reads with `consistency=stale`.
 #[utoipa::path(get, path = "/readyz", tag = "health", operation_id = "readyz", params(ReadinessQuery),
     responses(
         (status = 200, description = "The node is ready.", body = Readiness),

@@ -4,8 +4,7 @@ use std::{io, path::Path, sync::Arc, time::Duration};
 
 use bursar_api::{Api, Routers, ServeLimits};
 use bursar_artifacts::ArtifactStore;
-use bursar_domain::authority_node::Intent;
-use bursar_domain::{Rejection, server::ProgramFacts};
+use bursar_domain::{Rejection, authority_node::Intent, server::ProgramFacts};
 use bursar_fleet::{DataDisk, Fleet, FleetConfig, FleetParts, Observations, check_for_clone};
 use bursar_host::{
     World,
@@ -34,7 +33,7 @@ use crate::{
     services::{
         admission::{JoinHandler, Lanes},
         diagnostics::NodeDiagnostics,
-        farewell,
+        farewell::{self, Verdict},
         releases::{ReleaseStore, WithFiles},
         storage_servers::StorageServers,
     },
@@ -96,6 +95,12 @@ pub enum RunError {
     /// The cluster continues without the last events of this node.
     #[error("the node stopped: {0}")]
     LeftBehind(String),
+    /// The cluster has removed this node, and may lack its last events.
+    #[error(
+        "the node stopped: this node was removed from the cluster, but no other node has confirmed that it has all events of this \
+         one. If you have removed it yourself, join with a new data directory. Otherwise keep this one, and start the node again"
+    )]
+    RemovalUnconfirmed,
     /// The ledger rejected the command that initialises the cluster.
     #[error("cannot initialise the cluster: {0}")]
     ClusterInit(Rejection),
@@ -296,17 +301,20 @@ pub async fn run_extended(
 }
 
 /// Records a removal in the data directory, because the doctor could not detect it on a stopped node.
-/// A node with events that the cluster lacks does not count as removed: it can still be recovered.
+/// A node with events that the cluster lacks, or may lack, does not count as removed: it can still be recovered.
 async fn record_removal(directory: &DataDirectory, dialer: &Dialer, node: &Node) -> RunError {
     if let Ok(Some(explanation)) = directory.left_behind() {
         return RunError::LeftBehind(explanation);
     }
-    let state = node.latest();
-    let is_member = state.authority_nodes().get(node.id()).is_some_and(|row| row.intent == Intent::Voting);
-    let left_behind = if is_member { farewell::send(dialer, &state, node.id()).await } else { None };
-    let (recorded, error) = match left_behind.map(|left_behind| left_behind.to_string()) {
-        Some(explanation) => (directory.record_left_behind(&explanation), RunError::LeftBehind(explanation)),
-        None => (directory.record_removal(), RunError::Stopped(StopReason::Removed)),
+    let is_member = node.latest().authority_nodes().get(node.id()).is_some_and(|row| row.intent == Intent::Voting);
+    let verdict = if is_member { farewell::send(dialer, node).await } else { Verdict::Complete };
+    let (recorded, error) = match verdict {
+        Verdict::Complete => (directory.record_removal(), RunError::Stopped(StopReason::Removed)),
+        Verdict::Incomplete(left_behind) => {
+            let explanation = left_behind.to_string();
+            (directory.record_left_behind(&explanation), RunError::LeftBehind(explanation))
+        }
+        Verdict::Unknown => return RunError::RemovalUnconfirmed,
     };
     if let Err(error) = recorded {
         warn!(%error, "cannot record that this node was removed from the cluster");

@@ -1,4 +1,4 @@
-//! Decides when the leader hands over to another voter: at once if it is stalled, and after a delay if a preferred site is healthy.
+//! Decides when to transfer the leadership: at once if the leader is stalled, and after a delay if a preferred site is healthy.
 //!
 //! The delay doubles with each recent election, so that a site that keeps failing does not get the leadership back each time.
 

@@ -24,6 +24,8 @@ use crate::specimens;
 const HISTORIES: u64 = 80;
 /// The number of further histories that are about archives.
 const ARCHIVE_HISTORIES: u64 = 20;
+/// The number of further histories that are about sites, and of those about upgrades.
+const FOCUSED_HISTORIES: u64 = 10;
 /// The number of proposals in each history.
 const PROPOSALS: u64 = 500;
 /// A checkpoint is taken after one in this many decisions, on average.
@@ -53,6 +55,10 @@ fn run_histories(step: usize) -> Tally {
         }
         for seed in (0..ARCHIVE_HISTORIES).step_by(step) {
             Node::run(seed, History::with_archives(seed), &mut tally);
+        }
+        for seed in (0..FOCUSED_HISTORIES).step_by(step) {
+            Node::run(seed, History::with_sites(seed), &mut tally);
+            Node::run(seed, History::with_upgrades(seed), &mut tally);
         }
         tally
     });

@@ -1,4 +1,4 @@
-//! Carries out [`bursar_domain::plan::leadership`]: the leader hands over if it is stalled, or a preferred site is healthy.
+//! Carries out [`bursar_domain::plan::leadership`]: transfers the leadership from a stalled leader, or to a preferred site.
 
 use std::{
     collections::{BTreeMap, BTreeSet},

@@ -46,7 +46,7 @@ impl<'w> InjectedFaults<'w> {
     /// Reports whether there may be only one voter at some time. Of two nodes, one may leave.
     fn may_have_one_voter(&self) -> bool {
         let leaves = || self.plan.faults.iter().any(|fault| matches!(fault.kind, FaultKind::RetiredNode { .. }));
-        match self.authorities().count() {
+        match self.plan.processes(Role::Authority).filter(|(_, process)| self.plan.is_voter(&process.name)).count() {
             1 => true,
             2 => leaves(),
             _ => false,
@@ -91,15 +91,17 @@ impl FaultContext for InjectedFaults<'_> {
             }
             // These do not affect servers: other nodes remain, or there was no leader yet.
             FaultKind::NodeDataLoss { .. } | FaultKind::RetiredNode { .. } | FaultKind::LateNode { .. } => false,
+            FaultKind::NonVotingNode { .. } | FaultKind::DamagedLogTail { .. } | FaultKind::PreferredLeader { .. } => false,
             FaultKind::ClockJump { .. } | FaultKind::ClockDrift { .. } => false,
             FaultKind::FaultyChannel { .. } | FaultKind::DamagedHome { .. } => false,
             // A new leader waits for a whole detection window.
-            FaultKind::KillLeader => false,
+            FaultKind::KillLeader | FaultKind::KillTolerated => false,
             // A single voter stays leader while it is isolated. Otherwise a reachable node takes over.
             FaultKind::IsolateLeader => self.may_have_one_voter(),
             FaultKind::PowerLoss { host: affected }
             | FaultKind::PowerLossAtSync { host: affected, .. }
             | FaultKind::CrashAtPoint { host: affected, .. }
+            | FaultKind::HangingSystemDisk { host: affected }
             | FaultKind::SlowDisk { host: affected, .. } => affected == host,
             FaultKind::FullDisk { host: affected, path } | FaultKind::FailingDisk { host: affected, path, .. } => {
                 affected == host && path == SYSTEM_DISK

@@ -157,7 +157,10 @@ fn inject<'w>(
         FaultKind::NodeDataLoss { .. }
         | FaultKind::RetiredNode { .. }
         | FaultKind::LostServer { .. }
-        | FaultKind::LateNode { .. } => unreachable!("operators repair these"),
+        | FaultKind::LateNode { .. }
+        | FaultKind::NonVotingNode { .. }
+        | FaultKind::DamagedLogTail { .. }
+        | FaultKind::PreferredLeader { .. } => unreachable!("operators repair these"),
         FaultKind::PowerLossAtSync { host, .. } | FaultKind::CrashAtPoint { host, crash: Crash::PowerLoss, .. } => {
             undo_with(|| simulation.host(host).power_on())
         }
@@ -233,6 +236,7 @@ fn inject<'w>(
         FaultKind::SlowDisk { host, within_ms } => {
             delayed_jobs(simulation.host(host).job_delays(), JobDelay::WithinMs(*within_ms))
         }
+        FaultKind::HangingSystemDisk { host } => delayed_jobs(simulation.host(host).job_delays(), JobDelay::Hanging),
         FaultKind::HangingDisks { host } => delayed_jobs(simulation.host(host).archive_job_delays(), JobDelay::Hanging),
         FaultKind::FullDisk { host, path } => broken(simulation.host(host), path, DiskFault::Full),
         FaultKind::ReadOnlyDisk { host, path } => broken(simulation.host(host), path, DiskFault::ReadOnly),
@@ -250,6 +254,8 @@ fn inject<'w>(
         FaultKind::DamagedHome { accident, choice } => system.damage_home(*accident, *choice).and_then(|()| undo_with(|| ())),
         // The programs of the machine, and the receivers, look it up in the fault log.
         FaultKind::BrokenProgram { .. } | FaultKind::FaultyChannel { .. } => undo_with(|| ()),
+        // The system under test chooses the nodes after it has converged.
+        FaultKind::KillTolerated => undo_with(|| ()),
     }
 }
 

@@ -24,7 +24,7 @@ use std::ops::ControlFlow;
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
-use bursar_storage::engine::{Direction, Engine, Engines, KeyRange, MemoryEngines, Space};
+use bursar_storage::engine::{Direction, Engine, Engines, KeyRange, MemoryEngine, MemoryEngines, Space};
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 use tokio::sync::oneshot;
@@ -256,6 +256,11 @@ impl Disks {
             index -= engine.values();
         }
         None
+    }
+
+    /// The store at a path, regardless of disk faults. A crash replaces it by another one.
+    pub fn store(&self, path: &Path) -> Option<MemoryEngine> {
+        self.machine().engines.at(path)
     }
 
     /// Visits everything that is stored: the contents of each file with its path, and each key and value of each store with the

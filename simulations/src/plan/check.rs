@@ -144,7 +144,10 @@ impl Plan {
 
     /// Rejects a fault that would never happen. Late nodes and replacements of lost servers join even after the plan's duration.
     fn check_time(&self, Fault { at_ms, kind, .. }: &Fault) -> Result<(), PlanError> {
-        if *at_ms >= self.duration_ms && !matches!(kind, FaultKind::LateNode { .. } | FaultKind::LostServer { .. }) {
+        if *kind == FaultKind::KillTolerated {
+            refuse!("{kind:?} belongs in left_broken, because other faults would decide its outcome");
+        }
+        if *at_ms >= self.duration_ms && kind.joining_node().is_none() && !matches!(kind, FaultKind::LostServer { .. }) {
             refuse!("a fault begins at {at_ms} ms, but the plan ends at {} ms: {kind:?}", self.duration_ms);
         }
         Ok(())
@@ -174,7 +177,17 @@ impl Plan {
             {
                 refuse!("{one:?} is used twice, but the names must differ: {kind:?}")
             }
-            FaultKind::NodeDataLoss { process, .. } | FaultKind::RetiredNode { process } | FaultKind::LateNode { process }
+            FaultKind::NonVotingNode { .. } | FaultKind::PreferredLeader { .. } | FaultKind::KillTolerated
+                if self.knobs.first_release == 0 =>
+            {
+                refuse!("knobs.first_release is 0, and must be at least 1 for {kind:?}")
+            }
+            FaultKind::NodeDataLoss { process, .. }
+            | FaultKind::RetiredNode { process }
+            | FaultKind::LateNode { process }
+            | FaultKind::NonVotingNode { process }
+            | FaultKind::DamagedLogTail { process }
+            | FaultKind::PreferredLeader { process }
                 if !has_role(process, Role::Authority) =>
             {
                 refuse!("{process:?} is not an authority node: {kind:?}")
@@ -182,12 +195,14 @@ impl Plan {
             FaultKind::LostServer { process } if !has_role(process, Role::StorageServer) => {
                 refuse!("{process:?} is not a storage server: {kind:?}")
             }
-            FaultKind::LateNode { process }
+            FaultKind::LateNode { process } | FaultKind::NonVotingNode { process }
                 if self.processes(Role::Authority).next().is_some_and(|(_, first)| first.name == *process) =>
             {
                 refuse!("{process:?} founds the cluster and cannot join late: choose another node")
             }
-            FaultKind::NodeDataLoss { process, .. } if self.initial_nodes() < NODES_MIN => {
+            FaultKind::NodeDataLoss { process, .. } | FaultKind::DamagedLogTail { process }
+                if self.initial_nodes() < NODES_MIN =>
+            {
                 refuse!(
                     "{process:?} cannot lose its data: there are {} initial authority nodes, and {NODES_MIN} are required",
                     self.initial_nodes()
@@ -202,10 +217,7 @@ impl Plan {
 
     /// The number of authority nodes that do not join late.
     fn initial_nodes(&self) -> usize {
-        let joins_late = |process: &str| {
-            self.faults.iter().any(|fault| matches!(&fault.kind, FaultKind::LateNode { process: late } if late == process))
-        };
-        self.processes(Role::Authority).filter(|(_, process)| !joins_late(&process.name)).count()
+        self.processes(Role::Authority).filter(|(_, process)| !self.joins_late(&process.name)).count()
     }
 
     fn check_operations(&self) -> Result<(), PlanError> {
@@ -238,8 +250,8 @@ impl Plan {
             }
         }
         let core = self.core();
-        let nodes = self.processes(Role::Authority).count();
-        let working = self.processes(Role::Authority).filter(|(_, process)| core.contains(process.name.as_str())).count();
+        let voters = || self.processes(Role::Authority).filter(|(_, process)| self.is_voter(&process.name));
+        let (nodes, working) = (voters().count(), voters().filter(|(_, process)| core.contains(process.name.as_str())).count());
         if 2 * working <= nodes && !self.left_broken.is_empty() {
             return Err(PlanError::NoMajority { working, nodes });
         }

@@ -7,6 +7,7 @@ mod archives;
 mod faults;
 mod notifications;
 mod operations;
+mod sites;
 mod topology;
 mod upgrades;
 
@@ -25,10 +26,17 @@ const TLS_EVERY: u64 = 10;
 /// One in this many seeds upgrades the fleet, beginning with this one. Some of them use TLS.
 const UPGRADE_EVERY: u64 = 4;
 const FIRST_UPGRADE: u64 = 2;
+/// One in this many seeds has distant sites, beginning with this one. None of them upgrades the fleet.
+const SITES_EVERY: u64 = 4;
+const FIRST_WITH_SITES: u64 = 1;
 
 pub fn expand(seed: u64, overrides: FleetOverrides) -> Plan {
     let topology = topology::draw(&mut RandomStreams::of_seed(seed).stream("plan/topology"), overrides, SERVERS_PER_HOST);
-    expand_on(seed, topology, overrides.tls)
+    let mut plan = expand_on(seed, topology, overrides.tls);
+    if seed % SITES_EVERY == FIRST_WITH_SITES {
+        sites::add_to(&mut plan, &mut RandomStreams::of_seed(seed).stream("plan/sites"));
+    }
+    plan
 }
 
 fn expand_on(seed: u64, topology: Topology, tls: Option<bool>) -> Plan {
@@ -94,6 +102,10 @@ mod tests {
         name.unwrap().to_owned()
     }
 
+    fn voters(plan: &Plan) -> impl Iterator<Item = &str> {
+        plan.processes(Role::Authority).map(|(_, process)| process.name.as_str()).filter(|process| plan.is_voter(process))
+    }
+
     #[test]
     fn crash_points_match_the_roles_on_the_machine() {
         for plan in (0..100).map(Plan::of_seed) {
@@ -110,7 +122,9 @@ mod tests {
     #[test]
     fn seeds_cover_all_faults_together_but_not_alone() {
         let plans: Vec<Plan> = (0..100).map(Plan::of_seed).collect();
-        let kinds_of = |plan: &Plan| -> BTreeSet<String> { plan.faults.iter().map(|fault| kind_name(&fault.kind)).collect() };
+        let kinds_of = |plan: &Plan| -> BTreeSet<String> {
+            plan.faults.iter().map(|fault| &fault.kind).chain(&plan.left_broken).map(kind_name).collect()
+        };
         let notifying: Vec<Plan> =
             (0..20).map(|seed| Plan::of_seed_with_notifications(seed, FleetOverrides::default())).collect();
         let archiving = Plan::of_seed_with_archives(0, FleetOverrides::default());
@@ -122,8 +136,7 @@ mod tests {
         let client_faults: BTreeSet<String> = client_faults.map(|fault| kind_name(&fault.kind)).collect();
         assert_eq!(client_faults.into_iter().collect::<Vec<_>>(), ["one_way", "partition", "reset", "slow_link"]);
         assert!(plans.iter().all(|plan| kinds_of(plan).len() < all.len() - 5));
-        let authorities: BTreeSet<usize> = plans.iter().map(|plan| plan.processes(Role::Authority).count()).collect();
-        assert_eq!(authorities, (1..=5).collect());
+        assert_eq!(plans.iter().map(|plan| voters(plan).count()).collect::<BTreeSet<_>>(), (1..=5).collect());
         assert!(plans.iter().any(|plan| plan.processes(Role::StorageServer).count() > 20));
     }
 
@@ -132,15 +145,18 @@ mod tests {
         let plans: Vec<Plan> = (0..100).map(Plan::of_seed).collect();
         for plan in &plans {
             let core = plan.core();
-            let nodes = plan.processes(Role::Authority).filter(|(_, process)| core.contains(process.name.as_str())).count();
-            assert!(2 * nodes > plan.processes(Role::Authority).count(), "{:?}", plan.left_broken);
+            let working = voters(plan).filter(|voter| core.contains(voter)).count();
+            assert!(2 * working > voters(plan).count(), "{:?}", plan.left_broken);
         }
         let all = plans.iter().flat_map(|plan| &plan.left_broken);
         let kinds: BTreeSet<String> = all.map(|kind| format!("{kind:?}").split(' ').next().expect("a word").to_owned()).collect();
         let kinds: Vec<String> = kinds.into_iter().collect();
-        assert_eq!(kinds, ["FailingDisk", "Kill", "Partition", "Pause", "PowerLoss", "SlowDisk"]);
+        assert_eq!(
+            kinds,
+            ["FailingDisk", "HangingSystemDisk", "Kill", "KillTolerated", "Partition", "Pause", "PowerLoss", "SlowDisk"]
+        );
         let unaffected = plans.iter().filter(|plan| plan.left_broken.is_empty()).count();
-        assert!((40..=60).contains(&unaffected), "{unaffected} of 100 plans have no persistent faults");
+        assert!((30..=45).contains(&unaffected), "{unaffected} of 100 plans have no persistent faults");
     }
 
     #[test]

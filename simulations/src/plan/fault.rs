@@ -114,6 +114,16 @@ pub enum FaultKind {
     /// The home of an archive loses an object that the leftover of its last move has, while the cleanup is not yet requested.
     /// `choice` selects the object and the bit, and wraps around. Nothing happens if there is no such object.
     DamagedHome { accident: Accident, choice: u64 },
+    /// All work on the system disk of a machine hangs, including the syncs of an authority node.
+    HangingSystemDisk { host: String },
+    /// An authority node is killed, and the last write to its log is lost although it was synced. It restarts at the end.
+    DamagedLogTail { process: String },
+    /// Like `LateNode`, for a node that never votes.
+    NonVotingNode { process: String },
+    /// Operators assign an authority node to a new site, and prefer that site for the leader.
+    PreferredLeader { process: String },
+    /// Only in `left_broken`: after the first recovery, as many working voters are killed as the status claims to tolerate.
+    KillTolerated,
 }
 
 /// How a disk loses an object.
@@ -167,7 +177,16 @@ pub(super) struct Named<'a> {
 impl FaultKind {
     /// Reports whether operators repair the fault. It then lasts until they have.
     pub const fn is_repaired_by_operators(&self) -> bool {
-        matches!(self, Self::NodeDataLoss { .. } | Self::RetiredNode { .. } | Self::LostServer { .. } | Self::LateNode { .. })
+        let replaces = matches!(self, Self::NodeDataLoss { .. } | Self::RetiredNode { .. } | Self::LostServer { .. });
+        replaces || self.joining_node().is_some() || matches!(self, Self::DamagedLogTail { .. } | Self::PreferredLeader { .. })
+    }
+
+    /// The process of the authority node that joins by this fault, and not during the setup.
+    pub fn joining_node(&self) -> Option<&str> {
+        match self {
+            Self::LateNode { process } | Self::NonVotingNode { process } => Some(process),
+            _ => None,
+        }
     }
 
     /// Reports whether the fault affects links, and no machine.
@@ -180,6 +199,7 @@ impl FaultKind {
             FaultKind::PowerLossEverywhere
             | FaultKind::IsolateLeader
             | FaultKind::KillLeader
+            | FaultKind::KillTolerated
             | FaultKind::DamagedHome { .. }
             | FaultKind::FaultyChannel { .. } => Named::default(),
             FaultKind::Kill { process }
@@ -189,6 +209,9 @@ impl FaultKind {
             | FaultKind::RetiredNode { process }
             | FaultKind::LostServer { process }
             | FaultKind::LateNode { process }
+            | FaultKind::NonVotingNode { process }
+            | FaultKind::DamagedLogTail { process }
+            | FaultKind::PreferredLeader { process }
             | FaultKind::BrokenProgram { process, .. } => Named { process: Some(process), ..Named::default() },
             FaultKind::Partition { hosts } => Named { hosts: hosts.iter().map(String::as_str).collect(), ..Named::default() },
             FaultKind::OneWay { from: one, to: other }
@@ -202,6 +225,7 @@ impl FaultKind {
             | FaultKind::ClockJump { host, .. }
             | FaultKind::ClockDrift { host, .. }
             | FaultKind::SlowDisk { host, .. }
+            | FaultKind::HangingSystemDisk { host }
             | FaultKind::HangingDisks { host } => Named { hosts: vec![host], ..Named::default() },
             FaultKind::FullDisk { host, path }
             | FaultKind::ReadOnlyDisk { host, path }

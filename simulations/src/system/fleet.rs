@@ -8,6 +8,7 @@ mod environment;
 mod members;
 mod programs;
 mod servers;
+mod sites;
 
 use std::path::{Path, PathBuf};
 use std::sync::atomic::Ordering;
@@ -167,8 +168,8 @@ impl Fleet {
                 let location = ProcessLocation { process: name, host, index, programs, receivers: receivers.clone() };
                 match process.role {
                     Role::Authority => {
-                        let founds = authority_nodes.is_empty();
-                        authority_nodes.push(AuthorityNode::install(location, founds, shared, license_key, &secrets));
+                        let (founds, votes) = (authority_nodes.is_empty(), simulation.plan.is_voter(&process.name));
+                        authority_nodes.push(AuthorityNode::install(location, founds, votes, shared, license_key, &secrets));
                     }
                     Role::StorageServer => {
                         let own = |path: &&String| path.contains(&format!("/{}/", process.name));
@@ -200,8 +201,7 @@ impl Fleet {
     pub async fn set_up(&self, plan: &Plan) -> Result<ClientCredentials, SetUpError> {
         let credentials = self.found().await?;
         let client = self.client("set-up", &credentials, 0);
-        let is_late = |node: &&AuthorityNode| plan.faults.iter().any(|fault| fault.kind == node.late_join_fault());
-        for node in self.authority_nodes[1..].iter().filter(|node| !is_late(node)) {
+        for node in self.authority_nodes[1..].iter().filter(|node| !plan.joins_late(&node.location.process)) {
             self.add_node(&client, node).await?;
         }
         let destination = self.create_site(&client, "Home", "Main").await?;

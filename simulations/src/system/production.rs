@@ -2,6 +2,7 @@
 
 mod archives;
 mod notifications;
+mod tolerance;
 mod upgrades;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -105,7 +106,11 @@ impl Production {
             FaultKind::LostServer { process } => {
                 fleet.replace(simulation, &self.operator(process), process, duration, due_fault).await
             }
-            FaultKind::LateNode { process } => fleet.join_late(&self.operator(process), process, due_fault).await,
+            FaultKind::LateNode { process } | FaultKind::NonVotingNode { process } => {
+                fleet.join_late(&self.operator(process), process, due_fault).await
+            }
+            FaultKind::DamagedLogTail { process } => fleet.damage_log_tail(simulation, process, duration, due_fault).await,
+            FaultKind::PreferredLeader { process } => fleet.prefer_as_leader(&self.operator(process), process, due_fault).await,
             _ => Ok(()),
         };
         repaired.map_err(|error| InvariantViolation::new("repair", format_args!("cannot repair {kind:?}: {error}")))
@@ -264,6 +269,14 @@ impl SystemUnderTest for Production {
             self.wait_for_convergence(simulation, core).await?;
         }
         self.invariants().verify(self.fleet(), core)
+    }
+
+    fn kill_tolerated<'a>(
+        &'a self,
+        simulation: &'a Simulation,
+        core: &'a BTreeSet<&str>,
+    ) -> LocalBoxFuture<'a, Result<(), InvariantViolation>> {
+        Box::pin(self.check_tolerance(simulation, core))
     }
 
     async fn check_history(&self, simulation: &Arc<Simulation>) -> Result<(), InvariantViolation> {

@@ -180,7 +180,8 @@ fn kinds(plan: &Plan) -> Vec<(FaultKind, EffectCheck)> {
         (slow(client_host(), host()), text("operation", "Err(Elapsed".to_owned())),
         (FaultKind::ClockJump { host: host(), by_ms: -60_000 }, moved(-60_050..=-59_950)),
         (FaultKind::ClockDrift { host: host(), ppm: 50_000 }, moved(100..=200)),
-        (FaultKind::SlowDisk { host: host(), within_ms: 2_000 }, slows("log", answered)),
+        (FaultKind::SlowDisk { host: host(), within_ms: 2_000 }, slows("log", answered.clone())),
+        (FaultKind::HangingSystemDisk { host: host() }, ended("log", answered)),
         (FaultKind::HangingDisks { host: storage() }, ended("log", format!("read the disk label disk={} ", one()))),
         (FaultKind::FullDisk { host: host(), path: "/".to_owned() }, text("host", failed.clone())),
         (FaultKind::ReadOnlyDisk { host: host(), path: "/".to_owned() }, text("host", failed.clone())),
@@ -201,8 +202,9 @@ fn each_fault_takes_effect_and_ends() {
     let plan = plan_without_faults();
     assert_eq!(run_traced(&plan).0.result, Ok(()));
     let kinds = kinds(&plan);
-    // These have no duration, and tests of their own.
-    let instant = ["reset", "damaged_home"].map(str::to_owned);
+    // These have no duration or need the production fleet, and have tests of their own.
+    let instant =
+        ["reset", "damaged_home", "damaged_log_tail", "non_voting_node", "preferred_leader", "kill_tolerated"].map(str::to_owned);
     let tried: BTreeSet<String> = kinds.iter().map(|(kind, _)| kind_name(kind)).chain(instant).collect();
     assert_eq!(tried, variants::of::<FaultKind>().iter().map(|name| (*name).to_owned()).collect());
     for (kind, shows) in kinds.into_iter().step_by(scaled(4, 1)) {

@@ -84,6 +84,36 @@ fn node_catches_up_from_below_the_floor() {
     }
 }
 
+/// Five voters 400 ms apart with default settings, and a sixth node that does not vote. The leader moves to a preferred node, whose
+/// log is then damaged. With one disk hanging, the status claims to tolerate one more failure, and is right.
+#[test]
+fn distant_nodes_survive_what_their_status_claims() {
+    let overrides = FleetOverrides { authority_nodes: Some(6), storage_servers: Some(1), tls: Some(false) };
+    let mut plan = Plan::of_seed_as(0, overrides).without_items();
+    plan.topology.distances.latency_ms = vec![vec![1, 200, 200], vec![200, 1, 200], vec![200, 200, 1]];
+    (0..).zip(&mut plan.topology.hosts).for_each(|(index, host)| host.site = index % 3);
+    let node = |number: u64| format!("authority-{number}");
+    let faults = vec![
+        Fault { at_ms: 0, for_ms: 0, kind: FaultKind::NonVotingNode { process: node(6) } },
+        Fault { at_ms: 1_000, for_ms: 0, kind: FaultKind::PreferredLeader { process: node(2) } },
+        Fault { at_ms: 100_000, for_ms: 1_000, kind: FaultKind::DamagedLogTail { process: node(2) } },
+    ];
+    let left_broken = vec![FaultKind::HangingSystemDisk { host: "a3".to_owned() }, FaultKind::KillTolerated];
+    let knobs = Knobs { first_release: 1, followers: 0, ..plan.knobs.clone() };
+    let trace = trace_of(&Plan { duration_ms: 110_000, knobs, faults, left_broken, ..plan });
+    assert_in_order(
+        &trace,
+        &[
+            " authority_node.joined_as_learner ",
+            " site.leader_rank_set ",
+            " a2 authority-2 leader.elected",
+            " fault DamagedLogTail ",
+            "log repaired",
+            " the status claims to tolerate 1 failures",
+        ],
+    );
+}
+
 #[test]
 fn moves_survive_a_kill_at_every_point() {
     crash_at_every_point(Crash::Exit);

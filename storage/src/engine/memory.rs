@@ -37,6 +37,8 @@ struct Disk {
     durable: Spaces,
     /// The batches that were written since the last sync, oldest first.
     unsynced: VecDeque<Batch>,
+    /// See [`Engine::needs_repair`].
+    needs_repair: bool,
     counters: EngineCounters,
     failing_write: Option<u64>,
     failing_sync: Option<u64>,
@@ -60,10 +62,15 @@ impl MemoryEngine {
         for batch in disk.unsynced.iter().take(kept) {
             durable.apply(batch);
         }
-        MemoryEngine {
-            failure_latch: Arc::default(),
-            disk: Arc::new(Mutex::new(Disk { written: durable.clone(), durable, ..Disk::default() })),
-        }
+        let disk = Disk { written: durable.clone(), durable, needs_repair: disk.needs_repair, ..Disk::default() };
+        MemoryEngine { failure_latch: Arc::default(), disk: Arc::new(Mutex::new(disk)) }
+    }
+
+    /// Drops the last durable batch and all after it, as RocksDB does if that batch is damaged. The engine must not be in use.
+    pub fn damage_last_write(&self) {
+        let mut disk = self.disk();
+        disk.durable.revert_last_batch();
+        (disk.written, disk.unsynced, disk.needs_repair) = (disk.durable.clone(), VecDeque::new(), true);
     }
 
     /// The engine as another process opens it: with all written data, and without the earlier failure.
@@ -130,6 +137,15 @@ impl MemoryEngine {
 }
 
 impl Engine for MemoryEngine {
+    fn needs_repair(&self) -> bool {
+        self.disk().needs_repair
+    }
+
+    fn confirm_repair(&self) -> Result<(), StorageError> {
+        self.disk().needs_repair = false;
+        Ok(())
+    }
+
     fn get(&self, space: Space, key: &[u8]) -> Result<Option<Bytes>, StorageError> {
         self.failure_latch.check()?;
         Ok(self.disk().written.of(space).get(key).cloned())
@@ -190,6 +206,8 @@ impl Engine for MemoryEngine {
 #[derive(Debug, Clone, Default)]
 struct Spaces {
     maps: [BTreeMap<Bytes, Bytes>; Space::ALL.len()],
+    /// The keys that the last batch has changed, in order, each with its former value.
+    replaced: Vec<(Space, Bytes, Option<Bytes>)>,
 }
 
 impl Spaces {
@@ -198,22 +216,36 @@ impl Spaces {
     }
 
     fn apply(&mut self, batch: &Batch) {
+        self.replaced.clear();
         for operation in batch.operations() {
             match operation {
-                Operation::Put { space, key, value } => {
-                    self.maps[*space as usize].insert(key.clone(), value.clone());
-                }
-                Operation::Delete { space, key } => {
-                    self.maps[*space as usize].remove(key);
-                }
+                Operation::Put { space, key, value } => self.change(*space, key.clone(), Some(value.clone())),
+                Operation::Delete { space, key } => self.change(*space, key.clone(), None),
                 Operation::DeleteRange { space, from, to } => {
-                    let map = &mut self.maps[*space as usize];
-                    let removed: Vec<Bytes> = map.range(from.clone()..to.clone()).map(|(key, _)| key.clone()).collect();
-                    for key in removed {
-                        map.remove(&key);
-                    }
+                    let removed: Vec<Bytes> =
+                        self.of(*space).range(from.clone()..to.clone()).map(|(key, _)| key.clone()).collect();
+                    removed.into_iter().for_each(|key| self.change(*space, key, None));
                 }
             }
+        }
+    }
+
+    fn change(&mut self, space: Space, key: Bytes, value: Option<Bytes>) {
+        let former = self.set(space, key.clone(), value);
+        self.replaced.push((space, key, former));
+    }
+
+    fn revert_last_batch(&mut self) {
+        while let Some((space, key, former)) = self.replaced.pop() {
+            self.set(space, key, former);
+        }
+    }
+
+    fn set(&mut self, space: Space, key: Bytes, value: Option<Bytes>) -> Option<Bytes> {
+        let map = &mut self.maps[space as usize];
+        match value {
+            Some(value) => map.insert(key, value),
+            None => map.remove(&key),
         }
     }
 }

@@ -6,7 +6,7 @@
 use std::time::Duration;
 
 use bursar_domain::{
-    AuthorityNodeId, Cursor, Epoch, Event, Revision, Sealed, State,
+    AuthorityNodeId, Cursor, Epoch, Event, Revision, Sealed,
     authority_node::{AuthorityNode, Intent},
     cluster,
 };
@@ -15,6 +15,7 @@ use bursar_raft::Node;
 use futures_util::{StreamExt, stream::FuturesUnordered};
 use serde::{Deserialize, Serialize};
 use tokio::time::timeout;
+use tracing::warn;
 
 const TIMEOUT: Duration = Duration::from_secs(8);
 /// More events than one recovery has before it removes the last node.
@@ -49,12 +50,22 @@ pub(crate) struct LeftBehind {
     reached: Cursor,
 }
 
-/// Tells the other nodes of `state` where it ends. Returns what they lack of it.
-pub(crate) async fn send(dialer: &Dialer, state: &State, own: AuthorityNodeId) -> Option<LeftBehind> {
+/// What the cluster has of the events of a removed node.
+pub(crate) enum Verdict {
+    Complete,
+    Incomplete(LeftBehind),
+    /// No node that knows of the removal has responded.
+    Unknown,
+}
+
+/// Tells the other nodes where the history of `node` ends.
+pub(crate) async fn send(dialer: &Dialer, node: &Node) -> Verdict {
+    let reached = node.end_of_history().await.inspect_err(|error| warn!(%error, "cannot find the last event of this node"));
+    let (Ok(reached), state, own) = (reached, node.latest(), node.id()) else { return Verdict::Unknown };
     let exchange = async |other: &AuthorityNode| {
         let address = other.peer_address.as_str().parse().ok()?;
         let mut link = dialer.dial(&address, Member::authority(other.id.0), None, Lane::Farewell, TIMEOUT).await.ok()?;
-        link.writer.send(&Farewell { reached: state.cursor() }).await.ok()?;
+        link.writer.send(&Farewell { reached }).await.ok()?;
         link.reader.receive::<Response>().await.ok()
     };
     let others = state.authority_nodes().iter().filter(|row| row.id != own && row.intent.is_present());
@@ -64,12 +75,12 @@ pub(crate) async fn send(dialer: &Dialer, state: &State, own: AuthorityNodeId) -
     }
     while let Some(response) = responses.next().await {
         match response {
-            Ok(Some(Response::LeftBehind(left_behind))) => return Some(left_behind),
-            Ok(Some(Response::Removed)) => return None,
+            Ok(Some(Response::LeftBehind(left_behind))) => return Verdict::Incomplete(left_behind),
+            Ok(Some(Response::Removed)) => return Verdict::Complete,
             Ok(Some(Response::Member) | None) | Err(_) => {}
         }
     }
-    None
+    Verdict::Unknown
 }
 
 /// Raises the alert for the events that only the caller has.

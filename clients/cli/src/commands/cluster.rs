@@ -8,6 +8,7 @@ mod license_key;
 mod provider;
 mod retention;
 
+use bursar_domain::text::comparison_key;
 use bursar_wire::{
     Client, ClientError,
     cluster::{EditMember, Invitation, InviteMember, IssuedInvitation, Leadership, Member, MemberIntent, TransferLeadership},
@@ -233,7 +234,7 @@ async fn find_member(session: &Session<'_>, reference: &str) -> Result<Member, F
         let addressed = member.api_address == reference || member.peer_address == reference;
         // A number is always an ID.
         let is_named =
-            number.is_none() && member.name.as_ref().is_some_and(|name| name.to_lowercase() == reference.to_lowercase());
+            number.is_none() && member.name.as_ref().is_some_and(|name| comparison_key(name) == comparison_key(reference));
         // The address or the name of a former member may be in use by another one.
         Some(member.id) == number || (addressed || is_named) && member.intent != MemberIntent::Removed
     };

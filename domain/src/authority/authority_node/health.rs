@@ -12,6 +12,7 @@ use crate::{
     draft::Draft,
     nouns::{AuthorityNodeId, ObjectRef},
     rejection::Rejection,
+    state::State,
     store_point::Shortage,
     text::Text,
 };
@@ -109,8 +110,7 @@ pub(super) fn report_stall(draft: &mut Draft<'_>, node: AuthorityNodeId, stall: 
 pub(super) fn report_elections(draft: &mut Draft<'_>, node: AuthorityNodeId, count: u32) -> Outcome {
     let state = draft.state();
     existing(state, node)?;
-    let is_firing = state.alerts().find(&(Kind::FrequentElections, ObjectRef::Cluster)).is_some_and(|alert| alert.is_firing());
-    if count >= FREQUENT_ELECTIONS && !is_firing {
+    if count >= FREQUENT_ELECTIONS && !is_firing(state, Kind::FrequentElections, ObjectRef::Cluster) {
         let detail = format!("{count} elections in {} minutes", RECENT_ELECTIONS_MS / 60_000);
         alert::raise_incident(draft, Kind::FrequentElections, ObjectRef::Cluster, Reason::LeaderLost, &detail);
     }
@@ -121,8 +121,7 @@ pub(super) fn report_elections(draft: &mut Draft<'_>, node: AuthorityNodeId, cou
 pub(super) fn report_left_behind(draft: &mut Draft<'_>, node: AuthorityNodeId, common: Cursor, reached: Cursor) -> Outcome {
     let state = draft.state();
     let address = &state.authority_nodes().get(node).ok_or(Rejection::NotFound { object: node.into() })?.peer_address;
-    let is_firing = state.alerts().find(&(Kind::HistoryLost, ObjectRef::Cluster)).is_some_and(|alert| alert.is_firing());
-    if reached > common && !is_firing {
+    if reached > common && !is_firing(state, Kind::HistoryLost, ObjectRef::Cluster) {
         let detail = format!("this cluster continued after {common}, but {node} at {address} has the events up to {reached}");
         alert::raise_incident(draft, Kind::HistoryLost, ObjectRef::Cluster, Reason::ClusterSplit, &detail);
     }
@@ -133,10 +132,14 @@ pub(super) fn report_left_behind(draft: &mut Draft<'_>, node: AuthorityNodeId, c
 pub(super) fn report_corruption(draft: &mut Draft<'_>, node: AuthorityNodeId, detail: &str) -> Outcome {
     let state = draft.state();
     existing(state, node)?;
-    if state.alerts().find(&(Kind::CorruptionFound, node.into())).is_some_and(|alert| alert.is_firing()) {
+    if is_firing(state, Kind::CorruptionFound, node.into()) {
         return Ok(Reply::unchanged(node));
     }
     let detail = Text::of_output(detail, DETAIL_CHARACTERS_MAX);
     alert::raise_incident(draft, Kind::CorruptionFound, node.into(), Reason::DamagedData, detail.as_str());
     Ok(Reply::changed(node))
+}
+
+fn is_firing(state: &State, kind: Kind, subject: ObjectRef) -> bool {
+    state.alerts().find(&(kind, subject)).is_some_and(|alert| alert.is_firing())
 }

@@ -16,8 +16,9 @@ impl Votes {
     pub(super) fn check_new(&mut self, fleet: &Fleet, election_events: &[ElectionEvent]) -> Result<(), InvariantViolation> {
         for member in &fleet.authority_nodes {
             let process = &member.location.process;
-            // A node that has lost its data has no votes to keep until it is a new member.
-            if member.has_lost_data() {
+            // A node that has lost its data has no votes to keep until it is a new member. A damaged write may have
+            // held a vote; `one-leader` checks that the node does not vote twice all the same.
+            if member.has_lost_data() || member.has_damaged_log() {
                 self.durable.remove(process);
                 continue;
             }

@@ -92,6 +92,15 @@ impl HostEngine {
 }
 
 impl Engine for HostEngine {
+    fn needs_repair(&self) -> bool {
+        self.inner.needs_repair()
+    }
+
+    fn confirm_repair(&self) -> Result<(), StorageError> {
+        self.check("write", DiskOperation::Write)?;
+        self.inner.confirm_repair()
+    }
+
     fn get(&self, space: Space, key: &[u8]) -> Result<Option<Bytes>, StorageError> {
         self.check("read", DiskOperation::Read)?;
         self.inner.get(space, key)

@@ -18,11 +18,12 @@ use super::{
 };
 use crate::checks::secrets::Secrets;
 use crate::machine::host::Program;
-use crate::plan::{FaultKind, Loss};
+use crate::plan::Loss;
 
 /// An authority node. After it has lost its data, the process continues as a new member of the cluster.
 pub struct AuthorityNode {
     pub location: ProcessLocation,
+    pub(super) votes: bool,
     /// The invitation to join the cluster. The first node needs none.
     pub(super) invitation: Arc<watch::Sender<Option<Invitation>>>,
     pub(super) lifecycle: Arc<Mutex<Lifecycle>>,
@@ -36,6 +37,7 @@ pub(super) struct Lifecycle {
     pub initialisation: Initialisation,
     /// The data that it has lost. Its state is then not compared with that of the others until it is a new member.
     pub lost: Option<Loss>,
+    pub has_damaged_log: bool,
     pub starts: u32,
     pub node: Option<Node>,
     /// The backup taken at the last start.
@@ -94,9 +96,9 @@ impl AuthorityNode {
         lock(&self.lifecycle).lost.is_some()
     }
 
-    /// The fault that makes this node join late.
-    pub(super) fn late_join_fault(&self) -> FaultKind {
-        FaultKind::LateNode { process: self.location.process.clone() }
+    /// Reports whether the last write to its log was lost, and is not repaired yet.
+    pub fn has_damaged_log(&self) -> bool {
+        lock(&self.lifecycle).has_damaged_log
     }
 
     /// The private key of the cluster's certificate authority, in PEM form. `None` before the node has joined.
@@ -108,13 +110,15 @@ impl AuthorityNode {
     pub(super) fn install(
         location: ProcessLocation,
         founds: bool,
+        votes: bool,
         shared: SharedSettings,
         license_key: &Arc<MasterLicenseKey>,
         secrets: &Secrets,
     ) -> Self {
         let initialisation = if founds { Initialisation::Found } else { Initialisation::Join };
-        let lifecycle = Lifecycle { id: None, initialisation, lost: None, starts: 0, node: None, backup: None };
-        let node = Self { location, invitation: Arc::default(), lifecycle: Arc::new(Mutex::new(lifecycle)) };
+        let lifecycle =
+            Lifecycle { id: None, initialisation, lost: None, has_damaged_log: false, starts: 0, node: None, backup: None };
+        let node = Self { location, votes, invitation: Arc::default(), lifecycle: Arc::new(Mutex::new(lifecycle)) };
         let program = node.program(shared, license_key, secrets);
         node.location.host.install(&node.location.process, Some(shared.restart_after), program);
         node

@@ -3,6 +3,7 @@
 
 use std::time::Duration;
 
+use bursar_storage::engine::Engine;
 use bursar_wire::client::{Change, Client};
 use bursar_wire::cluster::{InviteMember, IssuedInvitation, Member, MemberIntent};
 use bursar_wire::invitation::Invitation;
@@ -20,12 +21,16 @@ use crate::simulation::Simulation;
 const STOP_DELAY: Duration = Duration::from_millis(100);
 
 impl Fleet {
-    /// Adds a node that is not a member, and returns when it is a voter. Retries every step that fails.
+    /// Adds a node that is not a member, and returns when it has joined. Retries every step that fails.
     pub(super) async fn add_node(&self, client: &Client, node: &AuthorityNode) -> Result<(), SetUpError> {
         let former = node.id();
-        let invited = until("a node is invited", async || {
-            client.post("cluster/members", &InviteMember::default(), Change::default()).await.ok()
-        });
+        let invite = match node.votes {
+            true => InviteMember::default(),
+            false => {
+                InviteMember { non_voting: Some(true), name: Some(node.location.process.clone()), ..InviteMember::default() }
+            }
+        };
+        let invited = until("a node is invited", async || client.post("cluster/members", &invite, Change::default()).await.ok());
         let invited: IssuedInvitation = checked("inviting a node", invited.await?.json())?;
         let token = invited.join_token.expose();
         let invitation: Invitation = token.parse().expect("the API issues valid join tokens");
@@ -125,6 +130,37 @@ impl Fleet {
         self.add_node(client, node).await.map_err(not_repaired)
     }
 
+    /// Kills an authority node for `duration`, and damages the last write to its log. Returns when the node has repaired it: if two
+    /// nodes lost the same write, it could be lost for good. Does nothing in the same cases as [`lose_data`](Self::lose_data).
+    ///
+    /// # Errors
+    /// If the node does not repair its log.
+    pub async fn damage_log_tail(
+        &self,
+        simulation: &Simulation,
+        process: &str,
+        duration: Duration,
+        due_fault: &mut DueFault<'_>,
+    ) -> Result<(), SetUpError> {
+        let node = self.node_of(process);
+        let host = &node.location.host;
+        let log = || host.disks().store(&node.location.root().join("log")).expect("a member has a log");
+        let _guard = self.membership_change.lock().await;
+        if simulation.elapsed() >= simulation.plan.duration() || node.id() == 0 {
+            return Ok(());
+        }
+        host.disable(process);
+        sleep(STOP_DELAY).await;
+        lock(&node.lifecycle).has_damaged_log = true;
+        log().damage_last_write();
+        due_fault.record_injection();
+        sleep(duration).await;
+        host.enable(process);
+        until("a node has repaired its log", async || (!log().needs_repair()).then_some(())).await?;
+        lock(&node.lifecycle).has_damaged_log = false;
+        Ok(())
+    }
+
     /// Removes an authority node from the cluster while it runs, and waits for `duration`: it must end, and stay down after
     /// restarts. Then erases its data, and adds it again with a new id. Does nothing if the plan's duration has passed while
     /// another node was being replaced, or if the node is no member yet.
@@ -201,6 +237,6 @@ async fn member(client: &Client, id: u64) -> Option<Member> {
     client.get(&path_of(id), &ReadQuery::default()).await.ok()?.json().ok()
 }
 
-fn path_of(id: u64) -> String {
+pub(super) fn path_of(id: u64) -> String {
     format!("cluster/members/{id}")
 }
