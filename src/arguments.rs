@@ -227,7 +227,7 @@ pub struct Recover {
     /// Confirm that all other nodes are permanently removed, and that changes may be lost
     #[arg(short, long)]
     pub yes: bool,
-    /// Recover although most storage servers do not answer, or one of them knows a later epoch
+    /// Recover although at least half of the storage servers do not answer, or one of them knows a later epoch
     #[arg(long)]
     pub force: bool,
     /// Also write a new setup secret, which creates an administrator

@@ -172,6 +172,26 @@ fn distant_nodes_form_a_cluster_and_replace_a_lost_leader() {
 
 #[test]
 #[ignore = "slow: runs in make test-full"]
+fn broken_route_between_followers_is_reported() {
+    at_sites(
+        &["Frankfurt", "Virginia", "Singapore"],
+        |_, _| 2,
+        async |sites| {
+            let leader = sites.healthy().await.node.id;
+            let [one, other] = sites.fleet.others(leader)[..] else { panic!("three nodes") };
+            sites.network.cut(one, other);
+            sites.network.cut(other, one);
+            let is_reported = |status: &Status| status.checks.iter().any(|check| check.code == "members_disconnected");
+            let status = until("the route is reported", async || sites.fleet.status_of(leader).await.filter(is_reported)).await;
+            assert_eq!((status.health, status.fault_tolerance.voters_reachable), (Grade::Warn, Some(2)));
+            sites.network.heal();
+            sites.healthy().await;
+        },
+    );
+}
+
+#[test]
+#[ignore = "slow: runs in make test-full"]
 fn defaults_work_at_2_ms() {
     at_sites(&CONTINENTS, |_, _| 2, async |sites| sites.stay_idle_and_lose_each_site().await);
 }

@@ -31,16 +31,11 @@ struct Prometheus {
 
 impl Prometheus {
     fn start(fleet: &Fleet) -> Self {
-        let targets: Vec<_> = fleet.ids().into_iter().map(|node| fleet.node(node).api.trim_start_matches("https://")).collect();
+        let targets: Vec<_> = fleet.ids().into_iter().map(|node| fleet.node(node).api.trim_start_matches("http://")).collect();
         let settings = json!({
             "global": { "scrape_interval": "1s", "evaluation_interval": "1s" },
             "rule_files": [format!("{MONITORING}/prometheus-rules.yml")],
-            "scrape_configs": [{
-                "job_name": "bursar",
-                "scheme": "https",
-                "tls_config": { "ca_file": fleet.node(1).dir.join("ca.crt") },
-                "static_configs": [{ "targets": targets }],
-            }],
+            "scrape_configs": [{ "job_name": "bursar", "static_configs": [{ "targets": targets }] }],
         });
         let [file, data, log] = ["prometheus.yml", "prometheus", "prometheus.log"].map(|name| fleet.folder().join(name));
         fs::write(&file, settings.to_string()).expect("a writable directory");

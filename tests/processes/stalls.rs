@@ -3,6 +3,7 @@
 use std::fs;
 
 use bursar_wire::{
+    alerts::Alert,
     client::Change,
     status::{Grade, MemberStall, Status},
 };
@@ -77,6 +78,21 @@ async fn damaged_end_of_a_log_is_restored_before_the_node_votes() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn only_voter_reports_a_damaged_end_of_its_log() {
+    let mut fleet = Fleet::start();
+    for node in ["2", "3"] {
+        assert!(fleet.run_command(["cluster", "remove", node, "--wait", "--yes"]).status.success());
+    }
+    write(&fleet, &[1], "perhaps lost").await;
+    fleet.kill_all();
+    damage_last_record(&fleet, 1);
+    fleet.restart(1);
+    let is_reported =
+        |alert: &Alert| alert.kind.as_str() == "corruption_found" && alert.text.contains("no other voter has a copy");
+    until("the alert", async || open_alerts(&fleet).await.into_iter().find(is_reported)).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn running_leader_sends_a_lost_record_again() {
     let mut fleet = Fleet::start();
     let leader = fleet.leader_term().await.leader;
@@ -94,7 +110,7 @@ async fn running_leader_sends_a_lost_record_again() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn leader_with_a_hung_disk_hands_over_and_does_not_count() {
+async fn leader_with_a_hung_disk_is_replaced_and_does_not_count() {
     let Some(shim) = Shim::build() else { return };
     let mut fleet = Fleet::start();
     set_node_down_threshold(&fleet.client(), 5_000).await;

@@ -18,6 +18,8 @@ pub(super) fn of(
             by_site.entry(site).or_default().extend(voters.get(&node.id));
         }
     }
+    // A voter without a site may be at any of them.
+    let working = working.filter(|_| voters.iter().all(|voter| by_site.values().any(|own| own.contains(voter))));
     let tolerance = |(site, own): (SiteId, BTreeSet<_>)| SiteTolerance {
         site: site.0,
         name: state.name_of(site.into()).filter(|_| is_visible(site)),

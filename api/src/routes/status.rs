@@ -189,8 +189,23 @@ fn is_working(node: &NodeStatus, voter: AuthorityNodeId) -> bool {
     responds && node.observations.stall(voter).is_none_or(|stall| stall == Stall::Commit)
 }
 
+/// Of two followers that cannot reach each other, only one counts, because they cannot elect a leader together. The present leader
+/// needs no such link, so this never makes the voters fewer than a quorum.
 fn working_voters(leader: &NodeStatus) -> BTreeSet<AuthorityNodeId> {
-    leader.voters.iter().copied().filter(|voter| is_working(leader, *voter)).collect()
+    let mut working: BTreeSet<_> = leader.voters.iter().copied().filter(|voter| is_working(leader, *voter)).collect();
+    for (one, other) in broken_links(leader) {
+        if working.contains(&one) && working.len() > leader.voters.len() / 2 + 1 {
+            working.remove(&other);
+        }
+    }
+    working
+}
+
+/// The pairs of working followers that cannot reach each other.
+fn broken_links(leader: &NodeStatus) -> Vec<(AuthorityNodeId, AuthorityNodeId)> {
+    let followers = || leader.voters.iter().copied().filter(|voter| *voter != leader.id && is_working(leader, *voter));
+    let pairs = followers().flat_map(|one| followers().filter(move |other| one < *other).map(move |other| (one, other)));
+    pairs.filter(|(one, other)| leader.observations.is_link_broken(*one, *other)).collect()
 }
 
 fn fault_tolerance(node: &NodeStatus) -> FaultTolerance {
@@ -241,6 +256,15 @@ fn checks(node: &NodeStatus, members: &[MemberStatus], now: Timestamp) -> Vec<Ch
             None => {}
         }
     }
+    for (one, other) in broken_links(node) {
+        let summary = format!("There is no connection between {one} and {other}, so they cannot elect a leader together.");
+        checks.push(check(
+            "members_disconnected",
+            Grade::Warn,
+            summary,
+            "Check the route and the firewalls between their peer addresses.",
+        ));
+    }
     let voters = node.voters.len();
     if voters == 2 {
         let summary = "The cluster has two voters: if either of them fails, the quorum is lost.".to_owned();
@@ -288,7 +312,10 @@ fn stalled_member(member: &MemberStatus, stall: Stall) -> Check {
     let MemberStatus { id, peer_address, .. } = member;
     let remedy = match stall {
         Stall::Disk => format!("Check the disk with its data directory. If the disk is lost, run `bursar cluster remove {id}`."),
-        Stall::LogRepair => "Start all other voters. The node then gets the end of its log from them.".to_owned(),
+        Stall::LogRepair => format!(
+            "Start all other voters. The node then gets the end of its log from them. If one of them is lost or was removed, run \
+             `bursar cluster remove {id}`, and let the machine join again."
+        ),
         Stall::Behind => "Wait if it is receiving a snapshot. Otherwise check its log, its disk and its network.".to_owned(),
         Stall::Commit => "Check the disks and the network of the other voters.".to_owned(),
     };
@@ -414,6 +441,20 @@ mod tests {
         assert_eq!(health(&leader_of(&[1, 2, 3], None), &[]), Grade::Unknown);
         assert_eq!(health(&leader_of(&[1, 2, 3], Some(7)), &[]), Grade::Ok);
         assert_eq!(health(&NodeStatus { role: RaftRole::Follower, ..leader_of(&[1, 2, 3], None) }, &[]), Grade::Unknown);
+    }
+
+    #[test]
+    fn followers_without_a_link_tolerate_no_failure() {
+        let mut leader = leader_of(&[1, 2, 3], Some(0));
+        let [second, third] = [2, 3].map(AuthorityNodeId);
+        leader.peers = [second, third].map(|id| PeerStatus { id, matched: None, lag: Some(0), last_ack_ms: Some(0) }).into();
+        let mut misses = |from, to| {
+            leader.observations.reports.entry(from).or_default().unreachable.insert(to);
+            let codes: Vec<_> = checks(&leader, &[], Timestamp(0)).into_iter().map(|check| check.code).collect();
+            (fault_tolerance(&leader).voters_reachable, codes.join(" "))
+        };
+        assert_eq!(misses(second, third), (Some(3), String::new()), "node 3 may have just started");
+        assert_eq!(misses(third, second), (Some(2), "members_disconnected".to_owned()));
     }
 
     #[test]

@@ -23,10 +23,11 @@ pub async fn report_disk(node: &Node, shortage: Option<Shortage>) {
     report(node, "disk", node.id().into(), authority_node::Command::ReportDisk { node: node.id(), shortage }.into()).await;
 }
 
-/// Raises the alert for the events up to `reached` that only the removed node `other` has.
-pub async fn report_left_behind(node: &Node, other: AuthorityNodeId, common: Cursor, reached: Cursor) {
+/// Raises the alert for the events up to `reached` that only the removed node `other` has. Returns whether the report
+/// needs no repetition.
+pub async fn report_left_behind(node: &Node, other: AuthorityNodeId, common: Cursor, reached: Cursor) -> bool {
     let command = authority_node::Command::ReportLeftBehind { node: other, common, reached };
-    report(node, "left-behind", other.into(), command.into()).await;
+    report(node, "left-behind", other.into(), command.into()).await
 }
 
 /// Raises the alert for frequent elections, if this node has seen enough of them.
@@ -36,17 +37,19 @@ pub(crate) async fn report_elections(node: &Node, count: u32) {
 }
 
 /// Submits the report of an incident. `name` keeps its request id apart from those of other reports about the same subject.
-pub(crate) async fn report(node: &Node, name: &'static str, subject: ObjectRef, command: Command) {
+/// Returns `false` if it may not be recorded.
+pub(crate) async fn report(node: &Node, name: &'static str, subject: ObjectRef, command: Command) -> bool {
     let (state, actor) = (node.latest(), Actor::AuthorityNode(node.id()));
     // While the alert fires, further reports do not even enter the log.
     if !would_change(&state, actor, &command) {
-        return;
+        return true;
     }
     tracing::warn!(incident = name, %subject, "reporting an incident");
     let planned = internal_submission(actor, state.revision(), subject, command);
     let request = RequestId::minted(&format!("{name}.{}", planned.request.as_str())).expect("the prefix is visible ASCII");
     let submission = Submission { request, planned_on: None, ..planned };
-    if let Err(error) = node.submit(submission, Instant::now() + REPORT_TIMEOUT).await {
-        tracing::warn!(incident = name, %subject, %error, "cannot raise the alert for an incident");
-    }
+    let submitted = node.submit(submission, Instant::now() + REPORT_TIMEOUT).await;
+    submitted
+        .inspect_err(|error| tracing::warn!(incident = name, %subject, %error, "cannot raise the alert for an incident"))
+        .is_ok()
 }

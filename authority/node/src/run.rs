@@ -1,6 +1,6 @@
 //! Composes and runs a node: `bursar authority run`
 
-use std::{io, path::Path, sync::Arc, time::Duration};
+use std::{convert::Infallible, io, path::Path, sync::Arc, time::Duration};
 
 use bursar_api::{Api, Routers, ServeLimits};
 use bursar_artifacts::ArtifactStore;
@@ -195,6 +195,9 @@ pub async fn run_extended(
 
     let overrides = directory.readable_address_overrides();
     let node_config = NodeConfig { introduced, overrides: overrides.clone(), ..node_config(&world.program, &identity, &config) };
+    let voters =
+        Vec::from_iter(parts.recovered.state.authority_nodes().iter().filter(|node| node.is_voter()).map(|node| node.id));
+    let has_lost_a_write = parts.log.needs_repair() && voters == [identity.node];
     let node = Node::start(node_config, parts).await?;
     let _abort_on_drop = AbortOnDrop(node.clone());
     watch(&node);
@@ -279,6 +282,7 @@ pub async fn run_extended(
         never = heartbeat_channels::run(&notifier) => match never {},
         never = renewal.run(&node, &*world.blocking) => match never {},
         never = check_certificates(&node) => match never {},
+        never = report_lost_write(&node), if has_lost_a_write => match never {},
         never = disk_space::run(world, &node, root) => match never {},
         never = retention::run(&node, &*world.blocking) => match never {},
         never = node_upgrade(&world.program, &node, &programs, &releases).run() => match never {},
@@ -298,6 +302,13 @@ pub async fn run_extended(
         error!(%reason, "authority node failed");
     }
     ended
+}
+
+/// Without other voters, nothing can restore a damaged end of the log.
+async fn report_lost_write(node: &Node) -> Infallible {
+    let detail = "the last write to its log was damaged, and no other voter has a copy. Repeat the last change if it is missing";
+    bursar_fleet::report_corruption(node, detail.to_owned()).await;
+    std::future::pending().await
 }
 
 /// Records a removal in the data directory, because the doctor could not detect it on a stopped node.

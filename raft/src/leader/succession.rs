@@ -7,7 +7,7 @@ use std::{
 };
 
 use bursar_domain::{
-    AuthorityNodeId,
+    AuthorityNodeId, Level,
     plan::{
         clock::SKEW_MS_MAX,
         leadership::{ObservedLeadership, successors},
@@ -69,16 +69,19 @@ impl Succession {
     /// A distant voter always lags under load, so it needs only the entries up to `last_entry`, which are a check old.
     fn fit_voters(&self, metrics: &Metrics, observations: &Observations, last_entry: Option<u64>) -> BTreeSet<AuthorityNodeId> {
         let (voters, clocks_ahead_ms) = (voters(metrics), self.clock.others_ahead_ms.borrow().clone());
+        let state = self.published.state();
         let is_fit = |peer: &PeerStatus| {
             let is_up_to_date = peer.matched.map(|matched| matched + CAUGHT_UP_ENTRIES) >= last_entry;
             let reached = voters.iter().filter(|voter| observations.round_trip_ms(peer.id, **voter).is_some()).count();
-            // With a wrong clock it would hand the leadership back.
+            // An older version reports no round trips.
+            let is_older = state.authority_nodes().get(peer.id).is_some_and(|row| row.supported < Level::SIXTH);
+            // With a wrong clock it would transfer the leadership back.
             let has_wrong_clock = clocks_ahead_ms.get(&peer.id).is_some_and(|ahead_ms| ahead_ms.unsigned_abs() > SKEW_MS_MAX);
             voters.contains(&peer.id)
                 && peer.responds()
                 && is_up_to_date
                 && observations.stall(peer.id).is_none()
-                && (reached + 1) * 2 > voters.len()
+                && (is_older || (reached + 1) * 2 > voters.len())
                 && !has_wrong_clock
         };
         peers(metrics).into_iter().filter(is_fit).map(|peer| peer.id).collect()

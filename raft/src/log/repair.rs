@@ -1,14 +1,10 @@
 //! The repair of a log whose last write was damaged, and may have been acknowledged.
 //!
-//! That write held entries or a vote. A quorum that relied on it has other members, so the node first asks enough other voters
-//! for their terms and logs. Until they have responded, it accepts no leader and grants no vote. It then adopts the highest term,
-//! and acts as if it had voted in it and had the longest of these logs. The repair ends when that is true of its own disk.
+//! That write held entries or a vote. Any other voter may count on it, as a leader or as a candidate, so the node first asks all of
+//! them for their terms and logs. Until they have responded, it accepts no leader and grants no vote. It then adopts the highest
+//! term, and acts as if it had voted in it and had the longest of these logs. The repair ends when that is true of its own disk.
 
-use std::{
-    collections::{BTreeMap, BTreeSet},
-    sync::Arc,
-    time::Duration,
-};
+use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
 use bursar_net::{Blocking, Lane};
 use bursar_storage::log::{LogPosition, RaftLog, Vote};
@@ -114,7 +110,7 @@ impl LogRepair {
         self.finish(&blocking).await;
     }
 
-    /// The ballots of enough other voters.
+    /// The ballots of all other voters.
     async fn survey(&self, leadership: &Leadership, peers: &Arc<Peers>) -> BTreeMap<u64, Ballot> {
         let mut ballots = BTreeMap::new();
         loop {
@@ -130,8 +126,7 @@ impl LogRepair {
             let missing = |node: &u64| *node != metrics.id && !ballots.contains_key(node);
             let missing: Vec<_> = metrics.membership_config.voter_ids().filter(missing).collect();
             ballots.extend(join_all(missing.into_iter().map(ask)).await.into_iter().flatten());
-            let responded = ballots.keys().copied().chain([metrics.id]).collect();
-            if metrics.membership_config.get_joint_config().iter().all(|voters| meets_every_quorum(voters, &responded)) {
+            if metrics.membership_config.voter_ids().all(|node| node == metrics.id || ballots.contains_key(&node)) {
                 return ballots;
             }
             sleep(RETRY_DELAY).await;
@@ -152,22 +147,9 @@ impl LogRepair {
     }
 }
 
-/// Whether each quorum with this node has another member among those that have `responded`, which include this node.
-fn meets_every_quorum(voters: &BTreeSet<u64>, responded: &BTreeSet<u64>) -> bool {
-    let (silent, others_in_quorum) = (voters.difference(responded).count(), voters.len() / 2);
-    silent == 0 || silent < others_in_quorum
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
-
-    #[test]
-    fn survey_needs_all_of_three_voters_and_four_of_five() {
-        let needed =
-            |voters: u64| (1..=voters).find(|count| meets_every_quorum(&(1..=voters).collect(), &(1..=*count).collect()));
-        assert_eq!([1, 2, 3, 4, 5].map(needed), [1, 2, 3, 3, 4].map(Some));
-    }
 
     #[test]
     fn vote_needs_a_later_term_and_all_that_may_be_lost() {

@@ -5,7 +5,7 @@ mod elections;
 mod progress;
 
 use std::{
-    collections::{BTreeMap, VecDeque},
+    collections::{BTreeMap, BTreeSet, VecDeque},
     sync::{Arc, Mutex, MutexGuard, PoisonError},
     time::Duration,
 };
@@ -13,7 +13,7 @@ use std::{
 use bursar_domain::{AuthorityNodeId, Level, authority_node::Stall};
 use bursar_net::Lane;
 use bursar_storage::log::{RaftLog, SyncTimes};
-use futures_util::{StreamExt, stream::FuturesUnordered};
+use futures_util::future::join_all;
 use serde::{Deserialize, Serialize};
 use tokio::time::{Instant, sleep, sleep_until};
 
@@ -34,6 +34,8 @@ const PROBE_INTERVAL: Duration = Duration::from_secs(2);
 const REPORT_AGE_MAX: Duration = Duration::from_secs(5);
 /// The round trip is the shortest of this many probes. The others have waited in a queue or for a processor.
 const SAMPLES: usize = 3;
+/// A node counts as unreachable when this many probes in a row have failed.
+const FAILED_PROBES: u32 = 3;
 const PROGRESS_INTERVAL: Duration = Duration::from_secs(1);
 /// An idle log is synced at this interval. Otherwise a disk that hangs would count until the next change needs it.
 const IDLE_SYNC_INTERVAL: Duration = Duration::from_secs(10);
@@ -46,6 +48,9 @@ pub struct NodeReport {
     pub round_trips_ms: BTreeMap<AuthorityNodeId, u64>,
     /// Its own stall and, while it leads, those of its followers.
     pub stalls: BTreeMap<AuthorityNodeId, Stall>,
+    /// The nodes that have not responded to it for some seconds.
+    #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
+    pub unreachable: BTreeSet<AuthorityNodeId>,
 }
 
 /// What a node knows about the links and the progress of all nodes.
@@ -67,6 +72,12 @@ impl Observations {
         self.reports.values().filter_map(|report| report.stalls.get(&node).copied()).min()
     }
 
+    /// Whether two nodes run, but cannot reach each other. If only one of them reports that, the other one has just started.
+    pub fn is_link_broken(&self, one: AuthorityNodeId, other: AuthorityNodeId) -> bool {
+        let misses = |from, to| self.reports.get(&from).is_some_and(|report| report.unreachable.contains(&to));
+        misses(one, other) && misses(other, one)
+    }
+
     /// The round trip between two nodes, as measured by the first one.
     pub fn round_trip_ms(&self, from: AuthorityNodeId, to: AuthorityNodeId) -> Option<u64> {
         self.reports.get(&from)?.round_trips_ms.get(&to).copied()
@@ -83,6 +94,8 @@ pub(crate) struct Monitor {
 #[derive(Default)]
 struct Observed {
     links: BTreeMap<AuthorityNodeId, Link>,
+    /// The probes that have failed since the last response of each node.
+    failures: BTreeMap<AuthorityNodeId, u32>,
     stalls: BTreeMap<AuthorityNodeId, Stall>,
     elections: RecentElections,
 }
@@ -100,7 +113,8 @@ impl Observed {
 
     fn report(&self) -> NodeReport {
         let round_trips = self.current_links().filter_map(|(node, link)| Some((node, *link.samples_ms.iter().min()?)));
-        NodeReport { round_trips_ms: round_trips.collect(), stalls: self.stalls.clone() }
+        let unreachable = self.failures.iter().filter(|(_, failures)| **failures >= FAILED_PROBES).map(|(node, _)| *node);
+        NodeReport { round_trips_ms: round_trips.collect(), stalls: self.stalls.clone(), unreachable: unreachable.collect() }
     }
 }
 
@@ -131,9 +145,15 @@ impl Monitor {
             let others: Vec<_> =
                 membership.nodes().map(|(node, _)| AuthorityNodeId(*node)).filter(|node| *node != self.id).collect();
             self.observed().links.retain(|node, _| others.contains(node));
-            let probes: FuturesUnordered<_> =
-                others.iter().map(|node| self.probe(*node, forwarder, published, next_round)).collect();
-            probes.for_each(async |_responded| self.adapt_timeouts()).await;
+            self.observed().failures.retain(|node, _| others.contains(node));
+            let probe = async |node| {
+                if self.probe(node, forwarder, published, next_round).await.is_some() {
+                    self.adapt_timeouts();
+                } else {
+                    *self.observed().failures.entry(node).or_default() += 1;
+                }
+            };
+            join_all(others.into_iter().map(probe)).await;
             self.adapt_timeouts();
             sleep_until(next_round).await;
         }
@@ -167,6 +187,7 @@ impl Monitor {
         let mut samples_ms = observed.links.remove(&node).map(|link| link.samples_ms).unwrap_or_default();
         samples_ms.truncate(SAMPLES - 1);
         samples_ms.push_front(round_trip_ms);
+        observed.failures.remove(&node);
         observed.links.insert(node, Link { samples_ms, report, responded_at: Instant::now() });
     }
 

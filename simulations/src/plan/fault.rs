@@ -182,9 +182,9 @@ impl FaultKind {
     }
 
     /// The process of the authority node that joins by this fault, and not during the setup.
-    pub fn joining_node(&self) -> Option<&str> {
+    pub const fn joining_node(&self) -> Option<&str> {
         match self {
-            Self::LateNode { process } | Self::NonVotingNode { process } => Some(process),
+            Self::LateNode { process } | Self::NonVotingNode { process } => Some(process.as_str()),
             _ => None,
         }
     }

@@ -109,7 +109,9 @@ impl Production {
             FaultKind::LateNode { process } | FaultKind::NonVotingNode { process } => {
                 fleet.join_late(&self.operator(process), process, due_fault).await
             }
-            FaultKind::DamagedLogTail { process } => fleet.damage_log_tail(simulation, process, duration, due_fault).await,
+            FaultKind::DamagedLogTail { process } => {
+                fleet.damage_log_tail(simulation, &self.operator(process), process, duration, due_fault).await
+            }
             FaultKind::PreferredLeader { process } => fleet.prefer_as_leader(&self.operator(process), process, due_fault).await,
             _ => Ok(()),
         };

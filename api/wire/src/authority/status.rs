@@ -152,7 +152,8 @@ pub struct FaultTolerance {
     pub quorum: u32,
     /// Number of voters that may fail while all others are reachable.
     pub failures_tolerated: u32,
-    /// Number of voters that the leader can reach and that make progress; null if the authority nodes are not observed.
+    /// Number of voters that the leader can reach and that make progress; null if the authority nodes are not observed. Above the
+    /// quorum, two voters that cannot reach each other count as one.
     pub voters_reachable: Option<u32>,
 }
 
@@ -182,7 +183,8 @@ pub struct SiteTolerance {
     pub name: Option<String>,
     /// Number of voters at the site.
     pub voters: u32,
-    /// Whether the voters that work at other sites now are a quorum; null if the authority nodes are not observed.
+    /// Whether the voters that work at other sites now are a quorum; null if the authority nodes are not observed, or a
+    /// voter has no site.
     pub loss_tolerated: Option<bool>,
 }
 

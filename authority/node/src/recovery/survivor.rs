@@ -60,7 +60,8 @@ pub async fn recover(world: &World, root: &Path, options: RecoveryOptions) -> Re
         return Err(RecoveryError::LaterEpoch { server, reached });
     }
     let (silent, servers) = (survey.servers.iter().filter(|server| server.position.is_err()).count(), survey.servers.len());
-    if silent * 2 > servers && !survey.others.is_empty() && !options.ignores_later_epoch {
+    // Of two equal sites, each has half of the servers.
+    if silent > 0 && silent * 2 >= servers && !survey.others.is_empty() && !options.ignores_later_epoch {
         return Err(RecoveryError::PerhapsCutOff { silent, servers });
     }
     let command = |epoch, setup_secret| cluster::Command::Recover { epoch, survivor: survey.node, setup_secret };

@@ -83,7 +83,7 @@ pub(crate) async fn send(dialer: &Dialer, node: &Node) -> Verdict {
     Verdict::Unknown
 }
 
-/// Raises the alert for the events that only the caller has.
+/// Raises the alert for the events that only the caller has. Does not respond if it is not sure, so the caller keeps its data.
 pub(crate) async fn serve(node: &Node, hello: &Hello, mut reader: FrameReader, mut writer: FrameWriter) {
     let Some(caller) = hello.from.filter(|caller| caller.role == Role::Authority).map(|caller| AuthorityNodeId(caller.id)) else {
         return;
@@ -92,9 +92,13 @@ pub(crate) async fn serve(node: &Node, hello: &Hello, mut reader: FrameReader, m
     let state = node.latest();
     let response = match state.authority_nodes().get(caller).filter(|row| row.intent == Intent::Removed) {
         None => Response::Member,
+        // The end of the caller's epoch may have been deleted from the journal.
+        Some(removed) if reached.epoch < state.epoch() && removed.changed.revision <= node.journal().floor() => return,
         Some(removed) => match end_of_epoch(node, reached.epoch, removed.changed.revision).await {
             Some(common) if common < reached => {
-                bursar_fleet::report_left_behind(node, caller, common, reached).await;
+                if !bursar_fleet::report_left_behind(node, caller, common, reached).await {
+                    return;
+                }
                 Response::LeftBehind(LeftBehind { epoch: state.epoch(), common, reached })
             }
             _ => Response::Removed,

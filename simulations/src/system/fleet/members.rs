@@ -138,6 +138,7 @@ impl Fleet {
     pub async fn damage_log_tail(
         &self,
         simulation: &Simulation,
+        client: &Client,
         process: &str,
         duration: Duration,
         due_fault: &mut DueFault<'_>,
@@ -156,7 +157,17 @@ impl Fleet {
         due_fault.record_injection();
         sleep(duration).await;
         host.enable(process);
-        until("a node has repaired its log", async || (!log().needs_repair()).then_some(())).await?;
+        let repaired = until("a node has repaired its log", async || (!log().needs_repair()).then_some(())).await;
+        let removes = |kind: &FaultKind| matches!(kind, FaultKind::NodeDataLoss { .. } | FaultKind::RetiredNode { .. });
+        match repaired {
+            // Its log may still name a voter that was removed. Operators then follow the remedy in the status.
+            Err(_) if simulation.fault_log.occurred(u64::from(u32::MAX), removes) => {
+                self.erase(node).await;
+                self.remove(client, node.id()).await?;
+                self.add_node(client, node).await?;
+            }
+            repaired => repaired?,
+        }
         lock(&node.lifecycle).has_damaged_log = false;
         Ok(())
     }
