@@ -3,18 +3,13 @@
 use std::{collections::BTreeSet, time::Duration};
 
 use bursar_wire::{
-    client::Change,
+    alerts::Alert,
+    client::{Change, Client},
     status::{Grade, Status},
 };
 use tokio::time::{Instant, sleep};
 
-use crate::support::{
-    Fleet,
-    network::Network,
-    site, stderr_of,
-    storage::{open_alerts, set_node_down_threshold},
-    until,
-};
+use crate::support::{Fleet, archives::list, network::Network, site, stderr_of, storage::set_node_down_threshold, until};
 
 /// The site of each node, from node 1 on.
 const CONTINENTS: [&str; 5] = ["Frankfurt", "Frankfurt", "Virginia", "Virginia", "Singapore"];
@@ -26,6 +21,10 @@ fn continents_ms(one: &str, other: &str) -> u64 {
         ("Frankfurt", "Singapore") => 160,
         _ => 220,
     }
+}
+
+async fn firing_alerts(client: &Client) -> Vec<Alert> {
+    list(client, "alerts", Some("condition=firing")).await
 }
 
 /// A cluster with one node in each namespace.
@@ -113,8 +112,7 @@ impl Sites<'_> {
             self.write(&others, &format!("without {name}"), 1).await;
             let client = self.fleet.client_of(&others);
             until("the nodes of the site are reported", async || {
-                let alerts: Vec<bursar_wire::alerts::Alert> =
-                    crate::support::archives::list(&client, "alerts", Some("firing=true")).await;
+                let alerts = firing_alerts(&client).await;
                 let down =
                     alerts.iter().filter(|alert| alert.kind.as_str() == "authority_node_down").map(|alert| alert.subject.id);
                 let down = BTreeSet::from_iter(down);
@@ -134,13 +132,14 @@ impl Sites<'_> {
         }
     }
 
-    async fn stay_idle_and_lose_each_site(&self) {
+    async fn lose_each_site_and_stay_idle(&self) {
+        self.healthy().await;
+        self.lose_each_site().await;
         let before = self.healthy().await;
         // The absence of an election can only be seen by waiting.
         sleep(IDLE).await;
         assert_eq!(self.healthy().await.node.term, before.node.term, "there was an election");
-        assert_eq!(open_alerts(&self.fleet).await, []);
-        self.lose_each_site().await;
+        assert_eq!(firing_alerts(&self.fleet.client()).await, []);
     }
 }
 
@@ -193,31 +192,31 @@ fn broken_route_between_followers_is_reported() {
 #[test]
 #[ignore = "slow: runs in make test-full"]
 fn defaults_work_at_2_ms() {
-    at_sites(&CONTINENTS, |_, _| 2, async |sites| sites.stay_idle_and_lose_each_site().await);
+    at_sites(&CONTINENTS, |_, _| 2, async |sites| sites.lose_each_site_and_stay_idle().await);
 }
 
 #[test]
 #[ignore = "slow: runs in make test-full"]
 fn defaults_work_at_40_ms() {
-    at_sites(&CONTINENTS, |_, _| 40, async |sites| sites.stay_idle_and_lose_each_site().await);
+    at_sites(&CONTINENTS, |_, _| 40, async |sites| sites.lose_each_site_and_stay_idle().await);
 }
 
 #[test]
 #[ignore = "slow: runs in make test-full"]
 fn defaults_work_at_160_ms() {
-    at_sites(&CONTINENTS, |_, _| 160, async |sites| sites.stay_idle_and_lose_each_site().await);
+    at_sites(&CONTINENTS, |_, _| 160, async |sites| sites.lose_each_site_and_stay_idle().await);
 }
 
 #[test]
 #[ignore = "slow: runs in make test-full"]
 fn defaults_work_at_400_ms() {
-    at_sites(&CONTINENTS, |_, _| 400, async |sites| sites.stay_idle_and_lose_each_site().await);
+    at_sites(&CONTINENTS, |_, _| 400, async |sites| sites.lose_each_site_and_stay_idle().await);
 }
 
 #[test]
 #[ignore = "slow: runs in make test-full"]
 fn defaults_work_on_three_continents() {
-    at_sites(&CONTINENTS, continents_ms, async |sites| sites.stay_idle_and_lose_each_site().await);
+    at_sites(&CONTINENTS, continents_ms, async |sites| sites.lose_each_site_and_stay_idle().await);
 }
 
 #[test]
