@@ -78,11 +78,6 @@ impl NodeConfig {
         }
     }
 
-    /// An append that is unanswered for this long closes its connection. Long enough for a slow disk.
-    pub(crate) fn append_timeout(&self) -> Duration {
-        (self.election_timeout.end * 2).max(Duration::from_secs(2))
-    }
-
     /// The core gives up a heartbeat after this long. It takes this from its heartbeat interval.
     pub(crate) fn heartbeat_timeout(&self) -> Duration {
         self.heartbeat.max(HEARTBEAT_TIMEOUT_MIN)

@@ -17,10 +17,7 @@ pub(crate) mod snapshot_sender;
 pub(crate) mod vote_server;
 pub(crate) mod wire;
 
-use std::{
-    sync::{Arc, Mutex, PoisonError},
-    time::Duration,
-};
+use std::sync::{Arc, Mutex, PoisonError};
 
 use bursar_net::{Blocking, Lane};
 use bursar_storage::log::Member;
@@ -48,6 +45,7 @@ use crate::{
     },
     state_machine::snapshot::SnapshotData,
     stop::StopSignal,
+    timing::Timing,
     types::TypeConfig,
 };
 
@@ -59,8 +57,7 @@ pub(crate) struct Network {
     pub(crate) blocking: Arc<dyn Blocking>,
     pub(crate) meter: Arc<Meter>,
     pub(crate) stop: StopSignal,
-    /// An append that is unanswered for this long closes its connection.
-    pub(crate) append_timeout: Duration,
+    pub(crate) timing: Timing,
 }
 
 impl RaftNetworkFactory<TypeConfig> for Network {
@@ -70,7 +67,7 @@ impl RaftNetworkFactory<TypeConfig> for Network {
         self.peers.add_member(target, node);
         PeerClient {
             id: target,
-            append: Mutex::new(AppendClient::new(&self.peers, target, self.append_timeout)),
+            append: Mutex::new(AppendClient::new(&self.peers, target, self.timing.clone())),
             peers: Arc::clone(&self.peers),
             blocking: Arc::clone(&self.blocking),
             meter: Arc::clone(&self.meter),

@@ -121,12 +121,13 @@ impl Node {
         for (member, described) in &config.introduced {
             peers.add_member(member.0, described);
         }
+        let timing = Timing::of(&config);
         let network = Network {
             peers: Arc::clone(&peers),
             blocking: Arc::clone(&blocking),
             meter: Arc::clone(&meter),
             stop: stop.clone(),
-            append_timeout: config.append_timeout(),
+            timing: timing.clone(),
         };
         #[cfg(feature = "simulation")]
         let network = crate::network::faults::FaultyNetwork(network);
@@ -138,7 +139,6 @@ impl Node {
             None => StartError::Core(fatal.to_string()),
         })?;
 
-        let timing = Timing::of(&config);
         let leadership = Leadership::new(id, &raft, timing.clone());
         let (lease, repair) = (Lease::new(&raft, timing.clone()), LogRepair::of(&log));
         let monitor = Arc::new(Monitor::new(config.id, timing.clone(), log.clone()));

@@ -38,6 +38,12 @@ impl Timeouts {
     pub(crate) fn round(self) -> Duration {
         self.lease + self.round_trip * 2
     }
+
+    /// An append that is unanswered for this long closes its connection. Long enough for a slow disk, and for a connection that
+    /// carries only a few packets per round trip, as it does after a loss.
+    pub(crate) fn append(self) -> Duration {
+        self.silence_max().max(Duration::from_secs(2)) + self.round_trip * 16
+    }
 }
 
 /// The source of a node's [`Timeouts`]. Clones share it.

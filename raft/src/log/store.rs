@@ -22,7 +22,7 @@ use crate::{
 };
 
 /// Maximum bytes of entries in one append request; a single entry may be larger. Requests are pipelined, so small ones cost no
-/// throughput. Each must be answered within [`append_timeout`](crate::config::NodeConfig::append_timeout), or it is sent again:
+/// throughput. Each must be answered within [a timeout](crate::timing::Timeouts::append), or it is sent again:
 /// at the minimum of 2 s this size needs a link of half a megabit per second. Larger entries need more.
 const APPEND_BYTES_MAX: u64 = 64 << 10;
 /// Maximum bytes of entries that are read at a time to be applied; a single entry may be larger.

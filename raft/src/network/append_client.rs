@@ -24,6 +24,7 @@ use crate::{
         peers::{Peers, Redial},
         wire::append,
     },
+    timing::Timing,
     types::TypeConfig,
 };
 
@@ -42,7 +43,7 @@ type AppendResult = Result<StreamAppendResult<TypeConfig>, RPCError<TypeConfig>>
 pub(crate) struct AppendClient {
     redial: Redial,
     connection: Option<Connection>,
-    timeout: Duration,
+    timing: Timing,
 }
 
 /// An idle connection between two streams. Answers arrive in order, so late answers to abandoned requests can be skipped: a
@@ -54,9 +55,9 @@ struct Connection {
 }
 
 impl AppendClient {
-    /// Creates a client for node `id`. A request that is unanswered for `timeout` closes the connection.
-    pub(crate) fn new(peers: &Arc<Peers>, id: u64, timeout: Duration) -> Self {
-        Self { redial: Redial::new(peers, id, Lane::Append), connection: None, timeout }
+    /// Creates a client for node `id`.
+    pub(crate) fn new(peers: &Arc<Peers>, id: u64, timing: Timing) -> Self {
+        Self { redial: Redial::new(peers, id, Lane::Append), connection: None, timing }
     }
 
     /// Sends the requests and returns their answers in order. Ends after the last request or the first error. Fails if no
@@ -82,7 +83,7 @@ impl AppendClient {
                 Connection::new(link.reader, link.writer)
             }
         };
-        Ok(connection.exchange(requests, self.timeout, &mut self.connection))
+        Ok(connection.exchange(requests, self.timing.get().append(), &mut self.connection))
     }
 }
 

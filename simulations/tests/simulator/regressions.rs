@@ -52,6 +52,9 @@ regressions! {
     node_joining_over_a_slow_link_catches_up:
         "An append request contained up to a megabyte, and always timed out on a slow link. A node that joined there \
          never became a voter.",
+    distant_node_with_a_small_window_catches_up:
+        "The timeout of an append did not grow with the round trip. A node that joined 400 ms away, over a connection with a \
+         window of 4 KiB, never became a voter.",
     first_restored_connection_restores_the_other:
         "One connection of a server had found the authority again, while the one for heartbeats still waited for its \
          retry. The server was reported offline.",
