@@ -25,8 +25,8 @@ impl Signals {
         Ok(Self { terminate: signal(SignalKind::terminate())?, interrupt: signal(SignalKind::interrupt())? })
     }
 
-    /// Installs the handlers for a service, which ignores SIGHUP. With `own_session`, the process first starts a new session, so that the end of the
-    /// parent's session does not stop it.
+    /// Installs the handlers for a service, which ignores SIGHUP. With `own_session`, the process first starts a new session, so
+    /// that the end of the parent's session does not stop it.
     pub fn of_service(own_session: bool) -> Result<Self, SignalError> {
         if own_session {
             setsid().map_err(|error| SignalError { action: "start a new session", source: error.into() })?;

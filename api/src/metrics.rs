@@ -112,6 +112,8 @@ pub(crate) fn write_observations(page: &mut Page, status: &NodeStatus) {
     let (pending, is_stalled) = (of(syncs.pending.unwrap_or_default()), observations.stall(status.id).is_some());
     page.single("bursar_log_sync_pending_seconds", "gauge", "Duration of the sync in progress, or 0.", pending);
     page.single("bursar_raft_stalled", "gauge", "1 if this node makes no progress.", u8::from(is_stalled));
+    let help = "Elections seen in the last 15 minutes, without leadership transfers.";
+    page.single("bursar_raft_recent_elections", "gauge", help, observations.recent_elections);
     page.single("bursar_raft_lease_seconds", "gauge", "Current length of the leader's lease.", of(observations.timeouts.lease));
     page.family("bursar_raft_round_trip_seconds", "gauge", "Round trip to a peer that responds.");
     for (node, round_trip_ms) in observations.reports.get(&status.id).into_iter().flat_map(|report| &report.round_trips_ms) {

@@ -3,7 +3,7 @@ rule_files: [prometheus-rules.yml]
 evaluation_interval: 30s
 
 tests:
-  - name: a healthy cluster raises nothing
+  - name: a healthy cluster raises nothing, also with leadership transfers
     interval: 1m
     input_series:
       - {series: 'up{job="bursar", instance="a"}', values: 1x20}
@@ -13,7 +13,8 @@ tests:
       - {series: 'bursar_ready{job="bursar", instance="a"}', values: 1x20}
       - {series: 'bursar_ready{job="bursar", instance="b"}', values: 1x20}
       - {series: 'bursar_raft_stalled{job="bursar", instance="a"}', values: 0x20}
-      - {series: 'bursar_raft_elections_won_total{job="bursar", instance="a"}', values: 1x20}
+      - {series: 'bursar_raft_elections_won_total{job="bursar", instance="a"}', values: 0+1x20}
+      - {series: 'bursar_raft_recent_elections{job="bursar", instance="a"}', values: 3x20}
       - {series: 'bursar_alerts_needing_attention{job="bursar", instance="a", kind="server_offline", severity="critical"}', values: 0x20}
     promql_expr_test:
       - {expr: ALERTS, eval_time: 20m, exp_samples: []}
@@ -62,8 +63,8 @@ tests:
     interval: 1m
     input_series:
       - {series: 'bursar_raft_stalled{job="bursar", instance="a"}', values: 0 1x14}
-      - {series: 'bursar_raft_elections_won_total{job="bursar", instance="a"}', values: 0x5 1 2x8}
-      - {series: 'bursar_raft_elections_won_total{job="bursar", instance="b"}', values: 0x5 1 2x8}
+      - {series: 'bursar_raft_recent_elections{job="bursar", instance="a"}', values: 0x5 2 4x8}
+      - {series: 'bursar_raft_recent_elections{job="bursar", instance="b"}', values: 0x5 2 3x8}
     promql_expr_test:
       - expr: count by (alertname, instance) (ALERTS{alertstate="firing"})
         eval_time: 15m

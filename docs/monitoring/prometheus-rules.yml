@@ -48,10 +48,11 @@ groups:
           summary: "Authority node {{ $labels.instance }} makes no progress"
           description: "Run `bursar status`, which names the cause. Check the node's disk."
 
+      # Leadership transfers do not count.
       - alert: BursarFrequentElections
-        expr: sum by (job) (increase(bursar_raft_elections_won_total[15m])) > 3
+        expr: max by (job) (bursar_raft_recent_elections) > 3
         labels:
           severity: warning
         annotations:
-          summary: "The leader of {{ $labels.job }} has changed more than three times in 15 minutes"
+          summary: "The leader of {{ $labels.job }} was lost more than three times in 15 minutes"
           description: "Check the network between the authority nodes, and the latency of their disks."

@@ -327,7 +327,9 @@ fn stalled_member(member: &MemberStatus, stall: Stall) -> Check {
 fn unreachable_member(node: &NodeStatus, member: &MemberStatus, now: Timestamp) -> Check {
     let MemberStatus { id, peer_address, .. } = member;
     let start = match node.observations.reports.contains_key(&AuthorityNodeId(*id)) {
-        true => format!("It has just responded to a probe. Check its disk, and that the other members can reach {peer_address}."),
+        true => {
+            format!("It ran a few seconds ago. Check its process, its disk, and that the other members can reach {peer_address}.")
+        }
         false => format!("Start it with `bursar authority run`, and check that the other members can reach {peer_address}."),
     };
     if member.intent == MemberIntent::Joining {
