@@ -17,7 +17,7 @@ use bursar_net::{
     Listener, PasswordHasher, PeerPort, Shutdown, TaskSet, serve_peers, shutdown_channel,
 };
 use bursar_raft::{LeaderRpc, Node, NodeConfig, Parts, StartError, StopReason};
-use tokio::task::JoinError;
+use tokio::{task::JoinError, time::Instant};
 use tracing::{error, info, warn};
 
 use crate::{
@@ -57,6 +57,8 @@ const LOG_CACHE_BYTES: u64 = 2 << 20;
 pub const CONTROL_CONNECTIONS_MAX: usize = 8_192;
 /// Many servers may share an address behind NAT, and connect at the same time.
 pub const CONTROL_CONNECTIONS_PER_ADDRESS_MAX: usize = 2_048;
+/// How long a node with a damaged log waits for a current state before it reports that.
+const RECOVERY_TIMEOUT: Duration = Duration::from_secs(60);
 /// How long the node may take to shut down.
 const DRAIN_TIMEOUT: Duration = Duration::from_secs(10);
 
@@ -195,9 +197,7 @@ pub async fn run_extended(
 
     let overrides = directory.readable_address_overrides();
     let node_config = NodeConfig { introduced, overrides: overrides.clone(), ..node_config(&world.program, &identity, &config) };
-    let voters =
-        Vec::from_iter(parts.recovered.state.authority_nodes().iter().filter(|node| node.is_voter()).map(|node| node.id));
-    let has_lost_a_write = parts.log.needs_repair() && voters == [identity.node];
+    let has_lost_a_write = parts.log.needs_repair();
     let node = Node::start(node_config, parts).await?;
     let _abort_on_drop = AbortOnDrop(node.clone());
     watch(&node);
@@ -306,8 +306,12 @@ pub async fn run_extended(
 
 /// Without other voters, nothing can restore a damaged end of the log.
 async fn report_lost_write(node: &Node) -> Infallible {
-    let detail = "the last write to its log was damaged, and no other voter has a copy. Repeat the last change if it is missing";
-    bursar_fleet::report_corruption(node, detail.to_owned()).await;
+    let recovered = node.status_when(Instant::now() + RECOVERY_TIMEOUT, |status| status.recovered).await;
+    if recovered.unwrap_or_else(|| node.status()).voters.into_iter().eq([node.id()]) {
+        let detail =
+            "the last write to its log was damaged, and no other voter has a copy. Repeat the last change if it is missing";
+        bursar_fleet::report_corruption(node, detail.to_owned()).await;
+    }
     std::future::pending().await
 }
 
