@@ -95,7 +95,13 @@ impl Fleet {
         let root = node.location.root();
         join_all(self.other_nodes(process).into_iter().map(|lost| self.erase(lost))).await;
         let recover = async |world: &World| -> Result<(), String> {
-            Box::pin(recovery::recover(world, &root, RecoveryOptions::default())).await.map(drop).map_err(error_text)
+            let mut recovered = Box::pin(recovery::recover(world, &root, RecoveryOptions::default())).await;
+            // Storage servers may be down, too. The operator knows that the other nodes are lost.
+            if matches!(recovered, Err(recovery::RecoveryError::PerhapsCutOff { .. })) {
+                let forced = RecoveryOptions { ignores_later_epoch: true, ..RecoveryOptions::default() };
+                recovered = Box::pin(recovery::recover(world, &root, forced)).await;
+            }
+            recovered.map(drop).map_err(error_text)
         };
         self.run_command(simulation, &node.location, "recover", power_loss_at_sync, recover).await?;
         start(node).await
