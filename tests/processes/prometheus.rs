@@ -1,25 +1,18 @@
 //! The alerting rules and the dashboard in `docs/monitoring/`, with a real Prometheus.
 
-use std::{
-    fs,
-    path::{Path, PathBuf},
-    process::Command,
-    time::Duration,
-};
+use std::{fs, path::PathBuf, process::Command, time::Duration};
 
 use bursar_testing::until_with_backoff;
 use serde_json::{Value, json};
 
-use crate::support::{Fleet, free_addresses, program::Background, stderr_of, until};
+use crate::support::{Fleet, free_addresses, installed, program::Background, stderr_of, until};
 
 const MONITORING: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/docs/monitoring");
 /// The rule waits for one minute.
 const FIRES_WITHIN: Duration = Duration::from_secs(120);
 
 fn program(name: &str) -> PathBuf {
-    let setup = Command::new(concat!(env!("CARGO_MANIFEST_DIR"), "/scripts/setup")).arg("prometheus").output().expect("a script");
-    assert!(setup.status.success(), "{}", stderr_of(&setup));
-    Path::new(String::from_utf8_lossy(&setup.stdout).trim()).join(name)
+    installed("prometheus").join(name)
 }
 
 /// A Prometheus that scrapes all authority nodes every second.

@@ -505,6 +505,13 @@ fn program_in(namespace: Option<&str>, program: &Path) -> Command {
     command
 }
 
+/// Installs a tool with `scripts/setup` if it is missing, and returns its directory.
+pub fn installed(tool: &str) -> PathBuf {
+    let setup = Command::new(concat!(env!("CARGO_MANIFEST_DIR"), "/scripts/setup")).arg(tool).output().expect("a script");
+    assert!(setup.status.success(), "cannot install {tool}: {}", stderr_of(&setup));
+    String::from_utf8_lossy(&setup.stdout).trim_end().into()
+}
+
 /// Three free loopback addresses for a node. They stay reserved as long as the directory exists.
 pub fn free_addresses(folder: &Path) -> [String; 3] {
     let first = bursar::demo::ports::take_block(folder).expect("free ports");

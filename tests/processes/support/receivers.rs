@@ -18,7 +18,7 @@ use tokio::{
     net::{TcpListener, TcpStream},
 };
 
-use super::{free_addresses, program::Background, stderr_of, until, write_private};
+use super::{free_addresses, program::Background, until, write_private};
 
 /// aiosmtpd with STARTTLS and TLS. Its folder has `ca.crt`, and the `password` of the user `bursar`.
 pub struct MailServer {
@@ -43,10 +43,7 @@ pub struct ReceivedMail {
 impl MailServer {
     /// Creates the folder `mail` in `parent`, and installs the package if it is missing.
     pub fn create(parent: &Path) -> Self {
-        let setup =
-            Command::new(concat!(env!("CARGO_MANIFEST_DIR"), "/scripts/setup")).arg("contract").output().expect("a script");
-        assert!(setup.status.success(), "the mail server cannot be installed: {}", stderr_of(&setup));
-        let python = Path::new(String::from_utf8_lossy(&setup.stdout).trim_end()).join("bin/python");
+        let python = super::installed("contract").join("bin/python");
         let folder = parent.join("mail");
         fs::create_dir(&folder).expect("a directory");
         write_certificates(&folder);
