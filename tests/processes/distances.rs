@@ -9,7 +9,14 @@ use bursar_wire::{
 };
 use tokio::time::{Instant, sleep};
 
-use crate::support::{Fleet, archives::list, network::Network, site, stderr_of, storage::set_node_down_threshold, until};
+use crate::support::{
+    Fleet,
+    archives::list,
+    network::Network,
+    site, stderr_of,
+    storage::{open_alerts, set_node_down_threshold},
+    until,
+};
 
 /// The site of each node, from node 1 on.
 const CONTINENTS: [&str; 5] = ["Frankfurt", "Frankfurt", "Virginia", "Virginia", "Singapore"];
@@ -136,10 +143,13 @@ impl Sites<'_> {
         self.healthy().await;
         self.lose_each_site().await;
         let before = self.healthy().await;
+        let raised = async || Vec::from_iter(open_alerts(&self.fleet).await.iter().map(|alert| (alert.id, alert.occurrences)));
+        let raised_before = raised().await;
         // The absence of an election can only be seen by waiting.
         sleep(IDLE).await;
         assert_eq!(self.healthy().await.node.term, before.node.term, "there was an election");
         assert_eq!(firing_alerts(&self.fleet.client()).await, []);
+        assert_eq!(raised().await, raised_before, "an alert was raised while the cluster was idle");
     }
 }
 
