@@ -25,6 +25,8 @@ mod free_space;
 mod notification_history;
 #[path = "../tests/common/release_history.rs"]
 mod release_history;
+#[path = "../tests/common/repository_history.rs"]
+mod repository_history;
 #[path = "../tests/common/retention_history.rs"]
 mod retention_history;
 #[path = "../tests/common/site_history.rs"]
@@ -42,8 +44,8 @@ use std::{fs, io, path::Path};
 use bursar_domain::{Actor, Command, Hash, Proposal, RequestId, Submission, Timestamp};
 use bursar_testing::Ledger;
 use corpus::{
-    ADOPTION, ARCHIVES, BACKUPS, DEVICES, FINALIZATION, FREE_SPACE, NOTIFICATIONS, RELEASES, RETENTION, SITES, UPGRADES, USERS,
-    folder, joined, summary,
+    ADOPTION, ARCHIVES, BACKUPS, DEVICES, FINALIZATION, FREE_SPACE, NOTIFICATIONS, RELEASES, REPOSITORIES, RETENTION, SITES,
+    UPGRADES, USERS, folder, joined, summary,
 };
 
 /// The time before the first command of a history.
@@ -70,6 +72,7 @@ fn main() -> io::Result<()> {
         (ARCHIVES, SECOND_MS, archive_history::commands()),
         (ADOPTION, SECOND_MS, adoption_history::commands()),
         (SITES, SECOND_MS, site_history::commands()),
+        (REPOSITORIES, SECOND_MS, repository_history::commands()),
     ];
     for ([proposed, journal, led_to], step_ms, commands) in histories {
         if [proposed, journal, led_to].iter().all(|file| !folder.join(file).exists()) {

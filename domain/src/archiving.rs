@@ -3,4 +3,5 @@
 pub mod archive;
 pub mod archive_move;
 pub mod drain;
+pub mod repository;
 pub mod unknown_copy;

@@ -35,7 +35,7 @@ mod values;
 
 // The folders group the modules for readers. Their paths are flat: `bursar_domain::site`.
 pub use alerting::{alert, alert_settings, channel, notification};
-pub use archiving::{archive, archive_move, drain, unknown_copy};
+pub use archiving::{archive, archive_move, drain, repository, unknown_copy};
 pub use authority::{authority_node, cluster, join_token, operation};
 pub use identity::{access, actor, permission, role, token, user};
 pub use ledger::{
@@ -57,7 +57,7 @@ pub use decision::{Decision, Effect, Outcome, Reply, decide, would_change, would
 pub use digest::Digest;
 pub use excerpt::Excerpt;
 pub use hash::Hash;
-pub use ids::{ArchiveGuid, ClusterId, ServerGuid, StoreId};
+pub use ids::{ArchiveGuid, ClusterId, RepositoryName, ServerGuid, StoreId};
 pub use level::Level;
 pub use nouns::{
     AlertId, AlertSettingsId, ArchiveId, AuthorityNodeId, ChannelId, Command, DestinationId, DeviceGroupId, DeviceId, DrainId,

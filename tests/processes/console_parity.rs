@@ -33,6 +33,7 @@ const COMMANDS_WITHOUT_PAGE: Exceptions = &[
             "storage-server init",
             "storage-server run",
             "storage-server connection-string",
+            "archive export",
             "doctor",
             "demo",
         ],

@@ -1,7 +1,9 @@
 //! Archives.
 
+mod credentials;
 mod placing;
 mod reference;
+mod repositories;
 mod tickets;
 
 use axum::extract::State;
@@ -10,6 +12,7 @@ use bursar_wire::{
     archives::{self, PlaceArchive},
     page::Page,
     query::{ListQuery, ReadQuery},
+    repositories::ArchiveFormat,
     times::rfc3339,
 };
 use utoipa_axum::{router::OpenApiRouter, routes};
@@ -17,7 +20,7 @@ use utoipa_axum::{router::OpenApiRouter, routes};
 use super::unknown_copies::other_copies;
 use crate::{
     api::Service,
-    auth::{authentication::Caller, visibility::Visibility},
+    auth::authentication::Caller,
     http::response::HandlerResult,
     read::resource::{Field, ReadRequest, Resource, View},
     write::mutation::{Bodiless, Mutation},
@@ -48,6 +51,10 @@ impl Resource for Archive {
         Field::flag("moving", |archive| archive.moving.is_some().to_string()),
         Field::number("bytes", |archive| archive.size.bytes.to_string()),
         Field::text_in_state("deletes_at", |archive, state| archive.deletion_time(state).map(rfc3339).unwrap_or_default()),
+        Field::one_of("format", ArchiveFormat::NAMES, |archive| ArchiveFormat::of(archive).as_str().to_owned()),
+        Field::flag("overdue", |archive| {
+            archive.repository.as_ref().is_some_and(|repository| repository.overdue.is_some()).to_string()
+        }),
     ];
 
     fn id_in_path(name: &str, state: &domain::State) -> Option<ArchiveId> {
@@ -55,7 +62,13 @@ impl Resource for Archive {
     }
 
     fn routes() -> OpenApiRouter<Service> {
-        OpenApiRouter::new().routes(routes!(list, place)).routes(routes!(read)).routes(routes!(purge)).merge(tickets::routes())
+        OpenApiRouter::new()
+            .routes(routes!(list, place))
+            .routes(routes!(read))
+            .routes(routes!(purge))
+            .merge(tickets::routes())
+            .merge(credentials::routes())
+            .merge(repositories::routes())
     }
 
     fn table(state: &domain::State) -> &Table<Self> {
@@ -71,8 +84,9 @@ impl Resource for Archive {
 ///
 /// Supported `filter` fields: `id`, `guid`, `device`, `destination`, `server` and `store_point` (their IDs), `device_name`,
 /// `state`
-/// (`creating`, `active`, `cold`, `expired`, `deleting` or `lost`), `damaged` and `moving` (`true` or `false`), `bytes`, and
-/// `deletes_at` (for example `deletes_at~2031-05` for a month). Supported `sort` fields: `id`.
+/// (`creating`, `active`, `cold`, `expired`, `deleting` or `lost`), `damaged` and `moving` (`true` or `false`), `bytes`,
+/// `deletes_at` (for example `deletes_at~2031-05` for a month), `format` (`objects` or `restic`), and `overdue` (`true` or
+/// `false`). Supported `sort` fields: `id`.
 #[utoipa::path(get, path = "/api/v1/archives", tag = "archives", operation_id = "list_archives", params(ListQuery),
     security(("token" = ["storage.store_point.read"])),
     responses((status = 200, description = "A page of archives.", body = Page<archives::Archive>)))]
@@ -106,23 +120,15 @@ async fn read(archive: ArchiveRef, read_request: ReadRequest<ReadQuery>) -> Hand
 /// Delete an archive now that is cold, expired, missing or lost.
 ///
 /// This cannot be undone, and also deletes the leftover copies of its moves. A dry run names each other copy in a warning with the
-/// code `other_copy`.
+/// code `other_copy`. A restic repository is refused with `trash_delay` until the delay of the trash has passed since its device
+/// was deactivated.
 #[utoipa::path(post, path = "/api/v1/archives/{id}/purge", tag = "archives", operation_id = "purge_archive",
     params(("id" = String, Path, description = "The ID or the GUID of the archive.")),
     security(("token" = ["storage.archive.purge"])),
     responses((status = 200, description = "The archive, which its server is deleting.", body = archives::Archive),
         (status = 204, description = "The archive was lost, and its record was removed.")))]
 async fn purge(State(service): State<Service>, archive: ArchiveRef, caller: Caller, Bodiless(call): Bodiless) -> HandlerResult {
-    let id = match archive {
-        ArchiveRef::Number(id) => id,
-        ArchiveRef::Guid(_) => {
-            let state = service.read_for_change(call.deadline).await?;
-            let view = View::current(state, &service).limited_to(Visibility::of(caller, service.authority.latest()));
-            // The archive of a retry can be gone. The outcome of the original request is returned, whatever the command contains.
-            let is_retry = view.requests().was_executed(call.actor, &call.request, call.fingerprint, service.now());
-            if is_retry { ArchiveId(0) } else { archive.find(&view)?.id }
-        }
-    };
+    let id = archive.for_change(&service, caller, &call).await?;
     let preview = |state: &domain::State, _: &[_]| other_copies(state, id, "is deleted, too");
     service.change_with_preview(call, archives::purge(id), preview).await
 }

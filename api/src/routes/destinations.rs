@@ -13,6 +13,7 @@ use bursar_wire::{
     destinations::{self, CreateDestination, EditDestination},
     page::Page,
     query::{ListQuery, ReadQuery},
+    repositories::{ResticSettings, SetResticSettings},
 };
 use utoipa_axum::{router::OpenApiRouter, routes};
 
@@ -51,6 +52,7 @@ impl Resource for Destination {
             .routes(routes!(list, create))
             .routes(routes!(read, edit, remove))
             .routes(routes!(read_archive_policy, set_archive_policy))
+            .routes(routes!(read_restic_settings, set_restic_settings))
     }
 
     fn table(state: &domain::State) -> &Table<Self> {
@@ -185,4 +187,31 @@ fn archive_policy(view: &View, id: DestinationId) -> Result<Representation, Fail
     let destination = view.existing::<Destination>(id)?;
     let changed = Cursor { epoch: view.epoch(), revision: destination.changed.revision };
     Ok(Representation { body: response::encode(&ArchivePolicy::of(view, destination)), changed })
+}
+
+/// Get the settings of a destination for restic.
+#[utoipa::path(get, path = "/api/v1/destinations/{id}/restic", tag = "destinations", operation_id = "read_restic_settings",
+    params(("id" = u64, Path), ReadQuery),
+    security(("token" = ["destination.read"])),
+    responses((status = 200, description = "The settings.", body = ResticSettings)))]
+async fn read_restic_settings(Id(id): Id, read_request: ReadRequest<ReadQuery>) -> HandlerResult {
+    read_request.shown(|view| restic_settings(view, DestinationId(id))).await
+}
+
+/// Replace the settings of a destination for restic. Requires feature level 6.
+#[utoipa::path(put, path = "/api/v1/destinations/{id}/restic", tag = "destinations", operation_id = "set_restic_settings",
+    params(("id" = u64, Path)), request_body = SetResticSettings,
+    security(("token" = ["destination.edit"])),
+    responses((status = 200, description = "The new settings.", body = ResticSettings),
+        (status = 403, description = "The caller lacks the permission, or `storage.archive.purge`.")))]
+async fn set_restic_settings(State(service): State<Service>, Id(id): Id, mutation: Mutation<SetResticSettings>) -> HandlerResult {
+    let destination = DestinationId(id);
+    let show = |state: &Arc<_>| restic_settings(&View::current(Arc::clone(state), &service), destination);
+    service.change_settings(mutation.call, mutation.body.command(destination)?, show).await
+}
+
+fn restic_settings(view: &View, id: DestinationId) -> Result<Representation, Failure> {
+    let destination = view.existing::<Destination>(id)?;
+    let changed = Cursor { epoch: view.epoch(), revision: destination.changed.revision };
+    Ok(Representation { body: response::encode(&ResticSettings::of(view, destination)), changed })
 }

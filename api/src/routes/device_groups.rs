@@ -1,17 +1,24 @@
 //! Device groups, and the upgrades of their devices.
 
+use std::sync::Arc;
+
 use axum::extract::State;
-use bursar_domain::{self as domain, DeviceGroupId, Permission, device_group::DeviceGroup, table::Table};
+use bursar_domain::{self as domain, Cursor, DeviceGroupId, Permission, device_group::DeviceGroup, table::Table};
 use bursar_wire::{
     device_groups::{self, CreateDeviceGroup, EditDeviceGroup, SetEnrollmentKey, UpgradeDevices},
     page::Page,
     query::{ListQuery, ReadQuery},
+    repositories::{BackupPolicy, SetBackupPolicy},
 };
 use utoipa_axum::{router::OpenApiRouter, routes};
 
 use crate::{
     api::Service,
-    http::{failure::Failure, parameters::Id, response::HandlerResult},
+    http::{
+        failure::Failure,
+        parameters::Id,
+        response::{self, HandlerResult, Representation},
+    },
     read::resource::{Field, NameOf, ReadRequest, Resource, View},
     routes::releases::find_release,
     write::mutation::{Bodiless, Mutation},
@@ -40,6 +47,7 @@ impl Resource for DeviceGroup {
             .routes(routes!(upgrade))
             .routes(routes!(pause))
             .routes(routes!(resume))
+            .routes(routes!(read_backup_policy, set_backup_policy))
     }
 
     fn table(state: &domain::State) -> &Table<Self> {
@@ -131,4 +139,28 @@ async fn pause(State(service): State<Service>, Id(id): Id, Bodiless(call): Bodil
     responses((status = 200, description = "The updated device group.", body = device_groups::DeviceGroup)))]
 async fn resume(State(service): State<Service>, Id(id): Id, Bodiless(call): Bodiless) -> HandlerResult {
     service.change(call, device_groups::resume(DeviceGroupId(id))).await
+}
+
+/// Get the backup policy of a device group.
+#[utoipa::path(get, path = "/api/v1/device-groups/{id}/backup-policy", tag = "devices", operation_id = "read_backup_policy",
+    params(("id" = u64, Path), ReadQuery), security(("token" = ["device.read"])),
+    responses((status = 200, description = "The policy.", body = BackupPolicy)))]
+async fn read_backup_policy(Id(id): Id, read_request: ReadRequest<ReadQuery>) -> HandlerResult {
+    read_request.shown(|view| backup_policy(view, DeviceGroupId(id))).await
+}
+
+/// Replace the backup policy of a device group. Requires feature level 6.
+#[utoipa::path(put, path = "/api/v1/device-groups/{id}/backup-policy", tag = "devices", operation_id = "set_backup_policy",
+    params(("id" = u64, Path)), request_body = SetBackupPolicy, security(("token" = ["device.group.edit"])),
+    responses((status = 200, description = "The new policy.", body = BackupPolicy)))]
+async fn set_backup_policy(State(service): State<Service>, Id(id): Id, mutation: Mutation<SetBackupPolicy>) -> HandlerResult {
+    let group = DeviceGroupId(id);
+    let show = |state: &Arc<_>| backup_policy(&View::current(Arc::clone(state), &service), group);
+    service.change_settings(mutation.call, mutation.body.command(group), show).await
+}
+
+fn backup_policy(view: &View, id: DeviceGroupId) -> Result<Representation, Failure> {
+    let group = view.existing::<DeviceGroup>(id)?;
+    let changed = Cursor { epoch: view.epoch(), revision: group.changed.revision };
+    Ok(Representation { body: response::encode(&BackupPolicy::of(view, group)), changed })
 }

@@ -145,8 +145,8 @@ fn deletion_warning(state: &domain::State, record: &Record, now: LedgerTime) -> 
 
 /// Revoke the secret of a device.
 ///
-/// The device can then neither check in, nor get tickets, nor enroll again. Its archives stay as they are. Tickets that were
-/// issued earlier stay valid until they expire. Requires feature level 6.
+/// The device can then neither check in, nor get tickets, nor enroll again. Its credentials for restic are revoked, too. Its
+/// archives stay as they are. Tickets that were issued earlier stay valid until they expire. Requires feature level 6.
 #[utoipa::path(post, path = "/api/v1/devices/{id}/revoke-secret", tag = "devices", operation_id = "revoke_device_secret",
     params(("id" = u64, Path)), security(("token" = ["device.edit"])),
     responses((status = 200, description = "The updated device.", body = devices::Device)))]

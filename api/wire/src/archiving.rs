@@ -4,4 +4,5 @@ pub mod archives;
 pub mod balance;
 pub mod drains;
 pub mod moves;
+pub mod repositories;
 pub mod unknown_copies;

@@ -8,5 +8,6 @@ mod inspection;
 mod obstacles;
 mod port_probes;
 
+pub(crate) use certificates::server_names;
 pub use certificates::{CertificateStep, IssueError, Issuer};
 pub(crate) use {client::JoiningServerClient, contact::contact, duty::run, inspection::inspect};

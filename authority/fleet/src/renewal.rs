@@ -17,7 +17,11 @@ use bursar_raft::{Consistency, Node};
 use tokio::time::{Instant, timeout};
 use tracing::{debug, info};
 
-use crate::{control_port::refuse_excluded, fleet::Shared, join::CertificateStep};
+use crate::{
+    control_port::refuse_excluded,
+    fleet::Shared,
+    join::{CertificateStep, server_names},
+};
 
 /// The most renewals and reports that a node handles at a time. The other servers retry.
 pub(crate) const RENEWALS_MAX: usize = 4;
@@ -121,7 +125,7 @@ impl Shared {
     }
 
     fn renew(&self, state: &State, server: ServerId, check: &CertificateCheck) -> Result<CertificateResponse, String> {
-        let files = self.issuer.certify(state, Member::server(server.0), Vec::new(), &check.request);
+        let files = self.issuer.certify(state, Member::server(server.0), server_names(state, server), &check.request);
         files.map(CertificateResponse::Renewed).map_err(|error| error.to_string())
     }
 

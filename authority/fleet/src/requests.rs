@@ -51,6 +51,7 @@ impl Shared {
             ServerRequest::Labels { store_point, copies } => self.find_labels(server, store_point, copies).await,
             ServerRequest::SurveyRecord { store_point, first } => self.survey_record(server, store_point, first).await,
             ServerRequest::Survey { request, survey } => self.record_survey(server, &request, survey).await,
+            ServerRequest::RepositoryHome(repository) => self.find_repository_home(server, repository).await,
         }
     }
 

@@ -257,6 +257,9 @@ async fn execute(
             CommandGroup::Archive(WithOptions { options, command: ArchiveCommand::Object(command) }) => {
                 command.run(&options, needed, environment).await
             }
+            CommandGroup::Archive(WithOptions { options, command: ArchiveCommand::Export(export) }) => {
+                export.run(offline_format(&options, environment), &mut environment.console)
+            }
             group => group.run(needed, environment).await,
         },
         Command::Completion { shell } => {

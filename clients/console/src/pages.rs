@@ -21,6 +21,7 @@ mod operations;
 mod overview;
 mod release_keys;
 mod releases;
+mod repositories;
 mod roles;
 mod search;
 mod server_settings;
@@ -57,6 +58,7 @@ pub(crate) const AREAS: &[Area] = &[
     overview::AREA,
     release_keys::AREA,
     releases::AREA,
+    repositories::AREA,
     roles::AREA,
     search::AREA,
     server_settings::AREA,

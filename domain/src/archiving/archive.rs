@@ -31,6 +31,7 @@ use crate::{
     level::Level,
     nouns::{ArchiveId, DestinationId, DeviceId, MoveId, ServerId, StorePointId},
     rejection::{Blocker, Rejection},
+    repository::{self, Issuance, Receipt, Repository, Usage},
     state::{Stamp, State, advance_past},
     store_point::{Space, WriteObstacle},
     table::Row,
@@ -40,15 +41,20 @@ use crate::{
 
 pub use access::{AccessSummary, ObjectSummary};
 pub use index::{
-    Amount, Holdings, by_size, holdings, of_device, on_store_point, past_deadline, pending_tasks, with_guid, with_task,
+    Amount, Holdings, awaiting_receipt, by_size, holdings, of_device, on_store_point, past_deadline, pending_tasks, repositories,
+    with_guid, with_repository_name, with_task,
 };
 pub(crate) use index::{ArchiveIndex, of_key};
 pub use lifecycle::{ADVANCED_MAX, TASKS_MAX, can_advance};
-pub(crate) use lifecycle::{device_changed, epoch_started, forget, give_up, store_point_abandoned};
+pub(crate) use lifecycle::{device_changed, epoch_started, forget, give_up, purge, store_point_abandoned};
+pub(crate) use placing::place;
 pub use placing::{ARCHIVES_PER_DEVICE_MAX, PlacementReason, placed};
 pub use policy::{DAY_MS, Policy};
 pub use reports::REPORTS_MAX;
 pub use tasks::{Action, ArchiveTask, CleanupTask, MoveTask, Tasks};
+
+/// The maximum number of objects in an archive. It bounds the memory of a listing.
+pub const OBJECTS_MAX: u64 = 250_000;
 
 /// The backups of one device in one destination.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -70,12 +76,15 @@ pub struct Archive {
     pub moving: Option<MoveId>,
     /// When its last move failed, or was cancelled by an operator. The planner leaves it in place for a while.
     pub move_failed_at: Option<Timestamp>,
-    /// Whether its server has yet to compare an adopted home with its inventory. From feature level 6 on, like the field below.
+    /// Whether its server has yet to compare an adopted home with its inventory. From feature level 6 on, like the two fields below.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub awaits_audit: bool,
     /// Why its server keeps failing to create, audit or delete the directory.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub job_error: Option<Text>,
+    /// Set if its format is `restic`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub repository: Option<Box<Repository>>,
     /// The time and actor of the creation.
     pub created: Stamp,
     /// The time and actor of the last change.
@@ -186,6 +195,10 @@ impl Archive {
         moving.map_or_else(|| next_generation(state), |moving| moving.route.to.copy.generation)
     }
 
+    pub(crate) fn forget_terms(&mut self) {
+        self.repository.iter_mut().for_each(|repository| repository.forget_terms());
+    }
+
     pub(crate) fn as_blocker(&self) -> Blocker {
         Blocker { object: self.id.into(), name: self.guid.to_string() }
     }
@@ -219,11 +232,29 @@ pub enum Command {
         ticket_key: TicketKey,
     },
     /// Deletes an archive now that is cold, expired, missing or lost.
-    Purge { archive: ArchiveId },
+    Purge {
+        archive: ArchiveId,
+    },
     /// The leader ends the status of these archives, as far as [`can_advance`] allows it. At most [`ADVANCED_MAX`].
-    Advance { archives: Vec<ArchiveId> },
+    Advance {
+        archives: Vec<ArchiveId>,
+    },
     /// A server reports on its archives and moves. Outdated reports are ignored. At most [`REPORTS_MAX`].
-    Report { server: ServerId, reports: Vec<Report> },
+    Report {
+        server: ServerId,
+        reports: Vec<Report>,
+    },
+    /// From feature level 6 on, like the commands below.
+    IssueCredential(Box<Issuance>),
+    Repository {
+        archive: ArchiveId,
+        command: repository::Command,
+    },
+    /// The leader reviews the repositories that are [due](repository::due_for_review) `at` its time. At most [`ADVANCED_MAX`].
+    Review {
+        archives: Vec<ArchiveId>,
+        at: Timestamp,
+    },
 }
 
 /// What a storage server has done or found.
@@ -281,6 +312,16 @@ pub enum Report {
     },
     /// The store points that a new epoch has taken from the server, with the paths of their directories.
     DroppedStorePoints(Vec<(StorePointId, String)>),
+    /// The result of a task in [`Tasks::terms`].
+    TermsStored(Receipt),
+    /// The server lacks the terms of a repository that it has confirmed.
+    TermsLost {
+        copy: CopyId,
+    },
+    Usage {
+        copy: CopyId,
+        usage: Usage,
+    },
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -347,6 +388,10 @@ pub enum Event {
         archive: ArchiveId,
         summary: AccessSummary,
     },
+    Repository {
+        archive: ArchiveId,
+        event: repository::Event,
+    },
 }
 
 impl Report {
@@ -358,6 +403,7 @@ impl Report {
             Self::Space { .. } | Self::DeviceAddress(_) | Self::Move { .. } => Level::FIFTH,
             Self::Audited { .. } | Self::JobFailed { .. } | Self::Accessed { .. } => Level::SIXTH,
             Self::WriteObstacle { .. } | Self::DroppedStorePoints(_) => Level::SIXTH,
+            Self::TermsStored(_) | Self::TermsLost { .. } | Self::Usage { .. } => Level::SIXTH,
         }
     }
 }
@@ -370,6 +416,9 @@ pub(crate) fn decide(draft: &mut Draft<'_>, command: &Command) -> Outcome {
         Command::Purge { archive } => lifecycle::purge(draft, *archive),
         Command::Advance { archives } => lifecycle::advance(draft, archives),
         Command::Report { server, reports } => reports::record(draft, *server, reports),
+        Command::IssueCredential(issuance) => repository::issue(draft, issuance),
+        Command::Repository { archive, command } => repository::decide(draft, *archive, *command),
+        Command::Review { archives, at } => repository::review(draft, archives, *at),
     }
 }
 
@@ -401,6 +450,7 @@ pub(crate) fn evolve(state: &mut State, event: &Event, stamp: Stamp) {
             }
             change(state, *archive, stamp, |row| {
                 (row.home, row.size, row.damage, row.awaits_audit, row.job_error) = (*home, *size, None, true, None);
+                row.forget_terms();
                 if row.status == Status::Creating {
                     row.status = Status::Active;
                 }
@@ -413,9 +463,13 @@ pub(crate) fn evolve(state: &mut State, event: &Event, stamp: Stamp) {
         Event::Created { archive, .. } => {
             change(state, *archive, stamp, |row| (row.status, row.job_error) = (Status::Active, None))
         }
-        Event::StatusChanged { archive, status } => change(state, *archive, stamp, |row| row.status = *status),
+        Event::StatusChanged { archive, status } => lifecycle::status_changed(state, *archive, *status, stamp),
+        Event::Repository { archive, event } => repository::evolve(state, *archive, event, stamp),
         Event::DeletionRequested { archive, .. } => {
-            change(state, *archive, stamp, |row| (row.status, row.job_error) = (Status::Deleting, None))
+            change(state, *archive, stamp, |row| {
+                (row.status, row.job_error) = (Status::Deleting, None);
+                row.forget_terms();
+            });
         }
         Event::Removed { archive, .. } => state.tables.remove_archive(*archive),
         Event::Measured { sizes } => {
@@ -450,6 +504,7 @@ fn insert(
         move_failed_at: None,
         awaits_audit: false,
         job_error: None,
+        repository: None,
         created: stamp,
         changed: stamp,
     });

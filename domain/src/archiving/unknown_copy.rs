@@ -57,6 +57,9 @@ pub struct Contents {
     pub is_complete: bool,
     pub seal: Option<Generation>,
     pub label: Option<Label>,
+    /// Whether it has objects of restic.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_repository: bool,
 }
 
 /// The device of a copy, as stored in the copy's directory. It has no ids, because a restore of the authority can reuse those.

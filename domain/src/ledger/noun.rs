@@ -66,14 +66,15 @@ pub(crate) trait NounEvent {
     }
 }
 
-/// Implements [`NounEvent::KINDS`] and [`NounEvent::kind`]. An event without a name does not compile.
+/// Implements [`NounEvent::KINDS`] and [`NounEvent::kind`]. An event without a name does not compile. A variant with a field
+/// `event` has a name for each variant of that field.
 macro_rules! event_kinds {
-    ($($event:ident => $kind:literal,)*) => {
+    ($($event:ident $(($inner:path))? => $kind:literal,)*) => {
         const KINDS: &'static [&'static str] = &[$($kind),*];
 
         fn kind(&self) -> &'static str {
             match self {
-                $(Self::$event { .. } => $kind,)*
+                $(Self::$event { $(event: $inner { .. },)? .. } => $kind,)*
             }
         }
     };

@@ -151,6 +151,11 @@ impl Projection {
             Event::StorePoint(event) => self.apply_store_point(event),
             Event::Archive(event) => self.tasks.apply_archive(self.server, event),
             Event::Move(event) => self.tasks.apply_move(self.server, event),
+            Event::Destination(destination::Event::ResticSettingsSet { destination, settings })
+                if *destination == self.destination =>
+            {
+                self.tasks.destination_address.clone_from(&settings.address);
+            }
             // Servers need no other objects.
             _ => {}
         }

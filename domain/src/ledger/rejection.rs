@@ -321,6 +321,29 @@ pub enum Rejection {
     DeviceSecretRevoked {
         device: DeviceId,
     },
+    /// The request needs a repository, and the archive is none, or the other way round.
+    WrongFormat {
+        archive: ArchiveId,
+    },
+    NoRepository {
+        device: DeviceId,
+        destination: DestinationId,
+    },
+    RollbackRunning {
+        archive: ArchiveId,
+    },
+    /// The state of the repository at `time` is not known.
+    OutsideTrash {
+        archive: ArchiveId,
+        time: Timestamp,
+        earliest: Timestamp,
+        latest: Timestamp,
+    },
+    /// The device was deactivated within the delay of the trash.
+    TrashDelay {
+        archive: ArchiveId,
+        until: Timestamp,
+    },
 }
 
 /// A store point that cannot take an archive.
@@ -488,6 +511,9 @@ impl Rejection {
             Self::ArchiveInUse { archive } | Self::ArchiveUnavailable { archive } | Self::ArchiveMoving { archive, .. } => {
                 Some((*archive).into())
             }
+            Self::NoRepository { device, .. } => Some((*device).into()),
+            Self::WrongFormat { archive } | Self::RollbackRunning { archive } => Some((*archive).into()),
+            Self::OutsideTrash { archive, .. } | Self::TrashDelay { archive, .. } => Some((*archive).into()),
             Self::MoveSwitched { id } => Some((*id).into()),
             Self::DrainFinished { drain } => Some((*drain).into()),
             Self::AlreadyFounded | Self::LevelNotNext { .. } | Self::LevelUnsupported { .. } => Some(ObjectRef::Cluster),

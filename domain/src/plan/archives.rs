@@ -7,6 +7,7 @@ use crate::{
     archive_move::{self, End, Failure, Move, Reason, Stage},
     drain,
     nouns::{ArchiveId, Command, DestinationId, MoveId},
+    repository,
     server::Server,
     state::State,
     store_point::{self, SAMPLED_MAX},
@@ -24,6 +25,8 @@ pub const FINISHED_MS_MAX: u64 = 7 * DAY_MS;
 pub const FINISHED_MOVES_MAX: usize = 10_000;
 
 const BATCH_MAX: usize = ADVANCED_MAX as usize;
+/// Finding the repositories for a review visits all of them, so one plan has several batches.
+const REVIEWED_MAX: usize = 10 * BATCH_MAX;
 
 /// Whether the state has anything to plan for. If not, the plan is empty at any time.
 pub fn has_work(state: &State) -> bool {
@@ -62,8 +65,11 @@ pub fn plan_with_heartbeats(state: &State, time: LedgerTime, has_heartbeat: impl
     commands.extend(batches(&planned, BATCH_MAX, |moves| archive_move::Command::Plan { moves }));
     commands.extend(batches(&cleaned, BATCH_MAX, |moves| archive_move::Command::Clean { moves }));
     // A clock that was once ahead must not delete archives early.
-    let advanced = advancing(state, time.clock.min(time.ledger));
+    let at = time.clock.min(time.ledger);
+    let advanced = advancing(state, at);
     commands.extend(batches(&advanced, BATCH_MAX, |archives| archive::Command::Advance { archives }));
+    let reviewed: Vec<_> = repository::due_for_review(state, at).take(REVIEWED_MAX).collect();
+    commands.extend(batches(&reviewed, BATCH_MAX, |archives| archive::Command::Review { archives, at }));
     commands.extend(finishing(state).take(BATCH_MAX));
     commands.extend(batches(&sampled, SAMPLED_MAX as usize, |store_points| store_point::Command::Sample { store_points }));
     commands.extend(batches(&forgettable(state, now), BATCH_MAX, |moves| archive_move::Command::Forget { moves }));

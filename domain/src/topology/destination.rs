@@ -9,6 +9,7 @@ use crate::{
     actor::Actor,
     archive::Policy,
     archive_move,
+    audience::Audience,
     decision::{Outcome, Reply},
     draft::Draft,
     encoding::{Encoded, Kind},
@@ -18,6 +19,7 @@ use crate::{
     nouns::{DestinationId, ObjectRef, SiteId},
     permission::Permission,
     rejection::{FieldFault, Rejection, check_range},
+    repository::DestinationSettings,
     server::{self, DestinationTotals, Server, ServerKey},
     site,
     state::{Stamp, State, advance_past},
@@ -43,6 +45,9 @@ pub struct Destination {
     /// From feature level 5 on.
     #[serde(default, skip_serializing_if = "Policy::is_default")]
     pub archive_policy: Policy,
+    /// From feature level 6 on.
+    #[serde(default, skip_serializing_if = "DestinationSettings::is_default")]
+    pub restic: DestinationSettings,
     /// The time and actor of the creation.
     pub created: Stamp,
     /// The time and actor of the last change.
@@ -191,6 +196,8 @@ pub enum Command {
     Remove { destination: DestinationId },
     /// From feature level 5 on.
     SetArchivePolicy { destination: DestinationId, policy: Policy },
+    /// From feature level 6 on.
+    SetResticSettings { destination: DestinationId, settings: DestinationSettings },
 }
 
 /// New values, not validated yet. `None` keeps the current value.
@@ -245,6 +252,10 @@ pub enum Event {
     ArchivePolicySet {
         destination: DestinationId,
         policy: Policy,
+    },
+    ResticSettingsSet {
+        destination: DestinationId,
+        settings: DestinationSettings,
     },
 }
 
@@ -304,6 +315,13 @@ pub(crate) fn decide(draft: &mut Draft<'_>, command: &Command) -> Outcome {
             }
             draft.emit(Event::Removed { destination: *destination }.into());
             Ok(Reply::removed(*destination))
+        }
+        Command::SetResticSettings { destination, settings } => {
+            settings.check()?;
+            if existing(draft.state(), *destination)?.restic != *settings {
+                draft.emit(Event::ResticSettingsSet { destination: *destination, settings: settings.clone() }.into());
+            }
+            Ok(Reply::of(draft, *destination))
         }
         Command::SetArchivePolicy { destination, policy } => {
             let current = existing(draft.state(), *destination)?.archive_policy;
@@ -371,6 +389,7 @@ pub(crate) fn evolve(state: &mut State, event: &Event, stamp: Stamp) {
                 balancing,
                 free_space,
                 archive_policy: Policy::default(),
+                restic: DestinationSettings::default(),
                 created: stamp,
                 changed: stamp,
             });
@@ -387,6 +406,9 @@ pub(crate) fn evolve(state: &mut State, event: &Event, stamp: Stamp) {
             });
         }
         Event::Removed { destination } => state.tables.destinations.remove(destination),
+        Event::ResticSettingsSet { destination, settings } => {
+            state.tables.destinations.change(destination, |current| (current.restic, current.changed) = (settings, stamp));
+        }
         Event::ArchivePolicySet { destination, policy } => {
             state.tables.destinations.change(destination, |current| (current.archive_policy, current.changed) = (policy, stamp));
             archive_move::policy_changed(state, destination, stamp);
@@ -404,9 +426,10 @@ impl NounCommand for Command {
     fn subject(&self) -> Option<ObjectRef> {
         match self {
             Self::Create { .. } => None,
-            Self::Edit { destination, .. } | Self::Remove { destination } | Self::SetArchivePolicy { destination, .. } => {
-                Some((*destination).into())
-            }
+            Self::Edit { destination, .. }
+            | Self::Remove { destination }
+            | Self::SetArchivePolicy { destination, .. }
+            | Self::SetResticSettings { destination, .. } => Some((*destination).into()),
         }
     }
 
@@ -428,7 +451,7 @@ impl NounCommand for Command {
                 Required::permission(Permission::DestinationRemove, Place::of_destination(state, *destination))
             }
             // Short periods delete archives early.
-            Self::SetArchivePolicy { destination, .. } => Required::All(
+            Self::SetArchivePolicy { destination, .. } | Self::SetResticSettings { destination, .. } => Required::All(
                 vec![Permission::DestinationEdit, Permission::ArchivePurge],
                 Place::of_destination(state, *destination),
             ),
@@ -436,7 +459,11 @@ impl NounCommand for Command {
     }
 
     fn level(&self) -> Level {
-        if matches!(self, Self::SetArchivePolicy { .. }) { Level::FIFTH } else { Level::FIRST }
+        match self {
+            Self::Create { .. } | Self::Edit { .. } | Self::Remove { .. } => Level::FIRST,
+            Self::SetArchivePolicy { .. } => Level::FIFTH,
+            Self::SetResticSettings { .. } => Level::SIXTH,
+        }
     }
 }
 
@@ -463,6 +490,7 @@ impl NounEvent for Event {
         Edited => "destination.edited",
         Removed => "destination.removed",
         ArchivePolicySet => "destination.archive_policy_set",
+        ResticSettingsSet => "destination.restic_settings_set",
     }
 
     fn subject(&self) -> ObjectRef {
@@ -470,7 +498,15 @@ impl NounEvent for Event {
             Self::Created { destination, .. }
             | Self::Edited { destination, .. }
             | Self::Removed { destination }
+            | Self::ResticSettingsSet { destination, .. }
             | Self::ArchivePolicySet { destination, .. } => (*destination).into(),
+        }
+    }
+
+    fn audience(&self) -> Audience {
+        match self {
+            Self::ResticSettingsSet { destination, .. } => Audience::Destination(*destination),
+            _ => Audience::Administrators,
         }
     }
 
@@ -491,6 +527,7 @@ impl fmt::Display for Command {
             Self::Edit { destination, .. } => write!(f, "edit {destination}"),
             Self::Remove { destination } => write!(f, "remove {destination}"),
             Self::SetArchivePolicy { destination, .. } => write!(f, "set the archive policy of {destination}"),
+            Self::SetResticSettings { destination, .. } => write!(f, "set the restic settings of {destination}"),
         }
     }
 }
@@ -525,6 +562,10 @@ impl fmt::Display for Event {
                 Ok(())
             }
             Self::Removed { destination } => write!(f, "{destination} removed"),
+            Self::ResticSettingsSet { destination, settings } => {
+                write!(f, "restic settings of {destination} set: trash for {} s", settings.trash_seconds)?;
+                settings.address.as_ref().map_or(Ok(()), |address| write!(f, ", address {address}"))
+            }
             Self::ArchivePolicySet { destination, policy: Policy { cold_days, expired_days, .. } } => {
                 write!(f, "archive policy of {destination} set: cold for {cold_days} days, expired for {expired_days} days")
             }

@@ -29,8 +29,10 @@ use crate::{
     version::Version,
 };
 
-pub(crate) use rules::decide;
+pub(crate) use rules::{add, decide};
 
+/// The platform of devices that an operator has added.
+pub const RESTIC_PLATFORM: &str = "restic";
 /// The maximum number of devices.
 pub const DEVICES_MAX: u32 = 1_000_000;
 /// Changed apps are recorded at most this often, except with the result of an upgrade: 10 minutes. Clones of a device would
@@ -192,7 +194,7 @@ pub enum Command {
         /// At most [`CONTACTS_MAX`].
         devices: Vec<DeviceId>,
     },
-    /// Its archives stay as they are. From feature level 6 on.
+    /// Also revokes its credentials for restic. Its archives stay as they are. From feature level 6 on.
     RevokeSecret { device: DeviceId, revocation: Revocation },
 }
 
@@ -244,13 +246,21 @@ pub enum Event {
     Contacted {
         devices: Vec<DeviceId>,
     },
-    /// From feature level 6 on, like the event below.
+    /// From feature level 6 on, like the events below.
     SecretRevoked {
         device: DeviceId,
         revocation: Revocation,
     },
     /// It is known from the label of an archive, and has no secret until it enrolls.
     Adopted {
+        device: DeviceId,
+        guid: Name,
+        name: Name,
+        platform: Name,
+        group: DeviceGroupId,
+    },
+    /// It backs up with restic. It has no secret, and never checks in.
+    Added {
         device: DeviceId,
         guid: Name,
         name: Name,
@@ -264,6 +274,11 @@ pub(crate) fn existing(state: &State, device: DeviceId) -> Result<&Device, Rejec
 }
 
 impl Device {
+    /// Whether it runs a client that checks in, and not only restic.
+    pub fn has_client(&self) -> bool {
+        self.secret != Hash::ZERO || self.platform.as_str() != RESTIC_PLATFORM
+    }
+
     /// Whether a contact must be recorded.
     pub const fn is_contact_due(&self, now: Timestamp) -> bool {
         now.0 >= self.last_seen.plus_ms(SEEN_MS).0
@@ -283,10 +298,11 @@ pub(crate) fn evolve(state: &mut State, event: &Event, stamp: Stamp) {
         Event::SecretRevoked { device, revocation } => {
             change(state, *device, stamp, |device| device.revocation = Some(*revocation))
         }
-        Event::Adopted { device, guid, name, platform, group } => {
+        Event::Adopted { device, guid, name, platform, group } | Event::Added { device, guid, name, platform, group } => {
             let (device, guid, name, platform, group) = (*device, guid.clone(), name.clone(), platform.clone(), *group);
             evolve(state, &Event::Enrolled { device, guid, name, platform, group, apps: Vec::new(), secret: Hash::ZERO }, stamp);
-            evolve(state, &Event::SecretRevoked { device, revocation: Revocation::UntilEnrollment }, stamp);
+            let revocation = if matches!(event, Event::Added { .. }) { Revocation::Final } else { Revocation::UntilEnrollment };
+            evolve(state, &Event::SecretRevoked { device, revocation }, stamp);
         }
         Event::Enrolled { device, guid, name, platform, group, apps, secret } => {
             join_group(state, *group);
@@ -461,6 +477,7 @@ impl NounEvent for Event {
         Contacted => "device.contacted",
         SecretRevoked => "device.secret_revoked",
         Adopted => "device.adopted",
+        Added => "device.added",
     }
 
     fn subject(&self) -> ObjectRef {
@@ -475,6 +492,7 @@ impl NounEvent for Event {
             | Self::Upgraded { device }
             | Self::SecretRevoked { device, .. }
             | Self::Adopted { device, .. }
+            | Self::Added { device, .. }
             | Self::UpgradeFailed { device, .. } => (*device).into(),
             Self::Contacted { devices } => devices.first().map_or(ObjectRef::Cluster, |device| (*device).into()),
         }
@@ -520,6 +538,7 @@ impl fmt::Display for Event {
                 write!(f, "secret of {device} revoked until it enrolls with a new one")
             }
             Self::Adopted { device, name, group, .. } => write!(f, "{device} “{name}” adopted into {group}"),
+            Self::Added { device, name, group, .. } => write!(f, "{device} “{name}” added to {group}"),
             Self::Upgraded { device } => write!(f, "{device} upgraded"),
             Self::UpgradeFailed { device, detail } => {
                 write!(f, "upgrade of {device} failed: {}", escape_control(detail.as_str()))

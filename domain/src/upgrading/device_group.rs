@@ -24,6 +24,7 @@ use crate::{
     nouns::{DeviceGroupId, DeviceId, ObjectRef, ReleaseId},
     permission::Permission,
     rejection::{Blocker, FieldFault, Rejection},
+    repository::BackupPolicy,
     state::{Stamp, State, advance_past},
     table::Row,
     text::Name,
@@ -40,6 +41,7 @@ pub const WAVE_MS_MAX: u64 = 30 * 24 * 60 * 60 * 1_000;
 /// The maximum number of devices that upgrade at the same time.
 pub const PARALLEL_MAX: u32 = 1_000;
 
+const DEFAULT_NAME: &str = "Default";
 /// Minutes of a day.
 const MINUTES_PER_DAY: u16 = 24 * 60;
 
@@ -56,6 +58,9 @@ pub struct DeviceGroup {
     pub devices: u32,
     /// The last upgrade of the devices. New devices take part in it, too.
     pub rollout: Option<Rollout>,
+    /// From feature level 6 on.
+    #[serde(default, skip_serializing_if = "BackupPolicy::is_default")]
+    pub backups: BackupPolicy,
     /// The time and actor of the creation.
     pub created: Stamp,
     /// The time and actor of the last change.
@@ -200,6 +205,8 @@ pub enum Command {
     Pause { group: DeviceGroupId },
     /// Continue, and reset the failure rate.
     Resume { group: DeviceGroupId },
+    /// From feature level 6 on.
+    SetBackupPolicy { group: DeviceGroupId, policy: BackupPolicy },
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -247,6 +254,10 @@ pub enum Event {
         group: DeviceGroupId,
         upgraded: u32,
         failed: u32,
+    },
+    BackupPolicySet {
+        group: DeviceGroupId,
+        policy: BackupPolicy,
     },
 }
 
@@ -300,6 +311,13 @@ pub(crate) fn decide(draft: &mut Draft<'_>, command: &Command) -> Outcome {
         }
         Command::Upgrade { group, release, test_device } => rollout_rules::start(draft, *group, *release, *test_device),
         Command::Pause { group } => rollout_rules::pause(draft, *group),
+        Command::SetBackupPolicy { group, policy } => {
+            policy.check()?;
+            if existing(draft.state(), *group)?.backups != *policy {
+                draft.emit(Event::BackupPolicySet { group: *group, policy: *policy }.into());
+            }
+            Ok(Reply::of(draft, *group))
+        }
         Command::Resume { group } => {
             if existing(draft.state(), *group)?.is_paused() != Some(true) {
                 return Ok(Reply::unchanged(*group));
@@ -313,6 +331,18 @@ pub(crate) fn decide(draft: &mut Draft<'_>, command: &Command) -> Outcome {
 
 pub(crate) fn existing(state: &State, group: DeviceGroupId) -> Result<&DeviceGroup, Rejection> {
     state.device_groups().get(group).map(|group| &**group).ok_or(Rejection::NotFound { object: group.into() })
+}
+
+/// The group of added devices that name none. It is created with the first one.
+pub(crate) fn default_group(draft: &mut Draft<'_>) -> Result<DeviceGroupId, Rejection> {
+    let state = draft.state();
+    let name = Name::parse_at(state.level(), "group", DEFAULT_NAME, None)?;
+    if let Some(group) = state.device_groups().holder(state.level(), &name, None, |key| key) {
+        return Ok(group.id);
+    }
+    let group = DeviceGroupId(state.next().device_group);
+    draft.emit(Event::Created { group, name, settings: Settings::default() }.into());
+    Ok(group)
 }
 
 /// The group whose devices enroll with the key with this hash.
@@ -344,6 +374,7 @@ pub(crate) fn evolve(state: &mut State, event: &Event, stamp: Stamp) {
                 settings: settings.clone(),
                 devices: 0,
                 rollout: None,
+                backups: BackupPolicy::default(),
                 created: stamp,
                 changed: stamp,
             });
@@ -361,6 +392,7 @@ pub(crate) fn evolve(state: &mut State, event: &Event, stamp: Stamp) {
             }
         }),
         Event::Removed { group } => state.tables.device_groups.remove(*group),
+        Event::BackupPolicySet { group, policy } => change(state, *group, stamp, |group| group.backups = *policy),
         Event::KeyChanged { group, key } => change(state, *group, stamp, |group| group.enrollment_key = *key),
         Event::UpgradeStarted { group, release, test_device } => {
             change(state, *group, stamp, |group| group.rollout = Some(Rollout::new(*release, *test_device, stamp)));
@@ -398,6 +430,7 @@ impl NounCommand for Command {
             | Self::Remove { group }
             | Self::ChangeKey { group, .. }
             | Self::Upgrade { group, .. }
+            | Self::SetBackupPolicy { group, .. }
             | Self::Pause { group }
             | Self::Resume { group } => Some((*group).into()),
         }
@@ -406,13 +439,14 @@ impl NounCommand for Command {
     fn required(&self, _: &State, _: Actor) -> Required {
         let permission = match self {
             Self::Create { .. } | Self::Edit { .. } | Self::Remove { .. } | Self::ChangeKey { .. } => Permission::DeviceGroupEdit,
+            Self::SetBackupPolicy { .. } => Permission::DeviceGroupEdit,
             Self::Upgrade { .. } | Self::Pause { .. } | Self::Resume { .. } => Permission::DeviceUpgrade,
         };
         Required::permission(permission, Place::FLEET)
     }
 
     fn level(&self) -> Level {
-        Level::FOURTH
+        if matches!(self, Self::SetBackupPolicy { .. }) { Level::SIXTH } else { Level::FOURTH }
     }
 }
 
@@ -427,6 +461,7 @@ impl NounEvent for Event {
         UpgradePaused => "device_group.upgrade_paused",
         UpgradeResumed => "device_group.upgrade_resumed",
         UpgradeCompleted => "device_group.upgrade_completed",
+        BackupPolicySet => "device_group.backup_policy_set",
     }
 
     fn subject(&self) -> ObjectRef {
@@ -439,6 +474,7 @@ impl NounEvent for Event {
             | Self::WaveStarted { group, .. }
             | Self::UpgradePaused { group, .. }
             | Self::UpgradeCompleted { group, .. }
+            | Self::BackupPolicySet { group, .. }
             | Self::UpgradeResumed { group } => (*group).into(),
         }
     }

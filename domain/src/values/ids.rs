@@ -1,4 +1,4 @@
-//! Random identifiers of 16 bytes. [`crate::nouns`] defines the numeric ids of objects.
+//! Identifiers of 16 bytes. [`crate::nouns`] defines the numeric ids of objects.
 
 use std::fmt;
 
@@ -54,4 +54,6 @@ sixteen_bytes! {
     ServerGuid;
     /// The random identity of an archive. Unlike its id, it is not reused after a restore of the authority.
     ArchiveGuid;
+    /// Names a repository in its URL.
+    RepositoryName;
 }

@@ -29,7 +29,7 @@ pub fn commands() -> Vec<(Actor, Command)> {
         fleet.report(server, Report::Move { id, generation: former.copy.generation, progress });
     }
     let read = Some(ObjectSummary { count: 2, first: "block-7".into() });
-    let summary = AccessSummary { by: Some(ADMINISTRATOR), read, deleted: None };
+    let summary = AccessSummary { by: Some(ADMINISTRATOR), credential: None, read, deleted: None };
     fleet.report(server, Report::Accessed { guid: former.copy.guid, summary });
     fleet.report(server, Report::WriteObstacle { store_point: second, obstacle: Some(WriteObstacle::NoSpace) });
     fleet.run(Fleet::NODE, authority_node::Command::ReportDisk { node: AuthorityNodeId(1), shortage: Some(Shortage::Warning) });

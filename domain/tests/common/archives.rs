@@ -15,7 +15,7 @@ use bursar_domain::{
 
 use super::{
     Command, DESTINATION, DEVICE, Hash, LATER, NOW, Reading, Rejection, SERVER, STAMP, STORE_POINT, Specimen, StoredRequest,
-    Submission, address, cursor, fleet, refusal, refused, submission,
+    Submission, address, cursor, fleet, refusal, refused, repositories, submission,
 };
 
 pub(super) const ARCHIVE: ArchiveId = ArchiveId(70_000);
@@ -47,6 +47,8 @@ pub(super) fn archives() -> Vec<Specimen> {
             Archive { awaits_audit: true, ..archive() },
         "failing": Archive { job_error: Some(_), .. } => Archive { job_error: Some(super::text("I/O error")), ..archive() },
         "moving": Archive { moving: Some(_), .. } => Archive { moving: Some(MOVE), move_failed_at: Some(NOW), ..archive() },
+        "repository": Archive { repository: Some(_), .. } =>
+            Archive { repository: Some(Box::new(repositories::repository())), ..archive() },
         "plain": Archive { .. } => archive(),
     };
     let statuses = family! { "archive_status": Status => Archive, |status| Archive { status, ..archive() }, |row| &row.status;
@@ -83,6 +85,9 @@ pub(super) fn archives() -> Vec<Specimen> {
             Report::WriteObstacle { store_point: STORE_POINT, obstacle: Some(WriteObstacle::Quota) },
         "dropped_store_points": Report::DroppedStorePoints(_) => Report::DroppedStorePoints(vec![(STORE_POINT, "/srv/a".into())]),
         "device_address": Report::DeviceAddress(_) => Report::DeviceAddress(Some("ark.example:4287".into())),
+        "terms_stored": Report::TermsStored(_) => Report::TermsStored(repositories::receipt()),
+        "terms_lost": Report::TermsLost { .. } => Report::TermsLost { copy: COPY },
+        "usage": Report::Usage { .. } => Report::Usage { copy: COPY, usage: repositories::USAGE },
         "move": Report::Move { .. } => Report::Move { id: MOVE, generation: cursor(300), progress: Progress::Cleaned },
     };
     fn with_action(action: Action) -> Projection {
@@ -205,6 +210,7 @@ pub(super) fn tasks() -> Tasks {
         archives: [(ARCHIVE, ArchiveTask { action: Action::Create, home: HOME })].into(),
         moves: [(MOVE, MoveTask { route: ROUTE, verified: Some(DIGEST) })].into(),
         cleanups: [(MoveId(7), CleanupTask { leftover: HOME, generation: cursor(112) })].into(),
+        ..Tasks::default()
     }
 }
 
@@ -231,6 +237,7 @@ fn archive() -> Archive {
         moving: None,
         move_failed_at: None,
         awaits_audit: false,
+        repository: None,
         job_error: None,
         created: STAMP,
         changed: STAMP,

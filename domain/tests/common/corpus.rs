@@ -42,8 +42,11 @@ pub const ARCHIVES: [&str; 3] = ["archives.proposals.v1.bin", "archives.journal.
 pub const ADOPTION: [&str; 3] = ["adoption.proposals.v1.bin", "adoption.journal.v1.bin", "adoption.journal.v1.txt"];
 /// Authority nodes at several sites.
 pub const SITES: [&str; 3] = ["sites.proposals.v1.bin", "sites.journal.v1.bin", "sites.journal.v1.txt"];
+/// A history of restic repositories, which exist from [`Level::SIXTH`](bursar_domain::Level::SIXTH) on.
+pub const REPOSITORIES: [&str; 3] =
+    ["repositories.proposals.v1.bin", "repositories.journal.v1.bin", "repositories.journal.v1.txt"];
 /// All histories, as (proposals, journal, summary).
-pub const HISTORIES: [[&str; 3]; 14] = [
+pub const HISTORIES: [[&str; 3]; 15] = [
     MIXED,
     FIRST_LEVEL,
     FREE_SPACE,
@@ -58,6 +61,7 @@ pub const HISTORIES: [[&str; 3]; 14] = [
     ARCHIVES,
     ADOPTION,
     SITES,
+    REPOSITORIES,
 ];
 
 /// The directory of the corpus.

@@ -65,6 +65,7 @@ fn group() -> DeviceGroup {
         settings: settings(),
         devices: 400,
         rollout: None,
+        backups: Default::default(),
         created: STAMP,
         changed: STAMP,
     }

@@ -5,7 +5,7 @@ use bursar_domain::{
     destination, device, device_group,
     drain::{self, Storage},
     operation::{self, Task},
-    release, release_key, role, server, site, store_point, token, upgrade, user,
+    release, release_key, repository, role, server, site, store_point, token, upgrade, user,
 };
 
 /// The site and destination of an object.
@@ -64,13 +64,24 @@ fn required(state: &State, client: Actor, command: &Command) -> Option<Required>
         Command::Destination(destination::Command::Remove { destination }) => {
             ("destination.remove", vec![of_destination(state, *destination)])
         }
-        Command::Destination(destination::Command::SetArchivePolicy { destination, .. }) => {
+        Command::Destination(
+            destination::Command::SetArchivePolicy { destination, .. }
+            | destination::Command::SetResticSettings { destination, .. },
+        ) => {
             return Some(Required::AllOf(vec!["destination.edit", "storage.archive.purge"], of_destination(state, *destination)));
         }
         Command::Archive(archive::Command::Place { destination, .. }) => {
             return Some(Required::AllOf(vec!["cpd.login", "storage.store_point.read"], of_destination(state, *destination)));
         }
         Command::Archive(archive::Command::Purge { archive }) => ("storage.archive.purge", at((*archive).into())),
+        Command::Archive(archive::Command::IssueCredential(issuance)) => {
+            let permissions = vec!["cpd.restore", "storage.store_point.read"];
+            return Some(Required::AllOf(permissions, of_destination(state, issuance.destination)));
+        }
+        Command::Archive(archive::Command::Repository { archive, command }) => match command {
+            repository::Command::RevokeCredential { .. } | repository::Command::SetQuota { .. } => ("device.edit", vec![FLEET]),
+            _ => ("storage.archive.purge", at((*archive).into())),
+        },
         Command::Move(archive_move::Command::Create { archive, .. }) => ("storage.archive.move", at((*archive).into())),
         Command::Move(archive_move::Command::Cancel { id }) => ("storage.archive.move", at((*id).into())),
         Command::Drain(drain::Command::Start { source, options }) => {
@@ -172,6 +183,7 @@ fn required(state: &State, client: Actor, command: &Command) -> Option<Required>
             device_group::Command::Create { .. }
             | device_group::Command::Edit { .. }
             | device_group::Command::Remove { .. }
+            | device_group::Command::SetBackupPolicy { .. }
             | device_group::Command::ChangeKey { .. } => ("device.group.edit", vec![FLEET]),
             device_group::Command::Upgrade { .. }
             | device_group::Command::Pause { .. }

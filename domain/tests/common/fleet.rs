@@ -221,6 +221,9 @@ pub(super) fn alerts() -> Vec<Specimen> {
         "backups_lost": Kind::BackupsLost => Kind::BackupsLost,
         "store_point_unwritable": Kind::StorePointUnwritable => Kind::StorePointUnwritable,
         "archive_damaged": Kind::ArchiveDamaged => Kind::ArchiveDamaged,
+        "device_backup_overdue": Kind::DeviceBackupOverdue => Kind::DeviceBackupOverdue,
+        "archive_quota": Kind::ArchiveQuota => Kind::ArchiveQuota,
+        "mass_deletion": Kind::MassDeletion => Kind::MassDeletion,
     };
     fn with_severity(severity: Severity) -> Alert {
         Alert { severity, ..alert() }
@@ -273,6 +276,13 @@ pub(super) fn alerts() -> Vec<Specimen> {
         "replication_stuck": Reason::ReplicationStuck => Reason::ReplicationStuck,
         "cluster_split": Reason::ClusterSplit => Reason::ClusterSplit,
         "leader_lost": Reason::LeaderLost => Reason::LeaderLost,
+        "backup_late": Reason::BackupLate => Reason::BackupLate,
+        "backup_long_overdue": Reason::BackupLongOverdue => Reason::BackupLongOverdue,
+        "quota_near": Reason::QuotaNear => Reason::QuotaNear,
+        "archive_full": Reason::ArchiveFull => Reason::ArchiveFull,
+        "object_limit_near": Reason::ObjectLimitNear => Reason::ObjectLimitNear,
+        "object_limit": Reason::ObjectLimit => Reason::ObjectLimit,
+        "trash_held": Reason::TrashHeld => Reason::TrashHeld,
         "hash_mismatch": Reason::HashMismatch => Reason::HashMismatch,
     };
     fn with_condition(condition: alert::Condition) -> Alert {

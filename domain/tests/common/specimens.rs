@@ -18,7 +18,7 @@ use bursar_domain::{
     notification,
     nouns::Counters,
     operation::{self, End, Operation, Reached, Status, Step, Task, Wait, WaitCode},
-    release, release_key,
+    release, release_key, repository,
     requests::StoredRequest,
     role,
     server::{self, JoinFailure},
@@ -91,6 +91,8 @@ mod fleet;
 mod notifications;
 #[path = "releases.rs"]
 mod releases;
+#[path = "repositories.rs"]
+mod repositories;
 #[path = "retention.rs"]
 mod retention;
 #[path = "unknown_copies.rs"]
@@ -147,6 +149,7 @@ pub fn all() -> Vec<Specimen> {
         archives::moves(),
         archives::drains(),
         unknown_copies::rows(),
+        repositories::variants(),
     ]
     .into_iter()
     .flatten()
@@ -545,6 +548,19 @@ pub fn commands() -> Vec<Specimen> {
             }),
         "site.prefer_for_leader": Command::Site(site::Command::PreferForLeader { .. }) =>
             Command::Site(site::Command::PreferForLeader { sites: vec![SITE] }),
+        "archive.issue_credential": Command::Archive(archive::Command::IssueCredential(_)) =>
+            repositories::issue(repository::Holder::Device(DEVICE)),
+        "archive.repository": Command::Archive(archive::Command::Repository { .. }) =>
+            Command::Archive(archive::Command::Repository { archive: ARCHIVE, command: repository::Command::EmptyTrash }),
+        "archive.review": Command::Archive(archive::Command::Review { .. }) =>
+            Command::Archive(archive::Command::Review { archives: vec![ARCHIVE], at: NOW }),
+        "destination.set_restic_settings": Command::Destination(destination::Command::SetResticSettings { .. }) =>
+            Command::Destination(destination::Command::SetResticSettings {
+                destination: DESTINATION,
+                settings: repositories::settings(),
+            }),
+        "device_group.set_backup_policy": Command::DeviceGroup(device_group::Command::SetBackupPolicy { .. }) =>
+            Command::DeviceGroup(device_group::Command::SetBackupPolicy { group: DEVICE_GROUP, policy: repositories::POLICY }),
         "archive.purge": Command::Archive(archive::Command::Purge { .. }) =>
             Command::Archive(archive::Command::Purge { archive: ARCHIVE }),
         "archive.advance": Command::Archive(archive::Command::Advance { .. }) =>
@@ -1026,6 +1042,51 @@ pub fn events() -> Vec<Specimen> {
             }),
         "site.leader_rank_set": Event::Site(site::Event::LeaderRankSet { .. }) =>
             Event::Site(site::Event::LeaderRankSet { site: SITE, rank: Some(1) }),
+        "archive.repository_opened": Event::Archive(archive::Event::Repository { event: repository::Event::Opened { .. }, .. }) =>
+            repositories::event(repository::Event::Opened { name: repositories::NAME }),
+        "archive.credential_issued": Event::Archive(archive::Event::Repository { event: repository::Event::CredentialIssued { .. }, .. }) =>
+            repositories::event(repository::Event::CredentialIssued { credential: repositories::credential(repository::Access::Backup) }),
+        "archive.credentials_revoked": Event::Archive(archive::Event::Repository { event: repository::Event::CredentialsRevoked { .. }, .. }) =>
+            repositories::event(repository::Event::CredentialsRevoked { credentials: vec![1, 300] }),
+        "archive.quota_set": Event::Archive(archive::Event::Repository { event: repository::Event::QuotaSet { .. }, .. }) =>
+            repositories::event(repository::Event::QuotaSet { quota: Some(repositories::QUOTA) }),
+        "archive.terms_issued": Event::Archive(archive::Event::Repository { event: repository::Event::TermsIssued { .. }, .. }) =>
+            repositories::event(repository::Event::TermsIssued { terms: Box::new(repositories::terms()) }),
+        "archive.terms_stored": Event::Archive(archive::Event::Repository { event: repository::Event::TermsStored { .. }, .. }) =>
+            repositories::event(repository::Event::TermsStored { server: SERVER, trash_horizon: NOW }),
+        "archive.usage_measured": Event::Archive(archive::Event::Repository { event: repository::Event::Measured { .. }, .. }) =>
+            repositories::event(repository::Event::Measured { usage: repositories::USAGE, batch: Some(repositories::BATCH) }),
+        "archive.overdue_changed": Event::Archive(archive::Event::Repository { event: repository::Event::OverdueChanged { .. }, .. }) =>
+            repositories::event(repository::Event::OverdueChanged { overdue: Some(alert::Severity::Warning) }),
+        "archive.trash_held": Event::Archive(archive::Event::Repository { event: repository::Event::TrashHeld, .. }) =>
+            repositories::event(repository::Event::TrashHeld),
+        "archive.deletions_accepted": Event::Archive(archive::Event::Repository { event: repository::Event::DeletionsAccepted, .. }) =>
+            repositories::event(repository::Event::DeletionsAccepted),
+        "archive.trash_expired": Event::Archive(archive::Event::Repository { event: repository::Event::TrashExpired { .. }, .. }) =>
+            repositories::event(repository::Event::TrashExpired { horizon: NOW }),
+        "archive.trash_emptied": Event::Archive(archive::Event::Repository { event: repository::Event::TrashEmptied, .. }) =>
+            repositories::event(repository::Event::TrashEmptied),
+        "archive.delay_overridden": Event::Archive(archive::Event::Repository { event: repository::Event::DelayOverridden, .. }) =>
+            repositories::event(repository::Event::DelayOverridden),
+        "archive.rollback_requested": Event::Archive(archive::Event::Repository { event: repository::Event::RollbackRequested { .. }, .. }) =>
+            repositories::event(repository::Event::RollbackRequested { rollback: repositories::ROLLBACK }),
+        "archive.rolled_back": Event::Archive(archive::Event::Repository { event: repository::Event::RolledBack { .. }, .. }) =>
+            repositories::event(repository::Event::RolledBack { to: NOW, batch: repositories::BATCH }),
+        "destination.restic_settings_set": Event::Destination(destination::Event::ResticSettingsSet { .. }) =>
+            Event::Destination(destination::Event::ResticSettingsSet {
+                destination: DESTINATION,
+                settings: repositories::settings(),
+            }),
+        "device_group.backup_policy_set": Event::DeviceGroup(device_group::Event::BackupPolicySet { .. }) =>
+            Event::DeviceGroup(device_group::Event::BackupPolicySet { group: DEVICE_GROUP, policy: repositories::POLICY }),
+        "device.added": Event::Device(device::Event::Added { .. }) =>
+            Event::Device(device::Event::Added {
+                device: DEVICE,
+                guid: name("5f0c"),
+                name: name("ann"),
+                platform: name("restic"),
+                group: DEVICE_GROUP,
+            }),
         "archive.created": Event::Archive(archive::Event::Created { .. }) =>
             Event::Archive(archive::Event::Created { archive: ARCHIVE, server: SERVER }),
         "archive.status_changed": Event::Archive(archive::Event::StatusChanged { .. }) =>
@@ -1200,6 +1261,12 @@ pub fn rejections() -> Vec<Specimen> {
             Rejection::StorePointUnsurveyed { store_point: STORE_POINT },
         "cannot_adopt": Rejection::CannotAdopt { .. } => unknown_copies::cannot_adopt(unknown_copy::Obstacle::NoLabel),
         "device_secret_revoked": Rejection::DeviceSecretRevoked { .. } => Rejection::DeviceSecretRevoked { device: DEVICE },
+        "wrong_format": Rejection::WrongFormat { .. } => Rejection::WrongFormat { archive: ARCHIVE },
+        "no_repository": Rejection::NoRepository { .. } => Rejection::NoRepository { device: DEVICE, destination: DESTINATION },
+        "rollback_running": Rejection::RollbackRunning { .. } => Rejection::RollbackRunning { archive: ARCHIVE },
+        "outside_trash": Rejection::OutsideTrash { .. } =>
+            Rejection::OutsideTrash { archive: ARCHIVE, time: Timestamp(1), earliest: NOW, latest: LATER },
+        "trash_delay": Rejection::TrashDelay { .. } => Rejection::TrashDelay { archive: ARCHIVE, until: LATER },
         "internal_error": Rejection::Internal => Rejection::Internal,
     }
 }
@@ -1744,6 +1811,7 @@ fn destination(balancing: Balancing) -> Destination {
         balancing,
         free_space: FreeSpaceThresholds::default(),
         archive_policy: archive::Policy::default(),
+        restic: repository::DestinationSettings::default(),
         created: STAMP,
         changed: STAMP,
     }

@@ -59,7 +59,7 @@ pub(super) const fn cannot_adopt(obstacle: Obstacle) -> Rejection {
 
 pub(super) fn contents() -> Contents {
     let label = Label { guid: "5f0c".into(), name: "ann".into(), platform: "x86_64-linux".into() };
-    Contents { size: SIZE, is_complete: true, seal: Some(cursor(300)), label: Some(label) }
+    Contents { size: SIZE, is_complete: true, seal: Some(cursor(300)), label: Some(label), is_repository: false }
 }
 
 pub(super) fn survey() -> Survey {
@@ -74,5 +74,5 @@ pub(super) fn survey() -> Survey {
 
 pub(super) fn access() -> AccessSummary {
     let objects = |count| Some(ObjectSummary { count, first: "block-7".into() });
-    AccessSummary { by: Some(ACTOR), read: objects(300), deleted: objects(1) }
+    AccessSummary { by: Some(ACTOR), credential: None, read: objects(300), deleted: objects(1) }
 }

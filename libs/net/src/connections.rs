@@ -277,7 +277,7 @@ impl ConnectionMeter {
         });
     }
 
-    pub(crate) fn count_failed_handshake(&self) {
+    pub fn count_failed_handshake(&self) {
         self.failed_handshakes.fetch_add(1, Ordering::Relaxed);
     }
 

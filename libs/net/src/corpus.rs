@@ -54,6 +54,7 @@ fn hello(lane: Lane) -> Sample {
         | Lane::Files
         | Lane::Farewell
         | Lane::Instance
+        | Lane::Repository
         | Lane::Copy => (Some(member(2)), Some(StoreId([1; 16]))),
     };
     let cluster = ClusterId::new("c-0a1b").unwrap();
@@ -84,7 +85,7 @@ fn sealed() -> Sample {
 fn samples() -> BTreeMap<String, Sample> {
     let lanes = every! { Lane: Append => "append", Vote => "vote", Snapshot => "snapshot", Forward => "forward", Join => "join",
     Follow => "follow", Control => "control", Probe => "probe", Files => "files", Instance => "instance",
-    Archive => "archive", Copy => "copy", Farewell => "farewell", };
+    Archive => "archive", Copy => "copy", Farewell => "farewell", Repository => "repository", };
     let codes = every! { RefusalCode:
         MalformedHello => "malformed_hello", UnsupportedProtocol => "unsupported_protocol", ForeignCluster => "foreign_cluster",
         CertificateRequired => "certificate_required", IdentityMismatch => "identity_mismatch", WrongNode => "wrong_node",

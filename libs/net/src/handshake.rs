@@ -48,6 +48,8 @@ pub enum Lane {
     Copy,
     /// A removed authority node says where its history ends. Older versions refuse it.
     Farewell,
+    /// A storage server forwards a request to the home of its repository. Dialled from feature level 6 on.
+    Repository,
 }
 
 /// First frame of the dialling node.

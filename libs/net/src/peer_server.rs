@@ -130,6 +130,7 @@ const fn needs_credential(lane: Lane) -> bool {
         | Lane::Files
         | Lane::Farewell
         | Lane::Instance
+        | Lane::Repository
         | Lane::Copy => true,
     }
 }

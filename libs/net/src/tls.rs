@@ -12,6 +12,7 @@ mod authority;
 mod channel;
 mod configuration;
 mod credentials;
+mod host_certificate;
 mod key;
 mod pin;
 mod plaintext;
@@ -28,6 +29,7 @@ pub use channel::{
     Acceptor, Connector, PinnedConnector, Secured, TlsAcceptor, TlsConnector, TlsPinnedConnector, VerifiedIdentity,
 };
 pub use credentials::{AuthorityFacts, CertificateFacts, Credentials};
+pub use host_certificate::{HostAcceptor, HostCertificate};
 pub use key::{CertificateRequest, NodeKey};
 pub use pin::Fingerprint;
 pub use plaintext::TLS_REQUIRED_PROBLEM;

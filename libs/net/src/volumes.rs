@@ -42,6 +42,11 @@ pub trait Folder: Send {
     /// Opens a file for reading and appending. A missing file is created for the owner only.
     fn append_file(&self, name: &str) -> io::Result<Box<dyn OpenFile>>;
 
+    /// Replaces the beginning of a file. The change is durable after [`OpenFile::sync`].
+    fn overwrite(&self, _name: &str, _bytes: &[u8]) -> io::Result<()> {
+        Err(io::ErrorKind::Unsupported.into())
+    }
+
     fn remove(&self, name: &str) -> io::Result<()>;
 
     fn remove_empty(&self, name: &str) -> io::Result<()>;

@@ -15,7 +15,7 @@ use crate::{MergeTerms, SignedTicket};
 pub use refusal::{ArchiveRefusal, ArchiveRefusalCode};
 
 /// The maximum number of objects in an archive. It bounds the memory of a listing.
-pub const OBJECTS_MAX: u64 = 250_000;
+pub const OBJECTS_MAX: u64 = bursar_domain::archive::OBJECTS_MAX;
 pub const OBJECT_BYTES_MAX: u64 = 1 << 40;
 pub const OBJECT_NAME_BYTES_MAX: usize = 128;
 /// The maximum size of the data in a frame. All frames of an upload but the last have this size.
@@ -173,4 +173,9 @@ pub enum ArchiveResponse {
     Page(Listing),
     Done,
     Refused(ArchiveRefusal),
+    /// For a [`RepositoryRequest`](crate::RepositoryRequest): the size of the object, and the length of the data that follows.
+    Contents {
+        size: u64,
+        length: u64,
+    },
 }

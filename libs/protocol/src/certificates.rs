@@ -25,6 +25,9 @@ pub struct InstalledCertificate {
     pub expires_at: Timestamp,
     /// Whether it was installed after the last completed check. It then fulfils an administrator's request for a renewal.
     pub is_new: bool,
+    /// The host names and IP addresses in it. Storage servers send them from [`bursar_domain::Level::SIXTH`] on.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub hosts: Option<Vec<String>>,
 }
 
 impl InstalledCertificate {
@@ -36,6 +39,7 @@ impl InstalledCertificate {
             valid_from: timestamp(credentials.facts().not_before_unix_s),
             expires_at: timestamp(credentials.facts().not_after_unix_s),
             is_new,
+            hosts: None,
         }
     }
 }

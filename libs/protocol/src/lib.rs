@@ -14,7 +14,7 @@
 //! Authority nodes also request files from each other, through their peer ports.
 //!
 //! A storage server also serves archives: [`DeviceRequest`]s on `Lane::Archive`, and the [`CopyRequest`]s of other servers on
-//! `Lane::Copy`.
+//! `Lane::Copy`. It forwards [`RepositoryRequest`]s on `Lane::Repository`.
 //!
 //! A server whose certificate is refused sends a [`CertificateCheck`] on `Lane::Join`, without a certificate.
 //! The check for cloned data directories is the same for both roles: see [`bursar_net::Instance`].
@@ -30,6 +30,7 @@ mod files;
 mod joining;
 mod probes;
 mod reports;
+mod repositories;
 mod tickets;
 mod upgrades;
 
@@ -47,6 +48,7 @@ pub use reports::{
     ARCHIVES_PER_PAGE, ArchiveFate, ArchivePage, COPIES_PER_PAGE, Capacity, Heartbeat, Leftover, LeftoverQuery, ListedArchive,
     MergeTerms, ServerRequest, ServerResponse, StatusUpdate, SurveyRecord,
 };
+pub use repositories::{ObjectKey, ObjectKind, RepositoryOperation, RepositoryRequest, RepositorySecret};
 pub use tickets::{Access, SignedTicket, TICKET_LIFETIME_MS, Ticket, TicketSigner};
 pub use upgrades::{AssignedStep, Assignment, SignedRelease};
 

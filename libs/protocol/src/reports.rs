@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use bursar_domain::{
-    ArchiveId, Cursor, Level, MoveId, Revision, StorePointId, Timestamp, UpgradeId, Version,
+    ArchiveId, Cursor, Level, MoveId, RepositoryName, Revision, ServerId, StorePointId, Timestamp, UpgradeId, Version,
     archive::{self, CopyId, Damage, Generation, Location, Size, Status},
     server::{ProgramFacts, ProjectionState},
     store_point::{Report, WriteObstacle},
@@ -72,6 +72,8 @@ pub enum ServerRequest {
         request: String,
         survey: Survey,
     },
+    /// Asks which server of the destination is the home of a repository.
+    RepositoryHome(RepositoryName),
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -225,6 +227,8 @@ pub enum ServerResponse {
     Labels(Vec<(CopyId, Option<Label>)>),
     /// The response to [`ServerRequest::SurveyRecord`].
     SurveyRecord(SurveyRecord),
+    /// The response to [`ServerRequest::RepositoryHome`]. `None` if the destination has no such repository.
+    RepositoryHome(Option<ServerId>),
 }
 
 /// What the ledger has from the surveys of a store point.
@@ -256,4 +260,7 @@ pub struct ListedArchive {
     pub status: Status,
     pub size: Size,
     pub damage: Option<Damage>,
+    /// For a repository: when the terms were issued that the server has confirmed. From [`Level::SIXTH`] on.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub terms: Option<Cursor>,
 }

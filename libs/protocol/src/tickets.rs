@@ -8,7 +8,7 @@ use bursar_domain::{
 };
 use bursar_net::{ClusterKey, frame};
 use data_encoding::BASE64URL_NOPAD;
-use ring::signature::{ED25519, Ed25519KeyPair, KeyPair, UnparsedPublicKey};
+use ring::signature::{ED25519, Ed25519KeyPair, KeyPair, Signature, UnparsedPublicKey};
 use serde::{Deserialize, Serialize};
 
 use crate::{ArchiveRefusal, ArchiveRefusalCode};
@@ -128,6 +128,10 @@ impl TicketSigner {
     /// Names the holder, so that the server can report who has used the ticket.
     pub fn sign_for(&self, ticket: &Ticket, holder: Actor) -> SignedTicket {
         self.sign_claims(PREFIX_WITH_HOLDER, &(ticket, holder))
+    }
+
+    pub(crate) fn sign_bytes(&self, bytes: &[u8]) -> Signature {
+        self.0.sign(bytes)
     }
 
     fn sign_claims(&self, prefix: &str, claims: &impl Serialize) -> SignedTicket {

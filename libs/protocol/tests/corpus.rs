@@ -8,8 +8,8 @@
 use std::{collections::BTreeMap, fmt::Debug};
 
 use bursar_domain::{
-    ArchiveGuid, ArchiveId, AuthorityNodeId, ClusterId, Cursor, DestinationId, Epoch, Hash, Level, MoveId, Projection, Revision,
-    ServerGuid, ServerId, StorePointId, Timestamp, UpgradeId, Version,
+    ArchiveGuid, ArchiveId, AuthorityNodeId, ClusterId, Cursor, DestinationId, Epoch, Hash, Level, MoveId, Projection,
+    RepositoryName, Revision, ServerGuid, ServerId, StorePointId, Timestamp, UpgradeId, Version,
     archive::{self, CopyId, Damage, Location, Size, Status},
     hash::hex,
     projection::NodeAddresses,
@@ -26,8 +26,9 @@ use bursar_protocol::{
     AuthorityRequest, AuthorityResponse, ByteRange, Capacity, CertificateCheck, CertificateFiles, CertificateResponse,
     CopyOperation, CopyRequest, DeviceRequest, Examined, FeedItem, FileRequest, FileResponse, Follow, Heartbeat,
     InstalledCertificate, Introduced, JoinRequest, JoinResponse, Leftover, LeftoverQuery, ListedArchive, Listing, MemberId,
-    Membership, MergeTerms, ObjectInfo, ObjectName, PathWarning, PortRole, ProbeOutcome, ProbeReport, Probed, ServerRequest,
-    ServerResponse, SignedRelease, StatusUpdate, SurveyRecord, Ticket, TicketSigner,
+    Membership, MergeTerms, ObjectInfo, ObjectKey, ObjectKind, ObjectName, PathWarning, PortRole, ProbeOutcome, ProbeReport,
+    Probed, RepositoryOperation, RepositoryRequest, RepositorySecret, ServerRequest, ServerResponse, SignedRelease, StatusUpdate,
+    SurveyRecord, Ticket, TicketSigner,
 };
 use serde::{Serialize, de::DeserializeOwned};
 use serde_bytes::ByteBuf;
@@ -210,6 +211,7 @@ fn samples() -> BTreeMap<&'static str, Sample> {
                 valid_from: Timestamp(1_900_000_000_000),
                 expires_at: Timestamp(1_960_000_000_000),
                 is_new: true,
+                hosts: None,
             },
             request: CertificateRequest::from_der(vec![0x30, 0x00]).unwrap(),
         })),
@@ -218,6 +220,7 @@ fn samples() -> BTreeMap<&'static str, Sample> {
         "server_question.archives": ServerRequest::Archives { .. } =>
             ServerRequest::Archives { store_point: StorePointId(5), after: Some(ArchiveId(9)) },
         "server_question.leftovers": ServerRequest::Leftovers(_) => ServerRequest::Leftovers(LeftoverQuery::OfMove(MoveId(3))),
+        "server_question.repository_home": ServerRequest::RepositoryHome(_) => ServerRequest::RepositoryHome(RepositoryName([8; 16])),
     }
     every! { samples, LeftoverQuery:
         "leftover_query.of_move": LeftoverQuery::OfMove(_) => LeftoverQuery::OfMove(MoveId(3)),
@@ -270,6 +273,7 @@ fn samples() -> BTreeMap<&'static str, Sample> {
                 status: Status::Active,
                 size: Size { bytes: 3, objects: 1 },
                 damage: Some(Damage::Missing),
+                terms: None,
             }],
             next: Some(ArchiveId(9)),
         }),
@@ -282,6 +286,7 @@ fn samples() -> BTreeMap<&'static str, Sample> {
         }),
         "server_answer.leftovers": ServerResponse::Leftovers(_) =>
             ServerResponse::Leftovers(vec![Leftover { id: MoveId(3), location, archive: ArchiveFate::Lost }]),
+        "server_answer.repository_home": ServerResponse::RepositoryHome(_) => ServerResponse::RepositoryHome(Some(ServerId(2))),
     }
     every! { samples, CertificateResponse:
         "certificate_response.current": CertificateResponse::Current { .. } => CertificateResponse::Current { again_ms: 60_000 },
@@ -316,6 +321,7 @@ fn samples() -> BTreeMap<&'static str, Sample> {
         "authority_answer.failed": AuthorityResponse::Failed { .. } => AuthorityResponse::Failed { detail: "no".into() },
     }
     add_data_path(&mut samples);
+    add_repositories(&mut samples);
     samples
 }
 
@@ -329,7 +335,13 @@ fn terms() -> MergeTerms {
 
 fn contents() -> Contents {
     let label = Label { guid: "5f0c".into(), name: "ann".into(), platform: "x86_64-linux".into() };
-    Contents { size: Size { bytes: 3, objects: 1 }, is_complete: true, seal: Some(cursor(6)), label: Some(label) }
+    Contents {
+        size: Size { bytes: 3, objects: 1 },
+        is_complete: true,
+        seal: Some(cursor(6)),
+        label: Some(label),
+        is_repository: false,
+    }
 }
 
 fn add_data_path(samples: &mut BTreeMap<&'static str, Sample>) {
@@ -383,6 +395,24 @@ fn add_data_path(samples: &mut BTreeMap<&'static str, Sample>) {
         "archive_response.done": ArchiveResponse::Done => ArchiveResponse::Done,
         "archive_response.refused": ArchiveResponse::Refused(_) =>
             ArchiveResponse::Refused(ArchiveRefusalCode::ArchiveMoving.because("sealed")),
+        "archive_response.contents": ArchiveResponse::Contents { .. } => ArchiveResponse::Contents { size: 3, length: 2 },
+    }
+}
+
+fn add_repositories(samples: &mut BTreeMap<&'static str, Sample>) {
+    let (repository, signer) = (RepositoryName([8; 16]), TicketSigner::new(&ClusterKey::from_bytes(&[9; 32]).unwrap()));
+    let secret = RepositorySecret::issue(&signer, repository, DestinationId(3), [7; 32]);
+    samples
+        .insert("repository_request", sample(&RepositoryRequest { repository, secret, operation: RepositoryOperation::Check }));
+    samples.insert("object_kinds", sample(&ObjectKind::ALL));
+    let key = ObjectKey { kind: ObjectKind::Data, id: Hash([6; 32]) };
+    every! { samples, RepositoryOperation:
+        "repository_operation.check": RepositoryOperation::Check => RepositoryOperation::Check,
+        "repository_operation.stat": RepositoryOperation::Stat(_) => RepositoryOperation::Stat(key),
+        "repository_operation.list": RepositoryOperation::List(_) => RepositoryOperation::List(ObjectKind::Locks),
+        "repository_operation.get": RepositoryOperation::Get { .. } => RepositoryOperation::Get { key, range: ByteRange::ALL },
+        "repository_operation.put": RepositoryOperation::Put { .. } => RepositoryOperation::Put { key, size: Some(3) },
+        "repository_operation.delete": RepositoryOperation::Delete(_) => RepositoryOperation::Delete(key),
     }
 }
 

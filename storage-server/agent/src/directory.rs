@@ -12,6 +12,7 @@
 //! projection              state of the fleet as known to the server, with its journal position
 //! made.toml               ids of the store points whose directories were created
 //! scrub.toml              how far each store point is scrubbed, once the cluster has archives
+//! repositories/           the credentials and limits of each restic repository whose home is this server
 //! inventories/            a mirror of the inventory of each archive on the store points
 //! removed                 present if the authority has removed or replaced the server
 //! releases/               during an upgrade: the file of the release that is being installed
@@ -43,8 +44,9 @@ use bursar_net::{
 use tokio::sync::watch;
 
 use crate::{
+    device_certificate::DeviceCertificateSettings,
     identity::Identity,
-    member::{FleetProjection, Mirrors, ScrubPositions},
+    member::{FleetProjection, OwnFolder, ScrubPositions},
     membership::{Membership, MembershipFault, MembershipFile},
     projection_file::ProjectionFile,
     settings::{Settings, SettingsFault},
@@ -80,6 +82,7 @@ const CA_FILE: &str = "ca.crt";
 const MEMBERSHIP_FILE: &str = "membership.toml";
 const PROJECTION_FILE: &str = "projection";
 const CREATED_STORE_POINTS_FILE: &str = "made.toml";
+const REPOSITORIES_DIRECTORY: &str = "repositories";
 const INVENTORIES_DIRECTORY: &str = "inventories";
 const SCRUB_FILE: &str = "scrub.toml";
 const EXCLUDED_FILE: &str = "removed";
@@ -161,6 +164,7 @@ impl DataDirectory {
         let identity: Identity = self.read_toml(IDENTITY_FILE)?;
         let settings = self.settings()?;
         let upgrades = UpgradeSettings::read::<SettingsFault>(&*self.base.files, &self.base.root)?;
+        self.device_certificate()?;
         let key = NodeKey::from_pem(&self.base.read_text(KEY_FILE)?).map_err(self.certificate_error(&[KEY_FILE]))?;
         let certificate = SelfSignedCertificate::from_pem(&self.base.read_text(CERTIFICATE_FILE)?, &key).map_err(|error| {
             let foreign = matches!(error, CertificateError::ForeignKey);
@@ -261,8 +265,16 @@ impl DataDirectory {
         )
     }
 
-    pub(crate) fn inventory_mirrors(&self) -> Mirrors {
-        Mirrors { files: Arc::clone(&self.base.files), path: self.base.path(INVENTORIES_DIRECTORY) }
+    pub(crate) fn inventory_mirrors(&self) -> OwnFolder {
+        OwnFolder { files: Arc::clone(&self.base.files), path: self.base.path(INVENTORIES_DIRECTORY) }
+    }
+
+    pub(crate) fn repository_terms(&self) -> OwnFolder {
+        OwnFolder { files: Arc::clone(&self.base.files), path: self.base.path(REPOSITORIES_DIRECTORY) }
+    }
+
+    pub(crate) fn device_certificate(&self) -> Result<Option<DeviceCertificateSettings>, DirectoryError> {
+        Ok(DeviceCertificateSettings::read(&self.base.files, &self.base.root)?)
     }
 
     pub(crate) fn scrub_positions(

@@ -15,6 +15,7 @@
 mod connection_string;
 #[cfg(test)]
 mod corpus;
+mod device_certificate;
 mod directory;
 mod environment;
 #[cfg(test)]

@@ -32,20 +32,22 @@ mod upgrades;
 
 use std::{convert::Infallible, future::pending, sync::Arc, time::Duration};
 
-use bursar_archives::ArchiveService;
+use bursar_archives::{ArchiveService, Repositories};
 use bursar_domain::encoding::DecodeError;
 use bursar_installer::{MachineUpgrade, Programs};
 use bursar_net::{
-    ActiveCredentials, Admission, Cloned, ConnectionLimits, ConnectionMeter, Dialer, FRAME_BYTES_MAX, Instance, LaneHandler,
-    PeerPort, serve_peers, shutdown_channel,
+    Acceptor, ActiveCredentials, Admission, Cloned, ConnectionHandler, ConnectionLimits, ConnectionMeter, Dialer,
+    FRAME_BYTES_MAX, Instance, LaneHandler, PeerPort, Shutdown, serve, shutdown_channel,
 };
 use bursar_protocol::StatusUpdate;
+use bursar_restic::SharedPort;
 use tokio::{
     sync::watch::{self, error::RecvError},
     time::timeout,
 };
 
 use crate::{
+    device_certificate::DeviceCertificate,
     directory::{DataDirectory, Server},
     environment::Environment,
     membership::Membership,
@@ -69,7 +71,7 @@ use self::{
     upgrades::{AuthorityCoordinator, HeartbeatAnswer},
 };
 pub(crate) use self::{
-    archives::{Mirrors, ScrubPositions},
+    archives::{OwnFolder, ScrubPositions},
     disk_usage::DiskUsage,
     fleet_projection::FleetProjection,
     level::AgreedLevel,
@@ -111,6 +113,8 @@ pub enum MemberError {
     /// The server received an event from a newer version.
     #[error("unsupported event from the authority: {0}")]
     Newer(DecodeError),
+    #[error("cannot use the certificate for devices: {0}. Correct the files, or the table [device_certificate] in bursar.toml")]
+    DeviceCertificate(String),
     /// A background task stopped.
     #[error(transparent)]
     TaskStopped(#[from] TaskStopped),
@@ -149,34 +153,16 @@ impl Member {
         let stores = Arc::new(Stores::new(
             self.owner(),
             environment.clone(),
-            directory.inventory_mirrors(),
+            directory,
             self.dialer(FRAME_BYTES_MAX),
             Arc::clone(&reports),
             fleet_projection.subscribe(),
             Arc::clone(&disk_usage),
         ));
-        let service = ArchiveService::new(membership.server, Arc::clone(&stores) as _, Arc::clone(&environment.clock));
-        let (wanted, network) = (ConnectionLimits::default(), &*environment.network);
-        let limits = match ports.devices {
-            Some(_) => ConnectionLimits::of_process([wanted; 4], network).to_vec(),
-            None => ConnectionLimits::of_process([wanted; 3], network).to_vec(),
-        };
-        let devices = ports.devices.map(|listener| ("device port listener", listener, self.port(service.for_devices())));
-        for ((name, listener, port), limits) in [
-            ("control port listener", ports.control, self.port(Lanes::Requests(handler))),
-            ("peer port listener", ports.peer, self.port(Lanes::ProbesOnly)),
-            ("transfer port listener", ports.transfer, self.port(service)),
-        ]
-        .into_iter()
-        .chain(devices)
-        .zip(limits)
-        {
-            let acceptor = self.credentials.member_acceptor();
-            let serving = serve_peers(listener, acceptor, limits, ConnectionMeter::new(), port, shutdown.clone());
-            tasks.spawn(name, async move {
-                serving.await;
-                MemberError::from(TaskStopped { name, detail: "the task returned".to_owned() })
-            });
+        let (clock, terms) = (Arc::clone(&environment.clock), Arc::clone(&stores.terms));
+        let service = ArchiveService::with_repositories(membership.server, Arc::clone(&stores) as _, clock, terms);
+        if let Err(error) = self.listen(ports, handler, service, &shutdown, &mut tasks).await {
+            return error;
         }
         let store_points = StorePoints {
             owner: self.owner(),
@@ -227,7 +213,12 @@ impl Member {
         let recovery = renewal.clone().recover(reporting.certificate_refusals());
         tasks.spawn("certificate recovery", recovery);
         let authority_connection = AuthorityConnection {
-            certificate_checks: CertificateChecks::new(renewal, Arc::clone(&level), answers.subscribe()),
+            certificate_checks: CertificateChecks::new(
+                renewal,
+                Arc::clone(&level),
+                answers.subscribe(),
+                fleet_projection.subscribe(),
+            ),
             search: reporting,
             clone_check: CloneCheck::new(
                 instance,
@@ -262,6 +253,57 @@ impl Member {
 
         let (_, ended) = tasks.join_next().await;
         ended.unwrap_or_else(MemberError::from)
+    }
+
+    async fn listen(
+        &self,
+        ports: Ports,
+        requests: Arc<RequestHandler>,
+        (service, repositories): (ArchiveService, Repositories),
+        shutdown: &Shutdown,
+        tasks: &mut Tasks<MemberError>,
+    ) -> Result<(), MemberError> {
+        let (members, network) = (self.credentials.member_acceptor(), &*self.environment.network);
+        let clients = self.device_acceptor(tasks).await?;
+        let usual = ConnectionLimits::default();
+        // Each restic client opens up to six connections, and those of an office share an address.
+        let many = ConnectionLimits { max_connections: 2_048, max_per_address: 1_280, ..usual };
+        let limits = match ports.devices {
+            Some(_) => ConnectionLimits::of_process([usual, usual, many, many], network).to_vec(),
+            None => ConnectionLimits::of_process([usual, usual, many], network).to_vec(),
+        };
+        let framed = |lanes| (Arc::new(self.port(lanes)) as Arc<dyn ConnectionHandler>, Arc::clone(&members));
+        let shared = |service| {
+            (Arc::new(SharedPort { frames: self.port(service), repositories: repositories.clone() }) as _, Arc::clone(&clients))
+        };
+        let devices = ports.devices.map(|listener| ("device port listener", listener, shared(service.for_devices())));
+        let listeners = [
+            ("control port listener", ports.control, framed(Lanes::Requests(requests))),
+            ("peer port listener", ports.peer, framed(Lanes::ProbesOnly)),
+            ("transfer port listener", ports.transfer, shared(service)),
+        ];
+        for ((name, listener, (handler, acceptor)), limits) in listeners.into_iter().chain(devices).zip(limits) {
+            let serving = serve(listener, Some(acceptor), limits, ConnectionMeter::new(), handler, shutdown.clone());
+            tasks.spawn(name, async move {
+                serving.await;
+                MemberError::from(TaskStopped { name, detail: "the task returned".to_owned() })
+            });
+        }
+        Ok(())
+    }
+
+    /// For the ports that devices use. It also presents the operator's own certificate, if the settings name one.
+    async fn device_acceptor(&self, tasks: &mut Tasks<MemberError>) -> Result<Arc<dyn Acceptor>, MemberError> {
+        let (members, directory) = (self.credentials.member_acceptor(), Arc::clone(&self.directory));
+        let settings =
+            self.environment.blocking.run(move || directory.device_certificate().map_err(|error| error.to_string())).await;
+        let settings = settings.unwrap_or_else(|lost| Err(lost.to_string())).map_err(MemberError::DeviceCertificate)?;
+        let Some(settings) = settings else { return Ok(members) };
+        let loaded = DeviceCertificate::load(settings, self.environment.clone(), members).await;
+        let certificate = loaded.map_err(MemberError::DeviceCertificate)?;
+        let acceptor = Arc::clone(&certificate.acceptor);
+        tasks.spawn("certificate for devices", async move { never(certificate.follow_files().await) });
+        Ok(acceptor)
     }
 
     fn upgrade(

@@ -7,7 +7,9 @@ use bursar_installer::UpgradeSettings;
 use bursar_net::{Address, CheckedSettings};
 use serde::{Deserialize, Serialize};
 
-/// The settings of a storage server, without those of upgrades. Unknown fields are refused.
+use crate::device_certificate::DeviceCertificateSettings;
+
+/// The settings of a storage server, without those of upgrades and of the certificate for devices. Unknown fields are refused.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Settings {
@@ -123,7 +125,7 @@ pub enum SettingsFault {
 impl CheckedSettings for Settings {
     type Fault = SettingsFault;
 
-    const OTHER_TABLES: &'static [&'static str] = &[UpgradeSettings::TABLE];
+    const OTHER_TABLES: &'static [&'static str] = &[UpgradeSettings::TABLE, DeviceCertificateSettings::TABLE];
 
     fn check(&self) -> Result<(), SettingsFault> {
         let Self { name, listen, advertised: Advertised { primary, secondary, devices }, authority, scrub: _ } = self;

@@ -60,7 +60,12 @@ pub(crate) struct IdleChannel(Option<(Channel, Instant)>);
 
 impl IdleChannel {
     pub(crate) fn take(&mut self) -> Option<Channel> {
-        self.0.take().filter(|(_, since)| since.elapsed() < REUSE_TIMEOUT).map(|(channel, _)| channel)
+        let is_usable = self.is_usable();
+        self.0.take().filter(|_| is_usable).map(|(channel, _)| channel)
+    }
+
+    pub(crate) fn is_usable(&self) -> bool {
+        self.0.as_ref().is_some_and(|(_, since)| since.elapsed() < REUSE_TIMEOUT)
     }
 
     pub(crate) fn put(&mut self, channel: Channel) {

@@ -3,12 +3,15 @@
 //! The home ends up with the objects of both. It cannot tell an object that it never had from one that the device has deleted
 //! there, so such objects come back. If the two have other contents under one name, it keeps both.
 
+use std::collections::BTreeSet;
+
 use bursar_domain::{
+    Hash,
     archive::{CopyId, Generation},
     store_point::Quota,
 };
 use bursar_protocol::{
-    ArchiveRefusal, ArchiveRefusalCode as Code, Listing, MergeTerms, OBJECT_NAME_BYTES_MAX, ObjectInfo, ObjectName,
+    ArchiveRefusal, ArchiveRefusalCode as Code, Listing, MergeTerms, OBJECT_NAME_BYTES_MAX, ObjectInfo, ObjectKey, ObjectName,
 };
 use tracing::warn;
 
@@ -17,6 +20,7 @@ use crate::{
     copy::SourceClient,
     inventory::Entry,
     leftover::fetch,
+    repository::Stored,
     store::{Author, Limits},
 };
 
@@ -41,6 +45,7 @@ pub(crate) async fn take_over(pair: Pair, terms: MergeTerms, leftover: Source, h
     let (mut leftover, copy) = (SourceClient::of_pair(leftover, pair, pair.leftover), pair.home.copy);
     home.prepare_merge(copy).await?;
     let (own, offered) = (home.list(copy).await?, leftover.list_leftover().await?);
+    check_same_repository(&own, &offered)?;
     // The objects are in the fleet already, so a quota must not keep them from their archive.
     let (author, limits) =
         (Author::Device { fence: terms.fence }, Limits { quota: Quota::Unlimited, reserve_percent: terms.reserve_percent });
@@ -66,7 +71,23 @@ pub(crate) async fn take_over(pair: Pair, terms: MergeTerms, leftover: Source, h
             fetched => fetched?,
         }
     }
+    home.note_usage(copy);
     Ok(home.record_lost(copy, terms.fence, lost).await?)
+}
+
+/// Two repositories have different keys, and restic opens none that has the index of another.
+fn check_same_repository(own: &Listing, offered: &Listing) -> Result<(), ArchiveRefusal> {
+    let configurations = |listing: &Listing| -> BTreeSet<Hash> {
+        let is_configuration = |name| Stored::parse(name).is_some_and(|stored| stored.key == ObjectKey::CONFIG);
+        listing.objects.iter().filter(|object| is_configuration(&object.name)).map(|object| object.hash).collect()
+    };
+    let (own, offered) = (configurations(own), configurations(offered));
+    if own.is_empty() || offered.is_empty() || !own.is_disjoint(&offered) {
+        return Ok(());
+    }
+    let detail =
+        "the copies are different restic repositories. Save the leftover with `bursar archive export`, then remove its directory";
+    Err(Code::ObjectExists.because(detail))
 }
 
 fn find<'l>(listing: &'l Listing, name: &ObjectName) -> Option<&'l ObjectInfo> {

@@ -22,7 +22,7 @@ const HEADER_BYTES: u64 = 56;
 /// [`io::ErrorKind`].
 const MEDIUM_ERRORS: [i32; 3] = [5, 74, 117];
 
-fn header(size: u64, hash: Hash) -> Vec<u8> {
+pub(crate) fn header(size: u64, hash: Hash) -> Vec<u8> {
     let fields = [FORMAT.as_slice(), &size.to_be_bytes(), &hash.0].concat();
     [fields.as_slice(), &Hash::of(&fields).0[..8]].concat()
 }

@@ -21,9 +21,9 @@ use bursar_protocol::{ArchiveRefusal, ArchiveRefusalCode as Code, ArchiveRespons
 use tokio::time::timeout;
 use tracing::debug;
 
-use crate::{ArchiveStore, Pair, Source, channel::Channel};
+use crate::{ArchiveStore, Pair, Repositories, RepositoryHost, Source, TermsFiles, channel::Channel};
 use peers::Peer;
-use permits::Permits;
+pub(crate) use permits::{Permit, Permits};
 
 /// How long a refused client may go on sending. Closing the connection with unread data could destroy the refusal.
 const DRAIN_TIMEOUT: Duration = Duration::from_secs(5);
@@ -69,10 +69,11 @@ pub struct ArchiveService {
     clock: Arc<dyn WallClock>,
     permits: Arc<Permits>,
     serves_copies: bool,
+    repositories: Option<Repositories>,
 }
 
 /// Why a connection ends.
-enum End {
+pub(crate) enum End {
     Refused(ArchiveRefusal),
     Connection(FrameError),
 }
@@ -109,7 +110,19 @@ impl End {
 
 impl ArchiveService {
     pub fn new(server: ServerId, host: Arc<dyn Host>, clock: Arc<dyn WallClock>) -> Self {
-        Self { server, host, clock, permits: Arc::default(), serves_copies: true }
+        Self { server, host, clock, permits: Arc::default(), serves_copies: true, repositories: None }
+    }
+
+    /// Also serves the requests for repositories that other servers forward. The repositories share the limits of the service.
+    pub fn with_repositories(
+        server: ServerId,
+        host: Arc<dyn RepositoryHost>,
+        clock: Arc<dyn WallClock>,
+        terms: Arc<TermsFiles>,
+    ) -> (Self, Repositories) {
+        let service = Self::new(server, Arc::clone(&host) as _, Arc::clone(&clock));
+        let repositories = Repositories::new(server, host, clock, terms, Arc::clone(&service.permits));
+        (Self { repositories: Some(repositories.clone()), ..service }, repositories)
     }
 
     /// For the device port. It shares the limits of this service, and serves no copies.
@@ -131,7 +144,9 @@ impl Admission for ArchiveService {
     fn admit(&self, hello: &Hello, _certificate: Option<&VerifiedIdentity>) -> Result<(), Refusal> {
         let is_server = hello.from.is_some_and(|from| from.role == Role::Server);
         // The handshake has verified the certificate of a probe. Each request on the other lanes is authorized on its own.
-        if matches!(hello.lane, Lane::Probe | Lane::Archive) || (hello.lane == Lane::Copy && self.serves_copies && is_server) {
+        if matches!(hello.lane, Lane::Probe | Lane::Archive)
+            || (matches!(hello.lane, Lane::Copy | Lane::Repository) && self.serves_copies && is_server)
+        {
             return Ok(());
         }
         Err(Refusal {
@@ -145,10 +160,15 @@ impl Admission for ArchiveService {
 #[async_trait]
 impl LaneHandler for ArchiveService {
     async fn serve(&self, hello: Hello, reader: FrameReader, writer: FrameWriter) {
-        let (Lane::Copy, Some(peer)) = (hello.lane, hello.from) else { return };
+        let Some(peer) = hello.from else { return };
         let (mut channel, mut peer) = (Channel::new(reader, writer), Peer::new(ServerId(peer.id)));
         loop {
-            if let Err(end) = self.answer_peer(&mut peer, &mut channel).await {
+            let answered = match (hello.lane, &self.repositories) {
+                (Lane::Copy, _) => self.answer_peer(&mut peer, &mut channel).await,
+                (Lane::Repository, Some(repositories)) => repositories.answer_forwarded(&mut channel).await,
+                _ => return,
+            };
+            if let Err(end) = answered {
                 return end.close(channel).await;
             }
         }

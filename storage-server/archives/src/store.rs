@@ -9,7 +9,9 @@ mod indexes;
 mod integrity;
 mod inventories;
 mod repair;
+mod repositories;
 mod seal;
+mod streamed;
 mod survey;
 mod upload;
 
@@ -28,7 +30,7 @@ use bursar_domain::{
 use bursar_net::{Blocking, Folder};
 use bursar_protocol::{ArchiveRefusal, ArchiveRefusalCode as Code, Listing, ObjectInfo, ObjectName, PAGE_OBJECTS_MAX};
 use tokio::{
-    sync::{Mutex as AsyncMutex, Semaphore, watch},
+    sync::{Mutex as AsyncMutex, Notify, Semaphore, watch},
     time::timeout,
 };
 use tracing::warn;
@@ -43,6 +45,7 @@ use accounts::{Account, Accounts};
 pub(crate) use accounts::{Limits, Reservation};
 use indexes::{Index, Key};
 use inventories::Inventories;
+pub(crate) use streamed::StreamedUpload;
 pub(crate) use upload::Author;
 
 /// The maximum number of concurrent jobs on a store point. Those on a hanging disk count until it returns.
@@ -86,7 +89,7 @@ fn is_full(error: &io::Error) -> bool {
 #[derive(Clone)]
 pub struct ArchiveStore(Arc<Shared>);
 
-type OpenFolder = Box<dyn Fn() -> io::Result<Box<dyn Folder>> + Send + Sync>;
+pub(crate) type OpenFolder = Box<dyn Fn() -> io::Result<Box<dyn Folder>> + Send + Sync>;
 
 struct Shared {
     blocking: Arc<dyn Blocking>,
@@ -96,6 +99,7 @@ struct Shared {
     locks: Mutex<BTreeMap<CopyId, Weak<AsyncMutex<()>>>>,
     accounts: Mutex<Accounts>,
     has_changes: watch::Sender<bool>,
+    usage_changed: Notify,
 }
 
 impl ArchiveStore {
@@ -123,6 +127,7 @@ impl ArchiveStore {
             locks: Mutex::default(),
             accounts: Mutex::default(),
             has_changes: watch::Sender::new(false),
+            usage_changed: Notify::new(),
         }))
     }
 

@@ -39,7 +39,7 @@ impl RunError {
             Self::Directory(error) => directory_advice(error, directory),
             Self::Certificate(_) => Advice::run_doctor(directory).with_hint(CERTIFICATE),
             Self::Listen { .. } => Advice::run_doctor(directory),
-            Self::TaskStopped(_) | Self::Member(MemberError::TaskStopped(_)) => again(),
+            Self::TaskStopped(_) | Self::Member(MemberError::TaskStopped(_) | MemberError::DeviceCertificate(_)) => again(),
             Self::Cloned(_) | Self::Member(MemberError::Cloned(_)) => Advice::next(LIST_ALERTS),
             Self::Member(MemberError::Excluded) => Advice::next(INIT_HELP),
             Self::Member(MemberError::Newer(_)) => Advice::next("bursar --version").with_hint(NEWER),

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use bursar_domain::{
-    ArchiveGuid, ArchiveId, Command, DestinationId, DeviceId, ObjectRef, Outcome, Rejection, StorePointId,
+    ArchiveGuid, ArchiveId, Command, DestinationId, DeviceId, ObjectRef, Outcome, Rejection, State, StorePointId,
     archive::{self, Status},
     plan::placement::{self, Placement},
 };
@@ -20,8 +20,8 @@ use crate::{
 
 /// How often a store point is chosen, if each one becomes unsuitable before the decision.
 const PLACEMENT_ATTEMPTS: usize = 4;
-/// How long a request waits for the server to create the directory.
-const CREATION_TIMEOUT: Duration = Duration::from_secs(5);
+/// How long a request waits for the storage server.
+const SERVER_TIMEOUT: Duration = Duration::from_secs(5);
 
 impl Service {
     /// Places the archive of a device unless it has one, and waits for its creation. The state of the result is linearizable.
@@ -37,10 +37,32 @@ impl Service {
             let (guid, ticket_key) = (ArchiveGuid(self.entropy.array()), self.ticket_signer.public_key());
             archive::Command::Place { device, destination, guid, store_point, reasons, ticket_key }.into()
         };
+        let result = self.submit_with_placement(&call, destination, command).await?;
+        let (Ok(reply), false) = (&result.outcome, call.dry_run) else { return Ok(result) };
+        let reply = *reply;
+        drop(result);
+        let archive = ArchiveId(reply.object.number());
+        let is_creating = |state: &State| state.archives().get(archive).is_some_and(|row| row.status == Status::Creating);
+        self.wait_for_server(is_creating, call.deadline).await;
+        Ok(MutationResult { outcome: Ok(reply), source: OutcomeSource::Decided, state: self.authority.latest() })
+    }
+
+    /// Submits a command that places an archive if it needs one, or runs it as a dry run.
+    pub(super) async fn submit_with_placement(
+        &self,
+        call: &Call,
+        destination: DestinationId,
+        command: impl Fn(Placement) -> Command,
+    ) -> Result<MutationResult, Failure> {
         // The store point is checked last. A dry run with none answers retries, invalid requests and requests for an existing
         // archive, which must neither fill the log nor fail because the destination is full.
-        let nowhere = Placement { store_point: StorePointId(0), reasons: Vec::new() };
-        let mut result = self.submit_or_dry_run(Call { dry_run: true, ..call.clone() }, command(nowhere)).await?;
+        let nowhere = || Placement { store_point: StorePointId(0), reasons: Vec::new() };
+        let mut result = self.submit_or_dry_run(Call { dry_run: true, ..call.clone() }, command(nowhere())).await?;
+        let has_events = matches!(&result.source, OutcomeSource::Predicted { records, .. } if !records.is_empty());
+        if result.outcome.is_ok() && has_events && !call.dry_run {
+            drop(result);
+            result = self.submit_or_dry_run(call.clone(), command(nowhere())).await?;
+        }
         for _ in 0..PLACEMENT_ATTEMPTS {
             if !rejects_store_point(&result.outcome) {
                 break;
@@ -54,22 +76,18 @@ impl Service {
             drop(state);
             result = self.submit_or_dry_run(call.clone(), command(placement)).await?;
         }
-        let (Ok(reply), false) = (&result.outcome, call.dry_run) else { return Ok(result) };
-        let reply = *reply;
-        drop(result);
-        self.wait_for_creation(ArchiveId(reply.object.number()), call.deadline).await;
-        Ok(MutationResult { outcome: Ok(reply), source: OutcomeSource::Decided, state: self.authority.latest() })
+        Ok(result)
     }
 
-    async fn wait_for_creation(&self, archive: ArchiveId, deadline: Instant) {
+    /// Waits a moment while a storage server has yet to carry out a change.
+    pub(super) async fn wait_for_server(&self, is_pending: impl Fn(&State) -> bool, deadline: Instant) {
         let mut revisions = self.authority.revisions();
-        let is_creating = || self.authority.latest().archives().get(archive).is_some_and(|row| row.status == Status::Creating);
-        let created = async { while is_creating() && revisions.changed().await.is_ok() {} };
+        let done = async { while is_pending(&self.authority.latest()) && revisions.changed().await.is_ok() {} };
         // The response must reach the client before its timeout.
-        let wait = CREATION_TIMEOUT.min(deadline.saturating_duration_since(Instant::now()) * 3 / 4);
+        let wait = SERVER_TIMEOUT.min(deadline.saturating_duration_since(Instant::now()) * 3 / 4);
         tokio::select! {
             biased;
-            _ = timeout(wait, created) => {}
+            _ = timeout(wait, done) => {}
             () = self.shutdown.requested() => {}
         }
     }

@@ -10,8 +10,11 @@ use bursar_domain::{
 };
 
 use crate::{
+    api::Service,
+    auth::{authentication::Caller, visibility::Visibility},
     http::{failure::Failure, parsing::abridged},
     read::resource::View,
+    write::mutation::Call,
 };
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -31,6 +34,18 @@ impl ArchiveRef {
             Self::Number(id) => state.archives().get(id).map(|archive| &**archive),
             Self::Guid(guid) => archive::with_guid(state, guid),
         }
+    }
+
+    /// The ID for a command.
+    pub(super) async fn for_change(self, service: &Service, caller: Caller, call: &Call) -> Result<ArchiveId, Failure> {
+        if let Self::Number(id) = self {
+            return Ok(id);
+        }
+        let state = service.read_for_change(call.deadline).await?;
+        let view = View::current(state, service).limited_to(Visibility::of(caller, service.authority.latest()));
+        // The archive of a retry can be gone. The outcome of the original request is returned, whatever the command contains.
+        let is_retry = view.requests().was_executed(call.actor, &call.request, call.fingerprint, service.now());
+        Ok(if is_retry { ArchiveId(0) } else { self.find(&view)?.id })
     }
 
     /// The archive, unless it does not exist or is not visible.

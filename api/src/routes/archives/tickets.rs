@@ -142,6 +142,10 @@ impl Service {
         if !status.is_stored() || store_point::is_retired(state, home.store_point) {
             return Err(unavailable());
         }
+        // A deletion would bypass the trash.
+        if matches!(access, Access::Backup | Access::Append) && archive.repository.is_some() {
+            return Err(Rejection::WrongFormat { archive: id });
+        }
         // A stored archive is active exactly while its device is.
         if matches!(access, Access::Backup | Access::Append) && status != Status::Active {
             return Err(Rejection::DeviceDeactivated { device });

@@ -11,6 +11,7 @@ use utoipa::ToSchema;
 
 use crate::{
     objects::{Stamp, etag},
+    repositories::{ArchiveFormat, Repository},
     times::rfc3339,
 };
 
@@ -49,6 +50,15 @@ pub struct Archive {
     pub damage: Option<ArchiveDamage>,
     /// ID of the move that is copying the archive; null if there is none.
     pub moving: Option<u64>,
+    /// The protocol with which its device writes it.
+    #[serde(default)]
+    pub format: ArchiveFormat,
+    /// When its newest snapshot arrived, RFC 3339 in UTC; null if it has none, or has the format `objects`.
+    #[serde(default)]
+    pub last_backup_at: Option<String>,
+    /// Null unless the format is `restic`. Changes of its sizes and of `pending` do not change `etag`.
+    #[serde(default)]
+    pub repository: Option<Repository>,
     /// Why the archive's first store point was chosen.
     pub placement: Vec<CodedReason>,
     /// When and by whom the archive was placed.
@@ -171,6 +181,9 @@ impl Archive {
             objects: archive.size.objects,
             damage: archive.damage.as_ref().map(ArchiveDamage::from),
             moving: archive.moving.map(|moving| moving.0),
+            format: ArchiveFormat::of(archive),
+            last_backup_at: archive.repository.as_ref().and_then(|repository| repository.last_backup_at).map(rfc3339),
+            repository: Repository::of(state, archive, now),
             placement: archive.placement.iter().map(|reason| CodedReason::new(reason.code(), reason)).collect(),
             created: Stamp::of(state, archive.created),
             changed: Stamp::of(state, archive.changed),

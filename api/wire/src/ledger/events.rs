@@ -93,6 +93,12 @@ const BYTES: [&str; 1] = ["license_key"];
 
 /// The fields of the event itself. Its kind is shown in `kind`.
 fn data(event: &Event) -> Value {
+    if let Event::Archive(bursar_domain::archive::Event::Repository { archive, event }) = event {
+        let mut fields = content(serde_json::to_value(event).expect("events serialize to JSON"));
+        withhold_nested(&mut fields);
+        fields["archive"] = archive.0.into();
+        return fields;
+    }
     let noun = match event {
         Event::Channel(event) => serde_json::to_value(Event::Channel(event.redacted())),
         _ => serde_json::to_value(event),
@@ -111,6 +117,17 @@ fn data(event: &Event) -> Value {
         }
     }
     fields
+}
+
+fn withhold_nested(value: &mut Value) {
+    match value {
+        Value::Object(fields) => {
+            fields.retain(|name, _| !WITHHELD.contains(&name.as_str()));
+            fields.values_mut().for_each(withhold_nested);
+        }
+        Value::Array(items) => items.iter_mut().for_each(withhold_nested),
+        _ => {}
+    }
 }
 
 /// The content of an externally tagged enum variant, or an empty object for a unit variant.

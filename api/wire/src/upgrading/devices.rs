@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use bursar_domain::{Command, DeviceGroupId, DeviceId, LedgerTime, Name, State, device};
+use bursar_domain::{Command, DeviceGroupId, DeviceId, LedgerTime, Name, State, archive, device};
 use bursar_wire_macros::omit_none;
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
@@ -35,11 +35,17 @@ pub struct Device {
     /// Whether the device is deactivated. Then its archives are in cold storage.
     #[serde(default)]
     pub deactivated: bool,
-    /// Why the device's secret is not accepted: `revoked`, or `awaiting_enrollment` if the device may enroll with a new one. Absent
-    /// if it is accepted.
+    /// Why the device's secret is not accepted: `revoked`, `awaiting_enrollment` if the device may enroll with a new one, or
+    /// `restic_only` if it never had one. Absent if it is accepted.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schema(nullable = false)]
     pub revocation: Option<crate::archives::CodedReason>,
+    /// When the newest snapshot of its restic repositories arrived; null if there is none.
+    #[serde(default)]
+    pub last_backup_at: Option<String>,
+    /// Bytes that arrived for that snapshot; null if the device has no restic repository.
+    #[serde(default)]
+    pub received_bytes: Option<u64>,
     /// When and by whom the device was first enrolled.
     pub created: Stamp,
     /// When and by whom the device was last changed.
@@ -118,6 +124,8 @@ impl App {
 impl Device {
     pub fn of(state: &State, device: &device::Device, now: LedgerTime) -> Self {
         let time = |time| rfc3339(now.to_clock_time(time));
+        let repositories = archive::of_device(state, device.id).filter_map(|archive| archive.repository.as_deref());
+        let latest = repositories.max_by_key(|repository| repository.last_backup_at);
         Self {
             id: device.id.0,
             guid: device.guid.to_string(),
@@ -138,11 +146,16 @@ impl Device {
             last_seen: time(device.last_seen),
             deactivated: device.deactivated,
             revocation: device.revocation.map(|revocation| match revocation {
+                device::Revocation::Final if !device.has_client() => {
+                    crate::archives::CodedReason::new("restic_only", "none, because it uses only credentials for restic")
+                }
                 device::Revocation::Final => crate::archives::CodedReason::new("revoked", "revoked"),
                 device::Revocation::UntilEnrollment => {
                     crate::archives::CodedReason::new("awaiting_enrollment", "none until the device enrolls again")
                 }
             }),
+            last_backup_at: latest.and_then(|repository| repository.last_backup_at).map(rfc3339),
+            received_bytes: latest.map(|repository| repository.usage.received_bytes),
             created: Stamp::of(state, device.created),
             changed: Stamp::of(state, device.changed),
             etag: etag(state, device.changed),

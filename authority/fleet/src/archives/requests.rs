@@ -3,8 +3,8 @@
 use std::{sync::Arc, time::Duration};
 
 use bursar_domain::{
-    ArchiveId, Command, Rejection, ServerId, State, StorePointId,
-    archive::{self, Archive, Report},
+    ArchiveId, Command, Rejection, RepositoryName, ServerId, State, StorePointId,
+    archive::{self, Archive, Report, Status},
 };
 use bursar_protocol::{ARCHIVES_PER_PAGE, ArchivePage, ListedArchive, ServerResponse};
 use bursar_raft::Consistency;
@@ -37,6 +37,17 @@ impl Shared {
         }
     }
 
+    /// The server refuses a request if there is no home, so a stale state must not say that.
+    pub(crate) async fn find_repository_home(&self, server: ServerId, repository: RepositoryName) -> ServerResponse {
+        let home = |state: Arc<State>| {
+            let destination = state.servers().get(server)?.destination;
+            let is_usable =
+                |row: &&Archive| row.destination == destination && (row.status.is_stored() || row.status == Status::Creating);
+            archive::with_repository_name(&state, repository).find(is_usable).map(|row| row.home.server)
+        };
+        self.linearizable_state().await.map_or_else(|response| response, |state| ServerResponse::RepositoryHome(home(state)))
+    }
+
     pub(super) async fn linearizable_state(&self) -> Result<Arc<State>, ServerResponse> {
         let read = self.node.read(Consistency::Linearizable, None, Instant::now() + READ_TIMEOUT).await;
         read.map_err(|error| ServerResponse::Unavailable { detail: error.to_string() })
@@ -64,7 +75,10 @@ fn page(state: &State, store_point: StorePointId, after: Option<ArchiveId>) -> A
     }
     rows.sort_unstable_by_key(|row| row.id);
     let next = rows.last().map(|row| row.id).filter(|_| has_more);
-    let listed =
-        |row: &Archive| ListedArchive { copy: row.home.copy, status: row.status, size: row.size, damage: row.damage.clone() };
+    let listed = |row: &Archive| {
+        let confirmed = row.repository.as_ref().filter(|repository| !repository.awaits_receipt);
+        let terms = confirmed.and_then(|repository| Some(repository.terms.as_ref()?.issued));
+        ListedArchive { copy: row.home.copy, status: row.status, size: row.size, damage: row.damage.clone(), terms }
+    };
     ArchivePage { archives: rows.into_iter().map(listed).collect(), next }
 }

@@ -3,12 +3,13 @@
 use std::{sync::Arc, time::Duration};
 
 use bursar_domain::{
-    Level, State, Timestamp,
+    Level, ServerId, State, Timestamp,
     cluster::{self, certificates::Certificate},
+    repository::DestinationSettings,
     upgrade::Machine,
 };
 use bursar_net::{
-    CertificateAuthority, CertificateError, CertificateRequest, ClusterKey, Entropy, Fingerprint, LeafProfile, Member,
+    Address, CertificateAuthority, CertificateError, CertificateRequest, ClusterKey, Entropy, Fingerprint, LeafProfile, Member,
     PeerIdentity, SEALED_CA_KEY, SealError, SubjectName, WallClock,
 };
 use bursar_protocol::{CertificateFiles, InstalledCertificate};
@@ -75,13 +76,37 @@ impl Issuer {
         let now = Timestamp(self.clock.now_unix_ms());
         let remaining = Duration::from_millis(installed.expires_at.since_ms(now.max(state.time())));
         let is_due = remaining <= self.lifetime / 3 || installed.valid_from > now;
-        if has_other_ca || is_due || (recorded.renewal_requested && !installed.is_new) {
+        let lacks_host = match (machine, &installed.hosts) {
+            (Machine::Server(server), Some(hosts)) => {
+                server_names(state, server).iter().any(|name| !hosts.contains(&name.to_string()))
+            }
+            _ => false,
+        };
+        if has_other_ca || is_due || lacks_host || (recorded.renewal_requested && !installed.is_new) {
             return Some(CertificateStep::Renew);
         }
         let (ca, expires_at) = (cluster.certificates.ca(), installed.expires_at);
         let report = cluster::Command::ReportCertificate { machine, ca, expires_at };
         (state.level() >= Level::FIFTH && !recorded.matches(ca, expires_at)).then(|| CertificateStep::Report(Box::new(report)))
     }
+}
+
+/// The names under which devices reach a storage server: the hosts of its addresses, and that of its destination.
+///
+/// An administrator has entered or accepted each. The device address is left out, because the server itself reports it, and could
+/// otherwise get a certificate for the name of the API.
+pub(crate) fn server_names(state: &State, server: ServerId) -> Vec<SubjectName> {
+    let Some(row) = state.servers().get(server) else { return Vec::new() };
+    let (own, destination) = (&row.facts.addresses, &DestinationSettings::of(state, row.destination).address);
+    let addresses = [&own.primary].into_iter().chain(&own.secondary).chain(destination);
+    let mut names = Vec::new();
+    for address in addresses.filter_map(|address| address.as_str().parse::<Address>().ok()) {
+        let name = SubjectName::from_host(address.host().trim_end_matches('.'));
+        if name.is_certifiable() && !names.contains(&name) {
+            names.push(name);
+        }
+    }
+    names
 }
 
 /// The next step in the renewal of a machine's certificate.

@@ -244,7 +244,12 @@ fn failed_adoption(answer: Result<JoinResponse, ContactFailure>) -> CallOutcome 
 fn membership(tasks: &LeaderTasks<'_>, server: &Server, introduced: &Introduced) -> Result<Membership, String> {
     let state = tasks.fleet.node.latest();
     let cluster = state.cluster().ok_or("the cluster is not initialised yet")?;
-    let files = tasks.fleet.issuer.certify(&state, Member::server(server.id.0), Vec::new(), &introduced.certificate_request);
+    let files = tasks.fleet.issuer.certify(
+        &state,
+        Member::server(server.id.0),
+        super::server_names(&state, server.id),
+        &introduced.certificate_request,
+    );
     let files = files.map_err(|error| error.to_string())?;
     let nodes = state.authority_nodes().iter().filter(|node| node.intent.is_present());
     Ok(Membership {

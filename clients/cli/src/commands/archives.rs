@@ -2,10 +2,12 @@
 
 mod connection;
 mod copies;
+mod export;
 mod get;
 pub(super) mod lookup;
 mod objects;
 mod put;
+pub(super) mod repositories;
 mod tickets;
 pub(super) mod views;
 
@@ -32,10 +34,12 @@ use crate::{
 };
 use connection::ArchiveAccess;
 use copies::{Adopt, Copies};
+use export::Export;
 use get::Get;
 use lookup::ArchiveReference;
 use objects::Delete;
 use put::Put;
+use repositories::RepositoryCommand;
 use tickets::SaveTicket;
 
 /// Commands for archives.
@@ -66,6 +70,10 @@ pub enum ArchiveCommand {
     },
     #[command(flatten)]
     Object(ObjectCommand),
+    #[command(flatten)]
+    Repository(RepositoryCommand),
+    /// Turn the directory of an archive on a disk into a local restic repository
+    Export(Export),
     /// Save a ticket, which gives access to an archive for 15 minutes, also without an authority node
     Ticket(SaveTicket),
     /// Move an archive to another store point of its destination
@@ -89,6 +97,9 @@ pub enum ArchiveCommand {
     Purge {
         #[command(flatten)]
         archive: ArchiveReference,
+        /// Delete a restic repository although its device was deactivated within the delay of the trash; this is recorded
+        #[arg(long)]
+        without_delay: bool,
         #[command(flatten)]
         options: ConfirmedOptions,
     },
@@ -132,7 +143,8 @@ impl ArchiveCommand {
                 let effect = if answer.status == 201 { "created" } else { "unchanged: found" };
                 session.show_changed::<Archive>(&answer, options.dry_run, effect)
             }
-            Self::Object(_) => unreachable!("it opens its own session, if it needs one"),
+            Self::Object(_) | Self::Export(_) => unreachable!("it opens its own session, if it needs one"),
+            Self::Repository(command) => command.run(session).await,
             Self::Copies(copies) => copies.run(session).await,
             Self::Adopt(adopt) => adopt.run(session).await,
             Self::Ticket(save) => save.run(session).await,
@@ -145,9 +157,9 @@ impl ArchiveCommand {
                 }
                 session.show_changed::<Move>(&answer, options.dry_run, "started")
             }
-            Self::Purge { archive, options } => {
+            Self::Purge { archive, without_delay, options } => {
                 let archive = archive.find(session, &VersionOptions::default()).await?;
-                purge(session, &archive, &options).await
+                purge(session, &archive, without_delay && archive.repository.is_some(), &options).await
             }
         }
     }
@@ -171,16 +183,21 @@ impl ObjectCommand {
     }
 }
 
-async fn purge(session: &mut Session<'_>, archive: &Archive, options: &ConfirmedOptions) -> Result<(), Failure> {
+async fn purge(
+    session: &mut Session<'_>,
+    archive: &Archive,
+    without_delay: bool,
+    options: &ConfirmedOptions,
+) -> Result<(), Failure> {
     let contents = format!("{} ({})", counted(archive.objects, "object"), sizes::display(archive.bytes));
     let loss = match archive.state {
         ArchiveState::Lost => format!("The record of its {contents} is removed, and any copy that a move has left is deleted."),
         _ => format!("Its {contents} on {} cannot be restored afterwards.", views::location(&archive.home)),
     };
     // Unlike the ID, the GUID never names another archive.
-    let command = format!("bursar archive purge {}", archive.guid);
+    let command = format!("bursar archive purge {}{}", archive.guid, if without_delay { " --without-delay" } else { "" });
     let question = Confirmation::permanent(format!("Permanently delete {}", archive.described()), command);
-    let path = format!("{}/purge", archive.api_path());
+    let path = format!("{}/purge{}", archive.api_path(), if without_delay { "-without-delay" } else { "" });
     let purge = async |client: &Client, change| Ok(client.act(&path, change).await?);
     let answer = session.confirmed(question.with_warning(Some(loss.clone())), options, purge).await?;
     if options.dry_run() {

@@ -2,6 +2,7 @@
 
 mod archive_policy;
 mod balance;
+mod restic;
 
 use bursar_wire::{
     destinations::{CreateDestination, Destination, EditBalancing, EditDestination, EditFreeSpace, Window},
@@ -20,6 +21,7 @@ use crate::{
 };
 use archive_policy::ArchivePolicyCommand;
 use balance::Balance;
+use restic::ResticCommand;
 
 /// Commands for destinations.
 #[derive(Subcommand, Clone, Debug)]
@@ -65,6 +67,8 @@ pub enum DestinationCommand {
     Balance(Balance),
     /// Show or change how long a destination keeps the archives of deactivated devices and the copies of moves
     ArchivePolicy(ArchivePolicyCommand),
+    /// Show or change the address of a destination for restic, and the delay of its trash
+    Restic(ResticCommand),
     /// Remove an unused destination
     Remove {
         /// ID or name of the destination
@@ -188,6 +192,7 @@ impl DestinationCommand {
             }
             Self::Balance(balance) => balance.run(session).await,
             Self::ArchivePolicy(policy) => policy.run(session).await,
+            Self::Restic(settings) => settings.run(session).await,
             Self::Remove { destination, options } => {
                 session.remove::<Destination>(&destination, "Remove", "bursar destination remove", &options).await
             }

@@ -1,5 +1,7 @@
 //! `bursar device-group`
 
+mod backup_policy;
+
 use std::fs;
 
 use bursar_device::Enrollment;
@@ -29,6 +31,7 @@ use crate::{
     secret_output::SecretOutput,
     session::Session,
 };
+use backup_policy::BackupPolicyCommand;
 
 /// Commands for device groups.
 #[derive(Subcommand, Clone, Debug)]
@@ -64,6 +67,8 @@ pub enum DeviceGroupCommand {
         #[command(flatten)]
         options: EditOptions,
     },
+    /// Show or change the quota of the devices, and after how long their backups are overdue
+    BackupPolicy(BackupPolicyCommand),
     /// Remove a device group without devices
     Remove {
         /// ID or name of the group
@@ -169,6 +174,7 @@ impl DeviceGroupCommand {
                 let request = EditDeviceGroup { name, upgrade_rules: rules.request() };
                 session.edit::<DeviceGroup>(&device_group, &request, &options).await
             }
+            Self::BackupPolicy(policy) => policy.run(session).await,
             Self::Remove { device_group, options } => {
                 session.remove::<DeviceGroup>(&device_group, "Remove", "bursar device-group remove", &options).await
             }

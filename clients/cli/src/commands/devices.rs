@@ -14,6 +14,7 @@ use serde::Serialize;
 
 use super::{
     archives::{lookup::of_device, views},
+    credentials::Add,
     stamped, yes_or_no,
 };
 use crate::{
@@ -42,6 +43,8 @@ pub enum DeviceCommand {
         #[command(flatten)]
         version: VersionOptions,
     },
+    /// Add a device that backs up with restic: create its archive, and write the files that restic needs
+    Add(Add),
     /// Change a device
     Edit {
         /// ID or name of the device
@@ -69,7 +72,7 @@ pub enum DeviceCommand {
         #[command(flatten)]
         options: EditOptions,
     },
-    /// Revoke the secret of a device, for instance a stolen one; its archives stay as they are
+    /// Revoke the secret and all credentials of a device, for instance a stolen one; its archives stay as they are
     RevokeSecret {
         /// ID or name of the device
         device: String,
@@ -120,6 +123,7 @@ impl DeviceCommand {
         match self {
             Self::List(options) => session.show_list::<Device>(&options).await.map(drop),
             Self::Show { device, version } => show(session, &version, &device).await,
+            Self::Add(add) => add.run(session).await,
             Self::Edit { device, name, group, options } => {
                 let group = session.find_optional::<DeviceGroup>(group.as_deref()).await?;
                 session.edit::<Device>(&device, &EditDevice { name, group }, &options).await
@@ -182,7 +186,8 @@ impl ApiObject for Device {
     const PATH: &'static str = "devices";
     const LIST: &'static str = "bursar device list";
     const SHOW: Option<&'static str> = Some("bursar device show");
-    const HEADING: &'static [&'static str] = &["id", "name", "group", "platform", "apps", "upgrade", "last seen", "deactivated"];
+    const HEADING: &'static [&'static str] =
+        &["id", "name", "group", "platform", "apps", "upgrade", "last seen", "deactivated", "last backup", "received"];
     const NAME_FIELD: Option<&'static str> = Some("name");
     const FIELDS: &'static [Fields] = &[
         Fields::ID,
@@ -194,7 +199,7 @@ impl ApiObject for Device {
         Fields::switch(&["deactivated"]),
     ];
     const ARGUMENTS: &'static [&'static str] = &["device", "test_device"];
-    const OPTIONAL_COLUMNS: &'static [&'static str] = &["platform", "apps", "last seen"];
+    const OPTIONAL_COLUMNS: &'static [&'static str] = &["platform", "apps", "last seen", "received"];
 
     fn id(&self) -> u64 {
         self.id
@@ -209,6 +214,7 @@ impl ApiObject for Device {
     }
 
     fn row(&self) -> Vec<String> {
+        let [last_backup, received] = views::backup_cells(self.last_backup_at.as_deref(), self.received_bytes);
         vec![
             self.id.to_string(),
             self.name.clone(),
@@ -218,6 +224,8 @@ impl ApiObject for Device {
             or_dash(self.upgrade.as_ref().map(upgrade)),
             self.last_seen.clone(),
             yes_or_no(self.deactivated).into(),
+            last_backup,
+            received,
         ]
     }
 

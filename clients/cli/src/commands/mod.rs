@@ -4,6 +4,7 @@ pub(crate) mod alerts;
 pub(crate) mod archives;
 pub(crate) mod channels;
 pub(crate) mod cluster;
+pub(crate) mod credentials;
 pub(crate) mod destinations;
 pub(crate) mod device_groups;
 pub(crate) mod devices;
@@ -160,6 +161,8 @@ command_groups! {
     DeviceGroup(device_groups::DeviceGroupCommand) for [DeviceGroup],
     /// Manage devices, or run this machine as one
     Device(devices::DeviceCommand) for [Device],
+    /// Manage the credentials with which restic reaches the archives of devices
+    Credential(credentials::CredentialCommand) for [],
 }
 
 /// The kind of API objects with this name, for instance `store_point`.
@@ -179,6 +182,13 @@ where
 {
     let number = parse_whole_number(text).ok().filter(|number| (&least..=&most).contains(&number));
     number.ok_or_else(|| format!("must be a number from {least} to {most}, without a unit"))
+}
+
+/// Parses a period in seconds. It needs a unit, because `30` could be meant as days.
+pub(crate) fn parse_span(text: &str) -> Result<u32, String> {
+    let seconds = if text.trim() == "0" { 0 } else { bursar_wire::durations::parse_with_unit(text)? };
+    // The authority refuses a long period, and names the limit.
+    Ok(u32::try_from(seconds).unwrap_or(u32::MAX))
 }
 
 /// Parses a reason, which is recorded. Refuses the placeholders of printed commands.

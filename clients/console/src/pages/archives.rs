@@ -11,7 +11,7 @@ use bursar_wire::{
 
 use dialogs::{MOVE, PLACE, PURGE};
 
-use super::{moves, storage::with_reason};
+use super::{moves, repositories, storage::with_reason};
 use crate::{
     context::Context,
     error::Result,
@@ -21,7 +21,7 @@ use crate::{
     view::{Cell, Facts, Page, Section, Table, Tone, capitalized, count, with_capital},
 };
 
-const LIST: &str = "/storage/archives";
+pub(super) const LIST: &str = "/storage/archives";
 
 pub(super) const AREA: Area = Area {
     routes: &[
@@ -33,7 +33,7 @@ pub(super) const AREA: Area = Area {
             .needs(Permission::StorePointRead)
             .with_past()
             .shows("archive")
-            .covers(&[("read_archive", "archive show")]),
+            .covers(&[("read_archive", "archive show"), ("read_archive", "credential list")]),
     ],
     actions: &[&PLACE, &MOVE, &PURGE],
 };
@@ -43,6 +43,7 @@ const VIEWS: &[(&str, &str)] = &[
     ("Cold", "state=cold"),
     ("Expired", "state=expired"),
     ("Damaged", "damaged=true"),
+    ("Overdue", "overdue=true"),
     ("Moving", "moving=true"),
     ("Lost", "state=lost"),
 ];
@@ -58,7 +59,9 @@ pub(super) async fn of_device(context: &Context, device: &Device) -> Result<Opti
         return Ok(None);
     }
     let (archives, controls) = context.excerpt(List::of("archives"), &format!("device={}", device.id), LIST).await?;
-    let section = Section::new("archives", "Archives").button_if(!device.deactivated, PLACE.on(device.id));
+    let section = Section::new("archives", "Archives")
+        .button(repositories::credentials::ISSUE.on(device.id))
+        .button_if(!device.deactivated, PLACE.on(device.id));
     Ok(Some(section.table(table(&archives, controls, ("Destination", destination)))))
 }
 
@@ -69,6 +72,7 @@ fn table(archives: &[Archive], controls: Controls, owner: (&str, fn(&Archive) ->
         .sorts("id")
         .column(owner.0, owner.1)
         .column("State", state)
+        .column("Last backup", repositories::last_backup)
         .column("Home", |archive| location(&archive.home))
         .minor()
         .column("Size", |archive| Cell::size(archive.bytes))
@@ -93,7 +97,10 @@ async fn show(context: &Context) -> Result<Page> {
         .state(state(&archive))
         .button_if(is_stored && archive.moving.is_none(), MOVE.on(id))
         .button_if(can_purge(&archive), PURGE.on(id))
+        .button_if(can_purge(&archive) && archive.repository.is_some(), repositories::PURGE_WITHOUT_DELAY.on(id))
         .section(section)
+        .optional_section(repositories::section(&archive))
+        .optional_section(repositories::credentials::section(&archive))
         .optional_section(moves::of_archive(context, id).await?))
 }
 
@@ -178,6 +185,6 @@ fn named(kind: &str, id: u64, name: Option<&String>) -> Cell {
     name.map_or_else(|| Cell::muted(format!("{} {id}, removed", kind.replace('_', " "))), |name| Cell::object(kind, id, name))
 }
 
-async fn read(context: &Context) -> Result<Archive> {
+pub(super) async fn read(context: &Context) -> Result<Archive> {
     context.read(format!("archives/{}", context.id()?)).await
 }

@@ -39,7 +39,7 @@ pub(super) const AREA: Area = Area {
             .needs(Permission::DestinationRead)
             .with_past()
             .shows("destination")
-            .covers(&[("read_destination", "destination show"), ("read_archive_policy", "")]),
+            .covers(&[("read_destination", "destination show"), ("read_archive_policy", ""), ("read_restic_settings", "")]),
         Route::new("/storage/destinations/{id}/balance", |context| Box::pin(balance::show(context)))
             .needs(Permission::StorePointRead)
             .with_past()
@@ -105,7 +105,8 @@ async fn show(context: &Context) -> Result<Page> {
         .button(EDIT.on(id))
         .button_if(destination.roll_up.servers == 0, REMOVE.on(id))
         .section(Section::untitled("destination").facts(facts(context, &destination, space).await?))
-        .section(policy::section(context, id).await?);
+        .section(policy::section(context, id).await?)
+        .section(super::repositories::settings::of_destination(context, id).await?);
     if !context.can(Permission::ServerRead) {
         return Ok(page);
     }

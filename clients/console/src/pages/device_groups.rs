@@ -12,7 +12,7 @@ use self::{
     enrollment::CREATE_ENROLLMENT,
     upgrade::{PAUSE, RESUME, UPGRADE},
 };
-use super::devices;
+use super::{devices, repositories};
 use crate::{
     context::Context,
     dialog::{Choice, Dialog, Field},
@@ -34,7 +34,7 @@ pub(super) const AREA: Area = Area {
             .needs(Permission::DeviceRead)
             .with_past()
             .shows("device_group")
-            .covers(&[("read_device_group", "device-group show")]),
+            .covers(&[("read_device_group", "device-group show"), ("read_backup_policy", "device-group backup-policy")]),
     ],
     actions: &[&ADD, &EDIT, &CREATE_ENROLLMENT, &UPGRADE, &PAUSE, &RESUME, &REMOVE],
 };
@@ -78,6 +78,7 @@ async fn show(context: &Context) -> Result<Page> {
         .button(EDIT.on(group.id))
         .button_if(group.devices == 0, REMOVE.on(group.id))
         .section(Section::untitled("group").facts(facts))
+        .section(repositories::settings::of_group(context, group.id).await?)
         .section(upgrade::section(context, &group).await)
         .section(Section::new("rules", "Upgrade rules").facts(rules::facts(&group.upgrade_rules)))
         .section(devices::of_group(context, group.id).await?))

@@ -4,7 +4,7 @@ use bursar_domain::Permission;
 use bursar_wire::devices::{Device, DeviceStep, DeviceUpgrade};
 use hyper::Method;
 
-use super::{archives, device_groups};
+use super::{archives, device_groups, repositories};
 use crate::{
     context::{Context, Names},
     dialog::{Dialog, Field},
@@ -57,7 +57,9 @@ const REMOVE: Action = Action::new("remove-device", "Remove", |context| Box::pin
 async fn list(context: &Context) -> Result<Page> {
     let (devices, controls) = context.list::<Device>(List::of("devices").search("name").views(VIEWS).sorted_by("name")).await?;
     let groups = group_names(context, &devices).await;
-    Ok(Page::new("Devices").section(Section::untitled("devices").table(table(&devices, Some(&groups), controls))))
+    Ok(Page::new("Devices")
+        .button(repositories::credentials::ADD_DEVICE.button().primary())
+        .section(Section::untitled("devices").table(table(&devices, Some(&groups), controls))))
 }
 
 pub(super) async fn of_group(context: &Context, group: u64) -> Result<Section> {
@@ -76,6 +78,9 @@ fn table(devices: &[Device], groups: Option<&Names>, controls: Controls) -> Tabl
     table
         .column("State", |device| if device.deactivated { "Deactivated" } else { "Active" })
         .minor()
+        .column("Last backup", |device| {
+            device.received_bytes.map(|bytes| repositories::backup(device.last_backup_at.as_deref(), bytes))
+        })
         .column("Upgrade", |device| device.upgrade.as_ref().map(|upgrade| step(upgrade).and(Cell::muted(&upgrade.version))))
         .column("Apps", apps)
         .minor()
@@ -83,7 +88,7 @@ fn table(devices: &[Device], groups: Option<&Names>, controls: Controls) -> Tabl
         .minor()
         .column("Last seen", |device| Cell::time(&device.last_seen))
         .controls(controls)
-        .when_empty("No devices yet. Devices enroll with the enrollment file of a group.")
+        .when_empty("No devices yet. Add one that backs up with restic, or enroll one with the enrollment file of a group.")
         .into()
 }
 
@@ -147,9 +152,9 @@ async fn replace_secret(context: &Context) -> Result<Dialog> {
 }
 
 async fn revoke_secret(context: &Context) -> Result<Dialog> {
-    Ok(dialog("Revoke secret of", Method::POST, "/revoke-secret", &read(context).await?)
-        .submit("Revoke secret")
-        .description("The device can no longer check in, back up or enroll. Its archives stay as they are."))
+    Ok(dialog("Revoke secret of", Method::POST, "/revoke-secret", &read(context).await?).submit("Revoke secret").description(
+        "The device can no longer check in, back up or enroll, and its credentials are revoked. Its archives stay as they are.",
+    ))
 }
 
 async fn remove(context: &Context) -> Result<Dialog> {

@@ -533,4 +533,39 @@ catalogue! {
         ],
         ..WARNING
     },
+    DeviceBackupOverdue = "device_backup_overdue" => Entry {
+        name: "Device backup overdue",
+        text: "Backup is overdue: OWNER",
+        cause: "A device has stored no snapshot with restic for 3 days, or for the period of its group. After 7 days, the alert is critical.",
+        effects: "What has changed on the device since its last backup is not protected.",
+        remedy: &[
+            Step::checked(Check::Ended, "Run a backup on the device, and read its output.").with("bursar archive show ARCHIVE"),
+            Step::manual("If the device is no longer in use, deactivate it.").with("bursar device deactivate DEVICE"),
+        ],
+        ..WARNING
+    },
+    ArchiveQuota = "archive_quota" => Entry {
+        name: "Archive near its quota",
+        text: "Archive is running out of room: OWNER",
+        cause: "A restic repository has reached 80 % of its quota, or of the limit of objects. At the limit, the alert is critical.",
+        effects: "At the limit, backups fail. The repository can still be restored and pruned.",
+        remedy: &[
+            Step::checked(Check::Ended, "Run `restic forget --prune` on the device, or raise the quota.")
+                .with("bursar archive quota ARCHIVE SIZE"),
+            Step::manual("If the trash takes the room, wait until it expires, or empty it.").with("bursar archive empty-trash ARCHIVE"),
+        ],
+        ..WARNING
+    },
+    MassDeletion = "mass_deletion" => Entry {
+        name: "Mass deletion",
+        text: "Most of an archive was deleted: OWNER",
+        cause: "Within one day, a device has deleted most of the data in its repository, or the snapshots of most days.",
+        effects: "The deleted objects are in the trash, which does not expire until an operator decides.",
+        remedy: &[
+            Step::manual("If the device may be compromised, return the repository to a time before the deletion.")
+                .with("bursar archive rollback ARCHIVE --to TIME"),
+            Step::checked(Check::Ended, "If the deletion was intended, accept it.").with("bursar archive accept-deletions ARCHIVE"),
+        ],
+        ..CRITICAL
+    },
 }

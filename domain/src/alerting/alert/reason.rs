@@ -87,6 +87,13 @@ reasons! {
     ReplicationStuck = "replication_stuck" => "new log entries are not stored or not applied",
     ClusterSplit = "cluster_split" => "other authority nodes went on after the restore or recovery",
     LeaderLost = "leader_lost" => "the voters have repeatedly lost contact with the leader",
+    BackupLate = "backup_late" => "no snapshot has arrived within the warning period of the device's group",
+    BackupLongOverdue = "backup_long_overdue" => "no snapshot has arrived within the critical period of the device's group",
+    QuotaNear = "quota_near" => "it uses 80 % of its quota or more",
+    ArchiveFull = "archive_full" => "its quota has no room for another backup",
+    ObjectLimitNear = "object_limit_near" => "it has 80 % of the limit of objects, including its trash",
+    ObjectLimit = "object_limit" => "it has reached the limit of objects, including its trash",
+    TrashHeld = "trash_held" => "most of its data or of its history was deleted within one day",
 }
 
 impl Reason {
@@ -103,6 +110,8 @@ impl Reason {
         match self {
             Self::SpaceLow | Self::ExpiresSoon | Self::DiskLow => Some(Severity::Warning),
             Self::SpaceCritical | Self::ExpiryImminent | Self::DiskFull => Some(Severity::Critical),
+            Self::BackupLate | Self::QuotaNear | Self::ObjectLimitNear => Some(Severity::Warning),
+            Self::BackupLongOverdue | Self::ArchiveFull | Self::ObjectLimit => Some(Severity::Critical),
             _ => None,
         }
     }

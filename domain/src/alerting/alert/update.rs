@@ -149,9 +149,28 @@ pub(crate) fn channel_changed(draft: &mut Draft<'_>, channel: ChannelId) {
     update(draft, &[(Kind::ChannelFailing, channel.into())]);
 }
 
-/// Updates the alert of an archive after it was checked, moved, lost or deleted.
+/// The kinds of alerts that follow from the state of an archive.
+pub(crate) const ARCHIVE_KINDS: [Kind; 4] =
+    [Kind::ArchiveDamaged, Kind::DeviceBackupOverdue, Kind::ArchiveQuota, Kind::MassDeletion];
+
+/// Updates the alerts of an archive after it was checked, moved, lost or deleted.
 pub(crate) fn archive_changed(draft: &mut Draft<'_>, archive: ArchiveId) {
-    update(draft, &[(Kind::ArchiveDamaged, archive.into())]);
+    archives_changed(draft, [archive]);
+}
+
+/// Like [`archive_changed`], for changes that affect only the alerts of repositories.
+pub(crate) fn repository_changed(draft: &mut Draft<'_>, archive: ArchiveId) {
+    if crate::repository::find(draft.state(), archive).is_some() {
+        archive_changed(draft, archive);
+    }
+}
+
+pub(crate) fn archives_changed(draft: &mut Draft<'_>, archives: impl IntoIterator<Item = ArchiveId>) {
+    let archives = BTreeSet::from_iter(archives);
+    if !archives.is_empty() {
+        let alerts: Vec<_> = archives.into_iter().flat_map(|archive| ARCHIVE_KINDS.map(|kind| (kind, archive.into()))).collect();
+        update(draft, &alerts);
+    }
 }
 
 /// Changes to several alerts.

@@ -15,6 +15,9 @@ use crate::{
 pub struct AccessSummary {
     /// The holder of the tickets. `None` for the archive's device, and for tickets from before feature level 6.
     pub by: Option<Actor>,
+    /// The ID of the credential, if the archive is a repository.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub credential: Option<u32>,
     pub read: Option<ObjectSummary>,
     pub deleted: Option<ObjectSummary>,
 }
@@ -43,15 +46,16 @@ impl AccessSummary {
             count: objects.count,
             first: Text::of_output(&objects.first, 200).as_str().to_owned(),
         };
-        Self { by: self.by, read: self.read.as_ref().map(sanitized), deleted: self.deleted.as_ref().map(sanitized) }
+        Self { read: self.read.as_ref().map(sanitized), deleted: self.deleted.as_ref().map(sanitized), ..*self }
     }
 }
 
 impl fmt::Display for AccessSummary {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self.by {
-            Some(actor) => actor.fmt(f)?,
-            None => f.write_str("its device")?,
+        match (self.by, self.credential) {
+            (Some(actor), _) => actor.fmt(f)?,
+            (None, Some(credential)) => write!(f, "credential {credential}")?,
+            (None, None) => f.write_str("its device")?,
         }
         let done = [("read", &self.read), ("deleted", &self.deleted)];
         let done = done.into_iter().filter_map(|(verb, objects)| Some((verb, objects.as_ref()?)));

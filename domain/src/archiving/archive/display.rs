@@ -2,7 +2,7 @@
 
 use std::fmt;
 
-use crate::text::escape_control;
+use crate::{repository::Holder, text::escape_control};
 
 use super::{Command, CopyId, Damage, Event, PlacementReason, Status};
 
@@ -88,6 +88,12 @@ impl fmt::Display for Command {
             Self::Purge { archive } => write!(f, "purge {archive}"),
             Self::Advance { archives } => write!(f, "advance the status of archives ({})", archives.len()),
             Self::Report { server, reports } => write!(f, "reports of {server} on archives ({})", reports.len()),
+            Self::IssueCredential(issuance) => match &issuance.holder {
+                Holder::Device(device) => write!(f, "issue a credential to {device} for {}", issuance.destination),
+                Holder::NewDevice { name, .. } => write!(f, "add device “{}” to {}", escape_control(name), issuance.destination),
+            },
+            Self::Repository { archive, command } => command.describe(*archive, f),
+            Self::Review { archives, .. } => write!(f, "review repositories ({})", archives.len()),
         }
     }
 }
@@ -115,6 +121,7 @@ impl fmt::Display for Event {
                 write!(f, "work on {archive} keeps failing: {}", escape_control(detail.as_str()))
             }
             Self::Accessed { archive, summary } => write!(f, "{archive}: {summary}"),
+            Self::Repository { archive, event } => event.describe(*archive, f),
         }
     }
 }

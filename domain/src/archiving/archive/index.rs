@@ -9,7 +9,7 @@ use imbl::{OrdMap, OrdSet};
 
 use crate::{
     archive_move::{Cleanup, Move},
-    ids::ArchiveGuid,
+    ids::{ArchiveGuid, RepositoryName},
     nouns::{ArchiveId, DestinationId, DeviceId, MoveId, ServerId, StorePointId, Tables, UnknownCopyId},
     state::State,
     time::Timestamp,
@@ -93,6 +93,9 @@ pub(crate) struct ArchiveIndex {
     deadlines: OrdSet<(Timestamp, ArchiveId)>,
     /// Archives that their server must create, audit or delete.
     pub(super) tasks: OrdSet<(ServerId, ArchiveId)>,
+    repositories: OrdSet<(RepositoryName, ArchiveId)>,
+    /// Repositories whose terms their server must store.
+    awaiting_receipt: OrdSet<(ServerId, ArchiveId)>,
     /// Moves whose leftover copy a server must delete.
     pub(super) cleanup_tasks: OrdSet<(ServerId, MoveId)>,
     /// Moves that have neither switched the home nor ended.
@@ -147,6 +150,21 @@ pub fn with_task(state: &State, server: ServerId) -> impl Iterator<Item = &Archi
     of_key(&state.tables.archive_index.tasks, server).filter_map(|id| row(state, id))
 }
 
+/// The archives whose format is `restic`.
+pub fn repositories(state: &State) -> impl Iterator<Item = &Archive> {
+    state.tables.archive_index.repositories.iter().filter_map(|(_, id)| row(state, *id))
+}
+
+/// The repositories of one device, in all destinations.
+pub fn with_repository_name(state: &State, name: RepositoryName) -> impl Iterator<Item = &Archive> {
+    of_key(&state.tables.archive_index.repositories, name).filter_map(|id| row(state, id))
+}
+
+/// The repositories whose terms a server has yet to store.
+pub fn awaiting_receipt(state: &State, server: ServerId) -> impl Iterator<Item = &Archive> {
+    of_key(&state.tables.archive_index.awaiting_receipt, server).filter_map(|id| row(state, id))
+}
+
 /// The number of directories that a server has yet to create or delete.
 pub fn pending_tasks(state: &State, server: ServerId) -> usize {
     let index = &state.tables.archive_index;
@@ -198,6 +216,12 @@ impl ArchiveIndex {
         }
         if archive.awaits_audit || matches!(status, Status::Creating | Status::Deleting) {
             update.apply(&mut self.tasks, (home.server, id));
+        }
+        if let Some(repository) = &archive.repository {
+            update.apply(&mut self.repositories, (repository.name, id));
+            if repository.awaits_receipt {
+                update.apply(&mut self.awaiting_receipt, (home.server, id));
+            }
         }
         if matches!(status, Status::Lost { .. }) {
             return;

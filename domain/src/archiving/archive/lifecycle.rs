@@ -11,6 +11,7 @@ use crate::{
     level::Level,
     nouns::{ArchiveId, DeviceId, ObjectRef, StorePointId},
     rejection::{Rejection, check_count},
+    repository,
     state::{Stamp, State},
     store_point,
     time::Timestamp,
@@ -73,7 +74,8 @@ pub(super) fn advance(draft: &mut Draft<'_>, archives: &[ArchiveId]) -> Outcome 
     Ok(Reply::of(draft, ObjectRef::Cluster))
 }
 
-pub(super) fn purge(draft: &mut Draft<'_>, id: ArchiveId) -> Outcome {
+pub(crate) fn purge(draft: &mut Draft<'_>, id: ArchiveId) -> Outcome {
+    let now = draft.now();
     let state = draft.state();
     let archive = existing(state, id)?.clone();
     match archive.status {
@@ -82,7 +84,12 @@ pub(super) fn purge(draft: &mut Draft<'_>, id: ArchiveId) -> Outcome {
             remove(draft, &archive);
             return Ok(Reply::removed(id));
         }
-        Status::Cold { .. } | Status::Expired { .. } => {}
+        Status::Cold { .. } | Status::Expired { .. } => {
+            let protected_until = archive.repository.as_ref().and_then(|repository| repository.trash.protected_until);
+            if let Some(until) = protected_until.filter(|until| *until > now) {
+                return Err(Rejection::TrashDelay { archive: id, until });
+            }
+        }
         Status::Active if archive.damage == Some(Damage::Missing) => {}
         Status::Active => return Err(Rejection::ArchiveInUse { archive: id }),
         Status::Creating => return Err(Rejection::ArchiveUnavailable { archive: id }),
@@ -102,7 +109,8 @@ pub(crate) fn device_changed(draft: &mut Draft<'_>, device: DeviceId) {
     let change = |archive: &Archive| {
         let status = match archive.status {
             Status::Active if is_deactivated => {
-                Status::Cold { until: now.plus_ms(Policy::of(state, archive.destination).cold_ms()) }
+                let until = now.plus_ms(Policy::of(state, archive.destination).cold_ms());
+                Status::Cold { until: until.max(protection_end(state, archive, now).unwrap_or(until)) }
             }
             Status::Cold { .. } | Status::Expired { .. } if !is_deactivated => Status::Active,
             _ => return None,
@@ -113,6 +121,27 @@ pub(crate) fn device_changed(draft: &mut Draft<'_>, device: DeviceId) {
     for event in events {
         draft.emit(event.into());
     }
+    let repositories = of_device(draft.state(), device).filter(|archive| archive.repository.is_some());
+    let repositories: Vec<_> = repositories.map(|archive| archive.id).collect();
+    repositories.iter().for_each(|id| repository::refresh_terms(draft, *id));
+    alert::archives_changed(draft, repositories);
+}
+
+/// A short cold period must not be a way around the trash of a repository.
+fn protection_end(state: &State, archive: &Archive, now: Timestamp) -> Option<Timestamp> {
+    Some(archive.repository.as_ref()?.trash.protection_end(state, archive, now))
+}
+
+pub(super) fn status_changed(state: &mut State, id: ArchiveId, status: Status, stamp: Stamp) {
+    let protection_end = state.archives().get(id).and_then(|archive| protection_end(state, archive, stamp.at));
+    change(state, id, stamp, |row| {
+        row.status = status;
+        match (status, &mut row.repository) {
+            (Status::Cold { .. }, Some(repository)) => repository.trash.protected_until = protection_end,
+            (Status::Active, Some(repository)) => repository.trash.protected_until = None,
+            _ => {}
+        }
+    });
 }
 
 /// Restarts the last period of expired archives, because their devices may have been reactivated in the lost records.

@@ -8,6 +8,7 @@ use crate::{
     noun::{Noun, NounCommand, NounEvent, event_kinds},
     nouns::ObjectRef,
     permission::Permission,
+    repository::{self, Event as RepositoryEvent},
     state::State,
 };
 
@@ -26,7 +27,8 @@ impl Noun for Archive {
 impl NounCommand for Command {
     fn subject(&self) -> Option<ObjectRef> {
         match self {
-            Self::Purge { archive } => Some((*archive).into()),
+            Self::Purge { archive } | Self::Repository { archive, .. } => Some((*archive).into()),
+            Self::IssueCredential(_) | Self::Review { .. } => None,
             Self::Place { .. } | Self::Advance { .. } | Self::Report { .. } => None,
         }
     }
@@ -39,15 +41,29 @@ impl NounCommand for Command {
                 vec![Permission::DeviceLogin, Permission::StorePointRead],
                 Place::of_destination(state, *destination),
             ),
-            Self::Purge { archive } => Required::permission(Permission::ArchivePurge, state.place_of((*archive).into())),
-            Self::Advance { .. } => Required::Actor(actor == Actor::Duty(Duty::Archives)),
+            // restic reads the repository for each backup.
+            Self::IssueCredential(issuance) => Required::All(
+                vec![Permission::DeviceRestore, Permission::StorePointRead],
+                Place::of_destination(state, issuance.destination),
+            ),
+            Self::Repository {
+                command: repository::Command::RevokeCredential { .. } | repository::Command::SetQuota { .. },
+                ..
+            } => Required::permission(Permission::DeviceEdit, Place::FLEET),
+            Self::Purge { archive } | Self::Repository { archive, .. } => {
+                Required::permission(Permission::ArchivePurge, state.place_of((*archive).into()))
+            }
+            Self::Advance { .. } | Self::Review { .. } => Required::Actor(actor == Actor::Duty(Duty::Archives)),
             Self::Report { server, .. } => Required::Actor(actor == Actor::Server(*server)),
         }
     }
 
     fn level(&self) -> Level {
-        let reports = if let Self::Report { reports, .. } = self { reports.as_slice() } else { &[] };
-        reports.iter().map(Report::level).fold(Level::FIFTH, Level::max)
+        match self {
+            Self::Place { .. } | Self::Purge { .. } | Self::Advance { .. } => Level::FIFTH,
+            Self::Report { reports, .. } => reports.iter().map(Report::level).fold(Level::FIFTH, Level::max),
+            Self::IssueCredential(_) | Self::Repository { .. } | Self::Review { .. } => Level::SIXTH,
+        }
     }
 }
 
@@ -65,6 +81,21 @@ impl NounEvent for Event {
         Audited => "archive.audited",
         JobFailed => "archive.job_failed",
         Accessed => "archive.accessed",
+        Repository(RepositoryEvent::Opened) => "archive.repository_opened",
+        Repository(RepositoryEvent::CredentialIssued) => "archive.credential_issued",
+        Repository(RepositoryEvent::CredentialsRevoked) => "archive.credentials_revoked",
+        Repository(RepositoryEvent::QuotaSet) => "archive.quota_set",
+        Repository(RepositoryEvent::TermsIssued) => "archive.terms_issued",
+        Repository(RepositoryEvent::TermsStored) => "archive.terms_stored",
+        Repository(RepositoryEvent::Measured) => "archive.usage_measured",
+        Repository(RepositoryEvent::OverdueChanged) => "archive.overdue_changed",
+        Repository(RepositoryEvent::TrashHeld) => "archive.trash_held",
+        Repository(RepositoryEvent::DeletionsAccepted) => "archive.deletions_accepted",
+        Repository(RepositoryEvent::TrashExpired) => "archive.trash_expired",
+        Repository(RepositoryEvent::TrashEmptied) => "archive.trash_emptied",
+        Repository(RepositoryEvent::DelayOverridden) => "archive.delay_overridden",
+        Repository(RepositoryEvent::RollbackRequested) => "archive.rollback_requested",
+        Repository(RepositoryEvent::RolledBack) => "archive.rolled_back",
     }
 
     fn subject(&self) -> ObjectRef {
@@ -79,6 +110,7 @@ impl NounEvent for Event {
             | Self::Audited { archive, .. }
             | Self::JobFailed { archive, .. }
             | Self::Accessed { archive, .. }
+            | Self::Repository { archive, .. }
             | Self::Checked { archive, .. } => (*archive).into(),
             Self::Measured { sizes } => sizes.first().map_or(ObjectRef::Cluster, |(archive, _)| (*archive).into()),
         }
@@ -93,7 +125,9 @@ impl NounEvent for Event {
             }
             // The server of the former home can have a task for it.
             Self::Adopted { destination, .. } => Audience::Destination(*destination),
-            Self::JobFailed { .. } | Self::Accessed { .. } => Audience::Administrators,
+            Self::Repository { event: RepositoryEvent::TermsIssued { terms }, .. } => Audience::Server(terms.home.server),
+            Self::Repository { event: RepositoryEvent::TermsStored { server, .. }, .. } => Audience::Server(*server),
+            Self::JobFailed { .. } | Self::Accessed { .. } | Self::Repository { .. } => Audience::Administrators,
             Self::StatusChanged { .. } | Self::Measured { .. } | Self::Checked { .. } => Audience::Administrators,
         }
     }

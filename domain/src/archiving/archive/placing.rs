@@ -45,7 +45,7 @@ pub fn placed(state: &State, device: DeviceId, destination: DestinationId) -> Op
     (archive.status != Status::Creating || can_create).then_some(&**archive)
 }
 
-pub(super) fn place(
+pub(crate) fn place(
     draft: &mut Draft<'_>,
     (device, destination): (DeviceId, DestinationId),
     guid: ArchiveGuid,

@@ -3,16 +3,16 @@
 //! A server derives its reports from a projection that can be old, and repeats them if it gets no answer. A report that does not
 //! fit the state is therefore ignored, and does not reject the others.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use crate::{
     alert, archive_move,
     decision::{Outcome, Reply},
     draft::Draft,
     ids::ArchiveGuid,
-    nouns::ServerId,
+    nouns::{ArchiveId, ServerId},
     rejection::check_count,
-    server,
+    repository, server,
     state::State,
     store_point,
     text::{Address, Text},
@@ -27,6 +27,8 @@ const ERROR_CHARACTERS_MAX: usize = 500;
 pub(super) fn record(draft: &mut Draft<'_>, server: ServerId, reports: &[Report]) -> Outcome {
     check_count("reports", reports.len(), REPORTS_MAX)?;
     let mut sizes = BTreeMap::new();
+    // Their alerts are updated together, with few events.
+    let mut repositories = BTreeSet::new();
     for report in reports {
         match report {
             Report::Created { copy } => created(draft, server, *copy),
@@ -71,15 +73,39 @@ pub(super) fn record(draft: &mut Draft<'_>, server: ServerId, reports: &[Report]
                 store_point::record_write_obstacle(draft, server, *store_point, *obstacle);
             }
             Report::DroppedStorePoints(dropped) => store_point::record_dropped(draft, server, dropped),
+            Report::TermsStored(receipt) => {
+                if let Some(archive) = repository_at_home(draft.state(), server, receipt.copy) {
+                    repository::record_receipt(draft, archive, receipt);
+                    repositories.insert(archive);
+                }
+            }
+            Report::TermsLost { copy } => {
+                if let Some(archive) = repository_at_home(draft.state(), server, *copy) {
+                    repository::record_lost_terms(draft, archive);
+                    repositories.insert(archive);
+                }
+            }
+            Report::Usage { copy, usage } => {
+                if let Some(archive) = repository_at_home(draft.state(), server, *copy) {
+                    repository::record_usage(draft, archive, *usage);
+                    repositories.insert(archive);
+                }
+            }
         }
     }
     // A later report of the same command can have switched the home.
     let state = draft.state();
     sizes.retain(|_, (copy, size)| at_home(state, server, *copy).is_some_and(|archive| archive.size != *size));
+    repositories.extend(sizes.keys().filter(|id| repository::find(state, **id).is_some()));
     if !sizes.is_empty() {
         draft.emit(Event::Measured { sizes: sizes.into_iter().map(|(archive, (_, size))| (archive, size)).collect() }.into());
     }
+    alert::archives_changed(draft, repositories);
     Ok(Reply::of(draft, server))
+}
+
+fn repository_at_home(state: &State, server: ServerId, copy: CopyId) -> Option<ArchiveId> {
+    at_home(state, server, copy).filter(|row| row.status.is_stored() && row.repository.is_some()).map(|row| row.id)
 }
 
 /// The archive whose home is this copy on this server.

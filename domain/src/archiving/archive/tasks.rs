@@ -11,12 +11,13 @@ use crate::{
     archive_move::{self, Route, Stage},
     hash::Hash,
     nouns::{ArchiveId, MoveId, ServerId},
+    repository::{self, DestinationSettings, Terms},
     server::Server,
     state::State,
     text::Address,
 };
 
-use super::{Event, Generation, Location, Status, TicketKey, of_key};
+use super::{Event, Generation, Location, Status, TicketKey, awaiting_receipt, of_key};
 
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
@@ -30,6 +31,12 @@ pub struct Tasks {
     pub moves: BTreeMap<MoveId, MoveTask>,
     /// Copies that moves have left behind, and that the server must delete.
     pub cleanups: BTreeMap<MoveId, CleanupTask>,
+    /// The terms of repositories that the server must store. From feature level 6 on, like the field below.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub terms: BTreeMap<ArchiveId, Terms>,
+    /// See [`DestinationSettings::address`]. The certificate of the server needs its host.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub destination_address: Option<Address>,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -89,6 +96,10 @@ impl Tasks {
             cleanups: cleanups
                 .map(|row| (row.id, CleanupTask { leftover: row.leftover(), generation: row.generation() }))
                 .collect(),
+            terms: awaiting_receipt(state, server.id)
+                .filter_map(|archive| Some((archive.id, archive.repository.as_ref()?.terms.clone()?)))
+                .collect(),
+            destination_address: DestinationSettings::of(state, server.destination).address.clone(),
         }
     }
 
@@ -97,6 +108,18 @@ impl Tasks {
     }
 
     pub(crate) fn apply_archive(&mut self, server: ServerId, event: &Event) {
+        match *event {
+            Event::Repository { archive, event: repository::Event::TermsIssued { ref terms } } if terms.home.server == server => {
+                self.terms.insert(archive, Terms::clone(terms));
+            }
+            Event::Repository { archive, event: repository::Event::TermsStored { .. } }
+            | Event::DeletionRequested { archive, .. }
+            | Event::Removed { archive, .. }
+            | Event::Adopted { archive, .. } => {
+                self.terms.remove(&archive);
+            }
+            _ => {}
+        }
         match *event {
             Event::TicketKeySet { key } => self.ticket_key = Some(key),
             Event::Placed { archive, home, .. } if home.server == server => {
@@ -129,7 +152,11 @@ impl Tasks {
                     (task.verified, task.route.bytes) = (Some(digest), size.bytes);
                 }
             }
-            Switched { id, .. } | Ended { id, .. } => {
+            Switched { id, archive, .. } => {
+                self.moves.remove(&id);
+                self.terms.remove(&archive);
+            }
+            Ended { id, .. } => {
                 self.moves.remove(&id);
             }
             CleanupRequested { id, leftover, generation } if leftover.server == server => {

@@ -6,7 +6,7 @@ use crate::{
     draft::Draft,
     hash::Hash,
     nouns::{MoveId, ObjectRef, ServerId},
-    store_point,
+    repository, store_point,
     text::Text,
 };
 
@@ -46,6 +46,7 @@ pub(crate) fn record_progress(draft: &mut Draft<'_>, server: ServerId, id: MoveI
         }
         (Stage::Planned | Stage::Copying, Progress::Verified { digest, size }) if is_target => {
             draft.emit(Event::Verified { id, destination: row.destination, digest, size }.into());
+            alert::repository_changed(draft, row.archive);
         }
         (Stage::Verified { digest }, Progress::Confirmed { digest: confirmed }) if is_source => {
             if confirmed == digest {
@@ -98,5 +99,6 @@ fn switch(draft: &mut Draft<'_>, row: &Move, damage: Option<Damage>) {
     if damage.is_some() {
         draft.emit(archive::Event::Checked { archive, damage }.into());
     }
+    repository::reissue_terms(draft, archive);
     alert::archive_changed(draft, archive);
 }

@@ -121,7 +121,10 @@ pub(crate) fn end(draft: &mut Draft<'_>, id: MoveId, end: End) {
     let state = draft.state();
     if let Some(ending) = row(state, id).filter(|row| row.stage.is_active()) {
         let event = Event::Ended { id, destination: ending.destination, end, keeps_copy: ending.is_from_former_epoch(state) };
+        let archive = ending.archive;
         draft.emit(event.into());
+        // The move may have sealed the home.
+        crate::repository::reissue_terms(draft, archive);
     }
 }
 

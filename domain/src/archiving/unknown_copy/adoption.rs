@@ -89,11 +89,11 @@ pub(super) fn adopt(draft: &mut Draft<'_>, adoption: &Adoption) -> Outcome {
             make_home(draft, &archive, location, contents.size);
             archive.id
         }
-        Recipient::Device(device) => give_to_device(draft, device, destination, location, contents.size),
+        Recipient::Device(device) => give_to_device(draft, device, destination, location, &contents),
         Recipient::NewDevice(adopted) => {
             let device = DeviceId(draft.state().next().device);
             draft.emit(adopted.into());
-            give_to_device(draft, device, destination, location, contents.size)
+            give_to_device(draft, device, destination, location, &contents)
         }
     };
     reconcile_siblings(draft, archive, copy);

@@ -13,6 +13,7 @@ use crate::{
     level::Level,
     nouns::{ArchiveId, DestinationId, DeviceId, MoveId, StorePointId},
     rejection::{Rejection, check_count},
+    repository,
     state::State,
     store_point,
     text::Name,
@@ -99,7 +100,7 @@ fn reconcile(draft: &mut Draft<'_>, destination: DestinationId, location: Locati
         let is_current = contents.is_complete && copy.generation >= archive.home.copy.generation;
         let device = archive.device;
         return (is_current && can_have_archive(state, device, destination))
-            .then(|| give_to_device(draft, device, destination, location, contents.size));
+            .then(|| give_to_device(draft, device, destination, location, contents));
     }
     // If this history has planned the copy and nothing was lost since, the copy is the remainder of a failed move.
     let is_attached = state.store_points().get(location.store_point).is_some_and(|row| row.is_attached);
@@ -144,8 +145,9 @@ pub(super) fn give_to_device(
     device: DeviceId,
     destination: DestinationId,
     location: Location,
-    size: Size,
+    contents: &Contents,
 ) -> ArchiveId {
+    let size = contents.size;
     claim(draft, location);
     let mut leftovers = Vec::new();
     if let Some(lost) = archive::with_guid(draft.state(), location.copy.guid).cloned() {
@@ -161,6 +163,9 @@ pub(super) fn give_to_device(
     } else {
         replaced.into_iter().for_each(|replaced| archive::give_up(draft, replaced));
         draft.emit(archive::Event::Adopted { archive, device, destination, home: location, size }.into());
+        if contents.is_repository {
+            repository::open(draft, archive);
+        }
         archive::device_changed(draft, device);
     }
     // Leftovers can come from other archives that were merged into the lost one.
@@ -197,6 +202,7 @@ pub(super) fn merge(draft: &mut Draft<'_>, archive: ArchiveId, from: Location, b
     let route = Route { from, to, bytes, rate_bytes_per_second: None, reserve_percent };
     let id = MoveId(state.next().archive_move);
     draft.emit(archive_move::Event::Recovered { id, archive, destination, route }.into());
+    repository::refresh_terms(draft, archive);
 }
 
 /// Removes the record of a copy as unknown or as a leftover, before it gets another role.
@@ -219,6 +225,7 @@ pub(super) fn contents_of_leftover(state: &State, row: &Move) -> Contents {
         is_complete: row.stage == Stage::Switched,
         seal: None,
         label: device.map(|device| Label::from(&**device)),
+        is_repository: repository::find(state, row.archive).is_some(),
     }
 }
 

@@ -158,6 +158,11 @@ impl Rejection {
             Self::StorePointUnsurveyed { .. } => "store_point_unsurveyed",
             Self::CannotAdopt { .. } => "cannot_adopt",
             Self::DeviceSecretRevoked { .. } => "device_secret_revoked",
+            Self::WrongFormat { .. } => "wrong_format",
+            Self::NoRepository { .. } => "no_repository",
+            Self::RollbackRunning { .. } => "rollback_running",
+            Self::OutsideTrash { .. } => "outside_trash",
+            Self::TrashDelay { .. } => "trash_delay",
             Self::MoveSwitched { .. } => "move_switched",
             Self::DrainFinished { .. } => "drain_finished",
             Self::ServerBusy { .. } => "server_busy",
@@ -228,6 +233,11 @@ impl Rejection {
             | Self::StorePointUnsurveyed { .. }
             | Self::CannotAdopt { .. }
             | Self::DeviceSecretRevoked { .. }
+            | Self::WrongFormat { .. }
+            | Self::NoRepository { .. }
+            | Self::RollbackRunning { .. }
+            | Self::OutsideTrash { .. }
+            | Self::TrashDelay { .. }
             | Self::MoveSwitched { .. }
             | Self::DrainFinished { .. }
             | Self::ServerBusy { .. }

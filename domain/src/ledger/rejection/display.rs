@@ -101,6 +101,16 @@ impl fmt::Display for Rejection {
             }
             Self::CannotAdopt { store_point, copy, obstacle } => write!(f, "cannot adopt {copy} on {store_point}: {obstacle}"),
             Self::DeviceSecretRevoked { device } => write!(f, "the secret of {device} is revoked"),
+            Self::WrongFormat { archive } => write!(f, "the format of {archive} does not allow this request"),
+            Self::NoRepository { device, destination } => write!(f, "{device} has no repository to restore in {destination}"),
+            Self::RollbackRunning { archive } => write!(f, "{archive} is being rolled back"),
+            Self::OutsideTrash { archive, time, latest, .. } if time > latest => {
+                write!(f, "cannot return {archive} to {time}: it is only {latest}")
+            }
+            Self::OutsideTrash { archive, time, earliest, .. } => {
+                write!(f, "cannot return {archive} to {time}: its trash reaches back to {earliest}")
+            }
+            Self::TrashDelay { archive, until } => write!(f, "the delay of the trash protects {archive} until {until}"),
             Self::MoveSwitched { id } => write!(f, "{id} has switched the archive to its target already"),
             Self::DrainFinished { drain } => write!(f, "{drain} has finished"),
             Self::ServerBusy { server } => write!(f, "{server} has too many archives to create or delete"),

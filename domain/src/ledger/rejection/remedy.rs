@@ -118,6 +118,15 @@ impl Rejection {
             Self::DeviceSecretRevoked { .. } => {
                 "Allow a new secret with `bursar device replace-secret`, and enroll the device with one."
             }
+            Self::WrongFormat { .. } => {
+                "Use credentials for the format `restic`, and tickets for `objects`. A device can have the other format in another destination."
+            }
+            Self::NoRepository { .. } => "Choose the destination of its archive, or the access `backup` for a new one.",
+            Self::RollbackRunning { .. } => {
+                "Wait until its server has finished the rollback. `bursar archive show` has the state."
+            }
+            Self::OutsideTrash { .. } => "Choose a time in the past that the trash still covers, and check its time zone.",
+            Self::TrashDelay { .. } => "Wait until then, or override the delay with `bursar archive purge --without-delay`.",
             Self::MoveSwitched { .. } => "Move the archive back with a new move.",
             Self::DrainFinished { .. } => "Activate the store point or the server to use it again.",
             Self::ServerBusy { .. } => "Check that the server is online, and repeat the request later.",

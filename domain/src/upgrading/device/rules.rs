@@ -8,10 +8,14 @@ use crate::{
     excerpt::Excerpt,
     nouns::{DeviceGroupId, DeviceId},
     rejection::{FieldFault, Rejection, check_count},
+    repository,
+    state::State,
     text::Name,
 };
 
-use super::{APPS_INTERVAL_MS, APPS_MAX, App, CONTACTS_MAX, Command, DEVICES_MAX, Event, Revocation, Step, existing};
+use super::{
+    APPS_INTERVAL_MS, APPS_MAX, App, CONTACTS_MAX, Command, DEVICES_MAX, Event, RESTIC_PLATFORM, Revocation, Step, existing,
+};
 
 pub(crate) fn decide(draft: &mut Draft<'_>, command: &Command) -> Outcome {
     match command {
@@ -64,9 +68,38 @@ pub(crate) fn decide(draft: &mut Draft<'_>, command: &Command) -> Outcome {
             if existing(draft.state(), *device)?.revocation != Some(*revocation) {
                 draft.emit(Event::SecretRevoked { device: *device, revocation: *revocation }.into());
             }
+            repository::revoke_all(draft, *device);
             Ok(Reply::of(draft, *device))
         }
         Command::RecordContact { devices } => record_contact(draft, devices),
+    }
+}
+
+/// Adds a device that backs up with restic. Commands name it by its name, so no other device may have that.
+pub(crate) fn add(draft: &mut Draft<'_>, guid: &str, name: &str, group: Option<DeviceGroupId>) -> Result<DeviceId, Rejection> {
+    let state = draft.state();
+    let parse = |field, text| Name::parse_at(state.level(), field, text, None);
+    let (guid, name, platform) = (parse("guid", guid)?, parse("name", name)?, parse("platform", RESTIC_PLATFORM)?);
+    if let Some(holder) = state.devices().find(&guid.comparison_key()) {
+        return Err(Rejection::NameTaken { name: guid.to_string(), holder: holder.id.into() });
+    }
+    if let Some(holder) = state.devices().iter().find(|device| device.name.as_str().eq_ignore_ascii_case(name.as_str())) {
+        return Err(Rejection::NameTaken { name: name.to_string(), holder: holder.id.into() });
+    }
+    check_count("devices", state.devices().len() + 1, DEVICES_MAX)?;
+    check_group(state, group)?;
+    let device = DeviceId(state.next().device);
+    let group = group.map_or_else(|| device_group::default_group(draft), Ok)?;
+    draft.emit(Event::Added { device, guid, name, platform, group }.into());
+    Ok(device)
+}
+
+fn check_group(state: &State, group: Option<DeviceGroupId>) -> Result<(), Rejection> {
+    match group.filter(|group| state.device_groups().get(*group).is_none()) {
+        Some(unknown) => {
+            Err(Rejection::InvalidField { field: "group".into(), fault: FieldFault::Unknown { object: unknown.into() } })
+        }
+        None => Ok(()),
     }
 }
 
@@ -75,9 +108,7 @@ fn edit(draft: &mut Draft<'_>, device: DeviceId, name: Option<&str>, group: Opti
     let current = existing(state, device)?;
     let name = name.map(|name| Name::parse_at(state.level(), "name", name, Some(&current.name))).transpose()?;
     let name = name.filter(|name| *name != current.name);
-    if let Some(unknown) = group.filter(|group| state.device_groups().get(*group).is_none()) {
-        return Err(Rejection::InvalidField { field: "group".into(), fault: FieldFault::Unknown { object: unknown.into() } });
-    }
+    check_group(state, group)?;
     let group = group.filter(|group| *group != current.group);
     if name.is_none() && group.is_none() {
         return Ok(Reply::unchanged(device));

@@ -43,6 +43,7 @@ impl fmt::Display for Command {
             Self::Upgrade { group, release, .. } => write!(f, "upgrade the devices of {group} to {release}"),
             Self::Pause { group } => write!(f, "pause the upgrade of {group}"),
             Self::Resume { group } => write!(f, "resume the upgrade of {group}"),
+            Self::SetBackupPolicy { group, .. } => write!(f, "set the backup policy of {group}"),
         }
     }
 }
@@ -50,6 +51,7 @@ impl fmt::Display for Command {
 impl fmt::Display for Event {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
+            Self::BackupPolicySet { group, .. } => write!(f, "backup policy of {group} set"),
             Self::Created { group, name, .. } => write!(f, "{group} “{name}” created"),
             Self::Edited { group, name, settings } => {
                 write!(f, "{group} edited")?;

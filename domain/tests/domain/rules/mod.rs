@@ -25,6 +25,7 @@ mod notifications;
 mod operations;
 mod preconditions;
 mod releases;
+mod repositories;
 mod retention;
 mod servers;
 mod sites;

@@ -263,7 +263,7 @@ rules! {
         when_reported(&fleet, from.server, [failed.clone()]).then([]);
         when_reported(&fleet, to.server, [failed.clone(), failed])
             .then([archive_move::Event::JobFailed { id, detail: description("time out") }.into()]);
-        let summary = AccessSummary { by: None, read: None, deleted: Some(ObjectSummary { count: 2, first: "a".into() }) };
+        let summary = AccessSummary { credential: None, by: None, read: None, deleted: Some(ObjectSummary { count: 2, first: "a".into() }) };
         let accessed = Report::Accessed { guid: from.copy.guid, summary: summary.clone() };
         when_reported(&fleet, from.server, [accessed.clone()]).then([archive::Event::Accessed { archive: ARCHIVE, summary }.into()]);
         let destination = fleet.add_destination();

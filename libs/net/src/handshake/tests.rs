@@ -76,6 +76,7 @@ fn only_join_and_archive_lanes_need_no_certificate() {
         Lane::Files,
         Lane::Instance,
         Lane::Copy,
+        Lane::Repository,
     ];
     for lane in others {
         let refused = code(&Hello { lane, ..anonymous.clone() }, None);

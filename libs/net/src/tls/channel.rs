@@ -88,7 +88,7 @@ impl TlsAcceptor {
         Ok(Self::new(self_signed_server(certificate, key, clock)?))
     }
 
-    fn new(config: ServerConfig) -> Self {
+    pub(super) fn new(config: ServerConfig) -> Self {
         Self { acceptor: Arc::new(config).into() }
     }
 }

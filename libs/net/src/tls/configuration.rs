@@ -9,7 +9,7 @@ use rustls::crypto::ring::{
     self,
     cipher_suite::{TLS13_AES_128_GCM_SHA256, TLS13_AES_256_GCM_SHA384, TLS13_CHACHA20_POLY1305_SHA256},
 };
-use rustls::pki_types::{CertificateDer, UnixTime};
+use rustls::pki_types::{CertificateDer, PrivateKeyDer, UnixTime};
 use rustls::server::{NoServerSessionStorage, ParsedCertificate, WebPkiClientVerifier};
 use rustls::version::TLS13;
 use rustls::{ClientConfig, RootCertStore, ServerConfig};
@@ -38,14 +38,8 @@ pub(super) fn peer_server(credentials: &Credentials, clock: Arc<dyn WallClock>) 
 
 /// Accepts all clients with HTTP/2 or HTTP/1.1.
 pub(super) fn https_server(credentials: &Credentials, clock: Arc<dyn WallClock>) -> Result<ServerConfig, CertificateError> {
-    let mut config = ServerConfig::builder_with_details(provider(), Arc::new(CertificateTime(clock)))
-        .with_protocol_versions(&[&TLS13])
-        .expect("the provider speaks TLS 1.3")
-        .with_no_client_auth()
-        .with_single_cert(credentials.chain(), credentials.key())
-        .map_err(unusable_key)?;
+    let mut config = anonymous_server(credentials.chain(), credentials.key(), clock)?;
     config.alpn_protocols = vec![b"h2".to_vec(), b"http/1.1".to_vec()];
-    forbid_resumption(&mut config);
     Ok(config)
 }
 
@@ -55,11 +49,20 @@ pub(super) fn self_signed_server(
     key: &NodeKey,
     clock: Arc<dyn WallClock>,
 ) -> Result<ServerConfig, CertificateError> {
+    anonymous_server(vec![certificate.der().clone()], key.to_der(), clock)
+}
+
+/// Asks no client for a certificate.
+pub(super) fn anonymous_server(
+    chain: Vec<CertificateDer<'static>>,
+    key: PrivateKeyDer<'static>,
+    clock: Arc<dyn WallClock>,
+) -> Result<ServerConfig, CertificateError> {
     let mut config = ServerConfig::builder_with_details(provider(), Arc::new(CertificateTime(clock)))
         .with_protocol_versions(&[&TLS13])
         .expect("the provider speaks TLS 1.3")
         .with_no_client_auth()
-        .with_single_cert(vec![certificate.der().clone()], key.to_der())
+        .with_single_cert(chain, key)
         .map_err(unusable_key)?;
     forbid_resumption(&mut config);
     Ok(config)

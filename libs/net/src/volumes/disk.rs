@@ -100,6 +100,11 @@ impl Folder for DiskFolder {
         Ok(Box::new(DiskFile(openat(&self.0, entry(name)?, APPENDED_FILE, FILE_MODE).map_err(to_io_error)?.into())))
     }
 
+    fn overwrite(&self, name: &str, bytes: &[u8]) -> io::Result<()> {
+        let flags = APPENDED_FILE.difference(OFlags::APPEND | OFlags::CREATE);
+        File::from(openat(&self.0, entry(name)?, flags, Mode::empty()).map_err(to_io_error)?).write_all(bytes)
+    }
+
     fn remove(&self, name: &str) -> io::Result<()> {
         unlinkat(&self.0, entry(name)?, AtFlags::empty()).map_err(to_io_error)
     }

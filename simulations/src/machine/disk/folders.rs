@@ -98,6 +98,14 @@ impl Folder for OpenFolder {
         self.handle_of(inode)
     }
 
+    fn overwrite(&self, name: &str, bytes: &[u8]) -> io::Result<()> {
+        self.act(|volume| {
+            let file = volume.lookup(self.directory.inode, entry(name)?)?;
+            let contents = volume.read(file)?;
+            volume.write(file, [bytes, contents.get(bytes.len()..).unwrap_or_default()].concat().into())
+        })
+    }
+
     fn remove(&self, name: &str) -> io::Result<()> {
         self.act(|volume| volume.remove_file(self.directory.inode, entry(name)?))
     }

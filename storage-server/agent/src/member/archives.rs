@@ -2,6 +2,7 @@
 //!
 //! ```text
 //! projection ── tasks ──> jobs: create, audit, delete, copy, confirm, clean ──┐
+//!            ├─ terms of repositories: store, roll back, expire ──────────────┤
 //!            └─ store points ──> survey, accounting, scrub, repair ───────────┼──> reporter ──> authority node
 //! requests of clients ──> access log ─────────────────────────────────────────┘
 //! ```
@@ -17,7 +18,9 @@ mod scrub;
 mod scrub_positions;
 mod stores;
 mod survey;
+mod terms;
 mod transfer;
+mod usage;
 mod write_obstacle;
 
 use std::{convert::Infallible, future::pending, sync::Arc};
@@ -34,7 +37,7 @@ pub(super) use self::{
     reporter::{Reporter, Reports},
     stores::Stores,
 };
-pub(crate) use self::{scrub_positions::ScrubPositions, stores::Mirrors};
+pub(crate) use self::{scrub_positions::ScrubPositions, stores::OwnFolder};
 
 /// What all parts of the work share.
 pub(super) struct Archives {
@@ -60,7 +63,7 @@ impl Archives {
     /// Keeps the running work equal to what the projection requires.
     async fn follow_projection(self: Arc<Self>) -> Infallible {
         let mut updates = self.stores.fleet_projection.clone();
-        let (mut jobs, mut store_points) = (KeyedTasks::default(), KeyedTasks::default());
+        let (mut jobs, mut store_points, mut terms) = (KeyedTasks::default(), KeyedTasks::default(), KeyedTasks::default());
         let mut recorded_address = None;
         loop {
             let current = updates.borrow_and_update().clone();
@@ -74,6 +77,8 @@ impl Archives {
                 }
                 let required = Job::all(fleet, position.epoch, current.is_confirmed);
                 jobs.reconcile(required, |_, job| job.run(Arc::clone(&self)));
+                let required = fleet.tasks.terms.iter().map(|(id, terms)| (*id, (terms.issued, current.is_confirmed))).collect();
+                terms.reconcile(required, |id, (issued, may_delete)| terms::run(Arc::clone(&self), id, issued, may_delete));
                 // A restored ledger can lack reports, so each epoch starts anew.
                 let required = fleet.store_points.keys().map(|id| (*id, (position.epoch, has_archives))).collect();
                 store_points
@@ -83,6 +88,7 @@ impl Archives {
             tokio::select! {
                 biased;
                 () = jobs.wait_for_stopped() => {}
+                () = terms.wait_for_stopped() => {}
                 () = store_points.wait_for_stopped() => {}
                 changed = updates.changed() => if changed.is_err() {
                     // The sender is gone: the server is shutting down.
@@ -137,6 +143,7 @@ impl Archives {
                 never = survey::run(&self, id, epoch, &local.store) => return never,
                 never = write_obstacle::run(&self, id, &local.store) => return never,
                 never = accounting::run(&self, id, &local.store, &round_started, &damage_found), if has_archives => return never,
+                never = usage::run(&self, &local.store), if has_archives => return never,
                 never = scrub::run(&self, id, &local.store, &round_started), if has_archives => return never,
                 never = repair::run(&self, &local.store, &damage_found), if has_archives => return never,
             }

@@ -73,7 +73,8 @@ impl HeartbeatSender {
                     | ServerResponse::Archives(_)
                     | ServerResponse::Leftovers(_)
                     | ServerResponse::Labels(_)
-                    | ServerResponse::SurveyRecord(_),
+                    | ServerResponse::SurveyRecord(_)
+                    | ServerResponse::RepositoryHome(_),
                 ) => {
                     return "unexpected answer to a heartbeat".to_owned();
                 }

@@ -10,7 +10,7 @@ use std::{
     time::Duration,
 };
 
-use bursar_domain::Level;
+use bursar_domain::{Level, server::Addresses, text};
 use bursar_net::{ActiveCredentials, Address, Caller, CertificateRequest, DialError, FRAME_BYTES_MAX, JoinDialer, RefusalCode};
 use bursar_protocol::{
     CertificateCheck, CertificateFiles, CertificateResponse, InstalledCertificate, ServerRequest, ServerResponse,
@@ -21,7 +21,7 @@ use tokio::{
 };
 use tracing::{debug, info, warn};
 
-use super::{AgreedLevel, MemberError, jitter::with_jitter, search::Excluded, upgrades::HeartbeatAnswer};
+use super::{AgreedLevel, FleetProjection, MemberError, jitter::with_jitter, search::Excluded, upgrades::HeartbeatAnswer};
 use crate::{
     directory::{DataDirectory, Server},
     environment::Environment,
@@ -57,15 +57,32 @@ pub(super) struct CertificateChecks {
     renewal: Renewal,
     level: Arc<AgreedLevel>,
     heartbeats: watch::Receiver<HeartbeatAnswer>,
+    fleet_projection: watch::Receiver<FleetProjection>,
     /// Created once, because that takes a signature.
     request: Option<CertificateRequest>,
+    /// What the names in the certificate depended on at the last check.
+    checked_names: Option<Names>,
     next_at: Instant,
     retry_delay: Duration,
 }
 
 impl CertificateChecks {
-    pub(super) fn new(renewal: Renewal, level: Arc<AgreedLevel>, heartbeats: watch::Receiver<HeartbeatAnswer>) -> Self {
-        Self { renewal, level, heartbeats, request: None, next_at: Instant::now(), retry_delay: RETRY_DELAY_MIN }
+    pub(super) fn new(
+        renewal: Renewal,
+        level: Arc<AgreedLevel>,
+        heartbeats: watch::Receiver<HeartbeatAnswer>,
+        fleet_projection: watch::Receiver<FleetProjection>,
+    ) -> Self {
+        Self {
+            renewal,
+            level,
+            heartbeats,
+            fleet_projection,
+            request: None,
+            checked_names: None,
+            next_at: Instant::now(),
+            retry_delay: RETRY_DELAY_MIN,
+        }
     }
 
     /// Checks the certificate on this connection until the future is dropped.
@@ -79,7 +96,13 @@ impl CertificateChecks {
             self.next_at = Instant::now();
         }
         loop {
-            sleep_until(self.next_at).await;
+            let has_other_names = |current: &FleetProjection| self.checked_names != Some(names(current, self.level.get()));
+            tokio::select! {
+                biased;
+                () = sleep_until(self.next_at) => {}
+                true = wait_until(&mut self.fleet_projection, has_other_names), if self.checked_names.is_some() => {}
+            }
+            self.checked_names = Some(names(&self.fleet_projection.borrow(), self.level.get()));
             let delay = match self.check(caller).await {
                 Ok(delay) => {
                     self.retry_delay = RETRY_DELAY_MIN;
@@ -106,7 +129,11 @@ impl CertificateChecks {
             None => self.request.insert(self.renewal.request()?).clone(),
         };
         let was_new = self.renewal.is_new();
-        let check = ServerRequest::Certificate(Box::new(self.renewal.check(request)));
+        let mut check = self.renewal.check(request);
+        if self.level.get() >= Level::SIXTH {
+            check.installed.hosts = Some(self.renewal.credentials.get().facts().names.iter().map(ToString::to_string).collect());
+        }
+        let check = ServerRequest::Certificate(Box::new(check));
         let response: ServerResponse = caller.call(&check, Instant::now() + TIMEOUT).await.map_err(|error| error.to_string())?;
         match response {
             ServerResponse::Certificate(CertificateResponse::Current { again_ms }) => {
@@ -198,6 +225,17 @@ impl Renewal {
         };
         self.environment.blocking.run(install).await.map_err(|lost| lost.to_string())?
     }
+}
+
+type Names = (Option<(Addresses, Option<text::Address>)>, Level);
+
+fn names(current: &FleetProjection, level: Level) -> Names {
+    (current.fleet().map(|fleet| (fleet.addresses.clone(), fleet.tasks.destination_address.clone())), level)
+}
+
+/// Returns `false` if the server is shutting down.
+async fn wait_until(projection: &mut watch::Receiver<FleetProjection>, condition: impl FnMut(&FleetProjection) -> bool) -> bool {
+    projection.wait_for(condition).await.is_ok()
 }
 
 /// Returns the delay, and doubles it for the next time.

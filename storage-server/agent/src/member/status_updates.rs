@@ -140,7 +140,8 @@ impl Outbox {
                     | ServerResponse::Archives(_)
                     | ServerResponse::Leftovers(_)
                     | ServerResponse::Labels(_)
-                    | ServerResponse::SurveyRecord(_),
+                    | ServerResponse::SurveyRecord(_)
+                    | ServerResponse::RepositoryHome(_),
                 ) => {
                     return "unexpected answer to a status update".to_owned();
                 }

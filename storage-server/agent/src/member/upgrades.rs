@@ -119,7 +119,8 @@ impl AuthorityCoordinator {
             | ServerResponse::Archives(_)
             | ServerResponse::Leftovers(_)
             | ServerResponse::Labels(_)
-            | ServerResponse::SurveyRecord(_) => Err("unexpected answer to a request for a release".to_owned()),
+            | ServerResponse::SurveyRecord(_)
+            | ServerResponse::RepositoryHome(_) => Err("unexpected answer to a request for a release".to_owned()),
         }
     }
 

@@ -16,7 +16,7 @@ use tokio::time::timeout;
 
 use super::{ArchiveService, End, HostedStorePoint};
 use crate::{
-    ArchiveStore, CHUNK_BYTES,
+    ArchiveStore, CHUNK_BYTES, Repositories,
     channel::{Channel, FRAME_BYTES_MAX, Frame, Receiver, Sender, malformed},
     object::ObjectReader,
     store::{Author, Limits},
@@ -33,12 +33,16 @@ impl ArchiveService {
         let request: DeviceRequest = channel.receiver.request().await?;
         let (ticket, by) = self.authorize(&request)?;
         let (hosted, copy) = (self.store_point(ticket.home)?, ticket.home.copy);
-        if !hosted.accepts_backups && matches!(request.operation, ArchiveOperation::Put(_) | ArchiveOperation::Delete(_)) {
+        let is_write = matches!(request.operation, ArchiveOperation::Put(_) | ArchiveOperation::Delete(_));
+        if is_write && self.is_repository(copy).await? {
+            return Err(Code::AccessDenied.because("the archive is a restic repository, which only restic can change").into());
+        }
+        if is_write && !hosted.accepts_backups {
             return Err(Code::InboundBackupOff.because(format!("inbound backup is off on {}", ticket.home.store_point)).into());
         }
-        let _in_use = (self.permits.for_request(copy.guid)?, activity.work());
-        let (store, sender) = (&hosted.store, &mut channel.sender);
-        let record = |read, deleted| self.host.record_access(copy.guid, AccessSummary { by, read, deleted });
+        let (store, sender, _in_use) = (&hosted.store, &mut channel.sender, activity.work());
+        let _permit = sender.during(self.permits.for_request(copy.guid)).await??;
+        let record = |read, deleted| self.host.record_access(copy.guid, AccessSummary { by, credential: None, read, deleted });
         let only = |name: &ObjectName| Some(ObjectSummary { count: 1, first: name.to_string() });
         match request.operation {
             ArchiveOperation::Put(object) => {
@@ -68,6 +72,16 @@ impl ArchiveService {
             }
         }
         Ok(channel.sender.send(&ArchiveResponse::Done).await?)
+    }
+
+    /// A deletion with a ticket would bypass the trash.
+    async fn is_repository(&self, copy: CopyId) -> Result<bool, ArchiveRefusal> {
+        let Some(terms) = self.repositories.as_ref().map(Repositories::terms) else { return Ok(false) };
+        terms
+            .load()
+            .await
+            .map_err(|error| Code::ServerBusy.because(format!("cannot read the terms of repositories: {error}")))?;
+        Ok(terms.of_copy(copy).is_some())
     }
 
     fn authorize(&self, request: &DeviceRequest) -> Result<(Ticket, Option<Actor>), ArchiveRefusal> {
@@ -136,7 +150,7 @@ async fn get(
     sender.feed(&ArchiveResponse::Object(reader.info.clone()))?;
     while reader.remaining() > 0 {
         let bytes;
-        (reader, bytes) = sender.during(store.read(copy, reader)).await??;
+        (reader, bytes) = sender.during(store.read(copy, reader, CHUNK_BYTES)).await??;
         sender.feed_data(bytes)?;
     }
     Ok(())

@@ -13,7 +13,10 @@ use bursar_net::Space;
 use bursar_protocol::{ArchiveRefusal, ArchiveRefusalCode as Code, ObjectName};
 
 use super::{ArchiveStore, indexes::Indexes, inventories::Tails};
-use crate::inventory::Entry;
+use crate::{
+    inventory::Entry,
+    repository::{Catalogue, Catalogues, Session},
+};
 
 /// A complete copy. It changes only under the copy's lock.
 #[derive(Clone, Default)]
@@ -31,6 +34,7 @@ pub(crate) struct Account {
     pub(super) unrecorded_deletions: BTreeSet<ObjectName>,
     /// How often an object was replaced or deleted. A reader sees by it that its file may be outdated.
     pub(super) replacements: u64,
+    pub(super) session: Session,
 }
 
 impl Account {
@@ -48,6 +52,9 @@ pub(crate) struct Accounts {
     /// The temporary files of uploads that have ended without a commit.
     pub(super) abandoned: Vec<(CopyId, String)>,
     pub(super) indexes: Indexes,
+    pub(super) catalogues: Catalogues,
+    /// The repositories whose usage is to be reported.
+    pub(super) changed_usage: BTreeSet<CopyId>,
     /// The size of the last object that was checked against the quota, if it did not fit.
     pub(super) refused_bytes: Option<u64>,
     copies: BTreeMap<CopyId, Account>,
@@ -66,6 +73,15 @@ pub(crate) struct Accounts {
 impl Accounts {
     pub(super) fn get(&self, copy: CopyId) -> Option<&Account> {
         self.copies.get(&copy)
+    }
+
+    /// `None` if the catalogue is neither in memory nor `loaded`.
+    pub(super) fn repository(&mut self, copy: CopyId, loaded: Option<Catalogue>) -> Option<(&mut Catalogue, &mut Session)> {
+        let session = &mut self.copies.get_mut(&copy)?.session;
+        match loaded {
+            Some(loaded) => Some((self.catalogues.insert(copy, loaded), session)),
+            None => Some((self.catalogues.get(copy)?, session)),
+        }
     }
 
     pub(super) fn seal(&self, copy: CopyId) -> Option<Generation> {
@@ -120,6 +136,7 @@ impl Accounts {
     pub(super) fn remove(&mut self, copy: CopyId) {
         self.stored_bytes -= self.copies.remove(&copy).map_or(0, |account| account.size.bytes);
         self.indexes.remove(copy);
+        self.catalogues.remove(copy);
         self.incoming.remove(&copy);
         self.missing.remove(&copy);
         self.changed_sizes.remove(&copy);
@@ -189,12 +206,23 @@ pub(crate) struct Reservation {
 
 impl Reservation {
     pub(crate) fn new(store: &ArchiveStore, bytes: u64, limits: Limits, space: Space) -> Result<Self, ArchiveRefusal> {
-        store.account(|accounts| {
+        let mut reservation = Self { store: store.clone(), bytes: 0, unwritten: 0 };
+        reservation.grow(bytes, limits, space).map(|()| reservation)
+    }
+
+    pub(super) fn grow(&mut self, bytes: u64, limits: Limits, space: Space) -> Result<(), ArchiveRefusal> {
+        self.store.account(|accounts| {
             accounts.check_room(bytes, limits, space)?;
             accounts.reserved_bytes += bytes;
             accounts.unwritten_bytes += bytes;
-            Ok(Self { store: store.clone(), bytes, unwritten: bytes })
+            (self.bytes, self.unwritten) = (self.bytes + bytes, self.unwritten + bytes);
+            Ok(())
         })
+    }
+
+    /// How much it must grow before these bytes can be written.
+    pub(super) const fn shortfall(&self, bytes: u64) -> u64 {
+        bytes.saturating_sub(self.unwritten)
     }
 
     /// The file system counts these bytes from now on.

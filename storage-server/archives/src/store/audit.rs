@@ -20,6 +20,7 @@ use crate::{
     inventory::{Change, Inventory},
     layout::{DAMAGED, OBJECT, SEAL, object_names},
     object::read_entry,
+    repository::Catalogue,
 };
 
 /// An inventory file that has fallen behind is rewritten after one change for this many objects.
@@ -77,7 +78,9 @@ impl ArchiveStore {
         account.damaged.iter_mut().for_each(|(name, entry)| *entry = inventory.objects.get(name).copied());
         account.damaged.extract_if(.., |_, entry| entry.is_none()).for_each(|(name, _)| remove_damage_record(folder, &name));
         let (size, seal, index) = (inventory.size(), account.seal.max(inventory.seal), index_of(&inventory));
+        let catalogue = self.account(|accounts| accounts.catalogues.contains(copy)).then(|| Catalogue::of(&inventory));
         self.account(|accounts| {
+            catalogue.into_iter().for_each(|catalogue| _ = accounts.catalogues.insert(copy, catalogue));
             accounts.set(copy, Account { size, seal, unaudited_changes: 0, is_audited: true, ..account });
             accounts.indexes.insert(copy, index);
         });

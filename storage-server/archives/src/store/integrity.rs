@@ -92,6 +92,7 @@ impl ArchiveStore {
     /// Checks these objects, as far as the device has not deleted them. Fails if the copy has any damage. Without names, it audits
     /// the copy.
     pub(crate) async fn read_back(&self, copy: CopyId, names: Vec<ObjectName>) -> Result<(), ArchiveRefusal> {
+        let names = self.in_copy(copy, move |store, folder| Ok(store.current_names(copy, &*folder, names)?)).await?;
         if self.damage_of(copy).is_none() && (names.is_empty() || !self.verify_all(copy, names, Pacer::new(None)).await?) {
             self.audit_damage(copy).await?;
         }
@@ -133,7 +134,7 @@ impl ArchiveStore {
         self.account(|accounts| *accounts.get(copy)?.damaged.get(name)?)
     }
 
-    fn is_damaged(&self, copy: CopyId, name: &ObjectName) -> bool {
+    pub(super) fn is_damaged(&self, copy: CopyId, name: &ObjectName) -> bool {
         self.account(|accounts| accounts.get(copy).is_some_and(|account| account.damaged.contains_key(name)))
     }
 
@@ -161,8 +162,13 @@ impl ArchiveStore {
         }
     }
 
-    pub(crate) async fn read(&self, copy: CopyId, reader: ObjectReader) -> Result<(ObjectReader, Bytes), ArchiveRefusal> {
-        match self.try_read(reader, CHUNK_BYTES).await? {
+    pub(crate) async fn read(
+        &self,
+        copy: CopyId,
+        reader: ObjectReader,
+        bytes_max: usize,
+    ) -> Result<(ObjectReader, Bytes), ArchiveRefusal> {
+        match self.try_read(reader, bytes_max).await? {
             (reader, Ok(bytes)) => Ok((reader, bytes)),
             (reader, Err(error)) => Err(self.diagnose(copy, &reader.info.name, error).await),
         }
@@ -220,16 +226,24 @@ impl ArchiveStore {
         open: fn(&dyn Folder, &ObjectName) -> io::Result<ObjectReader>,
     ) -> Result<(io::Result<ObjectReader>, u64), ArchiveRefusal> {
         let name = name.clone();
-        self.in_copy(copy, move |store, folder| {
-            let opened = match open(&*folder, &name) {
-                Ok(reader) if store.check_is_another_object(copy, &*folder, &reader.info)? => {
-                    Err(damage("its file has other contents than were stored"))
-                }
-                opened => opened,
-            };
-            Ok((opened, store.replacements(copy)))
+        self.in_copy(copy, move |store, folder| Ok((store.open_checked(copy, &*folder, &name, open)?, store.replacements(copy))))
+            .await
+    }
+
+    /// The inner error is that of the object. It blocks, and needs the lock of the copy.
+    pub(crate) fn open_checked(
+        &self,
+        copy: CopyId,
+        folder: &dyn Folder,
+        name: &ObjectName,
+        open: fn(&dyn Folder, &ObjectName) -> io::Result<ObjectReader>,
+    ) -> io::Result<io::Result<ObjectReader>> {
+        Ok(match open(folder, name) {
+            Ok(reader) if self.check_is_another_object(copy, folder, &reader.info)? => {
+                Err(damage("its file has other contents than were stored"))
+            }
+            opened => opened,
         })
-        .await
     }
 
     fn replacements(&self, copy: CopyId) -> u64 {
@@ -267,11 +281,15 @@ impl ArchiveStore {
             if is_outdated || stored_bytes(&*folder, &file_name(OBJECT, &name))?.is_none() {
                 return Ok(false);
             }
-            write_damage_record(&*folder, &name);
-            store.account(|accounts| accounts.change(copy, |account| _ = account.damaged.entry(name).or_default()));
+            store.mark_damaged(copy, &*folder, name);
             Ok(true)
         })
         .await
+    }
+
+    pub(super) fn mark_damaged(&self, copy: CopyId, folder: &dyn Folder, name: ObjectName) {
+        write_damage_record(folder, &name);
+        self.account(|accounts| accounts.change(copy, |account| _ = account.damaged.entry(name).or_default()));
     }
 
     async fn clear_damage(&self, copy: CopyId, name: &ObjectName) -> Result<(), ArchiveRefusal> {

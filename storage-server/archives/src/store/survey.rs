@@ -16,13 +16,14 @@ use bursar_domain::{
     unknown_copy::{Contents, Label},
 };
 use bursar_net::Folder;
-use bursar_protocol::ArchiveRefusal;
+use bursar_protocol::{ArchiveRefusal, ObjectKind};
 
 use super::{ArchiveStore, measure};
 use crate::{
     inventory::{fact_of, line},
     layout::{INCOMING, LABEL, OBJECT, UPLOAD, if_found, incoming_name, object_names},
     object::is_damage,
+    repository::Stored,
 };
 
 const FORMAT: &str = "bursar label 1";
@@ -44,11 +45,12 @@ impl ArchiveStore {
                 store.load(copy, &*folder)?;
                 let account = store.account(|accounts| accounts.get(copy).map(|account| (account.size, account.seal)));
                 let (size, seal) = account.unwrap_or_default();
-                return Ok(Some(Contents { size, is_complete: true, seal, label: read_label(&*folder)? }));
+                let (label, is_repository) = (read_label(&*folder)?, is_repository(&*folder)?);
+                return Ok(Some(Contents { size, is_complete: true, seal, label, is_repository }));
             }
             let Some(folder) = if_found(root.open(&incoming_name(copy)))? else { return Ok(None) };
             let size = Size { bytes: measure(&*folder, OBJECT)?, objects: object_names(&*folder, OBJECT)?.len() as u64 };
-            Ok(Some(Contents { size, is_complete: false, seal: None, label: None }))
+            Ok(Some(Contents { size, is_complete: false, seal: None, label: None, is_repository: false }))
         })
         .await
     }
@@ -70,6 +72,12 @@ impl ArchiveStore {
         })
         .await
     }
+}
+
+/// Whether it has the configuration and a key of restic, if only in the trash.
+fn is_repository(folder: &dyn Folder) -> io::Result<bool> {
+    let kinds: BTreeSet<_> = object_names(folder, OBJECT)?.iter().filter_map(Stored::parse).map(Stored::kind).collect();
+    Ok(kinds.contains(&ObjectKind::Config) && kinds.contains(&ObjectKind::Keys))
 }
 
 fn text_of(Label { guid, name, platform }: &Label) -> String {

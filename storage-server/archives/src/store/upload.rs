@@ -43,10 +43,10 @@ pub(crate) struct Upload {
 }
 
 /// The file of an upload. `Drop` cannot wait for the disk, so it leaves the file to [`ArchiveStore::sweep`].
-struct Temporary {
+pub(super) struct Temporary {
     store: ArchiveStore,
     copy: CopyId,
-    name: String,
+    pub(super) name: String,
     is_renamed: bool,
 }
 
@@ -76,12 +76,7 @@ impl ArchiveStore {
                 // A repair or a retry adds nothing.
                 limits.quota = Quota::Unlimited;
             }
-            let reservation = Reservation::new(store, object.size, limits, folder.space()?);
-            if limits.quota != Quota::Unlimited {
-                let is_refused = reservation.as_ref().is_err_and(|refusal| refusal.code == Code::QuotaReached);
-                store.account(|accounts| accounts.refused_bytes = is_refused.then_some(object.size));
-            }
-            let reservation = reservation?;
+            let reservation = store.reserve(object.size, limits, &*folder)?;
             let temporary = store.temporary(copy, &*folder)?;
             let writer = ObjectWriter::open(&*folder, &temporary.name, Checksum::new(object))?;
             Ok(Upload { temporary, writer, reservation, author })
@@ -109,30 +104,53 @@ impl ArchiveStore {
         let upload = self.run(|_| Ok(upload.writer.file.sync().map(|()| upload)?)).await?;
         bursar_net::point!("archive.put.synced");
         self.in_copy(copy, move |store, folder| {
-            let Upload { mut temporary, reservation, author, .. } = upload;
-            let replaced = store.check_put(copy, &*folder, author, &object)?;
-            let name = file_name(OBJECT, &object.name);
-            folder.rename(&temporary.name, &name)?;
-            bursar_net::point!("archive.put.renamed");
-            // The former file is gone, so a replacement is not undone, unless that file is known to be damaged.
-            let synced = match (author, replaced) {
-                (Author::Device { .. }, Some(_)) => folder.sync(),
-                _ => Ok(layout::sync_rename(&*folder, &temporary.name, &name)?),
-            };
-            temporary.is_renamed = true;
-            let put = Change::Put(object.name.clone(), Entry::from(&object));
-            let recorded = match (author, replaced) {
-                (Author::Repair, _) => Ok(()),
-                // The former entry can have another hash.
-                (Author::Device { .. }, Some(_)) => store.record(copy, &*folder, put, Durability::Immediate),
-                // The object is stored, and the next audit adds it if this fails.
-                (Author::Device { .. }, None) => store.record(copy, &*folder, put, Durability::Eventual).or(Ok(())),
-            };
-            store.count_change(copy, &*folder, &object.name, replaced, Some(Entry::from(&object)));
-            drop(reservation);
-            Ok(synced.and(recorded)?)
+            store.install(&*folder, upload.temporary, upload.reservation, upload.author, &object)
         })
         .await
+    }
+
+    /// Reserves room for the object of a device. A refusal raises the alert of the store point.
+    pub(super) fn reserve(&self, bytes: u64, limits: Limits, folder: &dyn Folder) -> Result<Reservation, StoreError> {
+        let reservation = Reservation::new(self, bytes, limits, folder.space()?);
+        if limits.quota != Quota::Unlimited {
+            let is_refused = reservation.as_ref().is_err_and(|refusal| refusal.code == Code::QuotaReached);
+            self.account(|accounts| accounts.refused_bytes = is_refused.then_some(bytes));
+        }
+        Ok(reservation?)
+    }
+
+    /// Durably gives a complete and synced file the name of its object. It blocks, and needs the lock of the copy.
+    pub(super) fn install(
+        &self,
+        folder: &dyn Folder,
+        mut temporary: Temporary,
+        reservation: Reservation,
+        author: Author,
+        object: &ObjectInfo,
+    ) -> Result<(), StoreError> {
+        let copy = temporary.copy;
+        let replaced = self.check_put(copy, folder, author, object)?;
+        let name = file_name(OBJECT, &object.name);
+        folder.rename(&temporary.name, &name)?;
+        bursar_net::point!("archive.put.renamed");
+        // The former file is gone, so a replacement is not undone, unless that file is known to be damaged.
+        let synced = match (author, replaced) {
+            (Author::Device { .. }, Some(_)) => folder.sync(),
+            _ => Ok(layout::sync_rename(folder, &temporary.name, &name)?),
+        };
+        temporary.is_renamed = true;
+        let put = Change::Put(object.name.clone(), Entry::from(object));
+        let recorded = match (author, replaced) {
+            (Author::Repair, _) => Ok(()),
+            // The former entry can have another hash.
+            (Author::Device { .. }, Some(_)) => self.record(copy, folder, put, Durability::Immediate),
+            // The object is stored, and the next audit adds it if this fails.
+            (Author::Device { .. }, None) => self.record(copy, folder, put, Durability::Eventual).or(Ok(())),
+        };
+        self.count(copy, folder, &object.name, replaced, Some(Entry::from(object)));
+        self.audit_if_due(copy, folder);
+        drop(reservation);
+        Ok(synced.and(recorded)?)
     }
 
     pub(crate) async fn delete_object(&self, copy: CopyId, fence: Generation, name: ObjectName) -> Result<(), ArchiveRefusal> {
@@ -162,7 +180,8 @@ impl ArchiveStore {
                 layout::sync_rename(&*folder, &file, &temporary.name)?;
                 temporary.is_renamed = folder.remove(&temporary.name).is_ok();
             }
-            store.count_change(copy, &*folder, &name, Some(entry), None);
+            store.count(copy, &*folder, &name, Some(entry), None);
+            store.audit_if_due(copy, &*folder);
             Ok(())
         })
         .await
@@ -178,7 +197,7 @@ impl ArchiveStore {
         }
     }
 
-    fn temporary(&self, copy: CopyId, folder: &dyn Folder) -> Result<Temporary, StoreError> {
+    pub(super) fn temporary(&self, copy: CopyId, folder: &dyn Folder) -> Result<Temporary, StoreError> {
         let number = self.account(|accounts| {
             accounts.last_upload += 1;
             accounts.last_upload
@@ -189,7 +208,7 @@ impl ArchiveStore {
         Ok(Temporary { store: self.clone(), copy, name, is_renamed: false })
     }
 
-    pub(super) fn check_seal(&self, copy: CopyId, fence: Generation) -> Result<(), ArchiveRefusal> {
+    pub(crate) fn check_seal(&self, copy: CopyId, fence: Generation) -> Result<(), ArchiveRefusal> {
         if self.account(|accounts| accounts.seal(copy)) >= Some(fence) {
             return Err(Code::ArchiveMoving.because(format!("a move has sealed archive {} against writes", copy.guid)));
         }
@@ -229,11 +248,19 @@ impl ArchiveStore {
     }
 
     /// `before` and `after` are `None` if the object is absent.
-    fn count_change(&self, copy: CopyId, folder: &dyn Folder, name: &ObjectName, before: Option<Entry>, after: Option<Entry>) {
+    pub(super) fn count(
+        &self,
+        copy: CopyId,
+        folder: &dyn Folder,
+        name: &ObjectName,
+        before: Option<Entry>,
+        after: Option<Entry>,
+    ) {
         let mut was_damaged = false;
         let [old_key, new_key] = [before, after].map(|entry| entry.map(|entry| Key::new(name, entry)));
         self.account(|accounts| {
             accounts.indexes.replace(copy, old_key, new_key);
+            accounts.catalogues.set(copy, name, after.map(|entry| entry.size));
             accounts.change(copy, |account| {
                 // Saturating, because damage can change the size of a file. The next audit corrects the sum.
                 let Size { bytes, objects } = account.size;
@@ -251,6 +278,5 @@ impl ArchiveStore {
         if was_damaged {
             remove_damage_record(folder, name);
         }
-        self.audit_if_due(copy, folder);
     }
 }

@@ -22,7 +22,7 @@ pub struct ArchiveReference {
 }
 
 impl ArchiveReference {
-    pub(super) async fn find(&self, session: &Session<'_>, version: &VersionOptions) -> Result<Archive, Failure> {
+    pub(crate) async fn find(&self, session: &Session<'_>, version: &VersionOptions) -> Result<Archive, Failure> {
         let reference = &self.archive;
         let lookup = |failure: Failure| failure.for_lookup(&format!("look up archive “{reference}”"));
         let mut found = self.candidates(session, version).await.map_err(lookup)?;

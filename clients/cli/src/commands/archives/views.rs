@@ -2,6 +2,7 @@
 
 use bursar_wire::{
     archives::{Archive, ArchiveLocation, ArchiveState, ArchiveTotals},
+    repositories::{ArchiveFormat, Repository},
     sizes,
     wording::counted,
 };
@@ -35,7 +36,9 @@ pub(crate) fn summary(archive: &Archive) -> String {
     let destination = name_or_id(archive.destination, &archive.destination_name);
     let deletion = archive.deletes_at.as_ref().map_or_else(String::new, |at| format!(", deleted after {at}"));
     let (size, home) = (sizes::display(archive.bytes), short_location(&archive.home));
-    format!("{} in {destination} on {home}: {size}, {}{deletion}", archive.id, state(archive))
+    let backup =
+        archive.repository.as_ref().map(|_| format!(", last backup {}", archive.last_backup_at.as_deref().unwrap_or("never")));
+    format!("{} in {destination} on {home}: {size}, {}{deletion}{}", archive.id, state(archive), backup.unwrap_or_default())
 }
 
 fn name_or_id(id: u64, name: &Option<String>) -> String {
@@ -48,7 +51,43 @@ fn named(id: u64, name: &Option<String>) -> String {
 
 fn state(archive: &Archive) -> String {
     let (damaged, moving) = (archive.damage.as_ref().map(|_| "damaged"), archive.moving.map(|_| "moving"));
-    [archive.state.as_str()].into_iter().chain(damaged).chain(moving).collect::<Vec<_>>().join(", ")
+    let of_repository = archive.repository.iter().flat_map(|repository| {
+        let flags =
+            [(repository.overdue.is_some(), "overdue"), (repository.trash_held, "trash held"), (repository.pending, "pending")];
+        flags.into_iter().filter_map(|(is_set, word)| is_set.then_some(word))
+    });
+    [archive.state.as_str()].into_iter().chain(damaged).chain(moving).chain(of_repository).collect::<Vec<_>>().join(", ")
+}
+
+/// The cells of LAST BACKUP and RECEIVED. Only repositories have `received_bytes`.
+pub(crate) fn backup_cells(time: Option<&str>, received_bytes: Option<u64>) -> [String; 2] {
+    [or_dash(received_bytes.map(|_| time.unwrap_or("never"))), or_dash(time.and(received_bytes).map(sizes::display))]
+}
+
+fn repository_details(archive: &Archive, repository: &Repository) -> [(&'static str, String); 7] {
+    let received = sizes::display(repository.received_bytes);
+    let backup =
+        archive.last_backup_at.as_ref().map_or_else(|| "never".to_owned(), |time| format!("{time}, {received} received"));
+    let overdue = if repository.overdue.is_some() { ", overdue" } else { "" };
+    let (used, quota) = (sizes::display(repository.used_bytes), sizes::display_limit(repository.quota_bytes));
+    let expiry = match &repository.trash_expires_at {
+        _ if repository.trash_held => ", held after a mass deletion".to_owned(),
+        Some(time) => format!(", expires from {time} on"),
+        None => String::new(),
+    };
+    let pending = match &repository.rolling_back_to {
+        Some(time) => Some(format!("rollback to {time}")),
+        None => repository.pending.then(|| "the server has not confirmed the last change".to_owned()),
+    };
+    [
+        ("last backup", format!("{backup}{overdue}")),
+        ("snapshots", repository.snapshots.to_string()),
+        ("quota", format!("{quota}{}, {used} used", if repository.quota_inherited { " (of the group)" } else { "" })),
+        ("trash", format!("{}{expiry}", sizes::display(repository.trash_bytes))),
+        ("earliest rollback", repository.earliest_rollback.clone().unwrap_or_else(|| "any time".to_owned())),
+        ("credentials", repository.credentials.len().to_string()),
+        ("pending", or_dash(pending)),
+    ]
 }
 
 impl ApiObject for Archive {
@@ -57,7 +96,7 @@ impl ApiObject for Archive {
     const LIST: &'static str = "bursar archive list";
     const SHOW: Option<&'static str> = Some("bursar archive show");
     const HEADING: &'static [&'static str] =
-        &["id", "device", "destination", "home", "state", "size", "objects", "deletion", "guid"];
+        &["id", "device", "destination", "home", "state", "size", "objects", "deletion", "guid", "last backup", "received"];
     const NAME_FIELD: Option<&'static str> = Some("guid");
     const FIELDS: &'static [Fields] = &[
         Fields::ID,
@@ -68,8 +107,10 @@ impl ApiObject for Archive {
         Fields::switch(&["damaged", "moving"]),
         Fields::plain(&["bytes"]),
         Fields::plain(&["deletes_at"]),
+        Fields::one_of(&["format"], ArchiveFormat::NAMES),
+        Fields::switch(&["overdue"]),
     ];
-    const OPTIONAL_COLUMNS: &'static [&'static str] = &["guid", "objects", "deletion", "home"];
+    const OPTIONAL_COLUMNS: &'static [&'static str] = &["guid", "objects", "deletion", "received", "home"];
 
     fn id(&self) -> u64 {
         self.id
@@ -85,6 +126,8 @@ impl ApiObject for Archive {
     }
 
     fn row(&self) -> Vec<String> {
+        let received = self.repository.as_ref().map(|repository| repository.received_bytes);
+        let [last_backup, received] = backup_cells(self.last_backup_at.as_deref(), received);
         vec![
             self.id.to_string(),
             name_or_id(self.device, &self.device_name),
@@ -95,13 +138,15 @@ impl ApiObject for Archive {
             self.objects.to_string(),
             or_dash(self.deletes_at.as_ref()),
             self.guid.clone(),
+            last_backup,
+            received,
         ]
     }
 
     fn details(&self) -> Vec<(&'static str, String)> {
         let until = self.state_until.as_ref().map_or_else(String::new, |until| format!(" until {until}"));
         let placement: Vec<_> = self.placement.iter().map(|reason| reason.detail.as_str()).collect();
-        vec![
+        let mut details = vec![
             ("id", self.id.to_string()),
             ("guid", self.guid.clone()),
             ("device", named(self.device, &self.device_name)),
@@ -113,11 +158,16 @@ impl ApiObject for Archive {
             ("size", format!("{} in {}", sizes::display(self.bytes), counted(self.objects, "object"))),
             ("damage", or_dash(self.damage.as_ref().map(|damage| &damage.detail))),
             ("active move", or_dash(self.moving)),
+            ("format", self.format.as_str().to_owned()),
+        ];
+        details.extend(self.repository.iter().flat_map(|repository| repository_details(self, repository)));
+        details.extend([
             ("placement", placement.join("\n")),
             ("created", stamped(&self.created)),
             ("changed", stamped(&self.changed)),
             ("etag", self.etag.clone()),
-        ]
+        ]);
+        details
     }
 
     fn location(&self) -> Option<String> {

@@ -13,6 +13,7 @@ use super::Kind;
 pub(in crate::alerting::alert) fn text(state: &State, kind: Kind, subject: ObjectRef) -> String {
     fill(kind.entry().text, &|placeholder| match placeholder {
         "NAME" => Some(name(state, subject).unwrap_or_else(|| subject.to_string())),
+        "OWNER" => Some(owner(state, subject).unwrap_or_else(|| subject.to_string())),
         "VERSION" => Some(version(state, subject).unwrap_or_default()),
         "MACHINE" => Some(first_failure(state, subject).unwrap_or_default().0),
         "FAILURE" => Some(first_failure(state, subject).unwrap_or_default().1),
@@ -61,6 +62,13 @@ fn name(state: &State, subject: ObjectRef) -> Option<String> {
         ObjectRef::AuthorityNode(_) => None,
         _ => state.name_of(subject),
     }
+}
+
+/// The device of an archive, and its destination.
+fn owner(state: &State, subject: ObjectRef) -> Option<String> {
+    let ObjectRef::Archive(id) = subject else { return None };
+    let archive = state.archives().get(id)?;
+    Some(format!("{} in {}", state.name_of(archive.device.into())?, state.name_of(archive.destination.into())?))
 }
 
 fn version(state: &State, subject: ObjectRef) -> Option<String> {

@@ -25,7 +25,7 @@ const DELAY: Duration = Duration::from_secs(1);
 const PERIOD: Duration = Duration::from_secs(300);
 
 /// With whether it deletes, so that a first deletion does not wait for the period of earlier reads.
-type Client = (ArchiveGuid, Option<Actor>, bool);
+type Client = (ArchiveGuid, Option<Actor>, Option<u32>, bool);
 
 #[derive(Default)]
 pub(super) struct AccessLog {
@@ -35,7 +35,7 @@ pub(super) struct AccessLog {
 
 impl AccessLog {
     pub(super) fn add(&self, guid: ArchiveGuid, summary: AccessSummary) {
-        match self.unreported().entry((guid, summary.by, summary.deleted.is_some())) {
+        match self.unreported().entry((guid, summary.by, summary.credential, summary.deleted.is_some())) {
             Entry::Occupied(mut earlier) => earlier.get_mut().add(summary),
             Entry::Vacant(none) => drop(none.insert(summary)),
         }
@@ -79,6 +79,7 @@ mod tests {
         let (log, guid, mut reported_at) = (AccessLog::default(), ArchiveGuid([1; 16]), BTreeMap::new());
         let deleted = |count, first: &str| AccessSummary {
             by: None,
+            credential: None,
             read: None,
             deleted: Some(ObjectSummary { count, first: first.into() }),
         };

@@ -148,6 +148,7 @@ impl Accounting<'_> {
                 self.archives.reports.queue(Report::Size { copy: *copy, size });
             }
         }
+        self.compare_repositories(&listed).await?;
         for ListedArchive { copy, damage: recorded, .. } in listed {
             match self.store.damage(copy).await {
                 Ok(damage) if damage == recorded => {}
@@ -156,6 +157,19 @@ impl Accounting<'_> {
                 Err(error) if error.code == ArchiveRefusalCode::DiskError => warn!(%copy, %error, "cannot read an archive"),
                 Err(error) => return Err(error.to_string()),
             }
+        }
+        Ok(())
+    }
+
+    /// A replaced machine has no terms, and a restart can have lost a report of the usage.
+    async fn compare_repositories(&self, listed: &[ListedArchive]) -> Result<(), String> {
+        let files = &self.archives.stores.terms;
+        for (copy, confirmed) in listed.iter().filter_map(|archive| Some((archive.copy, archive.terms?))) {
+            files.load().await.map_err(|error| error.to_string())?;
+            if files.of_copy(copy).is_none_or(|terms| terms.issued < confirmed) {
+                self.archives.reports.queue(Report::TermsLost { copy });
+            }
+            self.store.note_usage(copy);
         }
         Ok(())
     }

@@ -84,11 +84,7 @@ impl Job {
                 Err(error) => backoff.wait(&archives, &error).await,
             }
         };
-        debug!(?report, "archive job finished");
-        loop {
-            archives.reports.queue(report.clone());
-            sleep(REPEAT_INTERVAL).await;
-        }
+        repeat_report(&archives, report).await
     }
 
     async fn attempt(self, archives: &Archives, local: &LocalStore, backoff: &mut Backoff) -> Result<Report, JobError> {
@@ -114,11 +110,13 @@ impl Job {
             }
             Self::Delete(_) => {
                 let _permit = local.deletions.acquire().await;
+                archives.stores.terms.remove(copy).await?;
                 local.store.delete(copy).await?;
                 Ok(Report::Deleted { copy })
             }
             Self::Clean(id, task @ CleanupTask { generation, .. }) => {
                 cleanup::run(archives, local, id, task, backoff).await?;
+                archives.stores.terms.remove(copy).await?;
                 bursar_net::point!("move.cleaned");
                 Ok(Report::Move { id, generation, progress: Progress::Cleaned })
             }
@@ -134,6 +132,14 @@ impl Job {
                 Ok(move_report(id, &route, progress))
             }
         }
+    }
+}
+
+pub(super) async fn repeat_report(archives: &Archives, report: Report) -> Infallible {
+    debug!(?report, "archive job finished");
+    loop {
+        archives.reports.queue(report.clone());
+        sleep(REPEAT_INTERVAL).await;
     }
 }
 

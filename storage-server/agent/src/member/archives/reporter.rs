@@ -13,9 +13,10 @@ use std::{
 };
 
 use bursar_domain::{
-    Actor, ArchiveGuid, ArchiveId, MoveId, StorePointId,
+    Actor, ArchiveGuid, ArchiveId, MoveId, RepositoryName, ServerId, StorePointId,
     archive::{CopyId, Generation, REPORTS_MAX, Report},
     hash::hex,
+    repository::Receipt,
     unknown_copy::{Label, Survey},
 };
 use bursar_net::{Caller, Entropy, Lane};
@@ -62,7 +63,9 @@ enum Subject {
     Size(CopyId),
     // After its findings.
     Audit(CopyId),
-    Access(ArchiveGuid, Option<Actor>),
+    Access(ArchiveGuid, Option<Actor>, Option<u32>),
+    Terms(CopyId),
+    Usage(CopyId),
 }
 
 impl Reports {
@@ -82,7 +85,9 @@ impl Reports {
             Report::Size { copy, .. } => Subject::Size(copy),
             Report::Audited { copy } => Subject::Audit(copy),
             Report::JobFailed { copy, .. } => Subject::JobError(copy),
-            Report::Accessed { guid, ref summary } => Subject::Access(guid, summary.by),
+            Report::Accessed { guid, ref summary } => Subject::Access(guid, summary.by, summary.credential),
+            Report::TermsStored(Receipt { copy, .. }) | Report::TermsLost { copy } => Subject::Terms(copy),
+            Report::Usage { copy, .. } => Subject::Usage(copy),
             Report::WriteObstacle { store_point, .. } => Subject::WriteObstacle(store_point),
             Report::DroppedStorePoints(_) => Subject::DroppedStorePoints,
         };
@@ -127,6 +132,13 @@ impl Reports {
         match self.query(ServerRequest::SurveyRecord { store_point, first }).await? {
             ServerResponse::SurveyRecord(record) => Ok(record),
             _ => Err("unexpected response to a request for the record of surveys".to_owned()),
+        }
+    }
+
+    pub(super) async fn repository_home(&self, repository: RepositoryName) -> Result<Option<ServerId>, String> {
+        match self.query(ServerRequest::RepositoryHome(repository)).await? {
+            ServerResponse::RepositoryHome(server) => Ok(server),
+            _ => Err("unexpected response to a request for the home of a repository".to_owned()),
         }
     }
 

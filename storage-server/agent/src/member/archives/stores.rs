@@ -9,9 +9,9 @@ use std::{
 };
 
 use async_trait::async_trait;
-use bursar_archives::{ArchiveStore, Host, HostedStorePoint, Pair, Source};
+use bursar_archives::{ArchiveStore, Host, HostedStorePoint, Pair, RepositoryHost, Source, TermsFiles};
 use bursar_domain::{
-    ArchiveGuid, MoveId, Projection, StorePointId,
+    ArchiveGuid, DestinationId, Epoch, MoveId, Projection, RepositoryName, ServerId, StorePointId,
     archive::{AccessSummary, Location, TicketKey},
     archive_move::Route,
 };
@@ -24,6 +24,7 @@ use tokio::{
 
 use super::{Reports, access_log::AccessLog, repair::pair_of};
 use crate::{
+    directory::DataDirectory,
     environment::Environment,
     member::{DiskUsage, FleetProjection, fleet_projection::dial_address},
     store_points::{Owner, StorePointLocation},
@@ -37,14 +38,14 @@ const COPIES_MAX: usize = 16;
 /// How long the request of another server waits for the authority.
 const QUERY_TIMEOUT: Duration = Duration::from_secs(30);
 
-/// The directory with the mirrors of all inventories. It is created with the first one.
+/// A directory within the data directory. It is created when it is first opened.
 #[derive(Clone)]
-pub(crate) struct Mirrors {
+pub(crate) struct OwnFolder {
     pub files: Arc<dyn Files>,
     pub path: PathBuf,
 }
 
-impl Mirrors {
+impl OwnFolder {
     fn open(&self, volumes: &dyn Volumes) -> io::Result<Box<dyn Folder>> {
         volumes.open(&self.path).or_else(|_| {
             self.files.create_directory(&self.path).map_err(io::Error::other)?;
@@ -56,10 +57,11 @@ impl Mirrors {
 pub(in crate::member) struct Stores {
     owner: Owner,
     environment: Environment,
-    mirrors: Mirrors,
+    mirrors: OwnFolder,
     /// Connects to the servers of other copies.
     dialer: Dialer,
     reports: Arc<Reports>,
+    pub(in crate::member) terms: Arc<TermsFiles>,
     pub(super) access_log: AccessLog,
     pub(super) fleet_projection: watch::Receiver<FleetProjection>,
     pub(super) disk_usage: Arc<DiskUsage>,
@@ -82,16 +84,18 @@ impl Stores {
     pub(in crate::member) fn new(
         owner: Owner,
         environment: Environment,
-        mirrors: Mirrors,
+        directory: &DataDirectory,
         dialer: Dialer,
         reports: Arc<Reports>,
         fleet_projection: watch::Receiver<FleetProjection>,
         disk_usage: Arc<DiskUsage>,
     ) -> Self {
+        let (terms, volumes) = (directory.repository_terms(), Arc::clone(&environment.volumes));
         Self {
             owner,
+            terms: TermsFiles::new(Arc::clone(&environment.blocking), move || terms.open(&*volumes)),
             environment,
-            mirrors,
+            mirrors: directory.inventory_mirrors(),
             dialer,
             reports,
             access_log: AccessLog::default(),
@@ -165,12 +169,7 @@ impl Host for Stores {
             if copy.server == fleet.server {
                 return Some(Source::Local(self.get(copy.store_point)?.store.clone()));
             }
-            let known = &fleet.peers.get(&copy.server)?.addresses;
-            let control = [&known.primary].into_iter().chain(&known.secondary).filter_map(dial_address).cycle().nth(attempt)?;
-            Some(Source::Remote {
-                dialer: self.dialer.clone(),
-                address: Address::new(control.host(), known.ports.transfer).ok()?,
-            })
+            self.transfer_port(copy.server, attempt).map(|(dialer, address)| Source::Remote { dialer, address })
         };
         find().ok_or_else(|| format!("the projection lacks {}, or an address of {}", copy.store_point, copy.server))
     }
@@ -181,5 +180,27 @@ impl Host for Stores {
 
     async fn pair(&self, id: MoveId) -> Option<Pair> {
         timeout(QUERY_TIMEOUT, self.reports.leftovers(LeftoverQuery::OfMove(id))).await.ok()?.ok()?.pop().and_then(pair_of)
+    }
+}
+
+#[async_trait]
+impl RepositoryHost for Stores {
+    fn membership(&self) -> Option<(DestinationId, Epoch)> {
+        self.fleet_projection.borrow().projection.as_ref().map(|(fleet, position)| (fleet.destination, position.epoch))
+    }
+
+    fn peers(&self) -> Vec<ServerId> {
+        self.fleet().map(|fleet| fleet.peers.keys().copied().collect()).unwrap_or_default()
+    }
+
+    fn transfer_port(&self, peer: ServerId, attempt: usize) -> Option<(Dialer, Address)> {
+        let fleet = self.fleet()?;
+        let known = &fleet.peers.get(&peer)?.addresses;
+        let control = [&known.primary].into_iter().chain(&known.secondary).filter_map(dial_address).cycle().nth(attempt)?;
+        Some((self.dialer.clone(), Address::new(control.host(), known.ports.transfer).ok()?))
+    }
+
+    async fn find_home(&self, repository: RepositoryName) -> Result<Option<ServerId>, String> {
+        self.reports.repository_home(repository).await
     }
 }

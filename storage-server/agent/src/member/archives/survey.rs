@@ -112,7 +112,7 @@ impl Surveyor<'_> {
             let contents = match self.store.describe(copy).await {
                 Err(error) if error.code == ArchiveRefusalCode::DiskError => {
                     warn!(%copy, %error, "cannot read an unknown copy");
-                    Some(Contents { size: Size::default(), is_complete: false, seal: None, label: None })
+                    Some(Contents { size: Size::default(), is_complete: false, seal: None, label: None, is_repository: false })
                 }
                 described => described?,
             };

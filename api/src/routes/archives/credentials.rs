@@ -1,0 +1,124 @@
+//! Issues the credentials of repositories. The first one of a device in a destination places its archive.
+
+use axum::extract::State;
+use bursar_domain::{
+    self as domain, ArchiveGuid, ArchiveId, Command, DestinationId, DeviceGroupId, DeviceId, Name, Rejection, RepositoryName,
+    archive::{self, Archive},
+    hash::hex,
+    plan::placement::Placement,
+    repository::{self, Access, DestinationSettings, Holder, Issuance, NewArchive},
+    text::Address,
+};
+use bursar_protocol::RepositorySecret;
+use bursar_wire::{
+    Secret, archives,
+    repositories::{AddDevice, Credential, IssueCredential, IssuedCredential},
+};
+use utoipa_axum::{router::OpenApiRouter, routes};
+
+use crate::{
+    api::Service,
+    http::{
+        failure::Failure,
+        parameters::Id,
+        response::{self, HandlerResult},
+    },
+    write::mutation::{Call, Mutation},
+};
+
+pub(super) fn routes() -> OpenApiRouter<Service> {
+    OpenApiRouter::new().routes(routes!(add_device)).routes(routes!(issue))
+}
+
+/// Add a device that backs up with restic, with its archive and a first credential.
+///
+/// The response contains the secret, so a retry fails with `already_issued`. It waits up to five seconds for the storage server.
+/// If that takes longer, the repository is still `pending`. Requires feature level 6.
+#[utoipa::path(post, path = "/api/v1/devices", tag = "devices", operation_id = "add_device", request_body = AddDevice,
+    security(("token" = ["device.edit"])),
+    responses((status = 201, description = "The credential with its secret, and the archive.", body = IssuedCredential),
+        (status = 403, description = "The caller lacks the permission, `cpd.restore` or `storage.store_point.read`.")))]
+async fn add_device(State(service): State<Service>, mutation: Mutation<AddDevice>) -> HandlerResult {
+    let Mutation { call, body: AddDevice { name, destination, group, access } } = mutation;
+    let guid = Name::parse("guid", &hex::encode(&service.entropy.array::<16>())).expect("digits are a valid name");
+    let holder = Holder::NewDevice { guid: guid.to_string(), name, group: group.map(DeviceGroupId) };
+    let access = access.unwrap_or_default().with_time(None)?;
+    service.issue_credential(call, holder, RepositoryName::of(&guid), DestinationId(destination), access).await
+}
+
+/// Issue a credential for the restic repository of a device.
+///
+/// If the device has no archive in the destination, one is placed first. The response is like that of `add_device`.
+#[utoipa::path(post, path = "/api/v1/devices/{id}/credentials", tag = "devices", operation_id = "issue_credential",
+    params(("id" = u64, Path)), request_body = IssueCredential, security(("token" = ["device.edit"])),
+    responses((status = 201, description = "The credential with its secret, and the archive.", body = IssuedCredential),
+        (status = 403, description = "The caller lacks the permission, `cpd.restore` or `storage.store_point.read`.")))]
+async fn issue(State(service): State<Service>, Id(id): Id, mutation: Mutation<IssueCredential>) -> HandlerResult {
+    let (Mutation { call, body }, device) = (mutation, DeviceId(id));
+    let name = {
+        let state = service.read_for_change(call.deadline).await?;
+        RepositoryName::of(&state.devices().get(device).ok_or_else(|| Failure::not_found(device.into(), &state))?.guid)
+    };
+    service.issue_credential(call, Holder::Device(device), name, DestinationId(body.destination), body.access()?).await
+}
+
+impl Service {
+    async fn issue_credential(
+        &self,
+        call: Call,
+        holder: Holder,
+        name: RepositoryName,
+        destination: DestinationId,
+        access: Access,
+    ) -> HandlerResult {
+        let secret = RepositorySecret::issue(&self.ticket_signer, name, destination, self.entropy.array());
+        let command = |Placement { store_point, reasons }| -> Command {
+            let (guid, ticket_key) = (ArchiveGuid(self.entropy.array()), self.ticket_signer.public_key());
+            let archive = NewArchive { guid, store_point, reasons, ticket_key };
+            let issuance = Issuance { holder: holder.clone(), destination, archive, access, secret: secret.hash() };
+            archive::Command::IssueCredential(Box::new(issuance)).into()
+        };
+        let result = self.submit_with_placement(&call, destination, command).await?;
+        let (Ok(reply), false) = (&result.outcome, call.dry_run) else { return self.respond(result) };
+        let object = reply.object;
+        drop(result);
+        let id = ArchiveId(object.number());
+        self.wait_for_terms(id, call.deadline).await;
+
+        let (state, now) = (self.authority.latest(), self.authority.time());
+        let (row, repository) = repository::find(&state, id).ok_or_else(|| Failure::removed_since(object, &state))?;
+        let credential = repository.credentials.iter().find(|credential| credential.secret == secret.hash());
+        let credential = credential.ok_or_else(|| Failure::already_issued(object, &state))?;
+        let address =
+            address(&state, row).ok_or_else(|| Failure::refused(&Rejection::ArchiveUnavailable { archive: id }, &state))?;
+        let own_ca = DestinationSettings::of(&state, destination).ca_certificate.as_deref();
+        let issued = IssuedCredential {
+            credential: Credential::of(credential, now),
+            repository_url: Secret::new(format!(
+                "rest:https://credential-{}:{}@{address}/restic/{name}/",
+                credential.id,
+                secret.as_str()
+            )),
+            ca_certificates: own_ca
+                .into_iter()
+                .chain(state.cluster().into_iter().flat_map(|cluster| cluster.trusted_cas()))
+                .collect(),
+            archive: archives::Archive::of(&state, row, now),
+        };
+        Ok(response::issued(&state, object, &issued))
+    }
+}
+
+/// The address of the destination, or else one of the home whose host is in its certificate.
+fn address(state: &domain::State, archive: &Archive) -> Option<String> {
+    if let Some(address) = &DestinationSettings::of(state, archive.destination).address {
+        return Some(address.to_string());
+    }
+    let host = |address: &Address| address.as_str().rsplit_once(':').map(|(host, _)| host.to_owned());
+    let server = state.servers().get(archive.home.server)?;
+    let own = &server.facts.addresses;
+    let is_certified =
+        |address: &&Address| [&own.primary].into_iter().chain(&own.secondary).any(|own| host(own) == host(address));
+    let device_port = server.device_address.as_ref().filter(is_certified).map(ToString::to_string);
+    device_port.or_else(|| Some(format!("{}:{}", host(&own.primary)?, own.ports.transfer)))
+}

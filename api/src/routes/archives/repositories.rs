@@ -1,0 +1,156 @@
+//! The changes of operators to one repository. All of them require feature level 6.
+
+use axum::{
+    extract::{Path, State, rejection::PathRejection},
+    http::Uri,
+};
+use bursar_domain::{
+    self as domain, ArchiveId,
+    repository::{self, Command},
+};
+use bursar_wire::{
+    archives::Archive,
+    repositories::{RollBack, SetQuota, command},
+};
+use tokio::time::Instant;
+use utoipa_axum::{router::OpenApiRouter, routes};
+
+use super::{ArchiveRef, other_copies};
+use crate::{
+    api::Service,
+    auth::authentication::Caller,
+    http::{failure::Failure, parsing::abridged, response::HandlerResult},
+    write::{
+        mutation::{Bodiless, Call, Mutation},
+        mutation_handler::{MutationResult, OutcomeSource},
+    },
+};
+
+pub(super) fn routes() -> OpenApiRouter<Service> {
+    OpenApiRouter::new()
+        .routes(routes!(revoke_credential))
+        .routes(routes!(set_quota))
+        .routes(routes!(roll_back))
+        .routes(routes!(accept_deletions))
+        .routes(routes!(empty_trash))
+        .routes(routes!(purge_without_delay))
+}
+
+/// Revoke a credential of a repository.
+///
+/// Its server accepts the credential while the repository is `pending`.
+#[utoipa::path(delete, path = "/api/v1/archives/{id}/credentials/{credential}", tag = "archives", operation_id = "revoke_credential",
+    params(("id" = String, Path, description = "The ID or the GUID of the archive."),
+        ("credential" = u32, Path, description = "The ID of the credential.")),
+    security(("token" = ["device.edit"])),
+    responses((status = 200, description = "The updated archive.", body = Archive)))]
+async fn revoke_credential(
+    State(service): State<Service>,
+    uri: Uri,
+    path: Result<Path<(String, u32)>, PathRejection>,
+    caller: Caller,
+    Bodiless(call): Bodiless,
+) -> HandlerResult {
+    let named = path.ok().and_then(|Path((archive, credential))| Some((ArchiveRef::parse(&archive)?, credential)));
+    let (archive, credential) = named.ok_or_else(|| Failure::no_such_path(&abridged(uri.path())))?;
+    let id = archive.for_change(&service, caller, &call).await?;
+    service.change_repository(call, command(id, Command::RevokeCredential { credential })).await
+}
+
+/// Set the quota of a repository.
+#[utoipa::path(put, path = "/api/v1/archives/{id}/quota", tag = "archives", operation_id = "set_archive_quota",
+    params(("id" = String, Path, description = "The ID or the GUID of the archive.")), request_body = SetQuota,
+    security(("token" = ["device.edit"])),
+    responses((status = 200, description = "The updated archive.", body = Archive)))]
+async fn set_quota(
+    State(service): State<Service>,
+    archive: ArchiveRef,
+    caller: Caller,
+    mutation: Mutation<SetQuota>,
+) -> HandlerResult {
+    let id = archive.for_change(&service, caller, &mutation.call).await?;
+    service.change_repository(mutation.call, mutation.body.command(id)?).await
+}
+
+/// Return a repository to its state at an earlier time.
+///
+/// What was deleted since comes back, and what was added since moves to the trash. All credentials that can add objects are
+/// revoked. The rollback has ended when `rolling_back_to` is null.
+#[utoipa::path(post, path = "/api/v1/archives/{id}/rollback", tag = "archives", operation_id = "roll_back_archive",
+    params(("id" = String, Path, description = "The ID or the GUID of the archive.")), request_body = RollBack,
+    security(("token" = ["storage.archive.purge"])),
+    responses((status = 200, description = "The updated archive.", body = Archive)))]
+async fn roll_back(
+    State(service): State<Service>,
+    archive: ArchiveRef,
+    caller: Caller,
+    mutation: Mutation<RollBack>,
+) -> HandlerResult {
+    let id = archive.for_change(&service, caller, &mutation.call).await?;
+    service.change(mutation.call, mutation.body.command(id)?).await
+}
+
+/// Accept a mass deletion, so that the trash of the repository expires again.
+#[utoipa::path(post, path = "/api/v1/archives/{id}/accept-deletions", tag = "archives", operation_id = "accept_deletions",
+    params(("id" = String, Path, description = "The ID or the GUID of the archive.")),
+    security(("token" = ["storage.archive.purge"])),
+    responses((status = 200, description = "The updated archive.", body = Archive)))]
+async fn accept_deletions(
+    State(service): State<Service>,
+    archive: ArchiveRef,
+    caller: Caller,
+    Bodiless(call): Bodiless,
+) -> HandlerResult {
+    let id = archive.for_change(&service, caller, &call).await?;
+    service.change_repository(call, command(id, Command::AcceptDeletions)).await
+}
+
+/// Empty the trash of a repository before the end of its delay. This cannot be undone.
+#[utoipa::path(post, path = "/api/v1/archives/{id}/empty-trash", tag = "archives", operation_id = "empty_trash",
+    params(("id" = String, Path, description = "The ID or the GUID of the archive.")),
+    security(("token" = ["storage.archive.purge"])),
+    responses((status = 200, description = "The updated archive.", body = Archive)))]
+async fn empty_trash(
+    State(service): State<Service>,
+    archive: ArchiveRef,
+    caller: Caller,
+    Bodiless(call): Bodiless,
+) -> HandlerResult {
+    let id = archive.for_change(&service, caller, &call).await?;
+    service.change_repository(call, command(id, Command::EmptyTrash)).await
+}
+
+/// Like `purge_archive`, for a repository whose device was deactivated within the delay of the trash.
+#[utoipa::path(post, path = "/api/v1/archives/{id}/purge-without-delay", tag = "archives", operation_id = "purge_archive_without_delay",
+    params(("id" = String, Path, description = "The ID or the GUID of the archive.")),
+    security(("token" = ["storage.archive.purge"])),
+    responses((status = 200, description = "The archive, which its server is deleting.", body = Archive),
+        (status = 204, description = "The archive was lost, and its record was removed.")))]
+async fn purge_without_delay(
+    State(service): State<Service>,
+    archive: ArchiveRef,
+    caller: Caller,
+    Bodiless(call): Bodiless,
+) -> HandlerResult {
+    let id = archive.for_change(&service, caller, &call).await?;
+    let preview = |state: &_, _: &[_]| other_copies(state, id, "is deleted, too");
+    service.change_with_preview(call, command(id, Command::PurgeWithoutDelay), preview).await
+}
+
+impl Service {
+    /// Like [`change`](Self::change), and waits a moment until the change is in force on the server.
+    async fn change_repository(&self, call: Call, command: domain::Command) -> HandlerResult {
+        let (deadline, is_dry_run) = (call.deadline, call.dry_run);
+        let result = self.submit_or_dry_run(call, command).await?;
+        let (Ok(reply), false) = (result.outcome.clone(), is_dry_run) else { return self.respond(result) };
+        drop(result);
+        self.wait_for_terms(ArchiveId(reply.object.number()), deadline).await;
+        self.respond(MutationResult { outcome: Ok(reply), source: OutcomeSource::Decided, state: self.authority.latest() })
+    }
+
+    pub(super) async fn wait_for_terms(&self, id: ArchiveId, deadline: Instant) {
+        let is_pending =
+            |state: &_| repository::find(state, id).is_some_and(|(row, inner)| repository::is_pending(state, row, inner));
+        self.wait_for_server(is_pending, deadline).await;
+    }
+}

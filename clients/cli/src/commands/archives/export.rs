@@ -1,0 +1,73 @@
+//! `bursar archive export`
+
+use std::{
+    fs::{self, DirBuilder},
+    os::unix::fs::DirBuilderExt,
+    path::{Path, PathBuf},
+};
+
+use bursar_archives::{ExportError, Exported, export};
+use bursar_net::{DiskVolumes, Folder, Volumes, shell::quoted_path};
+use bursar_wire::{sizes, times::timestamp, wording::counted};
+use clap::Args;
+use serde_json::json;
+
+use super::repositories::parse_time;
+use crate::{
+    Console,
+    failure::{Exit, Failure},
+    options::Format,
+    output,
+};
+
+/// `bursar archive export`
+#[derive(Args, Clone, Debug)]
+#[command(
+    after_help = "It reads only the disk, and needs neither a server nor the authority. Exit code 1 if any object is damaged."
+)]
+pub struct Export {
+    /// Directory of the archive on its store point; its file `label` names the device
+    #[arg(value_name = "DIRECTORY")]
+    copy: PathBuf,
+    /// New or empty directory for the repository
+    #[arg(long, value_name = "DIRECTORY")]
+    out: PathBuf,
+    /// Earlier time to export, as far as the trash reaches back: RFC 3339, or an age such as 2h
+    #[arg(long, value_name = "TIME", value_parser = parse_time)]
+    at: Option<String>,
+}
+
+impl Export {
+    pub(crate) fn run(self, format: Format, console: &mut Console) -> Result<(), Failure> {
+        let list = |path| format!("ls -l {}", quoted_path(path));
+        let copy = open(&self.copy)?;
+        DirBuilder::new()
+            .recursive(true)
+            .mode(0o700)
+            .create(&self.out)
+            .map_err(|error| Failure::file("create", &self.out, &error))?;
+        if fs::read_dir(&self.out).is_ok_and(|mut entries| entries.next().is_some()) {
+            return Err(Failure::usage(format!("{} is not empty.", self.out.display()), list(&self.out)));
+        }
+        let at = self.at.and_then(|time| timestamp("", &time).ok());
+        let Exported { objects, bytes, damaged } = export(&*copy, at, &*open(&self.out)?).map_err(|error| {
+            let concerned = if matches!(error, ExportError::Write(_)) { &self.out } else { &self.copy };
+            Failure::new(Exit::Failed, format!("Cannot export {}: {error}.", self.copy.display()), list(concerned))
+        })?;
+        let (damaged, check): (Vec<_>, _) =
+            (damaged.iter().map(ToString::to_string).collect(), format!("restic -r {} check", quoted_path(&self.out)));
+        console.line(&match format {
+            Format::Json => output::json(&json!({ "objects": objects, "bytes": bytes, "damaged": damaged })),
+            Format::Table => format!("exported {} ({}); next: {check}", counted(objects, "object"), sizes::display(bytes)),
+        })?;
+        if damaged.is_empty() {
+            return Ok(());
+        }
+        let message = format!("The export lacks {}.", counted(damaged.len() as u64, "damaged object"));
+        Err(Failure { details: damaged, ..Failure::new(Exit::Failed, message, check) })
+    }
+}
+
+fn open(path: &Path) -> Result<Box<dyn Folder>, Failure> {
+    fs::canonicalize(path).and_then(|path| DiskVolumes.open(&path)).map_err(|error| Failure::file("open", path, &error))
+}

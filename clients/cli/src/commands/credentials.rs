@@ -1,0 +1,240 @@
+//! `bursar credential`, and the files that restic needs.
+
+use std::{
+    fs::{self, DirBuilder},
+    os::unix::fs::DirBuilderExt,
+    path::{Path, PathBuf},
+};
+
+use bursar_net::shell::{quoted, quoted_path};
+use bursar_wire::{
+    Client,
+    archives::Archive,
+    destinations::Destination,
+    device_groups::DeviceGroup,
+    devices::Device,
+    repositories::{AddDevice, Credential, CredentialAccess, IssueCredential, IssuedCredential},
+};
+use clap::{
+    Args, Subcommand,
+    builder::{PossibleValuesParser, TypedValueParser},
+};
+use serde::Serialize;
+use serde_json::json;
+
+use super::archives::{
+    lookup::ArchiveReference,
+    repositories::{parse_time, repository_of, warn_if_pending},
+};
+use crate::{
+    failure::{Exit, Failure},
+    new_file::NewFile,
+    object::ApiObject,
+    options::{ChangeOptions, ConfirmedOptions, VersionOptions},
+    output::{self, or_dash},
+    session::{Confirmation, Session},
+};
+
+/// Commands for the credentials of restic repositories.
+#[derive(Subcommand, Clone, Debug)]
+pub enum CredentialCommand {
+    /// List the credentials of a repository
+    List {
+        #[command(flatten)]
+        archive: ArchiveReference,
+        #[command(flatten)]
+        version: VersionOptions,
+    },
+    /// Issue a credential to a device; the first one in a destination creates its archive
+    Add {
+        /// ID or name of the device
+        device: String,
+        /// ID or name of the destination [default: that of the device's only archive]
+        #[arg(long)]
+        destination: Option<String>,
+        /// Read-only view of the repository at an earlier time: RFC 3339, or an age such as 2h
+        #[arg(long, value_name = "TIME", value_parser = parse_time)]
+        at: Option<String>,
+        #[command(flatten)]
+        options: CredentialOptions,
+    },
+    /// Revoke a credential
+    Revoke {
+        #[command(flatten)]
+        archive: ArchiveReference,
+        /// ID of the credential, as `bursar credential list` shows it
+        #[arg(value_name = "CREDENTIAL")]
+        id: u32,
+        #[command(flatten)]
+        options: ConfirmedOptions,
+    },
+}
+
+/// `bursar device add`
+#[derive(Args, Clone, Debug)]
+#[command(after_help = "Example: bursar device add laptop --destination Main --out laptop")]
+pub struct Add {
+    /// Name of the device; must be unique
+    name: String,
+    /// ID or name of the destination for its archive
+    #[arg(long)]
+    destination: String,
+    /// ID or name of the device group [default: the group Default, which is created if necessary]
+    #[arg(long)]
+    group: Option<String>,
+    #[command(flatten)]
+    options: CredentialOptions,
+}
+
+#[derive(Args, Clone, Debug)]
+pub struct CredentialOptions {
+    /// What the credential allows: backup also prunes, append deletes nothing, restore only reads [default: backup]
+    #[arg(long, value_parser = access_parser(), ignore_case = true)]
+    access: Option<CredentialAccess>,
+    /// Directory for the new files restic.env and ca.crt; it is created if necessary
+    #[arg(long, value_name = "DIRECTORY", required_unless_present = "dry_run")]
+    out: Option<PathBuf>,
+    #[command(flatten)]
+    change: ChangeOptions,
+}
+
+fn access_parser() -> impl TypedValueParser<Value = CredentialAccess> {
+    PossibleValuesParser::new(CredentialAccess::NAMES).map(|name| match name.to_ascii_lowercase().as_str() {
+        "backup" => CredentialAccess::Backup,
+        "append" => CredentialAccess::Append,
+        _ => CredentialAccess::Restore,
+    })
+}
+
+impl Add {
+    pub(super) async fn run(self, session: &mut Session<'_>) -> Result<(), Failure> {
+        let destination = session.find::<Destination>(&self.destination).await?.id;
+        let group = session.find_optional::<DeviceGroup>(self.group.as_deref()).await?;
+        let request = AddDevice { name: self.name, destination, group, access: self.options.access };
+        self.options.issue(session, Device::PATH, &request).await
+    }
+}
+
+impl CredentialCommand {
+    pub(crate) async fn run(self, session: &mut Session<'_>) -> Result<(), Failure> {
+        match self {
+            Self::List { archive, version } => {
+                let archive = archive.find(session, &version).await?;
+                show_credentials(session, &archive)?;
+                session.show_version(&version)
+            }
+            Self::Add { device, destination, at, options } => {
+                let device: Device = session.find(&device).await?;
+                let destination = match destination {
+                    Some(destination) => session.find::<Destination>(&destination).await?.id,
+                    None => {
+                        let only = ArchiveReference { archive: format!("device:id:{}", device.id), destination: None };
+                        let name_it = |failure: Failure| failure.with_hint("Name the destination with --destination.");
+                        only.find(session, &VersionOptions::default()).await.map_err(name_it)?.destination
+                    }
+                };
+                let request = IssueCredential { destination, access: options.access, at };
+                options.issue(session, &format!("{}/credentials", device.api_path()), &request).await
+            }
+            Self::Revoke { archive, id, options } => {
+                let archive = archive.find(session, &VersionOptions::default()).await?;
+                let what = format!("credential {id} of {}", archive.described());
+                let question =
+                    Confirmation::new(format!("Revoke {what}"), format!("bursar credential revoke {} {id}", archive.guid));
+                let path = format!("{}/credentials/{id}", archive.api_path());
+                let revoke = async |client: &Client, change| Ok(client.delete(&path, change).await?);
+                let answer = session.confirmed(question, &options, revoke).await?;
+                if options.dry_run() {
+                    return session.show_dry_run(&answer);
+                }
+                session.console.eprintln(&format!("revoked {what}"))?;
+                show_credentials(session, &answer.json()?)
+            }
+        }
+    }
+}
+
+fn show_credentials(session: &mut Session<'_>, archive: &Archive) -> Result<(), Failure> {
+    let credentials = &repository_of(archive)?.credentials;
+    warn_if_pending(session, archive)?;
+    let row = |Credential { id, access, at, issued_at }: &Credential| {
+        vec![id.to_string(), access.as_str().to_owned(), or_dash(at.as_ref()), issued_at.clone()]
+    };
+    session.show(credentials, || output::table(&["id", "access", "as of", "issued"], credentials.iter().map(row)))
+}
+
+impl CredentialOptions {
+    async fn issue(self, session: &mut Session<'_>, path: &str, request: &impl Serialize) -> Result<(), Failure> {
+        // The files are opened first, so that a failure to create them loses no secret.
+        let files = self.out.as_deref().filter(|_| !self.change.dry_run).map(Files::create).transpose()?;
+        let answer = session.client.post(path, request, self.change.change()).await?;
+        let Some(files) = files else { return session.show_dry_run(&answer) };
+        let issued: IssuedCredential = answer.json()?;
+        let (archive, credential) = (&issued.archive, &issued.credential);
+        let environment = files.write(&issued).map_err(|failure| {
+            failure.with_hint(format!("Revoke credential {} of archive {}, and issue another one.", credential.id, archive.id))
+        })?;
+        let saved = format!("credential {} of {} saved in {}", credential.id, archive.described(), environment.display());
+        session.console.eprintln(&saved)?;
+        warn_if_pending(session, archive)?;
+        let shown = json!({ "credential": credential, "archive": archive, "environment_file": environment });
+        session.show(&shown, || next_steps(&environment, &issued))
+    }
+}
+
+fn next_steps(environment: &Path, IssuedCredential { credential, archive, .. }: &IssuedCredential) -> String {
+    let is_new = archive.objects == 0 && credential.access != CredentialAccess::Restore;
+    let commands: &[_] = if is_new { &["init", "backup ~/Documents"] } else { &["snapshots"] };
+    let mut lines = vec!["Run this on the device:".to_owned(), format!("  . {}", quoted_path(environment))];
+    lines.extend(commands.iter().map(|command| format!("  restic --cacert \"$RESTIC_CACERT\" {command}")));
+    lines.extend(
+        is_new.then(|| "restic asks for a new password. Bursar never learns it: keep a copy away from the device.".to_owned()),
+    );
+    lines.join("\n")
+}
+
+/// The files of one credential, before they have their names.
+struct Files {
+    environment: NewFile,
+    certificates: NewFile,
+    /// Dropped after the files.
+    directory: Directory,
+}
+
+/// Removed again if it is new and stays empty.
+struct Directory {
+    path: PathBuf,
+    is_new: bool,
+}
+
+impl Drop for Directory {
+    fn drop(&mut self) {
+        if self.is_new {
+            let _kept_unless_empty = fs::remove_dir(&self.path);
+        }
+    }
+}
+
+impl Files {
+    fn create(path: &Path) -> Result<Self, Failure> {
+        let is_new = !path.exists();
+        let created = DirBuilder::new().recursive(true).mode(0o700).create(path).and_then(|()| fs::canonicalize(path));
+        let directory = Directory { path: created.map_err(|error| Failure::file("create", path, &error))?, is_new };
+        if directory.path.to_str().is_none() {
+            let message = format!("The path of {} is not valid UTF-8.", path.display());
+            return Err(Failure::new(Exit::Usage, message, format!("ls -ld {}", quoted(&path.to_string_lossy()))));
+        }
+        let choose = |failure: Failure| failure.with_hint("Choose another directory: the file may have another credential.");
+        let environment = NewFile::create_new(&directory.path.join("restic.env")).map_err(choose)?;
+        Ok(Self { environment, certificates: NewFile::create_new(&directory.path.join("ca.crt")).map_err(choose)?, directory })
+    }
+
+    /// Returns the path of `restic.env`.
+    fn write(mut self, issued: &IssuedCredential) -> Result<PathBuf, Failure> {
+        self.certificates.write(issued.ca_certificates.as_bytes())?;
+        self.environment.write(issued.environment(&self.directory.path.join("ca.crt").to_string_lossy()).as_bytes())?;
+        self.certificates.finish()?;
+        self.environment.finish()?;
+        Ok(self.directory.path.join("restic.env"))
+    }
+}

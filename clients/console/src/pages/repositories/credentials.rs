@@ -1,0 +1,121 @@
+//! The credentials of a repository, and the dialogs that issue them.
+
+use base64::{Engine, engine::general_purpose::STANDARD};
+use bursar_domain::Permission;
+use bursar_wire::{
+    archives::Archive,
+    destinations::Destination,
+    devices::Device,
+    repositories::{Credential, IssuedCredential},
+};
+use hyper::Method;
+use maud::{Markup, html};
+use serde_json::Value;
+
+use crate::{
+    context::Context,
+    dialog::{Choice, Dialog, Field},
+    error::{Error, Result},
+    pages::{
+        archives::{LIST, read},
+        device_groups,
+    },
+    routes::Action,
+    view::{self, Cell, Section, Table, capitalized},
+};
+
+pub(in crate::pages) const ADD_DEVICE: Action = Action::new("add-device", "Add device", |context| Box::pin(add_device(context)))
+    .needs(Permission::DeviceEdit)
+    .covers(&[("add_device", "device add")]);
+/// Its parameter `id` is the device.
+pub(in crate::pages) const ISSUE: Action = Action::new("issue-credential", "Add credential", |context| Box::pin(issue(context)))
+    .needs(Permission::DeviceEdit)
+    .covers(&[("issue_credential", "credential add")]);
+pub(super) const REVOKE: Action = Action::new("revoke-credential", "Revoke credential", |context| Box::pin(revoke(context)))
+    .needs(Permission::DeviceEdit)
+    .covers(&[("revoke_credential", "credential revoke")]);
+
+pub(in crate::pages) fn section(archive: &Archive) -> Option<Section> {
+    let credentials = &archive.repository.as_ref()?.credentials;
+    let table = Table::of(credentials, |credential| u64::from(credential.id))
+        .column("ID", |credential| credential.id.to_string())
+        .column("Access", |credential| capitalized(credential.access.as_str()))
+        .column("As of", |credential| credential.at.as_deref().map(Cell::time))
+        .column("Issued", |credential| Cell::time(&credential.issued_at))
+        .when_empty("No credentials. The device cannot back up.");
+    let section = Section::new("credentials", "Credentials").button(ISSUE.on(archive.device));
+    Some(section.button_if(!credentials.is_empty(), REVOKE.on(archive.id)).table(table))
+}
+
+async fn add_device(context: &Context) -> Result<Dialog> {
+    let groups = device_groups::choices(context).await?;
+    Ok(Dialog::new("Add a device that backs up with restic", Method::POST, "devices", "/devices")
+        .description("Creates the device, its archive and a credential. The device needs only restic.")
+        .field(Field::text("/name", "Name").required().positional())
+        .field(destination_field(context).await?)
+        .field(Field::choice("/group", "Group", groups).placeholder("Default").option("--group").advanced())
+        .field(access_field().advanced())
+        .options(&["--out", "DIRECTORY"])
+        .then_show(show_files))
+}
+
+async fn issue(context: &Context) -> Result<Dialog> {
+    let Device { id, name, .. } = context.read(format!("devices/{}", context.id()?)).await?;
+    let at = Field::time("/at", "As of").help("Shows the repository as it was at this time. It needs the access Restore.");
+    Ok(Dialog::new(
+        format!("Add a credential for device “{name}”"),
+        Method::POST,
+        format!("devices/{id}/credentials"),
+        format!("/devices/{id}"),
+    )
+    .description("Its other credentials stay valid. The first one in a destination creates its restic repository there.")
+    .argument(id)
+    .field(destination_field(context).await?)
+    .field(access_field())
+    .field(at.refused_as(&["outside_trash"]).option("--at"))
+    .options(&["--out", "DIRECTORY"])
+    .then_show(show_files))
+}
+
+async fn revoke(context: &Context) -> Result<Dialog> {
+    let Archive { id, repository, .. } = read(context).await?;
+    let credentials = repository.ok_or_else(|| Error::not_possible("This archive is not a restic repository."))?.credentials;
+    let choice =
+        |Credential { id, access, issued_at, .. }| Choice::new(id, format!("{id}: {}, issued {issued_at}", access.as_str()));
+    Ok(Dialog::new(format!("Revoke a credential of archive {id}"), Method::DELETE, "", format!("{LIST}/{id}"))
+        .description("A backup that runs with it fails.")
+        .argument(id)
+        .field(Field::choice("/credential", "Credential", credentials.into_iter().map(choice).collect()).required().positional())
+        .adjust(move |change| {
+            change.path = format!("archives/{id}/credentials/{}", change.take("/credential").unwrap_or_default());
+            change.body = Value::Null;
+            Ok(())
+        }))
+}
+
+async fn destination_field(context: &Context) -> Result<Field> {
+    let destinations: Vec<Destination> = context.all("destinations", "").await?;
+    let choices = destinations.into_iter().map(|row| Choice::new(row.id, row.name)).collect();
+    Ok(Field::choice("/destination", "Destination", choices).required().option("--destination"))
+}
+
+fn access_field() -> Field {
+    let choices = [("backup", "Backup: also prunes"), ("append", "Append: deletes nothing"), ("restore", "Restore: only reads")];
+    Field::choice("/access", "Access", choices.map(|(value, label)| Choice::new(value, label)).into())
+        .initial("backup")
+        .option("--access")
+}
+
+fn show_files(_: &Context, issued: Value) -> Result<Markup> {
+    let issued: IssuedCredential = serde_json::from_value(issued)?;
+    let environment = issued.environment("/etc/restic/ca.crt");
+    let download = |name: &str, contents: &str| {
+        html! { a.button download=(name) href={ "data:application/octet-stream;base64," (STANDARD.encode(contents)) } { "Download " (name) } }
+    };
+    Ok(html! {
+        (view::secret("file restic.env", &environment))
+        p { (download("restic.env", &environment)) " " (download("ca.crt", &issued.ca_certificates)) }
+        p { (view::prose("Save both in `/etc/restic` on the device, and load `restic.env` with `.` in a shell. A new repository starts with `restic init`.")) }
+        p { "Bursar never learns the password of the repository. Keep a copy of it away from the device." }
+    })
+}

@@ -1,0 +1,301 @@
+//! A repository: an [archive](crate::archive) that a device writes with restic. From feature level 6 on.
+//!
+//! restic cannot renew a ticket, so the home of a repository stores [`Terms`]: its credentials, its quota and its fencing token.
+//! The home enforces them without the authority, and reports its [`Usage`]. Deleted objects wait in a [`Trash`].
+//!
+//! ```text
+//! credentials, quota, moves, trash ──> terms ──> home ──> usage ──> last backup, trash, alerts
+//! ```
+
+mod alerts;
+mod credentials;
+mod display;
+mod review;
+mod settings;
+mod terms;
+mod trash;
+mod usage;
+
+use serde::{Deserialize, Serialize};
+
+use crate::{
+    alert::{self, Severity},
+    archive::{self, Archive},
+    cursor::Cursor,
+    decision::{Outcome, Reply},
+    device::Device,
+    draft::Draft,
+    hash::Hash,
+    ids::RepositoryName,
+    nouns::ArchiveId,
+    rejection::{Rejection, check_range},
+    state::{Stamp, State},
+    store_point::Quota,
+    time::Timestamp,
+};
+
+pub(crate) use alerts::{mass_deletion_status, overdue_status, quota_status};
+pub use credentials::{Access, CREDENTIALS_MAX, Credential, Holder, Issuance, NewArchive};
+pub(crate) use credentials::{issue, revoke_all};
+pub use review::due_for_review;
+pub(crate) use review::review;
+pub use settings::{BackupPolicy, DestinationSettings};
+pub use terms::{Receipt, Terms, is_pending};
+pub(crate) use terms::{record_lost_terms, record_receipt, refresh_terms, reissue_terms};
+pub use trash::{Batch, Rollback, Trash};
+pub use usage::Usage;
+pub(crate) use usage::record_usage;
+
+/// The maximum number of locks. So much of the [limit of objects](archive::OBJECTS_MAX) is reserved for them.
+pub const LOCKS_MAX: u64 = 1_000;
+
+/// What an archive has in addition if its format is `restic`.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct Repository {
+    pub name: RepositoryName,
+    /// Those that are not revoked.
+    pub credentials: Vec<Credential>,
+    /// The highest ID that a credential has had.
+    pub last_credential: u32,
+    /// `None` if the quota of the device's group applies.
+    pub quota: Option<Quota>,
+    /// The latest that were issued to the present home.
+    pub terms: Option<Terms>,
+    /// Whether the home has yet to report that it has stored `terms`.
+    pub awaits_receipt: bool,
+    /// Set until the home has carried it out.
+    pub rollback: Option<Rollback>,
+    pub usage: Usage,
+    /// [`Usage::last_snapshot`], but never later than its report. The clock of a server can be ahead.
+    pub last_backup_at: Option<Timestamp>,
+    /// Set while the last backup is older than the device's group allows.
+    pub overdue: Option<Severity>,
+    pub trash: Trash,
+}
+
+/// A command of an operator on one repository.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case", deny_unknown_fields)]
+pub enum Command {
+    RevokeCredential {
+        credential: u32,
+    },
+    /// See [`Repository::quota`].
+    SetQuota {
+        quota: Option<Quota>,
+    },
+    /// Returns the repository to its state at a time, and revokes the credentials that can change it.
+    RollBack {
+        to: Timestamp,
+    },
+    /// Lets the trash expire again after a mass deletion.
+    AcceptDeletions,
+    /// Overrides the delay of the trash.
+    EmptyTrash,
+    /// Like [`archive::Command::Purge`], and overrides the delay of the trash.
+    PurgeWithoutDelay,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case", deny_unknown_fields)]
+pub enum Event {
+    /// The archive has the format `restic` from now on.
+    Opened {
+        name: RepositoryName,
+    },
+    CredentialIssued {
+        credential: Credential,
+    },
+    CredentialsRevoked {
+        credentials: Vec<u32>,
+    },
+    QuotaSet {
+        quota: Option<Quota>,
+    },
+    /// The home must store them.
+    TermsIssued {
+        terms: Box<Terms>,
+    },
+    TermsStored {
+        server: crate::ServerId,
+        trash_horizon: Timestamp,
+    },
+    /// `batch` has the deletions that are new in this report.
+    Measured {
+        usage: Usage,
+        batch: Option<Batch>,
+    },
+    OverdueChanged {
+        overdue: Option<Severity>,
+    },
+    /// Most of the repository was deleted. The trash does not expire until an operator has decided.
+    TrashHeld,
+    DeletionsAccepted,
+    /// The home removes what was deleted up to `horizon`.
+    TrashExpired {
+        horizon: Timestamp,
+    },
+    /// An operator has ended the delay for all that was deleted so far.
+    TrashEmptied,
+    /// An operator has ended the delay for the whole archive.
+    DelayOverridden,
+    RollbackRequested {
+        rollback: Rollback,
+    },
+    /// The delay of the trash starts again, so that the rollback can be corrected.
+    RolledBack {
+        to: Timestamp,
+        /// Ends with the objects that the rollback has moved to the trash.
+        batch: Batch,
+    },
+}
+
+impl RepositoryName {
+    /// It depends only on the device, so the URL survives the loss of an archive.
+    pub fn of(device_guid: &crate::Name) -> Self {
+        let hash = Hash::of(format!("bursar repository 1 {}", device_guid.comparison_key()).as_bytes());
+        Self(*hash.0.first_chunk().expect("32 bytes"))
+    }
+}
+
+impl Repository {
+    const fn new(name: RepositoryName) -> Self {
+        Self {
+            name,
+            credentials: Vec::new(),
+            last_credential: 0,
+            quota: None,
+            terms: None,
+            awaits_receipt: false,
+            rollback: None,
+            usage: Usage::EMPTY,
+            last_backup_at: None,
+            overdue: None,
+            trash: Trash::EMPTY,
+        }
+    }
+
+    /// Its own quota, or that of the device's group.
+    pub fn effective_quota(&self, state: &State, archive: &Archive) -> Quota {
+        self.quota.unwrap_or_else(|| BackupPolicy::of(state, archive.device).quota)
+    }
+
+    /// The archive has another home, or is deleted.
+    pub(crate) fn forget_terms(&mut self) {
+        (self.terms, self.awaits_receipt) = (None, false);
+    }
+}
+
+/// The archive with this ID, if it is a repository.
+pub fn find(state: &State, id: ArchiveId) -> Option<(&Archive, &Repository)> {
+    let archive = state.archives().get(id)?;
+    Some((archive, archive.repository.as_deref()?))
+}
+
+fn existing(state: &State, id: ArchiveId) -> Result<(&Archive, &Repository), Rejection> {
+    archive::existing(state, id)?;
+    find(state, id).ok_or(Rejection::WrongFormat { archive: id })
+}
+
+fn emit(draft: &mut Draft<'_>, archive: ArchiveId, event: Event) {
+    draft.emit(archive::Event::Repository { archive, event }.into());
+}
+
+/// Gives a new archive the format `restic`.
+pub(crate) fn open(draft: &mut Draft<'_>, id: ArchiveId) {
+    let state = draft.state();
+    let device = state.archives().get(id).and_then(|archive| state.devices().get(archive.device));
+    if let Some(Device { guid, .. }) = device.map(|device| &**device) {
+        let name = RepositoryName::of(guid);
+        emit(draft, id, Event::Opened { name });
+    }
+}
+
+/// The position of the next event.
+fn next_cursor(state: &State) -> Cursor {
+    archive::next_generation(state)
+}
+
+pub(crate) fn decide(draft: &mut Draft<'_>, id: ArchiveId, command: Command) -> Outcome {
+    let (_, repository) = existing(draft.state(), id)?;
+    match command {
+        Command::RevokeCredential { credential } => {
+            check_range("credential", credential.into(), 1, repository.last_credential.into())?;
+            credentials::revoke(draft, id, |issued| issued.id == credential);
+        }
+        Command::SetQuota { quota } if quota == repository.quota => {}
+        Command::SetQuota { quota } => {
+            quota.map_or(Ok(()), settings::check_quota)?;
+            emit(draft, id, Event::QuotaSet { quota });
+        }
+        Command::RollBack { to } => trash::roll_back(draft, id, to)?,
+        Command::AcceptDeletions if repository.trash.is_held => emit(draft, id, Event::DeletionsAccepted),
+        Command::AcceptDeletions => {}
+        Command::EmptyTrash => trash::empty(draft, id)?,
+        Command::PurgeWithoutDelay => return trash::purge_without_delay(draft, id),
+    }
+    if !draft.is_empty() {
+        refresh_terms(draft, id);
+        alert::archive_changed(draft, id);
+    }
+    Ok(Reply::of(draft, id))
+}
+
+pub(crate) fn evolve(state: &mut State, id: ArchiveId, event: &Event, stamp: Stamp) {
+    state.tables.change_archive(id, |archive| {
+        if let Event::Opened { name } = event {
+            archive.repository = Some(Box::new(Repository::new(*name)));
+        }
+        if let Some(repository) = &mut archive.repository {
+            apply(repository, event, stamp.at);
+        }
+        // The routine work of a server and of the leader must not make `If-Match` fail.
+        let is_routine = matches!(
+            event,
+            Event::TermsIssued { .. } | Event::TermsStored { .. } | Event::Measured { .. } | Event::TrashExpired { .. }
+        );
+        if !is_routine {
+            archive.changed = stamp;
+        }
+    });
+}
+
+fn apply(repository: &mut Repository, event: &Event, now: Timestamp) {
+    let trash = &mut repository.trash;
+    match event {
+        Event::Opened { .. } => {}
+        Event::CredentialIssued { credential } => {
+            repository.credentials.push(*credential);
+            repository.last_credential = credential.id;
+        }
+        Event::CredentialsRevoked { credentials } => repository.credentials.retain(|issued| !credentials.contains(&issued.id)),
+        Event::QuotaSet { quota } => repository.quota = *quota,
+        Event::TermsIssued { terms } => (repository.terms, repository.awaits_receipt) = (Some(Terms::clone(terms)), true),
+        Event::TermsStored { trash_horizon, .. } => {
+            repository.awaits_receipt = false;
+            trash.expire(*trash_horizon);
+        }
+        Event::Measured { usage, batch } => {
+            if usage.last_snapshot != repository.usage.last_snapshot {
+                repository.last_backup_at = usage.last_snapshot.map(|arrival| arrival.min(now));
+            }
+            repository.usage = *usage;
+            batch.iter().for_each(|batch| trash.add(*batch));
+        }
+        Event::OverdueChanged { overdue } => repository.overdue = *overdue,
+        Event::TrashHeld => trash.is_held = true,
+        Event::DeletionsAccepted => trash.accept(),
+        Event::TrashExpired { horizon } => trash.expire(*horizon),
+        Event::TrashEmptied => {
+            trash.accept();
+            trash.expire(trash.last_deletion());
+        }
+        Event::DelayOverridden => trash.protected_until = None,
+        Event::RollbackRequested { rollback } => repository.rollback = Some(*rollback),
+        Event::RolledBack { batch, .. } => {
+            repository.rollback = None;
+            trash.restart(*batch);
+        }
+    }
+}

@@ -1,0 +1,64 @@
+//! The texts of the commands and events of repositories.
+
+use std::fmt;
+
+use crate::{alert::Severity, nouns::ArchiveId, store_point::Quota};
+
+use super::{Access, Command, Event};
+
+impl fmt::Display for Access {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::RestoreAt(time) => write!(f, "restore as of {time}"),
+            _ => f.write_str(self.code()),
+        }
+    }
+}
+
+impl Command {
+    pub(crate) fn describe(self, archive: ArchiveId, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::RevokeCredential { credential } => write!(f, "revoke credential {credential} of {archive}"),
+            Self::SetQuota { .. } => write!(f, "set the quota of {archive}"),
+            Self::RollBack { to } => write!(f, "roll {archive} back to {to}"),
+            Self::AcceptDeletions => write!(f, "accept the deletions in {archive}"),
+            Self::EmptyTrash => write!(f, "empty the trash of {archive}"),
+            Self::PurgeWithoutDelay => write!(f, "purge {archive} without the delay of its trash"),
+        }
+    }
+}
+
+impl Event {
+    pub(crate) fn describe(&self, archive: ArchiveId, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::Opened { .. } => write!(f, "{archive} is a restic repository"),
+            Self::CredentialIssued { credential } => {
+                write!(f, "credential {} of {archive} issued for {}", credential.id, credential.access)
+            }
+            Self::CredentialsRevoked { credentials } => {
+                let ids: Vec<_> = credentials.iter().map(u32::to_string).collect();
+                write!(f, "credential{} {} of {archive} revoked", if ids.len() == 1 { "" } else { "s" }, ids.join(", "))
+            }
+            Self::QuotaSet { quota: None } => write!(f, "{archive} has the quota of its device group"),
+            Self::QuotaSet { quota: Some(Quota::Unlimited) } => write!(f, "{archive} has no quota"),
+            Self::QuotaSet { quota: Some(Quota::Bytes(bytes)) } => write!(f, "quota of {archive} set to {bytes} bytes"),
+            Self::TermsIssued { terms } => write!(f, "credentials and limits of {archive} sent to {}", terms.home.server),
+            Self::TermsStored { server, .. } => write!(f, "credentials and limits of {archive} are in force on {server}"),
+            Self::Measured { usage, .. } => {
+                let (snapshots, bytes, trash) = (usage.snapshots, usage.bytes, usage.trash_bytes);
+                let plural = if snapshots == 1 { "" } else { "s" };
+                write!(f, "{archive} has {snapshots} snapshot{plural} in {bytes} bytes, and {trash} bytes in its trash")
+            }
+            Self::OverdueChanged { overdue: None } => write!(f, "backup to {archive} is no longer overdue"),
+            Self::OverdueChanged { overdue: Some(Severity::Critical) } => write!(f, "backup to {archive} is long overdue"),
+            Self::OverdueChanged { overdue: Some(_) } => write!(f, "backup to {archive} is overdue"),
+            Self::TrashHeld => write!(f, "most of {archive} was deleted, its trash is held"),
+            Self::DeletionsAccepted => write!(f, "deletions in {archive} accepted"),
+            Self::TrashExpired { horizon } => write!(f, "trash of {archive} expired up to {horizon}"),
+            Self::TrashEmptied => write!(f, "trash of {archive} emptied before the end of its delay"),
+            Self::DelayOverridden => write!(f, "{archive} is purged before the end of the delay of its trash"),
+            Self::RollbackRequested { rollback } => write!(f, "{archive} is being rolled back to {}", rollback.to),
+            Self::RolledBack { to, .. } => write!(f, "{archive} rolled back to {to}"),
+        }
+    }
+}

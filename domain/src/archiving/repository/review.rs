@@ -1,0 +1,70 @@
+//! The leader's work on repositories: what time causes, and changes that affect too many of them for one decision.
+
+use std::collections::BTreeMap;
+
+use crate::{
+    alert::{self, Severity},
+    archive::{self, ADVANCED_MAX, Archive, Status},
+    decision::{Outcome, Reply},
+    draft::Draft,
+    nouns::{ArchiveId, ObjectRef},
+    rejection::check_count,
+    server::Condition,
+    state::State,
+    time::Timestamp,
+};
+
+use super::{BackupPolicy, Event, Repository, emit, find, refresh_terms, terms};
+
+/// The repositories that [`archive::Command::Review`] would change at `now`.
+pub fn due_for_review(state: &State, now: Timestamp) -> impl Iterator<Item = ArchiveId> {
+    let mut has_room = BTreeMap::new();
+    let is_due = move |archive: &&Archive| {
+        let (server, Some(repository)) = (archive.home.server, archive.repository.as_deref()) else { return false };
+        let mut can_issue =
+            || repository.awaits_receipt || *has_room.entry(server).or_insert_with(|| terms::has_room(state, server));
+        overdue(state, archive, repository, now) != repository.overdue
+            || due_horizon(archive, repository, now).is_some()
+            || (terms::are_outdated(state, archive, repository) && can_issue())
+    };
+    archive::repositories(state).filter(is_due).map(|archive| archive.id)
+}
+
+/// `at` is the leader's time. A clock that was once ahead has advanced the ledger's, and must not empty the trash.
+pub(crate) fn review(draft: &mut Draft<'_>, archives: &[ArchiveId], at: Timestamp) -> Outcome {
+    check_count("archives", archives.len(), ADVANCED_MAX)?;
+    let now = draft.now().min(at);
+    for &id in archives {
+        if let Some(horizon) = find(draft.state(), id).and_then(|(archive, repository)| due_horizon(archive, repository, now)) {
+            emit(draft, id, Event::TrashExpired { horizon });
+        }
+        update_overdue(draft, id, now, Some(Severity::Critical));
+        refresh_terms(draft, id);
+    }
+    alert::archives_changed(draft, archives.iter().copied());
+    Ok(Reply::of(draft, ObjectRef::Cluster))
+}
+
+fn due_horizon(archive: &Archive, repository: &Repository, now: Timestamp) -> Option<Timestamp> {
+    repository.trash.due_horizon(now).filter(|_| archive.status.is_stored() && repository.rollback.is_none())
+}
+
+pub(super) fn update_overdue(draft: &mut Draft<'_>, id: ArchiveId, now: Timestamp, severity_max: Option<Severity>) {
+    let state = draft.state();
+    let Some((archive, repository)) = find(state, id) else { return };
+    let overdue = overdue(state, archive, repository, now).min(severity_max);
+    if overdue != repository.overdue {
+        emit(draft, id, Event::OverdueChanged { overdue });
+    }
+}
+
+/// The alert of an offline server covers the devices whose backups it would have reported.
+fn overdue(state: &State, archive: &Archive, repository: &Repository, now: Timestamp) -> Option<Severity> {
+    if !matches!(archive.status, Status::Creating | Status::Active) {
+        return None;
+    }
+    let age_ms = now.since_ms(repository.last_backup_at.unwrap_or(archive.created.at));
+    let overdue = BackupPolicy::of(state, archive.device).severity(age_ms);
+    let is_offline = state.servers().get(archive.home.server).is_some_and(|server| server.condition == Condition::Offline);
+    if is_offline { overdue.min(repository.overdue) } else { overdue }
+}

@@ -1,0 +1,168 @@
+//! The terms of a repository: all that its home must know to serve it without the authority.
+//!
+//! They follow from the state. When they change, an event issues them again, and they are a task of the home until its receipt.
+
+use serde::{Deserialize, Serialize};
+
+use crate::{
+    alert,
+    archive::{self, Archive, CopyId, Generation, Location, Status, TASKS_MAX},
+    archive_move,
+    cursor::Cursor,
+    draft::Draft,
+    ids::RepositoryName,
+    nouns::{ArchiveId, ServerId},
+    state::State,
+    store_point::Quota,
+    time::Timestamp,
+};
+
+use super::{Access, Batch, Credential, Event, Repository, Rollback, credentials, emit, find, next_cursor};
+
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct Terms {
+    pub repository: RepositoryName,
+    pub home: Location,
+    /// The position of their event. A server ignores the terms of an earlier epoch than its own.
+    pub issued: Cursor,
+    /// See [`Archive::fence`].
+    pub fence: Generation,
+    /// `false` while the device is deactivated.
+    pub accepts_backups: bool,
+    pub credentials: Vec<Credential>,
+    pub quota: Quota,
+    /// The share of the file system that must stay free.
+    pub reserve_percent: u8,
+    /// See [`Trash::horizon`](super::Trash::horizon).
+    pub trash_horizon: Timestamp,
+    /// The latest deletion that the ledger knows. New ones must get a later time, or they would expire with it.
+    pub last_deletion: Timestamp,
+    /// See [`Trash::accepted_until`](super::Trash::accepted_until).
+    pub accepted_until: Timestamp,
+    pub rollback: Option<Rollback>,
+}
+
+/// A home has stored terms, and has carried them out.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct Receipt {
+    pub copy: CopyId,
+    /// [`Terms::issued`].
+    pub issued: Cursor,
+    /// The IDs of the credentials that the home accepts. See [`Terms::after`].
+    pub credentials: Vec<u32>,
+    pub trash_horizon: Timestamp,
+    /// The time of the latest deletion in the trash.
+    pub last_deletion: Timestamp,
+}
+
+impl Terms {
+    /// The terms that a home stores if it had `former` until now.
+    ///
+    /// A restored ledger can lack what `former` already reflects: a revocation, a finished rollback, the expiry of the trash.
+    #[must_use]
+    pub fn after(mut self, former: &Self) -> Self {
+        let is_valid = |credential: &Credential| {
+            credential.issued > former.issued || former.credentials.iter().any(|known| known.secret == credential.secret)
+        };
+        self.credentials.retain(is_valid);
+        self.rollback = self.rollback.filter(|rollback| rollback.requested > former.issued || former.rollback == Some(*rollback));
+        if self.home.copy.guid == former.home.copy.guid {
+            self.trash_horizon = self.trash_horizon.max(former.trash_horizon);
+        }
+        self
+    }
+
+    fn of(state: &State, archive: &Archive, repository: &Repository) -> Self {
+        let mut credentials = repository.credentials.clone();
+        // A merge adds packs before their snapshots, and a prune would take them for garbage.
+        if archive_move::with_leftover(state, archive.id).any(|row| row.awaits_merge) {
+            let deleting = credentials.iter_mut().filter(|credential| credential.access == Access::Backup);
+            deleting.for_each(|credential| credential.access = Access::Append);
+        }
+        Self {
+            repository: repository.name,
+            home: archive.home,
+            issued: next_cursor(state),
+            fence: archive.fence(state),
+            accepts_backups: archive.status == Status::Active,
+            credentials,
+            quota: repository.effective_quota(state, archive),
+            reserve_percent: state.destinations().get(archive.destination).map_or(0, |row| row.free_space.critical_percent),
+            trash_horizon: repository.trash.horizon,
+            last_deletion: repository.trash.last_deletion(),
+            accepted_until: repository.trash.accepted_until,
+            rollback: repository.rollback,
+        }
+    }
+}
+
+/// Whether the archive needs other terms than those that were issued last.
+pub(super) fn are_outdated(state: &State, archive: &Archive, repository: &Repository) -> bool {
+    let is_current = |terms: &Terms| {
+        let Terms { issued, fence, last_deletion, .. } = *terms;
+        issued.epoch == state.epoch() && *terms == Terms { issued, fence, last_deletion, ..Terms::of(state, archive, repository) }
+    };
+    archive.status.is_stored() && !repository.terms.as_ref().is_some_and(is_current)
+}
+
+/// Whether a change has not reached the home yet.
+pub fn is_pending(state: &State, archive: &Archive, repository: &Repository) -> bool {
+    archive.status == Status::Creating || repository.awaits_receipt || are_outdated(state, archive, repository)
+}
+
+/// Terms are part of the home's projection, whose size is bounded. The leader's review issues those that had to wait.
+pub(super) fn has_room(state: &State, server: ServerId) -> bool {
+    archive::awaiting_receipt(state, server).nth(TASKS_MAX - 1).is_none()
+}
+
+/// Issues new terms if the archive is a repository, and needs them.
+pub(crate) fn refresh_terms(draft: &mut Draft<'_>, id: ArchiveId) {
+    let state = draft.state();
+    let is_due = |(archive, repository): (&Archive, &Repository)| {
+        are_outdated(state, archive, repository) && (repository.awaits_receipt || has_room(state, archive.home.server))
+    };
+    if find(state, id).is_some_and(is_due) {
+        reissue_terms(draft, id);
+    }
+}
+
+/// Issues new terms even if only their fencing token changes.
+pub(crate) fn reissue_terms(draft: &mut Draft<'_>, id: ArchiveId) {
+    let state = draft.state();
+    if let Some((archive, repository)) = find(state, id).filter(|(archive, _)| archive.status.is_stored()) {
+        let terms = Box::new(Terms::of(state, archive, repository));
+        let changes_quota = repository.terms.as_ref().is_none_or(|former| former.quota != terms.quota);
+        emit(draft, id, Event::TermsIssued { terms });
+        if changes_quota {
+            alert::archive_changed(draft, id);
+        }
+    }
+}
+
+/// The home does not have the terms that it has confirmed, for instance because its machine was replaced.
+pub(crate) fn record_lost_terms(draft: &mut Draft<'_>, id: ArchiveId) {
+    let state = draft.state();
+    if find(state, id).is_some_and(|(_, repository)| !repository.awaits_receipt) {
+        reissue_terms(draft, id);
+    }
+}
+
+/// Ignores the receipt for terms that were replaced.
+pub(crate) fn record_receipt(draft: &mut Draft<'_>, id: ArchiveId, receipt: &Receipt) {
+    let now = draft.now();
+    let state = draft.state();
+    let Some((archive, repository)) = find(state, id).filter(|(_, repository)| repository.awaits_receipt) else { return };
+    let Some(terms) = repository.terms.as_ref().filter(|terms| terms.issued == receipt.issued) else { return };
+    let (server, rollback) = (archive.home.server, terms.rollback.filter(|done| repository.rollback == Some(*done)));
+    let batch = Batch::new(state, archive, receipt.last_deletion, now);
+    emit(draft, id, Event::TermsStored { server, trash_horizon: receipt.trash_horizon });
+    if let Some(Rollback { to, .. }) = rollback {
+        emit(draft, id, Event::RolledBack { to, batch });
+    }
+    credentials::revoke(draft, id, |credential| {
+        credential.issued < receipt.issued && !receipt.credentials.contains(&credential.id)
+    });
+    refresh_terms(draft, id);
+}

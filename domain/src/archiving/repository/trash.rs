@@ -1,0 +1,167 @@
+//! The delay between the deletion of an object and its removal from the disk, and rollbacks within it.
+//!
+//! The home gives each deletion a time, and these times rise. The delay starts when the ledger learns of a deletion, and the ledger
+//! later returns that time as the horizon. So no clock of a server decides when data is removed.
+
+use serde::{Deserialize, Serialize};
+
+use crate::{
+    archive::{self, Archive},
+    archive_move::{self, End},
+    cursor::Cursor,
+    decision::Outcome,
+    draft::Draft,
+    nouns::ArchiveId,
+    rejection::Rejection,
+    state::State,
+    time::Timestamp,
+};
+
+use super::{DestinationSettings, Event, Repository, credentials, emit, existing, next_cursor};
+
+/// Deletions within this fraction of the delay expire together.
+const BATCHES_PER_DELAY: u64 = 30;
+/// Only a delay that keeps changing reaches it.
+const BATCHES_MAX: usize = 64;
+
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct Trash {
+    /// What was deleted up to this time is removed from the disk. It is the earliest time for a rollback.
+    pub horizon: Timestamp,
+    /// The later deletions. Both times rise from one batch to the next.
+    pub batches: Vec<Batch>,
+    /// Whether a mass deletion waits for the decision of an operator. Nothing expires meanwhile.
+    pub is_held: bool,
+    /// An operator has accepted or undone the deletions up to this time.
+    pub accepted_until: Timestamp,
+    /// While the device is deactivated: the earliest time at which the whole archive may be deleted.
+    pub protected_until: Option<Timestamp>,
+}
+
+/// Deletions that expire together.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct Batch {
+    /// By the clock of the home.
+    pub last_deletion: Timestamp,
+    pub expires_at: Timestamp,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct Rollback {
+    pub to: Timestamp,
+    /// The position of its event.
+    pub requested: Cursor,
+}
+
+impl Batch {
+    /// For deletions that the ledger learns of now.
+    pub(super) fn new(state: &State, archive: &Archive, last_deletion: Timestamp, now: Timestamp) -> Self {
+        let delay_ms = DestinationSettings::of(state, archive.destination).trash_ms();
+        let expiry = now.plus_ms(delay_ms).0;
+        let rounded = expiry.checked_next_multiple_of(delay_ms / BATCHES_PER_DELAY).unwrap_or(expiry);
+        Self { last_deletion, expires_at: Timestamp(rounded) }
+    }
+
+    fn and(self, other: Self) -> Self {
+        Self { last_deletion: self.last_deletion.max(other.last_deletion), expires_at: self.expires_at.max(other.expires_at) }
+    }
+}
+
+impl Trash {
+    pub(super) const EMPTY: Self =
+        Self { horizon: Timestamp(0), batches: Vec::new(), is_held: false, accepted_until: Timestamp(0), protected_until: None };
+
+    /// The time of the latest deletion that the home has reported.
+    pub fn last_deletion(&self) -> Timestamp {
+        self.batches.last().map_or(self.horizon, |batch| batch.last_deletion)
+    }
+
+    /// The horizon that is due, if it is a new one.
+    pub(super) fn due_horizon(&self, now: Timestamp) -> Option<Timestamp> {
+        let due = self.batches.iter().take_while(|batch| batch.expires_at <= now).last();
+        due.filter(|_| !self.is_held).map(|batch| batch.last_deletion)
+    }
+
+    pub(super) fn add(&mut self, batch: Batch) {
+        let is_full = self.batches.len() >= BATCHES_MAX;
+        match self.batches.last_mut() {
+            Some(last) if is_full || batch.expires_at <= last.expires_at => *last = last.and(batch),
+            _ => self.batches.push(batch),
+        }
+    }
+
+    pub(super) fn expire(&mut self, horizon: Timestamp) {
+        self.horizon = self.horizon.max(horizon);
+        self.batches.retain(|batch| batch.last_deletion > self.horizon);
+    }
+
+    pub(super) fn accept(&mut self) {
+        (self.is_held, self.accepted_until) = (false, self.last_deletion());
+    }
+
+    pub(super) fn restart(&mut self, batch: Batch) {
+        self.batches = vec![self.batches.iter().copied().fold(batch, Batch::and)];
+        self.expire(self.horizon);
+        self.accept();
+    }
+
+    /// Until when an archive is kept at least if its device is deactivated now.
+    pub(crate) fn protection_end(&self, state: &State, archive: &Archive, now: Timestamp) -> Timestamp {
+        let end = now.plus_ms(DestinationSettings::of(state, archive.destination).trash_ms());
+        self.batches.last().map_or(end, |batch| batch.expires_at.max(end))
+    }
+}
+
+/// Checks that the trash still has all that the repository held at `time`.
+pub(super) fn check_time(id: ArchiveId, repository: &Repository, time: Timestamp, now: Timestamp) -> Result<(), Rejection> {
+    let earliest = repository.trash.horizon;
+    if (earliest..=now).contains(&time) {
+        Ok(())
+    } else {
+        Err(Rejection::OutsideTrash { archive: id, time, earliest, latest: now })
+    }
+}
+
+pub(super) fn roll_back(draft: &mut Draft<'_>, id: ArchiveId, to: Timestamp) -> Result<(), Rejection> {
+    let now = draft.now();
+    let (archive, repository) = existing(draft.state(), id)?;
+    if !archive.status.is_stored() {
+        return Err(Rejection::ArchiveUnavailable { archive: id });
+    }
+    match repository.rollback {
+        Some(running) if running.to == to => return Ok(()),
+        Some(_) => return Err(Rejection::RollbackRunning { archive: id }),
+        None => check_time(id, repository, to, now)?,
+    }
+    let moving = archive.moving;
+    // A backup that continued would store an index for packs that the rollback has taken away.
+    credentials::revoke(draft, id, |credential| credential.access.can_add());
+    let rollback = Rollback { to, requested: next_cursor(draft.state()) };
+    emit(draft, id, Event::RollbackRequested { rollback });
+    // The move would copy most objects again, under their new names.
+    moving.into_iter().for_each(|moving| archive_move::end(draft, moving, End::Obsolete));
+    Ok(())
+}
+
+pub(super) fn empty(draft: &mut Draft<'_>, id: ArchiveId) -> Result<(), Rejection> {
+    let (_, repository) = existing(draft.state(), id)?;
+    if repository.rollback.is_some() {
+        return Err(Rejection::RollbackRunning { archive: id });
+    }
+    if !repository.trash.batches.is_empty() {
+        emit(draft, id, Event::TrashEmptied);
+    }
+    Ok(())
+}
+
+pub(super) fn purge_without_delay(draft: &mut Draft<'_>, id: ArchiveId) -> Outcome {
+    let now = draft.now();
+    let (archive, repository) = existing(draft.state(), id)?;
+    if archive.status.is_stored() && repository.trash.protected_until.is_some_and(|until| until > now) {
+        emit(draft, id, Event::DelayOverridden);
+    }
+    archive::purge(draft, id)
+}

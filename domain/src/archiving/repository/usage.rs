@@ -1,0 +1,63 @@
+//! What a home reports about a repository. It cannot decrypt anything, so all of it follows from the sizes and times of objects.
+
+use serde::{Deserialize, Serialize};
+
+use crate::{draft::Draft, nouns::ArchiveId, time::Timestamp};
+
+use super::{Batch, Event, emit, find, review::update_overdue};
+
+/// Its times are those of the home.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct Usage {
+    /// Without the trash and the locks. They count for the quota.
+    pub bytes: u64,
+    pub trash_bytes: u64,
+    pub snapshots: u64,
+    /// When the newest snapshot arrived that is not in the trash.
+    pub last_snapshot: Option<Timestamp>,
+    /// The bytes that arrived for that snapshot: since the one before it.
+    pub received_bytes: u64,
+    /// The latest deletion in the trash.
+    pub last_deletion: Option<Timestamp>,
+    /// When most of the data or of the history was last deleted within one day.
+    pub mass_deletion: Option<Timestamp>,
+    /// The quota that would have had room for the last refused upload. `None` after the next backup or deletion.
+    pub needed_quota: Option<u64>,
+}
+
+impl Usage {
+    pub const EMPTY: Self = Self {
+        bytes: 0,
+        trash_bytes: 0,
+        snapshots: 0,
+        last_snapshot: None,
+        received_bytes: 0,
+        last_deletion: None,
+        mass_deletion: None,
+        needed_quota: None,
+    };
+}
+
+/// The caller updates the alerts.
+pub(crate) fn record_usage(draft: &mut Draft<'_>, id: ArchiveId, mut usage: Usage) {
+    let now = draft.now();
+    let state = draft.state();
+    let Some((archive, repository)) = find(state, id) else { return };
+    let (former, trash, overdue) = (repository.usage, &repository.trash, repository.overdue);
+    // A home forgets a refusal when it restarts, and does not pass it on in a move.
+    if usage.last_snapshot == former.last_snapshot && usage.bytes >= former.bytes {
+        usage.needed_quota = usage.needed_quota.or(former.needed_quota);
+    }
+    let new_deletion = usage.last_deletion.filter(|time| *time > trash.last_deletion());
+    let batch = new_deletion.map(|time| Batch::new(state, archive, time, now));
+    let must_hold = !trash.is_held && repository.rollback.is_none() && usage.mass_deletion > Some(trash.accepted_until);
+    if usage != former || batch.is_some() {
+        emit(draft, id, Event::Measured { usage, batch });
+        // Only the leader says that a backup is late: the ledger time can be ahead of all clocks.
+        update_overdue(draft, id, now, overdue);
+    }
+    if must_hold {
+        emit(draft, id, Event::TrashHeld);
+    }
+}

@@ -1,0 +1,145 @@
+//! Credentials, the trash and the alerts of restic repositories.
+
+use bursar_domain::{
+    ArchiveId, Rejection, StorePointId, Timestamp,
+    alert::Severity,
+    archive::{self, DAY_MS, Policy, Status},
+    archive_move::Stage,
+    destination, device, invariants,
+    repository::{self, Access, Command, DestinationSettings, Holder, Usage},
+};
+use bursar_testing::{ADMINISTRATOR, Fleet};
+
+use super::archives::restore;
+
+const ARCHIVE: ArchiveId = ArchiveId(1);
+const HOME: StorePointId = StorePointId(1);
+
+fn a_repository() -> Fleet {
+    let mut fleet = Fleet::new(2, 1);
+    assert_eq!(fleet.add_repository(HOME), ARCHIVE);
+    fleet
+}
+
+/// Time passes, and the leader does what is due.
+fn after_days(fleet: &mut Fleet, days: u64) {
+    fleet.wait_ms(days * DAY_MS);
+    let archives: Vec<_> = repository::due_for_review(fleet.state(), fleet.now).collect();
+    fleet.run(Fleet::LEADER, archive::Command::Review { archives, at: fleet.now });
+    assert_eq!(repository::due_for_review(fleet.state(), fleet.now).count(), 0);
+    assert_eq!(invariants::violations(fleet.state()), []);
+}
+
+/// The home reports a deletion, with the time of its own clock.
+fn delete(fleet: &mut Fleet, at: Timestamp, is_mass: bool) {
+    fleet.report_usage(ARCHIVE, Usage { last_deletion: Some(at), mass_deletion: is_mass.then_some(at), ..Usage::EMPTY });
+}
+
+fn horizon(fleet: &Fleet) -> Timestamp {
+    fleet.repository(ARCHIVE).terms.as_ref().expect("terms").trash_horizon
+}
+
+fn rejection(fleet: &mut Fleet, command: archive::Command) -> Rejection {
+    fleet.submit(ADMINISTRATOR, command).outcome.expect_err("a rejection")
+}
+
+#[test]
+fn trash_expires_after_the_delay_whatever_the_clock_of_the_home_says() {
+    let mut fleet = a_repository();
+    let long_ago = Timestamp(1_000);
+    delete(&mut fleet, long_ago, false);
+    after_days(&mut fleet, 29);
+    assert_eq!(horizon(&fleet), Timestamp(0));
+    after_days(&mut fleet, 2);
+    assert_eq!(horizon(&fleet), long_ago);
+    let too_early = Fleet::on_repository(ARCHIVE, Command::RollBack { to: Timestamp(999) });
+    assert!(matches!(rejection(&mut fleet, too_early), Rejection::OutsideTrash { .. }));
+}
+
+#[test]
+fn shorter_delay_applies_only_to_later_deletions() {
+    let mut fleet = a_repository();
+    delete(&mut fleet, Timestamp(1_000), false);
+    let settings = DestinationSettings { trash_seconds: 0, ..DestinationSettings::default() };
+    fleet.run(ADMINISTRATOR, destination::Command::SetResticSettings { destination: Fleet::DESTINATION, settings });
+    delete(&mut fleet, Timestamp(2_000), false);
+    after_days(&mut fleet, 29);
+    assert_eq!(horizon(&fleet), Timestamp(0));
+}
+
+#[test]
+fn mass_deletion_holds_the_trash_until_an_operator_accepts_it() {
+    let mut fleet = a_repository();
+    let deleted = fleet.now;
+    delete(&mut fleet, deleted, true);
+    after_days(&mut fleet, 400);
+    assert_eq!(horizon(&fleet), Timestamp(0));
+    fleet.run(ADMINISTRATOR, Fleet::on_repository(ARCHIVE, Command::AcceptDeletions));
+    after_days(&mut fleet, 0);
+    assert_eq!(horizon(&fleet), deleted);
+}
+
+#[test]
+fn neither_a_purge_nor_a_cold_period_of_zero_days_gets_around_the_delay() {
+    let mut fleet = a_repository();
+    let policy = Policy { cold_days: 0, expired_days: 0, ..Policy::default() };
+    fleet.run(ADMINISTRATOR, destination::Command::SetArchivePolicy { destination: Fleet::DESTINATION, policy });
+    fleet.run(ADMINISTRATOR, device::Command::Deactivate { device: fleet.archive(ARCHIVE).device });
+    let until = fleet.now.plus_ms(30 * DAY_MS);
+    assert_eq!(fleet.archive(ARCHIVE).status, Status::Cold { until });
+    assert_eq!(
+        rejection(&mut fleet, archive::Command::Purge { archive: ARCHIVE }),
+        Rejection::TrashDelay { archive: ARCHIVE, until }
+    );
+    fleet.run(ADMINISTRATOR, Fleet::on_repository(ARCHIVE, Command::PurgeWithoutDelay));
+    assert_eq!(fleet.archive(ARCHIVE).status, Status::Deleting);
+}
+
+#[test]
+fn rollback_ends_running_backups_and_admits_new_ones_only_afterwards() {
+    let mut fleet = a_repository();
+    let device = fleet.archive(ARCHIVE).device;
+    fleet.run(ADMINISTRATOR, fleet.issuance(Holder::Device(device), HOME, Access::Restore));
+    fleet.run(ADMINISTRATOR, Fleet::on_repository(ARCHIVE, Command::RollBack { to: fleet.now }));
+    let terms = fleet.repository(ARCHIVE).terms.clone().expect("terms");
+    assert_eq!(terms.credentials.iter().map(|credential| credential.access).collect::<Vec<_>>(), [Access::Restore]);
+    let for_backups = fleet.issuance(Holder::Device(device), HOME, Access::Backup);
+    assert_eq!(rejection(&mut fleet, for_backups.clone()), Rejection::RollbackRunning { archive: ARCHIVE });
+    fleet.store_terms(ARCHIVE);
+    fleet.run(ADMINISTRATOR, for_backups);
+}
+
+#[test]
+fn new_home_gets_terms_with_a_higher_fencing_token() {
+    let mut fleet = a_repository();
+    let former = fleet.repository(ARCHIVE).terms.clone().expect("terms");
+    let id = fleet.start_move(ARCHIVE, StorePointId(2));
+    fleet.advance_move(id, Stage::Switched);
+    let terms = fleet.repository(ARCHIVE).terms.clone().expect("terms");
+    assert_eq!((terms.home.store_point, &terms.credentials), (StorePointId(2), &former.credentials));
+    assert!(terms.fence > former.fence);
+}
+
+#[test]
+fn restore_of_the_authority_does_not_bring_a_revoked_credential_back() {
+    let mut restored = a_repository();
+    let mut lost = restored.clone();
+    lost.run(ADMINISTRATOR, Fleet::on_repository(ARCHIVE, Command::RevokeCredential { credential: 1 }));
+    let on_the_disk = lost.repository(ARCHIVE).terms.clone().expect("terms");
+    restore(&mut restored);
+    after_days(&mut restored, 0);
+    let reissued = restored.repository(ARCHIVE).terms.clone().expect("terms");
+    assert_eq!((reissued.issued.epoch, reissued.credentials.len()), (restored.state().epoch(), 1));
+    assert_eq!(reissued.after(&on_the_disk).credentials, []);
+}
+
+#[test]
+fn device_that_never_backs_up_is_overdue_until_its_first_snapshot() {
+    let mut fleet = a_repository();
+    for (days, expected) in [(2, None), (1, Some(Severity::Warning)), (4, Some(Severity::Critical))] {
+        after_days(&mut fleet, days);
+        assert_eq!(fleet.repository(ARCHIVE).overdue, expected);
+    }
+    fleet.report_usage(ARCHIVE, Usage { snapshots: 1, last_snapshot: Some(fleet.now), ..Usage::EMPTY });
+    assert_eq!(fleet.repository(ARCHIVE).overdue, None);
+}

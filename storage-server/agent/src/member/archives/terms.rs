@@ -1,0 +1,54 @@
+//! Stores the terms of a repository, carries out what they order, and reports the receipt.
+
+use std::{convert::Infallible, future::pending, sync::Arc};
+
+use bursar_domain::{
+    ArchiveId, Cursor, Timestamp,
+    archive::Report,
+    repository::{Receipt, Terms},
+};
+use tracing::info;
+
+use super::{
+    Archives,
+    jobs::{Backoff, Job, JobError, repeat_report},
+};
+
+/// `may_delete` is whether the projection is confirmed. The task is started again when that changes.
+pub(super) async fn run(archives: Arc<Archives>, id: ArchiveId, issued: Cursor, may_delete: bool) -> Infallible {
+    let task = archives.stores.fleet().and_then(|fleet| fleet.tasks.terms.get(&id).cloned());
+    // Otherwise the projection has changed again, and this task is about to be stopped.
+    let Some(terms) = task.filter(|terms| terms.issued == issued) else { return pending().await };
+    let mut backoff = Backoff::new(Job::Audit(terms.home));
+    loop {
+        match attempt(&archives, terms.clone(), may_delete).await {
+            Ok(receipt) => return repeat_report(&archives, Report::TermsStored(receipt)).await,
+            Err(error) => backoff.wait(&archives, &error).await,
+        }
+    }
+}
+
+async fn attempt(archives: &Archives, terms: Terms, may_delete: bool) -> Result<Receipt, JobError> {
+    // A revocation is in force from here on, whatever the state of the store point is.
+    let mut terms = archives.stores.terms.store(terms).await?;
+    let (copy, local) = (terms.home.copy, archives.stores.get(terms.home.store_point).ok_or("the store point was removed")?);
+    if let Some(rollback) = terms.rollback {
+        local.store.roll_back(&terms, rollback.to, Timestamp(archives.clock.now_unix_ms())).await?;
+        bursar_net::point!("repository.rolled_back");
+        info!(%copy, to = %rollback.to, "repository rolled back");
+        // A repetition would take away what was added since, so no client gets access before this is durable.
+        terms = archives.stores.terms.store(Terms { rollback: None, ..Terms::clone(&terms) }).await?;
+    }
+    if local.store.has_expired_trash(&terms).await? {
+        if !may_delete {
+            return pending().await;
+        }
+        let _permit = local.deletions.acquire().await;
+        let objects = local.store.expire_trash(&terms).await?;
+        info!(%copy, objects, deleted_until = %terms.trash_horizon, "expired objects removed from the trash");
+    }
+    let last_deletion = local.store.usage(&terms).await?.last_deletion.unwrap_or(terms.trash_horizon);
+    local.store.note_usage(copy);
+    let credentials = terms.credentials.iter().map(|credential| credential.id).collect();
+    Ok(Receipt { copy, issued: terms.issued, credentials, trash_horizon: terms.trash_horizon, last_deletion })
+}

@@ -1,0 +1,162 @@
+//! Serves [repositories](bursar_domain::repository), whichever protocol their clients speak.
+//!
+//! ```text
+//! request ──> routing ──┬── home ──> terms, catalogue, quota ──> store
+//!                       └── forwarding ──> the home's server
+//! ```
+//!
+//! The home is the server that has the current terms of a repository, and a copy that no move has sealed. Only the home
+//! says which objects exist. Any other server holds a request until it has found the home: a client that took "not here" for "no
+//! snapshots" would delete all data.
+
+mod catalogue;
+mod export;
+mod forwarding;
+mod home;
+mod quota;
+mod routing;
+mod stored;
+mod terms_files;
+mod usage;
+
+use std::sync::Arc;
+
+use async_trait::async_trait;
+use bursar_domain::{DestinationId, Epoch, Hash, RepositoryName, ServerId};
+use bursar_net::{Address, Dialer, WallClock};
+use bursar_protocol::{ArchiveRefusal, ArchiveRefusalCode as Code, RepositorySecret};
+use bytes::Bytes;
+
+pub(crate) use catalogue::{Catalogue, Catalogues};
+pub use export::{ExportError, Exported, export};
+pub(crate) use quota::Session;
+pub(crate) use stored::Stored;
+pub use terms_files::TermsFiles;
+
+use crate::{Host, service::Permits};
+use forwarding::Connections;
+use routing::Routes;
+
+/// The size of the [`Entry`] of a listing.
+const ENTRY_BYTES: usize = 40;
+
+/// What repositories need from their server, in addition to what other archives need.
+#[async_trait]
+pub trait RepositoryHost: Host {
+    /// `None` until the server has a projection.
+    fn membership(&self) -> Option<(DestinationId, Epoch)>;
+
+    /// The other servers of the destination.
+    fn peers(&self) -> Vec<ServerId>;
+
+    /// The transfer port of a peer. Successive attempts alternate between its addresses.
+    fn transfer_port(&self, peer: ServerId, attempt: usize) -> Option<(Dialer, Address)>;
+
+    /// Asks the authority for the home in this destination. `Ok(None)` if there is no such repository.
+    async fn find_home(&self, repository: RepositoryName) -> Result<Option<ServerId>, String>;
+}
+
+/// The repositories of a destination, as one of its servers offers them. Clones share their state.
+#[derive(Clone)]
+pub struct Repositories(Arc<Shared>);
+
+struct Shared {
+    server: ServerId,
+    host: Arc<dyn RepositoryHost>,
+    clock: Arc<dyn WallClock>,
+    terms: Arc<TermsFiles>,
+    permits: Arc<Permits>,
+    routes: Routes,
+    connections: Connections,
+}
+
+/// The data of an upload or of a response.
+#[async_trait]
+pub trait Chunks: Send {
+    /// `None` at the end. No chunk is empty.
+    async fn next(&mut self) -> Result<Option<Bytes>, ArchiveRefusal>;
+}
+
+/// The response to a request.
+pub struct Contents {
+    /// Of the whole object.
+    pub size: u64,
+    /// Of all `chunks`.
+    pub length: u64,
+    pub chunks: Box<dyn Chunks>,
+}
+
+/// An object in a listing.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Entry {
+    pub id: Hash,
+    pub size: u64,
+}
+
+impl Entry {
+    /// Decodes a chunk of a listing. It has whole entries.
+    pub fn all_in(chunk: &[u8]) -> Result<impl Iterator<Item = Self>, ArchiveRefusal> {
+        let (entries, []) = chunk.as_chunks::<ENTRY_BYTES>() else {
+            return Err(Code::ServerBusy.because("the listing of the home is incomplete"));
+        };
+        Ok(entries.iter().map(|entry| Self {
+            id: Hash(*entry.first_chunk().expect("40 bytes")),
+            size: u64::from_be_bytes(*entry.last_chunk().expect("40 bytes")),
+        }))
+    }
+
+    fn encode(self, listing: &mut Vec<u8>) {
+        listing.extend(self.id.0);
+        listing.extend(self.size.to_be_bytes());
+    }
+}
+
+struct NoChunks;
+
+#[async_trait]
+impl Chunks for NoChunks {
+    async fn next(&mut self) -> Result<Option<Bytes>, ArchiveRefusal> {
+        Ok(None)
+    }
+}
+
+impl Contents {
+    fn without_data(size: u64) -> Self {
+        Self { size, length: 0, chunks: Box::new(NoChunks) }
+    }
+}
+
+impl Repositories {
+    pub(crate) fn new(
+        server: ServerId,
+        host: Arc<dyn RepositoryHost>,
+        clock: Arc<dyn WallClock>,
+        terms: Arc<TermsFiles>,
+        permits: Arc<Permits>,
+    ) -> Self {
+        Self(Arc::new(Shared {
+            server,
+            host,
+            clock,
+            terms,
+            permits,
+            routes: Routes::default(),
+            connections: Connections::default(),
+        }))
+    }
+
+    /// Refuses a secret that the authority has not issued. Call it before [`execute`](Self::execute), which can wait for minutes.
+    pub fn check_signature(&self, repository: RepositoryName, secret: &RepositorySecret) -> Result<(), ArchiveRefusal> {
+        let Some(((destination, _), key)) = self.0.host.membership().zip(self.0.host.ticket_key()) else {
+            return Err(Code::ServerBusy.because("the server has no key for credentials yet"));
+        };
+        if secret.is_signed(key, repository, destination) {
+            return Ok(());
+        }
+        Err(Code::TicketInvalid.because("the credential is incomplete, or belongs to another repository or destination"))
+    }
+
+    pub(crate) fn terms(&self) -> &Arc<TermsFiles> {
+        &self.0.terms
+    }
+}

@@ -1,0 +1,134 @@
+//! Carries out a request at the home of its repository.
+//!
+//! Each step checks the terms and the seal in the job that holds the lock of the copy. So no step takes effect after the
+//! revocation of its credential, or after a move has sealed the copy, however long it has waited.
+
+mod reads;
+mod trash;
+mod writes;
+
+use std::sync::Arc;
+
+use bursar_domain::{
+    Hash, RepositoryName, Timestamp,
+    archive::{AccessSummary, CopyId, ObjectSummary},
+    repository::{Access, Credential, Terms},
+};
+use bursar_net::Folder;
+use bursar_protocol::{ArchiveRefusal, ArchiveRefusalCode as Code, ObjectKey, RepositoryOperation, RepositoryRequest};
+
+use super::{Contents, Repositories};
+use crate::{ArchiveStore, HostedStorePoint, store::StoreError};
+pub(super) use writes::Write;
+
+/// The first step of a request.
+pub(super) enum Begun {
+    Done(Contents),
+    /// It needs the data of the client.
+    Write(Box<Write>),
+}
+
+/// The way of one request to the copy that seemed to be the home when it began.
+#[derive(Clone)]
+pub(super) struct Gate {
+    repositories: Repositories,
+    repository: RepositoryName,
+    secret: Hash,
+    hosted: HostedStorePoint,
+    copy: CopyId,
+}
+
+/// What a request may do.
+struct Pass {
+    terms: Arc<Terms>,
+    credential: Credential,
+}
+
+impl Pass {
+    /// The time in the past that the credential shows.
+    const fn at(&self) -> Option<Timestamp> {
+        if let Access::RestoreAt(time) = self.credential.access { Some(time) } else { None }
+    }
+}
+
+fn not_here() -> ArchiveRefusal {
+    Code::ArchiveNotHere.because("the server is not the home of the repository")
+}
+
+impl Repositories {
+    /// `None` if the server has no current terms for the repository.
+    async fn gate(&self, request: &RepositoryRequest) -> Option<Result<Gate, ArchiveRefusal>> {
+        if let Err(error) = self.0.terms.load().await {
+            return Some(Err(Code::ServerBusy.because(format!("cannot read the credentials of repositories: {error}"))));
+        }
+        let home = self.current_terms(request.repository)?.home;
+        let hosted = self.0.host.store_point(home.store_point)?;
+        if !hosted.is_online {
+            return Some(Err(Code::StorePointOffline.because(format!("{} is offline", home.store_point))));
+        }
+        let (repository, secret) = (request.repository, request.secret.hash());
+        Some(Ok(Gate { repositories: self.clone(), repository, secret, hosted, copy: home.copy }))
+    }
+
+    /// After a restore of the authority, the ledger may have another home.
+    fn current_terms(&self, repository: RepositoryName) -> Option<Arc<Terms>> {
+        let (_, epoch) = self.0.host.membership()?;
+        self.0.terms.get(repository).filter(|terms| terms.issued.epoch == epoch && terms.home.server == self.0.server)
+    }
+
+    pub(super) async fn begin(&self, request: &RepositoryRequest) -> Result<Begun, ArchiveRefusal> {
+        let gate = self.gate(request).await.ok_or_else(not_here)??;
+        match request.operation {
+            RepositoryOperation::Check => gate.enter(|_, _, _| Ok(Contents::without_data(0))).await.map(Begun::Done),
+            RepositoryOperation::Stat(key) => gate.stat(key).await.map(Begun::Done),
+            RepositoryOperation::List(kind) => gate.list(kind).await.map(Begun::Done),
+            RepositoryOperation::Get { key, range } => gate.get(key, range).await.map(Begun::Done),
+            RepositoryOperation::Put { key, size } => gate.begin_put(key, size).await.map(|write| Begun::Write(Box::new(write))),
+            RepositoryOperation::Delete(key) => gate.begin_delete(key).await.map(|write| Begun::Write(Box::new(write))),
+        }
+    }
+}
+
+impl Gate {
+    fn store(&self) -> &ArchiveStore {
+        &self.hosted.store
+    }
+
+    fn now(&self) -> Timestamp {
+        Timestamp(self.repositories.0.clock.now_unix_ms())
+    }
+
+    /// Runs a job with the lock of the copy, if that is the home and accepts the credential.
+    async fn enter<T: Send + 'static>(
+        &self,
+        work: impl FnOnce(&Self, &dyn Folder, Pass) -> Result<T, StoreError> + Send + 'static,
+    ) -> Result<T, ArchiveRefusal> {
+        let gate = self.clone();
+        self.store().in_copy(self.copy, move |_, folder| work(&gate, &*folder, gate.check()?)).await
+    }
+
+    fn check(&self) -> Result<Pass, ArchiveRefusal> {
+        let terms = self.repositories.current_terms(self.repository).filter(|terms| terms.home.copy == self.copy);
+        let terms = terms.ok_or_else(not_here)?;
+        // A sealed copy may not know that another one is the home, with other objects and credentials. It answers nothing.
+        self.store().check_seal(self.copy, terms.fence)?;
+        let Some(&credential) = terms.credentials.iter().find(|credential| credential.secret == self.secret) else {
+            return Err(Code::TicketInvalid.because("the credential was revoked, or is not in force yet"));
+        };
+        if terms.rollback.is_some() {
+            return Err(Code::ServerBusy.because("the repository is being rolled back"));
+        }
+        match credential.access {
+            Access::RestoreAt(time) if time < terms.trash_horizon => {
+                Err(Code::AccessDenied.because(format!("the trash no longer reaches back to {time}")))
+            }
+            _ => Ok(Pass { terms, credential }),
+        }
+    }
+
+    fn record_access(&self, pass: &Pass, read: Option<ObjectKey>, deleted: Option<ObjectKey>) {
+        let [read, deleted] = [read, deleted].map(|key| key.map(|key| ObjectSummary { count: 1, first: key.to_string() }));
+        let summary = AccessSummary { by: None, credential: Some(pass.credential.id), read, deleted };
+        self.repositories.0.host.record_access(self.copy.guid, summary);
+    }
+}

@@ -1,0 +1,231 @@
+//! Puts and deletions. Both have two steps, with the data of the client in between.
+//!
+//! restic deletes an object after each failed upload, and uploads it again. If that deletion took effect late, it would remove
+//! an acknowledged object. So a deletion notes the version of its object first, and continues only if the client is still
+//! waiting afterwards, and if no put has changed the version.
+
+use bursar_domain::{repository::Access, store_point::Quota};
+use bursar_net::Folder;
+use bursar_protocol::{ArchiveRefusal, ArchiveRefusalCode as Code, ObjectKey, ObjectKind};
+use bytes::Bytes;
+
+use super::{Gate, Pass};
+use crate::{
+    REPOSITORY_CHUNK_BYTES,
+    repository::{Chunks, Contents, Stored, quota::Room},
+    service::Permit,
+    store::{Limits, StoreError, StreamedUpload},
+};
+
+/// A request that waits for the data of its client.
+pub(in crate::repository) struct Write {
+    gate: Gate,
+    key: ObjectKey,
+    step: Step,
+}
+
+enum Step {
+    Put {
+        upload: Box<StreamedUpload>,
+        room: Room,
+        _permit: Option<Permit>,
+    },
+    /// The past cannot change, so its readers need no lock. restic stores one all the same.
+    DiscardLock,
+    Delete(Version),
+}
+
+#[derive(PartialEq, Eq)]
+struct Version {
+    visible: Vec<Stored>,
+    repeated_puts: u64,
+}
+
+impl Gate {
+    fn check_write(&self, pass: &Pass, key: ObjectKey, is_allowed: fn(Access) -> bool) -> Result<(), ArchiveRefusal> {
+        if key.kind == ObjectKind::Locks {
+            Ok(())
+        } else if !is_allowed(pass.credential.access) {
+            Err(Code::AccessDenied.because(format!("the credential allows only {}", pass.credential.access)))
+        } else if !pass.terms.accepts_backups {
+            Err(Code::AccessDenied.because("the device is deactivated. Its repository can only be restored"))
+        } else if !self.hosted.accepts_backups {
+            Err(Code::InboundBackupOff.because(format!("inbound backup is off on {}", pass.terms.home.store_point)))
+        } else {
+            Ok(())
+        }
+    }
+
+    /// Checks that an object of this size may be put. Returns how large it could be, and its name if it exists.
+    fn admit(&self, folder: &dyn Folder, pass: &Pass, key: ObjectKey, size: u64) -> Result<(Room, Option<Stored>), StoreError> {
+        self.check_write(pass, key, Access::can_add)?;
+        let admitted = self.store().with_catalogue(self.copy, folder, |catalogue, session| {
+            let existing = catalogue.find(key, None).map(|(stored, _)| stored);
+            let room = match existing {
+                Some(_) => Room::of_repetition(key.kind),
+                None => Room::of(catalogue, session, pass.terms.quota, key.kind)?,
+            };
+            session.needed_quota = room.needed_quota(size).or(session.needed_quota);
+            room.check(size).map(|()| (room, existing))
+        })?;
+        Ok(admitted.inspect_err(|_| self.store().note_usage(self.copy))?)
+    }
+
+    pub(super) async fn begin_put(self, key: ObjectKey, size: Option<u64>) -> Result<Write, ArchiveRefusal> {
+        let permit = self.transfer_permit(key).await?;
+        self.store().prepare_for(self.hosted.quota).await?;
+        let begin = move |gate: &Self, folder: &dyn Folder, pass: Pass| {
+            if key.kind == ObjectKind::Locks && pass.at().is_some() {
+                return Ok(Step::DiscardLock);
+            }
+            let (room, existing) = gate.admit(folder, &pass, key, size.unwrap_or(0))?;
+            let limits = match (key.kind, existing) {
+                // Without a lock, a full repository could be neither restored nor pruned.
+                (ObjectKind::Locks, _) => Limits { quota: Quota::Unlimited, reserve_percent: 0 },
+                (_, Some(_)) => Limits { quota: Quota::Unlimited, reserve_percent: pass.terms.reserve_percent },
+                (_, None) => Limits { quota: gate.hosted.quota, reserve_percent: pass.terms.reserve_percent },
+            };
+            let upload = Box::new(gate.store().begin_streamed(gate.copy, folder, size.unwrap_or(0), limits)?);
+            Ok(Step::Put { upload, room, _permit: permit })
+        };
+        let step = self.enter(begin).await?;
+        Ok(Write { gate: self, key, step })
+    }
+
+    async fn put(
+        &self,
+        key: ObjectKey,
+        mut upload: StreamedUpload,
+        room: Room,
+        body: &mut dyn Chunks,
+    ) -> Result<(), ArchiveRefusal> {
+        let (mut size, mut is_complete) = (0, false);
+        let mut chunk = receive(body, &mut size, &mut is_complete).await?;
+        while !is_complete && room.check(size).is_ok() {
+            let (written, received) =
+                tokio::join!(biased; self.store().write_streamed(upload, chunk), receive(body, &mut size, &mut is_complete));
+            (upload, chunk) = (written?, received?);
+        }
+        if let Err(refusal) = room.check(size) {
+            // This records the refusal for the alert.
+            return Err(self
+                .enter(move |gate, folder, pass| gate.admit(folder, &pass, key, size))
+                .await
+                .err()
+                .unwrap_or(refusal));
+        }
+        let expected = Some(key.id).filter(|_| key.kind != ObjectKind::Config);
+        let upload = self.store().finish_streamed(upload, chunk, expected).await?;
+        let commit = move |gate: &Self, folder: &dyn Folder, pass: Pass| {
+            let (store, (_, existing)) = (gate.store(), gate.admit(folder, &pass, key, size)?);
+            let stored = store.with_catalogue(gate.copy, folder, |catalogue, session| {
+                session.repeated_puts += u64::from(existing.is_some());
+                if key.kind == ObjectKind::Snapshots {
+                    (session.has_deleted, session.needed_quota) = (false, None);
+                }
+                existing.unwrap_or(Stored {
+                    key,
+                    arrived: catalogue.next_time(gate.now(), pass.terms.last_deletion),
+                    deleted: None,
+                })
+            })?;
+            if key.kind == ObjectKind::Snapshots {
+                store.note_usage(gate.copy);
+            }
+            store.commit_streamed(folder, upload, stored.name(), pass.terms.fence)
+        };
+        self.enter(commit).await
+    }
+
+    fn version(&self, folder: &dyn Folder, pass: &Pass, key: ObjectKey) -> Result<Version, StoreError> {
+        let version = self.store().with_catalogue(self.copy, folder, |catalogue, session| Version {
+            visible: catalogue.with_key(key).map(|(stored, _)| stored).filter(|stored| stored.is_visible(pass.at())).collect(),
+            repeated_puts: session.repeated_puts,
+        })?;
+        if !version.visible.is_empty() {
+            self.check_write(pass, key, |access| access == Access::Backup)?;
+        }
+        Ok(version)
+    }
+
+    pub(super) async fn begin_delete(self, key: ObjectKey) -> Result<Write, ArchiveRefusal> {
+        let version = self.enter(move |gate, folder, pass| gate.version(folder, &pass, key)).await?;
+        Ok(Write { gate: self, key, step: Step::Delete(version) })
+    }
+
+    fn delete(&self, folder: &dyn Folder, pass: &Pass, key: ObjectKey, expected: &Version) -> Result<(), StoreError> {
+        let (store, copy, version) = (self.store(), self.copy, self.version(folder, pass, key)?);
+        if version.visible.is_empty() {
+            // A killed process may have left the deletion unsynced.
+            return Ok(folder.sync()?);
+        }
+        if version != *expected {
+            return Err(Code::ServerBusy.because(format!("{key} may have been uploaded again during its deletion")).into());
+        }
+        bursar_net::point!("repository.delete.checked");
+        store.note_usage(copy);
+        if key.kind == ObjectKind::Locks {
+            store.remove_objects(copy, folder, &version.visible.into_iter().map(Stored::name).collect::<Vec<_>>())?;
+            return Ok(store.with_catalogue(copy, folder, |catalogue, session| {
+                if catalogue.of_kind(ObjectKind::Locks).next().is_none() {
+                    session.read_bytes = 0;
+                }
+            })?);
+        }
+        let renames: Vec<_> = store.with_catalogue(copy, folder, |catalogue, session| {
+            (session.has_deleted, session.needed_quota) = (true, None);
+            let deleted = catalogue.next_time(self.now(), pass.terms.last_deletion);
+            version.visible.into_iter().map(|stored| (stored.name(), catalogue.in_trash(stored, deleted).name())).collect()
+        })?;
+        store.rename_objects(copy, folder, &renames)?;
+        self.record_access(pass, None, Some(key));
+        Ok(())
+    }
+}
+
+impl Write {
+    pub(in crate::repository) async fn finish(self, body: &mut dyn Chunks) -> Result<Contents, ArchiveRefusal> {
+        let Self { gate, key, step } = self;
+        match step {
+            Step::Put { upload, room, _permit } => {
+                let stored = gate.put(key, *upload, room, body).await;
+                gate.store().sweep().await;
+                stored?;
+            }
+            Step::DiscardLock => discard(body).await?,
+            Step::Delete(version) => {
+                discard(body).await?;
+                gate.enter(move |gate, folder, pass| gate.delete(folder, &pass, key, &version)).await?;
+            }
+        }
+        Ok(Contents::without_data(0))
+    }
+}
+
+/// Collects the data for one job of the disk.
+async fn receive(body: &mut dyn Chunks, size: &mut u64, is_complete: &mut bool) -> Result<Vec<Bytes>, ArchiveRefusal> {
+    // A piece keeps the whole buffer of its connection alive, so small ones are copied.
+    const SHARED_BYTES_MIN: usize = 4 << 10;
+    let (mut chunk, mut small, end) = (Vec::new(), Vec::new(), *size + REPOSITORY_CHUNK_BYTES as u64);
+    while *size < end && !*is_complete {
+        let bytes = body.next().await?.unwrap_or_default();
+        (*size, *is_complete) = (*size + bytes.len() as u64, bytes.is_empty());
+        if bytes.len() < SHARED_BYTES_MIN {
+            small.extend_from_slice(&bytes);
+        } else {
+            chunk.extend((!small.is_empty()).then(|| Bytes::from(std::mem::take(&mut small))));
+            chunk.push(bytes);
+        }
+    }
+    chunk.extend((!small.is_empty()).then(|| Bytes::from(small)));
+    Ok(chunk)
+}
+
+async fn discard(body: &mut dyn Chunks) -> Result<(), ArchiveRefusal> {
+    let mut size = 0;
+    while let Some(bytes) = body.next().await? {
+        size += bytes.len() as u64;
+        Room::of_repetition(ObjectKind::Locks).check(size)?;
+    }
+    Ok(())
+}

@@ -1,0 +1,117 @@
+//! How much a client may add to a repository.
+//!
+//! A prune stores new packs and a new index before it deletes the old ones, so a full repository needs room beyond its quota.
+//! Packs are encrypted, and those of a prune look like those of a backup. But a prune has read what it stores again. Only a
+//! snapshot completes a backup, so snapshots never get such room.
+
+use bursar_domain::{repository::LOCKS_MAX, store_point::Quota};
+use bursar_protocol::{ArchiveRefusal, ArchiveRefusalCode as Code, OBJECT_BYTES_MAX, OBJECTS_MAX, ObjectKind};
+
+use super::Catalogue;
+
+const LOCK_BYTES_MAX: u64 = 64 << 10;
+/// The room for an index, and for the packs that a prune reads from its cache, as a fraction of the quota.
+const MARGIN_FRACTION: u64 = 10;
+const MARGIN_BYTES_MIN: u64 = 64 << 10;
+/// A repository and its trash together can take this many times the quota.
+const TRASH_FACTOR: u64 = 4;
+
+/// What the clients of a repository have recently done. It is not stored.
+#[derive(Clone, Copy, Default)]
+pub(crate) struct Session {
+    /// The bytes of packs that were read with the right to delete, since the repository last had no lock.
+    pub(super) read_bytes: u64,
+    /// Whether an object was deleted since the last snapshot arrived.
+    pub(super) has_deleted: bool,
+    /// See [`Usage::needed_quota`](bursar_domain::repository::Usage::needed_quota).
+    pub(crate) needed_quota: Option<u64>,
+    /// How often an object was put that existed already.
+    pub(super) repeated_puts: u64,
+}
+
+/// The most bytes that a new object can have, and the reason.
+#[derive(Clone, Copy)]
+pub(super) struct Room {
+    bytes: u64,
+    limit: Limit,
+}
+
+#[derive(Clone, Copy)]
+enum Limit {
+    ObjectSize,
+    Quota { used: u64, quota: u64 },
+    Trash { trash: u64, quota: u64 },
+}
+
+impl Room {
+    /// For an object that exists already.
+    pub(super) const fn of_repetition(kind: ObjectKind) -> Self {
+        Self {
+            bytes: if matches!(kind, ObjectKind::Locks) { LOCK_BYTES_MAX } else { OBJECT_BYTES_MAX },
+            limit: Limit::ObjectSize,
+        }
+    }
+
+    pub(super) fn of(catalogue: &Catalogue, session: &Session, quota: Quota, kind: ObjectKind) -> Result<Self, ArchiveRefusal> {
+        let (locks, unlimited) = (catalogue.of_kind(ObjectKind::Locks).count() as u64, Self::of_repetition(kind));
+        if kind == ObjectKind::Locks {
+            let too_many = || Code::TooManyObjects.because(format!("the repository has {LOCKS_MAX} locks. Run restic unlock"));
+            return if locks < LOCKS_MAX { Ok(unlimited) } else { Err(too_many()) };
+        }
+        let objects = catalogue.objects.len() as u64 - locks;
+        if objects >= OBJECTS_MAX - LOCKS_MAX {
+            let detail = format!("the repository and its trash have {objects} objects. Prune it, and have the trash emptied");
+            return Err(Code::TooManyObjects.because(detail));
+        }
+        let Quota::Bytes(quota) = quota else { return Ok(unlimited) };
+        let (used, trash) = (catalogue.bytes, catalogue.trash_bytes);
+        // The quota may have been lowered below what earlier backups have stored.
+        let base = if used > quota { quota.max(backed_up_bytes(catalogue)) } else { quota };
+        let margin = (base / MARGIN_FRACTION).max(MARGIN_BYTES_MIN);
+        let for_prune = base.saturating_add(session.read_bytes.min(base)).saturating_add(margin);
+        let limit = match kind {
+            ObjectKind::Snapshots => quota,
+            ObjectKind::Data if session.has_deleted => for_prune,
+            ObjectKind::Data => quota.saturating_add(session.read_bytes.min(base)),
+            ObjectKind::Config | ObjectKind::Index | ObjectKind::Keys | ObjectKind::Locks => for_prune.saturating_add(margin),
+        };
+        let with_trash = base.saturating_mul(TRASH_FACTOR).saturating_add(margin);
+        let rooms = [
+            unlimited,
+            Self { bytes: limit.saturating_sub(used), limit: Limit::Quota { used, quota } },
+            Self { bytes: with_trash.saturating_sub(used.saturating_add(trash)), limit: Limit::Trash { trash, quota } },
+        ];
+        Ok(rooms.into_iter().min_by_key(|room| room.bytes).unwrap_or(unlimited))
+    }
+
+    pub(super) fn check(self, size: u64) -> Result<(), ArchiveRefusal> {
+        Err(match self.limit {
+            _ if size <= self.bytes => return Ok(()),
+            Limit::ObjectSize => Code::ObjectTooLarge.because(format!("the object has more than {} bytes", self.bytes)),
+            Limit::Quota { used, quota } => Code::QuotaReached.because(format!(
+                "the repository uses {used} of {quota} bytes. Run restic forget --prune, or have the quota raised"
+            )),
+            Limit::Trash { trash, quota } => Code::QuotaReached.because(format!(
+                "the trash has {trash} bytes, with a quota of {quota}. Have the trash emptied, or the quota raised"
+            )),
+        })
+    }
+
+    /// The quota with which an object that does not fit would have fitted.
+    pub(super) fn needed_quota(self, size: u64) -> Option<u64> {
+        match self.limit {
+            _ if size <= self.bytes => None,
+            Limit::ObjectSize => None,
+            Limit::Quota { used, .. } => Some(used.saturating_add(size)),
+            Limit::Trash { quota, .. } => Some(quota.saturating_add((size - self.bytes).div_ceil(TRASH_FACTOR))),
+        }
+    }
+}
+
+/// The bytes that were there when the last snapshot was accepted.
+fn backed_up_bytes(catalogue: &Catalogue) -> u64 {
+    let last_snapshot = catalogue.of_kind(ObjectKind::Snapshots).map(|(stored, _)| stored.arrived).max();
+    let objects =
+        catalogue.objects.iter().filter(|(stored, _)| stored.deleted.is_none() && Some(stored.arrived) <= last_snapshot);
+    objects.map(|(_, size)| size).sum()
+}

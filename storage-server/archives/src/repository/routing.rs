@@ -1,0 +1,192 @@
+//! Takes a request to the home of its repository, and holds it while there is none.
+//!
+//! A route is only a guess, because the home decides. The guess comes from an earlier request, from the authority, or from asking
+//! the other servers of the destination.
+
+use std::{collections::BTreeMap, sync::Mutex, time::Duration};
+
+use async_trait::async_trait;
+use bursar_domain::{RepositoryName, ServerId};
+use bursar_protocol::{ArchiveRefusal, ArchiveRefusalCode as Code, RepositoryOperation, RepositoryRequest};
+use bytes::Bytes;
+use futures_util::{StreamExt, stream};
+use tokio::{
+    sync::Semaphore,
+    time::{Instant, sleep, timeout},
+};
+use tracing::debug;
+
+use super::{Chunks, Contents, NoChunks, Repositories, home::Begun};
+use crate::store::lock;
+
+/// restic waits that long without a message. It gives up at once if its first request gets an error.
+const HOLD_TIMEOUT: Duration = Duration::from_secs(120);
+const RETRY_DELAY_MIN: Duration = Duration::from_millis(20);
+const RETRY_DELAY_MAX: Duration = Duration::from_secs(1);
+/// The minimum time between two searches for the home of one repository, and between two that ask all servers.
+const SEARCH_INTERVAL: Duration = Duration::from_millis(200);
+const PEER_SEARCH_INTERVAL: Duration = Duration::from_secs(2);
+const AUTHORITY_TIMEOUT: Duration = Duration::from_secs(1);
+const PEER_TIMEOUT: Duration = Duration::from_secs(3);
+/// Concurrent searches among the servers, and the servers that each asks at a time.
+const PEER_SEARCHES_MAX: usize = 4;
+const ASKED_PEERS_MAX: usize = 8;
+const ROUTES_MAX: usize = 10_000;
+/// An upload up to this size is kept, so that it can be sent again. That covers locks and snapshots.
+const REPLAYED_BYTES_MAX: usize = 32 << 10;
+
+pub(super) struct Routes {
+    known: Mutex<BTreeMap<RepositoryName, Route>>,
+    /// Queries share a connection with the reports of the server, and must not crowd them out.
+    authority: Semaphore,
+    peer_searches: Semaphore,
+}
+
+#[derive(Clone, Copy, Default)]
+struct Route {
+    server: Option<ServerId>,
+    searched_at: Option<Instant>,
+    peers_asked_at: Option<Instant>,
+}
+
+impl Default for Routes {
+    fn default() -> Self {
+        Self { known: Mutex::default(), authority: Semaphore::new(1), peer_searches: Semaphore::new(PEER_SEARCHES_MAX) }
+    }
+}
+
+impl Routes {
+    fn with<T>(&self, repository: RepositoryName, change: impl FnOnce(&mut Route) -> T) -> T {
+        let mut known = lock(&self.known);
+        if known.len() >= ROUTES_MAX && !known.contains_key(&repository) {
+            known.pop_first();
+        }
+        change(known.entry(repository).or_default())
+    }
+}
+
+/// Whether the interval has passed since `last`, which then becomes now.
+fn take_turn(last: &mut Option<Instant>, interval: Duration) -> bool {
+    let is_due = last.is_none_or(|last| last.elapsed() >= interval);
+    if is_due {
+        *last = Some(Instant::now());
+    }
+    is_due
+}
+
+/// Whether another attempt, or another server, can succeed.
+const fn is_temporary(code: Code) -> bool {
+    matches!(code, Code::ArchiveMoving | Code::ArchiveNotHere | Code::StorePointOffline | Code::ServerBusy)
+}
+
+impl Repositories {
+    /// Carries out a request, here or at the home. `body` has the data of a put. For a deletion, it must end only while the client
+    /// is still waiting.
+    pub async fn execute(&self, request: &RepositoryRequest, body: &mut dyn Chunks) -> Result<Contents, ArchiveRefusal> {
+        let (deadline, mut delay) = (Instant::now() + HOLD_TIMEOUT, RETRY_DELAY_MIN);
+        let mut body = Replay { body, received: Some(Vec::new()), sent: 0 };
+        for attempt in 0.. {
+            let server = self.0.routes.with(request.repository, |route| route.server).unwrap_or(self.0.server);
+            let refusal = match self.attempt(server, attempt, request, &mut body).await {
+                Err(refusal) if is_temporary(refusal.code) && body.rewind() && Instant::now() < deadline => refusal,
+                done => return done,
+            };
+            debug!(repository = %request.repository, %server, detail = refusal.detail, "holding a request");
+            self.search(request, server, attempt).await?;
+            if attempt > 0 {
+                sleep(delay).await;
+                delay = (delay * 2).min(RETRY_DELAY_MAX);
+            }
+        }
+        unreachable!("the deadline ends the attempts")
+    }
+
+    async fn attempt(
+        &self,
+        server: ServerId,
+        attempt: usize,
+        request: &RepositoryRequest,
+        body: &mut dyn Chunks,
+    ) -> Result<Contents, ArchiveRefusal> {
+        if server != self.0.server {
+            return self.forward(server, attempt, request, body).await;
+        }
+        match self.begin(request).await? {
+            Begun::Done(contents) => Ok(contents),
+            Begun::Write(write) => write.finish(body).await,
+        }
+    }
+
+    /// Looks for a better route than `failed`, unless another request has just done that.
+    async fn search(&self, request: &RepositoryRequest, failed: ServerId, attempt: usize) -> Result<(), ArchiveRefusal> {
+        let (routes, repository) = (&self.0.routes, request.repository);
+        let is_due =
+            |route: &mut Route| route.server.unwrap_or(failed) == failed && take_turn(&mut route.searched_at, SEARCH_INTERVAL);
+        if !routes.with(repository, is_due) {
+            return Ok(());
+        }
+        let ask_authority = async {
+            let _permit = routes.authority.acquire().await;
+            self.0.host.find_home(repository).await
+        };
+        let found = match timeout(AUTHORITY_TIMEOUT, ask_authority).await {
+            Ok(Ok(None)) => return Err(Code::TicketInvalid.because("the repository was deleted or is lost")),
+            Ok(Ok(home)) => home,
+            _ if routes.with(repository, |route| take_turn(&mut route.peers_asked_at, PEER_SEARCH_INTERVAL)) => {
+                self.ask_servers(request, attempt).await
+            }
+            _ => None,
+        };
+        routes.with(repository, |route| route.server = found.or(route.server));
+        Ok(())
+    }
+
+    /// The server that accepts the request, or finally refuses it.
+    async fn ask_servers(&self, request: &RepositoryRequest, attempt: usize) -> Option<ServerId> {
+        let _permit = self.0.routes.peer_searches.try_acquire().ok()?;
+        let check = &RepositoryRequest { operation: RepositoryOperation::Check, ..request.clone() };
+        let ask = |server| async move {
+            let response = timeout(PEER_TIMEOUT, self.attempt(server, attempt, check, &mut NoChunks)).await.ok()?;
+            response.map_or_else(|refusal| !is_temporary(refusal.code), |_| true).then_some(server)
+        };
+        let servers: Vec<_> = [self.0.server].into_iter().chain(self.0.host.peers()).map(ask).collect();
+        let mut responses = stream::iter(servers).buffer_unordered(ASKED_PEERS_MAX);
+        loop {
+            if let Some(home) = responses.next().await? {
+                return Some(home);
+            }
+        }
+    }
+}
+
+/// The data of a request, which can start again while it is small.
+struct Replay<'b> {
+    body: &'b mut dyn Chunks,
+    /// `None` once it is too large.
+    received: Option<Vec<u8>>,
+    /// How much of `received` this attempt has got.
+    sent: usize,
+}
+
+impl Replay<'_> {
+    const fn rewind(&mut self) -> bool {
+        self.sent = 0;
+        self.received.is_some()
+    }
+}
+
+#[async_trait]
+impl Chunks for Replay<'_> {
+    async fn next(&mut self) -> Result<Option<Bytes>, ArchiveRefusal> {
+        if let Some(received) = self.received.as_ref().filter(|received| self.sent < received.len()) {
+            self.sent = received.len();
+            return Ok(Some(Bytes::copy_from_slice(received)));
+        }
+        let chunk = self.body.next().await?;
+        let bytes = chunk.as_deref().unwrap_or_default();
+        self.sent += bytes.len();
+        self.received.take_if(|_| self.sent > REPLAYED_BYTES_MAX);
+        self.received.iter_mut().for_each(|received| received.extend_from_slice(bytes));
+        Ok(chunk)
+    }
+}

@@ -1,0 +1,56 @@
+//! The name under which a copy stores an object of a repository.
+//!
+//! ```text
+//! data.<ID>.<arrived>              an object; the configuration has no ID
+//! data.<ID>.<arrived>.<deleted>    the same object in the trash
+//! ```
+//!
+//! Both times are in milliseconds since 1970. As parts of the name, they survive moves, merges and plain copies of the directory.
+
+use std::fmt::Write;
+
+use bursar_domain::Timestamp;
+use bursar_protocol::{ObjectKey, ObjectKind, ObjectName};
+
+/// One period in which a repository had an object.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) struct Stored {
+    pub(crate) key: ObjectKey,
+    pub(crate) arrived: Timestamp,
+    pub(crate) deleted: Option<Timestamp>,
+}
+
+impl Stored {
+    /// `None` unless the name is exactly as [`name`](Self::name) writes it.
+    pub(crate) fn parse(name: &ObjectName) -> Option<Self> {
+        let mut parts = name.as_str().split('.');
+        let key = match parts.next()? {
+            "config" => ObjectKey::CONFIG,
+            kind => ObjectKey::parse(kind, parts.next()?)?,
+        };
+        let time = |digits: &str| digits.parse().ok().filter(|_| !digits.starts_with('0')).map(Timestamp);
+        let arrived = time(parts.next()?)?;
+        let deleted = parts.next().map_or(Some(None), |digits| time(digits).map(Some))?;
+        parts.next().is_none().then_some(Self { key, arrived, deleted })
+    }
+
+    pub(crate) fn name(self) -> ObjectName {
+        let mut name = self.key.to_string().replace('/', ".");
+        for time in [self.arrived].into_iter().chain(self.deleted) {
+            write!(name, ".{}", time.0).expect("a string takes any text");
+        }
+        ObjectName::parse(&name).expect("it has at most 116 letters, digits and dots")
+    }
+
+    pub(crate) const fn kind(self) -> ObjectKind {
+        self.key.kind
+    }
+
+    /// Whether the repository has it at a time in the past, or else now.
+    pub(crate) fn is_visible(self, at: Option<Timestamp>) -> bool {
+        match at {
+            None => self.deleted.is_none(),
+            Some(at) => self.kind() != ObjectKind::Locks && self.arrived <= at && self.deleted.is_none_or(|deleted| deleted > at),
+        }
+    }
+}

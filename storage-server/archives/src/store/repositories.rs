@@ -1,0 +1,167 @@
+//! What repositories need from the store: their catalogues, and changes of many names at once.
+//!
+//! Functions with a `folder` block, and need the lock of the copy.
+
+use std::{collections::BTreeSet, io};
+
+use bursar_domain::archive::CopyId;
+use bursar_net::Folder;
+use bursar_protocol::ObjectName;
+
+use super::{ArchiveStore, inventories::Durability};
+use crate::{
+    inventory::{Change, Entry},
+    layout::{OBJECT, file_name, if_found},
+    object::read_entry,
+    repository::{Catalogue, Session, Stored},
+};
+
+impl ArchiveStore {
+    pub(crate) fn with_catalogue<T>(
+        &self,
+        copy: CopyId,
+        folder: &dyn Folder,
+        work: impl FnOnce(&mut Catalogue, &mut Session) -> T,
+    ) -> io::Result<T> {
+        let (mut work, mut loaded) = (Some(work), None);
+        loop {
+            let value = self.account(|accounts| {
+                let (catalogue, session) = accounts.repository(copy, loaded.take())?;
+                Some(work.take()?(catalogue, session))
+            });
+            match value {
+                Some(value) => return Ok(value),
+                None => loaded = Some(Catalogue::of(&self.audit(copy, folder)?)),
+            }
+        }
+    }
+
+    /// The usage of a repository may have changed.
+    pub fn note_usage(&self, copy: CopyId) {
+        self.account(|accounts| accounts.changed_usage.insert(copy));
+        self.0.usage_changed.notify_one();
+    }
+
+    /// Waits for repositories whose usage may have changed since the last call. Cancel safe.
+    pub async fn changed_usage(&self) -> BTreeSet<CopyId> {
+        loop {
+            let changed = self.account(|accounts| std::mem::take(&mut accounts.changed_usage));
+            if !changed.is_empty() {
+                return changed;
+            }
+            self.0.usage_changed.notified().await;
+        }
+    }
+
+    /// Gives objects new names, which must be free. One whose file has vanished is dropped if it moves to the trash: its owner
+    /// accepts the loss.
+    pub(crate) fn rename_objects(
+        &self,
+        copy: CopyId,
+        folder: &dyn Folder,
+        renames: &[(ObjectName, ObjectName)],
+    ) -> io::Result<()> {
+        let mut objects = Vec::new();
+        for (from, to) in renames {
+            let (found, damaged) = (read_entry(folder, from)?, self.entry_of(copy, folder, from)?);
+            objects.extend(damaged.or(found).map(|entry| (from, to, entry, found.is_some(), damaged.is_some())));
+        }
+        let is_kept = |to: &ObjectName, has_file: bool| has_file || Stored::parse(to).is_some_and(|to| to.deleted.is_none());
+        // A crash before the last step leaves files without entries, under either name. An audit adds those.
+        let vanished = objects.iter().filter(|(_, to, _, has_file, _)| !has_file && is_kept(to, false));
+        let mut changes: Vec<_> = vanished.map(|(_, to, entry, ..)| Change::Put((*to).clone(), *entry)).collect();
+        changes.extend(objects.iter().map(|(from, ..)| Change::Delete((*from).clone())));
+        let files = objects.iter().filter(|(.., has_file, _)| *has_file);
+        let files: Vec<_> = files.map(|(from, to, ..)| (file_name(OBJECT, from), file_name(OBJECT, to))).collect();
+        self.record_all(copy, folder, changes)
+            .and_then(|()| rename_files(folder, &files))
+            .inspect_err(|_| self.distrust(copy))?;
+        let mut has_damage = false;
+        for (from, to, entry, has_file, is_damaged) in objects {
+            self.count(copy, folder, from, Some(entry), None);
+            if is_kept(to, has_file) {
+                let _added_by_the_next_audit = self.record(copy, folder, Change::Put(to.clone(), entry), Durability::Eventual);
+                self.count(copy, folder, to, None, Some(entry));
+                if is_damaged {
+                    has_damage = true;
+                    self.mark_damaged(copy, folder, to.clone());
+                }
+            }
+        }
+        if has_damage {
+            return self.audit(copy, folder).map(drop);
+        }
+        self.audit_if_due(copy, folder);
+        Ok(())
+    }
+
+    /// Removes objects for good, as far as they exist.
+    pub(crate) fn remove_objects(&self, copy: CopyId, folder: &dyn Folder, names: &[ObjectName]) -> io::Result<()> {
+        let mut objects = Vec::new();
+        for name in names {
+            objects.extend(self.entry_of(copy, folder, name)?.or(read_entry(folder, name)?).map(|entry| (name, entry)));
+        }
+        let remove = || {
+            self.record_all(copy, folder, objects.iter().map(|(name, _)| Change::Delete((*name).clone())).collect())?;
+            objects.iter().try_for_each(|(name, _)| if_found(folder.remove(&file_name(OBJECT, name))).map(drop))?;
+            folder.sync()
+        };
+        remove().inspect_err(|_| self.distrust(copy))?;
+        objects.into_iter().for_each(|(name, entry)| self.count(copy, folder, name, Some(entry), None));
+        self.audit_if_due(copy, folder);
+        Ok(())
+    }
+
+    /// The entry of an object that is damaged, or whose file has vanished.
+    fn entry_of(&self, copy: CopyId, folder: &dyn Folder, name: &ObjectName) -> io::Result<Option<Entry>> {
+        if self.is_damaged(copy, name) || read_entry(folder, name)?.is_none() {
+            self.vanished(copy, folder, name)
+        } else {
+            Ok(None)
+        }
+    }
+
+    /// Makes all changes durable with one sync.
+    fn record_all(&self, copy: CopyId, folder: &dyn Folder, changes: Vec<Change>) -> io::Result<()> {
+        let count = changes.len();
+        changes.into_iter().enumerate().try_for_each(|(index, change)| {
+            self.record(copy, folder, change, if index + 1 == count { Durability::Immediate } else { Durability::Eventual })
+        })
+    }
+
+    /// A change has failed halfway, so the copy is audited before its next use.
+    fn distrust(&self, copy: CopyId) {
+        self.account(|accounts| accounts.change(copy, |account| account.is_audited = false));
+    }
+
+    /// The present names of objects that a repository has moved to its trash, or back, since another copy got them.
+    pub(super) fn current_names(
+        &self,
+        copy: CopyId,
+        folder: &dyn Folder,
+        mut names: Vec<ObjectName>,
+    ) -> io::Result<Vec<ObjectName>> {
+        if !names.iter().any(|name| Stored::parse(name).is_some()) {
+            return Ok(names);
+        }
+        self.with_catalogue(copy, folder, |catalogue, _| {
+            for name in &mut names {
+                let Some(former) = Stored::parse(name) else { continue };
+                if let Some((current, _)) = catalogue.with_key(former.key).find(|(current, _)| current.arrived == former.arrived)
+                {
+                    *name = current.name();
+                }
+            }
+            names
+        })
+    }
+}
+
+/// Renames files durably. After an error, it undoes the renames as far as it can.
+fn rename_files(folder: &dyn Folder, files: &[(String, String)]) -> io::Result<()> {
+    let mut renamed = 0;
+    let all = files.iter().try_for_each(|(from, to)| folder.rename_new(from, to).map(|()| renamed += 1));
+    bursar_net::point!("repository.objects.renamed");
+    all.and_then(|()| folder.sync())
+        .inspect_err(|_| files[..renamed].iter().for_each(|(from, to)| drop(folder.rename_new(to, from))))
+}

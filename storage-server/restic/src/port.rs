@@ -1,0 +1,129 @@
+//! Serves HTTP on a port that also speaks the framed protocol, so that operators have no further port to open.
+
+use std::{
+    convert::Infallible,
+    net::SocketAddr,
+    sync::{Arc, Mutex, PoisonError},
+    time::Duration,
+};
+
+use async_trait::async_trait;
+use bursar_archives::Repositories;
+use bursar_domain::RepositoryName;
+use bursar_net::{Activity, Connection, ConnectionHandler, PeerPort};
+use bursar_protocol::{ArchiveRefusal, ArchiveRefusalCode as Code, RepositoryRequest, RepositorySecret};
+use hyper::{Request, Response, body::Incoming, server::conn::http1, service::service_fn};
+use hyper_util::rt::{TokioIo, TokioTimer};
+use tokio::{
+    io::{AsyncBufReadExt, BufReader},
+    time::timeout_at,
+};
+use tracing::{debug, info};
+
+use crate::{
+    body::{RequestBody, ResponseBody},
+    request, response,
+};
+
+/// Longer than restic keeps an idle connection, so that the client is the one that closes it.
+const IDLE_TIMEOUT: Duration = Duration::from_secs(120);
+/// For the head of a request, and for each direction of a connection.
+const BUFFER_BYTES_MAX: usize = 64 << 10;
+/// How much of a refused upload is read. A client that is still sending would see a reset instead of the refusal.
+const DISCARDED_BYTES_MAX: u64 = 256 << 20;
+const DISCARDED_BYTES_MAX_UNSIGNED: u64 = 64 << 10;
+
+pub struct SharedPort {
+    pub frames: PeerPort,
+    pub repositories: Repositories,
+}
+
+#[async_trait]
+impl ConnectionHandler for SharedPort {
+    async fn serve(&self, connection: Connection) {
+        // Reads pass through an empty buffer that is smaller than they are.
+        let mut stream = BufReader::with_capacity(1, connection.stream);
+        let Ok(Ok(first)) = timeout_at(connection.handshake_deadline, stream.fill_buf()).await else {
+            return connection.meter.count_failed_handshake();
+        };
+        // A request begins with its method, and a hello with the high byte of a short length.
+        let is_http = first.first().is_some_and(u8::is_ascii_alphabetic);
+        let connection = Connection { stream: Box::new(stream), ..connection };
+        if is_http { self.serve_http(connection).await } else { self.frames.serve(connection).await }
+    }
+}
+
+impl SharedPort {
+    async fn serve_http(&self, connection: Connection) {
+        let Connection { stream, remote, shutdown, activity, .. } = connection;
+        let client = Arc::new(Client { repositories: self.repositories.clone(), remote, activity, signed: Mutex::default() });
+        let service = service_fn(move |request| {
+            let client = Arc::clone(&client);
+            async move { Ok::<_, Infallible>(client.respond(request).await) }
+        });
+        // Without half-close, a request is dropped when its client disconnects. Deletions rely on that.
+        let http = http1::Builder::new()
+            .half_close(false)
+            .timer(TokioTimer::new())
+            .header_read_timeout(IDLE_TIMEOUT)
+            .max_buf_size(BUFFER_BYTES_MAX)
+            .auto_date_header(false)
+            .serve_connection(TokioIo::new(stream), service);
+        tokio::select! {
+            biased;
+            () = shutdown.requested() => {}
+            served = http => if let Err(error) = served {
+                debug!(%remote, %error, "restic connection failed");
+            },
+        }
+    }
+}
+
+/// The other end of one connection.
+struct Client {
+    repositories: Repositories,
+    remote: SocketAddr,
+    activity: Activity,
+    /// The last credential with a valid signature, so that it is verified once.
+    signed: Mutex<Option<(RepositoryName, RepositorySecret)>>,
+}
+
+impl Client {
+    async fn respond(&self, request: Request<Incoming>) -> Response<ResponseBody> {
+        let (head, body) = request.into_parts();
+        let mut body = RequestBody::new(body);
+        let parsed = request::parse(&head, body.size());
+        let signed = parsed.and_then(|parsed| Ok(self.check_signature(&parsed.request).map(|()| parsed)?));
+        let parsed = match signed {
+            Ok(parsed) => parsed,
+            Err(refused) => {
+                body.discard(DISCARDED_BYTES_MAX_UNSIGNED).await;
+                return response::refusal(&refused);
+            }
+        };
+        // Only now can the connection no longer be evicted.
+        let work = self.activity.work();
+        let executed = self.repositories.execute(&parsed.request, &mut body).await;
+        body.discard(DISCARDED_BYTES_MAX).await;
+        match executed {
+            Ok(contents) => response::success(&parsed, contents, work),
+            Err(refusal) => {
+                if refusal.code != Code::ObjectNotFound {
+                    let (remote, repository, code) = (self.remote, parsed.request.repository, refusal.code.name());
+                    info!(%remote, %repository, code, detail = refusal.detail, "restic request refused");
+                }
+                response::refusal(&refusal.into())
+            }
+        }
+    }
+
+    fn check_signature(&self, request: &RepositoryRequest) -> Result<(), ArchiveRefusal> {
+        let credential = Some((request.repository, request.secret.clone()));
+        let mut signed = self.signed.lock().unwrap_or_else(PoisonError::into_inner);
+        if *signed != credential {
+            self.repositories.check_signature(request.repository, &request.secret)?;
+            *signed = credential;
+        }
+        Ok(())
+    }
+}
