@@ -50,6 +50,7 @@ mod recovery;
 mod recovery_interrupted;
 mod released;
 mod remedies;
+mod restic;
 mod retention;
 mod servers_replaced;
 mod service_start;

@@ -1,7 +1,7 @@
 //! Specimens of repositories: one value for every variant.
 
 use bursar_domain::{
-    Event, RepositoryName,
+    Event, Record, RepositoryName,
     alert::Severity,
     archive,
     encoding::{DecodeError, decode, encode},
@@ -52,7 +52,13 @@ pub(super) fn variants() -> Vec<Specimen> {
         "empty_trash": EmptyTrash => EmptyTrash,
         "purge_without_delay": PurgeWithoutDelay => PurgeWithoutDelay,
     };
-    let accesses = family! { "credential_access": Access => Credential, credential, |credential| &credential.access;
+    fn access(record: &Record) -> &Access {
+        let Event::Archive(archive::Event::Repository { event, .. }) = &record.event else { panic!("another event") };
+        let repository::Event::CredentialIssued { credential } = event else { panic!("another event") };
+        &credential.access
+    }
+    let issued = |access| super::record(event(repository::Event::CredentialIssued { credential: credential(access) }));
+    let accesses = family! { "credential_access": Access => Record, issued, access;
         "backup": Access::Backup => Access::Backup,
         "append": Access::Append => Access::Append,
         "restore": Access::Restore => Access::Restore,

@@ -175,11 +175,10 @@ async fn stalled_uploads_are_limited_and_time_out() {
     for number in 0..8 {
         pending.push(server.begin_put(&format!("a{number}"), 10).await);
     }
-    assert_eq!(code(server.put("b", 10).await), Code::ServerBusy);
-    let is_clean = async || (server.disk.names(&HOME.copy.to_string()) == ["inventory"]).then_some(());
-    until(TIMEOUT, "the uploads are removed", is_clean).await;
-    assert!(began.elapsed() >= Duration::from_secs(60));
     server.put("b", 10).await.unwrap();
+    assert!(began.elapsed() >= Duration::from_secs(60), "it waits until a stalled upload has timed out");
+    let is_clean = async || (server.disk.names(&HOME.copy.to_string()) == ["inventory", "object.b"]).then_some(());
+    until(TIMEOUT, "the stalled uploads are removed", is_clean).await;
     assert_eq!(server.disk.store.used_bytes(), 10);
 }
 
