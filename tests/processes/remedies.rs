@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use bursar_domain::{
-    ArchiveId, AuthorityNodeId, ChannelId, DestinationId, DeviceGroupId, ObjectRef, ServerId, StorePointId, UpgradeId,
+    ArchiveId, AuthorityNodeId, ChannelId, DestinationId, DeviceGroupId, DeviceId, ObjectRef, ServerId, StorePointId, UpgradeId,
     alert::Kind,
 };
 use serde_json::json;
@@ -17,12 +17,16 @@ use crate::support::{
 };
 
 /// Commands that need a situation which this fleet is not in, and how they say so. The tests of upgrades, replaced
-/// servers and adoption run them in that situation.
+/// servers, adoption and restic run them in that situation.
 const NOT_APPLICABLE: &[(&str, &str)] = &[
     ("bursar upgrade exclude", "No upgrade is in progress"),
     ("bursar upgrade", "Not found: upgrade"),
     ("bursar release download", "Not found: release"),
     ("bursar store-point attach", "must be the directory of a former store point"),
+    ("bursar archive quota", "not a restic repository"),
+    ("bursar archive rollback", "not a restic repository"),
+    ("bursar archive accept-deletions", "not a restic repository"),
+    ("bursar archive empty-trash", "not a restic repository"),
     ("bursar server replace", "connection string"),
 ];
 
@@ -44,12 +48,13 @@ async fn commands_of_all_remedies_run() {
     ));
 
     // Each placeholder gets the first object of its kind, as if that were the subject of the alert or one of its parents.
-    let objects: [ObjectRef; 8] = [
+    let objects: [ObjectRef; 9] = [
         ArchiveId(1).into(),
         AuthorityNodeId(1).into(),
         ChannelId(1).into(),
         DestinationId(1).into(),
         DeviceGroupId(1).into(),
+        DeviceId(1).into(),
         ServerId(1).into(),
         StorePointId(1).into(),
         UpgradeId(1).into(),
@@ -65,6 +70,8 @@ async fn commands_of_all_remedies_run() {
             "KEY" => "backup.key".into(),
             "DIRECTORY" => server.dir.display().to_string(),
             "PATH" => "$PWD/path".into(),
+            "SIZE" => "1GB".into(),
+            "TIME" => "1s".into(),
             "PERCENT" => "7".into(),
             "NAME" | "TEXT" => "new".into(),
             _ => word.into(),

@@ -76,6 +76,9 @@ async fn rollback_undoes_the_deletion_of_everything() {
     laptop.restic("laptop", "forget latest --prune");
     until("the trash is held", async || laptop.until_in_force().await.repository?.trash_held.then_some(())).await;
 
+    for command in ["accept-deletions laptop", "empty-trash laptop", "quota laptop 1GB"] {
+        laptop.shell.output_of(&format!("bursar archive {command} --dry-run"));
+    }
     laptop.shell.output_of(&format!("bursar archive rollback 1 --to {} --yes --wait", before.trim()));
     assert!(!laptop.shell.run(&Laptop::command("laptop", "snapshots")).status.success(), "the credential is revoked");
     laptop.shell.output_of("bursar credential add laptop --out renewed");

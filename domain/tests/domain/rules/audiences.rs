@@ -24,7 +24,8 @@ fn servers_read_only_events_that_concern_them() {
         "move.planned" | "move.verified" | "move.switched" | "move.ended" => Audience::Destination(DESTINATION),
         "move.cleanup_requested" | "move.cleaned" | "server.device_address_reported" => Audience::Server(SERVER),
         "archive.audited" | "move.released" | "store_point.attached" => Audience::Server(SERVER),
-        "archive.adopted" => Audience::Destination(DESTINATION),
+        "archive.terms_issued" | "archive.terms_stored" => Audience::Server(SERVER),
+        "archive.adopted" | "destination.restic_settings_set" => Audience::Destination(DESTINATION),
         _ => Audience::Administrators,
     };
     for specimen in specimens::events() {

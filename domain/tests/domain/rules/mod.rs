@@ -65,6 +65,7 @@ fn every_event_and_rejection_has_a_case() {
         operations::CASES,
         preconditions::CASES,
         releases::CASES,
+        repositories::CASES,
         retention::CASES,
         servers::CASES,
         sites::CASES,

@@ -226,6 +226,14 @@ impl When {
         Success { given, reply }
     }
 
+    /// Expects success with events of these kinds, in this order. Events of alerts are left out of the comparison.
+    pub fn then_kinds(self, kinds: &[&str]) -> Success {
+        let events = self.decide().events;
+        let found: Vec<_> = events.iter().map(Event::kind).filter(|kind| !kind.starts_with("alert.")).collect();
+        assert_eq!(found, kinds);
+        self.then(events)
+    }
+
     /// Expects the stored outcome of an earlier, equal request, without events.
     pub fn repeats(self, reply: Reply, revision: Revision) -> Given {
         let decision = self.decide();

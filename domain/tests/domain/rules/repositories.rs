@@ -1,16 +1,20 @@
 //! Credentials, the trash and the alerts of restic repositories.
 
 use bursar_domain::{
-    ArchiveId, Rejection, StorePointId, Timestamp,
+    ArchiveId, DeviceGroupId, Rejection, ServerId, StorePointId, Timestamp,
     alert::Severity,
-    archive::{self, DAY_MS, Policy, Status},
+    archive::{self, DAY_MS, Policy, Report, Status},
     archive_move::Stage,
-    destination, device, invariants,
-    repository::{self, Access, Command, DestinationSettings, Holder, Usage},
+    destination, device, device_group, invariants,
+    repository::{self, Access, BackupPolicy, Command, DestinationSettings, Holder, Receipt, Usage},
+    store_point::Quota,
 };
 use bursar_testing::{ADMINISTRATOR, Fleet};
 
-use super::archives::restore;
+use super::{
+    archives::{an_archive, restore, when, when_reported},
+    notation::{When, rules},
+};
 
 const ARCHIVE: ArchiveId = ArchiveId(1);
 const HOME: StorePointId = StorePointId(1);
@@ -142,4 +146,79 @@ fn device_that_never_backs_up_is_overdue_until_its_first_snapshot() {
     }
     fleet.report_usage(ARCHIVE, Usage { snapshots: 1, last_snapshot: Some(fleet.now), ..Usage::EMPTY });
     assert_eq!(fleet.repository(ARCHIVE).overdue, None);
+}
+
+fn when_ordered(fleet: &Fleet, command: Command) -> When {
+    when(fleet, ADMINISTRATOR, Fleet::on_repository(ARCHIVE, command))
+}
+
+rules! {
+    fn first_credential_adds_the_device_and_its_repository() {
+        let fleet = Fleet::new(1, 1);
+        let holder = Holder::NewDevice { guid: "5f0c".into(), name: "ann".into(), group: Some(DeviceGroupId(1)) };
+        when(&fleet, ADMINISTRATOR, fleet.issuance(holder.clone(), HOME, Access::Restore)).refused("no_repository");
+        when(&fleet, ADMINISTRATOR, fleet.issuance(holder, HOME, Access::Backup)).then_kinds(&[
+            "device.added",
+            "cluster.ticket_key_set",
+            "archive.placed",
+            "archive.repository_opened",
+            "archive.credential_issued",
+        ]);
+    }
+
+    fn other_archives_have_no_trash() {
+        when_ordered(&an_archive(), Command::EmptyTrash).refused("wrong_format");
+    }
+
+    fn settings_are_recorded() {
+        let fleet = a_repository();
+        when_ordered(&fleet, Command::SetQuota { quota: Some(Quota::Bytes(1)) })
+            .then_kinds(&["archive.quota_set", "archive.terms_issued"]);
+        let policy = BackupPolicy { warning_seconds: 1, ..BackupPolicy::default() };
+        when(&fleet, ADMINISTRATOR, device_group::Command::SetBackupPolicy { group: DeviceGroupId(1), policy })
+            .then_kinds(&["device_group.backup_policy_set"]);
+        let settings = DestinationSettings { trash_seconds: 1, ..DestinationSettings::default() };
+        when(&fleet, ADMINISTRATOR, destination::Command::SetResticSettings { destination: Fleet::DESTINATION, settings })
+            .then_kinds(&["destination.restic_settings_set"]);
+    }
+
+    fn rollback_ends_with_the_receipt_of_the_home() {
+        let mut fleet = a_repository();
+        when_ordered(&fleet, Command::RollBack { to: fleet.now.plus_ms(1) }).refused("outside_trash");
+        let rollback = Command::RollBack { to: fleet.now };
+        when_ordered(&fleet, rollback)
+            .then_kinds(&["archive.credentials_revoked", "archive.rollback_requested", "archive.terms_issued"]);
+        fleet.run(ADMINISTRATOR, Fleet::on_repository(ARCHIVE, rollback));
+        when_ordered(&fleet, Command::EmptyTrash).refused("rollback_running");
+        let terms = fleet.repository(ARCHIVE).terms.clone().expect("terms");
+        let (copy, issued, trash_horizon) = (terms.home.copy, terms.issued, terms.trash_horizon);
+        let receipt = Receipt { copy, issued, credentials: Vec::new(), trash_horizon, last_deletion: fleet.now };
+        when_reported(&fleet, ServerId(1), [Report::TermsStored(receipt)])
+            .then_kinds(&["archive.terms_stored", "archive.rolled_back", "archive.terms_issued"]);
+    }
+
+    fn operator_decides_on_a_held_trash() {
+        let mut fleet = a_repository();
+        let usage = Usage { last_deletion: Some(fleet.now), mass_deletion: Some(fleet.now), ..Usage::EMPTY };
+        when_reported(&fleet, ServerId(1), [Report::Usage { copy: fleet.archive(ARCHIVE).home.copy, usage }])
+            .then_kinds(&["archive.usage_measured", "archive.trash_held"]);
+        fleet.report_usage(ARCHIVE, usage);
+        when_ordered(&fleet, Command::AcceptDeletions).then_kinds(&["archive.deletions_accepted", "archive.terms_issued"]);
+        when_ordered(&fleet, Command::EmptyTrash).then_kinds(&["archive.trash_emptied", "archive.terms_issued"]);
+    }
+
+    fn review_records_what_time_has_caused() {
+        let mut fleet = a_repository();
+        delete(&mut fleet, Timestamp(1_000), false);
+        fleet.wait_ms(31 * DAY_MS);
+        when(&fleet, Fleet::LEADER, archive::Command::Review { archives: vec![ARCHIVE], at: fleet.now })
+            .then_kinds(&["archive.trash_expired", "archive.overdue_changed", "archive.terms_issued"]);
+    }
+
+    fn override_of_the_delay_is_recorded() {
+        let mut fleet = a_repository();
+        fleet.run(ADMINISTRATOR, device::Command::Deactivate { device: fleet.archive(ARCHIVE).device });
+        when(&fleet, ADMINISTRATOR, archive::Command::Purge { archive: ARCHIVE }).refused("trash_delay");
+        when_ordered(&fleet, Command::PurgeWithoutDelay).then_kinds(&["archive.delay_overridden", "archive.deletion_requested"]);
+    }
 }
