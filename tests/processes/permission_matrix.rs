@@ -240,6 +240,7 @@ impl Route {
         match self.to_string().as_str() {
             "POST archives" => Some("storage.store_point.read"),
             "POST archives/{id}/tickets" => Some("cpd.restore"),
+            "PUT destinations/{id}/restic" => Some("storage.archive.purge"),
             "POST drains" => Some("storage.store_point.drain"),
             "POST drains/{id}/cancel" => Some("storage.store_point.activate"),
             "POST store-points/{id}/adopt" | "POST servers/{id}/store-points/attach" => Some("storage.archive.purge"),
@@ -273,6 +274,8 @@ impl Route {
             "PUT destinations/{id}/archive-policy" => {
                 json!({ "cold_days": 1, "expired_days": 1, "cleanup_delay_seconds": 1, "move_timeout_seconds": 1 })
             }
+            "POST archives/{id}/rollback" => json!({ "to": "2020-01-01T00:00:00Z" }),
+            "PUT destinations/{id}/restic" => json!({ "trash_seconds": 1 }),
             "POST cluster/backups" => json!({ "revision": "1-1", "location": "a file" }),
             "POST cluster/certificates/renew" => json!({ "all": true }),
             "PUT cluster/leader-sites" => json!({ "sites": [] }),
