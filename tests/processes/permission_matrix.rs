@@ -395,7 +395,7 @@ impl Objects {
         }
         let number = self.numbers.get(collection).unwrap_or_else(|| panic!("the test has no object for {route}"));
         let (_, rest) = route.path.split_once('}').expect("the name of a parameter ends");
-        format!("{collection}/{number}{}", rest.replace("{name}", &self.file))
+        format!("{collection}/{number}{}", rest.replace("{name}", &self.file).replace("{credential}", "1"))
     }
 }
 
