@@ -20,9 +20,9 @@ package: build ## Build the Debian package in target/package
 	scripts/package $${CARGO_TARGET_DIR:-target}/release/bursar $(PACKAGE_DIR)
 
 # A development build takes a third of the time of a release build, and `make test` reuses it.
-run: setup ## Start the demo: three authority nodes and two storage servers on this machine; Ctrl-C stops it
+run: setup ## Start the demo: three authority nodes, two storage servers and sample devices on this machine; Ctrl-C stops it
 	cargo build --locked -p bursar -p bursar-test-features --bin bursar
-	$${CARGO_TARGET_DIR:-target}/debug/bursar demo --dir $(DEMO_DIR)
+	$${CARGO_TARGET_DIR:-target}/debug/bursar demo --sample --dir $(DEMO_DIR)
 
 clean-demo: ## Delete the demo's data; fails while the demo runs
 	@scripts/clean-demo $(DEMO_DIR)

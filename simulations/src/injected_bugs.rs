@@ -52,6 +52,8 @@ pub const INJECTED_BUGS: &[InjectedBug] = &[
     bug("archive-copy-not-synced", "a copy is durable before it becomes the home"),
     bug("archive-cleanup-unconfirmed", "a leftover is deleted only after the home has read its objects back"),
     bug("archive-vanished-object-ignored", "an object that has vanished is not taken for a deleted one"),
+    bug("archive-restic-wrong-404", "only the home of a repository says that something does not exist"),
+    bug("archive-restic-late-deletion", "a deletion ends with its client, and spares a later upload"),
     bug("emergency-unknown-copy-ignored", "the copies that a restored ledger lacks are reported"),
     bug("emergency-merge-skipped", "a diverged copy is merged before it is deleted"),
     bug("emergency-vanished-object-ignored", "the loss of the last copy of an object is reported"),

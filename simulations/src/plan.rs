@@ -226,6 +226,11 @@ impl Plan {
         self.operations.iter().any(|operation| operation.action.needs_archives())
     }
 
+    /// Reports whether clients use restic.
+    pub fn has_repositories(&self) -> bool {
+        self.operations.iter().any(|operation| operation.action.needs_repositories())
+    }
+
     pub fn duration(&self) -> Duration {
         Duration::from_millis(self.duration_ms)
     }

@@ -11,6 +11,7 @@ mod moves;
 mod notifications;
 pub mod overview;
 mod permissions;
+pub mod restic;
 mod retention;
 mod upgrades;
 
@@ -332,6 +333,11 @@ impl Worker {
             (Action::DrainStorePoint, _) => self.drain(Some(subject.into()), None).await,
             (Action::DrainServer, _) => self.drain(None, Some(subject.into())).await,
             (Action::CancelDrain, _) => OperationOutcome::of_result(self.cancel_drain().await),
+            (Action::BackUp | Action::Prune | Action::CheckRepository, _) => {
+                OperationOutcome::of_result(self.run_restic(action, subject).await)
+            }
+            (Action::RollBack, _) => OperationOutcome::of_result(self.roll_back(subject).await),
+            (Action::ReleaseTrash, _) => OperationOutcome::of_result(self.release_trash(subject).await),
             // The object does not exist yet.
             (
                 Action::Change | Action::ChangeIfMatch | Action::ReuseKey | Action::Remove | Action::Read | Action::ReadStale,

@@ -17,6 +17,7 @@ use super::{
     console_user::{self, ConsoleUser},
     credentials,
     process::Process,
+    sample::Sample,
     survey::Survey,
 };
 pub use removed::separate_removed;
@@ -38,12 +39,13 @@ pub struct Fleet {
     /// Number of store points of the demo's storage servers.
     store_points: usize,
     console_user: Option<ConsoleUser>,
+    sample: Option<Sample>,
 }
 
 impl Fleet {
     /// Creates the handle of a demo that is not started yet.
     pub fn new(folder: PathBuf, survey: Survey, verbose: bool) -> Self {
-        Self { folder, survey, verbose, processes: Vec::new(), store_points: 0, console_user: None }
+        Self { folder, survey, verbose, processes: Vec::new(), store_points: 0, console_user: None, sample: None }
     }
 
     /// The processes, running or stopped.
@@ -61,15 +63,22 @@ impl Fleet {
         self.console_user.as_ref()
     }
 
+    pub const fn sample(&self) -> Option<&Sample> {
+        self.sample.as_ref()
+    }
+
     /// Starts everything, and creates what is missing: the cluster, a user, a destination, and storage servers with a store point
     /// each. Returns when all of it works. Existing objects are reused, whatever their names.
-    pub async fn start(&mut self) -> Result<Credentials, DemoError> {
+    pub async fn start(&mut self, with_sample: bool) -> Result<Credentials, DemoError> {
         let mut credentials = self.start_authority().await?;
         credentials.urls = self.apis().map(str::to_owned).collect();
         credentials::write(&self.folder, &credentials)?;
         let client = self.client(Some(&credentials.token))?;
         self.console_user = console_user::ensure(&self.folder, &client).await?;
         self.start_storage(&client).await?;
+        if with_sample {
+            self.sample = Sample::ensure(&self.folder, &client, self.verbose).await?;
+        }
         Ok(credentials)
     }
 

@@ -8,6 +8,7 @@
 //! | `survey` | checks all of them before anything is created |
 //! | `fleet` | creates, starts, monitors and stops the processes, authority nodes first, then storage servers |
 //! | `console_user` | the user who signs in to the console |
+//! | `sample` | the devices of `bursar demo --sample` |
 //! | `process` | a child process |
 //! | `holder` | a process that was started outside this demo run |
 //! | `stop` | `bursar demo --stop` |
@@ -25,6 +26,7 @@ mod process;
 mod ready;
 mod rehearsal;
 mod role;
+mod sample;
 mod stop;
 mod survey;
 
@@ -73,7 +75,7 @@ async fn start(folder: &Path, options: arguments::Demo) -> Result<(), DemoError>
     let mut signals = Signals::new().map_err(|source| DemoError::System { action: "listen for signals", source })?;
     let mut fleet = Fleet::new(folder.to_owned(), survey, verbose);
     let started = tokio::select! {
-        started = fleet.start() => Some(started),
+        started = fleet.start(options.sample) => Some(started),
         _ = signals.received() => None,
     };
     let watched = match started {
@@ -81,7 +83,7 @@ async fn start(folder: &Path, options: arguments::Demo) -> Result<(), DemoError>
             if options.json {
                 ready::print_json(folder, &credentials, fleet.console_user(), fleet.processes());
             } else {
-                ready::print_welcome(folder, &credentials, fleet.console_user(), fleet.processes(), fleet.store_points());
+                ready::print_welcome(folder, &credentials, &fleet);
             }
             if options.json && !options.supervise {
                 return Ok(());

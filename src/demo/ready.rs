@@ -12,9 +12,11 @@ use serde::Serialize;
 use super::{
     console_user::ConsoleUser,
     credentials,
+    fleet::Fleet,
     process::{Addresses, Description, Process},
     program,
     role::Role,
+    sample::Sample,
 };
 
 /// The line of JSON for scripts.
@@ -48,13 +50,8 @@ pub fn print_json(folder: &Path, credentials: &Credentials, user: Option<&Consol
 }
 
 /// Prints the text output, with commands that can be copied.
-pub fn print_welcome(
-    folder: &Path,
-    credentials: &Credentials,
-    user: Option<&ConsoleUser>,
-    processes: &[Process],
-    store_points: usize,
-) {
+pub fn print_welcome(folder: &Path, credentials: &Credentials, fleet: &Fleet) {
+    let (user, processes, store_points) = (fleet.console_user(), fleet.processes(), fleet.store_points());
     let of_role = |role| processes.iter().filter(|process| process.instance().role == role).count();
     let (nodes, servers) = (of_role(Role::Authority), of_role(Role::StorageServer));
     println!(
@@ -77,7 +74,7 @@ Try in another terminal:
   export BURSAR_TOKEN_FILE={token_file}
 
 {commands}
-To save the credentials for all terminals, instead of the two exports:
+{sample}To save the credentials for all terminals, instead of the two exports:
 
   {program} login --context demo --credentials-file {file}
 
@@ -92,6 +89,7 @@ Ctrl-C stops the demo. The next start continues with its data.",
         token_file = quoted_path(&credentials::token_file(folder)),
         file = quoted_path(&credentials::file(folder)),
         commands = in_columns(to_try(folder, servers > 0)),
+        sample = fleet.sample().map(Sample::instructions).unwrap_or_default(),
         program = program(),
     );
 }

@@ -1,10 +1,12 @@
 """Fills the demo with objects."""
 
 import concurrent.futures
+import hashlib
 import pathlib
 import secrets
 
-from processes import wait_for
+import requests
+from processes import TIMEOUT_SECONDS, wait_for
 from releases import APP, APP_PLATFORM, ReleaseKey, create_release
 
 # A page that does not escape these names gets an element with the attribute `INJECTED`.
@@ -144,6 +146,17 @@ def wait_for_archive(fleet, id):
         return archive["state"] == "active" and not archive["moving"] and archive
 
     return wait_for(f"archive {id} to be active", settled)
+
+
+def delete_all_backups(fleet, device):
+    """Stores a snapshot in the repository of a device and deletes it, which holds the trash."""
+    issued = fleet.post(f"devices/{device}/credentials", destination=MAIN)
+    authorities = fleet.folder / "restic-ca.crt"
+    authorities.write_text(issued["ca_certificates"])
+    url = f"{issued['repository_url'].removeprefix('rest:')}snapshots/{hashlib.sha256(b'snapshot').hexdigest()}"
+    for method, body in (("POST", b"snapshot"), ("DELETE", None)):
+        requests.request(method, url, data=body, verify=authorities, timeout=TIMEOUT_SECONDS).raise_for_status()
+    wait_for("the held trash", lambda: fleet.get(f"archives/{issued['archive']['id']}")["repository"]["trash_held"])
 
 
 def add_archives(fleet):

@@ -38,6 +38,7 @@ FILE_OPTIONS = {
     "--password-file": "password",
     "--secret-file": "secret",
     "--server-ca-file": "ca_certificate",
+    "--device-ca-file": "ca_certificate",
 }
 
 
@@ -269,6 +270,35 @@ def archive_cases(fleet):
     yield Case("purge-archive?id=1")
 
 
+def repository_cases(fleet):
+    contents.prepare_for_archives(fleet)
+    fleet.post("destinations", name="Other", site=DUBLIN)
+    group = fleet.post("device-groups", name="Laptops")["id"]
+    certificate = fleet.get("cluster/certificates")["ca_certificate"].strip()
+    settings = {"address": "localhost:4286", "trash_seconds": "7d", "ca_certificate": certificate}
+    yield Case(f"edit-restic-settings?id={MAIN}", settings)
+    yield Case(f"edit-restic-settings?id={MAIN}", {"address": ""})
+    yield Case(f"edit-backup-policy?id={group}", {"quota_bytes": "5 GB", "warning_seconds": "2d", "critical_seconds": "9d"})
+
+    # Reports of the server move the cursors between the dry run and the change.
+    issued = {"clock": ["issued_at"], "random": ["guid", "copy", "name", "secret", "issued", "requested", "terms"]}
+    yield Case("add-device", {"name": TEXT, "destination": MAIN, "group": group, "access": "append"}, **issued)
+    contents.wait_for_archive(fleet, 1)
+    earlier = time.strftime("%Y-%m-%d %H:%M", time.gmtime(time.time() - 60))
+    yield Case("issue-credential?id=1", {"destination": MAIN, "access": "restore", "at": earlier}, **issued)
+    yield Case("revoke-credential?id=1", {"credential": 2}, **issued)
+    yield Case("set-archive-quota?id=1", {"quota_inherited": False, "quota_bytes": "1 GB"}, **issued)
+
+    contents.delete_all_backups(fleet, device=1)
+    yield Case("accept-deletions?id=1", **issued)
+    yield Case("empty-trash?id=1", **issued)
+    now = time.strftime("%Y-%m-%dT%H:%M:%SZ", time.gmtime(time.time() + 1))
+    wait_for("the next second", lambda: time.strftime("%Y-%m-%dT%H:%M:%SZ", time.gmtime()) >= now)
+    yield Case("roll-back-archive?id=1", {"to": now}, **issued)
+    fleet.post("devices/1/deactivate")
+    yield Case("purge-archive-without-delay?id=1")
+
+
 def all_cases(fleet, receivers):
     """Later cases use the objects of earlier ones. Servers go offline and certificates are renewed while other cases run."""
     yield from alert_cases(fleet, receivers)
@@ -465,6 +495,8 @@ def test_each_dialog_equals_its_command(tmp_path, tmp_path_factory, receivers, s
     # Archives need their own fleet: the cases above stop and remove servers, store points and devices.
     with fleets.demo(tmp_path_factory.mktemp("archives")) as fleet:
         comparison.run(fleet, archive_cases(fleet))
+    with fleets.demo(tmp_path_factory.mktemp("repositories")) as fleet:
+        comparison.run(fleet, repository_cases(fleet))
 
     inputs, changed = comparison.inputs, comparison.changed
     actions = {name for file in PAGES.rglob("*.rs") for name in re.findall(r'Action::new\(\s*"([^"]+)"', file.read_text())}

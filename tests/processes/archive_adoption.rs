@@ -12,29 +12,17 @@ use bursar_wire::{
 use serde_json::json;
 
 use crate::support::{
-    Fleet, Node,
+    Fleet,
     archives::{Objects, Vault, assert_restorable, connect, create_archive, fill, list, put, read},
     manual::Manual,
     mounts::{self, Mount},
-    recovery::{RECOVERY_PAGE, commands_of, take_backup},
+    recovery::take_backup,
     stderr_of,
     storage::{alerts, until_offline},
     until,
 };
 
 impl Vault {
-    /// Loses the only authority node, and restores the backup of [`take_backup`].
-    async fn restore_authority(&mut self) {
-        let (shell, addresses) = (Manual::of(&self.fleet, &[]).shell, self.fleet.addresses_of(1));
-        self.fleet.kill_all();
-        fs::remove_dir_all(self.fleet.remove_node(1).dir).expect("the data is lost");
-        let dir = self.fleet.folder().join("restored");
-        shell.output_of(&commands_of(RECOVERY_PAGE, "Restore a backup", &dir, &addresses)[0]);
-        let restored = self.fleet.add_node(Node::member(addresses, &dir));
-        self.fleet.wait_until_ready(restored).await;
-        self.client = self.fleet.client();
-    }
-
     fn run(&self, command: &str) -> String {
         let output = self.fleet.run_command(command.split(' '));
         assert!(output.status.success(), "{command}: {output:?}");

@@ -51,6 +51,8 @@ mod recovery_interrupted;
 mod released;
 mod remedies;
 mod restic;
+mod restic_faults;
+mod restic_traps;
 mod retention;
 mod servers_replaced;
 mod service_start;

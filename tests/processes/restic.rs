@@ -1,90 +1,204 @@
-//! Debian's restic backs up to a destination with two servers.
+//! What restic and its operators can do: Debian's restic in the quick tier, and a current one in the full tier.
 
-use bursar_wire::{archives::Archive, moves::MoveStage};
+use std::{fs, io::Write};
+
+use bursar_wire::repositories::Repository;
 
 use crate::support::{
     Fleet,
-    archives::{Vault, read},
-    installed,
+    archives::Vault,
+    leftovers,
+    manual::Manual,
+    pages::{fences, sections},
+    restic::{Laptop, restic, restic_in_path},
     shell::Shell,
-    until,
+    stderr_of, until,
 };
 
-/// The device `laptop`, whose repository has one snapshot of the directory `files`.
-struct Laptop {
-    vault: Vault,
-    shell: Shell,
-}
+const PAGE: &str = include_str!("../../docs/operations/restic.md");
+const REPLACEMENTS: &[(&str, &str)] = &[
+    ("Main", "vault"),
+    // Each line has its own shell.
+    ("restic --cacert", ". laptop/restic.env && restic --cacert"),
+    ("2h", "$(cat before)"),
+    ("--wait", "--wait --yes"),
+];
+const NOW: &str = "date -u +%Y-%m-%dT%H:%M:%S.%3NZ";
 
-impl Laptop {
-    async fn with_backup() -> Self {
-        let vault = Vault::new(Fleet::single_node().await, 2, 1).await;
-        let mut shell = Shell::in_folder(vault.fleet.folder());
-        shell.export(&format!("export PATH=\"{}:$PATH\" RESTIC_PASSWORD=password", installed("restic").display()));
-        shell.output_of(&format!("bursar login --url {} --token-file token", vault.fleet.node(1).api));
-        shell.output_of("bursar device add laptop --destination 1 --out laptop");
-        let laptop = Self { vault, shell };
-        laptop.until_in_force().await;
-        laptop.shell.output_of("mkdir files && head -c 300000 /dev/urandom >files/first");
-        laptop.restic("laptop", "init");
-        laptop.restic("laptop", "backup files");
-        laptop
+#[tokio::test(flavor = "multi_thread")]
+async fn page_works_as_written() {
+    let vault = Vault::new(Fleet::single_node().await, 1, 1).await;
+    let mut manual = Manual::of(&vault.fleet, REPLACEMENTS);
+    manual.shell.export(&restic_in_path());
+    manual.shell.output_of("mkdir Documents && echo first >Documents/letter");
+    manual.run_section(PAGE, "Add a device");
+    manual.shell.output_of(&format!("{NOW} >before && echo second >Documents/letter"));
+    manual.shell.output_of(&restic("laptop", "backup ~/Documents"));
+    manual.run_section(PAGE, "Trash and rollback");
+    for credential in ["laptop-before", "laptop-new"] {
+        assert_eq!(manual.shell.output_of(&restic(credential, "dump latest ~/Documents/letter")), "first\n", "{credential}");
     }
+    manual.run_section(PAGE, "Addresses");
 
-    async fn until_in_force(&self) -> Archive {
-        until("the home has the credentials", async || {
-            let archive: Archive = read(&self.vault.client, "archives/1").await;
-            archive.repository.as_ref().is_some_and(|repository| !repository.pending).then_some(archive)
-        })
-        .await
-    }
-
-    fn command(credential: &str, arguments: &str) -> String {
-        format!(". {credential}/restic.env && timeout 40 restic --no-cache --cacert \"$RESTIC_CACERT\" {arguments}")
-    }
-
-    fn restic(&self, credential: &str, arguments: &str) {
-        self.shell.output_of(&Self::command(credential, arguments));
-    }
-
-    fn assert_restores(&self, credential: &str) {
-        self.restic(credential, "check --read-data");
-        self.restic(credential, "restore latest --target restored");
-        self.shell.output_of("diff -r files restored/files");
-    }
+    // The second snapshot is in the trash.
+    let dump = "restic -r repository dump latest ~/Documents/letter && rm -r repository";
+    manual.shell.export(&format!("export ARCHIVE=\"$(echo {}/*/)\"", vault.directories[&1].display()));
+    manual.run_section(PAGE, "Recover from a bare disk");
+    assert_eq!(manual.shell.output_of(dump), "first\n");
+    let (_, without_bursar) = sections(PAGE).into_iter().find(|(heading, _)| *heading == "Without Bursar").expect("a section");
+    manual.shell.output_of(&format!("set -e\n{}", fences(&without_bursar)[0].1));
+    assert_eq!(manual.shell.output_of(dump), "first\n");
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn url_outlives_a_move_and_the_authority() {
-    let mut laptop = Laptop::with_backup().await;
-    let other = 3 - laptop.until_in_force().await.home.store_point;
-    let id = laptop.vault.start_move(1, other).await;
-    laptop.shell.output_of("head -c 300000 /dev/urandom >files/second");
-    laptop.restic("laptop", "backup files");
-    laptop.vault.until_stage(id, MoveStage::Cleaned).await;
-    laptop.until_in_force().await;
-
-    laptop.vault.fleet.kill_all();
-    laptop.restic("laptop", "forget --keep-last 1 --prune");
-    laptop.assert_restores("laptop");
-}
-
-#[tokio::test(flavor = "multi_thread")]
-async fn rollback_undoes_the_deletion_of_everything() {
+async fn rollback_undoes_the_work_of_a_hijacked_device() {
     let laptop = Laptop::with_backup().await;
-    let before = laptop.shell.output_of("date -u +%Y-%m-%dT%H:%M:%S.%3NZ");
+    let before = laptop.shell.output_of(NOW);
     laptop.restic("laptop", "forget latest --prune");
-    until("the trash is held", async || laptop.until_in_force().await.repository?.trash_held.then_some(())).await;
+    assert_eq!(laptop.raw("laptop").put("index", "garbage").await.1, 200);
+    laptop.until_alert("mass_deletion").await;
 
     for command in ["accept-deletions laptop", "empty-trash laptop", "quota laptop 1GB"] {
         laptop.shell.output_of(&format!("bursar archive {command} --dry-run"));
     }
-    laptop.shell.output_of(&format!("bursar archive rollback 1 --to {} --yes --wait", before.trim()));
-    assert!(!laptop.shell.run(&Laptop::command("laptop", "snapshots")).status.success(), "the credential is revoked");
+    laptop.shell.output_of(&format!("bursar archive rollback laptop --to {} --yes --wait", before.trim()));
+    assert_eq!(laptop.raw("laptop").send("GET", "config", "").await.status, 401, "the credential is revoked");
     laptop.shell.output_of("bursar credential add laptop --out renewed");
-    let archive = laptop.until_in_force().await;
+    laptop.until_in_force().await;
     laptop.assert_restores("renewed");
+}
 
-    let copy = laptop.vault.directory_of(&archive);
-    laptop.shell.output_of(&format!("bursar archive export {} --out plain && restic -r plain check --read-data", copy.display()));
+#[tokio::test(flavor = "multi_thread")]
+async fn clients_of_different_servers_see_each_others_locks() {
+    let laptop = Laptop::with_backup().await;
+    let [first, second] = [0, 1].map(|server| laptop.through(server, "laptop"));
+    laptop.shell.output_of("mkfifo input");
+    // The backup holds its lock until its input ends.
+    let mut input = fs::File::options().read(true).write(true).open(laptop.path("input")).expect("a pipe");
+    let mut backup = laptop.shell.start(&format!("{} <input", restic(&first, "backup --stdin")), "backup.log");
+    until("the backup has a lock", async || laptop.raw("laptop").list("locks").await.pop()).await;
+
+    let refused = laptop.shell.run(&restic(&second, "prune"));
+    assert!(stderr_of(&refused).contains("repository is already locked"), "{refused:?}");
+    input.write_all(b"data").expect("the pipe has room");
+    drop(input);
+    assert!(backup.ended().await.success(), "{}", backup.messages());
+    laptop.restic(&second, "prune");
+    assert_eq!(laptop.restic(&second, "dump latest stdin"), "data");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn full_repository_can_be_restored_and_pruned() {
+    let laptop = Laptop::with_backup().await;
+    laptop.shell.output_of("mv files/first first && head -c 300000 /dev/urandom >files/second");
+    laptop.restic("laptop", "backup files");
+    laptop.shell.output_of("bursar archive quota laptop 500kB");
+    laptop.until_alert("archive_quota").await;
+    laptop.until_in_force().await;
+    let refused = laptop.raw("laptop").send("POST", &format!("data/{}", "0".repeat(64)), "more").await;
+    assert!(refused.head.starts_with("HTTP/1.0 507 quota_reached: "), "{refused:?}");
+
+    laptop.assert_restores("laptop");
+    laptop.restic("laptop", "forget --keep-last 1 --prune");
+    laptop.restic("laptop", "backup files");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn keys_and_copies_work() {
+    let laptop = Laptop::with_backup().await;
+    laptop.shell.output_of("echo password >old && echo new >new && restic -r local init");
+    laptop.restic("laptop", "key passwd --new-password-file new");
+    let from = "--from-repo \"$RESTIC_REPOSITORY\" --from-password-file new";
+    laptop.restic("laptop", &format!("-r local copy {from}"));
+    laptop.shell.output_of("restic -r local restore latest --target restored && diff -r files restored/files");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn credentials_allow_only_their_access() {
+    let laptop = Laptop::new().await;
+    let (path, _) = laptop.raw("laptop").put("data", "a pack").await;
+    for (access, put, deletion) in [("restore", 403, 403), ("append", 200, 403), ("backup", 200, 200)] {
+        laptop.shell.output_of(&format!("bursar credential add laptop --access {access} --out {access}"));
+        laptop.until_in_force().await;
+        let raw = laptop.raw(access);
+        assert_eq!(raw.send("GET", &path, "").await.body, "a pack", "{access}");
+        assert_eq!(raw.put("locks", access).await.1, 200, "{access}");
+        assert_eq!(raw.put("data", access).await.1, put, "{access}");
+        assert_eq!(raw.send("DELETE", &path, "").await.status, deletion, "{access}");
+    }
+    let wrong_hash = laptop.raw("laptop").send("POST", &path, "another pack").await;
+    assert!(wrong_hash.head.starts_with("HTTP/1.0 400 hash_mismatch: "), "{wrong_hash:?}");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn expired_trash_leaves_the_disk() {
+    let laptop = Laptop::new().await;
+    laptop.shell.output_of("bursar destination restic vault --trash 1s");
+    let raw = laptop.raw("laptop");
+    let [(kept, _), (deleted, _)] = [raw.put("data", "kept").await, raw.put("data", "deleted").await];
+    assert_eq!(raw.send("DELETE", &deleted, "").await.status, 200);
+    let is_expired = |repository: &Repository| repository.earliest_rollback.is_some() && !repository.pending;
+    let directory = laptop.vault.directory_of(&laptop.until_repository("the trash expires", is_expired).await);
+    let files = laptop.shell.output_of(&format!("ls {}", directory.display()));
+    assert!(files.contains(&kept.replace('/', ".")) && !files.contains(&deleted.replace('/', ".")), "{files}");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn destination_has_its_own_name_and_certificate() {
+    let mut laptop = Laptop::with_backup().await;
+    let (_, other) = laptop.servers().await;
+    let address = laptop.vault.servers[other].transfer_address().replace("127.0.0.1", "localhost");
+    laptop.shell.output_of(&format!("bursar destination restic vault --address {address}"));
+    laptop.shell.output_of("bursar credential add laptop --out named && grep -q @localhost: named/restic.env");
+    let works = |laptop: &Laptop, credential| {
+        let command = format!("timeout 5 {}", restic(credential, "snapshots --no-lock"));
+        laptop.shell.run(&command).status.success().then_some(())
+    };
+    until("the certificate of the server has the name", async || works(&laptop, "named")).await;
+
+    laptop.shell.output_of(
+        "set -e; umask 077; new='openssl req -x509 -newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes'
+         $new -subj /CN=Own -keyout ca.key -out own-ca.crt
+         $new -subj /CN=localhost -keyout own.key -out own.crt -CA own-ca.crt -CAkey ca.key \\
+             -addext subjectAltName=DNS:localhost -addext basicConstraints=CA:FALSE
+         cp own-ca.crt named/ca.crt",
+    );
+    let table = format!(
+        "[device_certificate]\ncertificate_file = {:?}\nkey_file = {:?}\n",
+        laptop.path("own.crt"),
+        laptop.path("own.key")
+    );
+    let server = &mut laptop.vault.servers[other];
+    server.kill();
+    let settings = server.dir.join("bursar.toml");
+    fs::write(&settings, fs::read_to_string(&settings).expect("the settings") + "\n" + &table).expect("the settings");
+    server.start();
+    until("the server presents the operator's certificate", async || works(&laptop, "named")).await;
+    assert!(works(&laptop, &laptop.through(other, "laptop")).is_some(), "earlier URLs stay valid");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn sample_demo_has_backups_and_shows_how_to_add_one() {
+    let folder = tempfile::tempdir().expect("a temporary directory");
+    leftovers::register_folder(folder.path());
+    let mut shell = Shell::in_folder(folder.path());
+    shell.export(&restic_in_path());
+    let mut demo = shell.start("bursar demo --sample --ports auto --dir demo", "demo.log");
+    until("the demo is ready", async || {
+        demo.expect_running();
+        demo.messages().contains("Ctrl-C stops").then_some(())
+    })
+    .await;
+    let welcome = demo.messages();
+    assert!(!welcome.contains("warning"), "{welcome}");
+
+    let lines = || welcome.lines().map(str::trim);
+    lines().filter(|line| line.starts_with("export BURSAR_")).for_each(|line| shell.export(line));
+    let commands: Vec<_> =
+        lines().skip_while(|line| !line.contains(" device add ")).take_while(|line| !line.is_empty()).collect();
+    shell.output_of(&format!("set -e\n{}", commands.join("\n")));
+    shell.output_of("cd demo/devices && diff -r design-laptop/files my-laptop/restored/$PWD/design-laptop/files");
+    let snapshots = || shell.output_of("bursar archive list -o json").matches("\"snapshots\": 1").count();
+    until("each device has a snapshot", async || (snapshots() == 4).then_some(())).await;
+    shell.output_of("bursar demo --stop --dir demo");
 }

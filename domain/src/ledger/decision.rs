@@ -13,6 +13,7 @@ use crate::{
     cursor::{Cursor, Revision},
     draft::Draft,
     encoding::encoded_len,
+    level::Level,
     nouns::{Command, Event, ObjectRef, decide_command},
     proposal::{Proposal, Submission},
     rejection::Rejection,
@@ -171,7 +172,11 @@ fn decide_at(now: Timestamp, rules: Rules, state: &State, submission: &Submissio
 
     let mut draft = Draft::new(state, submission.actor, now);
     let outcome = rules(&mut draft, &submission.command);
-    let events = draft.into_events();
+    let mut events = draft.into_events();
+    // A command can have several steps, of which a later one is rejected. The rules of earlier levels check everything first.
+    if outcome.is_err() && state.level() >= Level::SIXTH {
+        events.clear();
+    }
     if let Some(rejection) = too_large(&events) {
         return refused(rejection);
     }

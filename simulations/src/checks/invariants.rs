@@ -23,6 +23,7 @@ mod projections;
 mod promotions;
 mod refusals;
 mod removed_servers;
+mod repositories;
 mod reused_ids;
 mod slots;
 mod streams;
@@ -147,6 +148,7 @@ impl Invariants {
         self.refusals.check_new(&self.journals, observers.claims)?;
         if let Some(backups) = observers.backups {
             archives::check_new(self.journals.state(), fleet, backups)?;
+            repositories::check_new(self.journals.state(), fleet, &backups.repositories)?;
         }
         leaks::check_new(&fleet.secrets)
     }

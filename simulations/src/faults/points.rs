@@ -12,7 +12,9 @@ pub const FILE_WRITE: &str = "file.write";
 /// The number of [`POINTS`] that storage servers pass, at the end of the list.
 const OF_STORAGE_SERVERS: usize = 7 + WITH_ARCHIVES;
 /// The number of points that storage servers pass only if there are archives. They are the last ones.
-const WITH_ARCHIVES: usize = 17;
+const WITH_ARCHIVES: usize = 17 + WITH_REPOSITORIES;
+/// The number of those that only restic repositories cause.
+const WITH_REPOSITORIES: usize = 6;
 /// The number of points that processes of each role pass only during upgrades. They are in the middle of the list.
 const IN_UPGRADES: usize = 2;
 /// The number of points that authority nodes pass only if there are notification channels. They are at the beginning of the list.
@@ -71,6 +73,12 @@ pub const POINTS: [&str; 27 + LEADING_ARCHIVES + WITH_ARCHIVES] = [
     "move.verified",
     "move.confirmed",
     "move.cleaned",
+    "repository.put.synced",
+    "repository.delete.checked",
+    "repository.objects.renamed",
+    "repository.terms.stored",
+    "repository.rollback.renamed",
+    "repository.rolled_back",
 ];
 
 /// The points that processes of a role pass.
@@ -189,7 +197,7 @@ mod tests {
 
     #[test]
     fn points_of_archives_are_separate() {
-        let is_of_archives = |point: &&str| point.starts_with("archive") || point.starts_with("move.");
+        let is_of_archives = |point: &&str| ["archive", "move.", "repository."].iter().any(|prefix| point.starts_with(prefix));
         for role in [Role::Authority, Role::StorageServer] {
             assert_eq!(with_archives(role), passed_by(role).iter().copied().filter(is_of_archives).collect::<Vec<_>>());
             assert!(!divided_by_upgrades(role).0.iter().any(is_of_archives));

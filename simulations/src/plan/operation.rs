@@ -147,11 +147,25 @@ pub enum Action {
     DrainServer,
     /// Cancel the newest drain that is not cancelled. If it has finished, activate its source.
     CancelDrain,
+    /// Back up like restic. The number of the client selects the repository, and this number decides all that is random.
+    BackUp,
+    /// Forget old snapshots, and prune.
+    Prune,
+    /// Check the indexes, and restore a snapshot.
+    CheckRepository,
+    /// Roll a repository back by this many milliseconds, and issue a new credential. The number also selects the repository.
+    RollBack,
+    /// Accept the deletions in a repository, or empty its trash.
+    ReleaseTrash,
 }
 
 impl Action {
     pub fn needs_archives(self) -> bool {
-        (Self::PutObject..=Self::CancelDrain).contains(&self)
+        (Self::PutObject..=Self::CancelDrain).contains(&self) || self.needs_repositories()
+    }
+
+    pub fn needs_repositories(self) -> bool {
+        (Self::BackUp..=Self::ReleaseTrash).contains(&self)
     }
 }
 

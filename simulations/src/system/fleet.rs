@@ -17,8 +17,8 @@ use std::time::Duration;
 
 use bursar_agent::{ProjectionFile, Saved};
 use bursar_archives::{ArchiveClient, ClientError as ArchiveError, Endpoint};
-use bursar_domain::{ServerId, State};
-use bursar_net::{Address, Files, MasterLicenseKey, Transport, Trust};
+use bursar_domain::{ServerId, State, Timestamp};
+use bursar_net::{Address, BoxedStream, Files, MasterLicenseKey, Transport, Trust, WallClock};
 use bursar_node::{Checkpoints, FleetTiming, RaftTiming};
 use bursar_protocol::SignedTicket;
 use bursar_wire::Secret;
@@ -119,6 +119,9 @@ pub struct ClientFactory {
     parts: ClientParts,
     /// For connections to storage servers.
     transport: Arc<dyn Transport>,
+    /// The transfer ports of all storage servers.
+    servers: Vec<Address>,
+    clock: HostClock,
 }
 
 impl ClientFactory {
@@ -135,6 +138,22 @@ impl ClientFactory {
     /// Connects to a storage server as a device.
     pub async fn archive_client(&self, endpoint: Endpoint, ticket: SignedTicket) -> Result<ArchiveClient, ArchiveError> {
         ArchiveClient::connect(Arc::clone(&self.parts.network), &*self.transport, endpoint, ticket).await
+    }
+
+    /// Connects like a client whose URL has a name for all storage servers: it tries one after the other.
+    pub async fn connect_to_any_server(&self, first: usize, authorities_pem: &str) -> Option<BoxedStream> {
+        let connector = self.transport.connect_as_device(authorities_pem).ok()?;
+        for address in self.servers.iter().cycle().skip(first).take(self.servers.len()) {
+            if let Ok(stream) = self.parts.network.connect(address).await {
+                return connector.connect_to_any(stream).await.ok().map(|(stream, _)| stream);
+            }
+        }
+        None
+    }
+
+    /// The correct time.
+    pub fn now(&self) -> Timestamp {
+        Timestamp(self.clock.now_unix_ms())
     }
 }
 
@@ -313,7 +332,8 @@ impl Fleet {
         };
         let token = (!credentials.token.expose().is_empty()).then(|| credentials.token.clone());
         let transport = environment::transport(self.shared.tls, Arc::new(self.clock.clone()));
-        ClientFactory { config: ClientConfig::new(nodes, token), parts, transport }
+        let servers = self.storage_servers.iter().map(|server| server.location.address(TRANSFER_PORT)).collect();
+        ClientFactory { config: ClientConfig::new(nodes, token), parts, transport, servers, clock: self.clock.clone() }
     }
 
     /// All processes, each with its machine.

@@ -257,6 +257,7 @@ impl SystemUnderTest for Production {
         if is_complete {
             self.finish_upgrades(simulation).await?;
             self.wait_for_moves(simulation).await?;
+            self.check_repositories(simulation).await?;
         } else {
             self.pause_upgrade(simulation).await?;
         }

@@ -14,6 +14,7 @@ use bursar_wire::query::Consistency;
 use bytes::Bytes;
 
 use super::moves::DESTINATION;
+use super::restic::Repository;
 use super::{OperationOutcome, Worker, revision_of};
 use crate::runtime::random::RandomStreams;
 
@@ -26,6 +27,7 @@ pub struct Backups {
     pub damaged: BTreeSet<(ArchiveId, ObjectName)>,
     /// The first read that returned other bytes than were put.
     pub wrong_read: Option<String>,
+    pub repositories: Vec<Repository>,
 }
 
 /// The last acknowledged change of an object.

@@ -126,10 +126,10 @@ fn moves_survive_a_power_loss_at_every_point() {
 
 /// The archive moves there and back for each point, so s1 is the source and the target. Its device keeps writing.
 fn crash_at_every_point(crash: Crash) {
-    let points = with_archives(Role::StorageServer);
+    let (points, _) = server_points();
     // A trigger stays set until its point is passed, and the spare moves make up for slow ones.
     let mut plan = plan_of_moves(2 * points.len() as u64 + 4);
-    for (round, point) in (0..).zip(points) {
+    for (round, point) in (0..).zip(&points) {
         plan.faults.push(crash_at(round * 2 * MOVE_MS, "s1", point, 1, crash));
     }
     let of_leader = with_archives(Role::Authority);
@@ -149,6 +149,34 @@ fn crash_at_every_point(crash: Crash) {
     assert!(trace.contains(" refused archive_moving "), "no write met a seal");
     let switches = trace.matches(" move.switched ").count();
     assert!(switches > points.len() / 2, "only {switches} moves have switched the home");
+}
+
+/// Those of all archives, and those of repositories.
+fn server_points() -> (Vec<&'static str>, Vec<&'static str>) {
+    with_archives(Role::StorageServer).iter().partition(|point| !point.starts_with("repository."))
+}
+
+/// In each round, two backups, a prune and a rollback pass all points, and the home of the repository crashes at one.
+#[test]
+fn repositories_survive_a_crash_at_every_point() {
+    const ROUND_MS: u64 = 20_000;
+    let (_, points) = server_points();
+    let crashes: Vec<_> = points.iter().flat_map(|point| [(point, Crash::Exit), (point, Crash::PowerLoss)]).collect();
+    let mut plan = Plan { duration_ms: (crashes.len() as u64 + 2) * ROUND_MS, operations: Vec::new(), ..plan_of_moves(0) };
+    for (begin_ms, (point, crash)) in (0..).step_by(ROUND_MS as usize).zip(&crashes) {
+        plan.faults.extend(["s1", "s2"].map(|host| crash_at(begin_ms, host, point, 1, *crash)));
+    }
+    let round = [Action::BackUp, Action::BackUp, Action::Prune, Action::RollBack, Action::CheckRepository];
+    for (at_ms, action) in (1_000..plan.duration_ms).step_by(ROUND_MS as usize / round.len()).zip(round.into_iter().cycle()) {
+        plan.operations.push(Operation { at_ms, client: 0, action, subject: 10_000 });
+    }
+    let trace = trace_of(&plan);
+    for point in &points {
+        assert!(trace.contains(&format!(" ends at {point}\n")), "no crash at {point}");
+    }
+    for expected in [" prune 10000 done ", " archive.rolled_back ", " archive.trash_expired "] {
+        assert!(trace.contains(expected), "{expected}");
+    }
 }
 
 /// The only node loses power after the first decision of one move, after the second one of the next move, and so on.
@@ -191,7 +219,7 @@ fn archives_survive_random_faults() {
     let overrides = FleetOverrides { authority_nodes: Some(3), ..FleetOverrides::default() };
     // Seed 0 uses TLS.
     let traces = (0..scaled(1, 3)).map(|seed| trace_of(&Plan::of_seed_with_archives(seed, overrides))).collect::<String>();
-    for expected in [" put_object 1 done ", " move.switched ", " move.cleaned "] {
+    for expected in [" put_object 1 done ", " move.switched ", " move.cleaned ", " archive.usage_measured "] {
         assert!(traces.contains(expected), "{expected}");
     }
 }

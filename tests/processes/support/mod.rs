@@ -21,6 +21,7 @@ pub mod pause;
 pub mod program;
 pub mod receivers;
 pub mod recovery;
+pub mod restic;
 pub mod shell;
 pub mod shim;
 pub mod single_node;

@@ -5,7 +5,9 @@ use std::{fs, path::Path};
 use bursar_wire::{query::ListQuery, sites::Site, status::Status};
 
 use super::{
-    Fleet,
+    Fleet, Node,
+    archives::Vault,
+    manual::Manual,
     members::NodeAddresses,
     pages::{commands, fences, sections},
     shell::Shell,
@@ -52,6 +54,20 @@ impl Fleet {
             self.add_node(node);
         }
         self.until_voting(&self.ids()).await;
+    }
+}
+
+impl Vault {
+    /// Loses the only authority node, and restores the backup of [`take_backup`].
+    pub async fn restore_authority(&mut self) {
+        let (shell, addresses) = (Manual::of(&self.fleet, &[]).shell, self.fleet.addresses_of(1));
+        self.fleet.kill_all();
+        fs::remove_dir_all(self.fleet.remove_node(1).dir).expect("the data is lost");
+        let dir = self.fleet.folder().join("restored");
+        shell.output_of(&commands_of(RECOVERY_PAGE, "Restore a backup", &dir, &addresses)[0]);
+        let restored = self.fleet.add_node(Node::member(addresses, &dir));
+        self.fleet.wait_until_ready(restored).await;
+        self.client = self.fleet.client();
     }
 }
 

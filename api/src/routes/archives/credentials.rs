@@ -16,6 +16,7 @@ use bursar_wire::{
 };
 use utoipa_axum::{router::OpenApiRouter, routes};
 
+use super::repositories::has_pending_terms;
 use crate::{
     api::Service,
     http::{
@@ -79,13 +80,10 @@ impl Service {
             archive::Command::IssueCredential(Box::new(issuance)).into()
         };
         let result = self.submit_with_placement(&call, destination, command).await?;
-        let (Ok(reply), false) = (&result.outcome, call.dry_run) else { return self.respond(result) };
-        let object = reply.object;
-        drop(result);
+        let result = self.wait_for_server(result, &call, has_pending_terms).await;
+        let (&Ok(reply), false) = (&result.outcome, call.dry_run) else { return self.respond(result) };
+        let (object, state, now) = (reply.object, result.state, self.authority.time());
         let id = ArchiveId(object.number());
-        self.wait_for_terms(id, call.deadline).await;
-
-        let (state, now) = (self.authority.latest(), self.authority.time());
         let (row, repository) = repository::find(&state, id).ok_or_else(|| Failure::removed_since(object, &state))?;
         let credential = repository.credentials.iter().find(|credential| credential.secret == secret.hash());
         let credential = credential.ok_or_else(|| Failure::already_issued(object, &state))?;

@@ -38,13 +38,8 @@ impl Service {
             archive::Command::Place { device, destination, guid, store_point, reasons, ticket_key }.into()
         };
         let result = self.submit_with_placement(&call, destination, command).await?;
-        let (Ok(reply), false) = (&result.outcome, call.dry_run) else { return Ok(result) };
-        let reply = *reply;
-        drop(result);
-        let archive = ArchiveId(reply.object.number());
-        let is_creating = |state: &State| state.archives().get(archive).is_some_and(|row| row.status == Status::Creating);
-        self.wait_for_server(is_creating, call.deadline).await;
-        Ok(MutationResult { outcome: Ok(reply), source: OutcomeSource::Decided, state: self.authority.latest() })
+        let is_creating = |state: &State, id| state.archives().get(id).is_some_and(|row| row.status == Status::Creating);
+        Ok(self.wait_for_server(result, &call, is_creating).await)
     }
 
     /// Submits a command that places an archive if it needs one, or runs it as a dry run.
@@ -79,17 +74,25 @@ impl Service {
         Ok(result)
     }
 
-    /// Waits a moment while a storage server has yet to carry out a change.
-    pub(super) async fn wait_for_server(&self, is_pending: impl Fn(&State) -> bool, deadline: Instant) {
-        let mut revisions = self.authority.revisions();
-        let done = async { while is_pending(&self.authority.latest()) && revisions.changed().await.is_ok() {} };
+    /// Waits a moment while a storage server has yet to carry out the change of an archive. The result gets the state after that.
+    pub(super) async fn wait_for_server(
+        &self,
+        result: MutationResult,
+        call: &Call,
+        is_pending: impl Fn(&State, ArchiveId) -> bool,
+    ) -> MutationResult {
+        let (&Ok(reply), false) = (&result.outcome, call.dry_run) else { return result };
+        drop(result);
+        let (archive, mut revisions) = (ArchiveId(reply.object.number()), self.authority.revisions());
+        let done = async { while is_pending(&self.authority.latest(), archive) && revisions.changed().await.is_ok() {} };
         // The response must reach the client before its timeout.
-        let wait = SERVER_TIMEOUT.min(deadline.saturating_duration_since(Instant::now()) * 3 / 4);
+        let wait = SERVER_TIMEOUT.min(call.deadline.saturating_duration_since(Instant::now()) * 3 / 4);
         tokio::select! {
             biased;
             _ = timeout(wait, done) => {}
             () = self.shutdown.requested() => {}
         }
+        MutationResult { outcome: Ok(reply), source: OutcomeSource::Decided, state: self.authority.latest() }
     }
 }
 

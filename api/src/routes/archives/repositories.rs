@@ -12,7 +12,6 @@ use bursar_wire::{
     archives::Archive,
     repositories::{RollBack, SetQuota, command},
 };
-use tokio::time::Instant;
 use utoipa_axum::{router::OpenApiRouter, routes};
 
 use super::{ArchiveRef, other_copies};
@@ -20,10 +19,7 @@ use crate::{
     api::Service,
     auth::authentication::Caller,
     http::{failure::Failure, parsing::abridged, response::HandlerResult},
-    write::{
-        mutation::{Bodiless, Call, Mutation},
-        mutation_handler::{MutationResult, OutcomeSource},
-    },
+    write::mutation::{Bodiless, Call, Mutation},
 };
 
 pub(super) fn routes() -> OpenApiRouter<Service> {
@@ -140,17 +136,11 @@ async fn purge_without_delay(
 impl Service {
     /// Like [`change`](Self::change), and waits a moment until the change is in force on the server.
     async fn change_repository(&self, call: Call, command: domain::Command) -> HandlerResult {
-        let (deadline, is_dry_run) = (call.deadline, call.dry_run);
-        let result = self.submit_or_dry_run(call, command).await?;
-        let (Ok(reply), false) = (result.outcome.clone(), is_dry_run) else { return self.respond(result) };
-        drop(result);
-        self.wait_for_terms(ArchiveId(reply.object.number()), deadline).await;
-        self.respond(MutationResult { outcome: Ok(reply), source: OutcomeSource::Decided, state: self.authority.latest() })
+        let result = self.submit_or_dry_run(call.clone(), command).await?;
+        self.respond(self.wait_for_server(result, &call, has_pending_terms).await)
     }
+}
 
-    pub(super) async fn wait_for_terms(&self, id: ArchiveId, deadline: Instant) {
-        let is_pending =
-            |state: &_| repository::find(state, id).is_some_and(|(row, inner)| repository::is_pending(state, row, inner));
-        self.wait_for_server(is_pending, deadline).await;
-    }
+pub(super) fn has_pending_terms(state: &domain::State, id: ArchiveId) -> bool {
+    repository::find(state, id).is_some_and(|(row, inner)| repository::is_pending(state, row, inner))
 }

@@ -48,7 +48,7 @@ fn rejection(fleet: &mut Fleet, command: archive::Command) -> Rejection {
 }
 
 #[test]
-fn trash_expires_after_the_delay_whatever_the_clock_of_the_home_says() {
+fn clock_of_the_home_does_not_shorten_the_delay() {
     let mut fleet = a_repository();
     let long_ago = Timestamp(1_000);
     delete(&mut fleet, long_ago, false);
@@ -84,7 +84,7 @@ fn mass_deletion_holds_the_trash_until_an_operator_accepts_it() {
 }
 
 #[test]
-fn neither_a_purge_nor_a_cold_period_of_zero_days_gets_around_the_delay() {
+fn purge_and_short_cold_period_keep_the_delay() {
     let mut fleet = a_repository();
     let policy = Policy { cold_days: 0, expired_days: 0, ..Policy::default() };
     fleet.run(ADMINISTRATOR, destination::Command::SetArchivePolicy { destination: Fleet::DESTINATION, policy });
@@ -100,7 +100,7 @@ fn neither_a_purge_nor_a_cold_period_of_zero_days_gets_around_the_delay() {
 }
 
 #[test]
-fn rollback_ends_running_backups_and_admits_new_ones_only_afterwards() {
+fn no_credential_can_write_during_a_rollback() {
     let mut fleet = a_repository();
     let device = fleet.archive(ARCHIVE).device;
     fleet.run(ADMINISTRATOR, fleet.issuance(Holder::Device(device), HOME, Access::Restore));
@@ -125,7 +125,7 @@ fn new_home_gets_terms_with_a_higher_fencing_token() {
 }
 
 #[test]
-fn restore_of_the_authority_does_not_bring_a_revoked_credential_back() {
+fn revocation_survives_a_restore_of_the_authority() {
     let mut restored = a_repository();
     let mut lost = restored.clone();
     lost.run(ADMINISTRATOR, Fleet::on_repository(ARCHIVE, Command::RevokeCredential { credential: 1 }));
@@ -138,7 +138,7 @@ fn restore_of_the_authority_does_not_bring_a_revoked_credential_back() {
 }
 
 #[test]
-fn device_that_never_backs_up_is_overdue_until_its_first_snapshot() {
+fn device_without_any_backup_becomes_overdue() {
     let mut fleet = a_repository();
     for (days, expected) in [(2, None), (1, Some(Severity::Warning)), (4, Some(Severity::Critical))] {
         after_days(&mut fleet, days);

@@ -140,7 +140,7 @@ fn store_point_of(state: &State, location: Location) -> &StorePoint {
     state.store_points().get(location.store_point).expect("the journal has created it, and keeps removed ones")
 }
 
-fn directory_of(store_point: &StorePoint) -> PathBuf {
+pub(super) fn directory_of(store_point: &StorePoint) -> PathBuf {
     Path::new(store_point.path.as_str()).join(&store_point.directory)
 }
 

@@ -4,11 +4,15 @@ use super::operations::{removals, storage_operations};
 use super::topology::{self, processes_of};
 use super::{DURATION_MS, FAULTS_FROM_MS, FAULTS_UNTIL_MS, expand_on, random_times};
 use crate::faults::points::{Crash, with_archives};
-use crate::plan::{Accident, Action, Fault, FaultKind, FleetOverrides, Operation, Plan, Role, Topology, UPGRADE_OPERATOR};
+use crate::plan::{
+    ADMINISTRATOR, Accident, Action, Fault, FaultKind, FleetOverrides, Operation, Plan, Role, Topology, UPGRADE_OPERATOR,
+};
 use crate::runtime::random::{CERTAIN, RandomStream, RandomStreams};
+use crate::workload::restic::REPOSITORIES;
 
-/// The number of clients. Each is a device.
+/// The first clients are devices with tickets, and the others use restic.
 const DEVICES: u32 = 6;
+const CLIENTS: u32 = DEVICES + 2 * REPOSITORIES;
 /// With more servers, few faults would affect a move.
 const STORAGE_SERVERS_DRAWN: u64 = 4;
 /// The maximum size of an object. It exceeds the smallest buffer of a connection.
@@ -22,13 +26,14 @@ impl Plan {
         let servers = random.stream("plan/archives/servers").within(2..=STORAGE_SERVERS_DRAWN);
         let overrides = FleetOverrides { storage_servers: overrides.storage_servers.or(Some(servers)), ..overrides };
         let mut plan = expand_on(seed, topology::draw(&mut random.stream("plan/topology"), overrides, 1), overrides.tls);
-        (plan.knobs.first_release, plan.knobs.clients) = (1, DEVICES);
+        (plan.knobs.first_release, plan.knobs.clients) = (1, CLIENTS);
         let fleet = &plan.topology;
         plan.operations = [
             backups(&mut random.stream("plan/archives/backups")),
+            restic(&mut random.stream("plan/archives/restic")),
             moves(&mut random.stream("plan/archives/moves"), fleet),
-            storage_operations(&mut random.stream("plan/orders"), fleet, DEVICES),
-            removals(&mut random.stream("plan/removals"), fleet, DEVICES),
+            storage_operations(&mut random.stream("plan/orders"), fleet, CLIENTS),
+            removals(&mut random.stream("plan/removals"), fleet, CLIENTS),
         ]
         .concat();
         plan.operations.sort_by_key(|operation| (operation.at_ms, operation.client));
@@ -62,6 +67,22 @@ fn backups(rng: &mut RandomStream) -> Vec<Operation> {
     operations
 }
 
+fn restic(rng: &mut RandomStream) -> Vec<Operation> {
+    const COMMANDS: [Action; 5] = [Action::BackUp, Action::BackUp, Action::BackUp, Action::Prune, Action::CheckRepository];
+    const OF_OPERATOR: [Action; 2] = [Action::RollBack, Action::ReleaseTrash];
+    /// Some rollbacks reach beyond the trash.
+    const SUBJECT_MAX: u64 = 20_000;
+    let clients = (DEVICES..CLIENTS).map(|client| (client, &COMMANDS[..], 1_000..=5_000));
+    let mut operations = Vec::new();
+    for (client, actions, pauses_ms) in clients.chain([(CLIENTS + ADMINISTRATOR, &OF_OPERATOR[..], 5_000..=20_000)]) {
+        for at_ms in random_times(rng, 0..DURATION_MS, pauses_ms) {
+            let subject = u32::try_from(rng.within(0..=SUBJECT_MAX)).expect("small");
+            operations.push(Operation { at_ms, client, action: *rng.one_of(actions), subject });
+        }
+    }
+    operations
+}
+
 /// Most moves take a few seconds, so a cancellation follows closely on what it cancels.
 fn moves(rng: &mut RandomStream, fleet: &Topology) -> Vec<Operation> {
     let servers = processes_of(fleet, Role::StorageServer).len() as u64;
@@ -70,7 +91,7 @@ fn moves(rng: &mut RandomStream, fleet: &Topology) -> Vec<Operation> {
     if servers == 0 {
         return operations;
     }
-    let client = DEVICES + UPGRADE_OPERATOR;
+    let client = CLIENTS + UPGRADE_OPERATOR;
     for at_ms in random_times(rng, 2_000..DURATION_MS, 1_000..=4_000) {
         // Without cancellations, drains would soon leave no target.
         let (action, subjects, cancel, probability, within_ms) = match rng.below(10) {

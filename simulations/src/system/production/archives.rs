@@ -6,11 +6,13 @@ use bursar_domain::archive_move::{Cleanup, Stage};
 use bursar_net::Volumes;
 use tokio::time::Instant;
 
-use super::{POLL_INTERVAL, Production};
+use super::{POLL_INTERVAL, Production, carry_out};
 use crate::checks::invariants::{InvariantViolation, directory_of_copy, file_of_object};
 use crate::faults::injected_faults::InjectedFaults;
-use crate::plan::{Accident, UPGRADE_OPERATOR};
+use crate::plan::{Accident, Action, Operation, UPGRADE_OPERATOR};
 use crate::simulation::Simulation;
+use crate::workload::OperationOutcome;
+use crate::workload::restic::REPOSITORIES;
 
 /// The time limit for moves and their cleanup. After clocks have jumped forward, the time of the ledger stands still for minutes.
 const FINISHED_WITHIN: Duration = Duration::from_secs(900);
@@ -24,6 +26,30 @@ impl Production {
         self.worker(clients + UPGRADE_OPERATOR).lock().await.configure_archives(store_points).await.map_err(failed)?;
         for client in 0..clients {
             self.worker(client).lock().await.enroll_for_backups().await.map_err(failed)?;
+        }
+        if simulation.plan.has_repositories() {
+            let operator = self.worker(clients + UPGRADE_OPERATOR);
+            operator.lock().await.add_repositories().await.map_err(|error| failed(error.to_string()))?;
+        }
+        Ok(())
+    }
+
+    /// Waits until a check of each repository succeeds.
+    pub(super) async fn check_repositories(&self, simulation: &Simulation) -> Result<(), InvariantViolation> {
+        let deadline = Instant::now() + FINISHED_WITHIN;
+        for client in (0..REPOSITORIES).filter(|_| simulation.plan.has_repositories()) {
+            let check = Operation { at_ms: simulation.plan.duration_ms, client, action: Action::CheckRepository, subject: 0 };
+            loop {
+                let outcome = carry_out(&self.worker(client), simulation, check).await;
+                self.check_during(simulation, POLL_INTERVAL).await?;
+                if outcome == OperationOutcome::Done {
+                    break;
+                }
+                if Instant::now() >= deadline {
+                    let detail = format_args!("without faults, the check of repository {client} is {outcome}");
+                    return Err(InvariantViolation::new("repositories-serve", detail));
+                }
+            }
         }
         Ok(())
     }

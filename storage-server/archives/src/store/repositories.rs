@@ -63,7 +63,7 @@ impl ArchiveStore {
     ) -> io::Result<()> {
         let mut objects = Vec::new();
         for (from, to) in renames {
-            let (found, damaged) = (read_entry(folder, from)?, self.entry_of(copy, folder, from)?);
+            let (found, damaged) = self.entries_of(copy, folder, from)?;
             objects.extend(damaged.or(found).map(|entry| (from, to, entry, found.is_some(), damaged.is_some())));
         }
         let is_kept = |to: &ObjectName, has_file: bool| has_file || Stored::parse(to).is_some_and(|to| to.deleted.is_none());
@@ -99,7 +99,8 @@ impl ArchiveStore {
     pub(crate) fn remove_objects(&self, copy: CopyId, folder: &dyn Folder, names: &[ObjectName]) -> io::Result<()> {
         let mut objects = Vec::new();
         for name in names {
-            objects.extend(self.entry_of(copy, folder, name)?.or(read_entry(folder, name)?).map(|entry| (name, entry)));
+            let (found, damaged) = self.entries_of(copy, folder, name)?;
+            objects.extend(damaged.or(found).map(|entry| (name, entry)));
         }
         let remove = || {
             self.record_all(copy, folder, objects.iter().map(|(name, _)| Change::Delete((*name).clone())).collect())?;
@@ -112,13 +113,10 @@ impl ArchiveStore {
         Ok(())
     }
 
-    /// The entry of an object that is damaged, or whose file has vanished.
-    fn entry_of(&self, copy: CopyId, folder: &dyn Folder, name: &ObjectName) -> io::Result<Option<Entry>> {
-        if self.is_damaged(copy, name) || read_entry(folder, name)?.is_none() {
-            self.vanished(copy, folder, name)
-        } else {
-            Ok(None)
-        }
+    /// The entry that the file of an object has, and that of the inventory if the file is damaged or has vanished.
+    fn entries_of(&self, copy: CopyId, folder: &dyn Folder, name: &ObjectName) -> io::Result<(Option<Entry>, Option<Entry>)> {
+        let found = read_entry(folder, name)?;
+        Ok((found, if found.is_none() || self.is_damaged(copy, name) { self.vanished(copy, folder, name)? } else { None }))
     }
 
     /// Makes all changes durable with one sync.

@@ -71,7 +71,7 @@ impl ArchiveServer {
             ServerRequest::Leftovers(_) => ServerResponse::Leftovers(known_leftovers.lock().unwrap().clone()),
             ServerRequest::ArchiveReports { reports, .. } => {
                 // The test may have ended.
-                let _ = reports.into_iter().try_for_each(|report| sender.send(report));
+                reports.into_iter().for_each(|report| _ = sender.send(report));
                 update_recorded()
             }
             _ => update_recorded(),

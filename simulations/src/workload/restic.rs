@@ -1,0 +1,142 @@
+//! A model of restic: its locks, its order of writes and deletions, and its retries. Two clients share each repository.
+//!
+//! Like restic, a command decides by what the servers list. So a wrong listing makes a prune delete data that is in use.
+
+mod acknowledged;
+mod backend;
+mod operator;
+
+use std::collections::BTreeSet;
+use std::time::Duration;
+
+use bursar_protocol::{ObjectKey, ObjectKind};
+use tokio::time::sleep;
+
+use super::{OperationOutcome, Worker};
+use crate::plan::Action;
+use crate::runtime::random::RandomStreams;
+use backend::Backend;
+
+pub use acknowledged::{Repository, Snapshot};
+
+/// The clients take turns between them.
+pub const REPOSITORIES: u32 = 2;
+/// restic waits this long between storing its lock and listing the others.
+const LOCK_DELAY: Duration = Duration::from_millis(200);
+const SMALL_PACK_BYTES_MAX: u64 = 2 << 10;
+/// A server cannot send an upload of this size again.
+const LARGE_PACK_BYTES: u64 = 34 << 10;
+
+type Attempt<T = ()> = Result<T, OperationOutcome>;
+
+impl Worker {
+    /// Runs a command of restic with its lock. `choice` decides all that is random.
+    pub(super) async fn run_restic(&mut self, action: Action, choice: u32) -> Attempt {
+        let rng = RandomStreams::of_seed(choice.into()).stream(&self.next_key());
+        self.writes_sent += 1;
+        let mut restic = Backend::open(self, rng).ok_or(OperationOutcome::Skipped)?;
+        let is_exclusive = action == Action::Prune;
+        let lock = restic.create(ObjectKind::Locks, BTreeSet::new(), 0);
+        restic.model(|model| model.request_lock(lock, is_exclusive));
+        let result = async {
+            restic.lock(lock).await?;
+            match action {
+                Action::Prune => restic.forget_and_prune().await,
+                Action::CheckRepository => restic.check().await,
+                _ => restic.back_up().await,
+            }
+        };
+        let result = result.await;
+        restic.model(|model| model.release_lock(lock));
+        let _stale_if_it_stays = restic.delete(lock).await;
+        result
+    }
+}
+
+impl Backend<'_> {
+    async fn lock(&mut self, lock: ObjectKey) -> Attempt {
+        self.check_locks(lock).await?;
+        self.put(lock).await?;
+        sleep(LOCK_DELAY).await;
+        self.check_locks(lock).await?;
+        let era = self.era;
+        self.model(|model| model.hold_lock(lock, era));
+        Ok(())
+    }
+
+    /// Gives up if another command has a conflicting lock. Removes stale locks, like `restic unlock`.
+    async fn check_locks(&mut self, own: ObjectKey) -> Attempt {
+        for other in self.list(ObjectKind::Locks).await?.into_iter().filter(|other| *other != own) {
+            match self.model(|model| model.conflicts(own, other)) {
+                Some(true) => return Err(OperationOutcome::Skipped),
+                Some(false) => {}
+                None => self.delete(other).await?,
+            }
+        }
+        Ok(())
+    }
+
+    /// Stores packs, then an index, then a snapshot. It reuses packs of the newest snapshot if an index has them.
+    async fn back_up(&mut self) -> Attempt {
+        let parent = self.snapshots().await?.pop();
+        let indexes = self.list(ObjectKind::Index).await?;
+        let mut packs = &self.packs_of(&parent) & &self.packs_of(&indexes);
+        packs.retain(|_| self.rng.below(3) > 0);
+        let mut new = BTreeSet::new();
+        for _ in 0..self.rng.within(1..=3) {
+            let bytes = if self.rng.below(16) == 0 { LARGE_PACK_BYTES } else { self.rng.below(SMALL_PACK_BYTES_MAX) };
+            new.insert(self.store(ObjectKind::Data, BTreeSet::new(), bytes).await?);
+        }
+        packs.extend(&new);
+        self.store(ObjectKind::Index, new, 0).await?;
+        self.store(ObjectKind::Snapshots, packs, 0).await.map(drop)
+    }
+
+    /// Deletes snapshots, replaces the indexes, and then deletes the packs that no listed snapshot uses.
+    async fn forget_and_prune(&mut self) -> Attempt {
+        let kept = self.rng.index(4);
+        for snapshot in self.snapshots().await?.into_iter().rev().skip(kept) {
+            self.delete(snapshot).await?;
+        }
+        let snapshots = self.snapshots().await?;
+        let (indexes, packs) = (self.list(ObjectKind::Index).await?, self.list(ObjectKind::Data).await?);
+        let used = self.packs_of(&snapshots);
+        self.store(ObjectKind::Index, &used & &self.packs_of(&indexes), 0).await?;
+        for unused in indexes.into_iter().chain(&packs - &used) {
+            self.delete(unused).await?;
+        }
+        Ok(())
+    }
+
+    /// Checks that the indexes have the packs of all snapshots, and reads those of one.
+    async fn check(&mut self) -> Attempt {
+        let (mut snapshots, era) = (self.snapshots().await?, self.era);
+        snapshots.retain(|snapshot| self.model(|model| model.must_have_data(*snapshot, era)));
+        let indexes = self.list(ObjectKind::Index).await?;
+        if let Some(pack) = (&self.packs_of(&snapshots) - &self.packs_of(&indexes)).first() {
+            self.report(format!("a snapshot uses {pack}, which no index has"));
+        }
+        self.rng.shuffle(&mut snapshots);
+        for pack in self.packs_of(snapshots.first()) {
+            self.read(pack).await?;
+        }
+        Ok(())
+    }
+
+    /// Oldest first.
+    async fn snapshots(&mut self) -> Attempt<Vec<ObjectKey>> {
+        let mut snapshots = Vec::from_iter(self.list(ObjectKind::Snapshots).await?);
+        self.model(|model| snapshots.sort_by_key(|snapshot| model.objects[snapshot].number));
+        Ok(snapshots)
+    }
+
+    /// The packs that snapshots or indexes name. Like restic, the client has their contents in a cache.
+    fn packs_of<'k>(&self, keys: impl IntoIterator<Item = &'k ObjectKey>) -> BTreeSet<ObjectKey> {
+        self.model(|model| keys.into_iter().flat_map(|key| &model.objects[key].packs).copied().collect())
+    }
+
+    async fn store(&mut self, kind: ObjectKind, packs: BTreeSet<ObjectKey>, bytes: u64) -> Attempt<ObjectKey> {
+        let key = self.create(kind, packs, bytes);
+        self.put(key).await.map(|()| key)
+    }
+}

@@ -1,0 +1,134 @@
+//! What the clients of a repository have sent, and what the servers have acknowledged.
+//!
+//! An *era* is the time between two requests for a rollback. A command belongs to the era of its credential.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use bursar_domain::{ArchiveId, Timestamp};
+use bursar_protocol::{ObjectKey, ObjectKind};
+use bytes::Bytes;
+
+#[derive(Debug)]
+pub struct Repository {
+    pub archive: ArchiveId,
+    pub(super) device: u64,
+    /// `None` from the request for a rollback until its end.
+    pub(super) credential: Option<Credential>,
+    /// The time to which each rollback returns. Its length is the present era.
+    pub rollbacks: Vec<Timestamp>,
+    /// All that a client has begun to upload.
+    pub objects: BTreeMap<ObjectKey, Object>,
+    /// Those that were acknowledged in the present era, unless a client has begun to delete them.
+    pub(super) stored: BTreeSet<ObjectKey>,
+    /// Those that were ever acknowledged.
+    pub snapshots: BTreeMap<ObjectKey, Snapshot>,
+    /// Those of the running commands.
+    locks: BTreeMap<ObjectKey, Lock>,
+    /// The first wrong response.
+    pub violation: Option<String>,
+}
+
+#[derive(Clone, Debug)]
+pub(super) struct Credential {
+    pub path: String,
+    pub authorization: String,
+    pub ca_certificates: String,
+}
+
+#[derive(Debug)]
+pub struct Object {
+    /// Counts the objects of the repository.
+    pub number: usize,
+    pub contents: Bytes,
+    /// The packs that a snapshot or an index names.
+    pub packs: BTreeSet<ObjectKey>,
+}
+
+#[derive(Clone, Copy, Debug)]
+pub struct Snapshot {
+    pub era: usize,
+    /// The era in which a client last began to delete it.
+    pub forgotten: Option<usize>,
+}
+
+#[derive(Debug)]
+struct Lock {
+    is_exclusive: bool,
+    /// The era of its command, once that has found no conflict.
+    held_in: Option<usize>,
+}
+
+impl Repository {
+    pub(super) const fn new(archive: ArchiveId, device: u64, credential: Credential) -> Self {
+        Self {
+            archive,
+            device,
+            credential: Some(credential),
+            rollbacks: Vec::new(),
+            objects: BTreeMap::new(),
+            stored: BTreeSet::new(),
+            snapshots: BTreeMap::new(),
+            locks: BTreeMap::new(),
+            violation: None,
+        }
+    }
+
+    pub const fn is_rolling_back(&self) -> bool {
+        self.credential.is_none()
+    }
+
+    pub(super) fn begin_rollback(&mut self, to: Timestamp) {
+        self.credential = None;
+        self.rollbacks.push(to);
+        self.stored.clear();
+    }
+
+    pub(super) fn acknowledge(&mut self, key: ObjectKey, era: usize) {
+        if era == self.rollbacks.len() {
+            self.stored.insert(key);
+        }
+        if key.kind == ObjectKind::Snapshots {
+            self.snapshots.insert(key, Snapshot { era, forgotten: None });
+        }
+    }
+
+    pub(super) fn begin_deletion(&mut self, key: ObjectKey) {
+        self.stored.remove(&key);
+        if let Some(snapshot) = self.snapshots.get_mut(&key) {
+            snapshot.forgotten = Some(self.rollbacks.len());
+        }
+    }
+
+    /// For a snapshot that is listed. A rollback that brings a forgotten one back must also bring its data back.
+    pub(super) fn must_have_data(&self, snapshot: ObjectKey, era: usize) -> bool {
+        self.snapshots.get(&snapshot).is_some_and(|snapshot| snapshot.forgotten != Some(era))
+    }
+
+    /// A rollback excuses what the commands of earlier eras see.
+    pub(super) fn report(&mut self, era: usize, detail: String) {
+        if era == self.rollbacks.len() {
+            self.violation.get_or_insert(detail);
+        }
+    }
+
+    pub(super) fn request_lock(&mut self, key: ObjectKey, is_exclusive: bool) {
+        self.locks.insert(key, Lock { is_exclusive, held_in: None });
+    }
+
+    /// `None` if the command of the other lock has ended.
+    pub(super) fn conflicts(&self, own: ObjectKey, other: ObjectKey) -> Option<bool> {
+        Some(self.locks.get(&other)?.is_exclusive || self.locks[&own].is_exclusive)
+    }
+
+    pub(super) fn hold_lock(&mut self, key: ObjectKey, era: usize) {
+        let mut held = self.locks.iter().filter(|(_, lock)| lock.held_in == Some(era)).map(|(other, _)| *other);
+        if let Some(other) = held.find(|other| self.conflicts(key, *other) == Some(true)) {
+            self.report(era, format!("two clients hold the conflicting {key} and {other}"));
+        }
+        self.locks.entry(key).and_modify(|lock| lock.held_in = Some(era));
+    }
+
+    pub(super) fn release_lock(&mut self, key: ObjectKey) {
+        self.locks.remove(&key);
+    }
+}

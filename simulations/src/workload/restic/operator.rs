@@ -1,0 +1,100 @@
+//! The operator who adds the devices of restic clients, rolls their repositories back, and ends the delay of their trash.
+
+use std::time::Duration;
+
+use base64::Engine;
+use base64::engine::general_purpose::STANDARD;
+use bursar_domain::{ArchiveId, Timestamp};
+use bursar_wire::client::{Answer, ClientError};
+use bursar_wire::repositories::{AddDevice, IssueCredential, IssuedCredential, RollBack, SetResticSettings};
+use bursar_wire::times::rfc3339;
+use tokio::time::sleep;
+
+use super::acknowledged::{Credential, Repository};
+use super::{Attempt, REPOSITORIES};
+use crate::workload::moves::DESTINATION;
+use crate::workload::{OperationOutcome, Worker, path_of};
+
+/// The trash expires during a plan.
+const TRASH_SECONDS: u32 = 15;
+/// They outlast all faults of a plan.
+const ATTEMPTS: u32 = 600;
+const RETRY_DELAY: Duration = Duration::from_millis(500);
+
+impl Worker {
+    pub async fn add_repositories(&mut self) -> Result<(), ClientError> {
+        let settings = SetResticSettings { address: None, ca_certificate: None, trash_seconds: TRASH_SECONDS };
+        let change = self.next_change();
+        self.client.put(&format!("{}/restic", path_of(DESTINATION)), &settings, change).await?;
+        for number in 0..REPOSITORIES {
+            let device = AddDevice { name: format!("restic-{number}"), destination: DESTINATION, group: None, access: None };
+            let change = self.next_change();
+            let (issued, credential) = self.credential_in(&self.client.post("devices", &device, change).await?);
+            let repository = Repository::new(ArchiveId(issued.archive.id), issued.archive.device, credential);
+            self.shared.backups().repositories.push(repository);
+        }
+        Ok(())
+    }
+
+    /// Rolls a repository back by this many milliseconds, and gives its clients a new credential.
+    pub(in crate::workload) async fn roll_back(&mut self, by_ms: u32) -> Attempt {
+        let (number, to) = ((by_ms % REPOSITORIES) as usize, Timestamp(self.clients.now().0 - u64::from(by_ms)));
+        let (archive, device) = {
+            let mut backups = self.shared.backups();
+            let repository = backups.repositories.get_mut(number).ok_or(OperationOutcome::Skipped)?;
+            repository.begin_rollback(to);
+            (repository.archive, repository.device)
+        };
+        // A rollback that took effect after the new credential would take its backups away, so its outcome must be known.
+        let (path, body, change) = (format!("archives/{}/rollback", archive.0), RollBack { to: rfc3339(to) }, self.next_change());
+        let mut outcome = OperationOutcome::Unknown(None);
+        for _ in 0..ATTEMPTS {
+            let response = self.client.post(&path, &body, change.clone()).await;
+            outcome = response.map_or_else(OperationOutcome::of, |_| OperationOutcome::Done);
+            if !matches!(outcome, OperationOutcome::Unknown(_)) {
+                let credential = self.issue_credential(device).await;
+                self.shared.backups().repositories[number].credential = credential;
+                break;
+            }
+            sleep(RETRY_DELAY).await;
+        }
+        outcome.into_result()
+    }
+
+    /// The request is refused until the rollback has ended.
+    async fn issue_credential(&mut self, device: u64) -> Option<Credential> {
+        let (path, body) =
+            (format!("devices/{device}/credentials"), IssueCredential { destination: DESTINATION, access: None, at: None });
+        for _ in 0..ATTEMPTS {
+            let change = self.next_change();
+            match self.client.post(&path, &body, change).await {
+                Ok(answer) => return Some(self.credential_in(&answer).1),
+                Err(_) => sleep(RETRY_DELAY).await,
+            }
+        }
+        None
+    }
+
+    /// `choice` selects the repository, and whether a mass deletion is accepted or the trash is emptied.
+    pub(in crate::workload) async fn release_trash(&mut self, choice: u32) -> Attempt {
+        let archive =
+            self.shared.backups().repositories.get((choice % REPOSITORIES) as usize).map(|repository| repository.archive);
+        let action = if (choice / REPOSITORIES).is_multiple_of(3) { "empty-trash" } else { "accept-deletions" };
+        let path = format!("archives/{}/{action}", archive.ok_or(OperationOutcome::Skipped)?.0);
+        self.send_write(async |client, change| client.act(&path, change).await).await.into_result()
+    }
+
+    fn credential_in(&self, answer: &Answer) -> (IssuedCredential, Credential) {
+        let issued: IssuedCredential = answer.json().expect("the response contains a credential");
+        let url = issued.repository_url.expose().strip_prefix("rest:https://").and_then(|url| url.split_once('@'));
+        let (user_and_secret, location) = url.expect("the URL has a credential");
+        let (_, secret) = user_and_secret.split_once(':').expect("the URL has a secret");
+        self.shared.secrets.text(format_args!("a credential for archive {}", issued.archive.id), secret, &[]);
+        let credential = Credential {
+            path: location[location.find('/').expect("the URL has a path")..].to_owned(),
+            authorization: format!("Basic {}", STANDARD.encode(user_and_secret)),
+            ca_certificates: issued.ca_certificates.clone(),
+        };
+        (issued, credential)
+    }
+}

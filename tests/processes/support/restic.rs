@@ -1,0 +1,113 @@
+//! A device with a restic repository in a destination with two servers.
+
+mod raw;
+
+use std::{fs, path::PathBuf};
+
+use bursar_testing::scaled;
+use bursar_wire::{archives::Archive, moves::MoveStage, repositories::Repository};
+
+use super::{
+    Fleet,
+    archives::{Vault, read},
+    installed,
+    manual::Manual,
+    shell::Shell,
+    storage::{StorageServer, alerts},
+    until,
+};
+
+/// The device `laptop`. A *credential* is a directory with `restic.env`; the first one is `laptop`.
+pub struct Laptop {
+    pub vault: Vault,
+    pub shell: Shell,
+}
+
+/// The `export` line for Debian's restic, or for a current one in the full tier.
+pub fn restic_in_path() -> String {
+    format!("export PATH=\"{}:$PATH\" RESTIC_PASSWORD=password", installed(scaled("restic", "current-restic")).display())
+}
+
+/// The command line of restic with a credential.
+pub fn restic(credential: &str, arguments: &str) -> String {
+    format!("sh -c '. {credential}/restic.env && exec restic --no-cache --cacert \"$RESTIC_CACERT\" {arguments}'")
+}
+
+impl Laptop {
+    /// Its repository is empty.
+    pub async fn new() -> Self {
+        let vault = Vault::new(Fleet::single_node().await, 2, 1).await;
+        let mut shell = Manual::of(&vault.fleet, &[]).shell;
+        shell.export(&restic_in_path());
+        shell.output_of("bursar device add laptop --destination 1 --out laptop");
+        let laptop = Self { vault, shell };
+        laptop.until_in_force().await;
+        laptop
+    }
+
+    /// Its repository has one snapshot of the directory `files`.
+    pub async fn with_backup() -> Self {
+        let laptop = Self::new().await;
+        laptop.shell.output_of("mkdir files && head -c 300000 /dev/urandom >files/first");
+        laptop.restic("laptop", "init");
+        laptop.restic("laptop", "backup files");
+        laptop
+    }
+
+    pub fn path(&self, name: &str) -> PathBuf {
+        self.vault.fleet.folder().join(name)
+    }
+
+    pub fn restic(&self, credential: &str, arguments: &str) -> String {
+        self.shell.output_of(&restic(credential, arguments))
+    }
+
+    pub fn assert_restores(&self, credential: &str) {
+        self.restic(credential, "check --read-data");
+        self.restic(credential, "restore latest --target restored");
+        self.shell.output_of("diff -r files restored/files && rm -r restored");
+    }
+
+    pub async fn until_in_force(&self) -> Archive {
+        self.until_repository("the home has the credentials", |repository| !repository.pending).await
+    }
+
+    pub async fn until_repository(&self, what: &str, holds: impl Fn(&Repository) -> bool) -> Archive {
+        until(what, async || {
+            let archive: Archive = read(&self.vault.client, "archives/1").await;
+            archive.repository.as_ref().is_some_and(&holds).then_some(archive)
+        })
+        .await
+    }
+
+    pub async fn until_alert(&self, kind: &str) {
+        until(kind, async || alerts(&self.vault.fleet, Some(&format!("kind={kind}"))).await.pop()).await;
+    }
+
+    /// The indexes of the home and of the other server.
+    pub async fn servers(&self) -> (usize, usize) {
+        let home = self.until_in_force().await.home.server as usize - 1;
+        (home, 1 - home)
+    }
+
+    pub async fn move_away(&self, stage: MoveStage) {
+        let id = self.vault.start_move(1, 3 - self.until_in_force().await.home.store_point).await;
+        self.vault.until_stage(id, stage).await;
+    }
+
+    /// A copy of a credential whose URL names the server with this index.
+    pub fn through(&self, server: usize, credential: &str) -> String {
+        let (copy, address) = (format!("{credential}-through-{server}"), self.vault.servers[server].transfer_address());
+        self.shell
+            .output_of(&format!("mkdir -p {copy} && sed 's|@[^/]*/|@{address}/|' {credential}/restic.env >{copy}/restic.env"));
+        copy
+    }
+}
+
+impl StorageServer {
+    pub fn transfer_address(&self) -> String {
+        let settings: toml::Table =
+            fs::read_to_string(self.dir.join("bursar.toml")).expect("the settings").parse().expect("TOML");
+        settings["listen"]["transfer"].as_str().expect("an address").into()
+    }
+}
