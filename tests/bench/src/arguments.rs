@@ -1,13 +1,13 @@
 //! The command line.
 
-use std::{path::PathBuf, time::Duration};
+use std::{num::NonZeroUsize, path::PathBuf, time::Duration};
 
 use anyhow::{Result, anyhow};
 use clap::{Parser, ValueEnum};
 
 use crate::system::SystemKind;
 
-/// Benchmark Bursar, etcd and ZooKeeper
+/// Benchmark Bursar beside etcd, ZooKeeper and rclone
 #[derive(Parser, Debug)]
 #[command(name = "bursar-bench")]
 pub struct Arguments {
@@ -20,10 +20,16 @@ pub struct Arguments {
     /// Directory with the JAR files of ZooKeeper and its libraries
     #[arg(long, value_name = "DIRECTORY", default_value = "/usr/share/java")]
     pub zookeeper: PathBuf,
+    /// Path of the `restic` program
+    #[arg(long, value_name = "FILE", default_value = "restic")]
+    pub restic: PathBuf,
+    /// Path of the `rclone` program
+    #[arg(long, value_name = "FILE", default_value = "rclone")]
+    pub rclone: PathBuf,
     /// Directory for the data of all systems, on the disk to be measured
     #[arg(long, value_name = "DIRECTORY", default_value = ".")]
     pub data: PathBuf,
-    /// Systems to measure [default: all]
+    /// Systems to measure; the stage `restic` belongs to Bursar [default: all]
     #[arg(long, value_enum, value_name = "SYSTEMS", value_delimiter = ',')]
     pub only: Vec<SystemKind>,
     /// Stages to skip
@@ -47,9 +53,24 @@ pub struct Arguments {
     /// Number of threads that run the clients
     #[arg(long, value_name = "NUMBER", default_value_t = 1)]
     pub client_threads: usize,
+    /// Size of the files that restic backs up and restores, in MiB
+    #[arg(long, value_name = "NUMBER", default_value = "2048")]
+    pub restic_mib: NonZeroUsize,
+    /// Number of times restic backs up to each server and restores from it
+    #[arg(long, value_name = "NUMBER", default_value = "3")]
+    pub restic_rounds: NonZeroUsize,
+    /// Number of concurrent backups to one storage server
+    #[arg(long, value_name = "NUMBER", default_value = "200")]
+    pub restic_backups: NonZeroUsize,
+    /// Number of objects in the repository that is listed
+    #[arg(long, value_name = "NUMBER", default_value = "200000")]
+    pub restic_objects: NonZeroUsize,
     /// Document to update with the results, between its markers
     #[arg(long, value_name = "FILE")]
     pub write: Option<PathBuf>,
+    /// Print the programs that the run needs, one on each line, and exit
+    #[arg(long, hide = true)]
+    pub print_programs: bool,
 }
 
 /// A stage that can be skipped.
@@ -65,6 +86,8 @@ pub enum StageKind {
     Failover,
     /// Lists filtered by name
     Lists,
+    /// Backups, restores and listings of restic repositories, beside rclone
+    Restic,
 }
 
 impl Arguments {
@@ -75,7 +98,19 @@ impl Arguments {
 
     /// Whether a stage is part of the run.
     pub fn includes(&self, stage: StageKind) -> bool {
-        !self.skip.contains(&stage)
+        !self.skip.contains(&stage) && (stage != StageKind::Restic || self.systems().contains(&SystemKind::Bursar))
+    }
+
+    /// Whether the run has a stage that measures the clusters of [`Self::systems`].
+    pub fn includes_clusters(&self) -> bool {
+        StageKind::value_variants().iter().any(|stage| *stage != StageKind::Restic && self.includes(*stage))
+    }
+
+    /// The programs that the run needs, so that scripts/bench installs no others.
+    pub fn programs(&self) -> Vec<String> {
+        let clusters = self.systems().into_iter().filter(|_| self.includes_clusters());
+        let restic = self.includes(StageKind::Restic).then(|| "restic".to_owned());
+        clusters.map(|kind| kind.to_string().to_lowercase()).chain(restic).collect()
     }
 }
 
@@ -102,6 +137,13 @@ mod tests {
     fn skipped_stages_are_left_out() {
         let arguments = parse("bench --skip idle,reads,lists");
         let stages: Vec<_> = StageKind::value_variants().iter().copied().filter(|stage| arguments.includes(*stage)).collect();
-        assert_eq!(stages, [StageKind::Writes, StageKind::Failover]);
+        assert_eq!(stages, [StageKind::Writes, StageKind::Failover, StageKind::Restic]);
+    }
+
+    #[test]
+    fn run_needs_only_the_programs_of_its_stages() {
+        assert_eq!(parse("bench").programs(), ["bursar", "etcd", "zookeeper", "restic"]);
+        assert_eq!(parse("bench --only etcd").programs(), ["etcd"]);
+        assert_eq!(parse("bench --skip idle,writes,reads,failover,lists").programs(), ["restic"]);
     }
 }

@@ -1,30 +1,23 @@
 //! Bursar: the cluster that `bursar demo` starts, and the part of its REST API that the benchmark needs.
 
 use std::{
-    fs,
     path::{Path, PathBuf},
-    process::Command,
     sync::Arc,
-    time::Duration,
 };
 
 use anyhow::{Context, Result, ensure};
-use bytes::{Bytes, BytesMut};
-use http_body_util::{BodyExt, Full};
-use hyper::{
-    Method, Request, StatusCode,
-    client::conn::http1::{self, SendRequest},
-    header::{AUTHORIZATION, CONTENT_TYPE, HOST, HeaderMap, LOCATION},
-};
-use hyper_util::rt::TokioIo;
-use serde::{Deserialize, de::DeserializeOwned};
+use bytes::Bytes;
+use hyper::{Method, StatusCode};
+use serde::Deserialize;
 use serde_json::json;
 use tokio::task::JoinSet;
 
 use crate::{
+    demo::{Demo, DemoProcess},
+    http::Client,
     load::Workload,
     processes::{RunDirectory, Server, log_tail},
-    system::{Connector, NODES, OBJECTS, Reader, RequestError, System, TIMEOUT, Writer, dial, until_ok, within},
+    system::{Connector, NODES, OBJECTS, Reader, RequestError, System, TIMEOUT, Writer, until_ok, within},
     values::Values,
 };
 
@@ -38,34 +31,16 @@ pub struct Bursar {
     _directory: RunDirectory,
 }
 
-/// The output of `bursar demo --json`.
-#[derive(Deserialize)]
-struct Demo {
-    token: String,
-    processes: Vec<DemoProcess>,
-}
-
-/// A process of the demo.
-#[derive(Clone, Deserialize)]
-struct DemoProcess {
-    role: String,
-    id: u64,
-    pid: u32,
-    dir: PathBuf,
-    api: String,
-    log: PathBuf,
-}
-
 impl Bursar {
     /// Starts a demo with its data below `data`, and creates the destinations.
     pub async fn start(program: &Path, data: &Path) -> Result<Self> {
         let directory = RunDirectory::new(data, "bursar")?;
-        let mut demo = start_demo(program, &directory.path().join("demo"), directory.path()).await?;
+        let mut demo = Demo::start(program, directory.path(), 0).await?;
         demo.processes.retain(|process| process.role == "authority");
         ensure!(demo.processes.len() == NODES, "the demo has {} authority nodes, not {NODES}", demo.processes.len());
         let servers = demo.processes.iter().map(|process| Server::adopt(process.pid)).collect::<Result<_>>()?;
         let addresses: Vec<_> =
-            demo.processes.iter().map(|process| address(&process.api).map(str::to_owned)).collect::<Result<_>>()?;
+            demo.processes.iter().map(|process| process.api_address().map(str::to_owned)).collect::<Result<_>>()?;
         let connector = BursarConnector::open(addresses, &demo.token).await.with_context(|| log_tail(&demo.processes[0].log))?;
         Ok(Self { servers, program: program.to_owned(), nodes: demo.processes, connector, _directory: directory })
     }
@@ -97,39 +72,9 @@ impl System for Bursar {
     }
 
     fn restart(&mut self, node: usize) -> Result<()> {
-        let DemoProcess { dir, log, .. } = &self.nodes[node];
-        self.servers[node] = Server::spawn(Command::new(&self.program).args(["authority", "run", "--dir"]).arg(dir), log)?;
+        self.servers[node] = self.nodes[node].restart(&self.program)?;
         Ok(())
     }
-}
-
-/// Runs `bursar demo --json` to its end. The authority nodes keep running.
-async fn start_demo(program: &Path, demo_directory: &Path, output_directory: &Path) -> Result<Demo> {
-    const TIMEOUT: Duration = Duration::from_secs(120);
-    let output = output_directory.join("demo-output");
-    let mut command = Command::new(program);
-    command.arg("demo").arg("--dir").arg(demo_directory).args(["--json", "--ports", "auto", "--storage-servers", "0"]);
-    let mut process = Server::spawn(&mut command, &output)?;
-    until_ok("the demo is ready", TIMEOUT, async || {
-        // A failed demo is returned as a success here, because retries would not change it.
-        match process.succeeded() {
-            Ok(false) => Err(anyhow::anyhow!("the demo is still starting")),
-            ended => Ok(ended),
-        }
-    })
-    .await
-    .flatten()
-    .with_context(|| format!("`{} demo` did not start: {}", program.display(), log_tail(&output)))?;
-
-    let text = fs::read_to_string(&output).with_context(|| format!("cannot read {}", output.display()))?;
-    let line = text.lines().find(|line| line.starts_with('{')).with_context(|| format!("the demo printed no JSON: {text}"))?;
-    serde_json::from_str(line).context("cannot parse the demo's JSON")
-}
-
-/// `host:port` of a URL without a path.
-fn address(url: &str) -> Result<&str> {
-    let address = url.strip_prefix("http://").with_context(|| format!("{url} is not plain HTTP"))?;
-    Ok(address.trim_end_matches('/'))
 }
 
 /// Opens client connections to Bursar.
@@ -282,9 +227,10 @@ struct Destination {
     name: String,
 }
 
+/// A page of a list.
 #[derive(Deserialize)]
-struct Page<T> {
-    items: Vec<T>,
+pub struct Page<T> {
+    pub items: Vec<T>,
 }
 
 #[derive(Deserialize)]
@@ -295,76 +241,6 @@ struct Site {
 #[derive(Deserialize)]
 struct ClusterStatus {
     leader: Option<u64>,
-}
-
-/// One HTTP/1.1 keep-alive connection: hyper on a socket, without a pool or retries.
-struct Client {
-    sender: SendRequest<Full<Bytes>>,
-    host: String,
-    authorization: String,
-}
-
-/// A complete response.
-struct Answer {
-    status: StatusCode,
-    headers: HeaderMap,
-    body: Bytes,
-}
-
-impl Client {
-    async fn connect(address: &str, authorization: &str) -> Result<Self, RequestError> {
-        let stream = TokioIo::new(dial(address).await?);
-        let (sender, connection) = http1::handshake(stream).await.map_err(RequestError::disconnected)?;
-        // The next request on the connection reports its end.
-        tokio::spawn(async move { drop(connection.await) });
-        Ok(Self { sender, host: address.to_owned(), authorization: authorization.to_owned() })
-    }
-
-    async fn get<T: DeserializeOwned>(&mut self, path: &str) -> Result<T, RequestError> {
-        let answer = self.send(Method::GET, path, Bytes::new()).await?.expect(StatusCode::OK)?;
-        serde_json::from_slice(&answer.body).map_err(|error| RequestError::Unexpected(format!("{path}: {error}")))
-    }
-
-    /// Creates an object and returns its path.
-    async fn create(&mut self, path: &str, body: &serde_json::Value) -> Result<String, RequestError> {
-        let answer = self.send(Method::POST, path, body.to_string().into()).await?.expect(StatusCode::CREATED)?;
-        let location = answer.headers.get(LOCATION).and_then(|location| location.to_str().ok());
-        location.map(str::to_owned).ok_or_else(|| RequestError::Unexpected("201 without a Location".into()))
-    }
-
-    async fn send(&mut self, method: Method, path: &str, body: Bytes) -> Result<Answer, RequestError> {
-        let request = Request::builder()
-            .method(method)
-            .uri(path)
-            .header(HOST, &self.host)
-            .header(AUTHORIZATION, &self.authorization)
-            .header(CONTENT_TYPE, "application/json")
-            .body(Full::new(body))
-            .map_err(|error| RequestError::Unexpected(error.to_string()))?;
-        self.sender.ready().await.map_err(RequestError::disconnected)?;
-        let response = self.sender.send_request(request).await.map_err(RequestError::disconnected)?;
-        let (head, mut incoming) = response.into_parts();
-        let mut body = BytesMut::new();
-        while let Some(frame) = incoming.frame().await {
-            let frame = frame.map_err(RequestError::disconnected)?;
-            body.extend_from_slice(frame.data_ref().map_or(&[], Bytes::as_ref));
-        }
-        Ok(Answer { status: head.status, headers: head.headers, body: body.freeze() })
-    }
-}
-
-impl Answer {
-    /// The response, if it has the expected status.
-    fn expect(self, success: StatusCode) -> Result<Self, RequestError> {
-        if self.status == success {
-            return Ok(self);
-        }
-        let reason = format!("{}: {}", self.status, String::from_utf8_lossy(&self.body));
-        match self.status {
-            StatusCode::TOO_MANY_REQUESTS | StatusCode::SERVICE_UNAVAILABLE => Err(RequestError::Refused(reason)),
-            _ => Err(RequestError::Unexpected(reason)),
-        }
-    }
 }
 
 #[cfg(test)]
@@ -378,7 +254,15 @@ mod tests {
         },
     };
 
-    use hyper::{Response, body::Incoming, server::conn::http1 as server, service::service_fn};
+    use http_body_util::{BodyExt, Full};
+    use hyper::{
+        Request, Response,
+        body::Incoming,
+        header::{AUTHORIZATION, LOCATION},
+        server::conn::http1 as server,
+        service::service_fn,
+    };
+    use hyper_util::rt::TokioIo;
     use tokio::net::TcpListener;
 
     use super::*;
@@ -509,14 +393,5 @@ mod tests {
         let error = Client::connect(&closed, "Bearer secret").await.err().unwrap();
         assert!(error.ends_connection(), "{error}");
         assert!(Client::connect(&address, "Bearer secret").await.is_ok());
-    }
-
-    #[test]
-    fn demo_output_is_parsed() {
-        let line = r#"{"url":"http://127.0.0.1:1","token":"t","processes":[{"role":"authority","id":1,"pid":42,"dir":"/d/1",
-            "api":"http://127.0.0.1:1","peer":"127.0.0.1:2","log":"/d/1/log"}]}"#;
-        let demo: Demo = serde_json::from_str(line).unwrap();
-        assert_eq!(address(&demo.processes[0].api).unwrap(), "127.0.0.1:1");
-        assert!(address("https://127.0.0.1:1").is_err());
     }
 }

@@ -1,7 +1,6 @@
 //! etcd: a cluster of three nodes with TLS between them, and the part of its gRPC API that the benchmark needs.
 
 use std::{
-    fs,
     future::Future,
     path::{Path, PathBuf},
     pin::Pin,
@@ -13,14 +12,12 @@ use anyhow::{Context, Result, bail};
 use bytes::Bytes;
 use hyper::{Request, Response, Uri, body::Incoming, client::conn::http2, http::uri::PathAndQuery};
 use hyper_util::rt::{TokioExecutor, TokioIo};
-use rcgen::{
-    BasicConstraints, CertificateParams, CertifiedIssuer, DnType, ExtendedKeyUsagePurpose, IsCa, KeyPair, KeyUsagePurpose,
-};
 use tonic::{Code, Status, body::Body, client::Grpc};
 use tonic_prost::ProstCodec;
 use tower_service::Service;
 
 use crate::{
+    certificates::Certificates,
     processes::{RunDirectory, Server, free_ports, log_tail},
     system::{Connector, NODES, OBJECTS, Reader, RequestError, System, TIMEOUT, VALUE_BYTES, Writer, dial, until_ok},
     values::Values,
@@ -154,42 +151,6 @@ impl System for Etcd {
     fn restart(&mut self, node: usize) -> Result<()> {
         self.servers[node] = self.nodes[node].start()?;
         Ok(())
-    }
-}
-
-/// The certificate files of etcd's peers.
-struct Certificates {
-    authority: PathBuf,
-    certificate: PathBuf,
-    key: PathBuf,
-}
-
-impl Certificates {
-    /// Creates a certificate authority and one certificate for 127.0.0.1, which all nodes share.
-    fn write(directory: &Path) -> Result<Self> {
-        let mut authority = CertificateParams::default();
-        // The name must differ from the default name of the leaf: Go takes a certificate with the same subject and issuer for a
-        // root.
-        authority.distinguished_name.push(DnType::CommonName, "etcd benchmark authority");
-        authority.is_ca = IsCa::Ca(BasicConstraints::Unconstrained);
-        authority.key_usages = vec![KeyUsagePurpose::KeyCertSign];
-        let authority = CertifiedIssuer::self_signed(authority, KeyPair::generate()?)?;
-
-        let mut leaf = CertificateParams::new(["127.0.0.1".to_owned()])?;
-        leaf.extended_key_usages = vec![ExtendedKeyUsagePurpose::ServerAuth, ExtendedKeyUsagePurpose::ClientAuth];
-        let key = KeyPair::generate()?;
-        let certificate = leaf.signed_by(&key, &authority)?;
-
-        let write = |name: &str, text: String| {
-            let path = directory.join(name);
-            fs::write(&path, text).with_context(|| format!("cannot write {}", path.display()))?;
-            Ok::<_, anyhow::Error>(path)
-        };
-        Ok(Self {
-            authority: write("ca.crt", authority.pem())?,
-            certificate: write("peer.crt", certificate.pem())?,
-            key: write("peer.key", key.serialize_pem())?,
-        })
     }
 }
 

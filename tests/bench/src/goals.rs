@@ -42,8 +42,8 @@ pub enum Bound {
 impl Display for Bound {
     fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            Self::AtLeast(bound) => write!(formatter, "≥ {bound:.1}"),
-            Self::AtMost(bound) => write!(formatter, "≤ {bound:.1}"),
+            Self::AtLeast(bound) => write!(formatter, "≥ {bound:?}"),
+            Self::AtMost(bound) => write!(formatter, "≤ {bound:?}"),
         }
     }
 }

@@ -1,17 +1,21 @@
 //! Benchmarks Bursar, etcd and ZooKeeper: throughput, latency, resource usage, and the gap in acknowledged writes after the
-//! leader is killed. docs/benchmarks.md explains the figures.
+//! leader is killed. Also benchmarks restic with Bursar and with rclone. docs/benchmarks.md explains the figures.
 
 mod arguments;
 mod bursar;
+mod certificates;
 mod cluster;
+mod demo;
 mod environment;
 mod etcd;
 mod failover;
 mod goals;
+mod http;
 mod load;
 mod markdown;
 mod processes;
 mod report;
+mod restic;
 mod results;
 mod stages;
 mod system;
@@ -24,10 +28,19 @@ use anyhow::{Context, Result, bail};
 use clap::Parser;
 use tokio::signal::unix::{SignalKind, signal};
 
-use crate::{arguments::Arguments, environment::Environment, markdown::write_between_markers};
+use crate::{
+    arguments::{Arguments, StageKind},
+    environment::Environment,
+    markdown::write_between_markers,
+};
 
 fn main() -> ExitCode {
-    match measure(&Arguments::parse()) {
+    let arguments = Arguments::parse();
+    if arguments.print_programs {
+        println!("{}", arguments.programs().join("\n"));
+        return ExitCode::SUCCESS;
+    }
+    match run(&arguments) {
         Ok(()) => ExitCode::SUCCESS,
         Err(error) => {
             eprintln!("bench: {error}");
@@ -37,27 +50,41 @@ fn main() -> ExitCode {
     }
 }
 
-fn measure(arguments: &Arguments) -> Result<()> {
-    let environment = Environment::collect(&arguments.data)?;
+fn run(arguments: &Arguments) -> Result<()> {
     // Only the main task waits for processes and reads /proc; the clients have their own threads.
     let runtime = tokio::runtime::Builder::new_multi_thread()
         .worker_threads(arguments.client_threads.max(1))
         .enable_all()
         .build()
         .context("cannot start the runtime")?;
-    let results = runtime.block_on(async {
+    runtime.block_on(async {
         // However this ends, the systems are dropped, which kills their processes.
         tokio::select! {
             // Install the signal handlers before starting any process.
             biased;
             signal = stop_signal() => bail!("stopped by {}", signal?),
-            results = stages::run(arguments) => results,
+            measured = measure(arguments) => measured,
         }
-    })?;
-    let figures = report::to_markdown(&environment, &results);
+    })
+}
+
+/// The clusters and restic each have their own part of the document, so that a run of one keeps the figures of the other.
+async fn measure(arguments: &Arguments) -> Result<()> {
+    if arguments.includes_clusters() {
+        let environment = Environment::collect(&arguments.data)?;
+        publish(arguments, "figures", &report::to_markdown(&environment, &stages::run(arguments).await?))?;
+    }
+    if arguments.includes(StageKind::Restic) {
+        let environment = Environment::collect(&arguments.data)?;
+        publish(arguments, "restic figures", &restic::report::to_markdown(&environment, &restic::run(arguments).await?))?;
+    }
+    Ok(())
+}
+
+fn publish(arguments: &Arguments, part: &str, figures: &str) -> Result<()> {
     println!("{figures}");
     if let Some(document) = &arguments.write {
-        write_between_markers(document, &figures)?;
+        write_between_markers(document, part, figures)?;
         println!("updated {}", document.display());
     }
     Ok(())

@@ -1,4 +1,4 @@
-//! Markdown tables, and the part of a document that holds the figures.
+//! Markdown tables, and the parts of a document that hold the figures.
 
 use std::{fs, path::Path, time::Duration};
 
@@ -7,6 +7,11 @@ use anyhow::{Context, Result};
 /// Milliseconds with two decimals.
 pub fn milliseconds(duration: Duration) -> String {
     format!("{:.2}", duration.as_secs_f64() * 1e3)
+}
+
+/// Seconds with two decimals.
+pub fn seconds(duration: Duration) -> String {
+    format!("{:.2}", duration.as_secs_f64())
 }
 
 /// Whole mebibytes.
@@ -39,21 +44,25 @@ pub fn table(header: &[&str], rows: &[Vec<String>]) -> String {
     text
 }
 
-const BEGIN: &str = "<!-- figures: begin -->";
-const END: &str = "<!-- figures: end -->";
-
-/// Replaces the text between the two markers of a document.
-pub fn write_between_markers(document: &Path, figures: &str) -> Result<()> {
+/// Replaces the text between the lines `<!-- PART: begin -->` and `<!-- PART: end -->` of a document.
+pub fn write_between_markers(document: &Path, part: &str, figures: &str) -> Result<()> {
     let text = fs::read_to_string(document).with_context(|| format!("cannot read {}", document.display()))?;
-    let replaced = replace_between_markers(&text, figures)
-        .with_context(|| format!("{} does not have the lines `{BEGIN}` and `{END}`", document.display()))?;
+    let replaced = replace_between_markers(&text, part, figures).with_context(|| {
+        let [begin, end] = markers(part);
+        format!("{} does not have the lines `{begin}` and `{end}`", document.display())
+    })?;
     fs::write(document, replaced).with_context(|| format!("cannot write {}", document.display()))
 }
 
-fn replace_between_markers(text: &str, figures: &str) -> Option<String> {
-    let (before, rest) = text.split_once(BEGIN)?;
-    let (_, after) = rest.split_once(END)?;
-    Some(format!("{before}{BEGIN}\n\n{}\n\n{END}{after}", figures.trim()))
+fn markers(part: &str) -> [String; 2] {
+    ["begin", "end"].map(|side| format!("<!-- {part}: {side} -->"))
+}
+
+fn replace_between_markers(text: &str, part: &str, figures: &str) -> Option<String> {
+    let [begin, end] = markers(part);
+    let (before, rest) = text.split_once(&begin)?;
+    let (_, after) = rest.split_once(&end)?;
+    Some(format!("{before}{begin}\n\n{}\n\n{end}{after}", figures.trim()))
 }
 
 #[cfg(test)]
@@ -62,10 +71,11 @@ mod tests {
 
     #[test]
     fn only_the_text_between_the_markers_is_replaced() {
-        let text = format!("before\n{BEGIN}\nold\n{END}\nafter\n");
-        let replaced = replace_between_markers(&text, "new\n").unwrap();
-        assert_eq!(replaced, format!("before\n{BEGIN}\n\nnew\n\n{END}\nafter\n"));
-        assert_eq!(replace_between_markers(&replaced, "new\n").as_ref(), Some(&replaced));
-        assert_eq!(replace_between_markers("nothing", "new"), None);
+        let [begin, end] = markers("figures");
+        let other = markers("restic figures").join("\nkept\n");
+        let replaced = replace_between_markers(&format!("{other}\n{begin}\nold\n{end}\nafter\n"), "figures", "new\n").unwrap();
+        assert_eq!(replaced, format!("{other}\n{begin}\n\nnew\n\n{end}\nafter\n"));
+        assert_eq!(replace_between_markers(&replaced, "figures", "new\n").as_ref(), Some(&replaced));
+        assert_eq!(replace_between_markers("nothing", "figures", "new"), None);
     }
 }

@@ -74,9 +74,18 @@ impl Server {
 
     /// The memory usage of the process.
     pub fn memory(&self) -> Result<Memory> {
+        self.read_memory(Memory::parse)
+    }
+
+    /// The most resident memory that the process has had since it started, in bytes.
+    pub fn peak_memory(&self) -> Result<u64> {
+        self.read_memory(|status| parse_bytes(status, "VmHWM:"))
+    }
+
+    fn read_memory<T>(&self, parse: fn(&str) -> Option<T>) -> Result<T> {
         let path = format!("/proc/{}/status", self.pid.as_raw_pid());
         let status = fs::read_to_string(&path).with_context(|| format!("cannot read {path}"))?;
-        Memory::parse(&status).with_context(|| format!("{path} has no memory usage"))
+        parse(&status).with_context(|| format!("{path} has no memory usage"))
     }
 }
 
@@ -113,12 +122,14 @@ pub struct Memory {
 impl Memory {
     /// Parses /proc/PID/status.
     fn parse(status: &str) -> Option<Self> {
-        let bytes = |field: &str| {
-            let line = status.lines().find_map(|line| line.strip_prefix(field))?;
-            line.trim().strip_suffix(" kB")?.parse::<u64>().ok().map(|kib| kib * 1024)
-        };
-        Some(Self { resident: bytes("VmRSS:")?, anonymous: bytes("RssAnon:")? })
+        Some(Self { resident: parse_bytes(status, "VmRSS:")?, anonymous: parse_bytes(status, "RssAnon:")? })
     }
+}
+
+/// A size in /proc/PID/status.
+fn parse_bytes(status: &str, field: &str) -> Option<u64> {
+    let line = status.lines().find_map(|line| line.strip_prefix(field))?;
+    line.trim().strip_suffix(" kB")?.parse::<u64>().ok().map(|kib| kib * 1024)
 }
 
 /// The processor time that this process has used.
@@ -230,6 +241,7 @@ mod tests {
         let pid = server.pid;
         assert!(is_running(pid));
         assert!(server.memory().unwrap().resident >= server.memory().unwrap().anonymous);
+        assert!(server.peak_memory().unwrap() > 0);
         drop(server);
         assert!(!is_running(pid));
     }

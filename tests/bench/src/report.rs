@@ -1,13 +1,11 @@
 //! Formats the results as Markdown.
 
-use std::time::Duration;
-
 use crate::{
     environment::Environment,
     failover::{ATTEMPT_TIMEOUT, CLIENTS},
     goals::{self, Goal},
     load::Stage,
-    markdown::{mebibytes, milliseconds, table},
+    markdown::{mebibytes, milliseconds, seconds, table},
     processes::Memory,
     results::{ListLatency, MANY_DESTINATIONS, Results, SystemResults},
     system::{OBJECTS, SystemKind},
@@ -33,7 +31,7 @@ fn figures(results: &Results) -> String {
 }
 
 /// A table with its caption; `None` without rows.
-fn section(caption: &str, header: &[&str], rows: impl IntoIterator<Item = Vec<String>>) -> Option<String> {
+pub fn section(caption: &str, header: &[&str], rows: impl IntoIterator<Item = Vec<String>>) -> Option<String> {
     let rows: Vec<_> = rows.into_iter().collect();
     (!rows.is_empty()).then(|| format!("{caption}\n\n{}", table(header, &rows)))
 }
@@ -96,10 +94,9 @@ fn remarks(results: &Results) -> Option<String> {
 
 fn failover(results: &Results) -> Option<String> {
     let row = |system: &SystemResults| {
-        let seconds = |gap: &Duration| format!("{:.2}", gap.as_secs_f64());
         let SystemResults { kind, gaps, .. } = system;
         let (median, shortest, longest) = (system.median_gap()?, gaps.iter().min()?, gaps.iter().max()?);
-        Some(vec![kind.to_string(), gaps.len().to_string(), seconds(&median), seconds(shortest), seconds(longest)])
+        Some(vec![kind.to_string(), gaps.len().to_string(), seconds(median), seconds(*shortest), seconds(*longest)])
     };
     let caption = format!(
         "The longest time without an acknowledged write after `kill -9` of the leader, {CLIENTS} clients writing, each trying \
@@ -131,12 +128,16 @@ fn lists(results: &Results) -> Option<String> {
 }
 
 fn goals(results: &Results) -> Option<String> {
+    goal_table(goals::evaluate(results))
+}
+
+/// The goals, and whether each is met.
+pub fn goal_table(goals: Vec<Goal>) -> Option<String> {
     let row = |goal: Goal| {
         let met = if goal.is_met() { "yes" } else { "no" };
         vec![goal.name, goal.reference, goal.bound.to_string(), format!("{:.2}", goal.ratio), met.to_owned()]
     };
-    let rows = goals::evaluate(results).into_iter().map(row);
-    section("Bursar's goals:", &["goal", "relative to", "bound", "ratio", "met"], rows)
+    section("Bursar's goals:", &["goal", "relative to", "bound", "ratio", "met"], goals.into_iter().map(row))
 }
 
 #[cfg(test)]

@@ -53,13 +53,18 @@ impl SystemResults {
         Self { kind, version, idle_memory: Vec::new(), writes: Vec::new(), reads: Vec::new(), gaps: Vec::new() }
     }
 
-    /// The median of the gaps; for an even number, the mean of the two middle values.
+    /// The median of the gaps.
     pub fn median_gap(&self) -> Option<Duration> {
-        let mut gaps = self.gaps.clone();
-        gaps.sort_unstable();
-        let upper = *gaps.get(gaps.len() / 2)?;
-        Some((gaps[(gaps.len() - 1) / 2] + upper) / 2)
+        median(&self.gaps)
     }
+}
+
+/// The middle value; for an even number, the mean of the two middle values.
+pub fn median(times: &[Duration]) -> Option<Duration> {
+    let mut times = times.to_vec();
+    times.sort_unstable();
+    let upper = *times.get(times.len() / 2)?;
+    Some((times[(times.len() - 1) / 2] + upper) / 2)
 }
 
 /// The median latency of a filtered list.

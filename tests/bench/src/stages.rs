@@ -150,6 +150,7 @@ async fn measure_lists(bursar: &Bursar, arguments: &Arguments) -> Result<Vec<Lis
     Ok(lists)
 }
 
-fn progress(message: &str) {
+/// Reports the progress of the run.
+pub fn progress(message: &str) {
     eprintln!("bench: {message}");
 }
