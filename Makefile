@@ -52,5 +52,5 @@ soak: build ## Measure 30 minutes of load, a restart with a million records, lar
 	ulimit -n "$$(ulimit -Hn)" && SOAK_PROGRAM=$${CARGO_TARGET_DIR:-target}/release/bursar \
 	    BURSAR_TEST_SCALE=full cargo test --locked -p bursar -p bursar-test-features --test processes -- --ignored --nocapture --test-threads 1 $(SOAK_TESTS)
 
-bench: setup ## Benchmark the program against etcd and ZooKeeper, and update docs/benchmarks.md
+bench: setup ## Benchmark the program against etcd, ZooKeeper and rclone, and update docs/benchmarks.md
 	scripts/bench

@@ -6,6 +6,7 @@ use bursar::{
     authority::{CONTROL_CONNECTIONS_MAX, CONTROL_CONNECTIONS_PER_ADDRESS_MAX},
     logging,
 };
+use bursar_agent::{TRANSFER_CONNECTIONS_MAX, TRANSFER_CONNECTIONS_PER_ADDRESS_MAX};
 use bursar_api::{CHANNEL_TESTS_MAX, Config, PASSWORD_HASHES_MAX, ServeLimits};
 use bursar_domain::{channel, device::DEVICES_MAX, notification, plan, token};
 use bursar_fleet::{REPORT_BURST, REPORT_UNIT_BYTES, REPORTS_PER_SECOND};
@@ -42,8 +43,10 @@ fn table_of_limits_matches_the_code() {
         (Config::default(), ServeLimits::default(), ConnectionLimits::default(), bursar_raft::Limits::default());
     let seconds = |duration: std::time::Duration| duration.as_secs() as usize;
     let expected = [
-        ("connections to the peer port (4283), and to each port of a storage server", peers.max_connections),
+        ("connections to the peer port (4283), and to the control port of a storage server", peers.max_connections),
         ("of these, from one client", peers.max_per_address),
+        ("connections to the transfer port (4286) of a storage server, and to its port for devices", TRANSFER_CONNECTIONS_MAX),
+        ("of these, from one client", TRANSFER_CONNECTIONS_PER_ADDRESS_MAX),
         ("connections to the API port (4285), and to the port for devices", http.connections.max_connections),
         ("of these, from one client", http.connections.max_per_address),
         ("connections to the control port (4288)", CONTROL_CONNECTIONS_MAX),

@@ -106,11 +106,11 @@ async fn full_repository_can_be_restored_and_pruned() {
 #[tokio::test(flavor = "multi_thread")]
 async fn keys_and_copies_work() {
     let laptop = Laptop::with_backup().await;
-    laptop.shell.output_of("echo password >old && echo new >new && restic -r local init");
+    laptop.shell.output_of("echo new >new && restic -r ./copied init");
     laptop.restic("laptop", "key passwd --new-password-file new");
     let from = "--from-repo \"$RESTIC_REPOSITORY\" --from-password-file new";
-    laptop.restic("laptop", &format!("-r local copy {from}"));
-    laptop.shell.output_of("restic -r local restore latest --target restored && diff -r files restored/files");
+    laptop.restic("laptop", &format!("-r ./copied copy {from}"));
+    laptop.shell.output_of("restic -r ./copied restore latest --target restored && diff -r files restored/files");
 }
 
 #[tokio::test(flavor = "multi_thread")]

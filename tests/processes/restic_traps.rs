@@ -67,6 +67,23 @@ async fn held_deletion_ends_with_its_client() {
     assert_eq!(raw.list("data").await, [pack]);
 }
 
+/// The server does not notice that the client has given up, and has uploaded the object again through another server.
+#[tokio::test(flavor = "multi_thread")]
+async fn held_deletion_spares_a_later_upload() {
+    let mut laptop = Laptop::new().await;
+    let (home, other) = laptop.servers().await;
+    let (at_home, forwarded) = (laptop.raw("laptop"), laptop.raw(&laptop.through(other, "laptop")));
+    let (pack, _) = forwarded.put("data", "a pack").await;
+
+    laptop.vault.servers[home].kill();
+    let deletion = forwarded.begin("DELETE", &pack, 0).await;
+    laptop.vault.servers[home].start();
+    assert_eq!(at_home.put("data", "a pack").await.1, 200);
+    assert_eq!(deletion.response().await.status, 503);
+    assert_eq!(at_home.list("data").await, std::slice::from_ref(&pack));
+    assert_eq!(forwarded.send("DELETE", &pack, "").await.status, 200, "a client that still waits repeats it");
+}
+
 #[tokio::test(flavor = "multi_thread")]
 async fn sealed_copy_answers_no_listing() {
     let mut laptop = Laptop::new().await;
@@ -134,15 +151,22 @@ async fn restored_authority_keeps_one_home_and_all_revocations() {
     laptop.shell.output_of("bursar credential add laptop --out stolen");
     laptop.until_in_force().await;
     take_backup(&laptop.shell);
-    laptop.shell.output_of("bursar credential revoke laptop 2 --yes && bursar destination archive-policy 1 --cleanup-delay 1h");
+    laptop.shell.output_of("bursar destination archive-policy 1 --cleanup-delay 1h");
     laptop.move_away(MoveStage::Switched).await;
+    laptop.shell.output_of("bursar credential revoke laptop 2 --yes");
+    laptop.until_in_force().await;
     let (first, _) = laptop.raw("laptop").put("snapshots", "in the lost history").await;
 
+    // Only the new home knows of the revocation.
+    laptop.vault.servers[new].kill();
     laptop.vault.restore_authority().await;
-    laptop.until_repository("the ledger learns of the revocation", |repository| repository.credentials.len() == 1).await;
-    let [at_former, at_new] = [former, new].map(|server| laptop.raw(&laptop.through(server, "laptop")));
+    laptop.until_repository("the former home revokes all credentials", |repository| repository.credentials.is_empty()).await;
+    laptop.shell.output_of("bursar credential add laptop --out renewed");
+    laptop.until_in_force().await;
+    let [at_former, at_new] = [former, new].map(|server| laptop.raw(&laptop.through(server, "renewed")));
     let (second, status) = at_former.put("snapshots", "after the restore").await;
     assert_eq!(status, 200);
+    laptop.vault.servers[new].start();
     let mut both = [first, second];
     both.sort();
     until("the home has both snapshots", async || (at_new.list("snapshots").await == both).then_some(())).await;
@@ -171,6 +195,6 @@ async fn only_a_recorded_override_gets_around_the_trash() {
     assert_eq!(laptop.raw("laptop").list("snapshots").await, [snapshot]);
 
     laptop.shell.output_of("bursar archive purge laptop --without-delay --yes");
-    assert!(laptop.shell.output_of("bursar event list").contains("archive.delay_overridden"));
+    assert!(laptop.shell.output_of("bursar event list -o json").contains("archive.delay_overridden"));
     laptop.vault.until_only_homes_exist().await;
 }

@@ -122,12 +122,14 @@ async fn leader_with_a_hung_disk_is_replaced_and_does_not_count() {
 
     disk.hang(true);
     let successor = fleet.leader_among(&[2, 3]).await;
+    // A new leader counts a follower only from its first acknowledgement on.
+    fleet.wait_until_ready(successor).await;
+    write(&fleet, &[successor], "without the hung node").await;
     let status = until_stall(&fleet, successor, 1, MemberStall::Disk).await;
     assert_eq!((status.health, status.fault_tolerance.voters_reachable), (Grade::Warn, Some(2)));
     let [check] = &status.checks[..] else { panic!("{:?}", status.checks) };
     assert!(check.summary.contains("its disk does not complete a sync") && !check.remedy.contains("Start"), "{check:?}");
     assert_eq!(fleet.metric(1, "bursar_ready").await, 0);
-    write(&fleet, &[successor], "without the hung node").await;
     until("the alert names the disk", async || {
         let alerts = fleet.client_of(&[successor]).get("alerts", &()).await.ok()?;
         String::from_utf8_lossy(&alerts.body).contains("sync_hangs").then_some(())

@@ -46,7 +46,7 @@ pub use index::{
 };
 pub(crate) use index::{ArchiveIndex, of_key};
 pub use lifecycle::{ADVANCED_MAX, TASKS_MAX, can_advance};
-pub(crate) use lifecycle::{device_changed, epoch_started, forget, give_up, purge, store_point_abandoned};
+pub(crate) use lifecycle::{device_changed, epoch_started, forget, give_up, purge_now, store_point_abandoned};
 pub(crate) use placing::place;
 pub use placing::{ARCHIVES_PER_DEVICE_MAX, PlacementReason, placed};
 pub use policy::{DAY_MS, Policy};

@@ -42,6 +42,7 @@ pub(crate) use review::review;
 pub use settings::{BackupPolicy, DestinationSettings};
 pub use terms::{Receipt, Terms, is_pending};
 pub(crate) use terms::{record_lost_terms, record_receipt, refresh_terms, reissue_terms};
+pub(crate) use trash::protected_until;
 pub use trash::{Batch, Rollback, Trash};
 pub use usage::Usage;
 pub(crate) use usage::record_usage;
@@ -129,7 +130,7 @@ pub enum Event {
     OverdueChanged {
         overdue: Option<Severity>,
     },
-    /// Most of the repository was deleted. The trash does not expire until an operator has decided.
+    /// There was a [mass deletion](Usage::mass_deletion). The trash does not expire until an operator has decided.
     TrashHeld,
     DeletionsAccepted,
     /// The home removes what was deleted up to `horizon`.
@@ -143,7 +144,7 @@ pub enum Event {
     RollbackRequested {
         rollback: Rollback,
     },
-    /// The delay of the trash starts again, so that the rollback can be corrected.
+    /// The delay of the trash starts again, so that a second rollback can return to a later time.
     RolledBack {
         to: Timestamp,
         /// Ends with the objects that the rollback has moved to the trash.
@@ -293,9 +294,13 @@ fn apply(repository: &mut Repository, event: &Event, now: Timestamp) {
         }
         Event::DelayOverridden => trash.protected_until = None,
         Event::RollbackRequested { rollback } => repository.rollback = Some(*rollback),
-        Event::RolledBack { batch, .. } => {
+        Event::RolledBack { to, batch } => {
             repository.rollback = None;
             trash.restart(*batch);
+            // A rollback to a time after a mass deletion does not undo it.
+            if !repository.usage.mass_deletion.is_some_and(|time| trash.accepted_until < time && time <= *to) {
+                trash.accept();
+            }
         }
     }
 }

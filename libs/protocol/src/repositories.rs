@@ -102,7 +102,8 @@ pub enum RepositoryOperation {
         key: ObjectKey,
         size: Option<u64>,
     },
-    /// A write without data. It applies to the object as it was before `Ready`.
+    /// A write whose data is its age after `Ready`: the nanoseconds since it reached the first server, in big-endian order. The
+    /// home refuses it if the object may have been put within that time.
     Delete(ObjectKey),
 }
 

@@ -40,7 +40,7 @@ pub use environment::Environment;
 pub use identity::Identity;
 pub use init::{InitError, InitOptions, init};
 pub use joining_server::JoiningServer;
-pub use member::{Member, MemberError, dial_known_or_newer_node};
+pub use member::{Member, MemberError, TRANSFER_CONNECTIONS_MAX, TRANSFER_CONNECTIONS_PER_ADDRESS_MAX, dial_known_or_newer_node};
 pub use membership::{Membership, MembershipFault};
 pub use ports::{ListenError, Ports};
 pub use projection_file::{PROJECTION_BYTES_MAX, ProjectionFile, ProjectionFileError, Saved};

@@ -78,6 +78,11 @@ pub(crate) use self::{
     status_updates::Outbox,
 };
 
+/// For the transfer port, and for the port for devices. Each restic client opens up to six connections.
+pub const TRANSFER_CONNECTIONS_MAX: usize = 2_048;
+/// The devices of an office share an address.
+pub const TRANSFER_CONNECTIONS_PER_ADDRESS_MAX: usize = 1_280;
+
 /// Payload limit for the event feed: a full copy of the projection and some overhead.
 const FOLLOW_FRAME_BYTES_MAX: usize = PROJECTION_BYTES_MAX + 64 * 1024;
 /// Payload limit for requests to this server in bytes.
@@ -266,8 +271,11 @@ impl Member {
         let (members, network) = (self.credentials.member_acceptor(), &*self.environment.network);
         let clients = self.device_acceptor(tasks).await?;
         let usual = ConnectionLimits::default();
-        // Each restic client opens up to six connections, and those of an office share an address.
-        let many = ConnectionLimits { max_connections: 2_048, max_per_address: 1_280, ..usual };
+        let many = ConnectionLimits {
+            max_connections: TRANSFER_CONNECTIONS_MAX,
+            max_per_address: TRANSFER_CONNECTIONS_PER_ADDRESS_MAX,
+            ..usual
+        };
         let limits = match ports.devices {
             Some(_) => ConnectionLimits::of_process([usual, usual, many, many], network).to_vec(),
             None => ConnectionLimits::of_process([usual, usual, many], network).to_vec(),

@@ -14,6 +14,7 @@ mod export;
 mod forwarding;
 mod home;
 mod quota;
+mod recent_puts;
 mod routing;
 mod stored;
 mod terms_files;

@@ -62,7 +62,7 @@ pub(super) fn section(archive: &Archive) -> Option<Section> {
         .fact("Quota", Cell::text(sizes::display_limit(repository.quota_bytes)).and(origin))
         .fact("Trash", Cell::size(repository.trash_bytes).and(expiry))
         .fact("Earliest rollback", repository.earliest_rollback.as_deref().map(Cell::time));
-    let held = "Most of the repository was deleted. Its trash does not expire until you roll back, or accept the deletions.";
+    let held = "A key or most of the backups were deleted. The trash is kept until you roll back, or accept the deletions.";
     Some(
         Section::new("repository", "restic repository")
             .notice(Tone::Bad, repository.trash_held.then(|| Cell::text(held)))
@@ -124,7 +124,7 @@ async fn roll_back(context: &Context) -> Result<Dialog> {
 
 async fn accept_deletions(context: &Context) -> Result<Dialog> {
     Ok(dialog("Accept the deletions in", Method::POST, "accept-deletions", &read(context).await?)
-        .description("The trash then expires after the usual delay."))
+        .description("The trash expires again. What has passed its delay is removed at once."))
 }
 
 async fn empty_trash(context: &Context) -> Result<Dialog> {

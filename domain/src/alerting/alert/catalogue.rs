@@ -558,8 +558,8 @@ catalogue! {
     },
     MassDeletion = "mass_deletion" => Entry {
         name: "Mass deletion",
-        text: "Most of an archive was deleted: OWNER",
-        cause: "Within one day, a device has deleted most of the data in its repository, or the snapshots of most days.",
+        text: "A deletion endangers the backups in an archive: OWNER",
+        cause: "Within one day, a device has deleted most of its data, the snapshots of most days, or a key of its repository.",
         effects: "The deleted objects are in the trash, which does not expire until an operator decides.",
         remedy: &[
             Step::manual("If the device may be compromised, return the repository to a time before the deletion.")

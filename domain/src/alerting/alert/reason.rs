@@ -93,7 +93,7 @@ reasons! {
     ArchiveFull = "archive_full" => "its quota has no room for another backup",
     ObjectLimitNear = "object_limit_near" => "it has 80 % of the limit of objects, including its trash",
     ObjectLimit = "object_limit" => "it has reached the limit of objects, including its trash",
-    TrashHeld = "trash_held" => "most of its data or of its history was deleted within one day",
+    TrashHeld = "trash_held" => "a key, or most of its data or history, was deleted within one day",
 }
 
 impl Reason {

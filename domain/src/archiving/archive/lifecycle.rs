@@ -74,8 +74,17 @@ pub(super) fn advance(draft: &mut Draft<'_>, archives: &[ArchiveId]) -> Outcome 
     Ok(Reply::of(draft, ObjectRef::Cluster))
 }
 
-pub(crate) fn purge(draft: &mut Draft<'_>, id: ArchiveId) -> Outcome {
+pub(super) fn purge(draft: &mut Draft<'_>, id: ArchiveId) -> Outcome {
     let now = draft.now();
+    let state = draft.state();
+    match repository::protected_until(state, existing(state, id)?, now) {
+        Some(until) => Err(Rejection::TrashDelay { archive: id, until }),
+        None => purge_now(draft, id),
+    }
+}
+
+/// Ignores the delay of a repository's trash.
+pub(crate) fn purge_now(draft: &mut Draft<'_>, id: ArchiveId) -> Outcome {
     let state = draft.state();
     let archive = existing(state, id)?.clone();
     match archive.status {
@@ -84,12 +93,7 @@ pub(crate) fn purge(draft: &mut Draft<'_>, id: ArchiveId) -> Outcome {
             remove(draft, &archive);
             return Ok(Reply::removed(id));
         }
-        Status::Cold { .. } | Status::Expired { .. } => {
-            let protected_until = archive.repository.as_ref().and_then(|repository| repository.trash.protected_until);
-            if let Some(until) = protected_until.filter(|until| *until > now) {
-                return Err(Rejection::TrashDelay { archive: id, until });
-            }
-        }
+        Status::Cold { .. } | Status::Expired { .. } => {}
         Status::Active if archive.damage == Some(Damage::Missing) => {}
         Status::Active => return Err(Rejection::ArchiveInUse { archive: id }),
         Status::Creating => return Err(Rejection::ArchiveUnavailable { archive: id }),

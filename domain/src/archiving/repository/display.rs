@@ -52,7 +52,7 @@ impl Event {
             Self::OverdueChanged { overdue: None } => write!(f, "backup to {archive} is no longer overdue"),
             Self::OverdueChanged { overdue: Some(Severity::Critical) } => write!(f, "backup to {archive} is long overdue"),
             Self::OverdueChanged { overdue: Some(_) } => write!(f, "backup to {archive} is overdue"),
-            Self::TrashHeld => write!(f, "most of {archive} was deleted, its trash is held"),
+            Self::TrashHeld => write!(f, "trash of {archive} held after a mass deletion"),
             Self::DeletionsAccepted => write!(f, "deletions in {archive} accepted"),
             Self::TrashExpired { horizon } => write!(f, "trash of {archive} expired up to {horizon}"),
             Self::TrashEmptied => write!(f, "trash of {archive} emptied before the end of its delay"),

@@ -6,7 +6,7 @@
 use serde::{Deserialize, Serialize};
 
 use crate::{
-    archive::{self, Archive},
+    archive::{self, Archive, Damage, Status},
     archive_move::{self, End},
     cursor::Cursor,
     decision::Outcome,
@@ -105,7 +105,6 @@ impl Trash {
     pub(super) fn restart(&mut self, batch: Batch) {
         self.batches = vec![self.batches.iter().copied().fold(batch, Batch::and)];
         self.expire(self.horizon);
-        self.accept();
     }
 
     /// Until when an archive is kept at least if its device is deactivated now.
@@ -117,11 +116,13 @@ impl Trash {
 
 /// Checks that the trash still has all that the repository held at `time`.
 pub(super) fn check_time(id: ArchiveId, repository: &Repository, time: Timestamp, now: Timestamp) -> Result<(), Rejection> {
-    let earliest = repository.trash.horizon;
-    if (earliest..=now).contains(&time) {
+    // The clock of the home can be ahead.
+    let reported = repository.usage.last_snapshot.max(repository.usage.last_deletion);
+    let (earliest, latest) = (repository.trash.horizon, reported.map_or(now, |reported| reported.max(now)));
+    if (earliest..=latest).contains(&time) {
         Ok(())
     } else {
-        Err(Rejection::OutsideTrash { archive: id, time, earliest, latest: now })
+        Err(Rejection::OutsideTrash { archive: id, time, earliest, latest })
     }
 }
 
@@ -157,11 +158,27 @@ pub(super) fn empty(draft: &mut Draft<'_>, id: ArchiveId) -> Result<(), Rejectio
     Ok(())
 }
 
+/// Until when the delay protects a whole archive from a purge. `None` for other formats.
+pub(crate) fn protected_until(state: &State, archive: &Archive, now: Timestamp) -> Option<Timestamp> {
+    let trash = &archive.repository.as_ref()?.trash;
+    // A purge also deletes the leftover of a move, which is then the only copy.
+    let has_leftover = archive_move::with_leftover(state, archive.id).next().is_some();
+    match archive.status {
+        Status::Cold { .. } | Status::Expired { .. } => trash.protected_until.filter(|until| *until > now),
+        Status::Lost { until } if has_leftover => Some(until),
+        Status::Active if has_leftover && archive.damage == Some(Damage::Missing) => {
+            Some(trash.protection_end(state, archive, now))
+        }
+        _ => None,
+    }
+}
+
 pub(super) fn purge_without_delay(draft: &mut Draft<'_>, id: ArchiveId) -> Outcome {
     let now = draft.now();
-    let (archive, repository) = existing(draft.state(), id)?;
-    if archive.status.is_stored() && repository.trash.protected_until.is_some_and(|until| until > now) {
+    let state = draft.state();
+    let (archive, _) = existing(state, id)?;
+    if protected_until(state, archive, now).is_some() {
         emit(draft, id, Event::DelayOverridden);
     }
-    archive::purge(draft, id)
+    archive::purge_now(draft, id)
 }

@@ -20,7 +20,7 @@ pub struct Usage {
     pub received_bytes: u64,
     /// The latest deletion in the trash.
     pub last_deletion: Option<Timestamp>,
-    /// When most of the data or of the history was last deleted within one day.
+    /// When a key, or most of the data or of the history, was last deleted within one day.
     pub mass_deletion: Option<Timestamp>,
     /// The quota that would have had room for the last refused upload. `None` after the next backup or deletion.
     pub needed_quota: Option<u64>,

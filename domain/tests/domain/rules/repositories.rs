@@ -3,7 +3,7 @@
 use bursar_domain::{
     ArchiveId, DeviceGroupId, Rejection, ServerId, StorePointId, Timestamp,
     alert::Severity,
-    archive::{self, DAY_MS, Policy, Report, Status},
+    archive::{self, DAY_MS, Damage, Policy, Report, Status},
     archive_move::Stage,
     destination, device, device_group, invariants,
     repository::{self, Access, BackupPolicy, Command, DestinationSettings, Holder, Receipt, Usage},
@@ -81,6 +81,30 @@ fn mass_deletion_holds_the_trash_until_an_operator_accepts_it() {
     fleet.run(ADMINISTRATOR, Fleet::on_repository(ARCHIVE, Command::AcceptDeletions));
     after_days(&mut fleet, 0);
     assert_eq!(horizon(&fleet), deleted);
+}
+
+#[test]
+fn only_a_rollback_that_undoes_a_mass_deletion_ends_the_hold() {
+    let mut fleet = a_repository();
+    // The clock of the home is ahead.
+    let (before, deleted) = (fleet.now, fleet.now.plus_ms(DAY_MS));
+    delete(&mut fleet, deleted, true);
+    for (to, is_held) in [(deleted, true), (before, false)] {
+        fleet.run(ADMINISTRATOR, Fleet::on_repository(ARCHIVE, Command::RollBack { to }));
+        fleet.store_terms(ARCHIVE);
+        assert_eq!(fleet.repository(ARCHIVE).trash.is_held, is_held);
+    }
+}
+
+#[test]
+fn purge_of_a_missing_repository_keeps_its_last_copy() {
+    let mut fleet = a_repository();
+    let id = fleet.start_move(ARCHIVE, StorePointId(2));
+    fleet.advance_move(id, Stage::Switched);
+    fleet.set_damage(ARCHIVE, Some(Damage::Missing));
+    assert!(matches!(rejection(&mut fleet, archive::Command::Purge { archive: ARCHIVE }), Rejection::TrashDelay { .. }));
+    fleet.run(ADMINISTRATOR, Fleet::on_repository(ARCHIVE, Command::PurgeWithoutDelay));
+    assert_eq!(fleet.archive(ARCHIVE).status, Status::Deleting);
 }
 
 #[test]

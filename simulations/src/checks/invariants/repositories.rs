@@ -1,10 +1,11 @@
 //! `snapshots-intact`: each acknowledged snapshot of restic is durable, with its packs and an index for each, until a client
-//! forgets it or a rollback returns to a time before it. `repositories-consistent`: the clients see complete listings and the
-//! bytes that were put, and never hold conflicting locks.
+//! forgets it or a rollback returns to a time before it. A rollback brings back the snapshots of its time.
+//! `repositories-consistent`: the clients see complete listings and the bytes that were put, and never hold conflicting locks.
 //!
 //! The disks are read without the production code.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::ops::Range;
 
 use bursar_domain::{State, Timestamp};
 use bursar_protocol::{ObjectKey, ObjectKind};
@@ -47,6 +48,8 @@ struct Files {
     /// Without the trash.
     present: BTreeMap<ObjectKey, Bytes>,
     last_arrivals: BTreeMap<ObjectKey, Timestamp>,
+    /// With the times from the arrival to the deletion.
+    trash: Vec<(ObjectKey, Range<u64>)>,
 }
 
 impl Files {
@@ -57,6 +60,7 @@ impl Files {
             let (Some(key), Ok(arrived), Some(file)) = (ObjectKey::parse(kind, id), arrived.parse(), file) else { continue };
             let last = self.last_arrivals.entry(key).or_insert(Timestamp(0));
             *last = Timestamp(arrived).max(*last);
+            self.trash.extend(deleted.first().and_then(|deleted| deleted.parse().ok()).map(|deleted| (key, arrived..deleted)));
             self.present.extend(deleted.is_empty().then_some((key, file)));
         }
     }
@@ -67,7 +71,11 @@ impl Files {
         let indexed: BTreeSet<_> = indexes.flat_map(|index| &repository.objects[index].packs).collect();
         for (key, Snapshot { era, forgotten }) in &repository.snapshots {
             let is_rolled_back = |to: &Timestamp| self.last_arrivals.get(key).is_none_or(|arrived| arrived > to);
-            if forgotten.is_some() || repository.rollbacks[*era..].iter().any(is_rolled_back) {
+            let was_there = |to: &Timestamp| self.trash.iter().any(|(other, period)| other == key && period.contains(&to.0));
+            let is_brought_back = !repository.is_rolling_back()
+                && *forgotten != Some(repository.rollbacks.len())
+                && repository.rollbacks.last().is_some_and(was_there);
+            if !is_brought_back && (forgotten.is_some() || repository.rollbacks[*era..].iter().any(is_rolled_back)) {
                 continue;
             }
             let packs = &repository.objects[key].packs;

@@ -14,7 +14,7 @@ pub struct Repository {
     pub(super) device: u64,
     /// `None` from the request for a rollback until its end.
     pub(super) credential: Option<Credential>,
-    /// The time to which each rollback returns. Its length is the present era.
+    /// The time to which each rollback returns, or the end of time for a refused one. Its length is the present era.
     pub rollbacks: Vec<Timestamp>,
     /// All that a client has begun to upload.
     pub objects: BTreeMap<ObjectKey, Object>,

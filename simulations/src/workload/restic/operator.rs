@@ -39,11 +39,11 @@ impl Worker {
     /// Rolls a repository back by this many milliseconds, and gives its clients a new credential.
     pub(in crate::workload) async fn roll_back(&mut self, by_ms: u32) -> Attempt {
         let (number, to) = ((by_ms % REPOSITORIES) as usize, Timestamp(self.clients.now().0 - u64::from(by_ms)));
-        let (archive, device) = {
+        let (archive, device, era) = {
             let mut backups = self.shared.backups();
             let repository = backups.repositories.get_mut(number).ok_or(OperationOutcome::Skipped)?;
             repository.begin_rollback(to);
-            (repository.archive, repository.device)
+            (repository.archive, repository.device, repository.rollbacks.len() - 1)
         };
         // A rollback that took effect after the new credential would take its backups away, so its outcome must be known.
         let (path, body, change) = (format!("archives/{}/rollback", archive.0), RollBack { to: rfc3339(to) }, self.next_change());
@@ -52,6 +52,9 @@ impl Worker {
             let response = self.client.post(&path, &body, change.clone()).await;
             outcome = response.map_or_else(OperationOutcome::of, |_| OperationOutcome::Done);
             if !matches!(outcome, OperationOutcome::Unknown(_)) {
+                if !matches!(outcome, OperationOutcome::Done) {
+                    self.shared.backups().repositories[number].rollbacks[era] = Timestamp(u64::MAX);
+                }
                 let credential = self.issue_credential(device).await;
                 self.shared.backups().repositories[number].credential = credential;
                 break;

@@ -7,7 +7,7 @@
 use bursar_domain::{repository::LOCKS_MAX, store_point::Quota};
 use bursar_protocol::{ArchiveRefusal, ArchiveRefusalCode as Code, OBJECT_BYTES_MAX, OBJECTS_MAX, ObjectKind};
 
-use super::Catalogue;
+use super::{Catalogue, recent_puts::RecentPuts};
 
 const LOCK_BYTES_MAX: u64 = 64 << 10;
 /// The room for an index, and for the packs that a prune reads from its cache, as a fraction of the quota.
@@ -15,9 +15,10 @@ const MARGIN_FRACTION: u64 = 10;
 const MARGIN_BYTES_MIN: u64 = 64 << 10;
 /// A repository and its trash together can take this many times the quota.
 const TRASH_FACTOR: u64 = 4;
+const PRUNE: &str = "Run restic forget --prune --max-repack-size 0";
 
 /// What the clients of a repository have recently done. It is not stored.
-#[derive(Clone, Copy, Default)]
+#[derive(Clone, Default)]
 pub(crate) struct Session {
     /// The bytes of packs that were read with the right to delete, since the repository last had no lock.
     pub(super) read_bytes: u64,
@@ -25,8 +26,7 @@ pub(crate) struct Session {
     pub(super) has_deleted: bool,
     /// See [`Usage::needed_quota`](bursar_domain::repository::Usage::needed_quota).
     pub(crate) needed_quota: Option<u64>,
-    /// How often an object was put that existed already.
-    pub(super) repeated_puts: u64,
+    pub(super) recent_puts: RecentPuts,
 }
 
 /// The most bytes that a new object can have, and the reason.
@@ -59,8 +59,10 @@ impl Room {
             return if locks < LOCKS_MAX { Ok(unlimited) } else { Err(too_many()) };
         }
         let objects = catalogue.objects.len() as u64 - locks;
-        if objects >= OBJECTS_MAX - LOCKS_MAX {
-            let detail = format!("the repository and its trash have {objects} objects. Prune it, and have the trash emptied");
+        // A prune that does not repack adds only indexes, so they get further room at each limit.
+        let is_index = kind == ObjectKind::Index;
+        if objects >= OBJECTS_MAX - if is_index { LOCKS_MAX / 2 } else { LOCKS_MAX } {
+            let detail = format!("the repository and its trash have {objects} objects. {PRUNE}, then have the trash emptied");
             return Err(Code::TooManyObjects.because(detail));
         }
         let Quota::Bytes(quota) = quota else { return Ok(unlimited) };
@@ -75,7 +77,7 @@ impl Room {
             ObjectKind::Data => quota.saturating_add(session.read_bytes.min(base)),
             ObjectKind::Config | ObjectKind::Index | ObjectKind::Keys | ObjectKind::Locks => for_prune.saturating_add(margin),
         };
-        let with_trash = base.saturating_mul(TRASH_FACTOR).saturating_add(margin);
+        let with_trash = base.saturating_mul(TRASH_FACTOR).saturating_add(if is_index { 2 * margin } else { margin });
         let rooms = [
             unlimited,
             Self { bytes: limit.saturating_sub(used), limit: Limit::Quota { used, quota } },

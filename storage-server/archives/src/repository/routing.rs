@@ -83,8 +83,16 @@ impl Repositories {
     /// Carries out a request, here or at the home. `body` has the data of a put. For a deletion, it must end only while the client
     /// is still waiting.
     pub async fn execute(&self, request: &RepositoryRequest, body: &mut dyn Chunks) -> Result<Contents, ArchiveRefusal> {
+        if matches!(request.operation, RepositoryOperation::Delete(_)) {
+            // Its age is sent only once. The client decides whether to repeat it.
+            self.hold(request, Replay::new(&mut Age { body, arrived: Some(Instant::now()) }, 0)).await
+        } else {
+            self.hold(request, Replay::new(body, REPLAYED_BYTES_MAX)).await
+        }
+    }
+
+    async fn hold(&self, request: &RepositoryRequest, mut body: Replay<'_>) -> Result<Contents, ArchiveRefusal> {
         let (deadline, mut delay) = (Instant::now() + HOLD_TIMEOUT, RETRY_DELAY_MIN);
-        let mut body = Replay { body, received: Some(Vec::new()), sent: 0 };
         for attempt in 0.. {
             let server = self.0.routes.with(request.repository, |route| route.server).unwrap_or(self.0.server);
             let refusal = match self.attempt(server, attempt, request, &mut body).await {
@@ -159,16 +167,40 @@ impl Repositories {
     }
 }
 
+/// The data of a deletion: the time since it has reached this server.
+struct Age<'b> {
+    body: &'b mut dyn Chunks,
+    /// `None` once the age is sent.
+    arrived: Option<Instant>,
+}
+
+#[async_trait]
+impl Chunks for Age<'_> {
+    async fn next(&mut self) -> Result<Option<Bytes>, ArchiveRefusal> {
+        let Some(arrived) = self.arrived.take() else { return Ok(None) };
+        if self.body.next().await?.is_some() {
+            return Err(Code::InvalidRequest.because("a deletion has no data"));
+        }
+        let nanoseconds = u64::try_from(arrived.elapsed().as_nanos()).unwrap_or(u64::MAX);
+        Ok(Some(Bytes::copy_from_slice(&nanoseconds.to_be_bytes())))
+    }
+}
+
 /// The data of a request, which can start again while it is small.
 struct Replay<'b> {
     body: &'b mut dyn Chunks,
+    bytes_max: usize,
     /// `None` once it is too large.
     received: Option<Vec<u8>>,
     /// How much of `received` this attempt has got.
     sent: usize,
 }
 
-impl Replay<'_> {
+impl<'b> Replay<'b> {
+    const fn new(body: &'b mut dyn Chunks, bytes_max: usize) -> Self {
+        Self { body, bytes_max, received: Some(Vec::new()), sent: 0 }
+    }
+
     const fn rewind(&mut self) -> bool {
         self.sent = 0;
         self.received.is_some()
@@ -185,7 +217,7 @@ impl Chunks for Replay<'_> {
         let chunk = self.body.next().await?;
         let bytes = chunk.as_deref().unwrap_or_default();
         self.sent += bytes.len();
-        self.received.take_if(|_| self.sent > REPLAYED_BYTES_MAX);
+        self.received.take_if(|_| self.sent > self.bytes_max);
         self.received.iter_mut().for_each(|received| received.extend_from_slice(bytes));
         Ok(chunk)
     }

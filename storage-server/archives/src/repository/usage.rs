@@ -55,7 +55,7 @@ impl Catalogue {
         self.mass_deletions.latest
     }
 
-    /// Whether the deletions of a period have taken more data than they left, or the snapshots of more days.
+    /// Whether the deletions of a period have taken more data than they left, the snapshots of more days, or a key.
     ///
     /// The number of snapshots says little: a policy that keeps one of each day deletes most of them.
     fn is_mass_deletion(&self, after: Timestamp, end: Timestamp) -> bool {
@@ -67,14 +67,60 @@ impl Catalogue {
         let days_lost = &snapshots().filter(is_deleted).map(day).collect::<BTreeSet<_>>() - &days_left;
         // Later packs belong to no backup yet. restic deletes those after a failed upload.
         let last_snapshot = snapshots().map(|stored| stored.arrived).filter(|arrived| *arrived <= end).max();
-        let (mut bytes_deleted, mut bytes_left) = (0_u64, 0_u64);
-        for (stored, size) in self.of_kind(ObjectKind::Data) {
-            if is_left(&stored) {
-                bytes_left = bytes_left.saturating_add(size);
-            } else if is_deleted(&stored) && Some(stored.arrived) <= last_snapshot {
-                bytes_deleted = bytes_deleted.saturating_add(size);
-            }
+        let is_lost = |stored: &Stored| is_deleted(stored) && Some(stored.arrived) <= last_snapshot;
+        let has_lost_most = |arrived_until: Timestamp| {
+            let packs = || self.of_kind(ObjectKind::Data).filter(|(stored, _)| stored.arrived <= arrived_until);
+            let bytes = |counts: &dyn Fn(&Stored) -> bool| -> u64 {
+                packs().filter(|(stored, _)| counts(stored)).map(|(_, size)| size).sum()
+            };
+            bytes(&is_lost) > bytes(&is_left)
+        };
+        // Nothing can be decrypted without them, and nobody here can tell whether a new key is a valid one.
+        let mut keys = self.of_kind(ObjectKind::Config).chain(self.of_kind(ObjectKind::Keys));
+        // Garbage that is uploaded in the same period does not make up for the earlier packs.
+        days_lost.len() > days_left.len() || has_lost_most(end) || has_lost_most(after) || keys.any(|(key, _)| is_lost(&key))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use bursar_domain::Hash;
+    use bursar_protocol::{ObjectKey, ObjectKind::*};
+
+    use super::*;
+
+    /// Each object has a kind, a size, the day of its arrival and that of its deletion.
+    fn has_mass_deletion(objects: &[(ObjectKind, u64, u64, Option<u64>)]) -> bool {
+        let (mut catalogue, time) = (Catalogue::default(), |day| Timestamp(day * DAY_MS));
+        for (number, &(kind, size, arrived, deleted)) in (0..).zip(objects) {
+            let key = ObjectKey { kind, id: Hash([number; 32]) };
+            catalogue.objects.insert(Stored { key, arrived: time(arrived), deleted: deleted.map(time) }, size);
         }
-        days_lost.len() > days_left.len() || bytes_deleted > bytes_left
+        catalogue.usage(Timestamp(0), None).mass_deletion.is_some()
+    }
+
+    const SNAPSHOT: (ObjectKind, u64, u64, Option<u64>) = (Snapshots, 1, 2, None);
+
+    #[test]
+    fn most_of_the_data_is_a_mass_deletion() {
+        assert!(!has_mass_deletion(&[SNAPSHOT, (Data, 50, 1, Some(5)), (Data, 50, 1, None)]));
+        assert!(has_mass_deletion(&[SNAPSHOT, (Data, 51, 1, Some(5)), (Data, 50, 1, None)]));
+    }
+
+    #[test]
+    fn new_garbage_hides_no_deletion() {
+        assert!(has_mass_deletion(&[SNAPSHOT, (Data, 50, 1, Some(5)), (Data, 500, 5, None)]));
+    }
+
+    #[test]
+    fn key_of_a_snapshot_is_a_mass_deletion() {
+        for kind in [Config, Keys] {
+            assert!(has_mass_deletion(&[SNAPSHOT, (kind, 1, 1, Some(5)), (kind, 1, 5, None)]));
+        }
+    }
+
+    #[test]
+    fn failed_upload_is_no_mass_deletion() {
+        assert!(!has_mass_deletion(&[SNAPSHOT, (Data, 50, 3, Some(5)), (Keys, 1, 3, Some(5))]));
     }
 }

@@ -117,7 +117,7 @@ impl RepositoryCommand {
             Self::Rollback { to, wait, options, .. } => roll_back(session, &archive, RollBack { to }, wait, &options).await,
             Self::AcceptDeletions { options, .. } => {
                 let question = Confirmation::new(format!("Accept the deletions in {described}"), command("accept-deletions"));
-                let warning = format!("The {trash} in its trash then expire after the usual delay.");
+                let warning = format!("The {trash} in its trash expire again. What has passed its delay is removed at once.");
                 act(session, &archive, "accept-deletions", question.with_warning(Some(warning)), &options).await
             }
             Self::EmptyTrash { options, .. } => {

@@ -7,7 +7,7 @@ use bursar_domain::{
     archive::Report,
     repository::{Receipt, Terms},
 };
-use tracing::info;
+use tracing::{info, warn};
 
 use super::{
     Archives,
@@ -28,7 +28,21 @@ pub(super) async fn run(archives: Arc<Archives>, id: ArchiveId, issued: Cursor, 
     }
 }
 
-async fn attempt(archives: &Archives, terms: Terms, may_delete: bool) -> Result<Receipt, JobError> {
+/// Whether a move has sealed the copy since it was the home in an earlier epoch. Another home may then have taken revocations.
+async fn was_replaced(archives: &Archives, terms: &Terms) -> Result<bool, JobError> {
+    archives.stores.terms.load().await?;
+    let former = archives.stores.terms.of_copy(terms.home.copy);
+    let Some(former) = former.filter(|former| former.issued.epoch < terms.issued.epoch) else { return Ok(false) };
+    let local = archives.stores.get(terms.home.store_point).ok_or("the store point was removed")?;
+    Ok(local.store.describe(terms.home.copy).await?.is_some_and(|contents| contents.seal >= Some(former.fence)))
+}
+
+async fn attempt(archives: &Archives, mut terms: Terms, may_delete: bool) -> Result<Receipt, JobError> {
+    if was_replaced(archives, &terms).await? {
+        warn!(copy = %terms.home.copy, "the restored ledger may lack revocations for a repository, revoking its credentials");
+        let epoch = terms.issued.epoch;
+        terms.credentials.retain(|credential| credential.issued.epoch == epoch);
+    }
     // A revocation is in force from here on, whatever the state of the store point is.
     let mut terms = archives.stores.terms.store(terms).await?;
     let (copy, local) = (terms.home.copy, archives.stores.get(terms.home.store_point).ok_or("the store point was removed")?);

@@ -1,13 +1,16 @@
 //! Puts and deletions. Both have two steps, with the data of the client in between.
 //!
 //! restic deletes an object after each failed upload, and uploads it again. If that deletion took effect late, it would remove
-//! an acknowledged object. So a deletion notes the version of its object first, and continues only if the client is still
-//! waiting afterwards, and if no put has changed the version.
+//! an acknowledged object. So a deletion continues only if its client is still waiting, and if no put of its object has begun
+//! since it reached the first server. That server sends the age of the deletion as its data.
+
+use std::time::Duration;
 
 use bursar_domain::{repository::Access, store_point::Quota};
 use bursar_net::Folder;
 use bursar_protocol::{ArchiveRefusal, ArchiveRefusalCode as Code, ObjectKey, ObjectKind};
 use bytes::Bytes;
+use tokio::time::Instant;
 
 use super::{Gate, Pass};
 use crate::{
@@ -21,6 +24,8 @@ use crate::{
 pub(in crate::repository) struct Write {
     gate: Gate,
     key: ObjectKey,
+    /// The start of a put, or the end of the first step of a deletion.
+    begun: Instant,
     step: Step,
 }
 
@@ -32,13 +37,7 @@ enum Step {
     },
     /// The past cannot change, so its readers need no lock. restic stores one all the same.
     DiscardLock,
-    Delete(Version),
-}
-
-#[derive(PartialEq, Eq)]
-struct Version {
-    visible: Vec<Stored>,
-    repeated_puts: u64,
+    Delete,
 }
 
 impl Gate {
@@ -72,7 +71,7 @@ impl Gate {
     }
 
     pub(super) async fn begin_put(self, key: ObjectKey, size: Option<u64>) -> Result<Write, ArchiveRefusal> {
-        let permit = self.transfer_permit(key).await?;
+        let (begun, permit) = (Instant::now(), self.transfer_permit(key).await?);
         self.store().prepare_for(self.hosted.quota).await?;
         let begin = move |gate: &Self, folder: &dyn Folder, pass: Pass| {
             if key.kind == ObjectKind::Locks && pass.at().is_some() {
@@ -89,12 +88,13 @@ impl Gate {
             Ok(Step::Put { upload, room, _permit: permit })
         };
         let step = self.enter(begin).await?;
-        Ok(Write { gate: self, key, step })
+        Ok(Write { gate: self, key, begun, step })
     }
 
     async fn put(
         &self,
         key: ObjectKey,
+        begun: Instant,
         mut upload: StreamedUpload,
         room: Room,
         body: &mut dyn Chunks,
@@ -119,7 +119,7 @@ impl Gate {
         let commit = move |gate: &Self, folder: &dyn Folder, pass: Pass| {
             let (store, (_, existing)) = (gate.store(), gate.admit(folder, &pass, key, size)?);
             let stored = store.with_catalogue(gate.copy, folder, |catalogue, session| {
-                session.repeated_puts += u64::from(existing.is_some());
+                session.recent_puts.record(key, begun);
                 if key.kind == ObjectKind::Snapshots {
                     (session.has_deleted, session.needed_quota) = (false, None);
                 }
@@ -137,35 +137,36 @@ impl Gate {
         self.enter(commit).await
     }
 
-    fn version(&self, folder: &dyn Folder, pass: &Pass, key: ObjectKey) -> Result<Version, StoreError> {
-        let version = self.store().with_catalogue(self.copy, folder, |catalogue, session| Version {
-            visible: catalogue.with_key(key).map(|(stored, _)| stored).filter(|stored| stored.is_visible(pass.at())).collect(),
-            repeated_puts: session.repeated_puts,
+    /// The names that a deletion affects, if it is allowed.
+    fn deletable(&self, folder: &dyn Folder, pass: &Pass, key: ObjectKey) -> Result<Vec<Stored>, StoreError> {
+        let visible: Vec<_> = self.store().with_catalogue(self.copy, folder, |catalogue, _| {
+            catalogue.with_key(key).map(|(stored, _)| stored).filter(|stored| stored.is_visible(pass.at())).collect()
         })?;
-        if !version.visible.is_empty() {
+        if !visible.is_empty() {
             self.check_write(pass, key, |access| access == Access::Backup)?;
         }
-        Ok(version)
+        Ok(visible)
     }
 
     pub(super) async fn begin_delete(self, key: ObjectKey) -> Result<Write, ArchiveRefusal> {
-        let version = self.enter(move |gate, folder, pass| gate.version(folder, &pass, key)).await?;
-        Ok(Write { gate: self, key, step: Step::Delete(version) })
+        self.enter(move |gate, folder, pass| gate.deletable(folder, &pass, key)).await?;
+        Ok(Write { gate: self, key, begun: Instant::now(), step: Step::Delete })
     }
 
-    fn delete(&self, folder: &dyn Folder, pass: &Pass, key: ObjectKey, expected: &Version) -> Result<(), StoreError> {
-        let (store, copy, version) = (self.store(), self.copy, self.version(folder, pass, key)?);
-        if version.visible.is_empty() {
+    /// `age` was measured after `begun`, so the time that follows from both is never too late.
+    fn delete(&self, folder: &dyn Folder, pass: &Pass, key: ObjectKey, age: Duration, begun: Instant) -> Result<(), StoreError> {
+        let (store, copy, visible) = (self.store(), self.copy, self.deletable(folder, pass, key)?);
+        if visible.is_empty() {
             // A killed process may have left the deletion unsynced.
             return Ok(folder.sync()?);
         }
-        if version != *expected {
+        if store.with_catalogue(copy, folder, |_, session| session.recent_puts.has_one_within(key, age, begun))? {
             return Err(Code::ServerBusy.because(format!("{key} may have been uploaded again during its deletion")).into());
         }
         bursar_net::point!("repository.delete.checked");
         store.note_usage(copy);
         if key.kind == ObjectKind::Locks {
-            store.remove_objects(copy, folder, &version.visible.into_iter().map(Stored::name).collect::<Vec<_>>())?;
+            store.remove_objects(copy, folder, &visible.into_iter().map(Stored::name).collect::<Vec<_>>())?;
             return Ok(store.with_catalogue(copy, folder, |catalogue, session| {
                 if catalogue.of_kind(ObjectKind::Locks).next().is_none() {
                     session.read_bytes = 0;
@@ -175,7 +176,7 @@ impl Gate {
         let renames: Vec<_> = store.with_catalogue(copy, folder, |catalogue, session| {
             (session.has_deleted, session.needed_quota) = (true, None);
             let deleted = catalogue.next_time(self.now(), pass.terms.last_deletion);
-            version.visible.into_iter().map(|stored| (stored.name(), catalogue.in_trash(stored, deleted).name())).collect()
+            visible.into_iter().map(|stored| (stored.name(), catalogue.in_trash(stored, deleted).name())).collect()
         })?;
         store.rename_objects(copy, folder, &renames)?;
         self.record_access(pass, None, Some(key));
@@ -185,17 +186,17 @@ impl Gate {
 
 impl Write {
     pub(in crate::repository) async fn finish(self, body: &mut dyn Chunks) -> Result<Contents, ArchiveRefusal> {
-        let Self { gate, key, step } = self;
+        let Self { gate, key, begun, step } = self;
         match step {
             Step::Put { upload, room, _permit } => {
-                let stored = gate.put(key, *upload, room, body).await;
+                let stored = gate.put(key, begun, *upload, room, body).await;
                 gate.store().sweep().await;
                 stored?;
             }
             Step::DiscardLock => discard(body).await?,
-            Step::Delete(version) => {
-                discard(body).await?;
-                gate.enter(move |gate, folder, pass| gate.delete(folder, &pass, key, &version)).await?;
+            Step::Delete => {
+                let age = receive_age(body).await?;
+                gate.enter(move |gate, folder, pass| gate.delete(folder, &pass, key, age, begun)).await?;
             }
         }
         Ok(Contents::without_data(0))
@@ -219,6 +220,12 @@ async fn receive(body: &mut dyn Chunks, size: &mut u64, is_complete: &mut bool) 
     }
     chunk.extend((!small.is_empty()).then(|| Bytes::from(small)));
     Ok(chunk)
+}
+
+async fn receive_age(body: &mut dyn Chunks) -> Result<Duration, ArchiveRefusal> {
+    let (age, end) = (body.next().await?, body.next().await?);
+    let nanoseconds = age.filter(|_| end.is_none()).and_then(|bytes| bytes[..].try_into().ok()).map(u64::from_be_bytes);
+    nanoseconds.map(Duration::from_nanos).ok_or_else(|| Code::InvalidRequest.because("expected the age of the deletion"))
 }
 
 async fn discard(body: &mut dyn Chunks) -> Result<(), ArchiveRefusal> {
