@@ -161,12 +161,15 @@ async fn restored_authority_keeps_one_home_and_all_revocations() {
     laptop.vault.servers[new].kill();
     laptop.vault.restore_authority().await;
     laptop.until_repository("the former home revokes all credentials", |repository| repository.credentials.is_empty()).await;
-    laptop.shell.output_of("bursar credential add laptop --out renewed");
+    let out = laptop.path("renewed").display().to_string();
+    assert!(laptop.vault.fleet.run_command(["credential", "add", "laptop", "--out", &out]).status.success());
     laptop.until_in_force().await;
     let [at_former, at_new] = [former, new].map(|server| laptop.raw(&laptop.through(server, "renewed")));
     let (second, status) = at_former.put("snapshots", "after the restore").await;
     assert_eq!(status, 200);
     laptop.vault.servers[new].start();
+    until("the server learns of the restore", async || (at_new.send("GET", "snapshots/", "").await.status == 200).then_some(()))
+        .await;
     let mut both = [first, second];
     both.sort();
     until("the home has both snapshots", async || (at_new.list("snapshots").await == both).then_some(())).await;

@@ -182,6 +182,11 @@ impl Repository {
         self.quota.unwrap_or_else(|| BackupPolicy::of(state, archive.device).quota)
     }
 
+    /// The earliest time for a rollback.
+    pub fn earliest_time(&self) -> Timestamp {
+        self.trash.horizon.max(self.usage.initialized.unwrap_or_default())
+    }
+
     /// The archive has another home, or is deleted.
     pub(crate) fn forget_terms(&mut self) {
         (self.terms, self.awaits_receipt) = (None, false);

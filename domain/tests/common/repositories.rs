@@ -33,6 +33,7 @@ pub(super) const USAGE: Usage = Usage {
     last_deletion: Some(NOW),
     mass_deletion: Some(NOW),
     needed_quota: Some(1 << 41),
+    initialized: Some(NOW),
 };
 
 pub(super) fn variants() -> Vec<Specimen> {

@@ -60,7 +60,7 @@ pub struct Repository {
     pub trash_held: bool,
     /// When the oldest deletions in the trash expire, RFC 3339 in UTC; null if it is empty or held.
     pub trash_expires_at: Option<String>,
-    /// The earliest time for a rollback; null if nothing has expired yet.
+    /// The earliest time for a rollback; null before `restic init`.
     pub earliest_rollback: Option<String>,
     /// The time to which the repository is being rolled back; null if no rollback is running.
     pub rolling_back_to: Option<String>,
@@ -87,9 +87,9 @@ impl Repository {
             trash_expires_at: trash
                 .batches
                 .first()
-                .filter(|_| !trash.is_held)
+                .filter(|_| !trash.is_held && usage.trash_bytes > 0)
                 .map(|batch| rfc3339(now.to_clock_time(batch.expires_at))),
-            earliest_rollback: (trash.horizon > Timestamp(0)).then(|| rfc3339(trash.horizon)),
+            earliest_rollback: Some(row.earliest_time()).filter(|time| *time > Timestamp(0)).map(rfc3339),
             rolling_back_to: row.rollback.map(|rollback| rfc3339(rollback.to)),
             credentials: row.credentials.iter().map(|credential| Credential::of(credential, now)).collect(),
             pending: repository::is_pending(state, archive, row),

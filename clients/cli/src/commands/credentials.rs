@@ -139,6 +139,7 @@ impl CredentialCommand {
             Self::Revoke { archive, id, options } => {
                 let archive = archive.find(session, &VersionOptions::default()).await?;
                 let what = format!("credential {id} of {}", archive.described());
+                let was_valid = repository_of(&archive)?.credentials.iter().any(|credential| credential.id == id);
                 let question =
                     Confirmation::new(format!("Revoke {what}"), format!("bursar credential revoke {} {id}", archive.guid));
                 let path = format!("{}/credentials/{id}", archive.api_path());
@@ -147,7 +148,11 @@ impl CredentialCommand {
                 if options.dry_run() {
                     return session.show_dry_run(&answer);
                 }
-                session.console.eprintln(&format!("revoked {what}"))?;
+                session.console.eprintln(&if was_valid {
+                    format!("revoked {what}")
+                } else {
+                    format!("{what} was already revoked")
+                })?;
                 show_credentials(session, &answer.json()?)
             }
         }

@@ -27,7 +27,7 @@ const BATCHES_MAX: usize = 64;
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Trash {
-    /// What was deleted up to this time is removed from the disk. It is the earliest time for a rollback.
+    /// What was deleted up to this time is removed from the disk.
     pub horizon: Timestamp,
     /// The later deletions. Both times rise from one batch to the next.
     pub batches: Vec<Batch>,
@@ -118,7 +118,7 @@ impl Trash {
 pub(super) fn check_time(id: ArchiveId, repository: &Repository, time: Timestamp, now: Timestamp) -> Result<(), Rejection> {
     // The clock of the home can be ahead.
     let reported = repository.usage.last_snapshot.max(repository.usage.last_deletion);
-    let (earliest, latest) = (repository.trash.horizon, reported.map_or(now, |reported| reported.max(now)));
+    let (earliest, latest) = (repository.earliest_time(), reported.map_or(now, |reported| reported.max(now)));
     if (earliest..=latest).contains(&time) {
         Ok(())
     } else {

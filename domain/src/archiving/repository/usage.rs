@@ -24,6 +24,8 @@ pub struct Usage {
     pub mass_deletion: Option<Timestamp>,
     /// The quota that would have had room for the last refused upload. `None` after the next backup or deletion.
     pub needed_quota: Option<u64>,
+    /// When the first configuration arrived, also if it is in the trash. restic finds no repository before that time.
+    pub initialized: Option<Timestamp>,
 }
 
 impl Usage {
@@ -36,6 +38,7 @@ impl Usage {
         last_deletion: None,
         mass_deletion: None,
         needed_quota: None,
+        initialized: None,
     };
 }
 

@@ -105,10 +105,10 @@ impl fmt::Display for Rejection {
             Self::NoRepository { device, destination } => write!(f, "{device} has no repository to restore in {destination}"),
             Self::RollbackRunning { archive } => write!(f, "{archive} is being rolled back"),
             Self::OutsideTrash { archive, time, latest, .. } if time > latest => {
-                write!(f, "cannot return {archive} to {time}: it is only {latest}")
+                write!(f, "{archive} has no state at {time}: it is only {latest}")
             }
             Self::OutsideTrash { archive, time, earliest, .. } => {
-                write!(f, "cannot return {archive} to {time}: its trash reaches back to {earliest}")
+                write!(f, "{archive} has no state at {time}: the earliest one is of {earliest}")
             }
             Self::TrashDelay { archive, until } => write!(f, "the delay of the trash protects {archive} until {until}"),
             Self::MoveSwitched { id } => write!(f, "{id} has switched the archive to its target already"),

@@ -221,6 +221,12 @@ rules! {
             .then_kinds(&["archive.terms_stored", "archive.rolled_back", "archive.terms_issued"]);
     }
 
+    fn rollback_cannot_precede_the_repository() {
+        let mut fleet = a_repository();
+        fleet.report_usage(ARCHIVE, Usage { initialized: Some(fleet.now), ..Usage::EMPTY });
+        when_ordered(&fleet, Command::RollBack { to: Timestamp(fleet.now.0 - 1) }).refused("outside_trash");
+    }
+
     fn operator_decides_on_a_held_trash() {
         let mut fleet = a_repository();
         let usage = Usage { last_deletion: Some(fleet.now), mass_deletion: Some(fleet.now), ..Usage::EMPTY };

@@ -24,8 +24,10 @@ pub struct Exported {
 
 #[derive(Debug, thiserror::Error)]
 pub enum ExportError {
-    #[error("it has no configuration of restic. Name the directory of one archive, and a time at which it existed")]
+    #[error("it has no objects of restic. Name the directory of one archive: it has a file `label` that names its device")]
     NoRepository,
+    #[error("the repository had no configuration at that time. Choose another time with --at")]
+    NoConfiguration,
     #[error("cannot read it: {0}")]
     Read(#[source] io::Error),
     #[error("cannot write the repository: {0}")]
@@ -45,7 +47,8 @@ pub fn export(copy: &dyn Folder, at: Option<Timestamp>, out: &dyn Folder) -> Res
         objects.entry(stored.key).or_insert(stored);
     }
     if !objects.contains_key(&ObjectKey::CONFIG) {
-        return Err(ExportError::NoRepository);
+        let has_objects = names.iter().any(|name| Stored::parse(name).is_some());
+        return Err(if has_objects { ExportError::NoConfiguration } else { ExportError::NoRepository });
     }
     for kind in ObjectKind::ALL.into_iter().filter(|kind| *kind != ObjectKind::Config) {
         out.create(kind.name()).map_err(ExportError::Write)?;

@@ -32,6 +32,7 @@ impl Catalogue {
             last_deletion: self.last_deletion(),
             mass_deletion: self.last_mass_deletion(accepted_until),
             needed_quota,
+            initialized: self.of_kind(ObjectKind::Config).map(|(stored, _)| stored.arrived).min(),
         }
     }
 
@@ -68,17 +69,16 @@ impl Catalogue {
         // Later packs belong to no backup yet. restic deletes those after a failed upload.
         let last_snapshot = snapshots().map(|stored| stored.arrived).filter(|arrived| *arrived <= end).max();
         let is_lost = |stored: &Stored| is_deleted(stored) && Some(stored.arrived) <= last_snapshot;
-        let has_lost_most = |arrived_until: Timestamp| {
-            let packs = || self.of_kind(ObjectKind::Data).filter(|(stored, _)| stored.arrived <= arrived_until);
-            let bytes = |counts: &dyn Fn(&Stored) -> bool| -> u64 {
-                packs().filter(|(stored, _)| counts(stored)).map(|(_, size)| size).sum()
-            };
-            bytes(&is_lost) > bytes(&is_left)
+        let bytes = |counts: &dyn Fn(&Stored) -> bool| -> u64 {
+            self.of_kind(ObjectKind::Data).filter(|(stored, _)| counts(stored)).map(|(_, size)| size).sum()
         };
+        // A prune stores again what it keeps of a pack. Garbage looks the same, so it excuses only the loss of recent packs.
+        let repacked = bytes(&|pack| is_left(pack) && Some(pack.arrived) > last_snapshot);
+        let has_lost_most = bytes(&is_lost).saturating_sub(repacked) > bytes(&is_left)
+            || bytes(&|pack| pack.arrived <= after && is_lost(pack)) > bytes(&|pack| pack.arrived <= after && is_left(pack));
         // Nothing can be decrypted without them, and nobody here can tell whether a new key is a valid one.
         let mut keys = self.of_kind(ObjectKind::Config).chain(self.of_kind(ObjectKind::Keys));
-        // Garbage that is uploaded in the same period does not make up for the earlier packs.
-        days_lost.len() > days_left.len() || has_lost_most(end) || has_lost_most(after) || keys.any(|(key, _)| is_lost(&key))
+        days_lost.len() > days_left.len() || has_lost_most || keys.any(|(key, _)| is_lost(&key))
     }
 }
 
@@ -110,6 +110,16 @@ mod tests {
     #[test]
     fn new_garbage_hides_no_deletion() {
         assert!(has_mass_deletion(&[SNAPSHOT, (Data, 50, 1, Some(5)), (Data, 500, 5, None)]));
+    }
+
+    #[test]
+    fn repacking_a_new_repository_is_no_mass_deletion() {
+        let mut catalogue = Catalogue::default();
+        for (number, kind, size, deleted) in [(1, Data, 100, Some(Timestamp(4))), (2, Snapshots, 1, None), (3, Data, 90, None)] {
+            let key = ObjectKey { kind, id: Hash([number; 32]) };
+            catalogue.objects.insert(Stored { key, arrived: Timestamp(number.into()), deleted }, size);
+        }
+        assert_eq!(catalogue.usage(Timestamp(0), None).mass_deletion, None);
     }
 
     #[test]

@@ -66,7 +66,7 @@ fn parse_address(text: &str) -> Result<text::Address, FieldError> {
     let text = text.trim().to_ascii_lowercase();
     let is_usable = |address: Address| !address.is_unspecified() && SubjectName::from_host(address.host()).is_certifiable();
     let address = text::Address::parse("address", &text).ok().filter(|_| text.parse().is_ok_and(is_usable));
-    address.ok_or_else(|| FieldError::new("/address", "must be a host and a port, for example backup.example.org:4287"))
+    address.ok_or_else(|| FieldError::new("/address", "must be a host and a port, for example backup.example.org:4286"))
 }
 
 fn parse_certificates(pem: &str) -> Result<String, FieldError> {

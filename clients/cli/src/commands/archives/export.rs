@@ -40,7 +40,7 @@ pub struct Export {
 impl Export {
     pub(crate) fn run(self, format: Format, console: &mut Console) -> Result<(), Failure> {
         let list = |path| format!("ls -l {}", quoted_path(path));
-        let copy = open(&self.copy)?;
+        let (copy, is_new) = (open(&self.copy)?, !self.out.exists());
         DirBuilder::new()
             .recursive(true)
             .mode(0o700)
@@ -51,6 +51,7 @@ impl Export {
         }
         let at = self.at.and_then(|time| timestamp("", &time).ok());
         let Exported { objects, bytes, damaged } = export(&*copy, at, &*open(&self.out)?).map_err(|error| {
+            let _stays_unless_empty = is_new.then(|| fs::remove_dir(&self.out));
             let concerned = if matches!(error, ExportError::Write(_)) { &self.out } else { &self.copy };
             Failure::new(Exit::Failed, format!("Cannot export {}: {error}.", self.copy.display()), list(concerned))
         })?;

@@ -40,7 +40,7 @@ impl ArchiveReference {
         }
         found.pop().ok_or_else(|| {
             Failure::new(Exit::NotFound, format!("Not found: {wanted}."), Archive::LIST)
-                .with_hint("Name an archive by its GUID, its ID or its device. `bursar archive place` creates one.")
+                .with_hint("Name an archive by its GUID, its ID or its device. `bursar device add` creates one for restic.")
         })
     }
 

@@ -84,7 +84,7 @@ fn repository_details(archive: &Archive, repository: &Repository) -> [(&'static 
         ("snapshots", repository.snapshots.to_string()),
         ("quota", format!("{quota}{}, {used} used", if repository.quota_inherited { " (of the group)" } else { "" })),
         ("trash", format!("{}{expiry}", sizes::display(repository.trash_bytes))),
-        ("earliest rollback", repository.earliest_rollback.clone().unwrap_or_else(|| "any time".to_owned())),
+        ("earliest rollback", or_dash(repository.earliest_rollback.as_ref())),
         ("credentials", repository.credentials.len().to_string()),
         ("pending", or_dash(pending)),
     ]

@@ -129,7 +129,7 @@ impl Gate {
                     deleted: None,
                 })
             })?;
-            if key.kind == ObjectKind::Snapshots {
+            if matches!(key.kind, ObjectKind::Config | ObjectKind::Snapshots) {
                 store.note_usage(gate.copy);
             }
             store.commit_streamed(folder, upload, stored.name(), pass.terms.fence)
