@@ -72,11 +72,11 @@ impl Catalogue {
         let bytes = |counts: &dyn Fn(&Stored) -> bool| -> u64 {
             self.of_kind(ObjectKind::Data).filter(|(stored, _)| counts(stored)).map(|(_, size)| size).sum()
         };
-        // A prune stores again what it keeps of a pack. Garbage looks the same, so it excuses only the loss of recent packs.
+        // Repacked data and garbage look the same, so new packs offset only the deletion of packs that arrived in this period.
         let repacked = bytes(&|pack| is_left(pack) && Some(pack.arrived) > last_snapshot);
         let has_lost_most = bytes(&is_lost).saturating_sub(repacked) > bytes(&is_left)
             || bytes(&|pack| pack.arrived <= after && is_lost(pack)) > bytes(&|pack| pack.arrived <= after && is_left(pack));
-        // Nothing can be decrypted without them, and nobody here can tell whether a new key is a valid one.
+        // restic needs the configuration and a key to decrypt the repository. The server cannot verify a new key.
         let mut keys = self.of_kind(ObjectKind::Config).chain(self.of_kind(ObjectKind::Keys));
         days_lost.len() > days_left.len() || has_lost_most || keys.any(|(key, _)| is_lost(&key))
     }
