@@ -1,9 +1,10 @@
 //! Blocking work: disk I/O, password hashing, large encodings.
 
 use std::any::Any;
-use std::sync::{Arc, mpsc};
+use std::sync::{Arc, LazyLock, mpsc};
 use std::thread;
 
+use tokio::runtime::{Builder, Runtime};
 use tokio::sync::oneshot;
 
 pub type Job = Box<dyn FnOnce() + Send>;
@@ -91,15 +92,21 @@ impl Blocking for ThreadBlocking {
     }
 }
 
-/// A detached thread for each job. Work on a hanging disk may never end and must not keep the process from exiting. The submitter
-/// must limit the number of concurrent jobs.
+/// A detached thread for each running job. Work on a hanging disk may never end, and must neither delay other jobs nor keep the
+/// process from exiting. The submitter must limit the number of concurrent jobs.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct DetachedThreads;
 
+/// Reuses idle threads, because a transfer submits thousands of jobs per second. A static is never dropped, so nothing waits for
+/// these threads at the exit.
+static DETACHED: LazyLock<Runtime> = LazyLock::new(|| {
+    let built = Builder::new_current_thread().thread_name("detached").max_blocking_threads(usize::MAX).build();
+    built.expect("a runtime without I/O needs no resources")
+});
+
 impl Blocking for DetachedThreads {
     fn spawn(&self, job: Job) {
-        // If no thread can be started, the job is dropped with its result sender, and the caller gets an error.
-        let _ = thread::Builder::new().name("detached".to_owned()).spawn(job);
+        DETACHED.spawn_blocking(job);
     }
 
     fn worker(&self, name: &str) -> Arc<dyn Worker> {
@@ -183,11 +190,25 @@ mod tests {
         }
     }
 
+    #[tokio::test]
+    async fn hanging_detached_threads_delay_no_other_job() {
+        // More than the default limit of tokio's blocking pool.
+        let hanging: Vec<_> = (0..600)
+            .map(|_| {
+                let (release, held) = mpsc::channel::<()>();
+                DetachedThreads.spawn(Box::new(move || _ = held.recv()));
+                release
+            })
+            .collect();
+        assert_eq!((&DetachedThreads as &dyn Blocking).run(|| 6 * 7).await, Ok(42));
+        drop(hanging);
+    }
+
     #[test]
     fn hanging_detached_thread_does_not_block_shutdown() {
         let (release, held) = mpsc::channel::<()>();
         let (ended, seen) = mpsc::channel();
-        let runtime = tokio::runtime::Builder::new_current_thread().build().unwrap();
+        let runtime = Builder::new_current_thread().build().unwrap();
         runtime.block_on(async {
             DetachedThreads.spawn(Box::new(move || ended.send(held.recv().is_err()).unwrap()));
         });
