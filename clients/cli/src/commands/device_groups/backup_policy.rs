@@ -53,12 +53,6 @@ impl BackupPolicyCommand {
             warning_seconds: self.warn_after.unwrap_or(before.warning_seconds),
             critical_seconds: self.critical_after.unwrap_or(before.critical_seconds),
         };
-        if request.critical_seconds > 0 && request.warning_seconds > request.critical_seconds {
-            let [warning, critical] =
-                [request.warning_seconds, request.critical_seconds].map(|age| durations::display(age.into()));
-            let message = format!("--warn-after ({warning}) must not be later than --critical-after ({critical}).");
-            return Err(Failure::usage(message, "bursar device-group backup-policy --help"));
-        }
         // The request repeats the other values, so it must not undo a concurrent change.
         let change = Change { if_match: self.options.if_match.or(Some(before.etag)), ..self.options.change.change() };
         let answer = session.client.put(&format!("{}/{PART}", group.api_path()), &request, change).await?;
