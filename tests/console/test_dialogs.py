@@ -8,6 +8,7 @@ import json
 import pathlib
 import re
 import shlex
+import shutil
 import time
 import unittest.mock
 import urllib.parse
@@ -123,6 +124,7 @@ def alert_cases(fleet, receivers):
     yield Case("add-webhook-channel", {"name": TEXT, **webhook, **common})
     yield Case("edit-channel?id=5", {**receivers.webhook, "enabled": True})
     yield Case("remove-channel?id=5")
+    yield Case("add-webhook-channel", {"name": "Heartbeat", "heartbeat_seconds": "5m", **receivers.webhook})
 
 
 def access_cases():
@@ -162,6 +164,8 @@ def device_cases(fleet):
     yield Case("upgrade-devices?id=3", {"release": 3, "test_device": 2})
     yield Case("pause-device-upgrade?id=3")
     yield Case("resume-device-upgrade?id=3")
+    yield Case("replace-device-secret?id=1")
+    yield Case("revoke-device-secret?id=3")
     yield Case("remove-device?id=2")
     yield Case("remove-device-group?id=3")
 
@@ -219,10 +223,12 @@ def settings_cases(fleet):
 
 
 def member_cases(fleet):
-    yield Case("invite-member", {"expires_in_seconds": "90m"}, clock=["expires_at"])
+    yield Case("invite-member", {"expires_in_seconds": "90m", "name": TEXT, "site": DUBLIN, "non_voting": True}, clock=["expires_at"])
     yield Case("revoke-invitation?id=4")
-    yield Case("edit-member?id=3", {"site": FRANKFURT})
-    yield Case("edit-member?id=3", {"site": ""})
+    yield Case("edit-member?id=3", {"name": TEXT, "site": FRANKFURT})
+    yield Case("edit-member?id=3", {"name": "", "site": ""})
+    yield Case("leader-sites", {"sites": [FRANKFURT, DUBLIN]})
+    yield Case("leader-sites", {"sites": []})
 
     # The operation that adds a node cannot end while the node is not running.
     join = ["authority", "join", "--dir", "node-4", "--token-file", "join-token"]
@@ -268,6 +274,39 @@ def archive_cases(fleet):
     yield Case(f"abandon-store-point?id={source}")
     fleet.post("devices/1/deactivate")
     yield Case("purge-archive?id=1")
+
+
+def adoption_cases(fleet):
+    def directory_of(store_point):
+        row = fleet.get(f"store-points/{store_point}")
+        return pathlib.Path(row["path"]) / row["directory"]
+
+    contents.prepare_for_archives(fleet)
+    group = contents.enroll_devices(fleet, {"first": "0.0.9", "second": "0.0.9"})
+    fleet.post("archives", device=1, destination=MAIN)
+    home = contents.wait_for_archive(fleet, 1)["home"]
+    # A survey ignores empty copies.
+    (fleet.folder / "object").write_text("contents")
+    fleet.cli("archive", "put", 1, "object")
+    directory = directory_of(home["store_point"])
+    for guid in ("a" * 32, "b" * 32):
+        shutil.copytree(directory / home["directory"], directory / f"{guid}.{home['directory'].partition('.')[2]}")
+
+    target = next(each["id"] for each in fleet.items("store-points") if each["id"] != home["store_point"])
+    move = fleet.post("moves", archive=1, to=target)["id"]
+    assert contents.wait_for_archive(fleet, 1)["home"]["store_point"] == target
+    yield Case(f"adopt-leftover-copy?id={move}", random=["generation"])
+    wait_for("the unknown copies", lambda: len(fleet.items("unknown-copies")) == 2, timeout=2 * TIMEOUT_SECONDS)
+    yield Case("adopt-unknown-copy?id=1", {"device": 2}, random=["generation"])
+    yield Case("adopt-unknown-copy?id=2", {"device_group": group}, random=["generation"])
+
+    spare = contents.add_store_point(fleet, 1, "Spare")
+    fleet.wait_for_state(f"store-points/{spare}", "online")
+    former = directory_of(spare)
+    returned = former.rename(pathlib.Path(fleet.new_disk(TEXT)) / former.name)
+    fleet.wait_for_state(f"store-points/{spare}", "offline")
+    fleet.post(f"store-points/{spare}/abandon")
+    yield Case("attach-store-point", {"server": 2, "name": TEXT, "directory": returned.as_posix()})
 
 
 def repository_cases(fleet):
@@ -492,11 +531,10 @@ def test_each_dialog_equals_its_command(tmp_path, tmp_path_factory, receivers, s
     with fleets.demo(tmp_path, storage_servers=3) as fleet:
         contents.fill_ordinary(fleet, receivers)
         comparison.run(fleet, all_cases(fleet, receivers))
-    # Archives need their own fleet: the cases above stop and remove servers, store points and devices.
-    with fleets.demo(tmp_path_factory.mktemp("archives")) as fleet:
-        comparison.run(fleet, archive_cases(fleet))
-    with fleets.demo(tmp_path_factory.mktemp("repositories")) as fleet:
-        comparison.run(fleet, repository_cases(fleet))
+    # Archives need their own fleets: the cases above stop and remove servers, store points and devices.
+    for cases in (archive_cases, adoption_cases, repository_cases):
+        with fleets.demo(tmp_path_factory.mktemp(cases.__name__)) as fleet:
+            comparison.run(fleet, cases(fleet))
 
     inputs, changed = comparison.inputs, comparison.changed
     actions = {name for file in PAGES.rglob("*.rs") for name in re.findall(r'Action::new\(\s*"([^"]+)"', file.read_text())}

@@ -49,7 +49,9 @@ async fn leader_sites(context: &Context) -> Result<Dialog> {
 async fn edit(context: &Context) -> Result<Dialog> {
     let member = read(context).await?;
     let site = Field::choice("/site", "Site", sites::choices(context).await?).when_empty(Value::Null, "None").option("--site");
-    let name = Field::text("/name", "Name").when_empty(Value::Null, "None").option("--name");
+    let name = Field::text("/name", "Name")
+        .when_empty(Value::Null, "None")
+        .arguments(|name, command| command.option("--name", name.as_str().unwrap_or_default()));
     Ok(dialog("Edit", Method::PATCH, &member).field(name).field(site).edits(&member))
 }
 
