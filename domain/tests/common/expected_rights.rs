@@ -74,6 +74,9 @@ fn required(state: &State, client: Actor, command: &Command) -> Option<Required>
             return Some(Required::AllOf(vec!["cpd.login", "storage.store_point.read"], of_destination(state, *destination)));
         }
         Command::Archive(archive::Command::Purge { archive }) => ("storage.archive.purge", at((*archive).into())),
+        Command::Archive(archive::Command::IssueCredential(_)) if !has(state, client, "device.edit", FLEET) => {
+            ("device.edit", vec![FLEET])
+        }
         Command::Archive(archive::Command::IssueCredential(issuance)) => {
             let permissions = vec!["cpd.restore", "storage.store_point.read"];
             return Some(Required::AllOf(permissions, of_destination(state, issuance.destination)));

@@ -20,9 +20,13 @@ fn config() -> ProptestConfig {
     ProptestConfig { cases: scaled(6, 48), failure_persistence: None, ..ProptestConfig::default() }
 }
 
-/// A third of the histories are about archives.
+/// A third of the histories are about archives or repositories.
 fn history_of(seed: u64) -> History {
-    if seed.is_multiple_of(3) { History::with_archives(seed) } else { History::new(seed) }
+    match seed % 6 {
+        0 => History::with_archives(seed),
+        3 => History::with_repositories(seed),
+        _ => History::new(seed),
+    }
 }
 
 /// The ledger and proposals of a random history.
