@@ -290,9 +290,18 @@ impl Disks {
     /// The durable entries of a directory, each file with its contents. The path refers to the original mount points, also while
     /// disks are removed or swapped.
     pub fn durable_entries(&self, directory: &Path) -> Option<BTreeMap<String, Option<Bytes>>> {
+        self.on_original_volume(directory, Volume::durable_entries)?
+    }
+
+    /// Whether a process would find the path, which refers to the original mount points.
+    pub fn is_visible(&self, path: &Path) -> bool {
+        self.on_original_volume(path, Volume::is_visible).unwrap_or(false)
+    }
+
+    fn on_original_volume<T>(&self, path: &Path, read: impl FnOnce(&Volume, &Path) -> T) -> Option<T> {
         let machine = self.machine();
-        let (mount, volume) = directory.ancestors().find_map(|above| machine.original_mounts.get_key_value(above))?;
-        machine.volumes[volume].durable_entries(directory.strip_prefix(mount).ok()?)
+        let (mount, volume) = path.ancestors().find_map(|above| machine.original_mounts.get_key_value(above))?;
+        Some(read(&machine.volumes[volume], path.strip_prefix(mount).ok()?))
     }
 
     /// Lists files that were written to bare mount points while their disks were missing.

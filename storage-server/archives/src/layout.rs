@@ -14,6 +14,7 @@
 //! ```
 //!
 //! A failed sync can lose a change that stays visible, and the next sync then succeeds. Such a change is therefore undone.
+//! That is not possible for a change that a killed process has left unsynced.
 
 use std::io;
 

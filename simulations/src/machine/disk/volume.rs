@@ -291,6 +291,11 @@ impl Volume {
         Some(entries(directory)?.iter().map(|(name, inode)| (name.to_string_lossy().into_owned(), contents(inode))).collect())
     }
 
+    /// Whether a process would find the path, regardless of disk faults.
+    pub fn is_visible(&self, path: &Path) -> bool {
+        path.iter().try_fold(Self::ROOT, |inode, name| self.entries(inode).ok()?.get(name).copied()).is_some()
+    }
+
     /// Flips one bit of a file, in the visible and in the durable state.
     pub fn flip_bit(&mut self, file: Inode, bit: u64) -> io::Result<()> {
         let mut contents = self.read(file)?.to_vec();
