@@ -66,6 +66,9 @@ async fn rollback_undoes_the_work_of_a_hijacked_device() {
     laptop.shell.output_of("bursar credential add laptop --out renewed");
     laptop.until_in_force().await;
     laptop.assert_restores("renewed");
+    assert!(laptop.until_in_force().await.repository.expect("a repository").trash_held, "only an operator ends the hold");
+    laptop.shell.output_of("bursar archive accept-deletions laptop --yes");
+    laptop.until_repository("the hold ends", |repository| !repository.trash_held).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -128,6 +131,20 @@ async fn credentials_allow_only_their_access() {
     }
     let wrong_hash = laptop.raw("laptop").send("POST", &path, "another pack").await;
     assert!(wrong_hash.head.starts_with("HTTP/1.0 400 hash_mismatch: "), "{wrong_hash:?}");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn refusals_name_the_argument_as_it_was_typed() {
+    let laptop = Laptop::new().await;
+    for (command, expected) in [
+        ("device-group backup-policy Default --warn-after 8d", "--warn-after must not be later than --critical-after"),
+        ("device-group backup-policy Default --critical-after 40000d", "error: --critical-after must"),
+        ("destination restic 1 --trash 40000d", "error: --trash must"),
+        ("credential revoke laptop 99 --yes", "error: The credential must"),
+    ] {
+        let output = laptop.shell.run(&format!("bursar {command}"));
+        assert!(!output.status.success() && stderr_of(&output).contains(expected), "{command}: {output:?}");
+    }
 }
 
 #[tokio::test(flavor = "multi_thread")]

@@ -180,6 +180,22 @@ async fn restored_authority_keeps_one_home_and_all_revocations() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn restored_authority_keeps_valid_credentials() {
+    let mut laptop = Laptop::new().await;
+    laptop.shell.output_of("bursar credential add laptop --out stolen");
+    laptop.until_in_force().await;
+    take_backup(&laptop.shell);
+    laptop.shell.output_of("bursar credential revoke laptop 2 --yes");
+    laptop.until_in_force().await;
+
+    laptop.vault.restore_authority().await;
+    laptop.until_repository("the home repeats the revocation", |repository| repository.credentials.len() == 1).await;
+    laptop.until_in_force().await;
+    assert_eq!(laptop.raw("laptop").put("snapshots", "after the restore").await.1, 200);
+    assert_eq!(laptop.raw("stolen").put("snapshots", "of a thief").await.1, 401);
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn only_a_recorded_override_gets_around_the_trash() {
     let laptop = Laptop::new().await;
     let (snapshot, _) = laptop.raw("laptop").put("snapshots", "a snapshot").await;

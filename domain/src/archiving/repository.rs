@@ -47,7 +47,7 @@ pub use trash::{Batch, Rollback, Trash};
 pub use usage::Usage;
 pub(crate) use usage::record_usage;
 
-/// The maximum number of locks. So much of the [limit of objects](archive::OBJECTS_MAX) is reserved for them.
+/// The maximum number of locks. So much of the [limit of objects](archive::OBJECTS_MAX) is reserved for locks and indexes.
 pub const LOCKS_MAX: u64 = 1_000;
 
 /// What an archive has in addition if its format is `restic`.
@@ -299,13 +299,10 @@ fn apply(repository: &mut Repository, event: &Event, now: Timestamp) {
         }
         Event::DelayOverridden => trash.protected_until = None,
         Event::RollbackRequested { rollback } => repository.rollback = Some(*rollback),
-        Event::RolledBack { to, batch } => {
+        // A hold stays: only a client with the password can tell whether the rollback went back far enough.
+        Event::RolledBack { batch, .. } => {
             repository.rollback = None;
             trash.restart(*batch);
-            // A rollback to a time after a mass deletion does not undo it.
-            if !repository.usage.mass_deletion.is_some_and(|time| trash.accepted_until < time && time <= *to) {
-                trash.accept();
-            }
         }
     }
 }

@@ -62,7 +62,8 @@ pub(super) fn section(archive: &Archive) -> Option<Section> {
         .fact("Quota", Cell::text(sizes::display_limit(repository.quota_bytes)).and(origin))
         .fact("Trash", Cell::size(repository.trash_bytes).and(expiry))
         .fact("Earliest rollback", repository.earliest_rollback.as_deref().map(Cell::time));
-    let held = "A key or most of the backups were deleted. The trash is kept until you roll back, or accept the deletions.";
+    let held =
+        "A key or most of the backups were deleted. Roll back if necessary. The trash is kept until you accept the deletions.";
     Some(
         Section::new("repository", "restic repository")
             .notice(Tone::Bad, repository.trash_held.then(|| Cell::text(held)))

@@ -559,12 +559,12 @@ catalogue! {
     MassDeletion = "mass_deletion" => Entry {
         name: "Mass deletion",
         text: "A deletion endangers the backups in an archive: OWNER",
-        cause: "Within one day, a device has deleted most of its data, the snapshots of most days, or a key of its repository.",
+        cause: "Within one day, a device or a rollback has deleted most of the data, the snapshots of most days, or a key.",
         effects: "The deleted objects are in the trash, which does not expire until an operator decides.",
         remedy: &[
             Step::manual("If the device may be compromised, return the repository to a time before the deletion.")
                 .with("bursar archive rollback ARCHIVE --to TIME"),
-            Step::checked(Check::Ended, "If the deletion was intended, accept it.").with("bursar archive accept-deletions ARCHIVE"),
+            Step::checked(Check::Ended, "If `restic check` passes and no wanted snapshot is missing, accept the deletions.").with("bursar archive accept-deletions ARCHIVE"),
         ],
         ..CRITICAL
     },

@@ -33,7 +33,7 @@ pub struct Trash {
     pub batches: Vec<Batch>,
     /// Whether a mass deletion waits for the decision of an operator. Nothing expires meanwhile.
     pub is_held: bool,
-    /// An operator has accepted or undone the deletions up to this time.
+    /// An operator has accepted the deletions up to this time.
     pub accepted_until: Timestamp,
     /// While the device is deactivated: the earliest time at which the whole archive may be deleted.
     pub protected_until: Option<Timestamp>,

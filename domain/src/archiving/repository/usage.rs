@@ -54,7 +54,7 @@ pub(crate) fn record_usage(draft: &mut Draft<'_>, id: ArchiveId, mut usage: Usag
     }
     let new_deletion = usage.last_deletion.filter(|time| *time > trash.last_deletion());
     let batch = new_deletion.map(|time| Batch::new(state, archive, time, now));
-    let must_hold = !trash.is_held && repository.rollback.is_none() && usage.mass_deletion > Some(trash.accepted_until);
+    let must_hold = !trash.is_held && usage.mass_deletion > Some(trash.accepted_until);
     if usage != former || batch.is_some() {
         emit(draft, id, Event::Measured { usage, batch });
         // Only the leader says that a backup is late: the ledger time can be ahead of all clocks.

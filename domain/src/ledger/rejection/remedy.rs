@@ -126,7 +126,10 @@ impl Rejection {
                 "Wait until its server has finished the rollback. `bursar archive show` has the state."
             }
             Self::OutsideTrash { .. } => "Choose a time in the past that the trash still covers, and check its time zone.",
-            Self::TrashDelay { .. } => "Wait until then, or override the delay with `bursar archive purge --without-delay`.",
+            Self::TrashDelay { .. } => {
+                "Wait until then, or override the delay with `bursar archive purge --without-delay`. If the archive is missing, \
+                 the delay does not end: adopt its leftover copy."
+            }
             Self::MoveSwitched { .. } => "Move the archive back with a new move.",
             Self::DrainFinished { .. } => "Activate the store point or the server to use it again.",
             Self::ServerBusy { .. } => "Check that the server is online, and repeat the request later.",

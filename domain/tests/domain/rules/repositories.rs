@@ -84,16 +84,25 @@ fn mass_deletion_holds_the_trash_until_an_operator_accepts_it() {
 }
 
 #[test]
-fn only_a_rollback_that_undoes_a_mass_deletion_ends_the_hold() {
+fn rollback_does_not_end_the_hold() {
     let mut fleet = a_repository();
     // The clock of the home is ahead.
-    let (before, deleted) = (fleet.now, fleet.now.plus_ms(DAY_MS));
+    let (first, between) = (fleet.now.plus_ms(DAY_MS), fleet.now.plus_ms(2 * DAY_MS));
+    delete(&mut fleet, first, true);
+    delete(&mut fleet, first.plus_ms(2 * DAY_MS), true);
+    fleet.run(ADMINISTRATOR, Fleet::on_repository(ARCHIVE, Command::RollBack { to: between }));
+    fleet.store_terms(ARCHIVE);
+    assert!(fleet.repository(ARCHIVE).trash.is_held);
+}
+
+#[test]
+fn mass_deletion_that_is_reported_during_a_rollback_is_held() {
+    let mut fleet = a_repository();
+    let deleted = fleet.now;
+    fleet.run(ADMINISTRATOR, Fleet::on_repository(ARCHIVE, Command::RollBack { to: deleted }));
     delete(&mut fleet, deleted, true);
-    for (to, is_held) in [(deleted, true), (before, false)] {
-        fleet.run(ADMINISTRATOR, Fleet::on_repository(ARCHIVE, Command::RollBack { to }));
-        fleet.store_terms(ARCHIVE);
-        assert_eq!(fleet.repository(ARCHIVE).trash.is_held, is_held);
-    }
+    fleet.store_terms(ARCHIVE);
+    assert!(fleet.repository(ARCHIVE).trash.is_held);
 }
 
 #[test]

@@ -117,3 +117,37 @@ fn backed_up_bytes(catalogue: &Catalogue) -> u64 {
         catalogue.objects.iter().filter(|(stored, _)| stored.deleted.is_none() && Some(stored.arrived) <= last_snapshot);
     objects.map(|(_, size)| size).sum()
 }
+
+#[cfg(test)]
+mod tests {
+    use bursar_domain::{Hash, Timestamp};
+    use bursar_protocol::ObjectKey;
+
+    use super::*;
+    use crate::repository::Stored;
+
+    const QUOTA: u64 = 10 << 20;
+
+    fn fits(catalogue: &Catalogue, kind: ObjectKind, size: u64) -> bool {
+        Room::of(catalogue, &Session::default(), Quota::Bytes(QUOTA), kind).and_then(|room| room.check(size)).is_ok()
+    }
+
+    #[test]
+    fn full_trash_leaves_room_for_the_index_of_a_prune() {
+        let mut catalogue = Catalogue::default();
+        catalogue.trash_bytes = TRASH_FACTOR * QUOTA + QUOTA / MARGIN_FRACTION;
+        assert!(!fits(&catalogue, ObjectKind::Data, 1));
+        assert!(fits(&catalogue, ObjectKind::Index, QUOTA / MARGIN_FRACTION));
+        assert!(!fits(&catalogue, ObjectKind::Index, QUOTA / MARGIN_FRACTION + 1));
+    }
+
+    #[test]
+    fn limit_of_objects_leaves_room_for_indexes_and_locks() {
+        let mut catalogue = Catalogue::default();
+        let key = ObjectKey { kind: ObjectKind::Data, id: Hash::ZERO };
+        let packs = (0..OBJECTS_MAX - LOCKS_MAX).map(|time| (Stored { key, arrived: Timestamp(time), deleted: None }, 0));
+        catalogue.objects.extend(packs);
+        assert!(!fits(&catalogue, ObjectKind::Data, 1));
+        assert!(fits(&catalogue, ObjectKind::Index, 1) && fits(&catalogue, ObjectKind::Locks, 1));
+    }
+}

@@ -14,6 +14,20 @@ pub(super) struct MassDeletions {
     latest: Option<Timestamp>,
 }
 
+/// The bytes of packs that the deletions of a period have taken, and those that they have left.
+#[derive(Default)]
+struct Balance {
+    lost: u64,
+    left: u64,
+}
+
+impl Balance {
+    const fn add(&mut self, lost: u64, left: u64) {
+        self.lost += lost;
+        self.left += left;
+    }
+}
+
 impl Catalogue {
     /// Deletions up to `accepted_until` do not count as mass deletions.
     pub(crate) fn usage(&mut self, accepted_until: Timestamp, needed_quota: Option<u64>) -> Usage {
@@ -66,16 +80,24 @@ impl Catalogue {
         let day = |stored: Stored| stored.arrived.0 / DAY_MS;
         let days_left: BTreeSet<_> = snapshots().filter(is_left).map(day).collect();
         let days_lost = &snapshots().filter(is_deleted).map(day).collect::<BTreeSet<_>>() - &days_left;
-        // Later packs belong to no backup yet. restic deletes those after a failed upload.
-        let last_snapshot = snapshots().map(|stored| stored.arrived).filter(|arrived| *arrived <= end).max();
-        let is_lost = |stored: &Stored| is_deleted(stored) && Some(stored.arrived) <= last_snapshot;
-        let bytes = |counts: &dyn Fn(&Stored) -> bool| -> u64 {
-            self.of_kind(ObjectKind::Data).filter(|(stored, _)| counts(stored)).map(|(_, size)| size).sum()
+        let Some(last_snapshot) = snapshots().map(|stored| stored.arrived).filter(|arrived| *arrived <= end).max() else {
+            return false;
         };
+        // restic deletes an object after a failed upload. Such an object is new, and belongs to no backup yet.
+        let is_lost = |stored: &Stored| is_deleted(stored) && stored.arrived <= last_snapshot.max(after);
+        let (mut old, mut all, mut repacked) = (Balance::default(), Balance::default(), 0);
+        for (pack, size) in self.of_kind(ObjectKind::Data) {
+            let (lost, left) = (if is_lost(&pack) { size } else { 0 }, if is_left(&pack) { size } else { 0 });
+            all.add(lost, left);
+            if pack.arrived <= after {
+                old.add(lost, left);
+            }
+            if pack.arrived > last_snapshot {
+                repacked += left;
+            }
+        }
         // Repacked data and garbage look the same, so new packs offset only the deletion of packs that arrived in this period.
-        let repacked = bytes(&|pack| is_left(pack) && Some(pack.arrived) > last_snapshot);
-        let has_lost_most = bytes(&is_lost).saturating_sub(repacked) > bytes(&is_left)
-            || bytes(&|pack| pack.arrived <= after && is_lost(pack)) > bytes(&|pack| pack.arrived <= after && is_left(pack));
+        let has_lost_most = old.lost > old.left || all.lost.saturating_sub(repacked) > all.left;
         // restic needs the configuration and a key to decrypt the repository. The server cannot verify a new key.
         let mut keys = self.of_kind(ObjectKind::Config).chain(self.of_kind(ObjectKind::Keys));
         days_lost.len() > days_left.len() || has_lost_most || keys.any(|(key, _)| is_lost(&key))
@@ -131,6 +153,13 @@ mod tests {
 
     #[test]
     fn failed_upload_is_no_mass_deletion() {
-        assert!(!has_mass_deletion(&[SNAPSHOT, (Data, 50, 3, Some(5)), (Keys, 1, 3, Some(5))]));
+        assert!(!has_mass_deletion(&[SNAPSHOT, (Data, 50, 5, Some(5)), (Keys, 1, 5, Some(5))]));
+    }
+
+    #[test]
+    fn key_or_repacked_data_after_the_last_snapshot_counts() {
+        for kind in [Data, Keys] {
+            assert!(has_mass_deletion(&[SNAPSHOT, (kind, 50, 3, Some(5))]));
+        }
     }
 }
