@@ -204,6 +204,8 @@ impl Route {
             "GET cluster/backups/file" | "GET support-bundle" | "POST servers/{id}/store-points/attach" => {
                 (permission, RequiredScope::Fleet)
             }
+            // Devices belong to the whole fleet.
+            "PUT archives/{id}/quota" | "DELETE archives/{id}/credentials/{credential}" => (permission, RequiredScope::Fleet),
             // Users other than the caller's.
             "GET users/{id}/explain" => ("user.read", RequiredScope::Fleet),
             _ if permission == "own" => return true,
@@ -239,7 +241,7 @@ impl Route {
     fn second_permission(&self) -> Option<&'static str> {
         match self.to_string().as_str() {
             "POST archives" => Some("storage.store_point.read"),
-            "POST archives/{id}/tickets" => Some("cpd.restore"),
+            "POST archives/{id}/tickets" | "POST devices" | "POST devices/{id}/credentials" => Some("cpd.restore"),
             "PUT destinations/{id}/restic" => Some("storage.archive.purge"),
             "POST drains" => Some("storage.store_point.drain"),
             "POST drains/{id}/cancel" => Some("storage.store_point.activate"),
@@ -275,6 +277,10 @@ impl Route {
                 json!({ "cold_days": 1, "expired_days": 1, "cleanup_delay_seconds": 1, "move_timeout_seconds": 1 })
             }
             "POST archives/{id}/rollback" => json!({ "to": "2020-01-01T00:00:00Z" }),
+            "POST devices" => json!({ "name": "new", "destination": numbers["destinations"] }),
+            "POST devices/{id}/credentials" => json!({ "destination": numbers["destinations"] }),
+            "PUT archives/{id}/quota" => json!({ "quota_inherited": true, "quota_bytes": null }),
+            "PUT device-groups/{id}/backup-policy" => json!({ "quota_bytes": null, "warning_seconds": 0, "critical_seconds": 0 }),
             "PUT destinations/{id}/restic" => json!({ "trash_seconds": 1 }),
             "POST cluster/backups" => json!({ "revision": "1-1", "location": "a file" }),
             "POST cluster/certificates/renew" => json!({ "all": true }),
