@@ -169,6 +169,10 @@ fn repositories_survive_a_crash_at_every_point() {
     let round = [Action::BackUp, Action::BackUp, Action::Prune, Action::RollBack, Action::CheckRepository];
     for (at_ms, action) in (1_000..plan.duration_ms).step_by(ROUND_MS as usize / round.len()).zip(round.into_iter().cycle()) {
         plan.operations.push(Operation { at_ms, client: 0, action, subject: 10_000 });
+        // Nothing expires until the operator has accepted the deletions.
+        if action == Action::CheckRepository {
+            plan.operations.push(Operation { at_ms: at_ms + 1, client: 0, action: Action::ReleaseTrash, subject: 10_000 });
+        }
     }
     let trace = trace_of(&plan);
     for point in &points {
