@@ -98,8 +98,9 @@ impl Laptop {
     /// A copy of a credential whose URL names the server with this index.
     pub fn through(&self, server: usize, credential: &str) -> String {
         let (copy, address) = (format!("{credential}-through-{server}"), self.vault.servers[server].transfer_address());
-        self.shell
-            .output_of(&format!("mkdir -p {copy} && sed 's|@[^/]*/|@{address}/|' {credential}/restic.env >{copy}/restic.env"));
+        self.shell.output_of(&format!("mkdir -p {copy} && sed 's|@[^/]*/|@{address}/|' {credential}/restic.env >{copy}/new"));
+        // A client may be reading the file from an earlier call.
+        self.shell.output_of(&format!("mv {copy}/new {copy}/restic.env"));
         copy
     }
 }
