@@ -79,9 +79,11 @@ impl Reader {
         println!("$ {line}");
         if line.starts_with("bursar authority run ") {
             let mut node = self.shell.start(&line, &format!("node-{machine}.log"));
+            // The first node creates the cluster a moment after its start.
+            let ready = if machine == FIRST { "cluster initialised" } else { "authority node started" };
             until("the node runs", async || {
                 node.expect_running();
-                node.messages().contains("authority node started").then_some(())
+                node.messages().contains(ready).then_some(())
             })
             .await;
             self.nodes.push(node);
