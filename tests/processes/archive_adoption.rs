@@ -141,6 +141,8 @@ async fn disk_is_attached_to_a_new_cluster() {
     vault.run("archive adopt --all");
     let adopted = vault.assert_has("laptop-1", &objects).await;
     vault.add_object(adopted.id, "in-the-new-cluster", &mut objects).await;
+    let is_checked = async || vault.run("event list -o json").contains("\"archive.audited\"").then_some(());
+    until("the server has checked the adopted archive, so that it can move", is_checked).await;
     vault.until_stage(vault.start_move(adopted.id, 1).await, MoveStage::Cleaned).await;
     vault.assert_has("laptop-1", &objects).await;
 }

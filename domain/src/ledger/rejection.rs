@@ -286,7 +286,7 @@ pub enum Rejection {
     ArchiveInUse {
         archive: ArchiveId,
     },
-    /// The archive is being created or deleted, is damaged or lost, or its store point is offline.
+    /// The archive is being created, deleted or checked after an adoption, is damaged or lost, or its store point is offline.
     ArchiveUnavailable {
         archive: ArchiveId,
     },

@@ -89,7 +89,8 @@ impl fmt::Display for Rejection {
             Self::ArchiveUnavailable { archive } => {
                 write!(
                     f,
-                    "{archive} is not available: it is being created or deleted, is damaged or lost, or its store point is offline"
+                    "{archive} is not available: it is being created, deleted or checked after an adoption, is damaged or lost, \
+                     or its store point is offline"
                 )
             }
             Self::ArchiveMoving { archive, by } => write!(f, "{archive} is being moved by {by}"),
