@@ -43,7 +43,7 @@ impl Rejection {
                 "Give another user the role “System administrator” for the whole fleet first, or issue a token that never expires."
             }
             Self::AlreadyFounded => "Join further nodes with a join token, or use an empty data directory.",
-            Self::NotFounded => "Create the cluster with `bursar authority init`.",
+            Self::NotFounded => "The node is still creating or joining its cluster. Try again in a moment.",
             Self::SetupRefused => {
                 "Use the setup secret that `bursar authority init` wrote. If it was used before, issue a token with an \
                  administrator's token, or get a new secret with `bursar authority new-setup-secret`. A new secret is valid a few \
