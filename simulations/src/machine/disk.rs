@@ -293,9 +293,9 @@ impl Disks {
         self.on_original_volume(directory, Volume::durable_entries)?
     }
 
-    /// Whether a process would find the path, which refers to the original mount points.
-    pub fn is_visible(&self, path: &Path) -> bool {
-        self.on_original_volume(path, Volume::is_visible).unwrap_or(false)
+    /// See [`Volume::has_lost_removal`]. The path refers to the original mount points.
+    pub fn has_lost_removal(&self, path: &Path) -> bool {
+        self.on_original_volume(path, Volume::has_lost_removal).unwrap_or(false)
     }
 
     fn on_original_volume<T>(&self, path: &Path, read: impl FnOnce(&Volume, &Path) -> T) -> Option<T> {
@@ -322,9 +322,11 @@ impl Disks {
     }
 
     /// Crashes the stores of a killed process: each keeps what was synced, and a random number of the batches after that, in
-    /// order.
+    /// order. Its unsynced changes of files remain for the next process.
     pub fn crash_stores(&self) {
-        self.machine().crash_stores();
+        let mut machine = self.machine();
+        machine.crash_stores();
+        machine.volumes.values_mut().for_each(Volume::inherit_removals);
     }
 
     pub fn power_on(&self) {

@@ -115,10 +115,7 @@ pub(super) fn check_final(
         for store_point in state.store_points().iter() {
             let (disks, path) = (fleet.disks_of(store_point.server), directory_of(store_point));
             let mut entries = disks.durable_entries(&path).unwrap_or_default();
-            // A failed sync can lose the removal that a killed process has left unsynced. The next process cannot see that.
-            if fault_context.archive_disk_ever_failed(fleet.process_of(store_point.server), store_point.path.as_str()) {
-                entries.retain(|name, _| disks.is_visible(&path.join(name)));
-            }
+            entries.retain(|name, _| !disks.has_lost_removal(&path.join(name)));
             let is_home = |name: &str| store_point.id == archive.home.store_point && name == home;
             if let Some(name) = entries.keys().find(|name| name.starts_with(&guid) && !is_home(name)) {
                 return Err(broken(FINISH, format!("{} has the copy {name} in {} besides its home", archive.id, path.display())));

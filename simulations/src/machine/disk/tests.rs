@@ -297,6 +297,24 @@ async fn failed_sync_loses_changes_although_the_next_succeeds() {
 }
 
 #[tokio::test]
+async fn only_the_removal_of_a_killed_process_counts_as_lost() {
+    let disks = disks();
+    let folder = disks.volumes().open(Path::new("/srv/a")).unwrap();
+    folder.create("before-the-kill").unwrap();
+    folder.create("after-the-kill").unwrap();
+    folder.sync().unwrap();
+    folder.rename("before-the-kill", "first").unwrap();
+    disks.crash_stores();
+    folder.rename("after-the-kill", "second").unwrap();
+    let is_lost = |name| disks.has_lost_removal(&Path::new("/srv/a").join(name));
+    assert!(!is_lost("before-the-kill"), "a sync would still make it durable");
+
+    disks.inject(Path::new("/srv/a"), DiskFault::Fails(DiskOperation::Sync));
+    folder.sync().unwrap_err();
+    assert_eq!((is_lost("before-the-kill"), is_lost("after-the-kill")), (true, false));
+}
+
+#[tokio::test]
 async fn directory_is_recreated_after_a_failed_sync() {
     let (disks, directory) = (disks(), Path::new("/data"));
     disks.inject(Path::new("/"), DiskFault::Fails(DiskOperation::Sync));

@@ -1,6 +1,6 @@
 //! A simulated file system: the state that programs see, and the state that survives a power loss.
 
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::ffi::{OsStr, OsString};
 use std::io;
 use std::path::{Path, PathBuf};
@@ -27,6 +27,10 @@ pub struct Volume {
     durable: Tree,
     /// The changes between the two, oldest first.
     unsynced: VecDeque<Change>,
+    /// The directories and names that a killed process has removed, and that are not synced yet.
+    inherited_removals: BTreeSet<(Inode, OsString)>,
+    /// Those of them that a failed sync has dropped.
+    lost_removals: BTreeSet<(Inode, OsString)>,
     next_inode: u64,
     /// The number of handles of each open file. Such a file outlives its name.
     open_files: BTreeMap<Inode, usize>,
@@ -95,6 +99,8 @@ impl Volume {
             visible: tree.clone(),
             durable: tree,
             unsynced: VecDeque::new(),
+            inherited_removals: BTreeSet::new(),
+            lost_removals: BTreeSet::new(),
             next_inode: 1,
             open_files: BTreeMap::new(),
             faults: BTreeMap::new(),
@@ -224,6 +230,10 @@ impl Volume {
         let checked = self.check(DiskOperation::Sync);
         let (synced, rest): (VecDeque<_>, VecDeque<_>) = self.unsynced.drain(..).partition(|change| change.to == inode);
         self.unsynced = rest;
+        let removals: Vec<_> = self.inherited_removals.extract_if(.., |(directory, _)| *directory == inode).collect();
+        if checked.is_err() {
+            self.lost_removals.extend(removals);
+        }
         // After a failed sync the changes are dropped: the kernel marks the pages as clean, so that the next sync succeeds
         // without them.
         checked?;
@@ -242,6 +252,7 @@ impl Volume {
             unsynced.retain(|change| !is_contents(change) || open_files.contains_key(&change.to));
             return Err(error);
         }
+        self.inherited_removals.clear();
         for change in self.unsynced.drain(..) {
             apply(&mut self.durable, change);
         }
@@ -291,9 +302,20 @@ impl Volume {
         Some(entries(directory)?.iter().map(|(name, inode)| (name.to_string_lossy().into_owned(), contents(inode))).collect())
     }
 
-    /// Whether a process would find the path, regardless of disk faults.
-    pub fn is_visible(&self, path: &Path) -> bool {
-        path.iter().try_fold(Self::ROOT, |inode, name| self.entries(inode).ok()?.get(name).copied()).is_some()
+    /// Notes the removals that a killed process leaves unsynced.
+    pub fn inherit_removals(&mut self) {
+        self.inherited_removals.extend(self.unsynced.iter().filter_map(|change| match &change.kind {
+            ChangeKind::NoEntry { name } | ChangeKind::Renamed { from: name, .. } => Some((change.to, name.clone())),
+            _ => None,
+        }));
+    }
+
+    /// Whether a killed process has removed the path, and a failed sync has then dropped that change. No process can repeat it,
+    /// because none sees the path before the next power loss.
+    pub fn has_lost_removal(&self, path: &Path) -> bool {
+        let (Some(parent), Some(name)) = (path.parent(), path.file_name()) else { return false };
+        let directory = parent.iter().try_fold(Self::ROOT, |inode, name| self.entries(inode).ok()?.get(name).copied());
+        directory.is_some_and(|directory| self.lost_removals.contains(&(directory, name.to_owned())))
     }
 
     /// Flips one bit of a file, in the visible and in the durable state.
@@ -346,6 +368,8 @@ impl Volume {
     pub fn power_off(&mut self, rng: &mut RandomStream) -> String {
         self.powered = false;
         self.open_files.clear();
+        self.inherited_removals.clear();
+        self.lost_removals.clear();
         let unsynced = std::mem::take(&mut self.unsynced);
         let kept = rng.index(unsynced.len() + 1);
         let summary = format!("{kept} of {}", unsynced.len());
