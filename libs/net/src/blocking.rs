@@ -93,7 +93,8 @@ impl Blocking for ThreadBlocking {
 }
 
 /// A detached thread for each running job. Work on a hanging disk may never end, and must neither delay other jobs nor keep the
-/// process from exiting. The submitter must limit the number of concurrent jobs.
+/// process from exiting. The submitter must limit the number of concurrent jobs. As with [`ThreadBlocking`], a job waits for a
+/// running thread if the system refuses another, and the submitter panics if there is none.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct DetachedThreads;
 
