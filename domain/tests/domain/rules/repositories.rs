@@ -7,9 +7,9 @@ use bursar_domain::{
     archive_move::Stage,
     destination, device, device_group, invariants,
     repository::{self, Access, BackupPolicy, Command, DestinationSettings, Holder, Receipt, Usage},
-    store_point::Quota,
+    store_point::{self, Quota},
 };
-use bursar_testing::{ADMINISTRATOR, Fleet};
+use bursar_testing::{ADMINISTRATOR, Fleet, fleet::MISSING};
 
 use super::{
     archives::{an_archive, restore, when, when_reported},
@@ -114,6 +114,20 @@ fn purge_of_a_missing_repository_keeps_its_last_copy() {
     assert!(matches!(rejection(&mut fleet, archive::Command::Purge { archive: ARCHIVE }), Rejection::TrashDelay { .. }));
     fleet.run(ADMINISTRATOR, Fleet::on_repository(ARCHIVE, Command::PurgeWithoutDelay));
     assert_eq!(fleet.archive(ARCHIVE).status, Status::Deleting);
+}
+
+#[test]
+fn purge_of_a_lost_repository_keeps_its_last_copy() {
+    let (mut fleet, target) = (a_repository(), StorePointId(2));
+    let id = fleet.start_move(ARCHIVE, target);
+    fleet.advance_move(id, Stage::Switched);
+    fleet.set_condition(target, MISSING);
+    fleet.run(ADMINISTRATOR, store_point::Command::Abandon { store_point: target });
+    fleet.run(Fleet::LEADER, archive::Command::Advance { archives: vec![ARCHIVE] });
+    let Status::Lost { until } = fleet.archive(ARCHIVE).status else { panic!("{:?}", fleet.archive(ARCHIVE)) };
+
+    let refusal = rejection(&mut fleet, archive::Command::Purge { archive: ARCHIVE });
+    assert_eq!(refusal, Rejection::TrashDelay { archive: ARCHIVE, until });
 }
 
 #[test]

@@ -3,12 +3,14 @@
 use std::{convert::identity, fs, time::Duration};
 
 use bursar_domain::{
-    Cursor, Epoch, Hash, MoveId,
+    ArchiveId, Cursor, Epoch, Hash, MoveId, RepositoryName, Timestamp,
     archive::{Action, CleanupTask, Damage, Location, MoveTask, Report, Size, Status},
     archive_move::{Failure, Progress, Route},
+    repository::Terms,
+    store_point::Quota,
 };
 use bursar_net::RefusalCode;
-use bursar_protocol::{Access, ArchiveFate, ByteRange, FeedItem, Leftover, ListedArchive, ObjectInfo};
+use bursar_protocol::{Access, ArchiveFate, ArchiveRefusalCode, ByteRange, FeedItem, Leftover, ListedArchive, ObjectInfo};
 use tokio::time::{Instant, timeout};
 
 use crate::support::*;
@@ -253,4 +255,32 @@ async fn scrub_continues_after_a_restart() {
         _ => None,
     };
     assert_eq!(server.until(damaged).await, homes[2].copy);
+}
+
+/// The authority issues no such ticket. A deletion with one would bypass the trash.
+#[tokio::test(start_paused = true)]
+async fn ticket_cannot_change_a_repository() {
+    let mut server = ArchiveServer::start(identity).await;
+    let home = fill(&mut server, 1).await;
+    let terms = Terms {
+        repository: RepositoryName([1; 16]),
+        home,
+        issued: at(2),
+        fence: at(2),
+        accepts_backups: true,
+        credentials: Vec::new(),
+        quota: Quota::Unlimited,
+        reserve_percent: 0,
+        trash_horizon: Timestamp(0),
+        last_deletion: Timestamp(0),
+        accepted_until: Timestamp(0),
+        rollback: None,
+    };
+    server.publish(|tasks| tasks.terms = [(ArchiveId(1), terms)].into()).await;
+    server.until(|report| matches!(report, Report::TermsStored(_)).then_some(())).await;
+
+    let deletion = server.client(4286, home, Access::Backup).await.delete(&object().name).await;
+    let put = server.client(4286, home, Access::Backup).await.put(&object(), CONTENTS).await;
+    assert_eq!([deletion, put].map(|result| result.unwrap_err().code()), [Some(ArchiveRefusalCode::AccessDenied); 2]);
+    assert_eq!(read(&server, 4286, home).await, CONTENTS);
 }
