@@ -70,7 +70,8 @@ fn catch_up(state: &State, server: ServerId, running: &Version) -> Option<Assign
 /// Why a storage server gets no events. `None` unless it has missed an upgrade: see [`missed_upgrade`].
 pub(crate) fn reason_without_events(state: &State, server: ServerId) -> Option<String> {
     let missed = missed_upgrade(state, server)?;
-    Some(format!("{server} was excluded from {}, and gets no events until it runs version {}", missed.id, missed.target()))
+    let cause = if missed.is_excluded(server) { "was excluded from" } else { "has returned to a version before" };
+    Some(format!("{server} {cause} {}, and gets no events until it runs version {}", missed.id, missed.target()))
 }
 
 /// Whether all voting nodes run at least this version. No storage server may be newer than the authority.

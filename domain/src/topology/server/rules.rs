@@ -94,7 +94,7 @@ pub(crate) fn decide(draft: &mut Draft<'_>, command: &Command) -> Outcome {
         Command::Announce { server, program } => {
             let state = draft.state();
             let current = existing(state, *server)?;
-            let program = checked_program(state, program)?;
+            let program = announced_program(state, *server, program)?;
             if current.facts.program == program {
                 return Ok(Reply::unchanged(*server));
             }
@@ -185,6 +185,19 @@ fn checked_program(state: &State, program: &ProgramFacts) -> Result<Program, Rej
     if program.supported < state.level() {
         return Err(Rejection::LevelTooLow { needed: state.level(), supported: program.supported });
     }
+    parsed_program(program)
+}
+
+/// From level 6 on, a server can announce a program that an upgrade has left behind. It runs that program either way, and the
+/// ledger must not go on showing the newer one.
+fn announced_program(state: &State, server: ServerId, program: &ProgramFacts) -> Result<Program, Rejection> {
+    match parsed_program(program) {
+        Ok(parsed) if state.level() >= Level::SIXTH && upgrade::missed_by(state, server, &parsed).is_some() => Ok(parsed),
+        _ => checked_program(state, program),
+    }
+}
+
+fn parsed_program(program: &ProgramFacts) -> Result<Program, Rejection> {
     Ok(Program {
         version: Name::parse("version", &program.version)?,
         platform: Name::parse("platform", &program.platform)?,

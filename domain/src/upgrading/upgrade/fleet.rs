@@ -4,6 +4,7 @@ use std::cell::LazyCell;
 
 use crate::{
     authority_node::Intent,
+    level::Level,
     nouns::{ObjectRef, ServerId},
     server::{Condition, Program},
     state::{Stamp, State},
@@ -87,6 +88,8 @@ pub(crate) fn changing(state: &State, server: ServerId) -> Option<ObjectRef> {
 
 /// The upgrade from which a storage server was excluded while the others completed it, or completed the rollback. The server gets
 /// no events until it runs [`Upgrade::target`]: its program may not support the feature level, or is newer than the authority's.
+///
+/// A server has also missed a finalized upgrade if it has since returned to a program that does not support the feature level.
 pub fn missed_upgrade(state: &State, server: ServerId) -> Option<&Upgrade> {
     missed_by(state, server, &state.servers().get(server)?.facts.program)
 }
@@ -102,9 +105,12 @@ pub(crate) fn missed_by<'s>(state: &'s State, server: ServerId, program: &Progra
         Phase::Reverting | Phase::Reverted => *is_newer_than_authority,
         Phase::Installing | Phase::Installed => false,
     };
+    let has_returned = |upgrade: &Upgrade| {
+        state.level() >= Level::SIXTH && upgrade.phase == Phase::Finalized && program.supported < state.level()
+    };
     // The event feed of each server checks this for each event, so the long lists of machines are searched last.
     let mut upgrades = state.upgrades().iter().rev().map(|upgrade| &**upgrade);
-    upgrades.find(|upgrade| differs(upgrade) && upgrade.is_excluded(server))
+    upgrades.find(|upgrade| differs(upgrade) && (has_returned(upgrade) || upgrade.is_excluded(server)))
 }
 
 /// Removes what the current upgrade knows about a machine that was removed or replaced.

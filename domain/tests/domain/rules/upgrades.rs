@@ -473,6 +473,18 @@ rules! {
         assert!(!is_left_behind(&given.into_state()));
     }
 
+    /// The trial on the machine can still fail after the leader has confirmed the switch.
+    fn server_that_returns_after_the_finalization_is_left_behind() {
+        let finalized = |level| installed().and([reached(Phase::Finalized)]).at_level(level);
+        let former = server::ProgramFacts { supported: FOURTH, ..program("0.1.0") };
+        let announce = || server_command(server::Command::Announce { server: FIRST, program: former.clone() });
+        finalized(Level::FIFTH).when(SERVER, announce()).refused("level_too_low");
+
+        let events = [server_announced("0.1.0", FOURTH), raised([version_conflict(2, FIRST, "0.1.0")])];
+        let state = finalized(Level::SIXTH).when(SERVER, announce()).then(events).returns(Effect::Changed, FIRST).into_state();
+        assert_eq!(upgrade::missed_upgrade(&state, FIRST).map(|missed| missed.id), Some(UPGRADE));
+    }
+
     /// It gets no events, so it would never create the archive.
     fn server_that_is_left_behind_takes_no_archives() {
         let given = installed_without_the_server().and([created(1, 1), reported(1, 1, store_point::Report::Online)]);
