@@ -169,6 +169,13 @@ impl Disks {
         path == Path::new("/") || self.machine().mounts.contains_key(path)
     }
 
+    /// Reports whether the disk that holds `path` can be read.
+    pub fn is_readable(&self, path: &Path) -> bool {
+        let mut machine = self.machine();
+        let volume = machine.volume_of(path);
+        machine.volume(volume).check(DiskOperation::Read).is_ok()
+    }
+
     /// Injects a fault into the disk that holds `path`, until [`end_fault`](Self::end_fault) ends it.
     pub fn inject(&self, path: &Path, fault: DiskFault) -> ActiveDiskFault {
         let mut machine = self.machine();

@@ -53,7 +53,8 @@ impl Journals {
     pub(super) fn check_new(&mut self, fleet: &Fleet) -> Result<(), InvariantViolation> {
         self.checks += 1;
         let is_whole = self.checks.is_multiple_of(WHOLE_EVERY);
-        for member in &fleet.authority_nodes {
+        // The others are compared when their disks work again.
+        for member in fleet.authority_nodes.iter().filter(|member| member.is_readable()) {
             if let Some((start, node)) = member.running() {
                 self.compare(member.id(), start, node.journal(), &node.latest())?;
                 if is_whole {

@@ -86,6 +86,11 @@ impl AuthorityNode {
         node.clone().filter(|_| matches(*lost)).map(|node| (*starts, node))
     }
 
+    /// Reports whether the disk of its data directory can be read.
+    pub fn is_readable(&self) -> bool {
+        self.location.host.disks().is_readable(&self.location.root())
+    }
+
     /// Reports whether it ends, or has ended, to continue with another version.
     pub fn is_switching(&self) -> bool {
         self.location.programs.is_switching()
