@@ -52,9 +52,12 @@ pub(crate) fn record_usage(draft: &mut Draft<'_>, id: ArchiveId, mut usage: Usag
     if usage.last_snapshot == former.last_snapshot && usage.bytes >= former.bytes {
         usage.needed_quota = usage.needed_quota.or(former.needed_quota);
     }
-    let new_deletion = usage.last_deletion.filter(|time| *time > trash.last_deletion());
+    // A rollback can have undone a mass deletion before its report. An acceptance must cover it all the same.
+    let new_deletion = usage.last_deletion.max(usage.mass_deletion).filter(|time| *time > trash.last_deletion());
     let batch = new_deletion.map(|time| Batch::new(state, archive, time, now));
-    let must_hold = !trash.is_held && usage.mass_deletion > Some(trash.accepted_until);
+    // One during a hold is recorded, too, so that an acceptance with the former revision of the archive fails.
+    let is_new = !trash.is_held || usage.mass_deletion > former.mass_deletion;
+    let must_hold = is_new && usage.mass_deletion > Some(trash.accepted_until);
     if usage != former || batch.is_some() {
         emit(draft, id, Event::Measured { usage, batch });
         // Only the leader says that a backup is late: the ledger time can be ahead of all clocks.

@@ -84,6 +84,16 @@ fn mass_deletion_holds_the_trash_until_an_operator_accepts_it() {
 }
 
 #[test]
+fn acceptance_covers_a_mass_deletion_that_was_undone() {
+    let mut fleet = a_repository();
+    let undone = Usage { mass_deletion: Some(fleet.now), ..Usage::EMPTY };
+    fleet.report_usage(ARCHIVE, undone);
+    fleet.run(ADMINISTRATOR, Fleet::on_repository(ARCHIVE, Command::AcceptDeletions));
+    fleet.report_usage(ARCHIVE, Usage { bytes: 1, ..undone });
+    assert!(!fleet.repository(ARCHIVE).trash.is_held);
+}
+
+#[test]
 fn rollback_does_not_end_the_hold() {
     let mut fleet = a_repository();
     // The clock of the home is ahead.
@@ -258,6 +268,17 @@ rules! {
         fleet.report_usage(ARCHIVE, usage);
         when_ordered(&fleet, Command::AcceptDeletions).then_kinds(&["archive.deletions_accepted", "archive.terms_issued"]);
         when_ordered(&fleet, Command::EmptyTrash).then_kinds(&["archive.trash_emptied", "archive.terms_issued"]);
+    }
+
+    fn mass_deletion_during_a_hold_is_recorded() {
+        let mut fleet = a_repository();
+        let (first, second) = (fleet.now, Some(fleet.now.plus_ms(DAY_MS)));
+        delete(&mut fleet, first, true);
+        let copy = fleet.archive(ARCHIVE).home.copy;
+        let usage = Usage { last_deletion: second, mass_deletion: Some(first), ..Usage::EMPTY };
+        when_reported(&fleet, ServerId(1), [Report::Usage { copy, usage }]).then_kinds(&["archive.usage_measured"]);
+        when_reported(&fleet, ServerId(1), [Report::Usage { copy, usage: Usage { mass_deletion: second, ..usage } }])
+            .then_kinds(&["archive.usage_measured", "archive.trash_held"]);
     }
 
     fn review_records_what_time_has_caused() {
