@@ -176,7 +176,8 @@ catalogue! {
         name: "Server version conflict",
         text: "Server version is not the same as the master: NAME, version = VERSION",
         cause: "A storage server runs another version than the authority nodes.",
-        effects: "The server may lack features of the authority's version, and may keep the feature level from being raised.",
+        effects: "The server may lack features of the authority's version, and may keep the feature level from being raised. If it has \
+                  missed a finalized upgrade, it receives no changes of the fleet, such as revoked credentials.",
         remedy: &[
             SERVER_ONLINE,
             Step::checked(

@@ -191,8 +191,11 @@ fn checked_program(state: &State, program: &ProgramFacts) -> Result<Program, Rej
 /// From level 6 on, a server can announce a program that an upgrade has left behind. It runs that program either way, and the
 /// ledger must not go on showing the newer one.
 fn announced_program(state: &State, server: ServerId, program: &ProgramFacts) -> Result<Program, Rejection> {
+    let is_left_behind = |parsed: &Program| {
+        upgrade::missed_by(state, server, parsed).is_some_and(|missed| missed.phase == upgrade::Phase::Finalized)
+    };
     match parsed_program(program) {
-        Ok(parsed) if state.level() >= Level::SIXTH && upgrade::missed_by(state, server, &parsed).is_some() => Ok(parsed),
+        Ok(parsed) if state.level() >= Level::SIXTH && is_left_behind(&parsed) => Ok(parsed),
         _ => checked_program(state, program),
     }
 }

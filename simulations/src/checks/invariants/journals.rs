@@ -53,10 +53,14 @@ impl Journals {
     pub(super) fn check_new(&mut self, fleet: &Fleet) -> Result<(), InvariantViolation> {
         self.checks += 1;
         let is_whole = self.checks.is_multiple_of(WHOLE_EVERY);
-        // The others are compared when their disks work again.
-        for member in fleet.authority_nodes.iter().filter(|member| member.is_readable()) {
+        for member in &fleet.authority_nodes {
             if let Some((start, node)) = member.running() {
-                self.compare(member.id(), start, node.journal(), &node.latest())?;
+                if member.is_readable() {
+                    self.compare(member.id(), start, node.journal(), &node.latest())?;
+                } else if node.latest().revision() <= self.head() {
+                    // Its records are compared when its disk works again.
+                    self.compare_state(member.id(), &node.latest())?;
+                }
                 if is_whole {
                     check_state(&node.latest())?;
                 }
