@@ -9,10 +9,11 @@ use bursar_domain::{
     repository::{self, Access, BackupPolicy, Command, DestinationSettings, Holder, Receipt, Usage},
     store_point::{self, Quota},
 };
-use bursar_testing::{ADMINISTRATOR, Fleet, fleet::MISSING};
+use bursar_testing::{ADMINISTRATOR, Fleet};
 
 use super::{
     archives::{an_archive, restore, when, when_reported},
+    fleet::MISSING,
     notation::{When, rules},
 };
 

@@ -475,7 +475,7 @@ rules! {
 
     /// The trial on the machine can still fail after the leader has confirmed the switch.
     fn server_that_returns_after_the_finalization_is_left_behind() {
-        let finalized = |level| installed().and([reached(Phase::Finalized)]).at_level(level);
+        let finalized = |level| installed().and([reached(Phase::Finalized), resolved([1])]).at_level(level);
         let former = server::ProgramFacts { supported: FOURTH, ..program("0.1.0") };
         let announce = || server_command(server::Command::Announce { server: FIRST, program: former.clone() });
         finalized(Level::FIFTH).when(SERVER, announce()).refused("level_too_low");
