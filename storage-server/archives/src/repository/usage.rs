@@ -14,6 +14,20 @@ pub(super) struct MassDeletions {
     latest: Option<Timestamp>,
 }
 
+/// The bytes of packs that the deletions of a period have taken, and those that they have left.
+#[derive(Default)]
+struct Balance {
+    lost: u64,
+    left: u64,
+}
+
+impl Balance {
+    const fn add(&mut self, lost: u64, left: u64) {
+        self.lost += lost;
+        self.left += left;
+    }
+}
+
 impl Catalogue {
     /// Deletions up to `accepted_until` do not count as mass deletions.
     pub(crate) fn usage(&mut self, accepted_until: Timestamp, needed_quota: Option<u64>) -> Usage {
@@ -71,14 +85,19 @@ impl Catalogue {
         };
         // restic deletes an object after a failed upload. Such an object is new, and belongs to no backup yet.
         let is_lost = |stored: &Stored| is_deleted(stored) && stored.arrived <= last_snapshot.max(after);
-        let bytes = |is_counted: &dyn Fn(&Stored) -> bool| -> u64 {
-            self.of_kind(ObjectKind::Data).filter(|(pack, _)| is_counted(pack)).map(|(_, size)| size).sum()
-        };
-        let old_bytes = |is_counted: &dyn Fn(&Stored) -> bool| bytes(&|pack| pack.arrived <= after && is_counted(pack));
-        let repacked = bytes(&|pack| pack.arrived > last_snapshot && is_left(pack));
+        let (mut old, mut all, mut repacked) = (Balance::default(), Balance::default(), 0);
+        for (pack, size) in self.of_kind(ObjectKind::Data) {
+            let (lost, left) = (if is_lost(&pack) { size } else { 0 }, if is_left(&pack) { size } else { 0 });
+            all.add(lost, left);
+            if pack.arrived <= after {
+                old.add(lost, left);
+            }
+            if pack.arrived > last_snapshot {
+                repacked += left;
+            }
+        }
         // Repacked data and garbage look the same, so new packs offset only the deletion of packs that arrived in this period.
-        let has_lost_most =
-            old_bytes(&is_lost) > old_bytes(&is_left) || bytes(&is_lost).saturating_sub(repacked) > bytes(&is_left);
+        let has_lost_most = old.lost > old.left || all.lost.saturating_sub(repacked) > all.left;
         // restic needs the configuration and a key to decrypt the repository. The server cannot verify a new key.
         let mut keys = self.of_kind(ObjectKind::Config).chain(self.of_kind(ObjectKind::Keys));
         days_lost.len() > days_left.len() || has_lost_most || keys.any(|(key, _)| is_lost(&key))
