@@ -313,9 +313,7 @@ impl Volume {
     /// Whether a killed process has removed the path, and a failed sync has then dropped that change. No process can repeat it,
     /// because none sees the path before the next power loss.
     pub fn has_lost_removal(&self, path: &Path) -> bool {
-        let (Some(parent), Some(name)) = (path.parent(), path.file_name()) else { return false };
-        let directory = parent.iter().try_fold(Self::ROOT, |inode, name| self.entries(inode).ok()?.get(name).copied());
-        directory.is_some_and(|directory| self.lost_removals.contains(&(directory, name.to_owned())))
+        self.directory_and_name(path).is_some_and(|(directory, name)| self.lost_removals.contains(&(directory, name.to_owned())))
     }
 
     /// Flips one bit of a file, in the visible and in the durable state.
@@ -336,9 +334,7 @@ impl Volume {
 
     /// Deletes an entry with everything below it permanently, regardless of disk faults. Does nothing if there is no such entry.
     pub fn erase(&mut self, path: &Path) {
-        let (Some(parent), Some(name)) = (path.parent(), path.file_name()) else { return };
-        let directory = parent.iter().try_fold(Self::ROOT, |inode, name| self.entries(inode).ok()?.get(name).copied());
-        let Some(directory) = directory else { return };
+        let Some((directory, name)) = self.directory_and_name(path) else { return };
         for tree in [&mut self.visible, &mut self.durable] {
             if let Some(Node { kind: Kind::Directory(entries), .. }) = tree.get_mut(&directory) {
                 entries.remove(name);
@@ -390,6 +386,12 @@ impl Volume {
         self.visible = reachable(&self.durable);
         self.durable = self.visible.clone();
         summary
+    }
+
+    /// The visible directory that holds a path, and the name in it, regardless of disk faults.
+    fn directory_and_name<'p>(&self, path: &'p Path) -> Option<(Inode, &'p OsStr)> {
+        let directory = path.parent()?.iter().try_fold(Self::ROOT, |inode, name| self.entries(inode).ok()?.get(name).copied())?;
+        Some((directory, path.file_name()?))
     }
 
     fn node(&self, inode: Inode) -> io::Result<&Node> {
