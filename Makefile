@@ -16,7 +16,7 @@ build: setup ## Build the release version of the program
 PACKAGE_DIR = $${CARGO_TARGET_DIR:-target}/package
 
 package: build ## Build the Debian package in target/package
-	rm -f $(PACKAGE_DIR)/bursar_*.deb
+	rm -f $(PACKAGE_DIR)/bursar*.deb
 	scripts/package $${CARGO_TARGET_DIR:-target}/release/bursar $(PACKAGE_DIR)
 
 # A development build takes a third of the time of a release build, and `make test` reuses it.

@@ -56,6 +56,8 @@ pub enum Command {
     Demo(Demo),
     /// Check an authority node or a storage server, running or stopped
     Doctor(Doctor),
+    /// Make the version of this program the one that runs a stopped authority node or storage server
+    SelectVersion(SelectVersion),
     /// Check that this version works with a data directory, before a machine switches to it
     #[command(hide = true)]
     SelfTest(SelfTest),
@@ -84,7 +86,12 @@ impl Command {
             Self::StorageServer(
                 StorageServer::ConnectionString(ConnectionString { dir, .. }) | StorageServer::Run(Run { dir, .. }),
             ) => (Owner::StorageServer, dir),
-            Self::Demo(_) | Self::Doctor(_) | Self::SelfTest(_) | Self::ManPages(_) | Self::Operator(_) => return None,
+            Self::Demo(_)
+            | Self::Doctor(_)
+            | Self::SelectVersion(_)
+            | Self::SelfTest(_)
+            | Self::ManPages(_)
+            | Self::Operator(_) => return None,
         })
     }
 }
@@ -213,6 +220,20 @@ pub struct Restore {
     /// Also write a new setup secret, which creates an administrator
     #[arg(long)]
     pub new_setup_secret: bool,
+}
+
+/// `bursar select-version`
+#[derive(Args, Debug)]
+pub struct SelectVersion {
+    /// Data directory of the node or the server
+    #[arg(long, value_name = "DIRECTORY")]
+    pub dir: PathBuf,
+    /// Program to select, which is copied into the data directory [default: this program]
+    #[arg(long, value_name = "FILE")]
+    pub program: Option<PathBuf>,
+    /// Change nothing if a version is selected already
+    #[arg(long)]
+    pub unless_selected: bool,
 }
 
 /// `bursar authority recover`

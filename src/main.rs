@@ -105,6 +105,7 @@ async fn run_command() -> ExitCode {
             report_result(result, StorageServerError::exit_code, |error| error.advice(&init.dir))
         }
         Command::StorageServer(StorageServer::ConnectionString(arguments)) => {
+            program::continue_offline_command(&world, &arguments.dir).await;
             let result = storage_server::connection_string_command(&world, &arguments);
             report_result(result, StorageServerError::exit_code, |error| error.advice(&arguments.dir))
         }
@@ -128,6 +129,11 @@ async fn run_command() -> ExitCode {
             program::continue_offline_command(&world, &options.dir).await;
             doctor::run(&world, options).await
         }
+        Command::SelectVersion(options) => report_result(
+            program::select_command(&world, &options).await,
+            |_| FAILED,
+            |_| Advice::next("bursar select-version --help"),
+        ),
         Command::SelfTest(options) => {
             let result = program::self_test_command(&world, &options.dir);
             report_result(result, |_| FAILED, |_| Advice::run_doctor(&options.dir))

@@ -10,7 +10,7 @@ use axum::http::HeaderMap;
 use bursar_domain::{Cursor, ObjectRef, Permission, Place, Rejection, Revision, State, Timestamp, server::ProgramFacts};
 use bursar_net::{Blocking, ClusterKey, Entropy, PasswordHasher, Shutdown, WallClock};
 use bursar_notify::Sender;
-use bursar_protocol::TicketSigner;
+use bursar_protocol::{TicketSigner, cluster_key_at};
 use bursar_raft::DecisionReader;
 use bursar_wire::{
     FieldError,
@@ -67,7 +67,7 @@ pub struct Api {
     /// Runs the password hasher, and the encryption of backups.
     pub blocking: Arc<dyn Blocking>,
     pub password_hasher: Arc<PasswordHasher>,
-    /// Part of every backup. Seals the key of the certificate authority, and yields the key that signs tickets.
+    /// The keys in the data directory. The ledger can have newer ones.
     pub cluster_key: ClusterKey,
     /// Ends the event streams.
     pub shutdown: Shutdown,
@@ -101,7 +101,6 @@ pub(crate) struct Shared {
     pub(crate) channel_tests: Semaphore,
     /// Permits for computing the balance plan of a destination.
     pub(crate) balance_plans: Arc<Semaphore>,
-    pub(crate) ticket_signer: TicketSigner,
     /// Open event streams.
     pub(crate) streams: Arc<Quota<ObjectRef>>,
     pub(crate) recent_events: RecentEvents,
@@ -134,6 +133,15 @@ impl Deref for Shared {
 }
 
 impl Service {
+    /// The cluster key with the rotations that this node knows.
+    pub(crate) fn current_key(&self) -> ClusterKey {
+        cluster_key_at(&self.cluster_key, &self.authority.latest())
+    }
+
+    pub(crate) fn ticket_signer(&self) -> TicketSigner {
+        TicketSigner::new(&self.current_key())
+    }
+
     pub(crate) fn new(api: Api, route_permissions: RoutePermissions) -> Self {
         Self(Arc::new(Shared {
             request_ids: RequestIds::new(&*api.entropy),
@@ -146,7 +154,6 @@ impl Service {
             device_permits: Semaphore::new(api.config.device_requests_max),
             channel_tests: Semaphore::new(CHANNEL_TESTS_MAX),
             balance_plans: Arc::new(Semaphore::new(BALANCE_PLANS_MAX)),
-            ticket_signer: TicketSigner::new(&api.cluster_key),
             streams: Quota::new(QuotaLimits {
                 node: api.config.streams_max,
                 caller: api.config.streams_per_caller_max,

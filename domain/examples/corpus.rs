@@ -21,6 +21,8 @@ mod device_history;
 mod finalization_history;
 #[path = "../tests/common/free_space.rs"]
 mod free_space;
+#[path = "../tests/common/integration_history.rs"]
+mod integration_history;
 #[path = "../tests/common/notification_history.rs"]
 mod notification_history;
 #[path = "../tests/common/release_history.rs"]
@@ -44,8 +46,8 @@ use std::{fs, io, path::Path};
 use bursar_domain::{Actor, Command, Hash, Proposal, RequestId, Submission, Timestamp};
 use bursar_testing::Ledger;
 use corpus::{
-    ADOPTION, ARCHIVES, BACKUPS, DEVICES, FINALIZATION, FREE_SPACE, NOTIFICATIONS, RELEASES, REPOSITORIES, RETENTION, SITES,
-    UPGRADES, USERS, folder, joined, summary,
+    ADOPTION, ARCHIVES, BACKUPS, DEVICES, FINALIZATION, FREE_SPACE, INTEGRATIONS, NOTIFICATIONS, RELEASES, REPOSITORIES,
+    RETENTION, SITES, UPGRADES, USERS, folder, joined, summary,
 };
 
 /// The time before the first command of a history.
@@ -73,6 +75,7 @@ fn main() -> io::Result<()> {
         (ADOPTION, SECOND_MS, adoption_history::commands()),
         (SITES, SECOND_MS, site_history::commands()),
         (REPOSITORIES, SECOND_MS, repository_history::commands()),
+        (INTEGRATIONS, SECOND_MS, integration_history::commands()),
     ];
     for ([proposed, journal, led_to], step_ms, commands) in histories {
         if [proposed, journal, led_to].iter().all(|file| !folder.join(file).exists()) {

@@ -178,6 +178,7 @@ macro_rules! nouns {
         /// An event of one of the object types.
         #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
         #[serde(rename_all = "snake_case", deny_unknown_fields)]
+        #[allow(clippy::large_enum_variant, reason = "boxing the projection in `server.welcomed` would change a released type")]
         pub enum Event {
             Cluster(crate::cluster::Event),
             $($noun(crate::$module::Event),)*

@@ -5,11 +5,12 @@ use std::{
     os::unix::process::CommandExt,
     path::{Path, PathBuf},
     process::{self, ExitCode, ExitStatus, Stdio},
-    sync::Arc,
+    sync::{Arc, LazyLock},
     time::Duration,
 };
 
 use bursar_domain::{Version, text::escape_control_in_lines};
+use bursar_host::real_installer;
 use bursar_installer::{InstallError, ProgramDirectory};
 use bursar_net::FileError;
 use rustix::process::{Signal, getppid, set_parent_process_death_signal};
@@ -17,7 +18,8 @@ use tokio::{process::Command, time::timeout};
 use tracing::{error, info};
 
 use super::{
-    INSTALLED_VERSION, SUPERVISOR, installed_version,
+    INSTALLED_PROGRAM, SUPERVISOR, installed_variables,
+    owner::Owner,
     predecessor::{is_run_elsewhere, wait_for_lock},
     trial::{RESTART, TrialEnd, TrialSupervisor},
     version_number, was_started_by_another,
@@ -54,6 +56,7 @@ enum ReplaceError {
 
 /// Begins to run the machine of a data directory: in this process, or with the version that the machine has switched to.
 pub async fn start(world: &World, run: &Run, signals: &mut Signals) -> Start {
+    LazyLock::force(&INSTALLED_PROGRAM);
     if let Some(supervisor) = env::var_os(SUPERVISOR) {
         return start_supervised(&supervisor.to_string_lossy());
     }
@@ -71,7 +74,7 @@ pub async fn start(world: &World, run: &Run, signals: &mut Signals) -> Start {
     }
     // Only now, because the other process may have changed it.
     let selection = programs.require_trusted().map_err(InstallError::from).and_then(|()| programs.selection());
-    let mut selection = match selection {
+    let selection = match selection {
         Ok(Some(selection)) => selection,
         Ok(None) => return Start::Here,
         Err(error) => {
@@ -83,14 +86,13 @@ pub async fn start(world: &World, run: &Run, signals: &mut Signals) -> Start {
     if !was_started_by_another() {
         if selection.is_superseded_by(&running) {
             info!(version = %running, former = %selection.selected, "an administrator has installed a newer version");
-            if selection.supersede(&running)
-                && let Err(error) = programs.select(&selection)
-            {
+            if let Err(error) = real_installer().select_running(&run.dir) {
                 error!(%error, "cannot record that the installed version runs");
             }
             return Start::Here;
         }
         if selection.selected != running {
+            info!(selected = %selection.selected, installed = %running, "starting the selected version, not the installed one");
             match replace_service(&programs, &selection.selected, signals).await {
                 Ok(code) => return Start::Elsewhere(code),
                 Err(error) => {
@@ -130,15 +132,16 @@ pub async fn continue_offline_command(world: &World, directory: &Path) {
     if was_started_by_another() || selection.selected == running || selection.is_superseded_by(&running) {
         return;
     }
-    let error = match program_to_run(&programs, &selection.selected).await {
-        Ok(program) => replace_with(program),
+    let owner = Owner::in_place_of_root(directory);
+    let error = match program_to_run(&programs, &selection.selected, owner).await {
+        Ok(program) => replace_with(program, owner),
         Err(error) => error,
     };
     let warning = format!("warning: version {running} opens the data of version {}: {error}", selection.selected);
     eprintln!("{}", escape_control_in_lines(&warning));
 }
 
-fn program_directory(world: &World, directory: &Path) -> ProgramDirectory {
+pub(super) fn program_directory(world: &World, directory: &Path) -> ProgramDirectory {
     ProgramDirectory::new(directory.to_owned(), Arc::clone(&world.files), Arc::clone(&world.volumes))
 }
 
@@ -160,34 +163,44 @@ async fn replace_service(
     version: &Version,
     signals: &mut Signals,
 ) -> Result<ExitCode, ReplaceError> {
-    let program = program_to_run(programs, version).await?;
+    let program = program_to_run(programs, version, None).await?;
     // The other version would not receive the signal.
     if signals.has_received().await {
         return Ok(ExitCode::SUCCESS);
     }
-    Err(replace_with(program))
+    Err(replace_with(program, None))
 }
 
 /// The program of an installed version, if this process can and may run it.
-async fn program_to_run(programs: &ProgramDirectory, version: &Version) -> Result<PathBuf, ReplaceError> {
-    programs.require_trusted()?;
+async fn program_to_run(programs: &ProgramDirectory, version: &Version, owner: Option<Owner>) -> Result<PathBuf, ReplaceError> {
+    if owner.is_none() {
+        programs.require_trusted()?;
+    }
     let program = programs.find(version)?.ok_or_else(|| ReplaceError::Missing(version.clone()))?;
-    check_starts(&program).await?;
+    check_starts(&program, owner).await?;
     Ok(program)
 }
 
 /// Replaces this process with another program, which gets the same arguments. Its pid stays the same, so the service manager
 /// notices nothing. Returns only if that fails.
-fn replace_with(program: PathBuf) -> ReplaceError {
-    let mut command = process::Command::new(&program);
-    // With this variable, the other version does not select a program again.
-    command.args(env::args_os().skip(1)).env(INSTALLED_VERSION, installed_version().to_string());
+fn replace_with(program: PathBuf, owner: Option<Owner>) -> ReplaceError {
+    let mut command = command(&program, owner);
+    // With these variables, the other version does not select a program again.
+    command.args(env::args_os().skip(1)).envs(installed_variables());
     ReplaceError::Start { source: command.exec(), program }
 }
 
+fn command(program: &Path, owner: Option<Owner>) -> process::Command {
+    let mut command = process::Command::new(program);
+    if let Some(Owner { user, group }) = owner {
+        command.uid(user).gid(group);
+    }
+    command
+}
+
 /// Checks that a program can be run at all: there would be no rollback from one that lacks a library.
-async fn check_starts(program: &Path) -> Result<(), ReplaceError> {
-    let mut command = Command::new(program);
+async fn check_starts(program: &Path, owner: Option<Owner>) -> Result<(), ReplaceError> {
+    let mut command = Command::from(command(program, owner));
     command.arg("--version").stdin(Stdio::null()).kill_on_drop(true);
     match timeout(VERSION_TIMEOUT, command.output()).await {
         Ok(Err(source)) => Err(ReplaceError::Start { program: program.to_owned(), source }),

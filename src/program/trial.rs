@@ -21,7 +21,7 @@ use tokio::{
 };
 use tracing::{error, info, warn};
 
-use super::{INSTALLED_VERSION, SUPERVISOR, installed_version, output::Output, predecessor::is_run_elsewhere};
+use super::{SUPERVISOR, installed_variables, output::Output, predecessor::is_run_elsewhere};
 use crate::{World, arguments::Run, signals::Signals};
 
 /// The exit code of a supervised version that was ordered to switch. All versions must use the same one.
@@ -123,7 +123,7 @@ impl TrialSupervisor<'_> {
         command
             .args(std::env::args_os().skip(1))
             .env(SUPERVISOR, std::process::id().to_string())
-            .env(INSTALLED_VERSION, installed_version().to_string())
+            .envs(installed_variables())
             .stderr(Stdio::piped())
             .kill_on_drop(true);
         // Not in a task: the kernel ends the child process together with the thread that has started it.

@@ -69,6 +69,24 @@ async fn ticket_works_on_the_device_port_without_an_authority() {
 }
 
 #[tokio::test]
+async fn put_waits_for_a_restarting_server() {
+    let mut vault = Vault::new(Fleet::single_node().await, 1, 1).await;
+    create_archive(&vault.client, 1).await;
+    let shell = Manual::of(&vault.fleet, &[]).shell;
+    shell.output_of("echo 0123456789 > digits");
+    shell.output_of("bursar archive ticket laptop-1 --access backup --out backup.ticket");
+
+    vault.servers[0].kill();
+    let mut put = shell.start("bursar archive put --ticket-file backup.ticket digits", "put.log");
+    let is_retrying = || shell.output_of("cat put.log").contains("(the server is unreachable), retrying");
+    until("the command retries", async || is_retrying().then_some(())).await;
+    vault.servers[0].start();
+
+    assert!(put.ended().await.success(), "{}", shell.output_of("cat put.log"));
+    assert_eq!(shell.output_of("bursar archive get laptop-1 digits --out -"), shell.output_of("cat digits"));
+}
+
+#[tokio::test]
 async fn refused_backups_name_their_reason() {
     let vault = Vault::new(Fleet::single_node().await, 1, 1).await;
     let archive = create_archive(&vault.client, 1).await.id;

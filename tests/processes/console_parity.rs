@@ -35,6 +35,7 @@ const COMMANDS_WITHOUT_PAGE: Exceptions = &[
             "storage-server connection-string",
             "archive export",
             "doctor",
+            "select-version",
             "demo",
         ],
     ),

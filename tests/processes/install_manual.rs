@@ -160,11 +160,16 @@ impl Machine {
         let unit = self.shell.output_of(&format!("cat root{file}"));
         let setting = |name: &str| unit.lines().find_map(|line| line.strip_prefix(name)?.strip_prefix('=')).expect("a setting");
         assert_eq!(["Type", "NotifyAccess", "Restart"].map(setting), ["notify", "all", "on-failure"]);
-        let line = self.adapt(setting("ExecStart"));
-        let (program, arguments) = line.split_once(' ').expect("a command with arguments");
         let (user, group) = self.ids_of(setting("User"));
-        let mut command = Command::new(format!("{}{program}", self.root.display()));
-        command.args(arguments.split(' ')).uid(user).gid(group).current_dir("/").env_clear().envs([self.manager.variable()]);
+        let [mut before, mut command] = ["ExecStartPre", "ExecStart"].map(|name| {
+            let line = self.adapt(setting(name).trim_start_matches('-'));
+            let (program, arguments) = line.split_once(' ').expect("a command with arguments");
+            let mut command = Command::new(format!("{}{program}", self.root.display()));
+            command.args(arguments.split(' ')).uid(user).gid(group).current_dir("/").env_clear().envs([self.manager.variable()]);
+            command
+        });
+        let selected = stderr_of(&before.output().expect("the program starts"));
+        assert!(selected.contains("whichever program is installed"), "{selected}");
         self.services.push(Background::start(&mut command, &self.folder.path().join(format!("{service}.log"))));
         self.manager.wait_for_ready().await;
     }

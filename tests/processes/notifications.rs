@@ -66,7 +66,7 @@ fn test_other_settings(shell: &Shell, server: &MailServer) {
         "umask 077; echo wrong > wrong; bursar channel add other --enabled off --host 127.0.0.1 --port $MAIL_PORT --user bursar \
          --password-file wrong --from bursar@example.com --to unknown@example.com,vera@example.com",
     );
-    assert_fails("set the channel's CA certificate");
+    assert_fails("Set the channel's CA certificate");
     shell.output_of("bursar channel edit other --server-ca-file mail/ca.crt --password-file wrong");
     assert_fails("535 5.7.8");
     shell
@@ -114,10 +114,23 @@ async fn offline_store_point_is_notified_despite_failures() {
 
     let alert = firing.alert.id;
     let mail = mail_server.mails(ALERT_TEXT).remove(0);
-    assert_eq!((mail.subject, mail.id), (format!("[Bursar] Critical: {ALERT_TEXT}"), format!("<{}@bursar.invalid>", firing.key)));
+    assert_eq!(
+        (mail.subject, mail.id),
+        (format!("[Bursar] Critical: {ALERT_TEXT} on store"), format!("<{}@bursar.invalid>", firing.key))
+    );
     assert_eq!(mail.recipients, ["ops@example.com"]);
-    let link = format!("https://bursar.example.com:4285/api/v1/alerts/{alert}");
-    for expected in ["cannot use the directory", "cannot back up", &format!("bursar store-point show id:{store_point}"), &link] {
+    let link = format!("https://bursar.example.com:4285/console/alerts/{alert}");
+    let path = format!("Path: {}", disk.display());
+    for expected in [
+        "Server: store",
+        &path,
+        "Destination: ",
+        "Site: ",
+        "cannot use the directory",
+        "cannot back up",
+        &format!("bursar store-point show id:{store_point}"),
+        &link,
+    ] {
         assert!(mail.text.contains(expected) && mail.html.contains(expected), "{expected}: {}{}", mail.text, mail.html);
     }
     assert!(mail.html.contains("&lt;Zürich&gt; &amp; co") && !mail.html.contains("<Zürich>"), "{}", mail.html);
@@ -144,7 +157,7 @@ async fn offline_store_point_is_notified_despite_failures() {
     mail_server.start().await;
     until_message(&fleet, "mail", "resolved", is_delivered).await;
     let subjects: Vec<_> = mail_server.mails(ALERT_TEXT).into_iter().map(|mail| mail.subject).collect();
-    assert_eq!(subjects, ["Critical", "Resolved"].map(|label| format!("[Bursar] {label}: {ALERT_TEXT}")));
+    assert_eq!(subjects, ["Critical", "Resolved"].map(|label| format!("[Bursar] {label}: {ALERT_TEXT} on store")));
 
     manual.run_section(PAGE, "Acknowledge an alert");
     assert!(open_alerts(&fleet).await.iter().all(|open| open.id != alert));

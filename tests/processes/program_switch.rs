@@ -3,6 +3,7 @@
 use std::{
     fs,
     io::Write,
+    os::unix::fs::PermissionsExt,
     path::{Path, PathBuf},
     process::{Command, Stdio},
     sync::Arc,
@@ -17,7 +18,7 @@ use rustix::process::{Pid, Signal, kill_process};
 use crate::support::{
     BURSAR, Fleet, is_alive,
     notify::NotifySocket,
-    ownership::give_to_service,
+    ownership::{SERVICE, give_to_service, not_of_service},
     program::{bursar, doctor},
     site, stderr_of, until,
     upgrades::{SHORT_PROBATION, set_probation},
@@ -291,13 +292,14 @@ async fn supervised_version_can_switch_again() {
 }
 
 #[tokio::test]
-async fn installed_program_runs_if_it_is_newer_or_the_selected_one_does_not_work() {
+async fn installed_program_runs_only_if_the_record_cannot_be_followed() {
     let (mut fleet, programs) = stopped_node().await;
-    // The older version would work.
+    // The older version would work, but the first version has written the record, and a newer one may have run since.
     programs.add_next("0.0.2");
-    programs.select("0.0.2");
+    programs.directory.select(&Selection { binding: false, ..Selection::of_installed(version("0.0.2")) }).expect("a record");
     fleet.restart(NODE);
     assert_runs(&fleet, INSTALLED).await;
+    assert!(programs.selection().binding && programs.selection().selected == version(INSTALLED));
     fleet.stop(NODE);
 
     programs.select(NEXT);
@@ -323,10 +325,11 @@ async fn doctor_continues_with_the_selected_version() {
 }
 
 #[tokio::test]
-async fn root_runs_no_program_of_another_user() {
+async fn root_runs_programs_of_another_user_only_as_that_user() {
     let (mut fleet, programs) = stopped_node().await;
-    programs.add_script(NEXT, "exit 3");
+    programs.add_script(NEXT, "id -u");
     programs.select(NEXT);
+    fs::set_permissions(fleet.folder(), fs::Permissions::from_mode(0o755)).expect("the folder of the test");
     if !give_to_service(programs.directory.root()) {
         return;
     }
@@ -335,5 +338,12 @@ async fn root_runs_no_program_of_another_user() {
     let log = fs::read_to_string(&fleet.node(NODE).log).expect("the log file");
     assert!(log.contains("continuing with the installed one") && log.contains("sudo -u"), "{log}");
     fleet.stop(NODE);
-    assert!(doctor(programs.directory.root()).healthy);
+
+    // Commands on the directory run the selected version as its owner, and root can select another one.
+    let directory = programs.directory.root();
+    assert_eq!(String::from_utf8_lossy(&bursar(&["doctor", "--dir"], directory).stdout), format!("{SERVICE}\n"));
+    let selected = bursar(&["select-version", "--dir"], directory);
+    assert!(selected.status.success(), "{}", stderr_of(&selected));
+    assert_eq!(not_of_service(directory), [] as [PathBuf; 0]);
+    assert!(doctor(directory).healthy);
 }

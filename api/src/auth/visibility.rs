@@ -3,8 +3,8 @@
 use std::sync::Arc;
 
 use bursar_domain::{
-    Actor, Command, ObjectRef, Outcome, Permission, Place, Rejection, Rights, State, alert, archive, archive_move, drain, server,
-    store_point,
+    Actor, Command, DeviceId, ObjectRef, Outcome, Permission, Place, Rejection, Rights, State, alert, archive, archive_move,
+    drain, server, store_point,
 };
 use tokio::time::Instant;
 
@@ -97,13 +97,21 @@ impl Attempt {
     /// object, so that it does not reveal which objects exist.
     pub(crate) fn visible_outcome(&self, outcome: Outcome, state: &Arc<State>) -> Outcome {
         if !matches!(outcome, Err(Rejection::PermissionMissing { .. })) {
-            return outcome;
+            return outcome.map_err(|rejection| rejection.with_names_of(|object| can_see(self.actor, object, state)));
         }
         match self.targets.iter().find(|target| !can_see(self.actor, **target, state)) {
             Some(hidden) => Err(Rejection::NotFound { object: *hidden }),
             None => outcome,
         }
     }
+}
+
+/// Whether a device has archives only at places that a client may not see. A new archive would show the client its name.
+pub(crate) fn is_foreign_device(actor: Actor, device: DeviceId, state: &Arc<State>) -> bool {
+    let mut archives = archive::of_device(state, device).peekable();
+    archives.peek().is_some()
+        && !can_see(actor, device.into(), state)
+        && !archives.any(|row| can_see(actor, row.id.into(), state))
 }
 
 /// Whether a client may see an object, by the permission to read objects of its kind.

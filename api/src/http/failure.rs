@@ -241,6 +241,11 @@ impl Failure {
             .retry_after_ms(DEFAULT_RETRY_AFTER_MS)
     }
 
+    pub(crate) fn missing_key(error: bursar_protocol::MissingKey) -> Self {
+        let detail = format!("This node cannot write a backup: {error}.");
+        Self::new(StatusCode::INTERNAL_SERVER_ERROR, code::INTERNAL, "A key is missing", detail).hint("Use another node.")
+    }
+
     pub(crate) fn not_founded(state: &State) -> Self {
         Self::refused(&Rejection::NotFounded, state)
     }

@@ -1,6 +1,7 @@
 //! The HTTP listener: HTTP/1.1 and HTTP/2 on top of the accept loop shared by all listeners.
 
 use std::{
+    convert::Infallible,
     io,
     pin::Pin,
     sync::Arc,
@@ -34,6 +35,8 @@ use tracing::debug;
 
 use crate::{config::ServeLimits, routes::health::RemoteAddress};
 
+const ONLY_TLS_FOR_A_YEAR: HeaderValue = HeaderValue::from_static("max-age=31536000");
+
 /// Serves `router` until shutdown is requested and the last request is complete. Uses plain text if there is no acceptor.
 pub async fn serve(
     listener: Box<dyn Listener>,
@@ -43,7 +46,8 @@ pub async fn serve(
     router: Router,
     shutdown: Shutdown,
 ) {
-    let handler = Arc::new(Http { router, server: server(&limits), write_timeout: limits.write_timeout });
+    let handler =
+        Arc::new(Http { router, server: server(&limits), write_timeout: limits.write_timeout, has_tls: acceptor.is_some() });
     bursar_net::serve(listener, acceptor, limits.connections, meter, handler, shutdown).await;
 }
 
@@ -82,6 +86,7 @@ struct Http {
     router: Router,
     server: auto::Builder<Tasks>,
     write_timeout: Duration,
+    has_tls: bool,
 }
 
 #[async_trait]
@@ -93,7 +98,14 @@ impl ConnectionHandler for Http {
             parts.extensions.insert(RemoteAddress(remote));
             add_host(&mut parts);
             let (response, work) = (self.router.clone().oneshot(Request::from_parts(parts, Body::new(body))), activity.work());
-            async move { response.await.map(|response| response.map(|body| TrackedBody { body, _work: work })) }
+            let has_tls = self.has_tls;
+            async move {
+                let Ok(mut response) = response.await;
+                if has_tls {
+                    response.headers_mut().insert(header::STRICT_TRANSPORT_SECURITY, ONLY_TLS_FOR_A_YEAR);
+                }
+                Ok::<_, Infallible>(response.map(|body| TrackedBody { body, _work: work }))
+            }
         });
         let stream = TokioIo::new(TimeoutStream::new(stream, handshake_deadline, self.write_timeout));
         let http = self.server.serve_connection(stream, service);

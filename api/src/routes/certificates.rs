@@ -9,7 +9,7 @@ use bursar_domain::{
 };
 use bursar_net::{AuthorityFacts, CertificateAuthority, SEALED_CA_KEY};
 use bursar_wire::{
-    certificates::{Certificates, RenewCertificates, RetireCa, RotateCa},
+    certificates::{Certificates, RenewCertificates, RetireCa, RotateCa, RotateKey},
     query::ReadQuery,
 };
 use utoipa_axum::{router::OpenApiRouter, routes};
@@ -29,7 +29,12 @@ use crate::{
 };
 
 pub(super) fn routes() -> OpenApiRouter<Service> {
-    OpenApiRouter::new().routes(routes!(read)).routes(routes!(renew)).routes(routes!(rotate)).routes(routes!(retire))
+    OpenApiRouter::new()
+        .routes(routes!(read))
+        .routes(routes!(renew))
+        .routes(routes!(rotate))
+        .routes(routes!(retire))
+        .routes(routes!(rotate_key))
 }
 
 /// List the certificates of all machines, and the certificate authority.
@@ -77,6 +82,18 @@ async fn retire(State(service): State<Service>, mutation: Mutation<RetireCa>) ->
     change(&service, mutation.call, mutation.body.command()).await
 }
 
+/// Replace the cluster key, and with it the key that signs tickets.
+///
+/// The key is replaced as soon as all authority nodes are ready; `cluster_key` shows the progress. Removed nodes do not get it.
+/// Tickets that were issued before become invalid. Needs feature level 6.
+#[utoipa::path(post, path = "/api/v1/cluster/certificates/rotate-key", tag = "cluster", operation_id = "rotate_key",
+    request_body = RotateKey,
+    security(("token" = ["cluster.certificate.rotate"])),
+    responses((status = 200, description = "The certificates, with the requested rotation.", body = Certificates)))]
+async fn rotate_key(State(service): State<Service>, mutation: Mutation<RotateKey>) -> HandlerResult {
+    change(&service, mutation.call, cluster::Command::RequestKeyRotation.into()).await
+}
+
 /// Creates a certificate authority, and the command that replaces the current one with it.
 fn rotation(
     service: &Service,
@@ -86,14 +103,14 @@ fn rotation(
     let (clock, entropy) = (&*service.clock, &*service.entropy);
     // This node's clock may be behind.
     let lifetime = Duration::from_millis(CA_LIFETIME_MS + ledger_time.since_ms(Timestamp(clock.now_unix_ms())));
-    let key = service.cluster_key.open(SEALED_CA_KEY, &cluster.sealed_ca_key)?;
+    let key = service.current_key().open(SEALED_CA_KEY, &cluster.sealed_ca_key)?;
     let current = CertificateAuthority::from_pem(&cluster.ca_certificate, &String::from_utf8_lossy(&key))?;
     let successor = CertificateAuthority::create(current.cluster(), lifetime, clock, entropy)?;
     let command = cluster::Command::RotateCa {
         replaces: cluster.certificates.ca(),
         ca_certificate: successor.certificate_pem().to_owned(),
         cross_certificate: current.cross_sign(&successor, lifetime, clock, entropy)?,
-        sealed_ca_key: service.cluster_key.seal(SEALED_CA_KEY, successor.key_pem().as_bytes(), entropy),
+        sealed_ca_key: service.current_key().seal(SEALED_CA_KEY, successor.key_pem().as_bytes(), entropy),
         expires_at: Timestamp(AuthorityFacts::from_pem(successor.certificate_pem())?.not_after_unix_s * 1_000),
     };
     Ok(command.into())

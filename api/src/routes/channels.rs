@@ -6,13 +6,13 @@ use axum::extract::State;
 use base64::{Engine, engine::general_purpose::STANDARD};
 use bursar_domain::{
     self as domain, ChannelId, FieldFault, Permission,
-    channel::{self, Channel, SEALED_SECRET, SealedSecret, SealedUrl, Url},
+    channel::{self, Channel, IntegrationChange, SEALED_SECRET, SealedSecret, SealedUrl, Url},
     table::Table,
 };
 use bursar_net::Trust;
 use bursar_wire::{
     FieldError,
-    channels::{self, ChannelValues},
+    channels::{self, ChannelValues, WebhookFormat},
     page::Page,
     query::{ListQuery, ReadQuery},
 };
@@ -75,7 +75,10 @@ async fn list(read_request: ReadRequest<ListQuery>) -> HandlerResult {
     security(("token" = ["cluster.notification.edit"])),
     responses((status = 201, description = "The new channel.", body = channels::Channel)))]
 async fn create(State(service): State<Service>, mutation: Mutation<ChannelValues>) -> HandlerResult {
-    let Mutation { call, body } = mutation;
+    let Mutation { call, mut body } = mutation;
+    // The defaults need no feature level 6.
+    body.format.take_if(|format| *format == WebhookFormat::Standard);
+    body.oauth_token_url.take_if(|url| url.is_empty());
     let medium = body.medium();
     let command = channel::Command::Create { medium, values: sealed_change(&service, body)? };
     service.change(service.passwords.protect(call), command.into()).await
@@ -120,17 +123,56 @@ fn sealed_change(service: &Service, values: ChannelValues) -> Result<Box<channel
             return Err(FieldError::new("/ca_certificate", "must not contain a private key").into());
         }
         if let Err(error) = Trust::in_authorities(pem.as_bytes(), Arc::clone(&service.clock)) {
-            return Err(FieldError::new("/ca_certificate", format!("is not a valid certificate authority: {error}")).into());
+            return Err(FieldError::new("/ca_certificate", format!("is not a valid certificate: {error}")).into());
         }
     }
     let password = values.password.as_ref().map(|password| seal(service, "/password", password.expose())).transpose()?;
     let secret = values.secret.as_ref().map(|secret| seal(service, "/secret", signing_secret(secret.expose())?)).transpose()?;
-    // Services that watch heartbeats check no signature.
-    let needs_no_secret = secret.is_none() && values.url.is_some() && values.heartbeat_seconds.is_some();
-    let random = || seal(service, "/secret", &bursar_domain::hash::hex::encode(&service.entropy.array::<32>()));
-    let secret = if needs_no_secret { Some(random()?) } else { secret };
     let url = values.url.as_ref().map(|url| seal_url(service, url.expose())).transpose()?;
-    Ok(Box::new(values.change(password, url, secret)))
+    let routing_key = values.routing_key.as_ref().map(|key| seal(service, "/routing_key", key.expose())).transpose()?;
+    let authorization = values.authorization.as_ref().map(|value| seal_authorization(service, value.expose())).transpose()?;
+    let proxy = values.proxy.as_ref().map(|url| seal_proxy(service, url.expose())).transpose()?;
+    let mut change = values.change(password, url, secret);
+    change.integration =
+        IntegrationChange { sealed_routing_key: routing_key, sealed_authorization: authorization, proxy, ..change.integration };
+    Ok(Box::new(change))
+}
+
+fn seal_authorization(service: &Service, text: &str) -> Result<SealedSecret, FieldError> {
+    if text.is_empty() { Ok(SealedSecret::default()) } else { seal(service, "/authorization", &authorization(text)?) }
+}
+
+/// Accepts the value with or without the name of the header, and a token that was pasted with white space.
+fn authorization(text: &str) -> Result<String, FieldError> {
+    let words: Vec<_> = text.split_whitespace().skip_while(|word| word.eq_ignore_ascii_case("authorization:")).collect();
+    match words.as_slice() {
+        [scheme, credentials @ ..] if !credentials.is_empty() && words.concat().bytes().all(|byte| byte.is_ascii_graphic()) => {
+            let is_token = ["bearer", "basic"].iter().any(|known| scheme.eq_ignore_ascii_case(known));
+            Ok(format!("{scheme} {}", credentials.join(if is_token { "" } else { " " })))
+        }
+        _ => Err(FieldError::new("/authorization", "must be a scheme and its credentials in ASCII, as in “Bearer TOKEN”")),
+    }
+}
+
+fn seal_proxy(service: &Service, text: &str) -> Result<SealedUrl, FieldError> {
+    let invalid = || FieldError::new("/proxy", "must have the form http://HOST:PORT or http://USER:PASSWORD@HOST:PORT");
+    if text.is_empty() {
+        return Ok(SealedUrl::default());
+    }
+    let (scheme, rest) = text.trim().split_once("://").unwrap_or(("http", text.trim()));
+    let (login, server) = rest.rsplit_once('@').map_or((None, rest), |(login, server)| (Some(login), server));
+    let url = Url::parse("proxy", &format!("{scheme}://{server}")).map_err(|_| invalid())?;
+    if url.as_str().trim_end_matches('/') != url.origin() {
+        return Err(invalid());
+    }
+    // People write passwords with and without percent-encoding.
+    let encode = |byte: u8| match byte.is_ascii_alphanumeric() || b":%".contains(&byte) {
+        true => char::from(byte).to_string(),
+        false => format!("%{byte:02X}"),
+    };
+    let login = login.map(|login| format!("{}@", login.bytes().map(encode).collect::<String>())).unwrap_or_default();
+    let whole = url.origin().replacen("://", &format!("://{login}"), 1);
+    Ok(SealedUrl { origin: url.origin().to_owned(), sealed: seal(service, "/proxy", &whole)? })
 }
 
 /// Any text can be a key, so a damaged secret in the standard's form would silently become another one.
@@ -151,12 +193,20 @@ fn seal(service: &Service, pointer: &str, secret: &str) -> Result<SealedSecret, 
     if secret.is_empty() || secret.len() > SECRET_BYTES_MAX || secret.contains('\0') {
         return Err(FieldError::new(pointer, format!("must have 1 to {SECRET_BYTES_MAX} bytes, without null characters")));
     }
-    Ok(SealedSecret(service.cluster_key.seal(SEALED_SECRET, secret.as_bytes(), &*service.entropy)))
+    Ok(SealedSecret(service.current_key().seal(SEALED_SECRET, secret.as_bytes(), &*service.entropy)))
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn authorization_is_accepted_as_pasted() {
+        for pasted in ["Bearer abc", "authorization: Bearer abc\r\n", "Bearer\n  ab\r\n  c"] {
+            assert_eq!(authorization(pasted).unwrap(), "Bearer abc", "{pasted}");
+        }
+        assert!(authorization("abc").is_err());
+    }
 
     #[test]
     fn damaged_standard_secret_is_refused() {

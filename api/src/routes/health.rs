@@ -1,15 +1,16 @@
 //! Liveness, readiness and metrics of the node, for monitoring.
 
-use std::net::SocketAddr;
+use std::{net::SocketAddr, sync::Arc};
 
 use axum::{
     Extension,
     extract::State,
-    http::{HeaderMap, HeaderValue, StatusCode, header},
+    http::{HeaderMap, HeaderValue, StatusCode, Version, header},
     response::{IntoResponse, Response},
 };
-use bursar_domain::{self as domain, Permission};
+use bursar_domain::{self as domain, Permission, authority_node::AuthorityNode};
 use bursar_wire::{
+    cookie,
     query::ReadinessQuery,
     servers::FleetCounters,
     status::{Readiness, ReadinessCheck},
@@ -110,7 +111,8 @@ fn readiness_checks(status: &NodeStatus, state: &domain::State) -> Vec<Readiness
 
 /// Get the metrics of the node in the Prometheus text format.
 ///
-/// Requests from the node's own machine need no token.
+/// Requests from the node's own machine need no token, unless a proxy has forwarded them. A token needs `cluster.read` for the
+/// whole fleet.
 #[utoipa::path(get, path = "/metrics", tag = "health", operation_id = "metrics",
     responses(
         (status = 200, description = "The metrics.", body = String, content_type = "text/plain"),
@@ -121,12 +123,15 @@ fn readiness_checks(status: &NodeStatus, state: &domain::State) -> Vec<Readiness
 async fn metrics(
     State(service): State<Service>,
     remote: Option<Extension<RemoteAddress>>,
+    version: Version,
     headers: HeaderMap,
 ) -> Result<Response, Failure> {
     let is_local = remote.is_some_and(|Extension(RemoteAddress(address))| address.ip().to_canonical().is_loopback());
-    if !is_local {
+    if !is_local || service.is_forwarded(version, &headers) {
         let caller = Caller { permission: Some(Permission::ClusterRead), ..service.authenticate(&headers).await? };
-        caller.check(&service.authority.latest(), service.now())?;
+        let state = service.authority.latest();
+        caller.check(&state, service.now())?;
+        caller.check_for_fleet(&state)?;
     }
     let mut page = Page::default();
     service.metrics.write(&mut page);
@@ -135,6 +140,21 @@ async fn metrics(
 }
 
 impl Service {
+    /// Whether a request has the signs of a proxy: a header about the client, the name of another host, or the form that nginx
+    /// uses by default.
+    fn is_forwarded(&self, version: Version, headers: &HeaderMap) -> bool {
+        let (state, node) = (self.authority.latest(), self.authority.status().id);
+        let is_own = |host: &str| {
+            let is_advertised = |node: &Arc<AuthorityNode>| node.api_address.as_str().eq_ignore_ascii_case(host);
+            cookie::is_loopback(host) || state.authority_nodes().get(node).is_some_and(is_advertised)
+        };
+        headers
+            .keys()
+            .any(|name| matches!(name.as_str(), "forwarded" | "via" | "x-real-ip") || name.as_str().starts_with("x-forwarded-"))
+            || headers.get(header::HOST).is_some_and(|host| !host.to_str().is_ok_and(is_own))
+            || (version == Version::HTTP_10 && headers.contains_key(header::CONNECTION))
+    }
+
     fn write_node(&self, page: &mut Page) {
         let state = self.authority.latest();
         let status = self.authority.status();

@@ -16,8 +16,8 @@ use bursar_wire::{
     problem::code::{NO_LEADER, NO_QUORUM},
     query::{Consistency, CurrentQuery, StatusQuery},
     status::{
-        Check, Counts, FaultTolerance, Grade, MemberObserved, MemberStatus, NodeFigures, NodeRole, RaftTimeouts, RoundTrip,
-        Staleness, Status, Version,
+        CandidateVersion, Check, Counts, FaultTolerance, Grade, MemberObserved, MemberStatus, NodeFigures, NodeRole,
+        RaftTimeouts, RoundTrip, Staleness, Status, Version,
     },
     times::rfc3339,
 };
@@ -119,6 +119,7 @@ async fn status(
         counts: Counts::of(&state, |object| visible.includes_object(object)),
         partial_counts: !visible.has_fleet_wide(&COUNTED),
         backups: (state.level() >= Level::FIFTH).then(|| BackupStatus::of(&state, cluster)),
+        candidates: CandidateVersion::all(&state, |object| visible.includes_object(object)),
         certificates: (state.level() >= Level::FIFTH).then(|| CertificateStatus::of(&state, cluster)),
         node: node_figures(&node),
     };

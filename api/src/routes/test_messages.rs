@@ -64,14 +64,11 @@ async fn send_test(State(service): State<Service>, caller: Caller, mutation: Mut
         service.channel_tests.try_acquire().map_err(|_| Failure::at_limit(CHANNEL_TESTS_MAX, "concurrent test messages"))?;
     // A repeated request sends the same key.
     let key = format!("test-{:.32}", Hash::of(format!("{} {}", call.actor, call.request).as_bytes()).to_string());
-    let message = Renderer { state: &state, channel, cluster_key: &service.cluster_key }.test(&key, &recipients);
+    let renderer = Renderer { state: &state, channel, cluster_key: &service.current_key() };
+    let (message, options) = (renderer.test(&key, &recipients), renderer.options(service.authority.status().id));
     let time_left = call.deadline.saturating_duration_since(Instant::now() + RESPONSE_RESERVE);
-    let outcome = match message {
-        Ok(message) => {
-            timeout(time_left, service.sender.send(&message)).await.unwrap_or_else(|_| Err(SendError::timeout(time_left)))
-        }
-        Err(error) => Err(error),
-    };
+    let attempt = async { service.sender.attempt(&message?, &options?).await.outcome };
+    let outcome = timeout(time_left, attempt).await.unwrap_or_else(|_| Err(SendError::timeout(time_left)));
     let test = ChannelTest {
         delivered: outcome.is_ok(),
         answer: outcome.unwrap_or_else(|error| error.to_string()),

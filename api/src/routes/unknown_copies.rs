@@ -84,7 +84,7 @@ async fn read(Id(id): Id, read_request: ReadRequest<ReadQuery>) -> HandlerResult
         (status = 403, description = "The caller lacks the permission, or `storage.archive.purge`.")))]
 async fn adopt(State(service): State<Service>, Id(id): Id, mutation: Mutation<AdoptCopy>) -> HandlerResult {
     let epoch = Epoch::starting_at(Timestamp(service.clock.now_unix_ms()));
-    let command = mutation.body.command(StorePointId(id), service.ticket_signer.public_key(), epoch)?;
+    let command = mutation.body.command(StorePointId(id), service.ticket_signer().public_key(), epoch)?;
     let preview = |state: &_, records: &[Record]| {
         records.iter().flat_map(|record| [effect(state, &record.event), namesake(state, &record.event)]).flatten().collect()
     };

@@ -204,7 +204,12 @@ impl Service {
         if is_refused && matches!(&visible, Err(Rejection::NotFound { object }) if state.changed_at(*object).is_some()) {
             self.record_refusal(attempt.actor);
         }
-        Ok(visible)
+        match &visible {
+            Err(rejection) if Failure::named_by(rejection).is_some_and(|object| !can_see(attempt.actor, object, state)) => {
+                Err(Failure::refused_without_names(rejection, state))
+            }
+            _ => Ok(visible),
+        }
     }
 
     /// Rejects a command of a higher feature level before it enters the log: nodes of older releases cannot decode it.

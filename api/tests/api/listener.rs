@@ -35,7 +35,7 @@ impl TestListener {
     /// The response status of a request on a new connection. `headers` must end with a line break, unless empty.
     async fn get(&self, path: &str, headers: &str) -> u16 {
         let mut stream = self.connect().await;
-        let head = format!("GET {path} HTTP/1.1\r\nhost: a\r\nconnection: close\r\n{headers}\r\n");
+        let head = format!("GET {path} HTTP/1.1\r\nhost: localhost\r\nconnection: close\r\n{headers}\r\n");
         stream.write_all(head.as_bytes()).await.unwrap();
         let answer = until_end(&mut stream).await;
         answer.split_whitespace().nth(1).and_then(|status| status.parse().ok()).unwrap_or_else(|| panic!("{answer}"))
@@ -90,7 +90,7 @@ async fn kept_connection_answers_several_requests() {
         assert!(answer.contains("x-bursar-revision: 1-5\r\n"), "{answer}");
     }
     // The listener provides the client's address: the same machine can read the metrics without a token.
-    stream.write_all(b"GET /metrics HTTP/1.1\r\nhost: a\r\nconnection: close\r\n\r\n").await.unwrap();
+    stream.write_all(b"GET /metrics HTTP/1.1\r\nhost: localhost\r\nconnection: close\r\n\r\n").await.unwrap();
     let metrics = until_end(&mut stream).await;
     assert!(metrics.contains("bursar_http_requests_total{method=\"GET\",status=\"2xx\"} 3"), "{metrics}");
 }

@@ -100,6 +100,27 @@ async fn site_operator_sees_only_the_own_site() {
 }
 
 #[tokio::test]
+async fn metrics_of_the_fleet_need_a_role_for_the_fleet() {
+    let (world, operator) = two_sites().await;
+    assert_eq!(get(&world, &world.token, "/metrics").send().await.status, StatusCode::OK);
+    get(&world, &operator, "/metrics").send().await.refuses(403, "permission_missing");
+}
+
+#[tokio::test]
+async fn device_of_another_site_does_not_exist() {
+    let (world, _) = two_sites().await;
+    let role = json!({ "name": "Backup", "copy_of": 3, "permissions": ["cpd.login", "storage.store_point.read"] });
+    let role = world.post("/api/v1/roles", &role).send().await.json()["id"].as_u64().unwrap();
+    let operator = token_at_first_site(&world, RoleId(role));
+    world.device_group().await;
+    let device = world.enroll("laptop").await;
+    world.archive(device, 2).await;
+    let placement = json!({ "device": device, "destination": 1 });
+    let refused = world.request(Method::POST, "/api/v1/archives").bearer(&operator).body(&placement).send().await;
+    assert!(!refused.refuses(404, "not_found").json().to_string().contains("laptop"), "{refused:?}");
+}
+
+#[tokio::test]
 async fn whoami_lists_the_permissions_held_at_any_scope() {
     // given
     let (world, operator) = two_sites().await;

@@ -86,8 +86,14 @@ async fn manifest_is_refused_with_reason_and_remedy() {
     let manifest = manifest(PROGRAM);
     let signature = publisher.signature(&manifest);
     for (manifest, signature, pointer, reason, remedy) in [
-        (manifest.replace('\n', "\r\n"), signature.clone(), "/manifest", "Windows line ends (CRLF)", "exactly as"),
-        (manifest.replacen("4.2.0", "4.1.0", 1), signature.clone(), "/manifest", "differs from what was signed", "exactly as"),
+        (manifest.replace('\n', "\r\n"), signature.clone(), "/manifest", "Windows line ends (CRLF)", "from the publisher again"),
+        (
+            manifest.replacen("4.2.0", "4.1.0", 1),
+            signature.clone(),
+            "/manifest",
+            "differs from what was signed",
+            "from the publisher again",
+        ),
         (manifest.clone(), "RWQ".to_owned(), "/signature", "is not a minisign signature", "manifest.json.minisig"),
         (manifest.clone(), signature.replacen("\nRU", "\nRW", 1), "/signature", "legacy format", "a new signature"),
         (

@@ -101,6 +101,12 @@ async fn plan_has_the_order_and_the_consequences() {
     let publisher = Publisher::with_new_key();
     world.trust(&publisher).await;
     let text = manifest(b"the program").replace("\"migrations\": []", "\"migrations\": [\"restore-permission\", \"later\"]");
+    let refused = world.post("/api/v1/releases", &publisher.signed(&text)).send().await;
+    assert!(refused.refuses(422, "invalid_field").json().to_string().contains("“later” does not exist"), "{refused:?}");
+    // Only the program of a higher level knows its migrations.
+    let mut later: serde_json::Value = serde_json::from_str(&text).unwrap();
+    later["level"] = json!(bursar_domain::Level::SUPPORTED.0 + 1);
+    let text = later.to_string();
     assert_eq!(world.post("/api/v1/releases", &publisher.signed(&text)).send().await.status, StatusCode::CREATED);
 
     let plan = world.plan(&[]).await;

@@ -5,4 +5,5 @@ pub mod durations;
 pub mod numbers;
 pub mod sizes;
 pub mod times;
+pub(crate) mod windows;
 pub mod wording;

@@ -20,7 +20,14 @@ const COMMIT_TIMEOUT: Duration = Duration::from_secs(10);
 impl Shared {
     /// Commits a server's status update to the ledger.
     pub(crate) async fn record_status_update(&self, server: ServerId, request: &str, update: StatusUpdate) -> ServerResponse {
-        self.record(server, request, command(server, update), &self.report_budget).await
+        let command = command(server, update);
+        // Older nodes could not decode the log entry. A node that only lags gets the update again after the next heartbeat.
+        let (needed, current) = (command.level(), self.node.latest().level());
+        if needed > current {
+            let rejection = Rejection::LevelRequired { needed, current };
+            return refused(rejection.code(), rejection.to_string());
+        }
+        self.record(server, request, command, &self.report_budget).await
     }
 
     /// Commits a command of a server, if `budget` allows it.
@@ -70,6 +77,9 @@ fn command(server: ServerId, update: StatusUpdate) -> Command {
             Command::StorePoint(store_point::Command::Report { store_point, report })
         }
         StatusUpdate::Program(program) => Command::Server(server::Command::Announce { server, program }),
+        StatusUpdate::Installed(version) => {
+            Command::Cluster(bursar_domain::cluster::Command::ReportInstalled { machine: Machine::Server(server), version })
+        }
         StatusUpdate::Projection { state, at: _ } => {
             Command::Server(server::Command::ReportProjection { server, projection: state })
         }

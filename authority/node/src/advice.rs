@@ -31,6 +31,7 @@ impl RecoveryError {
             | Self::Key { .. }
             | Self::Addresses(_)
             | Self::Backup { .. }
+            | Self::NewerBackup { .. }
             | Self::Storage(_)
             | Self::Rejected(_)
             | Self::NoNode(_)
@@ -47,7 +48,7 @@ impl RunError {
         match self {
             Self::Directory(error) => error.advice(directory, INIT_HELP),
             Self::Certificate(_) => Advice::run_doctor(directory).with_hint(CERTIFICATE),
-            Self::Listen { .. } | Self::ListenerStopped { .. } | Self::RemovalUnconfirmed => again(),
+            Self::ApiCertificate(_) | Self::Listen { .. } | Self::ListenerStopped { .. } | Self::RemovalUnconfirmed => again(),
             Self::Cloned(_) => Advice::next(LIST_ALERTS),
             Self::LeftBehind(_) => Advice::next(LIST_ALERTS),
             Self::Stopped(StopReason::Removed) => Advice::next(JOIN_HELP),

@@ -141,7 +141,7 @@ pub enum ConfigFault {
 impl CheckedSettings for Config {
     type Fault = ConfigFault;
 
-    const OTHER_TABLES: &'static [&'static str] = &[UpgradeSettings::TABLE];
+    const OTHER_TABLES: &'static [&'static str] = &[UpgradeSettings::TABLE, "api_certificate"];
 
     fn check(&self) -> Result<(), ConfigFault> {
         let Self { listen, advertised, plain_http_on_loopback, raft, checkpoints, fleet } = self;

@@ -50,9 +50,11 @@ use bursar_domain::State;
 use bursar_host::World;
 use bursar_installer::UpgradeSettings;
 use bursar_net::{
-    CertificateError, CertificateFacts, ClusterKey, Credentials, DirectoryBase, FileError, FileLock, Files, NodeKey,
-    SEALED_CA_KEY, SETTINGS_FILE, SealError, read_settings, read_versioned_toml, to_versioned_toml, write_settings,
+    CertificateError, CertificateFacts, CertificatePaths, ClusterKey, Credentials, DirectoryBase, FileError, FileLock, Files,
+    NodeKey, SEALED_CA_KEY, SETTINGS_FILE, SealError, read_partial_settings, read_settings, read_versioned_toml,
+    to_versioned_toml, write_settings,
 };
+use bursar_protocol::all_cluster_keys_at;
 use bursar_storage::engine::Engines;
 
 use crate::config::{Config, ConfigFault};
@@ -191,7 +193,7 @@ impl DataDirectory {
         self.write_file(CA_FILE, node.ca_certificate.as_bytes())?;
         self.write_file(CERTIFICATE_FILE, node.certificate.as_bytes())?;
         self.write_file(KEY_FILE, node.key.to_pem().as_bytes())?;
-        self.write_file(CLUSTER_KEY_FILE, node.cluster_key.as_bytes())
+        self.write_file(CLUSTER_KEY_FILE, node.cluster_key.all_bytes())
     }
 
     fn write_identity(&self, identity: &Identity) -> Result<(), DirectoryError> {
@@ -221,6 +223,16 @@ impl DataDirectory {
     /// Reads the settings of upgrades.
     pub fn upgrade_settings(&self) -> Result<UpgradeSettings, DirectoryError> {
         Ok(UpgradeSettings::read::<ConfigFault>(&*self.base.files, &self.base.root)?)
+    }
+
+    /// The files of the operator's own certificate for the API, if the settings name them.
+    pub fn api_certificate(&self) -> Result<Option<CertificatePaths>, DirectoryError> {
+        #[derive(serde::Deserialize)]
+        struct Part {
+            api_certificate: Option<CertificatePaths>,
+        }
+        let part: Part = read_partial_settings::<_, ConfigFault>(&*self.base.files, &self.base.root)?;
+        Ok(part.api_certificate.map(|paths| paths.within(&self.base.root)))
     }
 
     /// Reads the node's certificate and key, and verifies them against each other, the certificate authority and the identity.
@@ -253,7 +265,10 @@ impl DataDirectory {
     /// Reads the cluster key.
     pub fn cluster_key(&self) -> Result<ClusterKey, DirectoryError> {
         let bytes = self.base.read(CLUSTER_KEY_FILE)?;
-        ClusterKey::from_bytes(&bytes).map_err(|source| self.unusable_cluster_key(source))
+        let key = ClusterKey::from_bytes(&bytes).map_err(|source| self.unusable_cluster_key(source))?;
+        // A damaged node key is reported with the certificate.
+        let node_key = self.base.read_text(KEY_FILE).ok().and_then(|pem| NodeKey::from_pem(&pem).ok());
+        Ok(node_key.iter().fold(key, ClusterKey::for_node))
     }
 
     /// Compares the files with what the ledger has recorded of the cluster, if anything. A flipped bit in a file may result in a
@@ -266,7 +281,10 @@ impl DataDirectory {
                 return Err(self.foreign_error(IDENTITY_FILE, format!("cluster {}", identity.cluster), expected));
             }
             self.check_authority(&credentials, cluster)?;
-            cluster_key.open(SEALED_CA_KEY, &cluster.sealed_ca_key).map_err(|source| self.unusable_cluster_key(source))?;
+            all_cluster_keys_at(&cluster_key, state)
+                .map_err(|_| SealError::Refused)
+                .and_then(|keys| keys.open(SEALED_CA_KEY, &cluster.sealed_ca_key))
+                .map_err(|source| self.unusable_cluster_key(source))?;
         }
         Ok(())
     }

@@ -1,6 +1,6 @@
 //! Composes and runs a node: `bursar authority run`
 
-use std::{convert::Infallible, io, path::Path, sync::Arc, time::Duration};
+use std::{convert::Infallible, future, io, path::Path, pin::Pin, sync::Arc, time::Duration};
 
 use bursar_api::{Api, Routers, ServeLimits};
 use bursar_artifacts::ArtifactStore;
@@ -13,8 +13,9 @@ use bursar_host::{
 };
 use bursar_installer::UpgradeSettings;
 use bursar_net::{
-    Acceptor, ActiveCredentials, Address, CertificateError, ClusterKey, ConnectionLimits, ConnectionMeter, Connector, Dialer,
-    Listener, PasswordHasher, PeerPort, Shutdown, TaskSet, serve_peers, shutdown_channel,
+    Acceptor, ActiveCredentials, Address, CertificateError, CertificateFiles, CertificatePaths, ClusterKey, ConnectionLimits,
+    ConnectionMeter, Connector, Dialer, HostCertificate, Listener, PasswordHasher, PeerPort, Shutdown, TaskSet, serve_peers,
+    shutdown_channel,
 };
 use bursar_raft::{LeaderRpc, Node, NodeConfig, Parts, StartError, StopReason};
 use tokio::{task::JoinError, time::Instant};
@@ -42,12 +43,12 @@ use crate::{
         certificates::{Renewal, check_certificates},
         disk_space,
         first_start::finish_initialisation,
-        heartbeat_channels,
+        heartbeat_channels, key_rotation,
         notifications::Notifier,
         releases::replicate,
         retention,
         scheduled_backups::ScheduledBackups,
-        upgrades::{confirm_program, node_upgrade},
+        upgrades::{confirm_program, node_upgrade, report_installed},
     },
 };
 
@@ -79,6 +80,8 @@ pub enum RunError {
         /// The settings file.
         config: String,
     },
+    #[error("cannot use the certificate for the API: {0}. Correct the files, or the table [api_certificate] in bursar.toml")]
+    ApiCertificate(String),
     #[error(transparent)]
     Start(#[from] StartError),
     /// A listener stopped unexpectedly.
@@ -125,6 +128,19 @@ fn listen_remedy(kind: io::ErrorKind) -> &'static str {
     }
 }
 
+/// The acceptor of the API port, and the task that reloads the operator's own certificate, if there is one.
+async fn api_acceptor(
+    world: &World,
+    paths: Option<CertificatePaths>,
+    credentials: &ActiveCredentials,
+) -> Result<(Arc<dyn Acceptor>, Pin<Box<dyn Future<Output = Infallible> + Send>>), RunError> {
+    let Some(paths) = paths else { return Ok((credentials.api_acceptor(), Box::pin(future::pending()))) };
+    let (files, blocking, clock) = (Arc::clone(&world.files), Arc::clone(&world.blocking), Arc::clone(&world.clock));
+    let files = CertificateFiles { paths, parse: HostCertificate::for_https, files, blocking, clock };
+    let (acceptor, reloading) = files.load(credentials.api_acceptor()).await.map_err(RunError::ApiCertificate)?;
+    Ok((acceptor, Box::pin(reloading)))
+}
+
 /// Runs the node of a data directory until `shutdown_signal` returns the name of a signal, until it must continue with another
 /// version, or until an error. If a part of the node fails, the whole node stops with an error and a remedy.
 ///
@@ -163,6 +179,7 @@ pub async fn run_extended(
     let (config, upgrades) = (directory.config()?, directory.upgrade_settings()?);
     let credentials = ActiveCredentials::new(Arc::clone(&world.transport), directory.credentials()?)?;
     let cluster_key = directory.cluster_key()?;
+    let certificate_paths = directory.api_certificate()?;
     let founding = directory.founding()?;
 
     info!(node = %identity.node, store = %identity.store, "opening the ledger");
@@ -240,6 +257,7 @@ pub async fn run_extended(
         let [peer, control, api] = ConnectionLimits::of_process(wanted, &*world.network);
         [peer, control, api, api]
     };
+    let (api_acceptor, certificate_reloading) = api_acceptor(world, certificate_paths, &credentials).await?;
     let peer_server = serve_members(peer_listener, &credentials, peer_limits, peer_port, shutdown.clone());
     let control_server = serve_members(control_listener, &credentials, control_limits, control_port, shutdown.clone());
     let servers = StorageServers(fleet.clone());
@@ -249,14 +267,14 @@ pub async fn run_extended(
     let diagnostics = NodeDiagnostics::new(world, root, &config, &upgrades, Arc::clone(&extensions));
     let routers = routers(world, &cluster_key, node.clone(), (servers, files), diagnostics, shutdown.clone());
     let routers = extensions.add_console(world, routers);
-    let acceptor: Option<Arc<dyn Acceptor>> = if config.plain_http_on_loopback { None } else { Some(credentials.api_acceptor()) };
-    let serve_http = |listener, connections, router| {
+    let serve_http = |listener, acceptor, connections, router| {
+        let acceptor = (!config.plain_http_on_loopback).then_some(acceptor);
         let limits = ServeLimits { connections, ..ServeLimits::default() };
-        bursar_api::serve(listener, acceptor.clone(), limits, ConnectionMeter::new(), router, shutdown.clone())
+        bursar_api::serve(listener, acceptor, limits, ConnectionMeter::new(), router, shutdown.clone())
     };
-    ports.spawn(serve_named("API clients", serve_http(api_listener, api_limits, routers.api)));
+    ports.spawn(serve_named("API clients", serve_http(api_listener, api_acceptor, api_limits, routers.api)));
     if let Some(listener) = device_listener {
-        ports.spawn(serve_named("devices", serve_http(listener, device_limits, routers.devices)));
+        ports.spawn(serve_named("devices", serve_http(listener, credentials.api_acceptor(), device_limits, routers.devices)));
     }
     let Advertised { peer, api, control } = &config.advertised;
     info!(node = %identity.node, %peer, %api, %control, "authority node started");
@@ -278,9 +296,12 @@ pub async fn run_extended(
         never = fleet.run_background_tasks() => match never {},
         never = replicate(&releases) => match never {},
         never = backups.run() => match never {},
+        never = certificate_reloading => match never {},
         never = notifier.run() => match never {},
         never = heartbeat_channels::run(&notifier) => match never {},
         never = renewal.run(&node, &*world.blocking) => match never {},
+        never = key_rotation::run(&node, &cluster_key, &*world.entropy) => match never {},
+        never = report_installed(&node, &*programs) => match never {},
         never = check_certificates(&node) => match never {},
         never = report_lost_write(&node), if has_lost_a_write => match never {},
         never = disk_space::run(world, &node, root) => match never {},

@@ -18,6 +18,7 @@ pub(crate) mod certificates;
 pub(crate) mod disk_space;
 pub(crate) mod first_start;
 pub(crate) mod heartbeat_channels;
+pub(crate) mod key_rotation;
 pub(crate) mod notifications;
 pub(crate) mod releases;
 pub(crate) mod retention;

@@ -51,6 +51,10 @@ impl Advice {
             code::BEHIND | code::OVERLOADED => return Some(Self::Retry { is_change, allows_stale: false }),
             code::VERSION_MISMATCH => return Some(Self::SameVersion { is_change }),
             code::MALFORMED => accepted_forms?,
+            // A signed file cannot be corrected.
+            code::INVALID_FIELD if problem.errors.iter().any(|error| ["/manifest", "/signature"].contains(&&*error.pointer)) => {
+                problem.hint.as_deref()?
+            }
             code::INVALID_FIELD => accepted_forms.unwrap_or("Correct it and run the command again."),
             code::UNAUTHENTICATED => "Log in with a valid token.",
             code::METHOD_NOT_ALLOWED => OTHER_RELEASE,

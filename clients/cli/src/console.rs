@@ -74,15 +74,21 @@ impl Console {
         }
     }
 
-    /// Writes a secret on a line of its own. If standard output is a new file, makes it readable only by its owner first.
+    /// Writes a secret on a line of its own.
     pub(crate) fn secret(&mut self, secret: &str) -> Result<(), Failure> {
+        self.make_private()?;
+        self.line(secret)
+    }
+
+    /// If standard output is a new file, makes it readable only by its owner.
+    pub(crate) fn make_private(&self) -> Result<(), Failure> {
         if let OutputTarget::File(file) = &self.output_target {
             let is_new = file.metadata().is_ok_and(|metadata| metadata.len() == 0);
             if is_new {
                 file.set_permissions(Permissions::from_mode(0o600)).map_err(Failure::output)?;
             }
         }
-        self.line(secret)
+        Ok(())
     }
 
     /// Writes data to standard output.

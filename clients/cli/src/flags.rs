@@ -1,10 +1,27 @@
 //! Translates field names of the API into command line flags.
 
-use bursar_wire::problem::FieldError;
+use bursar_wire::{durations, problem::FieldError, sizes};
 
 /// Formats a field error with the flag that caused it.
 pub(crate) fn describe_error(error: &FieldError) -> String {
-    format!("{} {}", flag(&error.pointer), error.detail)
+    let flag = flag(&error.pointer);
+    let range = range_with_unit(error).filter(|_| !flag.ends_with("-ms"));
+    format!("{flag} {}", range.as_ref().unwrap_or(&error.detail))
+}
+
+/// A range in the unit of the option. The name of a field ends with its unit.
+fn range_with_unit(error: &FieldError) -> Option<String> {
+    let (min, max) = error.detail.strip_prefix("must be from ")?.split_once(" to ")?;
+    let show: fn(u64) -> String = match error.pointer.rsplit_once('_')?.1 {
+        "seconds" => durations::display,
+        "ms" => |ms| durations::display(ms / 1_000),
+        "bytes" => sizes::display,
+        "second" => |bytes| format!("{}/s", sizes::display(bytes)),
+        "percent" => |percent| format!("{percent} %"),
+        "days" => |days| format!("{days} d"),
+        _ => return None,
+    };
+    Some(format!("must be from {} to {}", show(min.parse().ok()?), show(max.parse().ok()?)))
 }
 
 /// The accepted forms of an option, as a hint after an invalid value.
@@ -40,7 +57,7 @@ fn flag(pointer: &str) -> String {
         "/options/finalize_after_seconds" => "--finalize-after".into(),
         "/expires_in_seconds" => "--expires-in".into(),
         "/balancing/allowed_variance_percent" => "--allowed-variance".into(),
-        "/balancing/window" | "/balancing/window/from" | "/balancing/window/to" => "--window".into(),
+        _ if pointer.split('/').any(|part| part == "window") => "--window".into(),
         "/balancing/rate_bytes_per_second" => "--rate".into(),
         "/balancing/enabled" => "--balancing".into(),
         "/free_space/warning_percent" => "--free-space-warning".into(),
@@ -63,6 +80,10 @@ fn flag(pointer: &str) -> String {
         "/roles" => "--role".into(),
         "/url" => "--webhook-url".into(),
         "/secret" => "the secret".into(),
+        "/routing_key" | "/authorization" => format!("--{}-file", pointer[1..].replace('_', "-")),
+        "/wave_ms" => "--wave-duration".into(),
+        "/failure_percent" => "--failure-limit".into(),
+        "/heartbeat_seconds" => "--heartbeat".into(),
         "/ca_certificate" => "the CA file".into(),
         "/channels" => "the list of channels".into(),
         "/grants" => "--grant".into(),
@@ -80,6 +101,16 @@ fn flag(pointer: &str) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn range_has_the_unit_of_the_option() {
+        let described = |pointer, detail| describe_error(&FieldError::new(pointer, detail));
+        assert_eq!(described("/heartbeat_seconds", "must be from 1 to 86400"), "--heartbeat must be from 1 s to 1 d");
+        assert_eq!(
+            described("/free_space/warning_percent", "must be from 1 to 99"),
+            "--free-space-warning must be from 1 % to 99 %"
+        );
+    }
 
     #[test]
     fn field_error_names_the_flag() {

@@ -20,6 +20,7 @@ mod member_urls;
 mod new_file;
 mod object;
 mod options;
+mod out_file;
 mod output;
 mod password;
 mod secret_output;
@@ -27,6 +28,7 @@ mod session;
 mod settings;
 mod status;
 mod support_bundle;
+mod window;
 
 use std::{path::PathBuf, process::ExitCode};
 
@@ -100,7 +102,9 @@ pub async fn run_in(command: Command, program: clap::Command, matches: &ArgMatch
     let needed = needed_nodes(matches);
     let invoked = command_path(program.get_name(), matches);
     let is_login = matches!(command, Command::Login(_));
-    let Err(failure) = execute(command, program, needed, environment).await else { return 0 };
+    let executed = execute(command, program, needed, environment).await;
+    let executed = executed.and_then(|()| given_window(matches).map_or(Ok(()), |window| window.warn(&mut environment.console)));
+    let Err(failure) = executed else { return 0 };
     // `bursar login` has already added the token source, which is not always part of the settings.
     let is_about_token = failure.token_fault.is_some() && !is_login;
     let failure = if is_about_token { with_token_source(failure, matches, environment) } else { failure };
@@ -116,6 +120,10 @@ pub async fn run_in(command: Command, program: clap::Command, matches: &ArgMatch
     // If standard error is closed, the failure cannot be reported.
     let _ = failure.show(&invocation, &mut environment.console);
     failure.exit as u8
+}
+
+fn given_window(matches: &ArgMatches) -> Option<&window::TypedWindow> {
+    matches.subcommand().map_or_else(|| matches.try_get_one("window").ok().flatten(), |(_, inner)| given_window(inner))
 }
 
 /// The given options that select the cluster, as text for another command.

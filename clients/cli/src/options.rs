@@ -163,7 +163,7 @@ pub struct ConfirmedOptions {
 /// Where to write a secret that is shown only once.
 #[derive(Args, Clone, Debug, Default)]
 pub struct SecretOptions {
-    /// New file for the secret, readable only by its owner
+    /// New file for the secret, readable only by its owner; - for standard output
     #[arg(long, value_name = "FILE", conflicts_with = "dry_run")]
     pub out: Option<PathBuf>,
 }

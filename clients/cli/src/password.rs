@@ -20,6 +20,17 @@ pub(crate) fn current(file: Option<&Path>, option: &str, question: &str, console
     }
 }
 
+/// The password of a key, which can be empty. It is also empty if there is neither a file nor a terminal.
+pub(crate) fn of_key(file: Option<&Path>, console: &mut Console) -> Result<Password, Failure> {
+    match file.filter(|path| *path != Path::new("-")) {
+        Some(path) if Password::new(&crate::config::read_private_text(path)?).expose().is_empty() => Ok(Password::new("")),
+        Some(path) => read_password(path),
+        None if console.interactive => console.password("Password of the key:"),
+        None if file.is_some() => console.password_line(),
+        None => Ok(Password::new("")),
+    }
+}
+
 /// A new password, which is typed twice. `None` if nothing was typed, or if there is neither a file nor a terminal.
 pub(crate) fn new(file: Option<&Path>, question: &str, console: &mut Console) -> Result<Option<Password>, Failure> {
     let password = match from_file(file, console)? {

@@ -34,7 +34,7 @@ struct NewFile {
 impl SecretOutput {
     /// Creates the output file, if one was given. It must not exist yet.
     pub fn open(options: SecretOptions) -> Result<Self, Failure> {
-        let file = match options.out {
+        let file = match options.out.filter(|path| !crate::out_file::is_standard(path)) {
             None => None,
             Some(path) => match fs::OpenOptions::new().write(true).create_new(true).mode(0o600).open(&path) {
                 Ok(file) => Some(NewFile { path, file, is_complete: false }),

@@ -19,7 +19,15 @@ use futures_util::future::join_all;
 use serde::Serialize;
 use serde_json::Value;
 
-use crate::{CommandEnvironment, failure::Failure, new_file::NewFile, options::Options, output, session::Session};
+use crate::{
+    CommandEnvironment,
+    failure::Failure,
+    new_file::NewFile,
+    options::Options,
+    out_file::{self, OutFile},
+    output,
+    session::Session,
+};
 
 /// The timeout of each request without `--timeout`.
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(10);
@@ -30,7 +38,7 @@ const NO_QUORUM: &str = "Collected without a quorum: the files in cluster/ may b
 /// `bursar support-bundle`
 #[derive(Args, Clone, Debug)]
 pub struct SupportBundle {
-    /// New file for the archive, readable only by its owner [default: bursar-support-TIME.tar.gz]
+    /// New file for the archive, readable only by its owner; - for standard output [default: bursar-support-TIME.tar.gz]
     #[arg(long, value_name = "FILE")]
     out: Option<PathBuf>,
     #[command(flatten)]
@@ -82,7 +90,8 @@ impl SupportBundle {
         let now = Timestamp(SystemClock.now_unix_ms());
         let name = format!("bursar-support-{}", now.to_string().replace(['-', ':'], ""));
         let out = self.out.unwrap_or_else(|| format!("{name}.tar.gz").into());
-        let mut file = NewFile::create_new(&out)?;
+        out_file::check_binary(&out, session.console)?;
+        let mut file = OutFile::open(&out, session.console, NewFile::create_new)?;
 
         let (parts, has_quorum) = collect(&session.client, session.timeout.unwrap_or(REQUEST_TIMEOUT)).await?;
         let contents = Contents::of(&parts, has_quorum);
@@ -96,7 +105,7 @@ impl SupportBundle {
 
         let written = Written { file: out.display().to_string(), bytes: archive.len() as u64, contents };
         session.show(&written, || {
-            format!("saved the support bundle in {}, {}\n\n{listing}", written.file, sizes::display(written.bytes))
+            format!("saved the support bundle in {}, {}\n\n{listing}", out_file::shown(&out), sizes::display(written.bytes))
         })
     }
 }

@@ -1,7 +1,7 @@
 //! Signing in and out. These pages need no session.
 
 use bursar_wire::cookie;
-use hyper::{Method, StatusCode, header};
+use hyper::{HeaderMap, Method, StatusCode, header};
 use maud::{Markup, html};
 use serde_json::json;
 
@@ -18,14 +18,21 @@ pub(crate) const PATH: &str = "/sign-in";
 pub(crate) const SIGN_OUT_PATH: &str = "/sign-out";
 
 /// Leads to the form, and from there to the requested page.
-pub(crate) fn redirect(api: &ApiClient, requested: &Url) -> Response {
-    let next = Some(requested).filter(|url| url.path != "/");
-    response::redirect(&Url::new(PATH).with_optional("next", next).with_optional("ended", api.secret.as_ref().map(|_| 1)).href())
+pub(crate) fn redirect(api: &ApiClient, requested: &Url, headers: &HeaderMap) -> Response {
+    let referrer = headers.get(header::REFERER).and_then(|value| value.to_str().ok()?.split('?').next());
+    let has_lost_cookie = api.secret.is_none() && referrer.is_some_and(|page| page.ends_with(&Url::new(PATH).href()));
+    let form = Url::new(PATH).with_optional("next", Some(requested).filter(|url| url.path != "/"));
+    let form =
+        form.with_optional("ended", api.secret.as_ref().map(|_| 1)).with_optional("no_cookie", has_lost_cookie.then_some(1));
+    response::redirect(&form.href())
 }
 
 pub(crate) fn form(url: &Url) -> Response {
     let ended = url.query.get("ended").map(|_| view::notice(Tone::Neutral, html! { "Your session has ended. Sign in again." }));
-    render(url, "", ended)
+    let text = html! {
+        "The session cookie did not arrive. Allow cookies for this site. A proxy must pass on the headers Cookie and Set-Cookie."
+    };
+    render(url, "", ended.or(url.query.get("no_cookie").map(|_| view::notice(Tone::Bad, text))))
 }
 
 pub(crate) async fn submit(api: ApiClient, url: &Url, form: &Parameters) -> Response {

@@ -1,6 +1,7 @@
 //! A channel: a mail server or a webhook that receives notifications.
 
 mod endpoint;
+mod integration;
 mod recipients;
 
 use std::{collections::BTreeMap, fmt};
@@ -22,17 +23,20 @@ use crate::{
     rejection::{FieldFault, Rejection},
     state::{Stamp, State, advance_past},
     table::Row,
-    text::{Name, Text},
+    text::{Email, Name, Text},
     time::Timestamp,
 };
 
 pub use endpoint::{Endpoint, Medium, SealedSecret, SealedUrl, Security, Url};
+pub use integration::{DEFAULT_OAUTH_SCOPE, Format, Integration, IntegrationChange, OAuthClient};
 pub use recipients::{RECIPIENTS_MAX, Recipients};
 
 /// The maximum number of channels.
 pub const CHANNELS_MAX: u32 = 20;
 /// The number of consecutive failed attempts that raises an alert.
 pub const FAILURES_ALERTED: u32 = 3;
+/// The number of consecutive deferrals of one recipient that raises an alert. They take 15 minutes, which outlasts greylisting.
+pub const DEFERRALS_ALERTED: u32 = 20;
 /// The longest interval of a heartbeat channel.
 pub const HEARTBEAT_SECONDS_MAX: u32 = 86_400;
 /// The purpose for which the passwords, secrets and URLs of channels are sealed.
@@ -52,10 +56,15 @@ pub struct Channel {
     /// If set, the leader calls the webhook at this interval, and sends it no alerts. From feature level 6 on.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub heartbeat_seconds: Option<u32>,
+    #[serde(default, skip_serializing_if = "Integration::is_default")]
+    pub integration: Integration,
     /// When it was last enabled or got other recipients. Alerts that were resolved before are not notified.
     pub active_since: Timestamp,
     /// `None` if the last attempt succeeded.
     pub failure: Option<Failure>,
+    /// The recipients for which the mail server does not accept mail at present. From feature level 6 on.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub deferred: BTreeMap<Email, Failure>,
     /// The last message about each alert that can still need another one.
     pub notified: BTreeMap<AlertId, Notified>,
     /// The time and actor of the creation.
@@ -91,6 +100,7 @@ pub struct Notified {
 impl Channel {
     pub fn is_failing(&self) -> bool {
         self.failure.as_ref().is_some_and(|failure| failure.attempts >= FAILURES_ALERTED)
+            || self.deferred.values().any(|deferral| deferral.attempts >= DEFERRALS_ALERTED)
     }
 }
 
@@ -157,6 +167,8 @@ pub struct Change {
     /// Only for a new webhook, or one that has it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub heartbeat_seconds: Option<u32>,
+    #[serde(default, skip_serializing_if = "IntegrationChange::is_empty")]
+    pub integration: IntegrationChange,
 }
 
 /// What operators configure.
@@ -169,6 +181,8 @@ pub struct Configuration {
     pub enabled: bool,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub heartbeat_seconds: Option<u32>,
+    #[serde(default, skip_serializing_if = "Integration::is_default")]
+    pub integration: Integration,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -186,6 +200,7 @@ impl Event {
         let mut event = self.clone();
         if let Self::Created { configuration, .. } | Self::Edited { configuration, .. } = &mut event {
             configuration.endpoint.redact();
+            configuration.integration.redact();
         }
         event
     }
@@ -207,9 +222,9 @@ pub(crate) fn decide(draft: &mut Draft<'_>, command: &Command) -> Outcome {
         Command::Edit { channel, change } => {
             let current = existing(*channel)?;
             let configuration = configured(state, current.endpoint.medium(), Some(current), change)?;
-            let Configuration { name, endpoint, recipients, enabled, heartbeat_seconds } = &*configuration;
+            let Configuration { name, endpoint, recipients, enabled, heartbeat_seconds, integration } = &*configuration;
             if (name, endpoint, recipients, enabled) == (&current.name, &current.endpoint, &current.recipients, &current.enabled)
-                && *heartbeat_seconds == current.heartbeat_seconds
+                && (heartbeat_seconds, integration) == (&current.heartbeat_seconds, &current.integration)
             {
                 return Ok(Reply::unchanged(*channel));
             }
@@ -242,7 +257,7 @@ fn configured(
     if let Some(holder) = state.channels().holder(state.level(), &name, current.map(|channel| channel.id), |key| key) {
         return Err(Rejection::NameTaken { name: name.to_string(), holder: holder.id.into() });
     }
-    let endpoint = Endpoint::changed(medium, current.map(|channel| &channel.endpoint), change)?;
+    let (endpoint, integration) = Endpoint::changed(medium, current, change)?;
     let recipients = match medium {
         Medium::Mail => current.map(|channel| channel.recipients.clone()).unwrap_or_default().changed(state, change)?,
         Medium::Webhook => Recipients::default(),
@@ -258,7 +273,10 @@ fn configured(
             return Err(invalid("heartbeat_seconds", FieldFault::OutOfRange { min: 1, max: HEARTBEAT_SECONDS_MAX.into() }));
         }
     };
-    Ok(Box::new(Configuration { name, endpoint, recipients, enabled, heartbeat_seconds }))
+    if heartbeat_seconds.is_some() && integration.format != Format::Standard {
+        return Err(invalid("format", FieldFault::NotApplicable));
+    }
+    Ok(Box::new(Configuration { name, endpoint, recipients, enabled, heartbeat_seconds, integration }))
 }
 
 /// Whether the alert about a failing channel should fire.
@@ -274,7 +292,8 @@ pub(crate) fn evolve(state: &mut State, event: &Event, stamp: Stamp) {
     match event {
         Event::Created { channel, configuration } => {
             advance_past(&mut state.header.next.channel, channel.0);
-            let Configuration { name, endpoint, recipients, enabled, heartbeat_seconds } = Configuration::clone(configuration);
+            let Configuration { name, endpoint, recipients, enabled, heartbeat_seconds, integration } =
+                Configuration::clone(configuration);
             state.tables.channels.put(Channel {
                 id: *channel,
                 name,
@@ -282,8 +301,10 @@ pub(crate) fn evolve(state: &mut State, event: &Event, stamp: Stamp) {
                 recipients,
                 enabled,
                 heartbeat_seconds,
+                integration,
                 active_since: stamp.at,
                 failure: None,
+                deferred: BTreeMap::new(),
                 notified: BTreeMap::new(),
                 created: stamp,
                 changed: stamp,
@@ -301,14 +322,15 @@ fn edit(state: &mut State, id: ChannelId, configuration: &Configuration, stamp: 
     let Some(before) = state.channels().get(id) else { return };
     let (has_failed, has_other_recipients) = (before.failure.is_some(), before.recipients != configuration.recipients);
     state.tables.channels.change(id, |channel| {
-        let Configuration { name, endpoint, recipients, enabled, heartbeat_seconds } = configuration.clone();
+        let Configuration { name, endpoint, recipients, enabled, heartbeat_seconds, integration } = configuration.clone();
         if !channel.enabled || has_other_recipients {
             channel.active_since = stamp.at;
         }
         // The edit may have repaired the channel, so the backoff ends.
         channel.failure = channel.failure.take().filter(|_| enabled).map(|failure| Failure { retry_at: stamp.at, ..failure });
         (channel.name, channel.endpoint, channel.recipients, channel.enabled) = (name, endpoint, recipients, enabled);
-        (channel.heartbeat_seconds, channel.changed) = (heartbeat_seconds, stamp);
+        (channel.heartbeat_seconds, channel.integration, channel.changed) = (heartbeat_seconds, integration, stamp);
+        channel.deferred.clear();
     });
     if has_failed {
         notification::repeat_refused(state, id);
@@ -332,7 +354,11 @@ impl NounCommand for Command {
 
     fn level(&self) -> Level {
         match self {
-            Self::Create { values: change, .. } | Self::Edit { change, .. } if change.heartbeat_seconds.is_some() => Level::SIXTH,
+            Self::Create { values: change, .. } | Self::Edit { change, .. }
+                if change.heartbeat_seconds.is_some() || !change.integration.is_empty() =>
+            {
+                Level::SIXTH
+            }
             Self::Create { .. } | Self::Edit { .. } | Self::Remove { .. } => Level::FIFTH,
         }
     }

@@ -3,6 +3,7 @@
 //! The leader submits [`Command::Enqueue`] when [`crate::plan::notification`] finds alerts that are due, sends the pending
 //! messages, and records each attempt. A message whose attempt was not recorded is sent again, with the same key.
 
+mod attempt;
 mod content;
 mod repeat;
 
@@ -14,7 +15,7 @@ use crate::{
     access::Required,
     actor::{Actor, Duty},
     alert,
-    channel::{Failure, Notified},
+    channel::Notified,
     decision::{EVENT_BYTES_MAX, Outcome, Reply},
     draft::Draft,
     encoding::{Encoded, Kind, encoded_len},
@@ -29,7 +30,8 @@ use crate::{
     time::Timestamp,
 };
 
-pub use content::{AlertSnapshot, Content, Topic};
+pub use attempt::{AttemptDetails, AttemptResult, DEFERRAL_MS_MAX, RETRY_AFTER_MS_MAX, RecipientResult};
+pub use content::{AlertSnapshot, Content, Location, Topic};
 pub(crate) use repeat::{readdress_pending, repeat_above, repeat_refused};
 
 /// The maximum number of pending messages of a channel. Further alerts stay due.
@@ -39,7 +41,6 @@ pub const FINISHED_MAX: usize = 100;
 /// The longest time between two attempts, in milliseconds.
 pub const BACKOFF_MS_MAX: u64 = 60_000;
 
-const BACKOFF_MS_FIRST: u64 = 2_000;
 const ANSWER_CHARACTERS_MAX: usize = 300;
 
 /// One message for one channel and one set of recipients.
@@ -54,6 +55,9 @@ pub struct Notification {
     pub recipients: Vec<Email>,
     pub content: Content,
     pub status: Status,
+    /// The recipients that have got the mail, or were refused. From feature level 6 on.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub settled: Vec<RecipientResult>,
     /// The number of recorded attempts.
     pub attempts: u32,
     /// The answer to the last attempt.
@@ -70,16 +74,6 @@ pub enum Status {
     Pending,
     Delivered,
     /// The server has refused it permanently.
-    Refused,
-}
-
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(rename_all = "snake_case")]
-pub enum AttemptResult {
-    Delivered,
-    /// The message is sent again after a backoff. The messages behind it wait.
-    Failed,
-    /// The server will never accept this message. The next one is sent at once.
     Refused,
 }
 
@@ -125,14 +119,21 @@ pub enum Command {
         result: AttemptResult,
         /// The server's answer, or the error. It must contain no secret.
         answer: String,
+        #[serde(default, skip_serializing_if = "AttemptDetails::is_empty")]
+        details: AttemptDetails,
     },
 }
 
 impl Notification {
     /// The command that records the next attempt.
     pub fn record_attempt(&self, result: AttemptResult, answer: &str) -> Command {
+        self.record_attempt_with(result, answer, AttemptDetails::default())
+    }
+
+    /// Like [`Self::record_attempt`]. Details need feature level 6.
+    pub fn record_attempt_with(&self, result: AttemptResult, answer: &str, details: AttemptDetails) -> Command {
         let answer = answer.chars().take(ANSWER_CHARACTERS_MAX).collect();
-        Command::RecordAttempt { notification: self.id, attempt: self.attempts.saturating_add(1), result, answer }
+        Command::RecordAttempt { notification: self.id, attempt: self.attempts.saturating_add(1), result, answer, details }
     }
 }
 
@@ -150,19 +151,34 @@ pub struct Message {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case", deny_unknown_fields)]
 pub enum Event {
-    Enqueued { notification: NotificationId, key: String, message: Box<Message> },
-    Attempted { notification: NotificationId, attempt: u32, result: AttemptResult, answer: Text },
+    Enqueued {
+        notification: NotificationId,
+        key: String,
+        message: Box<Message>,
+    },
+    Attempted {
+        notification: NotificationId,
+        attempt: u32,
+        result: AttemptResult,
+        answer: Text,
+        #[serde(default, skip_serializing_if = "AttemptDetails::is_empty")]
+        details: AttemptDetails,
+    },
 }
 
 pub(crate) fn decide(draft: &mut Draft<'_>, command: &Command) -> Outcome {
     match command {
         Command::Enqueue => enqueue(draft),
-        Command::RecordAttempt { notification, attempt, result, answer } => {
-            let row = draft.state().notifications().get(*notification);
+        Command::RecordAttempt { notification, attempt, result, answer, details } => {
+            let (now, state) = (draft.now(), draft.state());
+            let row = state.notifications().get(*notification);
             let row = row.filter(|row| row.status == Status::Pending && row.attempts.saturating_add(1) == *attempt);
-            let Some(channel) = row.map(|row| row.channel) else { return Ok(Reply::unchanged(*notification)) };
+            let Some(row) = row else { return Ok(Reply::unchanged(*notification)) };
+            let (channel, details) = (row.channel, details.recorded(state, row, now));
             let answer = Text::of_output(answer, ANSWER_CHARACTERS_MAX);
-            draft.emit(Event::Attempted { notification: *notification, attempt: *attempt, result: *result, answer }.into());
+            draft.emit(
+                Event::Attempted { notification: *notification, attempt: *attempt, result: *result, answer, details }.into(),
+            );
             alert::channel_changed(draft, channel);
             Ok(Reply::changed(*notification))
         }
@@ -200,31 +216,16 @@ pub(crate) fn evolve(state: &mut State, event: &Event, stamp: Stamp) {
                 recipients: message.recipients.clone(),
                 content: message.content.clone(),
                 status: Status::Pending,
+                settled: Vec::new(),
                 attempts: 0,
                 answer: None,
                 created: stamp,
                 changed: stamp,
             });
         }
-        Event::Attempted { notification, attempt, result, answer } => {
-            let Some(channel) = state.notifications().get(*notification).map(|row| row.channel) else { return };
-            state.tables.notifications.change(*notification, |row| {
-                row.status = match result {
-                    AttemptResult::Delivered => Status::Delivered,
-                    AttemptResult::Failed => Status::Pending,
-                    AttemptResult::Refused => Status::Refused,
-                };
-                (row.attempts, row.answer, row.changed) = (*attempt, Some(answer.clone()), stamp);
-            });
-            let before = state.channels().get(channel).and_then(|row| row.failure.as_ref());
-            let after = failure(before, *result, answer, stamp.at);
-            // A change copies and hashes the whole row, with all its notified alerts.
-            if before != after.as_ref() {
-                state.tables.channels.change(channel, |row| row.failure = after);
-            }
-            let finished: Vec<_> =
-                of_channel(state, channel).filter(|row| row.status != Status::Pending).map(|row| row.id).collect();
-            finished.into_iter().rev().skip(FINISHED_MAX).for_each(|id| state.tables.notifications.remove(id));
+        Event::Attempted { notification, attempt, result, answer, details } => {
+            let attempted = attempt::Attempted { number: *attempt, result: *result, answer, details };
+            attempt::evolve(state, *notification, &attempted, stamp);
         }
     }
 }
@@ -243,17 +244,6 @@ fn mark_notified(state: &mut State, message: &Message, at: Timestamp) {
     });
 }
 
-/// A refusal counts as a failure, so that a channel that refuses everything raises the alert too.
-fn failure(before: Option<&Failure>, result: AttemptResult, answer: &Text, now: Timestamp) -> Option<Failure> {
-    let (attempts, since) = before.map_or((0, now), |failure| (failure.attempts, failure.since));
-    let backoff_ms = match result {
-        AttemptResult::Delivered => return None,
-        AttemptResult::Failed => BACKOFF_MS_FIRST.saturating_mul(2_u64.saturating_pow(attempts)).min(BACKOFF_MS_MAX),
-        AttemptResult::Refused => 0,
-    };
-    Some(Failure { attempts: attempts.saturating_add(1), since, answer: answer.clone(), retry_at: now.plus_ms(backoff_ms) })
-}
-
 pub(crate) fn channel_removed(state: &mut State, channel: ChannelId) {
     let all: Vec<_> = of_channel(state, channel).map(|row| row.id).collect();
     all.into_iter().for_each(|id| state.tables.notifications.remove(id));
@@ -270,7 +260,10 @@ impl NounCommand for Command {
     }
 
     fn level(&self) -> Level {
-        Level::FIFTH
+        match self {
+            Self::RecordAttempt { details, .. } if !details.is_empty() => Level::SIXTH,
+            Self::Enqueue | Self::RecordAttempt { .. } => Level::FIFTH,
+        }
     }
 }
 
@@ -301,7 +294,7 @@ impl fmt::Display for Event {
             Self::Enqueued { notification, message, .. } => {
                 write!(f, "{notification} enqueued for {}: {}", message.channel, message.content)
             }
-            Self::Attempted { notification, attempt, result, answer } => {
+            Self::Attempted { notification, attempt, result, answer, .. } => {
                 let result = match result {
                     AttemptResult::Delivered => "delivered",
                     AttemptResult::Failed => "failed",

@@ -327,9 +327,12 @@ pub enum Report {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case", deny_unknown_fields)]
 pub enum Event {
-    /// Precedes the first archive of the cluster.
+    /// Precedes the first archive of the cluster, and follows each rotation of the cluster key.
     TicketKeySet {
         key: TicketKey,
+        /// See [`Tasks::former_ticket_keys`].
+        #[serde(default, skip_serializing_if = "Vec::is_empty")]
+        former: Vec<TicketKey>,
     },
     /// Its server has yet to create the directory.
     Placed {
@@ -440,7 +443,7 @@ impl Damage {
 
 pub(crate) fn evolve(state: &mut State, event: &Event, stamp: Stamp) {
     match event {
-        Event::TicketKeySet { key } => crate::cluster::set_ticket_key(state, *key),
+        Event::TicketKeySet { key, former } => crate::cluster::set_ticket_key(state, *key, former),
         Event::Placed { archive, device, destination, home, reasons } => {
             insert(state, *archive, (*device, *destination), *home, reasons.clone(), stamp);
         }

@@ -86,6 +86,9 @@ pub struct AuthorityNode {
     /// Whether it remains a learner. Its intent is [`Intent::Voting`] all the same once it has joined.
     #[serde(default, skip_serializing_if = "Not::not")]
     pub non_voting: bool,
+    /// Read it with [`crate::cluster::installed::candidate`]. From feature level 6 on.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub installed: Option<crate::Version>,
     /// The time and actor of the admission.
     pub created: Stamp,
     /// The time and actor of the last change.
@@ -621,6 +624,7 @@ fn put(state: &mut State, id: AuthorityNodeId, public_key: Option<Hash>, facts: 
         stall: None,
         name: None,
         non_voting: false,
+        installed: None,
         created: stamp,
         changed: stamp,
     });

@@ -7,6 +7,8 @@ pub mod certificates;
 mod clones;
 mod display;
 mod epoch;
+pub mod installed;
+pub mod keys;
 mod levels;
 pub mod retention;
 mod setup;
@@ -35,9 +37,11 @@ use crate::{
     text::Text,
     time::Timestamp,
     upgrade::Machine,
+    version::Version,
 };
 use backups::{Backups, Overdue};
 use certificates::{Certificates, Expiring};
+use keys::{Keys, NewKey, Recipient};
 
 pub use epoch::EpochCause;
 pub(crate) use epoch::start as start_epoch;
@@ -76,6 +80,9 @@ pub struct Cluster {
     /// Set with the first archive. From feature level 5 on.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub ticket_key: Option<TicketKey>,
+    /// From feature level 6 on.
+    #[serde(default, skip_serializing_if = "Keys::is_default")]
+    pub keys: Keys,
     /// The time and actor of the creation.
     pub created: Stamp,
     /// The time and actor of the last change.
@@ -221,6 +228,24 @@ pub enum Command {
     ApplyRetention {
         floor: Revision,
     },
+    /// Replace the cluster key as soon as all authority nodes are ready for it.
+    RequestKeyRotation,
+    /// A node reports the public key for which the new cluster key must be encrypted.
+    ReportKeyRecipient {
+        node: AuthorityNodeId,
+        recipient: Recipient,
+    },
+    /// The leader completes a requested rotation.
+    RotateKey {
+        /// The number of earlier rotations.
+        rotations: u32,
+        key: NewKey,
+    },
+    /// A machine reports the version of the program that an administrator has installed.
+    ReportInstalled {
+        machine: Machine,
+        version: Version,
+    },
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -326,6 +351,20 @@ pub enum Event {
     ObjectsExpired {
         objects: retention::Expired,
     },
+    KeyRotationRequested,
+    KeyRecipientReported {
+        node: AuthorityNodeId,
+        recipient: Recipient,
+    },
+    /// A new cluster key seals secrets and signs tickets from now on.
+    KeyRotated {
+        key: NewKey,
+    },
+    /// A newer program than the running one is installed on a machine. `None` if that is no longer so.
+    CandidateReported {
+        machine: Machine,
+        version: Option<Version>,
+    },
 }
 
 pub(crate) fn decide(draft: &mut Draft<'_>, command: &Command) -> Outcome {
@@ -363,6 +402,10 @@ pub(crate) fn decide(draft: &mut Draft<'_>, command: &Command) -> Outcome {
         Command::CheckCertificates { ca_expires_at } => certificates::check(draft, *ca_expires_at),
         Command::ReportClone { machine, address, refused_address } => clones::report(draft, *machine, address, refused_address),
         Command::ReplaceLicenseKey { license_key } => setup::replace_license_key(draft, *license_key),
+        Command::RequestKeyRotation => keys::request(draft),
+        Command::ReportKeyRecipient { node, recipient } => keys::report(draft, *node, *recipient),
+        Command::RotateKey { rotations, key } => keys::rotate(draft, *rotations, key),
+        Command::ReportInstalled { machine, version } => installed::report(draft, *machine, version),
     }
 }
 
@@ -386,6 +429,7 @@ pub(crate) fn evolve(state: &mut State, event: &Event, stamp: Stamp) {
                 license_key_replaced_at: None,
                 retention: retention::Policy::default(),
                 ticket_key: None,
+                keys: Keys::default(),
                 created: stamp,
                 changed: stamp,
             }));
@@ -413,6 +457,10 @@ pub(crate) fn evolve(state: &mut State, event: &Event, stamp: Stamp) {
         }
         Event::CaRetired { .. } => certificates::retired(state, stamp),
         Event::CertificatesChecked { ca_expires_at, expiring } => certificates::checked(state, *ca_expires_at, *expiring, stamp),
+        Event::KeyRotationRequested => keys::requested(state, stamp),
+        Event::KeyRecipientReported { node, recipient } => keys::reported(state, *node, *recipient, stamp),
+        Event::KeyRotated { key } => keys::rotated(state, key, stamp),
+        Event::CandidateReported { machine, version } => installed::reported(state, *machine, version.as_ref()),
     }
 }
 
@@ -423,9 +471,9 @@ fn change(state: &mut State, stamp: Stamp, change: impl FnOnce(&mut Cluster)) {
     }
 }
 
-pub(crate) fn set_ticket_key(state: &mut State, key: TicketKey) {
-    if let Some(cluster) = &mut state.cluster {
-        Arc::make_mut(cluster).ticket_key = Some(key);
+pub(crate) fn set_ticket_key(state: &mut State, key: TicketKey, former: &[TicketKey]) {
+    if let Some(cluster) = state.cluster.as_mut().map(Arc::make_mut) {
+        (cluster.ticket_key, cluster.keys.former_ticket_keys) = (Some(key), former.to_vec());
     }
 }
 
@@ -447,7 +495,9 @@ impl NounCommand for Command {
             | Self::SetRetention { .. }
             | Self::ApplyRetention { .. }
             | Self::Recover { .. } => Some(ObjectRef::Cluster),
-            Self::ReportCertificate { .. } => None,
+            Self::ReportCertificate { .. } | Self::ReportInstalled { .. } => None,
+            Self::ReportKeyRecipient { .. } | Self::RotateKey { .. } => None,
+            Self::RequestKeyRotation => Some(ObjectRef::Cluster),
             Self::RenewCertificates { .. } | Self::RotateCa { .. } | Self::RetireCa { .. } | Self::CheckCertificates { .. } => {
                 Some(ObjectRef::Cluster)
             }
@@ -470,14 +520,15 @@ impl NounCommand for Command {
             Self::ReplaceLicenseKey { .. } => Required::permission(Permission::ClusterLicenseReplace, Place::FLEET),
             Self::SetProvider { .. } => Required::permission(Permission::ClusterProviderEdit, Place::FLEET),
             Self::RenewCertificates { .. } => Required::permission(Permission::ClusterCertificateRenew, Place::FLEET),
-            Self::RotateCa { .. } | Self::RetireCa { .. } => {
+            Self::RotateCa { .. } | Self::RetireCa { .. } | Self::RequestKeyRotation => {
                 Required::permission(Permission::ClusterCertificateRotate, Place::FLEET)
             }
-            Self::ReportCertificate { machine: Machine::AuthorityNode(node), .. } => {
-                Required::Actor(actor == Actor::AuthorityNode(*node))
-            }
-            Self::ReportCertificate { machine: Machine::Server(server), .. } => Required::Actor(actor == Actor::Server(*server)),
-            Self::CheckCertificates { .. } => Required::Actor(matches!(actor, Actor::AuthorityNode(_))),
+            Self::ReportCertificate { machine, .. } | Self::ReportInstalled { machine, .. } => Required::Actor(match *machine {
+                Machine::AuthorityNode(node) => actor == Actor::AuthorityNode(node),
+                Machine::Server(server) => actor == Actor::Server(server),
+            }),
+            Self::ReportKeyRecipient { node, .. } => Required::Actor(actor == Actor::AuthorityNode(*node)),
+            Self::CheckCertificates { .. } | Self::RotateKey { .. } => Required::Actor(matches!(actor, Actor::AuthorityNode(_))),
         }
     }
 
@@ -500,6 +551,10 @@ impl NounCommand for Command {
             | Self::RotateCa { .. }
             | Self::RetireCa { .. }
             | Self::CheckCertificates { .. } => Level::FIFTH,
+            Self::RequestKeyRotation
+            | Self::ReportKeyRecipient { .. }
+            | Self::RotateKey { .. }
+            | Self::ReportInstalled { .. } => Level::SIXTH,
         }
     }
 }
@@ -526,6 +581,10 @@ impl NounEvent for Event {
         RetentionSet => "cluster.retention_set",
         FloorRaised => "cluster.floor_raised",
         ObjectsExpired => "cluster.objects_expired",
+        KeyRotationRequested => "cluster.key_rotation_requested",
+        KeyRecipientReported => "cluster.key_recipient_reported",
+        KeyRotated => "cluster.key_rotated",
+        CandidateReported => "cluster.candidate_reported",
     }
 
     fn subject(&self) -> ObjectRef {

@@ -133,6 +133,16 @@ impl Permission {
         }
     }
 
+    /// How its holder can gain all other permissions, if that is possible.
+    pub const fn full_control(self) -> Option<&'static str> {
+        match self {
+            Self::ClusterMemberInvite => Some("an invited node gets the cluster key, and can create an administrator"),
+            Self::ClusterBackupConfigure => Some("a backup for a chosen key reveals the cluster key"),
+            Self::ReleaseKeyAdd => Some("all machines run the releases that a trusted key has signed"),
+            _ => None,
+        }
+    }
+
     /// Whether it is always required for the whole fleet. Grants at a site or destination then have no effect.
     pub const fn is_fleet_wide(self) -> bool {
         matches!(

@@ -235,6 +235,10 @@ pub(crate) fn decide(draft: &mut Draft<'_>, command: &Command) -> Outcome {
             }
             if let Some(permissions) = &permissions {
                 check_fleet_rights(state, actor, permissions)?;
+                // Otherwise an actor could strip the role, and then change its users.
+                if state.level() >= Level::SIXTH {
+                    check_fleet_rights(state, actor, &current.permissions)?;
+                }
             }
             draft.emit(Event::Edited { role: *role, name, description, permissions }.into());
             Ok(Reply::changed(*role))

@@ -266,7 +266,7 @@ pub(crate) fn decide(draft: &mut Draft<'_>, command: &Command) -> Outcome {
             Ok(Reply::changed(*user))
         }
         Command::Remove { user } => {
-            existing(state, *user)?;
+            check_rights_of(state, actor, existing(state, *user)?)?;
             emit_unless_last_administrator(draft, *user, Event::Removed { user: *user })?;
             Ok(Reply::removed(*user))
         }
@@ -299,6 +299,9 @@ fn edit(draft: &mut Draft<'_>, user: UserId, change: &Change) -> Outcome {
         check_rights(state, actor, &current.grants)?;
     }
     let is_edited = name.is_some() || email.is_some() || grants.is_some() || enabled.is_some();
+    if is_edited {
+        check_rights_of(state, actor, current)?;
+    }
     if !is_edited && password.is_none() {
         return Ok(Reply::unchanged(user));
     }
@@ -309,6 +312,12 @@ fn edit(draft: &mut Draft<'_>, user: UserId, change: &Change) -> Outcome {
         draft.emit(Event::PasswordChanged { user, password }.into());
     }
     Ok(Reply::changed(user))
+}
+
+/// From feature level 6 on, every change of a user needs that user's rights. Otherwise an actor could revoke the grants, set the
+/// password, and wait for the grants to return. It could also redirect the user's notifications.
+fn check_rights_of(state: &State, actor: Actor, user: &User) -> Result<(), Rejection> {
+    if state.level() >= Level::SIXTH { check_rights(state, actor, &user.grants) } else { Ok(()) }
 }
 
 /// Emits an event, unless the cluster would have no administrator afterwards.

@@ -329,7 +329,8 @@ fn alerts(state: &State, found: &mut Vec<Violation>) {
     let subjects = subjects.chain(nodes().map(|subject| (AlertKind::AuthorityDiskLow, subject)));
     let subjects = subjects.chain(nodes().map(|subject| (AlertKind::AuthorityNodeStalled, subject)));
     let subjects = subjects.chain(nodes().chain(servers()).map(|subject| (AlertKind::ClockSkew, subject)));
-    let subjects = subjects.chain([(AlertKind::NoFailureTolerance, ObjectRef::Cluster)]);
+    let subjects =
+        subjects.chain([AlertKind::NoFailureTolerance, AlertKind::MixedVersions].map(|kind| (kind, ObjectRef::Cluster)));
     let groups = state.device_groups().iter().map(|row| ObjectRef::from(row.id));
     let subjects = subjects.chain(groups.map(|subject| (AlertKind::DeviceUpgradePaused, subject)));
     let subjects = subjects.chain([AlertKind::BackupOverdue, AlertKind::BackupUnverified].map(|kind| (kind, ObjectRef::Cluster)));

@@ -464,6 +464,12 @@ pub enum FieldFault {
     NoOtherStorePoint,
     /// The directory has no identity of a store point. Written from feature level 6 on.
     NotAStorePoint,
+    /// A secret would be sent to an `http` URL on another host.
+    NotHttps,
+    /// The release names a migration that its program does not have.
+    UnknownMigration {
+        name: String,
+    },
 }
 
 /// An object that blocks a removal, or that the caller can choose.
@@ -471,10 +477,24 @@ pub enum FieldFault {
 #[serde(deny_unknown_fields)]
 pub struct Blocker {
     pub object: ObjectRef,
+    /// Empty if the caller may not see the object.
     pub name: String,
 }
 
 impl Rejection {
+    /// Removes the names of the listed objects that are not visible.
+    #[must_use]
+    pub fn with_names_of(self, is_visible: impl Fn(ObjectRef) -> bool) -> Self {
+        let hide = |listed: Blocker| if is_visible(listed.object) { listed } else { Blocker { name: String::new(), ..listed } };
+        match self {
+            Self::InUse { object, blockers } => Self::InUse { object, blockers: blockers.map(hide) },
+            Self::InvalidField { field, fault: FieldFault::NotChosen { among } } => {
+                Self::InvalidField { field, fault: FieldFault::NotChosen { among: among.map(hide) } }
+            }
+            other => other,
+        }
+    }
+
     /// The object that the rejection is about, if any.
     pub fn object(&self) -> Option<ObjectRef> {
         match self {

@@ -32,11 +32,15 @@ pub fn enqueue(state: &State, now: Timestamp) -> Option<Command> {
     active_channels(state).any(|channel| !batches(state, channel, now).is_empty()).then_some(Command::Enqueue)
 }
 
-/// The messages to send now: the oldest pending one of each channel that is not in a backoff.
+/// The messages to send now: of each channel that is not in a backoff, the oldest pending one that has a recipient to try.
 pub fn sendable(state: &State, now: Timestamp) -> impl Iterator<Item = (&Arc<Channel>, &Arc<Notification>)> {
     let ready =
         active_channels(state).filter(move |channel| channel.failure.as_ref().is_none_or(|failure| failure.retry_at <= now));
-    ready.filter_map(move |channel| Some((channel, notification::pending(state, channel.id).next()?)))
+    ready.filter_map(move |channel| {
+        let is_due =
+            |message: &Notification| message.recipients.is_empty() || message.due_recipients(channel, now).next().is_some();
+        Some((channel, notification::pending(state, channel.id).find(|message| is_due(message))?))
+    })
 }
 
 /// The messages that [`Command::Enqueue`] adds.
@@ -79,17 +83,22 @@ fn batches<'s>(state: &'s State, channel: &Channel, now: Timestamp) -> Vec<Batch
         return due;
     }
     let mut summaries: Vec<Batch<'s>> = Vec::new();
+    let others_max = channel.integration.format.summarized_max();
     for batch in due {
-        match summaries.iter_mut().find(|summary| summary.topic == batch.topic && summary.recipients == batch.recipients) {
-            Some(summary) => summary.others.push(batch.cause),
-            None => summaries.push(batch),
+        let fits = |summary: &Batch<'_>| {
+            summary.topic == batch.topic && summary.recipients == batch.recipients && summary.others.len() < others_max
+        };
+        match summaries.iter().position(fits) {
+            Some(index) => summaries[index].others.push(batch.cause),
+            None if summaries.len() < allowed => summaries.push(batch),
+            None => {}
         }
     }
-    summaries.truncate(allowed);
     summaries
 }
 
-/// A batch for each alert that is due and has a recipient.
+/// A batch for each alert that is due and has a recipient. An alert whose recipients are all deferred stays due, so that it
+/// takes no room in the outbox.
 fn due_alerts<'s>(state: &'s State, channel: &Channel, now: Timestamp) -> Vec<Batch<'s>> {
     let closed = channel.notified.keys().filter_map(|id| state.alerts().get(*id)).filter(|alert| !alert.is_open());
     let mut by_place: BTreeMap<Place, Vec<Email>> = BTreeMap::new();
@@ -102,7 +111,8 @@ fn due_alerts<'s>(state: &'s State, channel: &Channel, now: Timestamp) -> Vec<Ba
         let topic = due_topic(state, channel, alert, now)?;
         let place = state.place_of(alert.subject);
         let recipients = by_place.entry(place).or_insert_with(|| channel.recipients.at(state, place)).clone();
-        let is_received = channel.endpoint.medium() == Medium::Webhook || !recipients.is_empty();
+        let is_received = channel.endpoint.medium() == Medium::Webhook
+            || recipients.iter().any(|address| !channel.deferred.contains_key(address));
         is_received.then_some(Batch { topic, recipients, cause: alert, others: Vec::new() })
     });
     due.take(ALERTS_MAX).collect()
@@ -151,7 +161,7 @@ pub fn due_topic(state: &State, channel: &Channel, alert: &Alert, now: Timestamp
         && settings.reminder_ms > 0
         && now.since_ms(last.at) >= settings.reminder_ms
         && alert.uncovered_at.is_none_or(|at| now.since_ms(at) >= settings.delay_ms)
-        && notification::pending(state, channel.id).next().is_none();
+        && notification::pending(state, channel.id).all(|message| message.is_deferred(channel));
     is_reminded.then_some(Topic::Reminder)
 }
 
@@ -194,7 +204,7 @@ fn message(state: &State, channel: &Channel, batch: Batch<'_>, covered: &[&Alert
 }
 
 fn snapshots(state: &State, alerts: &[&Alert]) -> Excerpt<AlertSnapshot> {
-    alerts.iter().copied().collect::<Excerpt<&Alert>>().map(|alert| AlertSnapshot::of(state, alert))
+    alerts.iter().copied().collect::<Excerpt<&Alert>>().map(|alert| AlertSnapshot::listed(state, alert))
 }
 
 /// The firing alerts that each alert covers, directly or through another one.

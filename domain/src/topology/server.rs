@@ -71,6 +71,9 @@ pub struct Server {
     /// The address of its device port. Without one, devices use the transfer port. From feature level 5 on.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub device_address: Option<Address>,
+    /// Read it with [`crate::cluster::installed::candidate`]. From feature level 6 on.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub installed: Option<crate::Version>,
     /// The time and actor of the creation.
     pub created: Stamp,
     /// The time and actor of the last change.
@@ -233,6 +236,8 @@ pub enum JoinFailure {
     Superseded,
     /// The connection string had expired when the machine answered.
     Expired,
+    /// The machine runs another version than its connection string states. From feature level 6 on.
+    VersionChanged,
 }
 
 impl Encoded for Server {
@@ -467,6 +472,7 @@ pub(crate) fn evolve(state: &mut State, event: &Event, stamp: Stamp) {
                 certificate,
                 clock_skewed: false,
                 device_address: None,
+                installed: None,
                 created: stamp,
                 changed: stamp,
             });

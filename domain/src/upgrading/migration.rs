@@ -9,6 +9,7 @@ use crate::{
     noun::NounEvent,
     nouns::ObjectRef,
     permission::{Permission, PermissionSet},
+    rejection::{FieldFault, Rejection},
     role,
     state::State,
     text::Name,
@@ -38,6 +39,22 @@ pub fn named(name: &str) -> Option<&'static Migration> {
     ALL.iter().find(|migration| migration.name == name)
 }
 
+/// Whether a release with this feature level has the migration. Every program that supports the level gives the same answer.
+pub fn exists_at(name: &str, level: Level) -> bool {
+    named(name).is_some_and(|migration| migration.level <= level)
+}
+
+/// Refuses a release that names a migration which it cannot have. Releases below feature level 6 may name any.
+pub(crate) fn check_known(names: &[Name], level: Level) -> Result<(), Rejection> {
+    match names.iter().find(|name| level >= Level::SIXTH && !exists_at(name.as_str(), level)) {
+        Some(name) => Err(Rejection::InvalidField {
+            field: "migrations".into(),
+            fault: FieldFault::UnknownMigration { name: name.to_string() },
+        }),
+        None => Ok(()),
+    }
+}
+
 impl Migration {
     /// The objects that it will change.
     pub fn preview(&self, state: &State) -> Vec<ObjectRef> {
@@ -51,7 +68,7 @@ pub(crate) fn is_needed(state: &State, names: &[Name]) -> bool {
     names.iter().filter_map(|name| named(name.as_str())).any(|migration| !(migration.plan)(state).is_empty())
 }
 
-/// Runs the migrations with these names. Names that are not known need no change of the ledger.
+/// Runs the migrations with these names. Unknown names change nothing.
 pub(crate) fn run(draft: &mut Draft<'_>, names: &[Name]) {
     let level = draft.state().level();
     for migration in names.iter().filter_map(|name| named(name.as_str())).filter(|migration| migration.level <= level) {

@@ -96,7 +96,7 @@ pub struct File {
 }
 
 /// The component that authority nodes and storage servers run.
-const SERVER_COMPONENT: &str = "server";
+pub const SERVER_COMPONENT: &str = "server";
 
 impl File {
     fn is_server(&self) -> bool {

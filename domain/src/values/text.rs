@@ -126,7 +126,7 @@ impl fmt::Display for Text {
 const EMAIL_BYTES_MAX: usize = 254;
 
 /// An e-mail address, or empty. Only the rough form is validated: mail servers decide the rest.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(transparent)]
 pub struct Email(String);
 

@@ -24,10 +24,18 @@ pub struct VersionPattern {
 /// Why a text is not a version or a pattern.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum VersionError {
-    #[error("“{0}” is not a version: it must consist of 1 to {NUMBERS_MAX} numbers separated by dots, for example 4.3.5")]
+    #[error("“{0}” is not a version: {advice}", advice = advice(.0))]
     Version(String),
     #[error("“{0}” is not a version pattern: it must be a version such as 4.3.5, or end with x, as in 4.3.x")]
     Pattern(String),
+}
+
+fn advice(text: &str) -> String {
+    let numbers: Option<Vec<u32>> = text.split('.').map(|part| part.parse().ok().filter(|_| !part.starts_with('+'))).collect();
+    match numbers.filter(|numbers| numbers.len() <= NUMBERS_MAX) {
+        Some(numbers) => format!("a number must not start with a zero, so write {}", Version(numbers)),
+        None => format!("it must consist of 1 to {NUMBERS_MAX} numbers separated by dots, for example 4.3.5"),
+    }
 }
 
 impl Version {
@@ -185,10 +193,12 @@ mod tests {
 
     #[test]
     fn errors_show_the_text_and_an_example() {
-        for wrong in ["", "4..1", "4.3.", "v4.3", "4.03", "+4", "-1", "4.3-rc1", "1.2.3.4.5.6.7.8.9", "4294967296"] {
+        for wrong in ["", "4..1", "4.3.", "v4.3", "+4", "-1", "4.3-rc1", "1.2.3.4.5.6.7.8.9", "4294967296"] {
             let error = wrong.parse::<Version>().unwrap_err().to_string();
             assert!(error.starts_with(&format!("“{wrong}” is not a version: ")) && error.ends_with("4.3.5"), "{error}");
         }
+        let zero = "2026.01.05".parse::<Version>().unwrap_err().to_string();
+        assert!(zero.ends_with("a number must not start with a zero, so write 2026.1.5"), "{zero}");
         for wrong in ["x", ".x", "4.x.1", "4.3.*", "4.3x", "4.x.x"] {
             let error = wrong.parse::<VersionPattern>().unwrap_err().to_string();
             assert!(error.starts_with(&format!("“{wrong}” is not a version pattern: ")), "{error}");

@@ -1,6 +1,9 @@
 //! Specimens of certificates.
 
-use bursar_domain::cluster::certificates::{Certificate, Certificates, Expiring, FormerCa, Urgency};
+use bursar_domain::cluster::{
+    certificates::{Certificate, Certificates, Expiring, FormerCa, Urgency},
+    keys::{Envelope, NewKey, Recipient},
+};
 
 use super::*;
 
@@ -26,4 +29,10 @@ pub(super) fn rotate() -> cluster::Command {
 pub(super) fn rotated() -> cluster::Event {
     let (ca_certificate, cross_certificate) = (CERTIFICATE.into(), CERTIFICATE.into());
     cluster::Event::CaRotated { ca_certificate, cross_certificate, sealed_ca_key: vec![0xfe; 300], expires_at: LATER }
+}
+
+pub(super) const RECIPIENT: Recipient = Recipient([0x3c; 32]);
+
+pub(super) fn new_key() -> NewKey {
+    NewKey { envelopes: vec![Envelope { recipient: RECIPIENT, sealed: vec![0xfe; 40] }], ticket_key: super::archives::KEY }
 }

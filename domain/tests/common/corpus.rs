@@ -45,8 +45,11 @@ pub const SITES: [&str; 3] = ["sites.proposals.v1.bin", "sites.journal.v1.bin", 
 /// A history of restic repositories, which exist from [`Level::SIXTH`](bursar_domain::Level::SIXTH) on.
 pub const REPOSITORIES: [&str; 3] =
     ["repositories.proposals.v1.bin", "repositories.journal.v1.bin", "repositories.journal.v1.txt"];
+/// A history of key rotations, installed programs and integrations, from [`Level::SIXTH`](bursar_domain::Level::SIXTH) on.
+pub const INTEGRATIONS: [&str; 3] =
+    ["integrations.proposals.v1.bin", "integrations.journal.v1.bin", "integrations.journal.v1.txt"];
 /// All histories, as (proposals, journal, summary).
-pub const HISTORIES: [[&str; 3]; 15] = [
+pub const HISTORIES: [[&str; 3]; 16] = [
     MIXED,
     FIRST_LEVEL,
     FREE_SPACE,
@@ -62,6 +65,7 @@ pub const HISTORIES: [[&str; 3]; 15] = [
     ADOPTION,
     SITES,
     REPOSITORIES,
+    INTEGRATIONS,
 ];
 
 /// The directory of the corpus.

@@ -41,9 +41,9 @@ fn required(state: &State, client: Actor, command: &Command) -> Option<Required>
         Command::Cluster(cluster::Command::ConfigureBackups { .. }) => ("cluster.backup.configure", vec![FLEET]),
         Command::Cluster(cluster::Command::RecordBackup { .. }) => ("cluster.backup.create", vec![FLEET]),
         Command::Cluster(cluster::Command::RenewCertificates { .. }) => ("cluster.certificate.renew", vec![FLEET]),
-        Command::Cluster(cluster::Command::RotateCa { .. } | cluster::Command::RetireCa { .. }) => {
-            ("cluster.certificate.rotate", vec![FLEET])
-        }
+        Command::Cluster(
+            cluster::Command::RotateCa { .. } | cluster::Command::RetireCa { .. } | cluster::Command::RequestKeyRotation,
+        ) => ("cluster.certificate.rotate", vec![FLEET]),
         Command::Cluster(cluster::Command::ReplaceLicenseKey { .. }) => ("cluster.license.replace", vec![FLEET]),
         Command::Cluster(cluster::Command::SetRetention { .. }) => ("cluster.retention.edit", vec![FLEET]),
         Command::AuthorityNode(authority_node::Command::Edit { .. } | authority_node::Command::Describe { .. })

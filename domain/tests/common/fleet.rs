@@ -75,6 +75,7 @@ pub(super) fn servers() -> Vec<Specimen> {
     let failures = family! { "join_failure": JoinFailure => Record, failing, failure;
         "unreachable": JoinFailure::Unreachable => JoinFailure::Unreachable,
         "another_identity": JoinFailure::AnotherIdentity => JoinFailure::AnotherIdentity,
+        "version_changed": JoinFailure::VersionChanged => JoinFailure::VersionChanged,
         "superseded": JoinFailure::Superseded => JoinFailure::Superseded,
         "expired": JoinFailure::Expired => JoinFailure::Expired,
     };
@@ -216,6 +217,8 @@ pub(super) fn alerts() -> Vec<Specimen> {
         "unknown_store_points": Kind::UnknownStorePoints => Kind::UnknownStorePoints,
         "authority_disk_low": Kind::AuthorityDiskLow => Kind::AuthorityDiskLow,
         "authority_node_stalled": Kind::AuthorityNodeStalled => Kind::AuthorityNodeStalled,
+        "setup_secret_issued": Kind::SetupSecretIssued => Kind::SetupSecretIssued,
+        "mixed_versions": Kind::MixedVersions => Kind::MixedVersions,
         "frequent_elections": Kind::FrequentElections => Kind::FrequentElections,
         "merge_failed": Kind::MergeFailed => Kind::MergeFailed,
         "backups_lost": Kind::BackupsLost => Kind::BackupsLost,
@@ -275,6 +278,8 @@ pub(super) fn alerts() -> Vec<Specimen> {
         "log_repair": Reason::LogRepair => Reason::LogRepair,
         "replication_stuck": Reason::ReplicationStuck => Reason::ReplicationStuck,
         "cluster_split": Reason::ClusterSplit => Reason::ClusterSplit,
+        "new_secret": Reason::NewSecret => Reason::NewSecret,
+        "nodes_differ": Reason::NodesDiffer => Reason::NodesDiffer,
         "leader_lost": Reason::LeaderLost => Reason::LeaderLost,
         "backup_late": Reason::BackupLate => Reason::BackupLate,
         "backup_long_overdue": Reason::BackupLongOverdue => Reason::BackupLongOverdue,
@@ -422,6 +427,7 @@ fn server() -> Server {
         projection: ProjectionState::Matching,
         certificate: None,
         clock_skewed: false,
+        installed: None,
         device_address: None,
         created: STAMP,
         changed: STAMP,

@@ -52,7 +52,7 @@ fn notifications() -> Vec<(Actor, Command)> {
     let clone = cluster::Command::ReportClone { machine, address: "one:4283".into(), refused_address: "two:4283".into() };
     let record = |attempt, result| -> (Actor, Command) {
         let (notification, answer) = (NotificationId(1), "an answer".into());
-        (DUTY, notification::Command::RecordAttempt { notification, attempt, result, answer }.into())
+        (DUTY, notification::Command::RecordAttempt { notification, attempt, result, answer, details: Default::default() }.into())
     };
     vec![
         (ADMINISTRATOR, channel::Command::Create { medium: Medium::Mail, values }.into()),

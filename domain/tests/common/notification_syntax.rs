@@ -29,6 +29,7 @@ pub fn command(verb: &[&str], arguments: &Arguments) -> Option<Command> {
             attempt: arguments.number("attempt").unwrap_or(1),
             result: if result == "deliver" { AttemptResult::Delivered } else { AttemptResult::Failed },
             answer: arguments.get("answer").unwrap_or("200 OK").to_owned(),
+            details: Default::default(),
         }
         .into(),
         _ => return None,

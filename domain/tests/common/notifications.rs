@@ -100,6 +100,7 @@ pub(super) fn change() -> Box<Change> {
         sealed_secret: Some(sealed()),
         ca_certificate: Some(CERTIFICATE.into()),
         heartbeat_seconds: None,
+        integration: Default::default(),
     })
 }
 
@@ -110,6 +111,7 @@ pub(super) fn created() -> Event {
         recipients: recipients(),
         enabled: true,
         heartbeat_seconds: None,
+        integration: Default::default(),
     };
     channel::Event::Created { channel: CHANNEL, configuration: Box::new(configuration) }.into()
 }
@@ -121,6 +123,7 @@ pub(super) fn edited() -> Event {
         recipients: Recipients::default(),
         enabled: false,
         heartbeat_seconds: None,
+        integration: Default::default(),
     };
     channel::Event::Edited { channel: CHANNEL, configuration: Box::new(configuration) }.into()
 }
@@ -162,7 +165,14 @@ pub(super) fn enqueued() -> Event {
 }
 
 pub(super) fn attempted(result: AttemptResult) -> Event {
-    notification::Event::Attempted { notification: NOTIFICATION, attempt: 2, result, answer: text("an answer") }.into()
+    notification::Event::Attempted {
+        notification: NOTIFICATION,
+        attempt: 2,
+        result,
+        answer: text("an answer"),
+        details: Default::default(),
+    }
+    .into()
 }
 
 fn sealed() -> SealedSecret {
@@ -199,6 +209,8 @@ fn channel_with(endpoint: Endpoint) -> Channel {
         recipients: recipients(),
         enabled: true,
         heartbeat_seconds: None,
+        integration: Default::default(),
+        deferred: Default::default(),
         active_since: NOW,
         failure: Some(Failure { attempts: 3, since: NOW, answer: text("an answer"), retry_at: LATER }),
         notified: [(ALERT, Notified { at: NOW, occurrences: 2, impact })].into(),
@@ -222,6 +234,7 @@ fn content(topic: Topic) -> Content {
         reason: Reason::Silent,
         condition: Condition::Firing { since: NOW },
         occurrences: 2,
+        location: Default::default(),
     };
     let (covered, others) = ([cause.clone()].into_iter().collect(), std::iter::empty().collect());
     Content { topic, cause, parents: vec![DESTINATION.into()], covered, others, base_url: Some("https://a.example".into()) }
@@ -235,6 +248,7 @@ fn notification_with(status: Status) -> Notification {
         recipients: vec![email()],
         content: content(Topic::Firing),
         status,
+        settled: Vec::new(),
         attempts: 1,
         answer: Some(text("an answer")),
         created: STAMP,

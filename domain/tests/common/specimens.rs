@@ -194,6 +194,17 @@ pub fn commands() -> Vec<Specimen> {
             Command::Cluster(cluster::Command::SetRetention { policy: retention::POLICY }),
         "cluster.apply_retention": Command::Cluster(cluster::Command::ApplyRetention { .. }) =>
             Command::Cluster(cluster::Command::ApplyRetention { floor: Revision(42) }),
+        "cluster.request_key_rotation": Command::Cluster(cluster::Command::RequestKeyRotation) =>
+            Command::Cluster(cluster::Command::RequestKeyRotation),
+        "cluster.report_key_recipient": Command::Cluster(cluster::Command::ReportKeyRecipient { .. }) =>
+            Command::Cluster(cluster::Command::ReportKeyRecipient { node: NODE, recipient: certificates::RECIPIENT }),
+        "cluster.rotate_key": Command::Cluster(cluster::Command::RotateKey { .. }) =>
+            Command::Cluster(cluster::Command::RotateKey { rotations: 1, key: certificates::new_key() }),
+        "cluster.report_installed": Command::Cluster(cluster::Command::ReportInstalled { .. }) =>
+            Command::Cluster(cluster::Command::ReportInstalled {
+                machine: bursar_domain::upgrade::Machine::Server(SERVER),
+                version: "4.3.5".parse().expect("a version"),
+            }),
         "cluster.restore": Command::Cluster(cluster::Command::Restore { .. }) =>
             Command::Cluster(cluster::Command::Restore { epoch: Epoch(NOW.0), node: facts(), setup_secret: Some(Hash([4; 32])) }),
         "cluster.recover": Command::Cluster(cluster::Command::Recover { .. }) =>
@@ -633,6 +644,17 @@ pub fn events() -> Vec<Specimen> {
             Event::Cluster(cluster::Event::CertificatesChecked { ca_expires_at: LATER, expiring: certificates::EXPIRING }),
         "cluster.retention_set": Event::Cluster(cluster::Event::RetentionSet { .. }) =>
             Event::Cluster(cluster::Event::RetentionSet { policy: retention::POLICY }),
+        "cluster.key_rotation_requested": Event::Cluster(cluster::Event::KeyRotationRequested) =>
+            Event::Cluster(cluster::Event::KeyRotationRequested),
+        "cluster.key_recipient_reported": Event::Cluster(cluster::Event::KeyRecipientReported { .. }) =>
+            Event::Cluster(cluster::Event::KeyRecipientReported { node: NODE, recipient: certificates::RECIPIENT }),
+        "cluster.key_rotated": Event::Cluster(cluster::Event::KeyRotated { .. }) =>
+            Event::Cluster(cluster::Event::KeyRotated { key: certificates::new_key() }),
+        "cluster.candidate_reported": Event::Cluster(cluster::Event::CandidateReported { .. }) =>
+            Event::Cluster(cluster::Event::CandidateReported {
+                machine: bursar_domain::upgrade::Machine::Server(SERVER),
+                version: "4.3.5".parse().ok(),
+            }),
         "cluster.floor_raised": Event::Cluster(cluster::Event::FloorRaised { .. }) =>
             Event::Cluster(cluster::Event::FloorRaised { floor: Revision(42) }),
         "cluster.objects_expired": Event::Cluster(cluster::Event::ObjectsExpired { .. }) =>
@@ -950,7 +972,7 @@ pub fn events() -> Vec<Specimen> {
         "notification.attempted": Event::Notification(notification::Event::Attempted { .. }) =>
             notifications::attempted(notification::AttemptResult::Failed),
         "cluster.ticket_key_set": Event::Archive(archive::Event::TicketKeySet { .. }) =>
-            Event::Archive(archive::Event::TicketKeySet { key: archives::KEY }),
+            Event::Archive(archive::Event::TicketKeySet { key: archives::KEY, former: Vec::new() }),
         "archive.placed": Event::Archive(archive::Event::Placed { .. }) =>
             Event::Archive(archive::Event::Placed {
                 archive: ARCHIVE,
@@ -1322,6 +1344,8 @@ fn field_faults() -> Vec<Specimen> {
         "no_recipient": FieldFault::NoRecipient => FieldFault::NoRecipient,
         "other_destination": FieldFault::OtherDestination => FieldFault::OtherDestination,
         "not_a_store_point": FieldFault::NotAStorePoint => FieldFault::NotAStorePoint,
+        "not_https": FieldFault::NotHttps => FieldFault::NotHttps,
+        "unknown_migration": FieldFault::UnknownMigration { .. } => FieldFault::UnknownMigration { name: "cpd.restore".into() },
         "no_other_store_point": FieldFault::NoOtherStorePoint => FieldFault::NoOtherStorePoint,
     }
 }
@@ -1774,6 +1798,7 @@ fn authority_node() -> AuthorityNode {
         certificate: None,
         offline: false,
         clock_skewed: false,
+        installed: None,
         disk_shortage: None,
         stall: None,
         name: None,
@@ -1796,6 +1821,7 @@ fn cluster() -> Cluster {
         license_key_replaced_at: None,
         retention: cluster::retention::Policy::default(),
         ticket_key: None,
+        keys: Default::default(),
         created: STAMP,
         changed: STAMP,
     }

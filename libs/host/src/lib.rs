@@ -14,4 +14,4 @@ pub mod license;
 pub mod program;
 mod world;
 
-pub use world::World;
+pub use world::{World, real_installer};

@@ -13,6 +13,18 @@ use bursar_storage::engine::Engines;
 
 use crate::program;
 
+/// The installer of this process.
+pub fn real_installer() -> MachineInstaller {
+    MachineInstaller {
+        running: program::version_number(),
+        installed: program::installed_version(),
+        program: PathBuf::from(THIS_PROGRAM),
+        files: Arc::new(DiskFiles),
+        volumes: Arc::new(DiskVolumes),
+        blocking: Arc::new(ThreadBlocking),
+    }
+}
+
 /// The program of this process, also if its file was replaced or deleted.
 const THIS_PROGRAM: &str = "/proc/self/exe";
 
@@ -57,17 +69,9 @@ impl World {
     /// The real environment with other storage engines.
     pub fn with_engines(engines: Arc<dyn Engines>) -> Self {
         let clock = Arc::new(SystemClock);
-        let installer = MachineInstaller {
-            running: program::version_number(),
-            installed: program::installed_version(),
-            program: PathBuf::from(THIS_PROGRAM),
-            files: Arc::new(DiskFiles),
-            volumes: Arc::new(DiskVolumes),
-            blocking: Arc::new(ThreadBlocking),
-        };
         Self {
             program: program::facts(),
-            installer: Arc::new(installer),
+            installer: Arc::new(real_installer()),
             clock: clock.clone(),
             entropy: Arc::new(SystemEntropy::new()),
             network: Arc::new(TcpNetwork),

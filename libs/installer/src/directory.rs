@@ -121,6 +121,12 @@ impl ProgramDirectory {
         Ok(())
     }
 
+    /// Like [`Self::complete`], but replaces the program in one step if the version is installed, for example as a preview.
+    pub(crate) fn complete_or_replace(&self, version: &Version) -> Result<(), FileError> {
+        let Some(installed) = self.find(version)? else { return self.complete(version) };
+        fs::rename(self.incomplete(version).join(PROGRAM), &installed).map_err(failed("replace", &installed))
+    }
+
     /// Deletes all versions but these, and what interrupted installations have left. Other files stay.
     pub(crate) fn retain(&self, retained: &[&Version]) -> Result<(), FileError> {
         for name in self.names()? {

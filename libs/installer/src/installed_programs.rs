@@ -1,6 +1,7 @@
 //! The programs of a real machine.
 
 use std::{
+    env,
     fs::{self, File},
     path::{Path, PathBuf},
     sync::Arc,
@@ -14,8 +15,10 @@ use tokio::sync::{Mutex, watch};
 use tracing::info;
 
 use crate::{
-    FailedSwitch, InstallError, Installer, ProgramDirectory, Programs, ReleasedProgram, Selection, SelfTest, UnpackError,
+    FailedSwitch, INSTALLED_PROGRAM, InstallError, Installer, ProgramDirectory, Programs, ReleasedProgram, Selection, SelfTest,
+    UnpackError,
     archive::{copy, unpack},
+    installed_file::{InstalledFile, installed_program},
 };
 
 /// Installs programs in the data directories of this machine.
@@ -31,16 +34,46 @@ pub struct MachineInstaller {
     pub blocking: Arc<dyn Blocking>,
 }
 
+impl MachineInstaller {
+    /// Makes the version of this process the one that runs a stopped machine, and keeps a copy of its program. It blocks.
+    pub fn select_running(&self, directory: &Path) -> Result<(), InstallError> {
+        let machine = self.machine(directory);
+        machine.directory.require_trusted().map_err(InstallError::Untrusted)?;
+        machine.keep_running_program()?;
+        machine.supersede(&self.running)
+    }
+
+    /// Like [`Self::select_running`], with any program and its version.
+    pub fn select(&self, directory: &Path, version: &Version, program: File) -> Result<(), InstallError> {
+        let machine = self.machine(directory);
+        machine.directory.require_trusted().map_err(InstallError::Untrusted)?;
+        machine.directory.write_incomplete(version, |kept, bytes_max| copy(program, kept, bytes_max))?;
+        machine.directory.complete_or_replace(version)?;
+        machine.supersede(version)
+    }
+
+    fn machine(&self, directory: &Path) -> MachinePrograms {
+        let directory = ProgramDirectory::new(directory.to_owned(), Arc::clone(&self.files), Arc::clone(&self.volumes));
+        MachinePrograms {
+            directory,
+            running: self.running.clone(),
+            installed: self.installed.clone(),
+            program: self.program.clone(),
+        }
+    }
+}
+
 impl Installer for MachineInstaller {
     fn programs(&self, directory: &Path) -> Arc<dyn Programs> {
-        let Self { running, installed, program, files, volumes, blocking } = self;
-        let directory = ProgramDirectory::new(directory.to_owned(), Arc::clone(files), Arc::clone(volumes));
-        let (running, installed, program) = (running.clone(), installed.clone(), program.clone());
+        // Version 0.1.0 does not tell the version that it starts where it is installed.
+        let installed_path =
+            installed_program().filter(|_| env::var_os(INSTALLED_PROGRAM).is_some() || self.installed == self.running);
         Arc::new(InstalledPrograms {
-            machine: Arc::new(MachinePrograms { directory, running, installed, program }),
-            blocking: Arc::clone(blocking),
+            machine: Arc::new(self.machine(directory)),
+            blocking: Arc::clone(&self.blocking),
             changing: Mutex::default(),
             switched: watch::Sender::new(false),
+            installed: Mutex::new(InstalledFile::new(installed_path, self.installed.clone())),
         })
     }
 }
@@ -52,6 +85,7 @@ struct InstalledPrograms {
     /// Held during a change.
     changing: Mutex<()>,
     switched: watch::Sender<bool>,
+    installed: Mutex<InstalledFile>,
 }
 
 /// The blocking part. See [`MachineInstaller`] for the fields.
@@ -126,6 +160,11 @@ impl Programs for InstalledPrograms {
         let _changing = self.changing.lock().await;
         self.run(MachinePrograms::forget_failed_switch).await
     }
+
+    async fn installed_version(&self) -> Option<Version> {
+        self.run(|machine| machine.directory.selection()).await.ok().flatten()?;
+        Some(self.installed.lock().await.version().await)
+    }
 }
 
 impl MachinePrograms {
@@ -171,6 +210,14 @@ impl MachinePrograms {
             error => error,
         })?;
         Ok(self.directory.complete(&self.running)?)
+    }
+
+    /// Selects an installed version without a trial. This also repairs a record that cannot be read.
+    fn supersede(&self, version: &Version) -> Result<(), InstallError> {
+        let mut selection = self.selection().unwrap_or_else(|_| Selection::of_installed(version.clone()));
+        selection.supersede(version);
+        self.directory.select(&selection)?;
+        self.delete_unneeded(&selection)
     }
 
     fn confirm(&self) -> Result<(), InstallError> {

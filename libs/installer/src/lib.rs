@@ -18,6 +18,7 @@ mod archive;
 mod directory;
 mod error;
 mod fixed_program;
+mod installed_file;
 mod installed_programs;
 mod selection;
 mod self_test;
@@ -36,11 +37,17 @@ pub use archive::{PROGRAM, UnpackError};
 pub use directory::ProgramDirectory;
 pub use error::InstallError;
 pub use fixed_program::FixedProgram;
+pub use installed_file::{installed_program, stated_version};
 pub use installed_programs::MachineInstaller;
 pub use selection::{FailedSwitch, Selection, Trial};
 pub use self_test::{SelfTest, SelfTestError};
 pub use settings::UpgradeSettings;
 pub use upgrade::{Coordinator, MachineUpgrade};
+
+/// The environment variable with the path of the installed program, in a process that it was replaced with.
+pub const INSTALLED_PROGRAM: &str = "BURSAR_INSTALLED_PROGRAM";
+/// The interval at which machines report [`Programs::installed_version`].
+pub const INSTALLED_CHECK_INTERVAL: Duration = Duration::from_secs(5);
 
 /// Delay before another attempt to confirm a version.
 const CONFIRM_RETRY_DELAY: Duration = Duration::from_secs(5);
@@ -86,6 +93,11 @@ pub trait Programs: Send + Sync + 'static {
 
     /// Forgets the last failure, and deletes the version, so that another attempt installs it anew.
     async fn forget_failed_switch(&self) -> Result<(), InstallError>;
+
+    /// The version of the program that an administrator has installed now. `None` if the next start runs that program anyway.
+    async fn installed_version(&self) -> Option<Version> {
+        None
+    }
 }
 
 /// Confirms the running version until that is recorded. The disk may be full or fail for a while.

@@ -4,7 +4,7 @@
 //! therefore only added, and unknown ones are ignored. Each change replaces the whole file, so a crash leaves the state before or
 //! after it.
 
-use std::mem;
+use std::{mem, ops::Not};
 
 use bursar_domain::{Version, upgrade::Failure};
 use serde::{Deserialize, Serialize};
@@ -21,6 +21,10 @@ pub struct Selection {
     pub former: Option<Version>,
     /// The version that an administrator had installed at the last switch.
     pub installed: Version,
+    /// Whether `selected` runs even if a newer program is installed. Version 0.1.0 did not write it, and ran the newer program
+    /// without a record.
+    #[serde(default, skip_serializing_if = "Not::not")]
+    pub binding: bool,
     /// The switch in progress.
     pub trial: Option<Trial>,
     /// The last switch, if it has failed.
@@ -47,12 +51,14 @@ pub struct FailedSwitch {
 impl Selection {
     /// A machine that has never switched.
     pub fn of_installed(installed: Version) -> Self {
-        Self { selected: installed.clone(), former: None, installed, trial: None, failed: None }
+        Self { selected: installed.clone(), former: None, installed, binding: true, trial: None, failed: None }
     }
 
-    /// Whether an administrator has installed a newer program since the last switch. It takes precedence.
+    /// Whether the machine may have run a newer installed program since this record was written. It must not return then.
     pub fn is_superseded_by(&self, installed: &Version) -> bool {
-        *installed > self.selected && *installed != self.installed
+        let has_left =
+            self.former.as_ref() == Some(installed) || self.failed.as_ref().is_some_and(|failed| failed.version == *installed);
+        !self.binding && !has_left && *installed > self.selected && *installed != self.installed
     }
 
     pub fn is_on_trial(&self, version: &Version) -> bool {
@@ -64,7 +70,7 @@ impl Selection {
         if !self.is_on_trial(running) {
             self.selected = running.clone();
         }
-        self.installed = installed.clone();
+        (self.installed, self.binding) = (installed.clone(), true);
         self.failed = None;
         // The rollback from a trial needs no other trial.
         self.trial = (*version != self.selected).then(|| Trial { version: version.clone(), starts: 0 });
@@ -87,17 +93,21 @@ impl Selection {
         let was_on_trial = self.is_on_trial(running);
         if was_on_trial {
             self.former = Some(mem::replace(&mut self.selected, running.clone()));
-            self.trial = None;
+            (self.trial, self.binding) = (None, true);
         }
         was_on_trial
     }
 
-    /// Ends the trial, because an administrator has installed this version by hand. Returns whether there was a trial.
+    /// Selects a version that an administrator has chosen, without a trial. Returns whether that has ended a trial.
     pub fn supersede(&mut self, installed: &Version) -> bool {
         let had_trial = self.trial.is_some();
         if !self.confirm(installed) {
             self.fail(Failure::Start, format!("an administrator has installed version {installed}"));
         }
+        if self.selected != *installed {
+            self.former = Some(mem::replace(&mut self.selected, installed.clone()));
+        }
+        self.binding = true;
         had_trial
     }
 
@@ -167,20 +177,23 @@ mod tests {
     }
 
     #[test]
-    fn newer_installed_program_takes_precedence() {
+    fn installed_program_does_not_replace_the_selected_one() {
         let mut selection = switching();
         selection.begin_trial();
         selection.confirm(&version("0.2.0"));
-        assert!(!selection.is_superseded_by(&version("0.1.0")) && selection.is_superseded_by(&version("0.3.0")));
-        // The rollback to 0.2.0 is later than the installation of 0.3.0.
-        selection.switch(&version("0.3.0"), &version("0.3.0"), &version("0.2.0"));
-        selection.begin_trial();
-        selection.confirm(&version("0.2.0"));
-        assert!(!selection.is_superseded_by(&version("0.3.0")) && selection.is_superseded_by(&version("0.3.1")));
+        assert!(!selection.is_superseded_by(&version("0.3.0")));
 
-        assert!(!selection.supersede(&version("0.3.1")) && selection.failed.is_none(), "there is no trial");
-        selection.switch(&version("0.2.0"), &version("0.3.0"), &version("0.2.5"));
-        assert!(selection.supersede(&version("0.3.1")) && selection.failed.is_some());
+        selection.switch(&version("0.2.0"), &version("0.1.0"), &version("0.2.5"));
+        assert!(selection.supersede(&version("0.3.1")) && selection.failed.is_some(), "the trial has ended");
+        assert_eq!((selection.selected, selection.former), (version("0.3.1"), Some(version("0.2.0"))));
+    }
+
+    #[test]
+    fn record_of_the_first_version_yields_to_a_newer_program() {
+        let mut selection = Selection { binding: false, ..Selection::of_installed(version("0.1.0")) };
+        assert!(selection.is_superseded_by(&version("0.2.0")));
+        selection.former = Some(version("0.2.0"));
+        assert!(!selection.is_superseded_by(&version("0.2.0")), "its upgrade was aborted");
     }
 
     #[test]
@@ -188,7 +201,7 @@ mod tests {
         let mut selection = switching();
         selection.failed =
             Some(FailedSwitch { version: version("0.1.9"), failure: Failure::SelfTest, detail: "no space".into() });
-        let file = "format = 1\nselected = \"0.1.0\"\ninstalled = \"0.1.0\"\n\n[trial]\nversion = \"0.2.0\"\nstarts = 0\n\n\
+        let file = "format = 1\nselected = \"0.1.0\"\ninstalled = \"0.1.0\"\nbinding = true\n\n[trial]\nversion = \"0.2.0\"\nstarts = 0\n\n\
                     [failed]\nversion = \"0.1.9\"\nfailure = \"self_test\"\ndetail = \"no space\"\n";
         assert_eq!(to_versioned_toml(&selection), file);
         let extended = file.replace("[trial]\n", "[trial]\nnew_field = 7\n").replace("selected", "new_field = 7\nselected");

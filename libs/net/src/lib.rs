@@ -82,9 +82,10 @@ pub use server::{Connection, ConnectionHandler, serve};
 pub use shutdown::{Shutdown, ShutdownTrigger, shutdown_channel};
 pub use tasks::TaskSet;
 pub use tls::{
-    Acceptor, ActiveCredentials, AuthorityFacts, CertificateAuthority, CertificateError, CertificateFacts, CertificateRequest,
-    ClusterKey, Connector, Credentials, Fingerprint, HostAcceptor, HostCertificate, IssuedCertificate, KeySignature, LeafProfile,
-    NodeKey, PinnedConnector, PublicKey, SEALED_CA_KEY, SealError, Secured, SelfSignedCertificate, SubjectName, TlsAcceptor,
-    TlsConnector, TlsPinnedConnector, TlsTransport, Transport, Trust, TrustError, VerifiedIdentity,
+    Acceptor, ActiveCredentials, AuthorityFacts, CertificateAuthority, CertificateError, CertificateFacts, CertificateFiles,
+    CertificatePaths, CertificateRequest, ClusterKey, Connector, Credentials, Fingerprint, HostAcceptor, HostCertificate,
+    IssuedCertificate, KeySignature, LeafProfile, NodeKey, PinnedConnector, PublicKey, SEALED_CA_KEY, SealError, Secured,
+    SelfSignedCertificate, SubjectName, TlsAcceptor, TlsConnector, TlsPinnedConnector, TlsTransport, Transport, Trust,
+    TrustError, VerifiedIdentity,
 };
 pub use volumes::{DiskVolumes, Folder, OpenFile, Space, Volumes, find_unmounted};

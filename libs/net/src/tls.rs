@@ -9,6 +9,7 @@
 
 mod active;
 mod authority;
+mod certificate_files;
 mod channel;
 mod configuration;
 mod credentials;
@@ -25,6 +26,7 @@ mod verifier_cache;
 
 pub use active::ActiveCredentials;
 pub use authority::{CertificateAuthority, IssuedCertificate, LeafProfile, SubjectName};
+pub use certificate_files::{CertificateFiles, CertificatePaths};
 pub use channel::{
     Acceptor, Connector, PinnedConnector, Secured, TlsAcceptor, TlsConnector, TlsPinnedConnector, VerifiedIdentity,
 };

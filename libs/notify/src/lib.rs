@@ -9,4 +9,4 @@ pub mod render;
 mod sender;
 
 pub use network_sender::{ATTEMPT_TIMEOUT, NetworkSender};
-pub use sender::{Mail, Message, Payload, Secret, SendError, Sender, Webhook};
+pub use sender::{Attempt, Mail, Message, Options, Payload, Secret, SendError, Sender, Webhook};

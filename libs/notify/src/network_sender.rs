@@ -1,18 +1,19 @@
 //! The sender that connects to real servers.
 
 mod connect;
-mod line_stream;
+mod http;
+mod mime;
+mod oauth;
 mod smtp;
 mod webhook;
 
-use std::{panic::AssertUnwindSafe, sync::Arc, time::Duration};
+use std::{sync::Arc, time::Duration};
 
 use async_trait::async_trait;
 use bursar_net::{Blocking, Network, WallClock};
-use futures_util::FutureExt;
 use tokio::time::timeout;
 
-use crate::{Message, Payload, SendError, Sender, line::one_line};
+use crate::{Attempt, Message, Options, Payload, SendError, Sender, line::one_line};
 
 /// Timeout of an attempt, from resolving the host name to the server's last answer.
 pub const ATTEMPT_TIMEOUT: Duration = Duration::from_secs(30);
@@ -29,23 +30,30 @@ pub struct NetworkSender {
     pub blocking: Arc<dyn Blocking>,
 }
 
+/// What all steps of one attempt use.
+#[derive(Clone, Copy)]
+struct Sending<'s> {
+    sender: &'s NetworkSender,
+    message: &'s Message,
+    options: &'s Options,
+}
+
 #[async_trait]
 impl Sender for NetworkSender {
     async fn send(&self, message: &Message) -> Result<String, SendError> {
+        self.attempt(message, &Options::default()).await.outcome
+    }
+
+    async fn attempt(&self, message: &Message, options: &Options) -> Attempt {
+        let sending = Sending { sender: self, message, options };
         let attempt = async {
             match &message.payload {
-                Payload::Mail(mail) => smtp::send(self, message, mail).await,
-                Payload::Webhook(webhook) => webhook::send(self, message, webhook).await,
+                Payload::Mail(mail) => smtp::send(sending, mail).await,
+                Payload::Webhook(webhook) => webhook::send(sending, webhook).await,
             }
         };
-        // lettre panics on some malformed answers, and a server must not be able to stop the node.
-        match timeout(ATTEMPT_TIMEOUT, AssertUnwindSafe(attempt).catch_unwind()).await {
-            Ok(Ok(outcome)) => outcome,
-            Ok(Err(_panic)) => {
-                Err(SendError::Retry("cannot parse the server's answer. Check the channel's host and port".into()))
-            }
-            Err(_elapsed) => Err(SendError::timeout(ATTEMPT_TIMEOUT)),
-        }
+        let finished = timeout(ATTEMPT_TIMEOUT, attempt).await.unwrap_or_else(|_| Err(SendError::timeout(ATTEMPT_TIMEOUT)));
+        finished.unwrap_or_else(Attempt::from)
     }
 }
 

@@ -1,18 +1,21 @@
 //! Builds messages for a channel. All functions are pure.
 
+mod chat;
 mod document;
+mod incidents;
 mod json;
 mod mail;
+mod text;
 
 use bursar_domain::{
-    AlertId, State,
-    channel::{Channel, Endpoint, SEALED_SECRET, SealedSecret},
+    AlertId, AuthorityNodeId, State,
+    channel::{Channel, Endpoint, Format, SEALED_SECRET, SealedSecret},
     notification::{Content, Notification},
     text::Email,
 };
-use bursar_net::ClusterKey;
+use bursar_net::{Address, ClusterKey};
 
-use crate::{Mail, Message, Payload, Secret, SendError, Webhook};
+use crate::{Mail, Message, Options, Payload, Secret, SendError, Webhook};
 
 /// Builds the messages of one channel.
 pub struct Renderer<'r> {
@@ -26,6 +29,33 @@ impl Renderer<'_> {
     /// The message of a row of the outbox.
     pub fn notification(&self, notification: &Notification) -> Result<Message, SendError> {
         self.message(&notification.key, &notification.recipients, Some(&notification.content))
+    }
+
+    /// The message of a row of the outbox, for some of its recipients.
+    pub fn notification_to(&self, notification: &Notification, recipients: &[Email]) -> Result<Message, SendError> {
+        self.message(&notification.key, recipients, Some(&notification.content))
+    }
+
+    /// How `node` sends the messages.
+    pub fn options(&self, node: AuthorityNodeId) -> Result<Options, SendError> {
+        let integration = &self.channel.integration;
+        let address = self.state.authority_nodes().get(node).and_then(|node| node.api_address.as_str().parse::<Address>().ok());
+        let url = match &self.channel.endpoint {
+            Endpoint::Webhook { url, .. } if integration.format == Format::Ntfy => Some(&url.sealed),
+            _ => None,
+        };
+        Ok(Options {
+            node_host: address.map(|address| address.host().to_owned()),
+            format: integration.format,
+            authorization: integration.sealed_authorization.as_ref().map(|sealed| self.open(sealed)).transpose()?,
+            proxy: integration.proxy.as_ref().map(|proxy| self.open(&proxy.sealed)).transpose()?,
+            oauth: integration.oauth.clone(),
+            hidden: url
+                .into_iter()
+                .chain(&integration.sealed_routing_key)
+                .map(|sealed| self.open(sealed))
+                .collect::<Result<_, _>>()?,
+        })
     }
 
     /// A message that tests the channel. A webhook ignores `recipients`.
@@ -64,15 +94,35 @@ impl Renderer<'_> {
                 (Payload::Mail(mail), ca_certificate)
             }
             Endpoint::Webhook { url, sealed_secret, ca_certificate } => {
-                let body = json::body(self.state, key, content).to_string();
-                let webhook = Webhook { url: self.open(&url.sealed)?, secret: self.open(sealed_secret)?, body };
-                (Payload::Webhook(webhook), ca_certificate)
+                let (url, body) = self.request(self.open(&url.sealed)?, key, content)?;
+                (Payload::Webhook(Webhook { url, secret: self.open(sealed_secret)?, body }), ca_certificate)
             }
         };
         Ok(Message { key: key.to_owned(), ca_certificate: ca_certificate.clone(), payload })
     }
 
+    /// The URL and the body of a webhook. Without `content`, it is a test message.
+    fn request(&self, url: Secret, key: &str, content: Option<&Content>) -> Result<(Secret, String), SendError> {
+        let Self { state, channel, .. } = *self;
+        let brief = || content.map_or_else(|| text::Brief::test(channel), text::Brief::of);
+        let body = match channel.integration.format {
+            Format::Standard => json::body(state, key, content),
+            Format::Slack => chat::slack(&brief()),
+            Format::Teams => chat::teams(&brief()),
+            Format::Ntfy => return chat::ntfy(&url, &brief()).map(|(url, body)| (url, body.to_string())),
+            Format::Pagerduty => {
+                let routing_key = self.open(&channel.integration.sealed_routing_key.clone().unwrap_or_default())?;
+                incidents::pagerduty(state, &routing_key, key, content)
+            }
+            Format::Alertmanager => incidents::alertmanager(state, key, content),
+        };
+        Ok((url, body.to_string()))
+    }
+
     fn open(&self, sealed: &SealedSecret) -> Result<Secret, SendError> {
+        if sealed.is_empty() {
+            return Ok(Secret::new(""));
+        }
         let opened = self.cluster_key.open(SEALED_SECRET, &sealed.0);
         let bytes = opened
             .map_err(|error| SendError::Retry(format!("{error}, or set the channel's password, or its URL and secret, again")))?;
@@ -80,9 +130,9 @@ impl Renderer<'_> {
     }
 }
 
-/// The URL of an alert, if the settings have a base URL.
+/// The page of an alert in the console, if the settings have a base URL.
 fn link(content: &Content, alert: AlertId) -> Option<String> {
-    content.base_url.as_ref().map(|base_url| format!("{base_url}/api/v1/alerts/{}", alert.0))
+    content.base_url.as_ref().map(|base_url| format!("{base_url}/console/alerts/{}", alert.0))
 }
 
 fn cluster_id(state: &State) -> String {

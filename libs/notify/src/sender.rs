@@ -3,7 +3,10 @@
 use std::{fmt, time::Duration};
 
 use async_trait::async_trait;
-use bursar_domain::channel::Security;
+use bursar_domain::{
+    channel::{Format, OAuthClient, Security},
+    notification::{AttemptDetails, AttemptResult},
+};
 use zeroize::Zeroizing;
 
 /// Sends messages to servers outside the cluster.
@@ -12,6 +15,58 @@ pub trait Sender: Send + Sync + 'static {
     /// Makes one attempt, within a bounded time, and returns the server's answer in one short line. After an error, the message
     /// may still have arrived.
     async fn send(&self, message: &Message) -> Result<String, SendError>;
+
+    /// Like [`Self::send`], with the options of the channel, and with the result for each recipient.
+    async fn attempt(&self, message: &Message, _options: &Options) -> Attempt {
+        self.send(message).await.into()
+    }
+}
+
+/// How the messages of a channel are sent.
+#[derive(Clone, Debug, Default)]
+pub struct Options {
+    /// The host name or IP address by which this node introduces itself to mail servers.
+    pub node_host: Option<String>,
+    pub format: Format,
+    /// The value of the `Authorization` header of a webhook.
+    pub authorization: Option<Secret>,
+    /// The URL of an HTTP proxy, which can contain a user and a password.
+    pub proxy: Option<Secret>,
+    /// If set, the password of a mail is the secret of this client.
+    pub oauth: Option<OAuthClient>,
+    /// Texts that are removed from responses, because they can contain secrets.
+    pub hidden: Vec<Secret>,
+}
+
+/// The result of an attempt.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Attempt {
+    /// A mail counts as delivered if the server has accepted it for one recipient.
+    pub outcome: Result<String, SendError>,
+    pub details: AttemptDetails,
+}
+
+impl Attempt {
+    /// The result as the ledger records it, with the response or the error.
+    pub fn result(&self) -> (AttemptResult, &str) {
+        match &self.outcome {
+            Ok(answer) => (AttemptResult::Delivered, answer),
+            Err(SendError::Retry(answer)) => (AttemptResult::Failed, answer),
+            Err(SendError::Refused(answer)) => (AttemptResult::Refused, answer),
+        }
+    }
+}
+
+impl From<Result<String, SendError>> for Attempt {
+    fn from(outcome: Result<String, SendError>) -> Self {
+        Self { outcome, details: AttemptDetails::default() }
+    }
+}
+
+impl From<SendError> for Attempt {
+    fn from(error: SendError) -> Self {
+        Err(error).into()
+    }
 }
 
 /// Why an attempt failed. The text is one short line with the server's answer and what to check.
@@ -66,7 +121,7 @@ pub struct Mail {
 #[derive(Clone, Debug)]
 pub struct Webhook {
     pub url: Secret,
-    /// The key of the signature.
+    /// The key of the signature. If it is empty, the request is not signed.
     pub secret: Secret,
     /// A JSON document.
     pub body: String,

@@ -25,6 +25,7 @@
 mod archives;
 mod certificates;
 mod checks;
+mod cluster_keys;
 mod feed;
 mod files;
 mod joining;
@@ -40,6 +41,7 @@ pub use archives::{
 };
 pub use certificates::{CertificateCheck, CertificateFiles, CertificateResponse, InstalledCertificate};
 pub use checks::{AuthorityRequest, AuthorityResponse, Examined, PathWarning};
+pub use cluster_keys::{MissingKey, all_cluster_keys_at, cluster_key_at};
 pub use feed::{FeedItem, Follow};
 pub use files::{FILE_PART_BYTES_MAX, FileRequest, FileResponse};
 pub use joining::{Introduced, JoinRequest, JoinResponse, Membership};

@@ -179,6 +179,8 @@ pub enum StatusUpdate {
     },
     /// The result of an [`Assignment`]. Sent from [`Level::THIRD`] on.
     Upgrade { upgrade: UpgradeId, report: upgrade::Report },
+    /// The version of the program that an administrator has installed. Sent from [`Level::SIXTH`] on.
+    Installed(bursar_domain::Version),
 }
 
 /// The response to a request of a storage server.

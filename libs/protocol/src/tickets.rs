@@ -109,12 +109,12 @@ impl fmt::Debug for SignedTicket {
     }
 }
 
-/// Signs with an Ed25519 key that each authority node derives from the cluster key.
+/// Signs with an Ed25519 key that each authority node derives from the newest cluster key.
 pub struct TicketSigner(Ed25519KeyPair);
 
 impl TicketSigner {
     pub fn new(key: &ClusterKey) -> Self {
-        Self(Ed25519KeyPair::from_seed_unchecked(key.derive(KEY_PURPOSE).as_slice()).expect("any 32 bytes are a seed"))
+        Self(Ed25519KeyPair::from_seed_unchecked(key.newest().derive(KEY_PURPOSE).as_slice()).expect("any 32 bytes are a seed"))
     }
 
     pub fn public_key(&self) -> TicketKey {

@@ -241,6 +241,7 @@ fn samples() -> BTreeMap<&'static str, Sample> {
         "notice.program": StatusUpdate::Program(_) => StatusUpdate::Program(program()),
         "notice.projection": StatusUpdate::Projection { .. } =>
             StatusUpdate::Projection { state: ProjectionState::Mismatched, at: Revision(13) },
+        "notice.installed": StatusUpdate::Installed(_) => StatusUpdate::Installed("4.3.5".parse().unwrap()),
         "notice.upgrade": StatusUpdate::Upgrade { .. } => StatusUpdate::Upgrade {
             upgrade: UpgradeId(2),
             report: upgrade::Report::Failed { failure: upgrade::Failure::Health, detail: "no leader".into() },

@@ -2,7 +2,10 @@
 
 use std::{collections::BTreeSet, time::SystemTime};
 
-use bursar_domain::release::{ALL_OPERATING_SYSTEMS, MANIFEST_BYTES_MAX, matching_platform};
+use bursar_domain::{
+    Level, migration,
+    release::{ALL_OPERATING_SYSTEMS, MANIFEST_BYTES_MAX, SERVER_COMPONENT, matching_platform},
+};
 use serde::{Deserialize, Serialize};
 
 use crate::{Day, ReleaseFile, Version, VersionPattern};
@@ -18,6 +21,9 @@ const NAME_CHARACTERS_MAX: usize = 128;
 const NOTES_CHARACTERS_MAX: usize = 65_536;
 /// Thirty days.
 const WAITING_HOURS_MAX: u32 = 720;
+
+/// The architectures of Linux machines, as they report them.
+const ARCHITECTURES: [&str; 8] = ["x86_64", "aarch64", "x86", "arm", "riscv64", "powerpc64", "s390x", "loongarch64"];
 
 /// The description of a release.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -125,6 +131,25 @@ impl Manifest {
         let json = serde_json::to_string_pretty(self)? + "\n";
         Self::parse(json.as_bytes())?;
         Ok(json)
+    }
+
+    /// Checks for names that are valid in the format, but would have no effect. Releases that were added before may have them.
+    pub fn check_effective(&self) -> Result<(), ManifestError> {
+        let level = Level(self.level.try_into().unwrap_or(u16::MAX));
+        // Only its own program knows the migrations of a higher level.
+        if let Some(name) = self.migrations.iter().find(|name| level <= Level::SUPPORTED && !migration::exists_at(name, level)) {
+            let known: Vec<_> = migration::ALL.iter().map(|known| format!("{} (from {})", known.name, known.level)).collect();
+            return Err(ManifestError::Invalid(format!("migration “{name}” does not exist: use {}", known.join(", "))));
+        }
+        let fits_a_machine =
+            |name: &str| ARCHITECTURES.iter().any(|machine| matching_platform(&format!("{machine}-linux"), [name]).is_some());
+        let of_servers = self.files.iter().filter(|file| file.component.eq_ignore_ascii_case(SERVER_COMPONENT));
+        match of_servers.map(|file| &file.platform).find(|name| name.to_lowercase().contains("linux") && !fits_a_machine(name)) {
+            Some(name) => Err(ManifestError::Invalid(format!(
+                "no machine has the platform “{name}”: use x86_64-linux for amd64, aarch64-linux for arm64, or linux for all"
+            ))),
+            None => Ok(()),
+        }
     }
 
     pub fn is_newer_than(&self, current: &Version) -> bool {

@@ -144,6 +144,22 @@ fn invalid_manifests_are_refused_with_the_reason() {
 }
 
 #[test]
+fn names_without_an_effect_are_refused() {
+    let check = |from: &str, to: &str| {
+        let json = NEWER.replace(from, to);
+        assert_ne!(json, NEWER, "{from}");
+        manifest(&json).check_effective().map_err(|error| error.to_string())
+    };
+    let migration = |name: &str| check(r#""migrations": []"#, &format!(r#""migrations": ["{name}"]"#));
+    assert!(migration("cpd.restore").unwrap_err().contains("“cpd.restore” does not exist: use restore-permission"));
+    assert_eq!(migration("restore-permission"), Ok(()));
+
+    let platform = |name: &str| check(r#""platform": "Linux""#, &format!(r#""platform": "{name}""#));
+    assert!(platform("linux-amd64").unwrap_err().contains("use x86_64-linux for amd64"));
+    assert_eq!([platform("x86_64-linux"), platform("AArch64-Linux"), platform("linux")], [Ok(()), Ok(()), Ok(())]);
+}
+
+#[test]
 fn lists_notes_and_size_are_bounded() {
     let mut many = manifest(NEWER);
     many.migrations = (0..65).map(|number| format!("migration {number}")).collect();

@@ -2,25 +2,36 @@
 //!
 //! Messages do not cross the simulated network, so a leader that is cut off from the fleet can still send them.
 
-use std::collections::{BTreeMap, BTreeSet};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
-use std::time::Duration;
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    sync::{Arc, Mutex, MutexGuard, PoisonError},
+    time::Duration,
+};
 
 use async_trait::async_trait;
-use bursar_notify::{Mail, Message, Payload, SendError, Sender, Webhook};
+use bursar_domain::{
+    notification::{AttemptDetails, AttemptResult, RecipientResult},
+    text::Email,
+};
+use bursar_notify::{Attempt, Mail, Message, Options, Payload, SendError, Sender, Webhook};
 use serde::{Deserialize, Serialize};
 use tokio::time::sleep;
 
-use crate::checks::secrets::Secrets;
-use crate::faults::fault_log::FaultLog;
-use crate::plan::FaultKind;
-use crate::runtime::random::{CERTAIN, RandomStream};
-use crate::trace::Trace;
+use crate::{
+    checks::secrets::Secrets,
+    faults::fault_log::FaultLog,
+    plan::FaultKind,
+    runtime::random::{CERTAIN, RandomStream},
+    trace::Trace,
+};
 
 /// The secrets without which the receivers accept no message.
 pub const MAIL_PASSWORD: &str = "Qm7xVt2LpZ9cRw4HnK8sYd3F";
 pub const WEBHOOK_URL: &str = "https://webhook.invalid/Xc4hWn8EyB2rKd6UgA1vTm5S";
 pub const WEBHOOK_SECRET: &str = "Jb5uGe1TqX6aMz0WvC7oNf2RiD9kLs4P";
+pub const RECIPIENTS: [&str; 2] = ["operators@example.com", "on-call@example.com"];
+/// The wait that a busy webhook demands.
+const RETRY_AFTER_MS: u64 = 3_000;
 /// The time that a message takes to its receiver, and an answer back.
 const LATENCY: Duration = Duration::from_millis(20);
 /// The time after which a sender stops waiting for an answer.
@@ -48,6 +59,8 @@ pub enum ChannelFaultEffect {
     Refused,
     /// The receiver accepts no connection.
     Down,
+    /// The mail server defers the last recipient of the channel, and the webhook asks for a later attempt.
+    Deferred,
 }
 
 /// The receivers of a simulation. Clones refer to the same simulation.
@@ -71,6 +84,8 @@ pub struct Attempts {
     pub contents: BTreeMap<String, String>,
     /// The keys of the messages that have arrived.
     pub arrived: BTreeSet<String>,
+    /// The keys of the mails that have arrived, with each recipient.
+    pub arrived_for: BTreeSet<(String, String)>,
     /// The keys of the messages that were refused permanently.
     pub refused: BTreeSet<String>,
     /// The first attempt whose content differs from an earlier one with its key.
@@ -102,9 +117,10 @@ impl Receivers {
     }
 
     /// Records an attempt that has reached the time of its arrival. The trace has the content of each message that arrives.
-    fn record(&self, receiver: Receiver, key: &str, content: &str, effect: Option<ChannelFaultEffect>) {
+    fn record(&self, receiver: Receiver, key: &str, content: &str, effect: Option<ChannelFaultEffect>, accepted: &[&String]) {
         self.secrets.check_for_leaks("a notification", content.as_bytes());
-        let has_arrived = matches!(effect, None | Some(ChannelFaultEffect::Unanswered | ChannelFaultEffect::Slow));
+        let has_arrived = matches!(effect, None | Some(ChannelFaultEffect::Unanswered | ChannelFaultEffect::Slow))
+            || (effect == Some(ChannelFaultEffect::Deferred) && !accepted.is_empty());
         let attempts = &mut self.state().attempts;
         let first = attempts.contents.entry(key.to_owned()).or_insert_with(|| content.to_owned());
         if first.as_str() != content && attempts.conflict.is_none() {
@@ -115,6 +131,7 @@ impl Receivers {
         }
         if has_arrived {
             attempts.arrived.insert(key.to_owned());
+            attempts.arrived_for.extend(accepted.iter().map(|address| (key.to_owned(), (*address).clone())));
             self.trace.record("channel", format_args!("{receiver:?} {key} arrived"));
             self.trace.record("message", format_args!("{receiver:?} {key} {content}"));
         } else if effect == Some(ChannelFaultEffect::Refused) {
@@ -130,23 +147,32 @@ impl Receivers {
 #[async_trait]
 impl Sender for Receivers {
     async fn send(&self, message: &Message) -> Result<String, SendError> {
-        let (receiver, is_authentic, content) = match &message.payload {
+        self.attempt(message, &Options::default()).await.outcome
+    }
+
+    async fn attempt(&self, message: &Message, _: &Options) -> Attempt {
+        let (receiver, is_authentic, to, content) = match &message.payload {
             Payload::Mail(Mail { login, to, subject, text, html, .. }) => {
                 let is_authentic = login.as_ref().is_some_and(|(_, password)| password.expose() == MAIL_PASSWORD);
-                (Receiver::Mail, is_authentic, format!("{}\n{subject}\n{text}\n{html}", to.join(", ")))
+                (Receiver::Mail, is_authentic, to.as_slice(), format!("{subject}\n{text}\n{html}"))
             }
             Payload::Webhook(Webhook { url, secret, body }) => {
-                (Receiver::Webhook, url.expose() == WEBHOOK_URL && secret.expose() == WEBHOOK_SECRET, body.clone())
+                (Receiver::Webhook, url.expose() == WEBHOOK_URL && secret.expose() == WEBHOOK_SECRET, [].as_slice(), body.clone())
             }
         };
         sleep(LATENCY).await;
         if !is_authentic {
-            return Err(SendError::Retry("authentication failed".to_owned()));
+            return SendError::Retry("authentication failed".to_owned()).into();
         }
         let effect = self.next_effect(receiver);
-        self.record(receiver, &message.key, &content, effect);
+        let is_deferring = effect == Some(ChannelFaultEffect::Deferred);
+        let is_accepted = |address: &String| !is_deferring || address != RECIPIENTS[1];
+        let accepted: Vec<_> = to.iter().filter(|address| is_accepted(address)).collect();
+        self.record(receiver, &message.key, &content, effect, &accepted);
         let (answered_after, answer) = match effect {
             None => (LATENCY, Ok("accepted".to_owned())),
+            Some(ChannelFaultEffect::Deferred) if accepted.is_empty() => (LATENCY, Err(SendError::Retry("try later".to_owned()))),
+            Some(ChannelFaultEffect::Deferred) => (LATENCY, Ok("accepted for some".to_owned())),
             Some(ChannelFaultEffect::Slow) => (TIMEOUT * self.state().rng.within(1..=9) as u32 / 10, Ok("accepted".to_owned())),
             Some(ChannelFaultEffect::Lost | ChannelFaultEffect::Unanswered) => {
                 (TIMEOUT, Err(SendError::Retry("timed out".to_owned())))
@@ -155,6 +181,14 @@ impl Sender for Receivers {
             Some(ChannelFaultEffect::Down) => (LATENCY, Err(SendError::Retry("connection refused".to_owned()))),
         };
         sleep(answered_after).await;
-        answer
+        let result = |address: &String| {
+            let result = if is_accepted(address) { AttemptResult::Delivered } else { AttemptResult::Failed };
+            RecipientResult::new(Email::parse("to", address).expect("a valid address"), result, "")
+        };
+        let details = AttemptDetails {
+            retry_after_ms: (is_deferring && receiver == Receiver::Webhook).then_some(RETRY_AFTER_MS),
+            recipients: to.iter().filter(|_| is_deferring || answer.is_ok()).map(result).collect(),
+        };
+        Attempt { outcome: answer, details }
     }
 }

@@ -1,6 +1,6 @@
 //! Renewal of certificates, and rotation of the certificate authority.
 
-use bursar_wire::certificates::{RenewCertificates, RotateCa};
+use bursar_wire::certificates::{RenewCertificates, RotateCa, RotateKey};
 
 use super::{OperationOutcome, Worker};
 
@@ -11,7 +11,9 @@ impl Worker {
         self.send_write(async |client, change| client.post("cluster/certificates/renew", &body, change).await).await
     }
 
+    /// Also requests a new cluster key, so that both rotations overlap. Below feature level 6, that is refused.
     pub(super) async fn rotate_ca(&mut self) -> OperationOutcome {
+        self.send_write(async |client, change| client.post("cluster/certificates/rotate-key", &RotateKey {}, change).await).await;
         let body = RotateCa {};
         self.send_write(async |client, change| client.post("cluster/certificates/rotate-ca", &body, change).await).await
     }

@@ -1,15 +1,17 @@
 //! The operator who configures channels and the settings of alerts, and mutes alerts.
 
 use bursar_domain::alert::Kind;
-use bursar_wire::alert_settings::{ConfigureAlerts, MuteAlerts, UnmuteAlerts};
-use bursar_wire::channels::{Channel, ChannelValues};
-use bursar_wire::client::{Answer, ClientError};
-use bursar_wire::page::Page;
-use bursar_wire::query::ListQuery;
-use bursar_wire::{Password, Secret};
+use bursar_wire::{
+    Password, Secret,
+    alert_settings::{ConfigureAlerts, MuteAlerts, UnmuteAlerts},
+    channels::{Channel, ChannelValues},
+    client::{Answer, ClientError},
+    page::Page,
+    query::ListQuery,
+};
 
 use super::{OperationOutcome, Worker};
-use crate::system::receivers::{MAIL_PASSWORD, WEBHOOK_SECRET, WEBHOOK_URL};
+use crate::system::receivers::{MAIL_PASSWORD, RECIPIENTS, WEBHOOK_SECRET, WEBHOOK_URL};
 
 /// The numbers of the channels in a plan.
 const MAIL: u32 = 0;
@@ -38,7 +40,7 @@ impl Worker {
                 user: Some("bursar".to_owned()),
                 password: Some(Password::new(MAIL_PASSWORD)),
                 from: Some("bursar@example.com".to_owned()),
-                addresses: Some(vec!["operators@example.com".to_owned()]),
+                addresses: Some(RECIPIENTS.map(str::to_owned).into()),
                 ..named
             }
         } else {

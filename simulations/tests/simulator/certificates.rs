@@ -78,6 +78,8 @@ fn offline_node_catches_up_with_a_rotation() {
         &reported("authority node 3", 2),
         "cluster.ca_retired ",
     ]);
+    // The new cluster key waits for the node.
+    run.shows(&["cluster.key_rotation_requested ", AFTER_EXPIRY, "cluster.key_rotated "]);
 }
 
 /// The nodes renew without a quorum, and the servers after a request.

@@ -38,13 +38,12 @@ use bursar_artifacts::ArtifactStore;
 use bursar_domain::{Hash, StorePointId};
 use bursar_installer::UpgradeSettings;
 use bursar_net::{
-    Blocking, CertificateError, DirectoryBase, FileError, FileLock, Files, NodeKey, SETTINGS_FILE, SelfSignedCertificate,
-    Volumes, read_settings, read_versioned_toml, to_versioned_toml, write_settings,
+    Blocking, CertificateError, CertificatePaths, DirectoryBase, FileError, FileLock, Files, NodeKey, SETTINGS_FILE,
+    SelfSignedCertificate, Volumes, read_partial_settings, read_settings, read_versioned_toml, to_versioned_toml, write_settings,
 };
 use tokio::sync::watch;
 
 use crate::{
-    device_certificate::DeviceCertificateSettings,
     identity::Identity,
     member::{FleetProjection, OwnFolder, ScrubPositions},
     membership::{Membership, MembershipFault, MembershipFile},
@@ -273,8 +272,17 @@ impl DataDirectory {
         OwnFolder { files: Arc::clone(&self.base.files), path: self.base.path(REPOSITORIES_DIRECTORY) }
     }
 
-    pub(crate) fn device_certificate(&self) -> Result<Option<DeviceCertificateSettings>, DirectoryError> {
-        Ok(DeviceCertificateSettings::read(&self.base.files, &self.base.root)?)
+    pub(crate) fn device_certificate(&self) -> Result<Option<CertificatePaths>, DirectoryError> {
+        #[derive(serde::Deserialize)]
+        struct Part {
+            device_certificate: Option<CertificatePaths>,
+        }
+        let part: Part = read_partial_settings::<_, SettingsFault>(&*self.base.files, &self.base.root)?;
+        Ok(part.device_certificate.map(|paths| paths.within(&self.base.root)))
+    }
+
+    pub(crate) fn files(&self) -> Arc<dyn Files> {
+        Arc::clone(&self.base.files)
     }
 
     pub(crate) fn scrub_positions(

@@ -15,7 +15,6 @@
 mod connection_string;
 #[cfg(test)]
 mod corpus;
-mod device_certificate;
 mod directory;
 mod environment;
 #[cfg(test)]

@@ -36,8 +36,8 @@ use bursar_archives::{ArchiveService, Repositories};
 use bursar_domain::encoding::DecodeError;
 use bursar_installer::{MachineUpgrade, Programs};
 use bursar_net::{
-    Acceptor, ActiveCredentials, Admission, Cloned, ConnectionHandler, ConnectionLimits, ConnectionMeter, Dialer,
-    FRAME_BYTES_MAX, Instance, LaneHandler, PeerPort, Shutdown, serve, shutdown_channel,
+    Acceptor, ActiveCredentials, Admission, CertificateFiles, Cloned, ConnectionHandler, ConnectionLimits, ConnectionMeter,
+    Dialer, FRAME_BYTES_MAX, HostCertificate, Instance, LaneHandler, PeerPort, Shutdown, serve, shutdown_channel,
 };
 use bursar_protocol::StatusUpdate;
 use bursar_restic::SharedPort;
@@ -47,7 +47,6 @@ use tokio::{
 };
 
 use crate::{
-    device_certificate::DeviceCertificate,
     directory::{DataDirectory, Server},
     environment::Environment,
     membership::Membership,
@@ -207,6 +206,8 @@ impl Member {
         tasks.spawn("archives", async move { never(archives.run().await) });
         let search = self.search(FRAME_BYTES_MAX, fleet_projection.subscribe(), successes);
         let upgrade = self.upgrade(answers.subscribe(), search, Arc::clone(&outbox));
+        let reports = upgrades::report_installed(Arc::clone(&upgrade.programs), Arc::clone(&level), Arc::clone(&outbox));
+        tasks.spawn("installed version", async move { never(reports.await) });
         tasks.spawn("upgrades", async move { never(upgrade.run().await) });
         let renewal = Renewal {
             directory: Arc::clone(directory),
@@ -306,11 +307,11 @@ impl Member {
         let settings =
             self.environment.blocking.run(move || directory.device_certificate().map_err(|error| error.to_string())).await;
         let settings = settings.unwrap_or_else(|lost| Err(lost.to_string())).map_err(MemberError::DeviceCertificate)?;
-        let Some(settings) = settings else { return Ok(members) };
-        let loaded = DeviceCertificate::load(settings, self.environment.clone(), members).await;
-        let certificate = loaded.map_err(MemberError::DeviceCertificate)?;
-        let acceptor = Arc::clone(&certificate.acceptor);
-        tasks.spawn("certificate for devices", async move { never(certificate.follow_files().await) });
+        let Some(paths) = settings else { return Ok(members) };
+        let (blocking, clock) = (Arc::clone(&self.environment.blocking), Arc::clone(&self.environment.clock));
+        let files = CertificateFiles { paths, parse: HostCertificate::from_pem, files: self.directory.files(), blocking, clock };
+        let (acceptor, reloading) = files.load(members).await.map_err(MemberError::DeviceCertificate)?;
+        tasks.spawn("certificate for devices", async move { never(reloading.await) });
         Ok(acceptor)
     }
 

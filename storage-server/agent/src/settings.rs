@@ -7,8 +7,6 @@ use bursar_installer::UpgradeSettings;
 use bursar_net::{Address, CheckedSettings};
 use serde::{Deserialize, Serialize};
 
-use crate::device_certificate::DeviceCertificateSettings;
-
 /// The settings of a storage server, without those of upgrades and of the certificate for devices. Unknown fields are refused.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
@@ -125,7 +123,7 @@ pub enum SettingsFault {
 impl CheckedSettings for Settings {
     type Fault = SettingsFault;
 
-    const OTHER_TABLES: &'static [&'static str] = &[UpgradeSettings::TABLE, DeviceCertificateSettings::TABLE];
+    const OTHER_TABLES: &'static [&'static str] = &[UpgradeSettings::TABLE, "device_certificate"];
 
     fn check(&self) -> Result<(), SettingsFault> {
         let Self { name, listen, advertised: Advertised { primary, secondary, devices }, authority, scrub: _ } = self;

@@ -151,7 +151,8 @@ impl Repositories {
         let Some(((destination, _), key)) = self.0.host.membership().zip(self.0.host.ticket_key()) else {
             return Err(Code::ServerBusy.because("the server has no key for credentials yet"));
         };
-        if secret.is_signed(key, repository, destination) {
+        let is_signed = |key| secret.is_signed(key, repository, destination);
+        if is_signed(key) || self.0.host.former_ticket_keys().into_iter().any(is_signed) {
             return Ok(());
         }
         Err(Code::TicketInvalid.because("the credential is incomplete, or belongs to another repository or destination"))

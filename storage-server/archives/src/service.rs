@@ -33,6 +33,11 @@ const DRAIN_TIMEOUT: Duration = Duration::from_secs(5);
 pub trait Host: Send + Sync + 'static {
     fn ticket_key(&self) -> Option<TicketKey>;
 
+    /// The keys before rotations. They are valid only for the credentials of repositories, which the home checks again.
+    fn former_ticket_keys(&self) -> Vec<TicketKey> {
+        Vec::new()
+    }
+
     fn store_point(&self, id: StorePointId) -> Option<HostedStorePoint>;
 
     /// `None` also for a move of another epoch.

@@ -65,7 +65,7 @@ impl BackupWriter {
         let mut encoder = GzEncoder::new(encrypted, Compression::fast());
         encoder.write_all(MAGIC).expect(IN_MEMORY);
         write_frame(&mut encoder, &serde_json::to_vec(&header).expect("a header has text keys"));
-        write_frame(&mut encoder, cluster_key.as_bytes());
+        write_frame(&mut encoder, cluster_key.all_bytes());
         let base_page = (header.floor > Revision::ZERO).then_some(0);
         Self { source, encoder: Some(encoder), output, base_page, written: header.floor, last: header.cursor.revision }
     }

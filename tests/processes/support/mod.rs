@@ -1,6 +1,7 @@
 //! A cluster of real processes for the tests. `bursar demo` starts it; tests kill, pause and restart single nodes.
 
 pub mod archives;
+pub mod counterparts;
 pub mod disk;
 pub mod distances;
 pub mod disturbance;

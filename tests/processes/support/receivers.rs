@@ -136,7 +136,7 @@ impl WebhookReceiver {
         loop {
             let line = lines.next_line().await.ok()??;
             let Some((name, value)) = line.split_once(": ") else { break };
-            headers.insert(name.to_owned(), value.to_owned());
+            headers.insert(name.to_ascii_lowercase(), value.to_owned());
         }
         let (mut stream, mut body) = (lines.into_inner(), vec![0; headers.get("content-length")?.parse().ok()?]);
         stream.read_exact(&mut body).await.ok()?;

@@ -1,7 +1,9 @@
 //! Adds names to rejections by the ledger, which contain only object numbers.
 
-use bursar_domain::{FieldFault, Rejection, ServerId, State, StorePointId};
+use bursar_domain::{FieldFault, ObjectRef, Rejection, ServerId, State, StorePointId};
 use bursar_wire::Problem;
+
+use super::Failure;
 
 /// The problem document of a rejection, with the name of the server or store point that caused it.
 pub(super) fn problem(rejection: &Rejection, state: &State) -> Problem {
@@ -13,6 +15,22 @@ pub(super) fn problem(rejection: &Rejection, state: &State) -> Problem {
         }
     }
     problem
+}
+
+impl Failure {
+    /// The object whose name [`Self::refused`] adds.
+    pub(crate) fn named_by(rejection: &Rejection) -> Option<ObjectRef> {
+        match rejection {
+            Rejection::InvalidField { fault: FieldFault::WithinStorePoint { store_point }, .. } => Some((*store_point).into()),
+            Rejection::ConnectionStringUsed { server } => Some((*server).into()),
+            _ => None,
+        }
+    }
+
+    /// For a client that may not see that object.
+    pub(crate) fn refused_without_names(rejection: &Rejection, state: &State) -> Self {
+        Problem::of(rejection, state.cursor()).into()
+    }
 }
 
 /// The conflicting object as it appears in the rejection, and its description with the name. `None` if the ledger has no name.

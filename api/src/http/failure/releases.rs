@@ -38,7 +38,7 @@ impl Failure {
             VerifyError::NotASignature => ("/signature", "Send the contents of the signature file, manifest.json.minisig."),
             VerifyError::LegacySignature => ("/signature", "Ask the publisher for a new signature."),
             VerifyError::Altered | VerifyError::SavedByEditor(_) => {
-                ("/manifest", "Send the manifest exactly as the publisher has signed it.")
+                ("/manifest", "Do not use this copy. Get the manifest and its signature from the publisher again.")
             }
             VerifyError::Manifest(_) => ("/manifest", "Ask the publisher for a corrected manifest."),
         };

@@ -60,6 +60,7 @@ async fn issue(State(service): State<Service>, Id(id): Id, mutation: Mutation<Is
         let state = service.read_for_change(call.deadline).await?;
         RepositoryName::of(&state.devices().get(device).ok_or_else(|| Failure::not_found(device.into(), &state))?.guid)
     };
+    service.refuse_foreign_device(&call, device).await?;
     service.issue_credential(call, Holder::Device(device), name, DestinationId(body.destination), body.access()?).await
 }
 
@@ -72,9 +73,9 @@ impl Service {
         destination: DestinationId,
         access: Access,
     ) -> HandlerResult {
-        let secret = RepositorySecret::issue(&self.ticket_signer, name, destination, self.entropy.array());
+        let secret = RepositorySecret::issue(&self.ticket_signer(), name, destination, self.entropy.array());
         let command = |Placement { store_point, reasons }| -> Command {
-            let (guid, ticket_key) = (ArchiveGuid(self.entropy.array()), self.ticket_signer.public_key());
+            let (guid, ticket_key) = (ArchiveGuid(self.entropy.array()), self.ticket_signer().public_key());
             let archive = NewArchive { guid, store_point, reasons, ticket_key };
             let issuance = Issuance { holder: holder.clone(), destination, archive, access, secret: secret.hash() };
             archive::Command::IssueCredential(Box::new(issuance)).into()

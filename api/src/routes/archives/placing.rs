@@ -11,6 +11,7 @@ use tokio::time::{Instant, timeout};
 
 use crate::{
     api::Service,
+    auth::visibility::{can_see, is_foreign_device},
     http::failure::Failure,
     write::{
         mutation::Call,
@@ -33,13 +34,23 @@ impl Service {
         device: DeviceId,
         destination: DestinationId,
     ) -> Result<MutationResult, Failure> {
+        self.refuse_foreign_device(&call, device).await?;
         let command = |Placement { store_point, reasons }| -> Command {
-            let (guid, ticket_key) = (ArchiveGuid(self.entropy.array()), self.ticket_signer.public_key());
+            let (guid, ticket_key) = (ArchiveGuid(self.entropy.array()), self.ticket_signer().public_key());
             archive::Command::Place { device, destination, guid, store_point, reasons, ticket_key }.into()
         };
         let result = self.submit_with_placement(&call, destination, command).await?;
         let is_creating = |state: &State, id| state.archives().get(id).is_some_and(|row| row.status == Status::Creating);
         Ok(self.wait_for_server(result, &call, is_creating).await)
+    }
+
+    /// A device of another site does not exist for the client.
+    pub(super) async fn refuse_foreign_device(&self, call: &Call, device: DeviceId) -> Result<(), Failure> {
+        if can_see(call.actor, device.into(), &self.authority.latest()) {
+            return Ok(());
+        }
+        let state = self.read_for_change(call.deadline).await?;
+        if is_foreign_device(call.actor, device, &state) { Err(Failure::not_found(device.into(), &state)) } else { Ok(()) }
     }
 
     /// Submits a command that places an archive if it needs one, or runs it as a dry run.

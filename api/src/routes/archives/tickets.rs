@@ -161,8 +161,8 @@ impl Service {
             return Err(Rejection::LevelRequired { needed: Level::SIXTH, current: level });
         }
         let signed = match holder.filter(|_| level >= Level::SIXTH) {
-            Some(holder) => self.ticket_signer.sign_for(&claims, holder),
-            None => self.ticket_signer.sign(&claims),
+            Some(holder) => self.ticket_signer().sign_for(&claims, holder),
+            None => self.ticket_signer().sign(&claims),
         };
         Ok(ArchiveTicket {
             ticket: Secret::new(signed.as_str()),

@@ -47,7 +47,8 @@ enum Interruption {
 pub(super) fn respond(service: &Service, caller: Caller, state: &State, recipients: &[Recipient]) -> HandlerResult {
     let description = Header::of(state, &service.program.version, service.now()).ok_or_else(|| Failure::not_founded(state))?;
     let permit = service.transfers.permit(caller.owner(), Direction::Download)?;
-    let writer = BackupWriter::new(&description, service.authority.backup_source(), &service.cluster_key, recipients);
+    let keys = bursar_protocol::all_cluster_keys_at(&service.cluster_key, state).map_err(Failure::missing_key)?;
+    let writer = BackupWriter::new(&description, service.authority.backup_source(), &keys, recipients);
     let (parts, receiver) = mpsc::channel(1);
     let (service, cursor) = (service.clone(), description.cursor);
     let recipients = recipients.iter().map(ToString::to_string).collect::<Vec<_>>().join(",");

@@ -12,6 +12,10 @@ pub(super) fn command(signed: SignedManifest, state: &State) -> Result<Command, 
     let SignedManifest { manifest, signature } = signed;
     let unverified = |error: VerifyError| Failure::unverified(&error);
     let (key, verified) = verify_with_trusted_keys(&manifest, &signature, state).map_err(unverified)?;
+    // Clients add a known release again to upload its files.
+    if state.releases().find(&verified.version).is_none() {
+        verified.check_effective().map_err(|error| unverified(error.into()))?;
+    }
     let terms = verified.terms().map_err(|error| unverified(error.into()))?;
     Ok(release::Command::Add { version: verified.version, manifest, signature, key, terms }.into())
 }

@@ -2,7 +2,7 @@
 
 use bursar_domain::{
     RoleId, State,
-    channel::{self, Endpoint, Medium, SealedSecret, SealedUrl, Security},
+    channel::{self, Endpoint, Format, IntegrationChange, Medium, SealedSecret, SealedUrl, Security},
     notification,
 };
 use bursar_wire_macros::{AsStr, omit_none};
@@ -33,6 +33,21 @@ pub struct Channel {
     /// Interval at which the leader calls the webhook, in seconds; null for a channel that gets alerts.
     #[serde(default)]
     pub heartbeat_seconds: Option<u32>,
+    /// Format of the webhook's requests; null for a mail server.
+    #[serde(default)]
+    pub format: Option<WebhookFormat>,
+    /// Whether the webhook's requests have an `Authorization` header.
+    #[serde(default)]
+    pub has_authorization: bool,
+    /// Scheme, host and port of the HTTP proxy; null without one.
+    #[serde(default)]
+    pub proxy_origin: Option<String>,
+    /// Client that gets access tokens for the mail server; null if a password is used.
+    #[serde(default)]
+    pub oauth: Option<OAuthClient>,
+    /// Recipients for which the mail server does not accept mail at present. Their messages wait, and those of others are sent.
+    #[serde(default)]
+    pub deferred: Vec<DeferredRecipient>,
     /// Number of pending messages.
     pub pending: u64,
     /// Consecutive failed attempts; null if the last attempt succeeded.
@@ -76,6 +91,63 @@ pub enum MailSecurity {
     None,
 }
 
+/// Format of the requests to a webhook.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema, AsStr)]
+#[serde(rename_all = "snake_case")]
+pub enum WebhookFormat {
+    /// Bursar's own JSON, signed as Standard Webhooks specifies.
+    Standard,
+    /// An incoming webhook of Slack.
+    Slack,
+    /// A workflow of Microsoft Teams.
+    Teams,
+    /// The Events API v2 of PagerDuty.
+    Pagerduty,
+    /// The API v2 of Prometheus Alertmanager.
+    Alertmanager,
+    /// A topic of ntfy.
+    Ntfy,
+}
+
+impl WebhookFormat {
+    pub const ALL: [Self; 6] = [Self::Standard, Self::Slack, Self::Teams, Self::Pagerduty, Self::Alertmanager, Self::Ntfy];
+
+    fn of(format: Format) -> Self {
+        Self::ALL.into_iter().find(|candidate| candidate.stored() == format).expect("all formats are listed")
+    }
+
+    const fn stored(self) -> Format {
+        match self {
+            Self::Standard => Format::Standard,
+            Self::Slack => Format::Slack,
+            Self::Teams => Format::Teams,
+            Self::Pagerduty => Format::Pagerduty,
+            Self::Alertmanager => Format::Alertmanager,
+            Self::Ntfy => Format::Ntfy,
+        }
+    }
+}
+
+/// A client of OAuth 2.0 that gets access tokens with its own credentials.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+pub struct OAuthClient {
+    /// URL that issues the tokens.
+    pub token_url: String,
+    /// ID of the client.
+    pub client_id: String,
+    /// Scope of the tokens.
+    pub scope: String,
+}
+
+/// A recipient for which the mail server does not accept mail at present.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+pub struct DeferredRecipient {
+    /// Address of the recipient.
+    pub address: String,
+    /// Consecutive failed attempts for this recipient.
+    pub failure: ChannelFailure,
+}
+
 /// Consecutive failed attempts of a channel.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 pub struct ChannelFailure {
@@ -87,6 +159,13 @@ pub struct ChannelFailure {
     pub answer: String,
     /// Earliest time of the next attempt, RFC 3339 in UTC.
     pub retry_at: String,
+}
+
+impl ChannelFailure {
+    fn of(failure: &channel::Failure) -> Self {
+        let (since, retry_at) = (rfc3339(failure.since), rfc3339(failure.retry_at));
+        Self { attempts: failure.attempts, since, answer: failure.answer.to_string(), retry_at }
+    }
 }
 
 impl Channel {
@@ -110,21 +189,30 @@ impl Channel {
             }
             Endpoint::Webhook { url, ca_certificate, .. } => (None, Some(url.origin.clone()), ca_certificate),
         };
+        let integration = &channel.integration;
+        let deferred = channel.deferred.iter().map(|(address, failure)| DeferredRecipient {
+            address: address.as_str().into(),
+            failure: ChannelFailure::of(failure),
+        });
         Self {
             id: channel.id.0,
             name: channel.name.to_string(),
             enabled: channel.enabled,
+            format: mail.is_none().then(|| WebhookFormat::of(integration.format)),
+            has_authorization: integration.sealed_authorization.is_some(),
+            proxy_origin: integration.proxy.as_ref().map(|proxy| proxy.origin.clone()),
+            oauth: integration.oauth.clone().map(|client| OAuthClient {
+                token_url: client.token_url,
+                client_id: client.client_id,
+                scope: client.scope,
+            }),
+            deferred: deferred.collect(),
             mail,
             webhook_origin,
             ca_certificate: ca_certificate.clone(),
             heartbeat_seconds: channel.heartbeat_seconds,
             pending: notification::pending(state, channel.id).count() as u64,
-            failure: channel.failure.as_ref().map(|failure| ChannelFailure {
-                attempts: failure.attempts,
-                since: rfc3339(failure.since),
-                answer: failure.answer.to_string(),
-                retry_at: rfc3339(failure.retry_at),
-            }),
+            failure: channel.failure.as_ref().map(ChannelFailure::of),
             created: Stamp::of(state, channel.created),
             changed: Stamp::of(state, channel.changed),
             etag: etag(state, channel.changed),
@@ -132,8 +220,9 @@ impl Channel {
     }
 }
 
-/// Values of a channel. A new webhook needs `name`, `url` and `secret`. A new mail channel needs `name`, `host`, `from`, and
-/// `addresses` or `roles`. In a change, fields that are absent or null keep their values.
+/// Values of a channel. A new webhook needs `name` and `url`, and in the standard format `secret`. A new mail channel needs
+/// `name`, `host`, `from`, and `addresses` or `roles`. In a change, fields that are absent or null keep their values. All stored
+/// secrets are required again when `url`, `proxy` or `ca_certificate` is changed.
 #[omit_none]
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
@@ -151,7 +240,8 @@ pub struct ChannelValues {
     pub security: Option<MailSecurity>,
     /// User name at the mail server. An empty string removes it, and the password.
     pub user: Option<String>,
-    /// Password of the user. Required again when `host`, `port`, `security`, `user` or `ca_certificate` changes.
+    /// Password of the user, or with `oauth_token_url` the client secret. Required again when `host`, `port`, `security`, `user`
+    /// or the OAuth client changes.
     pub password: Option<Password>,
     /// Address of the sender.
     pub from: Option<String>,
@@ -159,9 +249,9 @@ pub struct ChannelValues {
     pub roles: Option<Vec<u64>>,
     /// At most 100 addresses that get all alerts.
     pub addresses: Option<Vec<String>>,
-    /// URL of the webhook, `http` or `https`. Required again when `ca_certificate` changes.
+    /// URL of the webhook, `http` or `https`.
     pub url: Option<Secret>,
-    /// Key that signs the requests to the webhook. Required whenever `url` is given.
+    /// Key that signs the requests to the webhook.
     pub secret: Option<Secret>,
     /// Certificates to trust besides those of the system, in PEM format. An empty string removes them.
     pub ca_certificate: Option<String>,
@@ -169,6 +259,21 @@ pub struct ChannelValues {
     /// seconds. With it, `secret` is optional.
     #[schema(maximum = 4_294_967_295_u32)]
     pub heartbeat_seconds: Option<u32>,
+    /// Format of the webhook's requests; by default `standard`. Needs feature level 6, like the fields below.
+    pub format: Option<WebhookFormat>,
+    /// Integration key of the service in PagerDuty. Required for the format `pagerduty`.
+    pub routing_key: Option<Secret>,
+    /// Value of the webhook's `Authorization` header, for instance `Bearer TOKEN`. An empty string removes it.
+    pub authorization: Option<Password>,
+    /// URL of an HTTP proxy for the webhook or for `oauth_token_url`. It can contain a user and a password. An empty string
+    /// removes it.
+    pub proxy: Option<Secret>,
+    /// URL that issues access tokens for the mail server, which are sent with `XOAUTH2`. An empty string removes the client.
+    pub oauth_token_url: Option<String>,
+    /// ID of the OAuth client.
+    pub oauth_client_id: Option<String>,
+    /// Scope of the access tokens; by default that of Microsoft 365.
+    pub oauth_scope: Option<String>,
 }
 
 impl ChannelValues {
@@ -177,7 +282,7 @@ impl ChannelValues {
         if self.url.is_some() { Medium::Webhook } else { Medium::Mail }
     }
 
-    /// The change, with the sealed forms of the password, the URL and the secret.
+    /// The change, with the sealed forms of the password, the URL and the secret. The caller adds the other sealed values.
     pub fn change(
         self,
         sealed_password: Option<SealedSecret>,
@@ -203,6 +308,13 @@ impl ChannelValues {
             sealed_secret,
             ca_certificate: self.ca_certificate,
             heartbeat_seconds: self.heartbeat_seconds,
+            integration: IntegrationChange {
+                format: self.format.map(WebhookFormat::stored),
+                oauth_token_url: self.oauth_token_url,
+                oauth_client_id: self.oauth_client_id,
+                oauth_scope: self.oauth_scope,
+                ..IntegrationChange::default()
+            },
         }
     }
 }

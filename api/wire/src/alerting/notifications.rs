@@ -1,9 +1,11 @@
 //! The general settings of notifications, and the messages in the outbox.
 
 use bursar_domain::{
-    Command, State,
+    Command, State, Timestamp,
     alert_settings::{self, General},
+    channel::Channel,
     notification::{self, AlertSnapshot, Status},
+    text::{Email, Text},
 };
 use bursar_wire_macros::{AsStr, omit_none};
 use serde::{Deserialize, Serialize};
@@ -38,7 +40,7 @@ impl NotificationSettings {
 pub struct ConfigureNotifications {
     /// Whether messages are sent.
     pub enabled: Option<bool>,
-    /// URL at which recipients reach the API, for instance `https://bursar.example:4285`. An empty string removes it.
+    /// URL at which recipients reach the console, without `/console`, for instance `https://bursar.example:4285`. An empty string removes it.
     pub base_url: Option<String>,
 }
 
@@ -73,6 +75,9 @@ pub struct Notification {
     pub others_total: u64,
     /// Status of the delivery.
     pub status: NotificationStatus,
+    /// Status for each recipient, once the mail server has decided about one. From feature level 6 on.
+    #[serde(default)]
+    pub deliveries: Vec<RecipientDelivery>,
     /// Number of recorded attempts.
     pub attempts: u32,
     /// Response of the server to the last attempt, or the error; null before the first attempt.
@@ -83,6 +88,17 @@ pub struct Notification {
     pub created: Stamp,
     /// When the message was enqueued or last attempted.
     pub changed: Stamp,
+}
+
+/// The status of a mail for one recipient.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+pub struct RecipientDelivery {
+    /// Address of the recipient.
+    pub address: String,
+    /// Status of the delivery.
+    pub status: NotificationStatus,
+    /// Why the server has deferred or refused the recipient; null if it has not.
+    pub answer: Option<String>,
 }
 
 /// An alert at the time of a message.
@@ -136,13 +152,41 @@ impl Notification {
             others: content.others.listed().iter().map(notified).collect(),
             others_total: content.others.total(),
             status: row.status.into(),
+            deliveries: deliveries(waited_for.map(|channel| &**channel), row),
             attempts: row.attempts,
             answer: row.answer.as_ref().map(ToString::to_string),
-            retry_at: waited_for.and_then(|channel| channel.failure.as_ref()).map(|failure| rfc3339(failure.retry_at)),
+            retry_at: waited_for.and_then(|channel| retry_at(channel, row)).map(rfc3339),
             created: Stamp::of(state, row.created),
             changed: Stamp::of(state, row.changed),
         }
     }
+}
+
+fn retry_at(channel: &Channel, row: &notification::Notification) -> Option<Timestamp> {
+    let of_recipients = row.open_recipients().map(|address| channel.deferred.get(address).map(|deferral| deferral.retry_at));
+    channel.failure.as_ref().map(|failure| failure.retry_at).max(of_recipients.min().flatten())
+}
+
+/// `waited_for` is the channel of a pending message.
+fn deliveries(waited_for: Option<&Channel>, row: &notification::Notification) -> Vec<RecipientDelivery> {
+    let deferral = |address| waited_for.and_then(|channel| channel.deferred.get(address));
+    if row.settled.is_empty() && row.recipients.iter().all(|address| deferral(address).is_none()) {
+        return Vec::new();
+    }
+    let settled = row.settled.iter().map(|settled| match settled.is_delivered() {
+        true => (&settled.address, NotificationStatus::Delivered, None),
+        false => (&settled.address, NotificationStatus::Refused, Some(&settled.answer)),
+    });
+    let open = row.open_recipients().map(|address| match waited_for {
+        Some(_) => (address, NotificationStatus::Pending, deferral(address).map(|deferral| &deferral.answer)),
+        None => (address, NotificationStatus::Refused, row.answer.as_ref()),
+    });
+    let delivery = |(address, status, answer): (&Email, _, Option<&Text>)| RecipientDelivery {
+        address: address.as_str().into(),
+        status,
+        answer: answer.map(ToString::to_string),
+    };
+    settled.chain(open).map(delivery).collect()
 }
 
 fn notified(alert: &AlertSnapshot) -> NotifiedAlert {

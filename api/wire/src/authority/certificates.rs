@@ -27,11 +27,31 @@ pub struct Certificates {
     pub ca_certificate: String,
     /// Summary of all certificates.
     pub status: CertificateStatus,
+    /// The key that seals secrets and signs tickets; absent below feature level 6.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schema(nullable = false)]
+    pub cluster_key: Option<ClusterKeyStatus>,
     /// The authority nodes and storage servers that the caller may see.
     pub machines: Vec<MachineCertificate>,
     /// Entity tag. Send it as `If-Match: "<etag>"` to make a change only if the cluster has not changed since.
     pub etag: String,
 }
+
+/// The status of the cluster key.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+pub struct ClusterKeyStatus {
+    /// Number of the key: 1, and one more after each rotation.
+    pub number: u32,
+    /// Time of the request for the rotation that is in progress, RFC 3339; null if there is none.
+    pub rotating_since: Option<String>,
+    /// Authority nodes for which the rotation waits.
+    pub waiting_for: Vec<NamedObject>,
+}
+
+/// A request for a new cluster key. It has no fields.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[serde(deny_unknown_fields)]
+pub struct RotateKey {}
 
 /// Summary of all certificates.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
@@ -72,8 +92,21 @@ impl Certificates {
             ca: cluster.certificates.ca(),
             ca_certificate: cluster.trusted_cas().collect(),
             status: CertificateStatus::of(state, cluster),
+            cluster_key: (state.level() >= bursar_domain::Level::SIXTH).then(|| ClusterKeyStatus::of(state, cluster)),
             machines: machines.collect(),
             etag: etag(state, cluster.changed),
+        }
+    }
+}
+
+impl ClusterKeyStatus {
+    fn of(state: &State, cluster: &Cluster) -> Self {
+        let request = cluster.keys.request.as_ref();
+        let awaited = request.into_iter().flat_map(|request| request.awaited(state));
+        Self {
+            number: cluster.keys.rotations + 1,
+            rotating_since: request.map(|request| rfc3339(request.since)),
+            waiting_for: awaited.map(|node| NamedObject::of(state, node.into())).collect(),
         }
     }
 }

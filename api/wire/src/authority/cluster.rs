@@ -3,7 +3,9 @@
 use bursar_domain::{
     AuthorityNodeId, Command, Hash, JoinTokenId, Level, SiteId, State, Timestamp,
     authority_node::{self, AuthorityNode, Intent, Profile},
-    cluster, join_token, site,
+    cluster::{self, installed::candidate},
+    join_token, site,
+    upgrade::Machine,
 };
 use bursar_wire_macros::{AsStr, omit_none};
 use serde::{Deserialize, Serialize};
@@ -45,6 +47,10 @@ pub struct Member {
     pub control_address: String,
     /// Version of Bursar on the node.
     pub version: String,
+    /// Version of the installed program, if it is newer than the one that runs; otherwise absent.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schema(nullable = false)]
+    pub installed_version: Option<String>,
     /// Highest feature level that the node supports.
     pub supported_level: u16,
     /// Target state of the node.
@@ -107,6 +113,7 @@ impl Member {
             api_address: node.api_address.to_string(),
             control_address: node.control_address.to_string(),
             version: node.version.to_string(),
+            installed_version: candidate(state, Machine::AuthorityNode(node.id)).map(ToString::to_string),
             supported_level: node.supported.0,
             intent,
             operation,

@@ -1,11 +1,15 @@
 //! Cluster status, readiness and version.
 
+use std::collections::BTreeMap;
+
 use bursar_domain::{
     ObjectRef, State,
     alert::{Alert, Severity},
     authority_node::{AuthorityNode, Stall},
+    cluster::installed::candidate,
     operation, server,
     store_point::{self, StorePoint},
+    upgrade,
 };
 use bursar_wire_macros::{AsStr, omit_none};
 use serde::{Deserialize, Serialize};
@@ -72,6 +76,9 @@ pub struct Status {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schema(nullable = false)]
     pub backups: Option<BackupStatus>,
+    /// Versions that are installed on machines, but newer than those that they run. Absent if there are none.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub candidates: Vec<CandidateVersion>,
     /// Expiry of certificates; absent below feature level 5.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schema(nullable = false)]
@@ -477,6 +484,27 @@ pub enum NodeRole {
     Candidate,
     /// The node has stopped.
     Stopped,
+}
+
+/// A version that is installed, but does not run.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+pub struct CandidateVersion {
+    /// The installed version.
+    pub version: String,
+    /// Number of machines that have it, among those that the caller may see.
+    pub machines: u64,
+}
+
+impl CandidateVersion {
+    pub fn all(state: &State, is_visible: impl Fn(ObjectRef) -> bool) -> Vec<Self> {
+        let mut counts = BTreeMap::new();
+        for machine in upgrade::members(state) {
+            if let Some(version) = candidate(state, machine).filter(|_| is_visible(machine.into())) {
+                *counts.entry(version).or_default() += 1;
+            }
+        }
+        counts.into_iter().map(|(version, machines)| Self { version: version.to_string(), machines }).collect()
+    }
 }
 
 /// Version of the program.

@@ -78,9 +78,7 @@ pub enum Failure {
 impl Failure {
     /// Whether the certificate of the node is not signed by a trusted certificate authority.
     pub fn is_untrusted_certificate(&self) -> bool {
-        // Only `bursar-net` uses the types of the TLS library, so the error is recognised by its text.
-        let causes = ["UnknownIssuer", "BadSignature"];
-        matches!(self, Self::Secure(error) if causes.iter().any(|cause| error.to_string().ends_with(cause)))
+        matches!(self, Self::Secure(error) if bursar_net::Trust::is_unknown_issuer(error))
     }
 
     /// Whether a request that was sent may still have been carried out. Errors of a new connection say nothing about an earlier

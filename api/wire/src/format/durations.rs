@@ -9,9 +9,9 @@ pub fn seconds(text: &str) -> Option<u64> {
     }
     let digits = text.find(|character: char| !character.is_ascii_digit()).unwrap_or(text.len());
     let (number, unit) = text.split_at(digits);
-    let unit_seconds = match unit {
+    let unit_seconds = match unit.trim_start() {
         "s" | "S" => 1,
-        "m" => 60,
+        "m" | "min" => 60,
         "h" | "H" => 3_600,
         "d" | "D" => 24 * 3_600,
         _ => return None,

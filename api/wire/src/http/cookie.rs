@@ -14,13 +14,16 @@ use crate::Secret;
 const NAME: &str = "__Host-bursar";
 const ATTRIBUTES: &str = "Path=/; Secure; HttpOnly; SameSite=Strict";
 
-/// The secret in the session cookie, if it authenticates the request. An `Authorization` header takes precedence.
+/// The secret in the session cookie, if it authenticates the request. A bearer token takes precedence; other schemes in the
+/// `Authorization` header are meant for a proxy.
 pub fn secret(headers: &HeaderMap) -> Option<&str> {
-    if headers.contains_key(header::AUTHORIZATION) {
+    let scheme = headers.get(header::AUTHORIZATION).and_then(|value| value.as_bytes().split(|byte| *byte == b' ').next());
+    if scheme.is_some_and(|scheme| scheme.eq_ignore_ascii_case(b"bearer")) {
         return None;
     }
-    let values = headers.get_all(header::COOKIE).iter().filter_map(|value| value.to_str().ok());
-    let mut cookies = values.flat_map(|value| value.split(';')).filter_map(|cookie| cookie.trim().split_once('='));
+    // Other applications of the domain can set cookies with any bytes.
+    let cookies = headers.get_all(header::COOKIE).iter().flat_map(|value| value.as_bytes().split(|byte| *byte == b';'));
+    let mut cookies = cookies.filter_map(|cookie| str::from_utf8(cookie).ok()?.trim().split_once('='));
     cookies.find(|(name, _)| *name == NAME).map(|(_, secret)| secret)
 }
 
@@ -47,7 +50,8 @@ pub fn is_same_origin(headers: &HeaderMap) -> bool {
     }
 }
 
-fn is_loopback(host: &str) -> bool {
+/// Whether the value of a `Host` header names the client's own machine.
+pub fn is_loopback(host: &str) -> bool {
     let Ok(authority) = host.parse::<Authority>() else { return false };
     let name = authority.host().trim_start_matches('[').trim_end_matches(']');
     name.eq_ignore_ascii_case("localhost") || name.parse::<IpAddr>().is_ok_and(|address| address.is_loopback())

@@ -21,6 +21,9 @@ pub struct Role {
     /// Permissions and groups of permissions. A group includes all permissions that start with its name and a dot; `*` includes
     /// all.
     pub permissions: Vec<String>,
+    /// Included permissions with which a holder for the whole fleet can gain all others.
+    #[serde(default)]
+    pub full_control: Vec<String>,
     /// When and by whom the role was created.
     pub created: Stamp,
     /// When and by whom the role was last changed.
@@ -31,12 +34,15 @@ pub struct Role {
 
 impl Role {
     pub fn of(state: &State, role: &role::Role) -> Self {
+        let full_control =
+            role.permissions.permissions_at(state.level()).filter(|permission| permission.full_control().is_some());
         Self {
             id: role.id.0,
             name: role.name.to_string(),
             description: role.description.to_string(),
             built_in: role.built_in,
             permissions: role.permissions.names().map(str::to_owned).collect(),
+            full_control: full_control.map(|permission| permission.name().to_owned()).collect(),
             created: Stamp::of(state, role.created),
             changed: Stamp::of(state, role.changed),
             etag: etag(state, role.changed),
@@ -98,10 +104,27 @@ pub struct PermissionInfo {
     pub name: String,
     /// What it allows.
     pub description: String,
+    /// How a holder can gain all other permissions; null if that is not possible.
+    #[serde(default)]
+    pub full_control: Option<String>,
+}
+
+impl PermissionInfo {
+    /// The description, with a warning if the permission amounts to full control.
+    pub fn explanation(&self) -> String {
+        match &self.full_control {
+            Some(reason) => format!("{}. Amounts to full control: {reason}", self.description),
+            None => self.description.clone(),
+        }
+    }
 }
 
 impl From<Permission> for PermissionInfo {
     fn from(permission: Permission) -> Self {
-        Self { name: permission.name().into(), description: permission.description().into() }
+        Self {
+            name: permission.name().into(),
+            description: permission.description().into(),
+            full_control: permission.full_control().map(Into::into),
+        }
     }
 }

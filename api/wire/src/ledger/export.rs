@@ -230,8 +230,11 @@ fn verify_events<R: BufRead>(
                 if footer.events != events {
                     return Err(here.altered(format!("it counts {} events, but there are {events}", footer.events)).into());
                 }
-                if lines.read()?.is_some() {
-                    return Err(Position { line: lines.number, ..here }.altered("the export ends before this line").into());
+                // Editors add blank lines at the end.
+                while let Some(text) = lines.read()? {
+                    if !text.is_ok_and(|text| text.trim().is_empty()) {
+                        return Err(Position { line: lines.number, ..here }.altered("the export ends before this line").into());
+                    }
                 }
                 if let Some(expected) = expected_head.filter(|expected| *expected != head) {
                     return Err(last.altered(format!("its hash is {head}, but {expected} was expected")).into());

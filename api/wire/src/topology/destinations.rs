@@ -70,7 +70,7 @@ pub struct Balancing {
 pub struct Window {
     /// Start, `HH:MM` from `00:00` to `23:59`, UTC.
     pub from: String,
-    /// End (exclusive), `HH:MM` from `00:01` to `24:00`, UTC.
+    /// End (exclusive), `HH:MM` from `00:01` to `24:00`, UTC. In a request, `00:00` means `24:00`.
     pub to: String,
 }
 
@@ -78,18 +78,17 @@ impl Window {
     /// How people write a window that covers the whole day.
     pub const ALWAYS: &'static str = "always";
     /// Why a text is not a window.
-    pub const EXPECTED: &'static str = "must be a time span such as 22:00-06:00, or always";
+    pub const EXPECTED: &'static str = "must be a time span such as 22:00-06:00 (in UTC) or 9:00-17:00 UTC+2, or always";
     const WHOLE_DAY: &'static str = "00:00-24:00";
 }
 
-/// Parses `22:00-06:00` or `always`. The API checks the times.
+/// Parses a window as people write it, for example `22:00-06:00`, `9-17 UTC+2` or `always`.
 impl FromStr for Window {
     type Err = &'static str;
 
     fn from_str(text: &str) -> Result<Self, Self::Err> {
-        let span = if text == Self::ALWAYS { Self::WHOLE_DAY } else { text };
-        let (from, to) = span.split_once('-').ok_or(Self::EXPECTED)?;
-        Ok(Self { from: from.into(), to: to.into() })
+        let span = if text.trim().eq_ignore_ascii_case(Self::ALWAYS) { Self::WHOLE_DAY } else { text };
+        crate::format::windows::parse(span).map(Self::from).ok_or(Self::EXPECTED)
     }
 }
 
@@ -197,7 +196,8 @@ impl Window {
     pub(crate) fn parse(&self, pointer: &str) -> Result<DailyWindow, FieldError> {
         Ok(DailyWindow {
             from_minute: parse_minute_of_day(&format!("{pointer}/from"), &self.from)?,
-            to_minute: parse_minute_of_day(&format!("{pointer}/to"), &self.to)?,
+            to_minute: parse_minute_of_day(&format!("{pointer}/to"), &self.to)
+                .map(|minute| if minute == 0 { 24 * 60 } else { minute })?,
         })
     }
 }

@@ -9,9 +9,11 @@ mod stopping;
 
 use bursar_domain::{
     Command, DestinationId, Hash, Level, ServerId, State,
+    cluster::installed::candidate,
     drain::Storage,
     server::{self, Change, Facts, Introduction, MaintenancePeriod, Ports, ProgramFacts},
     store_point,
+    upgrade::Machine,
 };
 use bursar_wire_macros::{AsStr, omit_none};
 use serde::{Deserialize, Serialize};
@@ -67,6 +69,10 @@ pub struct Server {
     pub device_address: Option<String>,
     /// Version of Bursar on the server.
     pub version: String,
+    /// Version of the installed program, if it is newer than the one that runs; otherwise absent.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schema(nullable = false)]
+    pub installed_version: Option<String>,
     /// Platform of the server, for example `x86_64-linux`.
     pub platform: String,
     /// Highest feature level that the server supports.
@@ -191,6 +197,7 @@ impl Server {
             secondary_address: facts.addresses.secondary.as_ref().map(ToString::to_string),
             device_address: server.device_address.as_ref().map(ToString::to_string),
             version: facts.program.version.to_string(),
+            installed_version: candidate(state, Machine::Server(server.id)).map(ToString::to_string),
             platform: facts.program.platform.to_string(),
             supported_level: facts.program.supported.0,
             guid: facts.guid.to_string(),

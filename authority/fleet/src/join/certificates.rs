@@ -12,7 +12,7 @@ use bursar_net::{
     Address, CertificateAuthority, CertificateError, CertificateRequest, ClusterKey, Entropy, Fingerprint, LeafProfile, Member,
     PeerIdentity, SEALED_CA_KEY, SealError, SubjectName, WallClock,
 };
-use bursar_protocol::{CertificateFiles, InstalledCertificate};
+use bursar_protocol::{CertificateFiles, InstalledCertificate, cluster_key_at};
 
 /// Issues certificates with the CA key, which the ledger stores sealed.
 pub struct Issuer {
@@ -53,7 +53,7 @@ impl Issuer {
         request: &CertificateRequest,
     ) -> Result<CertificateFiles, IssueError> {
         let cluster = state.cluster().ok_or(IssueError::NotFounded)?;
-        let key = self.cluster_key.open(SEALED_CA_KEY, &cluster.sealed_ca_key)?;
+        let key = cluster_key_at(&self.cluster_key, state).open(SEALED_CA_KEY, &cluster.sealed_ca_key)?;
         let authority = CertificateAuthority::from_pem(&cluster.ca_certificate, &String::from_utf8_lossy(&key))?;
         let (clock_ms, ledger_ms) = (self.clock.now_unix_ms(), state.time().0);
         let profile = LeafProfile {

@@ -208,6 +208,17 @@ async fn adopt(
     if !has_expected_identity(server, &introduced) {
         return CallOutcome::Progress(Progress::Failed(JoinFailure::AnotherIdentity));
     }
+    // The ledger has checked the version in the connection string, which another program may have issued.
+    let (running, state) = (&introduced.program.version, tasks.fleet.node.latest());
+    let of_leader = state.authority_nodes().get(tasks.fleet.node.id()).map(|node| node.version.as_str());
+    if running != server.facts.program.version.as_str() && Some(running.as_str()) != of_leader {
+        tracing::warn!(server = %server.id, running, "joining server runs another version than its connection string states");
+        return match state.level() >= bursar_domain::Level::SIXTH {
+            true => CallOutcome::Progress(Progress::Failed(JoinFailure::VersionChanged)),
+            false => CallOutcome::Unreachable(format!("the machine runs version {running}")),
+        };
+    }
+    drop(state);
     report(tasks, server, operation, Some(Step::Contacted), false).await;
     let membership = match membership(tasks, server, &introduced) {
         Ok(membership) => Box::new(membership),

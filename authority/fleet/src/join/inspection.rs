@@ -62,7 +62,7 @@ pub(crate) async fn inspect(
     let now_ms = fleet.clock.now_unix_ms();
     let addresses: Vec<_> = contacts.iter().map(|contact| contact.found(now_ms)).collect();
     let ports: Vec<_> = from_nodes.into_iter().chain(from_servers).chain(from_machine).map(|port| port.found).collect();
-    let Validity { is_valid, explanation, obstacle } = Validity::of(&contacts);
+    let Validity { is_valid, explanation, obstacle } = Validity::of(&contacts, &string.version);
     Inspection {
         guid: string.guid.to_string(),
         name: string.name.clone(),

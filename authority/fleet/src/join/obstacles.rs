@@ -20,11 +20,19 @@ pub(super) struct Validity {
 }
 
 impl Validity {
-    pub(super) fn of(contacts: &[AddressContact]) -> Self {
+    /// `version` is the one that the connection string states.
+    pub(super) fn of(contacts: &[AddressContact], version: &str) -> Self {
         let obstacle = |code: &str, error: ContactError, remedy: &str| {
             Some(Obstacle { code: code.to_owned(), detail: format!("{error}."), remedy: Some(remedy.to_owned()) })
         };
         let (is_valid, explanation, obstacle) = match contacts.iter().find_map(|contact| contact.response.as_ref().ok()) {
+            Some(JoinResponse::Introduced(machine)) if machine.program.version != version => {
+                let failure = bursar_domain::server::JoinFailure::VersionChanged;
+                let detail =
+                    format!("The machine runs version {}, but its connection string states {version}.", machine.program.version);
+                let obstacle = Obstacle { code: failure.code().to_owned(), detail, remedy: Some(failure.remedy().to_owned()) };
+                (Some(false), "issued by another version", Some(obstacle))
+            }
             Some(JoinResponse::Introduced(_)) => (Some(true), "confirmed by the machine", None),
             Some(JoinResponse::Voided) => {
                 let voided = obstacle(code::CONNECTION_STRING_VOIDED, ContactError::Voided, "Use the newest connection string.");

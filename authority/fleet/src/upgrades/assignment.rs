@@ -99,5 +99,5 @@ pub fn signed_release(state: &State, version: &Version, platform: &str) -> Optio
 
 /// Why a machine cannot get a release, with the remedy.
 pub fn missing_release(platform: &str) -> String {
-    format!("the cluster has no file of this release for {platform}. Install the version by hand")
+    format!("the cluster has no file of this release for {platform}. Select the version by hand, with `bursar select-version`")
 }

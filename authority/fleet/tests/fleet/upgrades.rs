@@ -332,7 +332,7 @@ async fn server_gets_a_remedy_if_the_cluster_lacks_a_release() {
     let first = cluster.found().await;
     let joined = Joined::online(&cluster, &first, 1, DESTINATION).await;
     let answer = joined.call(1, ServerRequest::Release { version: version(FORMER) }).await;
-    let has_remedy = |detail: &str| detail.ends_with("Install the version by hand");
+    let has_remedy = |detail: &str| detail.ends_with("by hand, with `bursar select-version`");
     assert!(matches!(&answer, ServerResponse::Unavailable { detail } if has_remedy(detail)), "{answer:?}");
     first.stop().await;
 }

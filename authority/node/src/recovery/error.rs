@@ -22,6 +22,13 @@ pub enum RecoveryError {
     Addresses(#[from] ConfigFault),
     #[error("cannot restore {}: {source}", file.display())]
     Backup { file: PathBuf, source: ReadError },
+    /// The storage servers run the version of the backup, and must not be newer than the authority.
+    #[error(
+        "cannot restore {}: version {written_by} has written it, but this is version {running}. Restore it with the program of \
+         version {written_by} or later, and then run `select-version` with that program",
+        file.display()
+    )]
+    NewerBackup { file: PathBuf, written_by: String, running: String },
     #[error("{} has no authority node. Check --dir, or restore a backup if the data of all nodes is lost", .0.display())]
     NoNode(PathBuf),
     #[error("{} is locked by {}: stop the node, then run the command again", lock.display(),
@@ -89,6 +96,7 @@ impl RecoveryError {
             | Self::LevelTooLow(_) => 5,
             Self::File(_)
             | Self::Backup { .. }
+            | Self::NewerBackup { .. }
             | Self::NoNode(_)
             | Self::NodeRuns { .. }
             | Self::Directory(_)

@@ -6,7 +6,7 @@ use std::{
 };
 
 use bursar_backup::{BackupReader, Contents, Header, SecretKeys};
-use bursar_domain::{AuthorityNodeId, Revision, cluster};
+use bursar_domain::{AuthorityNodeId, Revision, Version, cluster};
 use bursar_fleet::IssueError;
 use bursar_host::World;
 use bursar_net::{Files, Member, NodeKey};
@@ -54,6 +54,10 @@ pub async fn restore(world: &World, restoring: Restoring<'_>) -> Result<Restored
     let unusable = |source| RecoveryError::Backup { file: backup.to_owned(), source };
     let file = BufReader::with_capacity(READ_BYTES, FileReader { files: &*world.files, path: backup, offset: 0 });
     let mut reader = BackupReader::open(file, keys, world.program.supported).map_err(unusable)?;
+    let (written_by, running) = (reader.header().version.clone(), world.program.version.clone());
+    if Version::of_program(&written_by) > Version::of_program(&running) {
+        return Err(RecoveryError::NewerBackup { file: backup.to_owned(), written_by, running });
+    }
 
     let directory = DataDirectory::create(world, root)?;
     directory.begin_restore()?;

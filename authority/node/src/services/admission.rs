@@ -13,6 +13,7 @@ use bursar_net::{
     Address, AddressError, CertificateError, CertificateRequest, FrameReader, FrameWriter, Hello, Lane, LaneHandler, Member,
     SealError, SubjectName,
 };
+use bursar_protocol::all_cluster_keys_at;
 use bursar_raft::{Consistency, Node, ReadError, SubmitError, net_store};
 use serde::{Deserialize, Serialize};
 use tokio::time::{Instant, timeout};
@@ -194,12 +195,13 @@ impl JoinHandler {
         // The node adds its other hosts with its first renewal.
         let names = [api_address.host(), "localhost"].map(SubjectName::from_host).to_vec();
         let files = self.issuer.certify(state, Member::authority(node.0), names, request)?;
+        let keys = all_cluster_keys_at(&self.issuer.cluster_key, state).map_err(|_| Refusal::Unseal(SealError::Refused))?;
         Ok(Welcome {
             cluster: cluster.id,
             node,
             certificate: files.certificate,
             ca_certificate: files.ca_certificate,
-            cluster_key: self.issuer.cluster_key.as_bytes().to_vec(),
+            cluster_key: keys.all_bytes().to_vec(),
             members: Members::beside(node, state),
         })
     }

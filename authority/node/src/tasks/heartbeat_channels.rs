@@ -7,6 +7,7 @@ use std::{collections::BTreeMap, convert::Infallible, sync::Arc, time::Duration}
 use bursar_domain::ChannelId;
 use bursar_net::TaskSet;
 use bursar_notify::render::Renderer;
+use bursar_protocol::cluster_key_at;
 use tokio::time::{Instant, sleep};
 use tracing::warn;
 
@@ -35,10 +36,11 @@ async fn lead(Notifier { node, sender, cluster_key }: &Notifier) -> Infallible {
             }
             called_at.insert(channel.id, Instant::now());
             let key = format!("heartbeat-{}-{}", channel.id.0, node.time().clock.0);
-            let (message, sender, id) =
-                (Renderer { state: &state, channel, cluster_key }.heartbeat(&key), Arc::clone(sender), channel.id);
+            let renderer = Renderer { state: &state, channel, cluster_key: &cluster_key_at(cluster_key, &state) };
+            let (message, options) = (renderer.heartbeat(&key), renderer.options(node.id()));
+            let (sender, id) = (Arc::clone(sender), channel.id);
             calls.spawn(async move {
-                if let Err(error) = async { sender.send(&message?).await }.await {
+                if let Err(error) = async { sender.attempt(&message?, &options?).await.outcome }.await {
                     warn!(channel = id.0, %error, "heartbeat not delivered");
                 }
             });

@@ -3,12 +3,13 @@
 use std::{collections::BTreeSet, convert::Infallible, sync::Arc, time::Duration};
 
 use bursar_domain::{
-    Actor, ChannelId, Duty, ObjectRef, RequestId, State,
-    notification::{AttemptResult, Command},
+    Actor, ChannelId, Duty, Level, ObjectRef, RequestId, State,
+    notification::{AttemptDetails, AttemptResult, Command},
     plan::notification as plan,
 };
 use bursar_net::{ClusterKey, TaskSet};
-use bursar_notify::{SendError, Sender, render::Renderer};
+use bursar_notify::{Sender, render::Renderer};
+use bursar_protocol::cluster_key_at;
 use bursar_raft::{Consistency, Node, Proposed, internal_submission};
 use tokio::time::{Instant, sleep};
 use tracing::{info, warn};
@@ -54,29 +55,32 @@ impl Notifier {
     /// Sends the messages of a channel until none is due.
     async fn drain(self, id: ChannelId) -> ChannelId {
         while let Some(state) = self.confirmed_state().await {
-            let due = plan::sendable(&state, self.node.time().ledger).find(|(channel, _)| channel.id == id);
+            let now = self.node.time().ledger;
+            let due = plan::sendable(&state, now).find(|(channel, _)| channel.id == id);
             let Some((channel, notification)) = due.map(|(channel, row)| (Arc::clone(channel), Arc::clone(row))) else { break };
-            let message =
-                Renderer { state: &state, channel: &channel, cluster_key: &self.cluster_key }.notification(&notification);
+            let recipients: Vec<_> = notification.due_recipients(&channel, now).cloned().collect();
+            let cluster_key = cluster_key_at(&self.cluster_key, &state);
+            let renderer = Renderer { state: &state, channel: &channel, cluster_key: &cluster_key };
+            let rendered = renderer.notification_to(&notification, &recipients);
+            let rendered = rendered.and_then(|message| Ok((message, renderer.options(self.node.id())?)));
+            let has_details = state.level() >= Level::SIXTH;
             // An attempt can take long, and would keep an old version of the state in memory.
             drop(state);
-            let outcome = match message {
-                Ok(message) => self.sender.send(&message).await,
-                Err(error) => Err(error),
+            let attempt = match rendered {
+                Ok((message, options)) => self.sender.attempt(&message, &options).await,
+                Err(error) => error.into(),
             };
             bursar_net::point!("notification.sent");
-            let (result, answer) = match outcome {
-                Ok(answer) => (AttemptResult::Delivered, answer),
-                Err(SendError::Retry(answer)) => (AttemptResult::Failed, answer),
-                Err(SendError::Refused(answer)) => (AttemptResult::Refused, answer),
-            };
+            let (result, answer) = attempt.result();
             if result == AttemptResult::Delivered {
                 info!(channel = id.0, notification = notification.id.0, %answer, "notification delivered");
             } else {
                 warn!(channel = id.0, notification = notification.id.0, ?result, %answer, "notification not delivered");
             }
+            let details = if has_details { attempt.details.clone() } else { AttemptDetails::default() };
+            let record = notification.record_attempt_with(result, answer, details);
             // Only the record is retried: without it, the message would be sent again.
-            while !self.submit(notification.id.into(), notification.record_attempt(result, &answer)).await {
+            while !self.submit(notification.id.into(), record.clone()).await {
                 sleep(CHECK_INTERVAL).await;
             }
         }

@@ -20,6 +20,7 @@ use bursar_domain::{
 use bursar_fleet::report_corruption;
 use bursar_host::World;
 use bursar_net::{ClusterKey, FileError, Files, JobLost, find_unmounted};
+use bursar_protocol::{MissingKey, all_cluster_keys_at};
 use bursar_raft::{Node, Proposed, internal_submission};
 use tokio::time::{Instant, sleep};
 use tracing::{info, warn};
@@ -67,6 +68,8 @@ enum BackupError {
     Verification(#[from] ReadError),
     #[error(transparent)]
     Lost(#[from] JobLost),
+    #[error(transparent)]
+    Key(#[from] MissingKey),
 }
 
 impl<'w> ScheduledBackups<'w> {
@@ -145,7 +148,7 @@ impl<'w> ScheduledBackups<'w> {
         // Nodes may share the directory, and a write of an earlier attempt may still hang.
         let partial_prefix = format!(".bursar-{}-{}-", header.cluster, self.node.id().0);
         let partial = directory.join(format!("{partial_prefix}{}.partial", header.taken_at.0));
-        let writer = BackupWriter::new(&header, source, self.cluster_key, &recipients);
+        let writer = BackupWriter::new(&header, source, &all_cluster_keys_at(self.cluster_key, state)?, &recipients);
         if let Err(error) = self.write(writer, &directory, partial.clone(), verifier).await {
             // It only takes up space, which may be the cause.
             let _ = self.on_disk(&directory, move |files| files.remove(&partial)).await;

@@ -5,12 +5,13 @@ use std::{convert::Infallible, future::pending, sync::Arc, time::Duration};
 use async_trait::async_trait;
 use bursar_artifacts::{Artifact, StoreError, TransferError};
 use bursar_domain::{
-    Actor, State, Submission, UpgradeId, Version,
+    Actor, Level, State, Submission, UpgradeId, Version, cluster,
     server::ProgramFacts,
     upgrade::{self, Machine, Report},
+    would_change,
 };
-use bursar_fleet::{assignment, missing_release, report_corruption, signed_release};
-use bursar_installer::{Coordinator, MachineUpgrade, Programs};
+use bursar_fleet::{assignment, missing_release, report_corruption, signed_release, submit_certificate_command};
+use bursar_installer::{Coordinator, INSTALLED_CHECK_INTERVAL, MachineUpgrade, Programs};
 use bursar_protocol::{Assignment, SignedRelease};
 use bursar_raft::{Consistency, Node, internal_submission};
 use tokio::time::{Instant, sleep};
@@ -59,6 +60,22 @@ pub(crate) async fn confirm_program(node: &Node, programs: &dyn Programs, probat
         break;
     }
     pending().await
+}
+
+/// Reports the version of the installed program, so that the status shows a newer one.
+pub(crate) async fn report_installed(node: &Node, programs: &dyn Programs) -> Infallible {
+    let (actor, machine) = (Actor::AuthorityNode(node.id()), Machine::AuthorityNode(node.id()));
+    loop {
+        sleep(INSTALLED_CHECK_INTERVAL).await;
+        let Some(version) = programs.installed_version().await else { continue };
+        let (state, command) = (node.latest(), cluster::Command::ReportInstalled { machine, version });
+        if state.level() >= Level::SIXTH
+            && would_change(&state, actor, &command.clone().into())
+            && let Err(error) = submit_certificate_command(node, actor, &state, command).await
+        {
+            debug!(%error, "cannot report the installed version, retrying");
+        }
+    }
 }
 
 /// The ledger, as the upgrade of this node uses it.

@@ -8,8 +8,8 @@ use std::{
 };
 
 use bursar_wire::{
-    Secret,
-    channels::{Channel, ChannelValues, MailSecurity},
+    Password, Secret,
+    channels::{Channel, ChannelValues, MailSecurity, WebhookFormat},
     durations,
     roles::Role,
     text,
@@ -32,6 +32,7 @@ const EXAMPLES: &str = "Examples:\n  \
     bursar channel add mail --host smtp.example.com --user bursar --password-file smtp.password \\\n    \
     --from bursar@example.com --to ops@example.com --role \"Site operator\"\n  \
     bursar channel add pager --webhook-url https://pager.example.com/bursar --secret-file pager.secret\n  \
+    bursar channel add chat --format slack --webhook-url-file slack.url\n  \
     bursar channel add watchdog --webhook-url https://watchdog.example.com/ping/bursar --heartbeat 1m";
 
 /// Commands for channels.
@@ -58,8 +59,8 @@ pub enum ChannelCommand {
         options: ChangeOptions,
     },
     /// Change a channel, and retry its pending messages at once
-    #[command(after_help = "--to and --role replace their whole list; an empty text clears it. The password or secret must be \
-                            given again when the server, the user or the encryption changes.")]
+    #[command(after_help = "--to and --role replace their whole list; an empty text clears it. The password and all secrets \
+                            must be given again when the server, the proxy, the user or the encryption changes.")]
     Edit {
         /// ID or name of the channel
         channel: String,
@@ -99,6 +100,18 @@ pub struct ChannelOptions {
     /// Password file for the mail server, readable only by its owner
     #[arg(long, value_name = "FILE")]
     password_file: Option<PathBuf>,
+    /// URL that issues OAuth access tokens for the mail server; an empty text removes the OAuth client
+    #[arg(long, value_name = "URL")]
+    oauth_token_url: Option<String>,
+    /// ID of the OAuth client
+    #[arg(long, value_name = "ID")]
+    oauth_client_id: Option<String>,
+    /// File with the secret of the OAuth client, readable only by its owner
+    #[arg(long, value_name = "FILE", conflicts_with = "password_file")]
+    oauth_secret_file: Option<PathBuf>,
+    /// Scope of the access tokens [default: that of Microsoft 365]
+    #[arg(long, value_name = "SCOPE")]
+    oauth_scope: Option<String>,
     /// Address of the sender
     #[arg(long, value_name = "ADDRESS")]
     from: Option<String>,
@@ -117,7 +130,25 @@ pub struct ChannelOptions {
     /// File with the secret that signs the requests to the webhook, readable only by its owner
     #[arg(long, value_name = "FILE")]
     secret_file: Option<PathBuf>,
-    /// Certificate authority of the mail server or webhook, a PEM file [default: only those of the system]
+    /// Format of the webhook's requests: standard, slack, teams, pagerduty, alertmanager or ntfy [default: standard]
+    #[arg(long, value_parser = parse_format, conflicts_with = "host")]
+    format: Option<WebhookFormat>,
+    /// File with the integration key for the format pagerduty, readable only by its owner
+    #[arg(long, value_name = "FILE")]
+    routing_key_file: Option<PathBuf>,
+    /// File with the Authorization header of the webhook, as in "Bearer TOKEN"; readable only by its owner
+    #[arg(long, value_name = "FILE")]
+    authorization_file: Option<PathBuf>,
+    /// Send no Authorization header
+    #[arg(long, conflicts_with = "authorization_file")]
+    no_authorization: bool,
+    /// HTTP proxy for the webhook or the OAuth token URL; an empty text removes it
+    #[arg(long, value_name = "URL")]
+    proxy: Option<String>,
+    /// File with the URL of the proxy, for a URL that contains a password; readable only by its owner
+    #[arg(long, value_name = "FILE", conflicts_with = "proxy")]
+    proxy_file: Option<PathBuf>,
+    /// Certificate of the mail server or webhook, or of its authority, a PEM file [default: only the system's authorities]
     #[arg(long, value_name = "FILE")]
     server_ca_file: Option<PathBuf>,
     /// Trust only the certificate authorities of the system
@@ -134,6 +165,11 @@ pub struct ChannelOptions {
 fn parse_security(text: &str) -> Result<MailSecurity, &'static str> {
     let mut all = [MailSecurity::Starttls, MailSecurity::Tls, MailSecurity::None].into_iter();
     all.find(|security| security.as_str().eq_ignore_ascii_case(text)).ok_or("must be starttls, tls or none")
+}
+
+fn parse_format(text: &str) -> Result<WebhookFormat, String> {
+    let found = WebhookFormat::ALL.into_iter().find(|format| format.as_str().eq_ignore_ascii_case(text));
+    found.ok_or_else(|| format!("must be one of {}", WebhookFormat::NAMES.join(", ")))
 }
 
 impl ChannelCommand {
@@ -174,6 +210,10 @@ impl ChannelOptions {
         let addresses = self.to.iter().filter(|address| !address.trim().is_empty()).cloned().collect();
         let url_in_file = self.webhook_url_file.as_deref().map(read_secret).transpose()?;
         let certificates = self.server_ca_file.as_deref().map(read_certificates).transpose()?;
+        let client_secret = self.oauth_secret_file.as_deref().map(read_secret).transpose()?;
+        let password = self.password_file.as_deref().map(read_password).transpose()?;
+        let authorization = self.authorization_file.as_deref().map(read_authorization).transpose()?;
+        let proxy_in_file = self.proxy_file.as_deref().map(read_secret).transpose()?;
         Ok(ChannelValues {
             name,
             enabled: self.enabled,
@@ -181,7 +221,7 @@ impl ChannelOptions {
             port: self.port,
             security: self.security,
             user: self.mail_user,
-            password: self.password_file.as_deref().map(read_password).transpose()?,
+            password: password.or(client_secret.map(|secret| Password::new(secret.expose()))),
             from: self.from,
             roles: (!self.role.is_empty()).then_some(roles),
             addresses: (!self.to.is_empty()).then_some(addresses),
@@ -189,14 +229,30 @@ impl ChannelOptions {
             secret: self.secret_file.as_deref().map(read_signing_secret).transpose()?,
             ca_certificate: certificates.or(self.no_server_ca.then(String::new)),
             heartbeat_seconds: self.heartbeat.map(|seconds| u32::try_from(seconds).unwrap_or(u32::MAX)),
+            format: self.format,
+            routing_key: self.routing_key_file.as_deref().map(read_secret).transpose()?,
+            authorization: authorization.or(self.no_authorization.then(|| Password::new(""))),
+            proxy: self.proxy.map(Secret::new).or(proxy_in_file),
+            oauth_token_url: self.oauth_token_url,
+            oauth_client_id: self.oauth_client_id,
+            oauth_scope: self.oauth_scope,
         })
     }
 }
 
 fn missing_option(new: &ChannelValues) -> Option<&'static str> {
+    let format = new.format.unwrap_or(WebhookFormat::Standard);
     match (&new.host, &new.url) {
         (None, None) => Some("Set --host for a mail server, or --webhook-url for a webhook."),
-        (None, Some(_)) if new.secret.is_none() && new.heartbeat_seconds.is_none() => Some("A webhook needs --secret-file."),
+        (None, Some(_)) if format == WebhookFormat::Standard && new.secret.is_none() && new.heartbeat_seconds.is_none() => {
+            Some("A webhook needs --secret-file, or --format with the service that receives it.")
+        }
+        (None, Some(_)) if format == WebhookFormat::Pagerduty && new.routing_key.is_none() => {
+            Some("--format pagerduty needs --routing-key-file.")
+        }
+        (Some(_), _) if new.oauth_token_url.is_some() && (new.user.is_none() || new.password.is_none()) => {
+            Some("--oauth-token-url needs --user with the address of the mailbox, and --oauth-secret-file.")
+        }
         (Some(_), _) if new.from.is_none() => Some("A mail server needs --from."),
         (Some(_), _) if new.user.is_some() && new.password.is_none() => Some("--user needs --password-file."),
         _ => None,
@@ -210,6 +266,13 @@ fn read_signing_secret(path: &Path) -> Result<Secret, Failure> {
         return Err(Failure::usage(format!("The secret in {} must not contain spaces.", path.display()), Next::Help));
     }
     Ok(secret)
+}
+
+fn read_authorization(path: &Path) -> Result<Password, Failure> {
+    match read_private_text(path)?.trim() {
+        "" => Err(Failure::usage(format!("{} is empty; it must contain the value of the header.", path.display()), Next::Help)),
+        value => Ok(Password::new(&value.replace(['\r', '\n'], " "))),
+    }
 }
 
 fn read_certificates(path: &Path) -> Result<String, Failure> {
@@ -226,6 +289,10 @@ fn server(channel: &Channel) -> String {
         Some(mail) => format!("{}:{}", mail.host, mail.port),
         None => or_dash(channel.webhook_origin.as_ref()),
     }
+}
+
+fn deferrals(channel: &Channel) -> impl Iterator<Item = String> {
+    channel.deferred.iter().map(|deferred| format!("{}: {}", deferred.address, deferred.failure.answer))
 }
 
 const fn kind(channel: &Channel) -> &'static str {
@@ -266,7 +333,7 @@ impl ApiObject for Channel {
             server(self),
             on_or_off(self.enabled).into(),
             self.pending.to_string(),
-            or_dash(self.failure.as_ref().map(|failure| &failure.answer)),
+            or_dash(self.failure.as_ref().map(|failure| failure.answer.clone()).or_else(|| deferrals(self).next())),
         ]
     }
 
@@ -285,6 +352,11 @@ impl ApiObject for Channel {
             ]);
         }
         details.extend(self.heartbeat_seconds.map(|seconds| ("interval", format!("{seconds} s"))));
+        details
+            .extend(self.oauth.as_ref().map(|client| ("OAuth client", format!("{} at {}", client.client_id, client.token_url))));
+        details.extend(self.format.map(|format| ("format", format.as_str().to_owned())));
+        details.extend(self.has_authorization.then(|| ("Authorization header", "set".to_owned())));
+        details.extend(self.proxy_origin.clone().map(|origin| ("proxy", origin)));
         let trusted = if self.ca_certificate.is_some() { "those of the system, and its own" } else { "those of the system" };
         details.extend([
             ("certificate authorities", trusted.to_owned()),
@@ -298,6 +370,7 @@ impl ApiObject for Channel {
                 ("next attempt", failure.retry_at.clone()),
             ]);
         }
+        details.extend(deferrals(self).map(|deferral| ("deferred", deferral)));
         details.extend([("created", stamped(&self.created)), ("changed", stamped(&self.changed)), ("etag", self.etag.clone())]);
         details
     }

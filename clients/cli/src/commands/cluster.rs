@@ -285,7 +285,7 @@ impl ApiObject for Member {
             ("role", or_dash(self.role.map(|role| role.as_str()))),
             ("intent", self.intent.described(self.non_voting).into()),
             ("operation", or_dash(self.operation)),
-            ("version", self.version.clone()),
+            ("version", super::running_and_installed(&self.version, self.installed_version.as_deref())),
             ("supported level", self.supported_level.to_string()),
             ("site", or_dash(self.site)),
             ("api address", self.api_address.clone()),

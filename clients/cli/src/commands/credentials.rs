@@ -92,7 +92,7 @@ pub struct CredentialOptions {
     #[arg(long, value_parser = access_parser(), ignore_case = true)]
     access: Option<CredentialAccess>,
     /// Directory for the new files restic.env and ca.crt; it is created if necessary
-    #[arg(long, value_name = "DIRECTORY", required_unless_present = "dry_run")]
+    #[arg(long, value_name = "DIRECTORY", required_unless_present = "dry_run", value_parser = crate::out_file::parse_directory)]
     out: Option<PathBuf>,
     #[command(flatten)]
     change: ChangeOptions,

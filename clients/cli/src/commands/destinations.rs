@@ -18,6 +18,7 @@ use crate::{
     object::ApiObject,
     options::{ChangeOptions, ConfirmedOptions, EditOptions, ListOptions, VersionOptions},
     session::Session,
+    window::TypedWindow,
 };
 use archive_policy::ArchivePolicyCommand;
 use balance::Balance;
@@ -93,9 +94,9 @@ pub struct DestinationSettings {
     /// Allowed difference in usage between store points before archives move, in percent of their size
     #[arg(long, value_name = "PERCENT", value_parser = parse_percentage, allow_negative_numbers = true)]
     allowed_variance: Option<u8>,
-    /// Daily time window for moving archives, in UTC: HH:MM-HH:MM, or always
-    #[arg(long, value_name = "SPAN", value_parser = parse_window)]
-    window: Option<Times>,
+    /// Daily time window for moving archives, as in 22:00-06:00 (UTC) or "9-17 Europe/Berlin", or always
+    #[arg(long, value_name = "SPAN", value_parser = TypedWindow::parse)]
+    window: Option<TypedWindow>,
     /// Rate limit for all archive moves together per second, for instance 50MB, or unlimited; a number without a unit means bytes
     #[arg(long, value_name = "SIZE", value_parser = parse_rate)]
     rate: Option<SizeLimit>,
@@ -109,10 +110,6 @@ pub struct DestinationSettings {
     #[arg(long, value_name = "PERCENT", value_parser = parse_critical, allow_negative_numbers = true)]
     free_space_critical: Option<u8>,
 }
-
-/// When archives may move. `None` means always.
-#[derive(Clone, Debug, PartialEq, Eq)]
-struct Times(Option<Window>);
 
 fn parse_percentage(text: &str) -> Result<u8, String> {
     parse_in_range(1, 100, text)
@@ -128,10 +125,6 @@ fn parse_critical(text: &str) -> Result<u8, String> {
 
 fn parse_concurrency(text: &str) -> Result<u16, String> {
     parse_in_range(1, 64, text)
-}
-
-fn parse_window(text: &str) -> Result<Times, String> {
-    Ok(Times(if text == Window::ALWAYS { None } else { Some(text.parse::<Window>()?) }))
 }
 
 /// Parses a size per second. The suffix `/s` is optional.
@@ -166,7 +159,7 @@ impl DestinationSettings {
         EditBalancing {
             enabled: self.balancing,
             allowed_variance_percent: self.allowed_variance,
-            window: self.window.clone().map(|Times(window)| window),
+            window: self.window.clone().map(|typed| Some(typed.in_utc).filter(|window| window.to_string() != Window::ALWAYS)),
             rate_bytes_per_second: self.rate.map(|SizeLimit(rate)| rate),
             concurrency: self.concurrency,
         }

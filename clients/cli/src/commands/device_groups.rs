@@ -10,7 +10,6 @@ use bursar_net::{Entropy, SystemEntropy};
 use bursar_wire::{
     Secret,
     client::NodeUrl,
-    destinations::Window,
     device_groups::{
         CreateDeviceGroup, DeviceGroup, EditDeviceGroup, EditUpgradeRules, GroupUpgrade, SetEnrollmentKey, UpgradeDevices,
     },
@@ -30,6 +29,7 @@ use crate::{
     output::or_dash,
     secret_output::SecretOutput,
     session::Session,
+    window::TypedWindow,
 };
 use backup_policy::BackupPolicyCommand;
 
@@ -135,9 +135,9 @@ pub struct UpgradeRuleOptions {
     /// never pauses [default: 5]
     #[arg(long, value_name = "PERCENT", value_parser = parse_percentage, allow_negative_numbers = true)]
     failure_limit: Option<u8>,
-    /// Daily time window in which devices begin to upgrade, in UTC: HH:MM-HH:MM, or always [default: always]
-    #[arg(long, value_name = "SPAN")]
-    window: Option<Window>,
+    /// Daily time window in which devices begin to upgrade, as in 22:00-06:00 (UTC) or "9-17 Europe/Berlin", or always [default: always]
+    #[arg(long, value_name = "SPAN", value_parser = TypedWindow::parse)]
+    window: Option<TypedWindow>,
 }
 
 fn parse_parallel(text: &str) -> Result<u32, String> {
@@ -156,7 +156,7 @@ impl UpgradeRuleOptions {
             wave_seconds: self.wave_duration,
             parallel: self.parallel,
             failure_percent: self.failure_limit,
-            window: self.window,
+            window: self.window.map(|typed| typed.in_utc),
         }
     }
 }

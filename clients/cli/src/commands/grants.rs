@@ -36,7 +36,7 @@ impl<'t> TypedGrant<'t> {
     }
 
     /// Finds the role and the scope.
-    async fn resolve(&self, session: &Session<'_>) -> Result<GrantRequest, Failure> {
+    async fn resolve(&self, session: &mut Session<'_>) -> Result<GrantRequest, Failure> {
         let role = match session.find::<Role>(self.role).await {
             Err(failure) if failure.exit == Exit::NotFound && self.role.contains('@') => {
                 return Err(failure.with_hint(self.correction(session).await.unwrap_or_else(|| FORMS.to_owned())));
@@ -48,6 +48,10 @@ impl<'t> TypedGrant<'t> {
             None => {}
             Some(("site", name)) => site = Some(session.find::<Site>(name).await?.id),
             Some((_, name)) => destination = Some(session.find::<Destination>(name).await?.id),
+        }
+        if self.scope.is_none() && !role.full_control.is_empty() && role.permissions != ["*"] {
+            let permissions = role.full_control.join(", ");
+            session.console.eprintln(&format!("warning: {} amounts to full control, by {permissions}", role.described()))?;
         }
         Ok(GrantRequest { role: role.id, site, destination })
     }
@@ -87,7 +91,7 @@ pub(crate) fn refers_to(reference: &str, object: &NamedObject) -> bool {
 }
 
 /// Finds the objects of new grants.
-pub(crate) async fn resolve(session: &Session<'_>, typed: &[String]) -> Result<Vec<GrantRequest>, Failure> {
+pub(crate) async fn resolve(session: &mut Session<'_>, typed: &[String]) -> Result<Vec<GrantRequest>, Failure> {
     let mut grants = Vec::new();
     for text in typed {
         grants.push(TypedGrant::parse(text).resolve(session).await?);
@@ -97,7 +101,7 @@ pub(crate) async fn resolve(session: &Session<'_>, typed: &[String]) -> Result<V
 
 /// The grants of a user after some were revoked and others added.
 pub(crate) async fn changed(
-    session: &Session<'_>,
+    session: &mut Session<'_>,
     user: &User,
     revoked: &[String],
     added: &[String],

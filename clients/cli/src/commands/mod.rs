@@ -243,6 +243,11 @@ pub(crate) const fn yes_or_no(value: bool) -> &'static str {
     if value { "yes" } else { "no" }
 }
 
+/// The version of a machine, with that of a newer installed program.
+pub(crate) fn running_and_installed(running: &str, installed: Option<&str>) -> String {
+    installed.map_or_else(|| running.to_owned(), |installed| format!("{running} ({installed} is installed, but does not run)"))
+}
+
 /// Formats when, by whom and at which revision an object was changed.
 pub(crate) fn stamped(stamp: &Stamp) -> String {
     format!("{} by {}, at {}", stamp.at, stamp.by, stamp.revision)

@@ -78,6 +78,15 @@ fn lines(alerts: &[NotifiedAlert], total: u64) -> String {
     or_dash((total > 0).then(|| lines.join("\n")))
 }
 
+fn recipients(message: &Notification) -> String {
+    let lines = message.deliveries.iter().map(|delivery| {
+        let reason = delivery.answer.as_ref().map(|answer| format!(" ({answer})")).unwrap_or_default();
+        format!("{}: {}{reason}", delivery.address, delivery.status.as_str())
+    });
+    let text = if message.deliveries.is_empty() { message.recipients.join(", ") } else { lines.collect::<Vec<_>>().join("\n") };
+    or_dash((!text.is_empty()).then_some(text))
+}
+
 impl ApiObject for Notification {
     const NOUN: &'static str = "notification";
     const PATH: &'static str = "notifications/messages";
@@ -121,7 +130,7 @@ impl ApiObject for Notification {
         vec![
             ("id", self.id.to_string()),
             ("channel", self.channel.to_string()),
-            ("recipients", or_dash((!self.recipients.is_empty()).then(|| self.recipients.join(", ")))),
+            ("recipients", recipients(self)),
             ("topic", self.topic.clone()),
             ("alert", lines(std::slice::from_ref(&self.alert), 1)),
             ("covers", lines(&self.covered, self.covered_total)),

@@ -18,7 +18,10 @@ mod upload;
 mod verify;
 mod withdraw;
 
-use bursar_wire::releases::Release;
+use bursar_wire::{
+    page::Page,
+    releases::{Release, StoredFile},
+};
 use clap::Subcommand;
 
 use super::stamped;
@@ -26,6 +29,7 @@ use crate::{
     failure::Failure,
     fields::{Fields, list_help},
     object::ApiObject,
+    options::Format,
     options::ListOptions,
     output::or_dash,
     session::Session,
@@ -64,7 +68,7 @@ pub enum ReleaseCommand {
 impl ReleaseCommand {
     pub(crate) async fn run(self, session: &mut Session<'_>) -> Result<(), Failure> {
         match self {
-            Self::List(options) => session.show_list::<Release>(&options).await.map(drop),
+            Self::List(options) => list(session, &options).await,
             Self::Show(show) => show.show_release(session).await,
             Self::Add(add) => add.run(session).await,
             Self::Withdraw(withdraw) => withdraw.run(session).await,
@@ -73,6 +77,34 @@ impl ReleaseCommand {
         }
     }
 }
+
+/// The ledger lists the files of a release, but they are stored apart from it: a restore loses them.
+async fn list(session: &mut Session<'_>, options: &ListOptions) -> Result<(), Failure> {
+    let (releases, has_more) = session.list::<Release>(options).await?;
+    let (mut rows, mut incomplete) = (Vec::new(), Vec::new());
+    for release in &releases {
+        let mut row = release.row();
+        if session.format == Format::Table && release.withdrawn.is_none() {
+            let stored = session.read::<Page<StoredFile>>(&format!("{}/{}/files", Release::PATH, release.id)).await;
+            let complete = stored.map(|stored| stored.items.iter().filter(|file| file.stored_bytes == file.bytes).count());
+            if let Some(complete) = complete.ok().filter(|complete| *complete < release.files.len()) {
+                row[FILES_COLUMN] = format!("{complete} of {}", release.files.len());
+                incomplete.push(release.version.as_str());
+            }
+        }
+        rows.push(row);
+    }
+    session.show_table(&releases, Release::HEADING, rows, Release::OPTIONAL_COLUMNS)?;
+    if !incomplete.is_empty() {
+        let versions = incomplete.join(", ");
+        session
+            .console
+            .eprintln(&format!("this node lacks files of {versions}; upload them with: bursar release add MANIFEST"))?;
+    }
+    session.show_list_end(releases.len(), has_more, options)
+}
+
+const FILES_COLUMN: usize = 5;
 
 impl ApiObject for Release {
     const NOUN: &'static str = "release";

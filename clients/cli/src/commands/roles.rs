@@ -113,8 +113,12 @@ impl PermissionOptions {
     }
 
     /// Like `applied_to`, without the permissions of a split group that the cluster does not know at its feature level.
-    async fn to_request(&self, session: &Session<'_>, role: &Role) -> Result<Option<Vec<String>>, Failure> {
+    async fn to_request(&self, session: &mut Session<'_>, role: &Role) -> Result<Option<Vec<String>>, Failure> {
         let Some(mut names) = self.applied_to(role)? else { return Ok(None) };
+        let included = names.iter().flat_map(|name| permission::within(name));
+        for (permission, reason) in included.filter_map(|permission| Some((permission, permission.full_control()?))) {
+            session.console.eprintln(&format!("warning: {permission} amounts to full control: {reason}"))?;
+        }
         let level_of =
             |name: &str| permission::named(name).filter(|_| !self.allow.iter().any(|given| given == name)).map(Permission::level);
         if names.iter().any(|name| level_of(name) > Some(Level::FIRST)) {
@@ -155,7 +159,7 @@ impl RoleCommand {
             Self::Remove { role, options } => session.remove::<Role>(&role, "Remove", "bursar role remove", &options).await,
             Self::Permissions => {
                 let Permissions { items } = session.read("permissions").await?;
-                let rows = items.iter().map(|permission| vec![permission.name.clone(), permission.description.clone()]);
+                let rows = items.iter().map(|permission| vec![permission.name.clone(), permission.explanation()]);
                 session.show_table(&items, &["name", "description"], rows, &[])
             }
         }
@@ -167,7 +171,7 @@ impl ApiObject for Role {
     const PATH: &'static str = "roles";
     const LIST: &'static str = "bursar role list";
     const SHOW: Option<&'static str> = Some("bursar role show");
-    const HEADING: &'static [&'static str] = &["id", "name", "built in", "description"];
+    const HEADING: &'static [&'static str] = &["id", "name", "built in", "full control", "description"];
     const NAME_FIELD: Option<&'static str> = Some("name");
     const FIELDS: &'static [Fields] = &[Fields::ID, Fields::NAME];
     const ARGUMENTS: &'static [&'static str] = &["role", "copy_of", "grants", "revoke"];
@@ -186,7 +190,13 @@ impl ApiObject for Role {
     }
 
     fn row(&self) -> Vec<String> {
-        vec![self.id.to_string(), self.name.clone(), yes_or_no(self.built_in).to_owned(), self.description.clone()]
+        vec![
+            self.id.to_string(),
+            self.name.clone(),
+            yes_or_no(self.built_in).to_owned(),
+            yes_or_no(!self.full_control.is_empty()).to_owned(),
+            self.description.clone(),
+        ]
     }
 
     fn details(&self) -> Vec<(&'static str, String)> {
@@ -196,6 +206,10 @@ impl ApiObject for Role {
             ("description", self.description.clone()),
             ("built in", yes_or_no(self.built_in).to_owned()),
             ("permissions", self.permissions.join(", ")),
+            (
+                "full control",
+                if self.full_control.is_empty() { "no".into() } else { format!("by {}", self.full_control.join(", ")) },
+            ),
             ("created", stamped(&self.created)),
             ("changed", stamped(&self.changed)),
             ("etag", self.etag.clone()),

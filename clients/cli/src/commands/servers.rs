@@ -334,7 +334,7 @@ impl ApiObject for Server {
             ("primary address", self.primary_address.clone()),
             ("secondary address", or_dash(self.secondary_address.as_ref())),
             ("device address", or_dash(self.device_address.as_ref())),
-            ("version", self.version.clone()),
+            ("version", super::running_and_installed(&self.version, self.installed_version.as_deref())),
             ("platform", self.platform.clone()),
             ("supported level", self.supported_level.to_string()),
             ("guid", self.guid.clone()),

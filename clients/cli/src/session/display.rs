@@ -112,11 +112,16 @@ impl Session<'_> {
                 self.console.eprintln(&reason)?;
             }
         }
-        if has_more {
-            self.console.eprintln(&format!("output truncated at --limit {}, there are more items", items.len()))?;
-        }
-        self.show_version(&options.version)?;
+        self.show_list_end(items.len(), has_more, options)?;
         Ok(items)
+    }
+
+    /// The notes after a list of `count` items.
+    pub fn show_list_end(&mut self, count: usize, has_more: bool, options: &ListOptions) -> Result<(), Failure> {
+        if has_more {
+            self.console.eprintln(&format!("output truncated at --limit {count}, there are more items"))?;
+        }
+        self.show_version(&options.version)
     }
 
     /// Site names by ID, in the same version as a list.

@@ -55,6 +55,10 @@ pub(super) fn render(report: &StatusReport, console: &Console, width: Option<usi
     if let Some(upgrade) = &report.upgrade {
         line("Upgrade", self::upgrade(upgrade));
     }
+    for candidate in &status.candidates {
+        let (version, machines) = (&candidate.version, counted(candidate.machines, "machine"));
+        line("Installed", format!("version {version} on {machines}; it runs after an upgrade: bursar upgrade plan {version}"));
+    }
     if let Some(floor) = &status.floor {
         line("History", format!("begins after {floor}"));
     }

@@ -384,7 +384,7 @@ async fn certificate_of_another_authority_is_reported_as_the_cause() {
     let expected = format!(
         "\
 error: The certificate of the authority node is not signed by the certificate authority in {}.
-  {url}: TLS handshake failed: invalid peer certificate: UnknownIssuer
+  {url}: TLS handshake failed: the server's certificate is not signed by a trusted certificate authority
 hint: Set --ca-file to the certificate authority of this cluster. Every authority node has it as ca.crt in its data directory.
 next: bursar context show
 ",

@@ -833,7 +833,7 @@ async fn alerts_are_exported_to_a_new_file() {
     let result = harness.run(&command).await;
     assert_eq!((result.code, result.err), (0, format!("exported 1 alert to {}\n", file.display())));
     let exported = std::fs::read_to_string(&file).unwrap();
-    assert!(exported.starts_with("id,severity,") && exported.contains("\r\n\"5\",\"critical\","), "{exported}");
+    assert!(exported.starts_with("\u{feff}id,severity,") && exported.contains("\r\n\"5\",\"critical\","), "{exported}");
     assert_eq!(harness.run(&command).await.code, 2, "an existing file is kept");
 }
 

@@ -176,6 +176,16 @@ async fn key_derivation_is_announced() {
 }
 
 #[tokio::test]
+async fn key_with_an_empty_password_signs() {
+    let harness = offline().await;
+    publish(&harness).await;
+    let pair = KeyPair::generate_encrypted_keypair(Some(String::new())).unwrap();
+    let key = harness.secret_file("encrypted.key", &pair.sk.to_box(None).unwrap().into_string());
+    let result = harness.run(&format!("release sign {} --key {key}", harness.path("manifest.json").display())).await;
+    assert_eq!(result.code, 0, "{result:?}");
+}
+
+#[tokio::test]
 async fn program_is_copied_with_another_version() {
     let harness = offline().await;
     // Every program that contains the command has a mark, and so has this test.

@@ -269,14 +269,15 @@ async fn role_is_created_as_a_copy_without_a_permission() {
     let words = ["role", "add", "Berlin operator", "--copy-of", "Site operator", "--deny", "site.remove"];
     let result = harness.run_words(&words).await;
     let expected = "\
-id           7
-name         Berlin operator
-description  Operates the storage.
-built in     no
-permissions  alert, site.add, site.edit, site.read
-created      2031-05-17T08:30:00.000Z by token 1, at 1-5
-changed      2031-05-17T08:30:00.000Z by token 1, at 1-7
-etag         1-7
+id            7
+name          Berlin operator
+description   Operates the storage.
+built in      no
+permissions   alert, site.add, site.edit, site.read
+full control  no
+created       2031-05-17T08:30:00.000Z by token 1, at 1-5
+changed       2031-05-17T08:30:00.000Z by token 1, at 1-7
+etag          1-7
 ";
     assert_eq!((result.code, result.out.as_str(), result.err.as_str()), (0, expected, "created role 7 “Berlin operator”\n"));
     let request = json!({ "name": "Berlin operator", "copy_of": 3, "permissions": permissions });

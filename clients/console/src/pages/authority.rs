@@ -92,6 +92,7 @@ async fn show(context: &Context) -> Result<Page> {
         .fact("Peer address", Cell::code(&member.peer_address))
         .fact("Control address", Cell::code(&member.control_address))
         .fact("Version", &member.version)
+        .fact("Installed, but not running", member.installed_version.as_ref())
         .fact("Supported feature level", member.supported_level.to_string())
         .fact("Data directory ID", Cell::code(&member.store))
         .fact("Added", &member.created);

@@ -3,7 +3,7 @@
 mod dialogs;
 
 use bursar_domain::{Permission, cluster::certificates::Urgency};
-use bursar_wire::certificates::{Certificates, MachineCertificate};
+use bursar_wire::certificates::{Certificates, ClusterKeyStatus, MachineCertificate};
 use maud::html;
 
 use super::authority;
@@ -14,7 +14,7 @@ use crate::{
     routes::{Area, Route},
     view::{self, Cell, Facts, Page, Section, Table, Tone, count, parse_time},
 };
-use dialogs::{RENEW, RETIRE_CA, ROTATE_CA};
+use dialogs::{RENEW, RETIRE_CA, ROTATE_CA, ROTATE_KEY};
 
 const PAGE: &str = "/authority/certificates";
 /// The certificates in the API.
@@ -28,12 +28,24 @@ pub(super) const AREA: Area = Area {
         ("", "cluster certificates list"),
         ("", "cluster certificates ca"),
     ])],
-    actions: &[&RENEW, &ROTATE_CA, &RETIRE_CA],
+    actions: &[&RENEW, &ROTATE_CA, &RETIRE_CA, &ROTATE_KEY],
 };
 
 async fn show(context: &Context) -> Result<Page> {
     let certificates: Certificates = context.read(CERTIFICATES).await?;
-    Ok(Page::new("Certificates").section(ca_section(context, &certificates)).section(machines_section(context, &certificates)))
+    Ok(Page::new("Certificates")
+        .section(ca_section(context, &certificates))
+        .optional_section(certificates.cluster_key.as_ref().map(key_section))
+        .section(machines_section(context, &certificates)))
+}
+
+fn key_section(key: &ClusterKeyStatus) -> Section {
+    let rotation = key.rotating_since.as_deref().map(|since| {
+        let awaited = key.waiting_for.iter().map(|node| Cell::muted("Waiting for").and(node));
+        Cell::status(Tone::Busy, "In progress").and("since").and(Cell::time(since)).line(Cell::lines(awaited))
+    });
+    let facts = Facts::new().fact("Current", format!("Key {}", key.number)).fact("Rotation", rotation);
+    Section::new("cluster-key", "Cluster key").button(ROTATE_KEY.button()).facts(facts)
 }
 
 fn ca_section(context: &Context, certificates: &Certificates) -> Section {

@@ -4,7 +4,7 @@ mod dialogs;
 mod fields;
 
 use bursar_domain::Permission;
-use bursar_wire::channels::{Channel, ChannelFailure, MailChannel, MailSecurity};
+use bursar_wire::channels::{Channel, ChannelFailure, MailChannel, MailSecurity, WebhookFormat};
 
 use super::notifications::outbox;
 use crate::{
@@ -85,6 +85,11 @@ fn facts(channel: &Channel) -> Facts {
         .fact("User name", mail.and_then(|mail| mail.user.as_ref()))
         .fact("Sender", mail.map(|mail| &mail.from))
         .fact("Recipients", mail.map(recipients))
+        .fact("Deferred recipients", (!channel.deferred.is_empty()).then(|| deferred(channel)))
+        .fact("OAuth client", channel.oauth.as_ref().map(|client| Cell::code(&client.client_id)))
+        .fact("Format", channel.format.map(format_name))
+        .fact("Authorization header", channel.has_authorization.then_some("Set"))
+        .fact("Proxy", channel.proxy_origin.as_ref().map(Cell::code))
         .fact("Certificate authority", channel.ca_certificate.as_ref().map(|_| "Its own, and those of the system"))
         .fact("Pending messages", Cell::number(channel.pending))
         .fact("Created", &channel.created)
@@ -94,6 +99,7 @@ fn status(channel: &Channel) -> Cell {
     match (channel.enabled, &channel.failure) {
         (false, _) => Cell::status(Tone::Neutral, "Disabled"),
         (true, Some(_)) => Cell::status(Tone::Bad, "Failing"),
+        (true, None) if !channel.deferred.is_empty() => Cell::status(Tone::Warning, "Recipients deferred"),
         (true, None) => Cell::status(Tone::Good, "Enabled"),
     }
 }
@@ -116,6 +122,21 @@ fn server(channel: &Channel) -> Option<Cell> {
 fn recipients(mail: &MailChannel) -> Cell {
     let roles = mail.roles.iter().map(|role| Cell::muted("Role").and(role));
     Cell::lines(mail.addresses.iter().map(Cell::text).chain(roles))
+}
+
+fn deferred(channel: &Channel) -> Cell {
+    Cell::lines(channel.deferred.iter().map(|deferred| Cell::text(&deferred.address).and(Cell::muted(&deferred.failure.answer))))
+}
+
+const fn format_name(format: WebhookFormat) -> &'static str {
+    match format {
+        WebhookFormat::Standard => "Standard",
+        WebhookFormat::Slack => "Slack",
+        WebhookFormat::Teams => "Microsoft Teams",
+        WebhookFormat::Pagerduty => "PagerDuty",
+        WebhookFormat::Alertmanager => "Alertmanager",
+        WebhookFormat::Ntfy => "ntfy",
+    }
 }
 
 const fn encryption(security: MailSecurity) -> &'static str {

@@ -81,7 +81,9 @@ async fn list_permissions(_: &Context) -> Result<Page> {
 /// The roles that the user can select in a dialog.
 pub(super) async fn choices(context: &Context) -> Result<Vec<Choice>> {
     let roles: Vec<Role> = if context.can(Permission::RoleRead) { context.all("roles", "").await? } else { Vec::new() };
-    Ok(roles.into_iter().map(|role| Choice::new(role.id, role.name)).collect())
+    let label =
+        |role: &Role| if role.full_control.is_empty() { role.name.clone() } else { format!("{} (full control)", role.name) };
+    Ok(roles.iter().map(|role| Choice::new(role.id, label(role))).collect())
 }
 
 async fn read(context: &Context) -> Result<Role> {

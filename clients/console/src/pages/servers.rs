@@ -144,6 +144,7 @@ async fn summary(context: &Context, details: &ServerDetails) -> Result<Section> 
         .fact("Secondary address", server.secondary_address.as_ref().map(Cell::code))
         .fact("Device address", server.device_address.as_ref().map(Cell::code))
         .fact("Version", format!("{}, {}, feature level {}", server.version, server.platform, server.supported_level))
+        .fact("Installed, but not running", server.installed_version.as_ref())
         .fact("Archives", archives::totals("server", server.id, server.archives))
         .fact("Disk space", space(details).map(Space::bar_with_summary))
         .fact("Last heartbeat", (context.as_of().is_none() && server.intent != ServerIntent::Removed).then(|| heartbeat(details)))

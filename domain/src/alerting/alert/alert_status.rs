@@ -46,6 +46,7 @@ pub fn alert_status(state: &State, kind: Kind, subject: ObjectRef) -> AlertStatu
         (Kind::UpgradeStalled, ObjectRef::Upgrade(id)) => upgrade_stalled(state, id),
         (Kind::AuthorityNodeDown, ObjectRef::AuthorityNode(id)) => authority::node_down(state, id),
         (Kind::NoFailureTolerance, ObjectRef::Cluster) => authority::no_failure_tolerance(state),
+        (Kind::MixedVersions, ObjectRef::Cluster) => authority::mixed_versions(state),
         (Kind::ClockSkew, ObjectRef::AuthorityNode(id)) => authority::clock_skew(state, id),
         (Kind::AuthorityDiskLow, ObjectRef::AuthorityNode(id)) => authority::disk_low(state, id),
         (Kind::AuthorityNodeStalled, ObjectRef::AuthorityNode(id)) => authority::stalled(state, id),

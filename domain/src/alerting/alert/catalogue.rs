@@ -569,4 +569,28 @@ catalogue! {
         ],
         ..CRITICAL
     },
+    SetupSecretIssued = "setup_secret_issued" => Entry {
+        name: "Setup secret issued",
+        text: "A new setup secret was issued",
+        cause: "A command on the data directory of an authority node has written a new setup secret.",
+        effects: "The holder of the secret can create a token with all permissions.",
+        remedy: &[
+            Step::manual("Check that an administrator has issued it, and which tokens were created since.").with("bursar token list"),
+            Step::manual("If not, revoke these tokens, and remove the node.").with("bursar cluster members"),
+            Step::manual("After a removal, replace the cluster key.").with("bursar cluster certificates rotate-key"),
+        ],
+        ..INCIDENT
+    },
+    MixedVersions = "mixed_versions" => Entry {
+        name: "Mixed versions",
+        text: "The authority nodes run different versions",
+        cause: "The authority nodes run different versions, and no upgrade is in progress.",
+        effects: "No storage server can be added, no upgrade can start, and the behaviour depends on the leader.",
+        remedy: &[
+            Step::checked(Check::Ended, "Check that all nodes run one version.").with("bursar status"),
+            Step::manual("If not, stop one node at a time, and select the right version with its program.")
+                .with("bursar select-version --dir DIRECTORY"),
+        ],
+        ..WARNING
+    },
 }

@@ -94,6 +94,8 @@ reasons! {
     ObjectLimitNear = "object_limit_near" => "it has 80 % of the limit of objects, including its trash",
     ObjectLimit = "object_limit" => "it has reached the limit of objects, including its trash",
     TrashHeld = "trash_held" => "a key, or most of its data or history, was deleted within one day",
+    NewSecret = "new_secret" => "its holder can become an administrator",
+    NodesDiffer = "nodes_differ" => "no upgrade explains the difference",
 }
 
 impl Reason {

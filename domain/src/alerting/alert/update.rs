@@ -86,8 +86,8 @@ pub(crate) fn authority_changed(draft: &mut Draft<'_>) {
 }
 
 /// Updates the alerts about the health of the authority nodes.
-fn nodes_changed(draft: &mut Draft<'_>) {
-    update(draft, &[(Kind::NoFailureTolerance, ObjectRef::Cluster)]);
+pub(crate) fn nodes_changed(draft: &mut Draft<'_>) {
+    update(draft, &[(Kind::NoFailureTolerance, ObjectRef::Cluster), (Kind::MixedVersions, ObjectRef::Cluster)]);
     let nodes = draft.state().authority_nodes().iter().map(|node| ObjectRef::from(node.id));
     let alerts: Vec<_> = nodes
         .flat_map(|node| {

@@ -4,7 +4,7 @@ use std::{fmt, net::IpAddr};
 
 use serde::{Deserialize, Serialize};
 
-use super::{Change, invalid, recipients::parse_mailbox};
+use super::{Change, Channel, Format, Integration, invalid, recipients::parse_mailbox};
 use crate::{
     rejection::{FieldFault, Rejection},
     text::{Address, Email},
@@ -38,7 +38,7 @@ pub enum Endpoint {
     },
     Webhook {
         url: SealedUrl,
-        /// The key that signs the requests.
+        /// The key that signs the requests. From feature level 6 on, it is empty if they are not signed.
         sealed_secret: SealedSecret,
         /// The certificates to trust besides those of the system, in PEM format.
         ca_certificate: Option<String>,
@@ -71,6 +71,12 @@ impl Security {
 #[serde(transparent)]
 pub struct SealedSecret(#[serde(with = "serde_bytes")] pub Vec<u8>);
 
+impl SealedSecret {
+    pub const fn is_empty(&self) -> bool {
+        self.0.is_empty()
+    }
+}
+
 impl fmt::Debug for SealedSecret {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str("SealedSecret(…)")
@@ -78,7 +84,7 @@ impl fmt::Debug for SealedSecret {
 }
 
 /// The URL of a webhook. Only its origin is stored in plain text, because its path and query can contain a secret.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct SealedUrl {
     /// The scheme, host and port.
@@ -114,6 +120,13 @@ impl Url {
         let start = self.0.find("://").map_or(0, |at| at + "://".len());
         self.0[start..].find(['/', '?']).map_or(self.as_str(), |end| &self.0[..start + end])
     }
+
+    /// The host name or IP address, without brackets.
+    pub(super) fn host(&self) -> &str {
+        let (_, authority) = self.origin().split_once("://").unwrap_or_default();
+        let host = authority.strip_prefix('[').map_or_else(|| authority.split(':').next(), |address| address.split(']').next());
+        host.unwrap_or_default()
+    }
 }
 
 impl fmt::Debug for Url {
@@ -141,7 +154,8 @@ impl Endpoint {
     }
 
     /// Applies a change. A stored secret is kept only while its receiver stays the same.
-    pub(super) fn changed(medium: Medium, current: Option<&Self>, change: &Change) -> Result<Self, Rejection> {
+    pub(super) fn changed(medium: Medium, channel: Option<&Channel>, change: &Change) -> Result<(Self, Integration), Rejection> {
+        let current = channel.map(|channel| &channel.endpoint);
         let fields = [
             ("host", Medium::Mail, change.host.is_some()),
             ("port", Medium::Mail, change.port.is_some()),
@@ -157,30 +171,51 @@ impl Endpoint {
         if let Some((field, ..)) = fields.into_iter().find(|(_, owner, is_given)| *is_given && *owner != medium) {
             return Err(invalid(field, FieldFault::NotApplicable));
         }
-        let ca_certificate = match (change.ca_certificate.as_deref(), current) {
-            (Some(""), _) | (None, None) => None,
-            (Some(pem), _) => Some(limited("ca_certificate", pem, CERTIFICATE_CHARACTERS_MAX)?),
-            (None, Some(Self::Mail { ca_certificate, .. } | Self::Webhook { ca_certificate, .. })) => ca_certificate.clone(),
+        let old_certificate = current.and_then(Self::ca_certificate);
+        let ca_certificate = match change.ca_certificate.as_deref().or(old_certificate) {
+            Some("") | None => None,
+            Some(pem) => Some(limited("ca_certificate", pem, CERTIFICATE_CHARACTERS_MAX)?),
         };
-        match medium {
-            Medium::Mail => mail(current, change, ca_certificate),
-            Medium::Webhook => webhook(current, change, ca_certificate),
+        // Sealed URLs cannot be compared, so each given URL counts as another receiver.
+        let is_same_route =
+            ca_certificate.as_deref() == old_certificate && change.url.is_none() && !change.integration.adds_proxy();
+        let old = channel.map(|channel| channel.integration.clone()).unwrap_or_default();
+        let integration = old.changed(medium, &change.integration, is_same_route)?;
+        let endpoint = match medium {
+            Medium::Mail => {
+                let is_same_client = integration.oauth == old.oauth;
+                mail(current, change, ca_certificate, is_same_route && is_same_client)?
+            }
+            Medium::Webhook => {
+                let is_heartbeat = change.heartbeat_seconds.or(channel.and_then(|channel| channel.heartbeat_seconds)).is_some();
+                let needs_secret = integration.format == Format::Standard && !is_heartbeat;
+                webhook(current, change, ca_certificate, is_same_route, needs_secret)?
+            }
+        };
+        if integration.oauth.is_some() && matches!(endpoint, Self::Mail { user: None, .. }) {
+            return Err(invalid("user", FieldFault::Empty));
         }
+        Ok((endpoint, integration))
+    }
+
+    /// The certificates to trust besides those of the system, in PEM format.
+    pub fn ca_certificate(&self) -> Option<&str> {
+        let (Self::Mail { ca_certificate, .. } | Self::Webhook { ca_certificate, .. }) = self;
+        ca_certificate.as_deref()
     }
 }
 
-fn mail(current: Option<&Endpoint>, change: &Change, ca_certificate: Option<String>) -> Result<Endpoint, Rejection> {
-    let (old_host, old_port, old_security, old_user, old_password, old_from, old_certificate) = match current {
-        Some(Endpoint::Mail { host, port, security, user, sealed_password, from, ca_certificate }) => (
-            host.as_str(),
-            Some(*port),
-            *security,
-            user.as_deref(),
-            sealed_password.as_ref(),
-            from.as_str(),
-            ca_certificate.as_ref(),
-        ),
-        _ => ("", None, Security::StartTls, None, None, "", None),
+fn mail(
+    current: Option<&Endpoint>,
+    change: &Change,
+    ca_certificate: Option<String>,
+    is_same_route: bool,
+) -> Result<Endpoint, Rejection> {
+    let (old_host, old_port, old_security, old_user, old_password, old_from) = match current {
+        Some(Endpoint::Mail { host, port, security, user, sealed_password, from, .. }) => {
+            (host.as_str(), Some(*port), *security, user.as_deref(), sealed_password.as_ref(), from.as_str())
+        }
+        _ => ("", None, Security::StartTls, None, None, ""),
     };
     let host = parse_host(change.host.as_deref().unwrap_or(old_host))?;
     let security = change.security.unwrap_or(old_security);
@@ -194,8 +229,8 @@ fn mail(current: Option<&Endpoint>, change: &Change, ca_certificate: Option<Stri
     if user.is_some_and(|user| user.contains(char::is_control)) {
         return Err(invalid("user", FieldFault::ControlCharacter));
     }
-    let is_same_receiver = (host.as_str(), Some(port), security, user, ca_certificate.as_ref())
-        == (old_host, old_port, old_security, old_user, old_certificate);
+    let is_same_receiver =
+        is_same_route && (host.as_str(), Some(port), security, user) == (old_host, old_port, old_security, old_user);
     let sealed_password = match (user, &change.sealed_password) {
         (None, None) => None,
         (None, Some(_)) => return Err(invalid("user", FieldFault::Empty)),
@@ -208,21 +243,34 @@ fn mail(current: Option<&Endpoint>, change: &Change, ca_certificate: Option<Stri
     Ok(Endpoint::Mail { host, port, security, user, sealed_password, from, ca_certificate })
 }
 
-fn webhook(current: Option<&Endpoint>, change: &Change, ca_certificate: Option<String>) -> Result<Endpoint, Rejection> {
-    let (old_url, old_secret, old_certificate) = match current {
-        Some(Endpoint::Webhook { url, sealed_secret, ca_certificate }) => {
-            (Some(url), Some(sealed_secret), ca_certificate.as_ref())
-        }
-        _ => (None, None, None),
+fn webhook(
+    current: Option<&Endpoint>,
+    change: &Change,
+    ca_certificate: Option<String>,
+    is_same_route: bool,
+    needs_secret: bool,
+) -> Result<Endpoint, Rejection> {
+    let (old_url, old_secret) = match current {
+        Some(Endpoint::Webhook { url, sealed_secret, .. }) => (Some(url), Some(sealed_secret)),
+        _ => (None, None),
     };
-    // Sealed URLs cannot be compared, so each given URL counts as another receiver.
-    let is_same_receiver = change.url.is_none() && ca_certificate.as_ref() == old_certificate;
-    let url = secret("url", change.url.as_ref(), old_url, is_same_receiver)?;
-    let sealed_secret = secret("secret", change.sealed_secret.as_ref(), old_secret, is_same_receiver)?;
+    let url = secret("url", change.url.as_ref(), old_url, is_same_route)?;
+    let sealed_secret = match (change.sealed_secret.as_ref(), old_secret) {
+        (None, stored) if !needs_secret && (!is_same_route || stored.is_none_or(SealedSecret::is_empty)) => {
+            SealedSecret::default()
+        }
+        (None, Some(stored)) if stored.is_empty() => return Err(invalid("secret", FieldFault::Empty)),
+        (given, stored) => secret("secret", given, stored, is_same_route)?,
+    };
     Ok(Endpoint::Webhook { url, sealed_secret, ca_certificate })
 }
 
-fn secret<T: Clone>(field: &str, given: Option<&T>, stored: Option<&T>, is_same_receiver: bool) -> Result<T, Rejection> {
+pub(super) fn secret<T: Clone>(
+    field: &str,
+    given: Option<&T>,
+    stored: Option<&T>,
+    is_same_receiver: bool,
+) -> Result<T, Rejection> {
     match (given, stored) {
         (Some(given), _) => Ok(given.clone()),
         (None, Some(stored)) if is_same_receiver => Ok(stored.clone()),
@@ -231,7 +279,7 @@ fn secret<T: Clone>(field: &str, given: Option<&T>, stored: Option<&T>, is_same_
     }
 }
 
-fn limited(field: &str, text: &str, characters_max: u32) -> Result<String, Rejection> {
+pub(super) fn limited(field: &str, text: &str, characters_max: u32) -> Result<String, Rejection> {
     match text.chars().nth(characters_max as usize) {
         Some(_) => Err(invalid(field, FieldFault::TooLong { characters_max })),
         None => Ok(text.to_owned()),
@@ -249,7 +297,7 @@ fn parse_host(text: &str) -> Result<String, Rejection> {
     }
 }
 
-fn is_loopback(host: &str) -> bool {
+pub(super) fn is_loopback(host: &str) -> bool {
     host == "localhost" || host.parse::<IpAddr>().is_ok_and(|address| address.is_loopback())
 }
 

@@ -1,12 +1,13 @@
 //! What a message says. It is copied from the alerts, so that every attempt sends the same.
 
-use std::fmt;
+use std::{fmt, iter};
 
 use serde::{Deserialize, Serialize};
 
 use crate::{
-    alert::{Alert, Condition, Kind, Reason, Severity},
+    alert::{self, Alert, Condition, Kind, Reason, Severity},
     excerpt::Excerpt,
+    level::Level,
     nouns::{AlertId, ObjectRef},
     state::State,
 };
@@ -55,11 +56,56 @@ pub struct AlertSnapshot {
     pub reason: Reason,
     pub condition: Condition,
     pub occurrences: u32,
+    /// From feature level 6 on.
+    #[serde(default, skip_serializing_if = "Location::is_empty")]
+    pub location: Location,
+}
+
+/// The names that tell a reader where the subject of an alert is.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct Location {
+    pub server: Option<String>,
+    /// The directory of a store point.
+    pub path: Option<String>,
+    pub destination: Option<String>,
+    pub site: Option<String>,
+}
+
+impl Location {
+    fn of(state: &State, subject: ObjectRef) -> Self {
+        let objects: Vec<_> = iter::once(subject).chain(alert::parents(state, subject)).collect();
+        let path = objects.iter().find_map(|object| match object {
+            ObjectRef::StorePoint(id) => state.store_points().get(*id).map(|store_point| cut(&store_point.path.to_string())),
+            _ => None,
+        });
+        let server = objects.into_iter().find(|object| matches!(object, ObjectRef::Server(_)));
+        let place = state.place_of(subject);
+        Self {
+            server: server.and_then(|server| state.name_of(server)),
+            path,
+            destination: place.destination.and_then(|destination| state.name_of(destination.into())),
+            site: place.site.and_then(|site| state.name_of(site.into())),
+        }
+    }
+
+    pub fn is_empty(&self) -> bool {
+        *self == Self::default()
+    }
+
+    /// The known parts, each with the name of its field.
+    pub fn parts(&self) -> impl Iterator<Item = (&'static str, &str)> {
+        let parts = [("server", &self.server), ("path", &self.path), ("destination", &self.destination), ("site", &self.site)];
+        parts.into_iter().filter_map(|(name, value)| Some((name, value.as_deref()?)))
+    }
+}
+
+fn cut(text: &str) -> String {
+    text.chars().take(TEXT_CHARACTERS_MAX).collect()
 }
 
 impl AlertSnapshot {
     pub fn of(state: &State, alert: &Alert) -> Self {
-        let cut = |text: &str| text.chars().take(TEXT_CHARACTERS_MAX).collect::<String>();
         Self {
             id: alert.id,
             kind: alert.kind,
@@ -70,7 +116,14 @@ impl AlertSnapshot {
             reason: alert.reason,
             condition: alert.condition,
             occurrences: alert.occurrences,
+            location: if state.level() >= Level::SIXTH { Location::of(state, alert.subject) } else { Location::default() },
         }
+    }
+
+    /// The snapshot for a list. Only its server is named, so that the largest message fits into a decision.
+    pub(crate) fn listed(state: &State, alert: &Alert) -> Self {
+        let snapshot = Self::of(state, alert);
+        Self { location: Location { server: snapshot.location.server, ..Location::default() }, ..snapshot }
     }
 }
 

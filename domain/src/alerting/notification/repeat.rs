@@ -2,7 +2,7 @@
 
 use std::{collections::BTreeMap, iter, sync::Arc};
 
-use super::{Content, Notification, Status, of_channel, pending};
+use super::{Content, Notification, Status, attempt::forget_oldest, of_channel, pending};
 use crate::{
     access::Place,
     alert::Severity,
@@ -28,13 +28,17 @@ pub(crate) fn readdress_pending(state: &mut State, channel: ChannelId, recipient
             common
         });
         if let Some(common) = common.filter(|common| !common.is_empty()) {
-            state.tables.notifications.change(message.id, |row| row.recipients = common);
+            state.tables.notifications.change(message.id, |row| {
+                row.recipients = common;
+                row.status = row.status_by_recipients();
+            });
         } else {
             state.tables.notifications.remove(message.id);
             dropped.push(message);
         }
     }
     mark_lost(state, channel, &dropped);
+    forget_oldest(state, channel);
 }
 
 /// The places whose alerts a recipient of the message must be allowed to get. Unlisted alerts can be anywhere.

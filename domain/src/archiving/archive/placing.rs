@@ -75,8 +75,8 @@ pub(crate) fn place(
     let home = Location { server, store_point, copy: CopyId { guid, generation: next_generation(state) } };
     let archive = ArchiveId(state.next().archive);
     let replaced = state.archives().find(&(device, destination)).map(|replaced| replaced.id);
-    if existing_cluster(state)?.ticket_key != Some(ticket_key) {
-        draft.emit(Event::TicketKeySet { key: ticket_key }.into());
+    if let Some(event) = existing_cluster(state)?.ticket_key_event(ticket_key) {
+        draft.emit(event.into());
     }
     if let Some(replaced) = replaced {
         super::lifecycle::give_up(draft, replaced);

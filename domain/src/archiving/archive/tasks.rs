@@ -24,6 +24,9 @@ use super::{Event, Generation, Location, Status, TicketKey, awaiting_receipt, of
 pub struct Tasks {
     /// `None` until the cluster has its first archive. A server reports nothing about archives until then.
     pub ticket_key: Option<TicketKey>,
+    /// The keys before rotations, which have signed credentials of repositories. From feature level 6 on.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub former_ticket_keys: Vec<TicketKey>,
     /// The address of the server's device port, as the ledger has it.
     pub device_address: Option<Address>,
     pub archives: BTreeMap<ArchiveId, ArchiveTask>,
@@ -90,6 +93,7 @@ impl Tasks {
         let cleanups = of_key(&index.cleanup_tasks, server.id).filter_map(|id| state.moves().get(id));
         Self {
             ticket_key: state.cluster().and_then(|cluster| cluster.ticket_key),
+            former_ticket_keys: state.cluster().map(|cluster| cluster.keys.former_ticket_keys.clone()).unwrap_or_default(),
             device_address: server.device_address.clone(),
             archives: archives.collect(),
             moves: moves.collect(),
@@ -121,7 +125,7 @@ impl Tasks {
             _ => {}
         }
         match *event {
-            Event::TicketKeySet { key } => self.ticket_key = Some(key),
+            Event::TicketKeySet { key, ref former } => (self.ticket_key, self.former_ticket_keys) = (Some(key), former.clone()),
             Event::Placed { archive, home, .. } if home.server == server => {
                 self.archives.insert(archive, ArchiveTask { action: Action::Create, home });
             }

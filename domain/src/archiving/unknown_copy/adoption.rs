@@ -76,13 +76,13 @@ pub(super) fn adopt(draft: &mut Draft<'_>, adoption: &Adoption) -> Outcome {
             return Err(refusal(adoption, Obstacle::FromTheFuture));
         }
     }
-    let needs_key = existing_cluster(state)?.ticket_key != Some(ticket_key);
+    let key_event = existing_cluster(state)?.ticket_key_event(ticket_key);
 
     if needs_epoch {
         cluster::start_epoch(draft, epoch, EpochCause::Adoption);
     }
-    if needs_key {
-        draft.emit(archive::Event::TicketKeySet { key: ticket_key }.into());
+    if let Some(event) = key_event {
+        draft.emit(event.into());
     }
     let archive = match recipient {
         Recipient::Archive(archive) => {

@@ -8,6 +8,10 @@ use crate::text::escape_control;
 impl fmt::Display for Command {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
+            Self::RequestKeyRotation => f.write_str("request a new cluster key"),
+            Self::ReportKeyRecipient { node, .. } => write!(f, "report that {node} is ready for a new cluster key"),
+            Self::RotateKey { .. } => f.write_str("rotate the cluster key"),
+            Self::ReportInstalled { machine, version } => write!(f, "report that version {version} is installed on {machine}"),
             Self::Found { cluster, .. } => write!(f, "create cluster {cluster}"),
             Self::RaiseLevel { level } => write!(f, "raise the cluster to {level}"),
             Self::SetProvider { provider } if provider.is_empty() => f.write_str("remove the provider"),
@@ -34,6 +38,13 @@ impl fmt::Display for Command {
 impl fmt::Display for Event {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
+            Self::KeyRotationRequested => f.write_str("new cluster key requested"),
+            Self::KeyRecipientReported { node, .. } => write!(f, "{node} is ready for a new cluster key"),
+            Self::KeyRotated { .. } => f.write_str("cluster key replaced"),
+            Self::CandidateReported { machine, version: Some(version) } => {
+                write!(f, "version {version} is installed on {machine}, but does not run")
+            }
+            Self::CandidateReported { machine, version: None } => write!(f, "no newer version is installed on {machine}"),
             Self::Founded { cluster, .. } => write!(f, "cluster {cluster} created"),
             Self::SetupClaimed => f.write_str("setup secret used"),
             Self::LevelRaised { level } => write!(f, "cluster raised to {level}"),

@@ -95,7 +95,7 @@ pub(crate) fn start(draft: &mut Draft<'_>, proposed: Epoch, cause: EpochCause) {
 fn continue_alone(draft: &mut Draft<'_>, node: AuthorityNodeId, setup_secret: Option<Hash>) {
     authority_node::keep_only(draft, node);
     if let Some(setup_secret) = setup_secret {
-        draft.emit(Event::SetupSecretIssued { setup_secret }.into());
+        super::setup::emit_secret(draft, setup_secret, &format!("at {node}, in a restore or recovery"));
     }
 }
 

@@ -44,6 +44,9 @@ pub(crate) fn raise_level(draft: &mut Draft<'_>, to: Level) {
     while draft.state().level() < to {
         let level = draft.state().level().next();
         draft.emit(Event::LevelRaised { level }.into());
+        if level == Level::SIXTH {
+            crate::alert::nodes_changed(draft);
+        }
     }
 }
 

@@ -2,6 +2,7 @@
 
 use super::{Event, existing_cluster};
 use crate::{
+    alert::{self, Kind, Reason},
     authority_node::{self, Facts},
     decision::{Outcome, Reply},
     draft::Draft,
@@ -46,8 +47,17 @@ pub(super) fn issue_secret(draft: &mut Draft<'_>, setup_secret: Hash) -> Outcome
     if existing_cluster(draft.state())?.setup_secret == Some(setup_secret) {
         return Ok(Reply::unchanged(ObjectRef::Cluster));
     }
-    draft.emit(Event::SetupSecretIssued { setup_secret }.into());
+    let detail = format!("at {}", draft.actor());
+    emit_secret(draft, setup_secret, &detail);
     Ok(Reply::changed(ObjectRef::Cluster))
+}
+
+/// Access to one data directory suffices for a new secret, so the administrators must learn of it.
+pub(super) fn emit_secret(draft: &mut Draft<'_>, setup_secret: Hash, detail: &str) {
+    draft.emit(Event::SetupSecretIssued { setup_secret }.into());
+    if draft.state().level() >= Kind::SetupSecretIssued.level() {
+        alert::raise_incident(draft, Kind::SetupSecretIssued, ObjectRef::Cluster, Reason::NewSecret, detail);
+    }
 }
 
 pub(super) fn replace_license_key(draft: &mut Draft<'_>, license_key: [u8; 32]) -> Outcome {

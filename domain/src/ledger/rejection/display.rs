@@ -167,8 +167,14 @@ impl fmt::Display for FieldFault {
             Self::InvalidHost => f.write_str("must be a host name or an IP address, without a port"),
             Self::InvalidMailbox => f.write_str("must have the form name@example.com, in ASCII and without a display name"),
             Self::NotApplicable => f.write_str("does not apply to this kind"),
-            Self::SecretRequired => f.write_str("must be given again when the server, the user or the encryption changes"),
+            Self::SecretRequired => {
+                f.write_str("must be given again when the server, the proxy, the user or the encryption changes")
+            }
             Self::Unencrypted => f.write_str("must be starttls or tls when a password is sent to another host"),
+            Self::UnknownMigration { name } => {
+                write!(f, "of the release include “{name}”, which does not exist. Abort the upgrade, and correct the manifest")
+            }
+            Self::NotHttps => f.write_str("must be an https URL, because a secret is sent to it"),
             Self::OtherDestination => f.write_str("must belong to the same destination"),
             Self::NotAStorePoint => {
                 f.write_str("must be the directory of a former store point, whose name begins with CrashPlanArchive_")
@@ -181,7 +187,7 @@ impl fmt::Display for FieldFault {
 
 impl fmt::Display for Blocker {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{} “{}”", self.object, self.name)
+        if self.name.is_empty() { self.object.fmt(f) } else { write!(f, "{} “{}”", self.object, self.name) }
     }
 }
 

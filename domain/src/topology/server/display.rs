@@ -10,6 +10,7 @@ impl JoinFailure {
             Self::Unreachable => "unreachable",
             Self::AnotherIdentity => "another_identity",
             Self::Superseded => "superseded",
+            Self::VersionChanged => "version_changed",
             Self::Expired => "expired",
         }
     }
@@ -25,6 +26,9 @@ impl JoinFailure {
                 "Initialise the machine again in an empty data directory, with its correct addresses, and use the new \
                  connection string."
             }
+            Self::VersionChanged => {
+                "Run `bursar select-version` there with the authority's version, and use a new connection string."
+            }
             Self::Superseded => "Use the newest connection string of the machine.",
             Self::Expired => {
                 "Issue a new connection string with `bursar storage-server connection-string` on the server, and use that one."
@@ -35,7 +39,7 @@ impl JoinFailure {
     /// Whether the machine itself reported the failure. Its identity was never used then, and the machine may join again.
     pub(crate) const fn allows_rejoin(self) -> bool {
         match self {
-            Self::Superseded | Self::Expired => true,
+            Self::Superseded | Self::Expired | Self::VersionChanged => true,
             Self::Unreachable | Self::AnotherIdentity => false,
         }
     }
@@ -57,6 +61,7 @@ impl fmt::Display for JoinFailure {
         f.write_str(match self {
             Self::Unreachable => "no answer at its addresses",
             Self::AnotherIdentity => "another machine answers at its addresses",
+            Self::VersionChanged => "the machine runs another version than its connection string states",
             Self::Superseded => "the connection string was superseded by a newer one",
             Self::Expired => "the connection string had expired when the machine answered",
         })

@@ -146,13 +146,13 @@ impl Check {
             Self::ReleaseValid => "Get a newer release from the publisher.",
             Self::UpgradeNeeded => "There is nothing to upgrade. Choose a newer release.",
             Self::LevelSupported => "Choose a newer release.",
-            Self::SameVersion => "Install the same version on all authority nodes first.",
+            Self::SameVersion => "Give all authority nodes the same version first, with `bursar select-version`.",
             Self::VersionPath => {
                 "Upgrade to a release between the two versions first, or choose one that is newer than the machine."
             }
             Self::Platform => "Get a release with a file for this platform, or exclude the storage server.",
             Self::FilesPresent => "Upload the files with `bursar release add MANIFEST --files DIRECTORY`.",
-            Self::SelfUpgrade => "Install the authority's version there by hand first.",
+            Self::SelfUpgrade => "Select the authority's version there first, with `bursar select-version`.",
             Self::NodesRespond => "Start the node, and check that the others can reach it.",
             Self::FaultTolerance => "Add authority nodes, or accept that writes wait while a node restarts.",
             Self::WaitingPeriod => "Wait, so that the work after the last upgrade can finish.",

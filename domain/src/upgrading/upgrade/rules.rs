@@ -174,7 +174,9 @@ fn finalize(draft: &mut Draft<'_>, upgrade: UpgradeId) -> Outcome {
     // Only a finalized upgrade leaves excluded servers behind.
     let finalized = Event::Reached { upgrade, phase: Phase::Finalized }.into();
     let supported = cluster::check_level_supported(&draft.state_after(&finalized), terms.level);
-    let possible = supported.and_then(|()| check_backup(upgrade, gate));
+    let possible = supported
+        .and_then(|()| migration::check_known(&terms.migrations, terms.level))
+        .and_then(|()| check_backup(upgrade, gate));
     if is_leader && possible.is_err() {
         if is_paused {
             return Ok(Reply::unchanged(upgrade));

@@ -464,3 +464,25 @@ rules! {
         assert_eq!(acknowledged(2, [1, 4]), [Place::FLEET]);
     }
 }
+
+#[test]
+fn changing_a_user_needs_the_rights_of_that_user() {
+    let editor = [Grant { role: CUSTOM_ROLE, scope: Scope::Fleet }];
+    let given = at_third_level().at_level(Level::SIXTH).and([custom_role_created(&["role.edit", "user"])]);
+    let users = [user_created(ALICE, "alice", &editor), signed_in(2, ALICE), user_created(BOB, "bob", &[ADMINISTRATOR_GRANT])];
+    let mut ledger = ledger(given.and(users).and([user_created(UserId(3), "carl", &[])]));
+    let mut outcome = |command| {
+        let submission = bursar_testing::submission(ALICE_SESSION, command);
+        ledger.put(&bursar_domain::Proposal { time: START, submission }).outcome.map(drop).map_err(|rejection| rejection.code())
+    };
+    let redirected = || Change { email: Some("alice@example.com".into()), ..Change::default() };
+    for command in [
+        edit_user(BOB, Change { grants: Some(Vec::new()), ..Change::default() }),
+        edit_user(BOB, Change { enabled: Some(false), ..Change::default() }),
+        edit_user(BOB, redirected()),
+        remove_user(BOB),
+    ] {
+        assert_eq!(outcome(command), Err("permission_missing"));
+    }
+    assert_eq!(outcome(edit_user(UserId(3), redirected())), Ok(()));
+}

@@ -63,7 +63,7 @@ rules! {
         fleet.place(DEVICE, SOURCE);
         let (home, reasons) = (fleet.archive(ARCHIVE).home, fleet.archive(ARCHIVE).placement.clone());
         let placed = archive::Event::Placed { archive: ARCHIVE, device: DEVICE, destination: Fleet::DESTINATION, home, reasons };
-        given.then([archive::Event::TicketKeySet { key: Fleet::TICKET_KEY }.into(), placed.into()]);
+        given.then([archive::Event::TicketKeySet { key: Fleet::TICKET_KEY, former: Vec::new() }.into(), placed.into()]);
         when(&fleet, Fleet::NODE, fleet.placement(DEVICE, SOURCE)).then([]).returns(Effect::Unchanged, ARCHIVE);
     }
 

@@ -8,6 +8,7 @@ mod backups;
 mod certificates;
 mod clones;
 mod cluster;
+mod cluster_key;
 mod credentials;
 mod destinations;
 mod detection;
@@ -33,6 +34,7 @@ mod store_points;
 mod texts;
 mod unknown_copies;
 mod upgrades;
+mod versions;
 
 use std::collections::BTreeSet;
 
@@ -51,6 +53,7 @@ fn every_event_and_rejection_has_a_case() {
         certificates::CASES,
         clones::CASES,
         cluster::CASES,
+        cluster_key::CASES,
         credentials::CASES,
         destinations::CASES,
         devices::CASES,
@@ -73,6 +76,7 @@ fn every_event_and_rejection_has_a_case() {
         texts::CASES,
         unknown_copies::CASES,
         upgrades::CASES,
+        versions::CASES,
     ];
     for case in cases_by_file.into_iter().flatten() {
         case();

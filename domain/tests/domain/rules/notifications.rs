@@ -7,12 +7,19 @@ use bursar_domain::{
     ObjectRef, Outcome, Proposal, Rejection, RoleId, Scope, SiteId, StorePointId, Submission, Timestamp, UserId,
     alert::{self, Alert, CALM_MS, Condition, Kind, Reason, Severity},
     alert_settings::{self, Section, Settings},
-    channel::{self, Change, Configuration, Endpoint, Medium, Recipients, SealedSecret, SealedUrl, Security, Url},
+    channel::{
+        self, Change, Configuration, Endpoint, Format, IntegrationChange, Medium, Recipients, SealedSecret, SealedUrl, Security,
+        Url,
+    },
     invariants,
-    notification::{self, AlertSnapshot, AttemptResult, Content, FINISHED_MAX, Message, Notification, PENDING_MAX, Topic},
+    notification::{
+        self, AlertSnapshot, AttemptDetails, AttemptResult, Content, FINISHED_MAX, Message, Notification, PENDING_MAX,
+        RecipientResult, Topic,
+    },
     plan::notification as plan,
     role, server,
     store_point::{self, OfflineReason, Report},
+    text::Email,
     user,
 };
 use bursar_testing::{Ledger, submission};
@@ -59,7 +66,14 @@ fn edit(change: Change) -> Command {
 
 fn configuration(enabled: bool) -> Box<Configuration> {
     let endpoint = Endpoint::Webhook { url: url(), sealed_secret: sealed(), ca_certificate: None };
-    Box::new(Configuration { name: name("hook"), endpoint, recipients: Recipients::default(), enabled, heartbeat_seconds: None })
+    Box::new(Configuration {
+        name: name("hook"),
+        endpoint,
+        recipients: Recipients::default(),
+        enabled,
+        heartbeat_seconds: None,
+        integration: Default::default(),
+    })
 }
 
 fn webhook_created() -> Event {
@@ -145,6 +159,7 @@ rules! {
         let given = a_missing_store_point().and([webhook_created()]).later(MINUTE_MS - 1);
         let given = given.when(DUTY, enqueue()).then([]).returns(Effect::Unchanged, ObjectRef::Cluster).later(1);
         let cause = AlertSnapshot {
+            location: Default::default(),
             id: AlertId(1),
             kind: Kind::StorePointOffline,
             severity: Severity::Critical,
@@ -165,8 +180,8 @@ rules! {
         let given = given.when(DUTY, enqueue()).with_key("again").then([]).returns(Effect::Unchanged, ObjectRef::Cluster);
 
         let result = AttemptResult::Failed;
-        let record = || Command::from(notification::Command::RecordAttempt { notification, attempt: 1, result, answer: "503\r\n".into() });
-        let attempted = notification::Event::Attempted { notification, attempt: 1, result, answer: description("503") };
+        let record = || Command::from(notification::Command::RecordAttempt { notification, attempt: 1, result, answer: "503\r\n".into(), details: Default::default() });
+        let attempted = notification::Event::Attempted { notification, attempt: 1, result, answer: description("503"), details: Default::default() };
         let given = given.when(DUTY, record()).with_key("first").then([attempted.into()]).returns(Effect::Changed, notification);
         given.when(DUTY, record()).with_key("deposed").then([]).returns(Effect::Unchanged, notification);
     }
@@ -646,5 +661,118 @@ fn url_is_validated_and_reduced_to_its_origin() {
     }
     for text in ["", "a.example", "ftp://a.example", "https://", "https://u:p@a.example", "https://a.example/\r\nX: y"] {
         assert!(Url::parse("url", text).is_err(), "{text}");
+    }
+}
+
+impl Scenario {
+    /// A mail channel to `ops@` and `slow@`, at the sixth level.
+    fn with_two_recipients(store_points: u64) -> Self {
+        let mut scenario = Self::at_sixth_level(store_points);
+        let addresses = Some(vec!["ops@example.com".into(), "slow@example.com".into()]);
+        scenario.run(ADMINISTRATOR, mail(Change { addresses, ..mail_values() }));
+        scenario
+    }
+
+    fn at_sixth_level(store_points: u64) -> Self {
+        let events = (1..=store_points).flat_map(|number| [created(number, 1), reported(number, 1, Report::Online)]);
+        let state = servers(2).and(events).at_level(Level::SIXTH).into_state();
+        Self { ledger: Ledger { state, journal: Vec::new() }, now: START }
+    }
+
+    /// Waits, and sends all that is due to a server that gives `slow@` this result. Returns the mails that have arrived.
+    fn mails_after(&mut self, milliseconds: u64, of_slow: AttemptResult) -> Vec<String> {
+        self.wait(milliseconds);
+        let mut arrived = Vec::new();
+        loop {
+            let Some((channel, message)) = plan::sendable(&self.ledger.state, self.now).next() else { return arrived };
+            let result = |to: &Email| if to.as_str().starts_with("slow") { of_slow } else { AttemptResult::Delivered };
+            let due = message.due_recipients(channel, self.now);
+            let recipients: Vec<_> = due.map(|to| RecipientResult::new(to.clone(), result(to), "")).collect();
+            let delivered: Vec<_> = recipients.iter().filter(|to| to.is_delivered()).map(|to| to.address.as_str()).collect();
+            let overall = if delivered.is_empty() { of_slow } else { AttemptResult::Delivered };
+            arrived.extend(delivered.iter().map(|to| format!("{} {}", &to[..3], message.content.topic.code())));
+            let command = message.record_attempt_with(overall, "", AttemptDetails { retry_after_ms: None, recipients });
+            self.run(DUTY, command.into());
+            assert_eq!(invariants::violations(&self.ledger.state), []);
+        }
+    }
+}
+
+#[test]
+fn deferred_recipient_delays_no_other_and_loses_nothing() {
+    let mut scenario = Scenario::with_two_recipients(1);
+    scenario.report(1, MISSING);
+    assert_eq!(scenario.mails_after(MINUTE_MS, AttemptResult::Failed), ["ops firing"]);
+    scenario.report(1, Report::Online);
+    assert_eq!(scenario.mails_after(0, AttemptResult::Failed), ["ops resolved"]);
+    assert_eq!(scenario.mails_after(5 * MINUTE_MS, AttemptResult::Delivered), ["slo firing", "slo resolved"]);
+    assert_eq!(notification::pending(&scenario.ledger.state, CHANNEL).count(), 0);
+    assert!(scenario.alert_of(Kind::ChannelFailing, CHANNEL).is_none());
+}
+
+#[test]
+fn lasting_deferral_raises_the_alert_and_ends_after_a_day() {
+    let mut scenario = Scenario::with_two_recipients(1);
+    scenario.report(1, MISSING);
+    for _ in 0..channel::DEFERRALS_ALERTED {
+        assert!(scenario.alert_of(Kind::ChannelFailing, CHANNEL).is_none());
+        scenario.mails_after(MINUTE_MS, AttemptResult::Failed);
+    }
+    assert!(scenario.alert_of(Kind::ChannelFailing, CHANNEL).is_some());
+    assert_eq!(scenario.mails_after(24 * HOUR_MS, AttemptResult::Failed), ["ops reminder"]);
+    let first = scenario.ledger.state.notifications().get(NotificationId(1)).expect("the first message");
+    assert_eq!((first.status, first.settled[1].result), (notification::Status::Delivered, AttemptResult::Refused));
+}
+
+#[test]
+fn greylisting_of_the_only_recipient_raises_no_alert() {
+    let mut scenario = Scenario::at_sixth_level(1);
+    scenario.run(ADMINISTRATOR, mail(Change { addresses: Some(vec!["slow@example.com".into()]), ..mail_values() }));
+    scenario.report(1, MISSING);
+    for _ in 0..5 {
+        assert!(scenario.mails_after(MINUTE_MS, AttemptResult::Failed).is_empty());
+    }
+    assert!(scenario.alert_of(Kind::ChannelFailing, CHANNEL).is_none());
+    assert_eq!(scenario.mails_after(MINUTE_MS, AttemptResult::Delivered), ["slo firing"]);
+}
+
+#[test]
+fn channel_waits_as_long_as_its_receiver_asks() {
+    let mut scenario = Scenario::at_sixth_level(1);
+    scenario.run(ADMINISTRATOR, webhook("hook"));
+    scenario.report(1, MISSING);
+    scenario.wait(MINUTE_MS);
+    let message = notification::pending(&scenario.ledger.state, CHANNEL).next().expect("a message");
+    let details = AttemptDetails { retry_after_ms: Some(10 * MINUTE_MS), recipients: Vec::new() };
+    scenario.run(DUTY, message.record_attempt_with(AttemptResult::Failed, "429", details).into());
+    assert_eq!(scenario.topics_after(10 * MINUTE_MS - 1), []);
+    assert_eq!(scenario.topics_after(1), [Topic::Firing]);
+}
+
+#[test]
+fn pagerduty_gets_each_alert_by_itself() {
+    let mut scenario = Scenario::at_sixth_level(30);
+    let integration =
+        IntegrationChange { format: Some(Format::Pagerduty), sealed_routing_key: Some(sealed()), ..Default::default() };
+    let values = Box::new(Change { name: Some("pager".into()), url: Some(url()), integration, ..Change::default() });
+    scenario.run(ADMINISTRATOR, channel::Command::Create { medium: Medium::Webhook, values }.into());
+    (1..=30).for_each(|store_point| scenario.report(store_point, MISSING));
+    assert_eq!([MINUTE_MS; 2].map(|wait| scenario.delivered_after(wait).len()), [20, 10]);
+}
+
+#[test]
+fn stored_secrets_do_not_follow_to_another_receiver() {
+    let mut scenario = Scenario::at_sixth_level(1);
+    let integration =
+        IntegrationChange { format: Some(Format::Ntfy), sealed_authorization: Some(sealed()), ..Default::default() };
+    let values = Box::new(Change { name: Some("phone".into()), url: Some(url()), integration, ..Change::default() });
+    scenario.run(ADMINISTRATOR, channel::Command::Create { medium: Medium::Webhook, values }.into());
+    let with = |integration| Change { integration, ..Change::default() };
+    for (change, field, fault) in [
+        (Change { url: Some(url()), ..Change::default() }, "authorization", FieldFault::SecretRequired),
+        (with(IntegrationChange { proxy: Some(url()), ..Default::default() }), "authorization", FieldFault::SecretRequired),
+        (with(IntegrationChange { format: Some(Format::Standard), ..Default::default() }), "secret", FieldFault::Empty),
+    ] {
+        assert_eq!(scenario.submit(ADMINISTRATOR, edit(change)), Err(Rejection::InvalidField { field: field.into(), fault }));
     }
 }

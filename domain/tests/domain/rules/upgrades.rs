@@ -393,6 +393,15 @@ rules! {
         given.when(ADMINISTRATOR, abort).with_key("abort").refused("wrong_phase").because(wrong_phase);
     }
 
+    fn unknown_migration_stops_the_finalization() {
+        let node = CheckedFacts { supported: Level::SIXTH, ..node_with("0.2.0") };
+        let node = authority_node::Event::Announced { node: AuthorityNodeId(1), facts: node }.into();
+        let events = [started(), node, server_announced("0.2.0", Level::SIXTH), reached(Phase::Installed), not_finalized(1)];
+        let fault = FieldFault::UnknownMigration { name: "archive index".into() };
+        let refused = a_release(Level::SIXTH).and(events).when(ADMINISTRATOR, finalize()).refused("invalid_field");
+        refused.because(Rejection::InvalidField { field: "migrations".into(), fault });
+    }
+
     fn finalization_requests_a_scheduled_backup() {
         let directory = AbsolutePath::parse("directory", "/mnt/backups").ok();
         let settings = cluster::backups::Settings { recipients: vec![name("age1key")], directory, ..Default::default() };

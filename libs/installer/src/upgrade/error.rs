@@ -21,7 +21,9 @@ pub(super) enum UpgradeError {
     #[error(transparent)]
     Install(#[from] InstallError),
     /// The machine has announced another version, for instance a preview such as `0.2.0-rc1`.
-    #[error("the program of this machine counts as version {0}, so it cannot switch to it. Install version {0} by hand")]
+    #[error(
+        "the program of this machine counts as version {0}, so it cannot switch to it. Select version {0} with `bursar select-version`"
+    )]
     RunsAlready(Version),
     /// The machine has returned from the version.
     #[error("{}", .0.detail)]

@@ -3,20 +3,23 @@
 //! The handshake is a trait like network and clock, so that the simulator can provide identities without real keys and stay
 //! deterministic.
 
-use std::io;
-use std::sync::Arc;
+use std::{io, sync::Arc};
 
 use async_trait::async_trait;
-use rustls::pki_types::{CertificateDer, ServerName};
-use rustls::{ClientConfig, ServerConfig};
-
-use super::configuration::{
-    any_peer_client, device_clients, https_server, joining_client, peer_client, peer_server, self_signed_client,
-    self_signed_server,
+use rustls::{
+    ClientConfig, ServerConfig,
+    pki_types::{CertificateDer, ServerName},
 };
-use super::credentials::{CertificateFacts, certificates_from_pem};
-use super::plaintext::refuse_http;
-use super::{CertificateError, Credentials, Fingerprint, NodeKey, PublicKey, SelfSignedCertificate};
+
+use super::{
+    CertificateError, Credentials, Fingerprint, NodeKey, PublicKey, SelfSignedCertificate,
+    configuration::{
+        any_peer_client, device_clients, https_server, joining_client, peer_client, peer_server, self_signed_client,
+        self_signed_server,
+    },
+    credentials::{CertificateFacts, certificates_from_pem},
+    plaintext::refuse_http,
+};
 use crate::{BoxedStream, PeerIdentity, WallClock};
 
 /// Secures incoming connections.
@@ -76,7 +79,7 @@ impl TlsAcceptor {
 
     /// For the API port: HTTPS without client certificates.
     pub fn for_https(credentials: &Credentials, clock: Arc<dyn WallClock>) -> Result<Self, CertificateError> {
-        Ok(Self::new(https_server(credentials, clock)?))
+        Ok(Self::new(https_server(credentials.chain(), credentials.key(), clock)?))
     }
 
     /// For a machine that has not joined a cluster: it presents a self-signed certificate and accepts all clients.

@@ -1,24 +1,28 @@
-//! TLS configurations: only TLS 1.3, only certificates of the cluster, no session resumption.
+//! TLS configurations without session resumption. Members use only TLS 1.3, and only certificates of the cluster.
 
-use std::sync::Arc;
-use std::time::Duration;
+use std::{sync::Arc, time::Duration};
 
-use rustls::client::{Resumption, WebPkiServerVerifier, verify_server_cert_signed_by_trust_anchor};
-use rustls::crypto::CryptoProvider;
-use rustls::crypto::ring::{
-    self,
-    cipher_suite::{TLS13_AES_128_GCM_SHA256, TLS13_AES_256_GCM_SHA384, TLS13_CHACHA20_POLY1305_SHA256},
+use rustls::{
+    ClientConfig, RootCertStore, ServerConfig, SupportedProtocolVersion,
+    client::{Resumption, WebPkiServerVerifier, verify_server_cert_signed_by_trust_anchor},
+    crypto::{
+        CryptoProvider,
+        ring::{
+            self,
+            cipher_suite::{TLS13_AES_128_GCM_SHA256, TLS13_AES_256_GCM_SHA384, TLS13_CHACHA20_POLY1305_SHA256},
+        },
+    },
+    pki_types::{CertificateDer, PrivateKeyDer, UnixTime},
+    server::{NoServerSessionStorage, ParsedCertificate, WebPkiClientVerifier},
+    version::{TLS12, TLS13},
 };
-use rustls::pki_types::{CertificateDer, PrivateKeyDer, UnixTime};
-use rustls::server::{NoServerSessionStorage, ParsedCertificate, WebPkiClientVerifier};
-use rustls::version::TLS13;
-use rustls::{ClientConfig, RootCertStore, ServerConfig};
 
-use super::pin::{Pin, Pinned};
-use super::verifier_cache::CachingVerifier;
-use super::{CertificateError, Credentials, Fingerprint, NodeKey, SelfSignedCertificate};
-use crate::WallClock;
-use crate::clock::CertificateTime;
+use super::{
+    CertificateError, Credentials, Fingerprint, NodeKey, SelfSignedCertificate,
+    pin::{Pin, Pinned},
+    verifier_cache::CachingVerifier,
+};
+use crate::{WallClock, clock::CertificateTime};
 
 /// Accepts nodes of the cluster, and clients without a certificate, which the hello restricts to the join and archive lanes.
 pub(super) fn peer_server(credentials: &Credentials, clock: Arc<dyn WallClock>) -> Result<ServerConfig, CertificateError> {
@@ -36,9 +40,15 @@ pub(super) fn peer_server(credentials: &Credentials, clock: Arc<dyn WallClock>) 
     Ok(config)
 }
 
-/// Accepts all clients with HTTP/2 or HTTP/1.1.
-pub(super) fn https_server(credentials: &Credentials, clock: Arc<dyn WallClock>) -> Result<ServerConfig, CertificateError> {
-    let mut config = anonymous_server(credentials.chain(), credentials.key(), clock)?;
+/// Accepts all clients with HTTP/2 or HTTP/1.1. It also accepts TLS 1.2, the only version that many proxies use for backends.
+pub(super) fn https_server(
+    chain: Vec<CertificateDer<'static>>,
+    key: PrivateKeyDer<'static>,
+    clock: Arc<dyn WallClock>,
+) -> Result<ServerConfig, CertificateError> {
+    let mut provider = Arc::unwrap_or_clone(provider());
+    provider.cipher_suites.extend(ring::DEFAULT_CIPHER_SUITES.iter().filter(|suite| suite.tls13().is_none()));
+    let mut config = without_client_authentication(Arc::new(provider), &[&TLS13, &TLS12], chain, key, clock)?;
     config.alpn_protocols = vec![b"h2".to_vec(), b"http/1.1".to_vec()];
     Ok(config)
 }
@@ -58,9 +68,19 @@ pub(super) fn anonymous_server(
     key: PrivateKeyDer<'static>,
     clock: Arc<dyn WallClock>,
 ) -> Result<ServerConfig, CertificateError> {
-    let mut config = ServerConfig::builder_with_details(provider(), Arc::new(CertificateTime(clock)))
-        .with_protocol_versions(&[&TLS13])
-        .expect("the provider speaks TLS 1.3")
+    without_client_authentication(provider(), &[&TLS13], chain, key, clock)
+}
+
+fn without_client_authentication(
+    provider: Arc<CryptoProvider>,
+    versions: &[&'static SupportedProtocolVersion],
+    chain: Vec<CertificateDer<'static>>,
+    key: PrivateKeyDer<'static>,
+    clock: Arc<dyn WallClock>,
+) -> Result<ServerConfig, CertificateError> {
+    let mut config = ServerConfig::builder_with_details(provider, Arc::new(CertificateTime(clock)))
+        .with_protocol_versions(versions)
+        .expect("the provider supports these versions")
         .with_no_client_auth()
         .with_single_cert(chain, key)
         .map_err(unusable_key)?;

@@ -9,12 +9,18 @@ use ring::{
     aead::{AES_256_GCM, Aad, LessSafeKey, NONCE_LEN, Nonce, UnboundKey},
     hkdf::{HKDF_SHA256, Salt},
 };
+use x25519_dalek::{PublicKey, StaticSecret};
 use zeroize::Zeroizing;
 
+use super::NodeKey;
 use crate::Entropy;
 
 /// The purpose for which the cluster key seals the certificate authority's private key.
 pub const SEALED_CA_KEY: &str = "certificate authority key";
+
+/// The purposes of the keys that distribute a new cluster key.
+const NODE_SECRET: &str = "bursar 2026 recipient of cluster keys";
+const ENVELOPE: &str = "bursar 2026 envelope of cluster keys";
 
 /// The only envelope version.
 const ENVELOPE_VERSION: u8 = 1;
@@ -23,9 +29,14 @@ const KEY_BYTES: usize = 32;
 const HEADER_BYTES: usize = 1 + NONCE_LEN;
 
 /// Seals the cluster's secrets. Each authority node keeps the key in a separate file, apart from the sealed data.
+///
+/// After a rotation it also has the former keys, which open what they have sealed.
 #[derive(Clone)]
 pub struct ClusterKey {
-    bytes: Zeroizing<[u8; KEY_BYTES]>,
+    /// Oldest first, and never empty.
+    keys: Zeroizing<Vec<[u8; KEY_BYTES]>>,
+    /// Opens the envelopes of rotations that are addressed to this node.
+    node_secret: Option<StaticSecret>,
 }
 
 /// Why a secret could not be opened.
@@ -39,7 +50,7 @@ pub enum SealError {
     /// Wrong key, wrong purpose or changed bytes; these cannot be distinguished.
     #[error(
         "cannot open a sealed secret: it was sealed with another cluster key or \
-         modified. Restore cluster.key from another authority node"
+         modified. Restore cluster.key from another authority node: from the newest one, if the key was rotated"
     )]
     Refused,
     /// The key has the wrong length.
@@ -49,18 +60,86 @@ pub enum SealError {
 
 impl ClusterKey {
     pub fn generate(entropy: &dyn Entropy) -> Self {
-        Self { bytes: Zeroizing::new(entropy.array()) }
+        Self::single(entropy.array())
     }
 
     /// Loads a stored or received key.
     pub fn from_bytes(bytes: &[u8]) -> Result<Self, SealError> {
-        let bytes = bytes.try_into().map_err(|_| SealError::KeyLength { bytes: bytes.len() })?;
-        Ok(Self { bytes: Zeroizing::new(bytes) })
+        match bytes.as_chunks() {
+            (keys @ [_, ..], []) => Ok(Self { keys: Zeroizing::new(keys.to_vec()), node_secret: None }),
+            _ => Err(SealError::KeyLength { bytes: bytes.len() }),
+        }
     }
 
-    /// The raw key, to store in a private file or send to a joining node.
+    fn single(key: [u8; KEY_BYTES]) -> Self {
+        Self { keys: Zeroizing::new(vec![key]), node_secret: None }
+    }
+
+    /// The first key of the cluster.
     pub fn as_bytes(&self) -> &[u8; KEY_BYTES] {
-        &self.bytes
+        &self.keys[0]
+    }
+
+    /// All keys, to store in a private file or send to a joining node.
+    pub fn all_bytes(&self) -> &[u8] {
+        self.keys.as_flattened()
+    }
+
+    /// The keys with a new one, which seals from now on.
+    #[must_use]
+    pub fn rotated(&self, entropy: &dyn Entropy) -> Self {
+        let keys = self.keys.iter().copied().chain([entropy.array()]).collect();
+        Self { keys: Zeroizing::new(keys), node_secret: self.node_secret.clone() }
+    }
+
+    /// The keys without those of later rotations.
+    #[must_use]
+    pub fn after_rotations(mut self, rotations: u32) -> Self {
+        self.keys.truncate(rotations as usize + 1);
+        self
+    }
+
+    /// The number of rotations whose keys are present.
+    pub fn rotations(&self) -> usize {
+        self.keys.len() - 1
+    }
+
+    /// The newest key alone.
+    #[must_use]
+    pub fn newest(&self) -> Self {
+        Self::single(self.keys[self.keys.len() - 1])
+    }
+
+    /// Lets the node with this private key receive the keys of rotations.
+    #[must_use]
+    pub fn for_node(self, key: &NodeKey) -> Self {
+        Self { node_secret: Some(StaticSecret::from(*hkdf(key.to_der().secret_der(), NODE_SECRET))), ..self }
+    }
+
+    /// The X25519 public key to which [`Self::envelope_for`] addresses this node.
+    pub fn recipient(&self) -> Option<[u8; KEY_BYTES]> {
+        self.node_secret.as_ref().map(|secret| PublicKey::from(secret).to_bytes())
+    }
+
+    /// All keys, encrypted for one recipient: an ephemeral public key, then the keys sealed with the shared secret.
+    pub fn envelope_for(&self, recipient: [u8; KEY_BYTES], entropy: &dyn Entropy) -> Vec<u8> {
+        let secret = StaticSecret::from(entropy.array::<KEY_BYTES>());
+        let sender = PublicKey::from(&secret).to_bytes();
+        let shared = Self::shared(&secret, recipient, [sender, recipient]);
+        [sender.as_slice(), &shared.seal(ENVELOPE, self.all_bytes(), entropy)].concat()
+    }
+
+    /// The keys in an envelope that is addressed to this node.
+    pub fn open_envelope(&self, envelope: &[u8]) -> Result<Self, SealError> {
+        let (secret, recipient) = self.node_secret.as_ref().zip(self.recipient()).ok_or(SealError::Refused)?;
+        let (sender, sealed) = envelope.split_first_chunk().ok_or(SealError::TooShort)?;
+        let keys = Self::from_bytes(&Self::shared(secret, *sender, [*sender, recipient]).open(ENVELOPE, sealed)?)?;
+        Ok(Self { node_secret: self.node_secret.clone(), ..keys })
+    }
+
+    fn shared(own: &StaticSecret, other: [u8; KEY_BYTES], parties: [[u8; KEY_BYTES]; 2]) -> Self {
+        let input = Zeroizing::new([own.diffie_hellman(&PublicKey::from(other)).as_bytes(), parties.as_flattened()].concat());
+        Self::single(*hkdf(&input, ENVELOPE))
     }
 
     pub fn seal(&self, purpose: &str, secret: &[u8], entropy: &dyn Entropy) -> Vec<u8> {
@@ -69,8 +148,7 @@ impl ClusterKey {
         sealed.push(ENVELOPE_VERSION);
         sealed.extend_from_slice(&nonce);
         sealed.extend_from_slice(secret);
-        let tag = self
-            .cipher()
+        let tag = cipher(self.newest().as_bytes())
             .seal_in_place_separate_tag(Nonce::assume_unique_for_key(nonce), Aad::from(purpose), &mut sealed[HEADER_BYTES..])
             .expect("a secret is shorter than 64 GiB");
         sealed.extend_from_slice(tag.as_ref());
@@ -84,30 +162,34 @@ impl ClusterKey {
             return Err(SealError::UnknownVersion { version });
         }
         let (nonce, ciphertext) = sealed[1..].split_first_chunk::<NONCE_LEN>().ok_or(SealError::TooShort)?;
-        let mut buffer = Zeroizing::new(ciphertext.to_vec());
-        let secret_bytes = self
-            .cipher()
-            .open_in_place(Nonce::assume_unique_for_key(*nonce), Aad::from(purpose), buffer.as_mut_slice())
-            .map_err(|_| SealError::Refused)?
-            .len();
-        buffer.truncate(secret_bytes);
-        Ok(buffer)
+        let open_with = |key| {
+            let (mut buffer, nonce) = (Zeroizing::new(ciphertext.to_vec()), Nonce::assume_unique_for_key(*nonce));
+            let secret_bytes = cipher(key).open_in_place(nonce, Aad::from(purpose), buffer.as_mut_slice()).ok()?.len();
+            buffer.truncate(secret_bytes);
+            Some(buffer)
+        };
+        self.keys.iter().rev().find_map(open_with).ok_or(SealError::Refused)
     }
 
-    /// Derives the key for another purpose, with HKDF-SHA256 (RFC 5869).
+    /// Derives the key for another purpose from the first key, so that it outlasts rotations.
     pub fn derive(&self, purpose: &str) -> Zeroizing<[u8; KEY_BYTES]> {
-        let mut derived = Zeroizing::new([0; KEY_BYTES]);
-        Salt::new(HKDF_SHA256, &[])
-            .extract(self.bytes.as_slice())
-            .expand(&[purpose.as_bytes()], HKDF_SHA256)
-            .and_then(|output| output.fill(derived.as_mut_slice()))
-            .expect("the derived key is as long as the digest");
-        derived
+        hkdf(self.as_bytes(), purpose)
     }
+}
 
-    fn cipher(&self) -> LessSafeKey {
-        LessSafeKey::new(UnboundKey::new(&AES_256_GCM, self.bytes.as_slice()).expect("the key has 32 bytes"))
-    }
+/// HKDF-SHA256 (RFC 5869).
+fn hkdf(input: &[u8], purpose: &str) -> Zeroizing<[u8; KEY_BYTES]> {
+    let mut derived = Zeroizing::new([0; KEY_BYTES]);
+    Salt::new(HKDF_SHA256, &[])
+        .extract(input)
+        .expand(&[purpose.as_bytes()], HKDF_SHA256)
+        .and_then(|output| output.fill(derived.as_mut_slice()))
+        .expect("the derived key is as long as the digest");
+    derived
+}
+
+fn cipher(key: &[u8; KEY_BYTES]) -> LessSafeKey {
+    LessSafeKey::new(UnboundKey::new(&AES_256_GCM, key).expect("the key has 32 bytes"))
 }
 
 impl fmt::Debug for ClusterKey {
@@ -152,6 +234,19 @@ mod tests {
         for length in 0..sealed.len() {
             assert!(key.open("ca", &sealed[..length]).is_err(), "truncation to {length} bytes was not detected");
         }
+    }
+
+    #[test]
+    fn new_key_reaches_only_its_recipient() {
+        let (former, entropy) = (key(), SystemEntropy::new());
+        let [stays, removed] = [(); 2].map(|()| former.clone().for_node(&NodeKey::generate().unwrap()));
+        let (before, new) = (former.seal("ca", b"before", &entropy), former.rotated(&entropy));
+        let (after, envelope) = (new.seal("ca", b"after", &entropy), new.envelope_for(stays.recipient().unwrap(), &entropy));
+
+        let received = stays.open_envelope(&envelope).unwrap();
+        assert!(received.open("ca", &before).is_ok() && received.open("ca", &after).is_ok());
+        assert_eq!(received.derive("a"), former.derive("a"), "passwords stay valid");
+        assert!(removed.open_envelope(&envelope).is_err() && removed.open("ca", &after).is_err());
     }
 
     #[test]

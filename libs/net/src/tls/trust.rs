@@ -1,20 +1,27 @@
 //! The certificate authorities that a client trusts: of the API, or of a server outside the cluster.
 
+mod failure;
+mod verifier;
+
 use std::{fmt, io, sync::Arc};
 
 use rustls::{
-    ClientConfig, InvalidMessage, RootCertStore, SupportedProtocolVersion,
+    ClientConfig, RootCertStore,
     crypto::ring,
     pki_types::{CertificateDer, ServerName, pem::PemObject},
     version::{TLS12, TLS13},
 };
 use tokio_rustls::TlsConnector;
 
+use self::{failure::HandshakeFailure, verifier::Verifier};
 use crate::{
     Address, BoxedStream, WallClock,
     clock::CertificateTime,
     text::{self, TextError},
 };
+
+/// A larger file is a bundle of public authorities, whose names would not fit into a hello.
+const ANNOUNCED_MAX: usize = 8;
 
 /// A TLS client with the certificate authorities that it trusts.
 #[derive(Clone)]
@@ -37,57 +44,63 @@ pub enum TrustError {
 }
 
 impl Trust {
-    /// Trusts only the authorities whose certificates are in `pem`, with TLS 1.3. `clock` is used to check their validity.
+    /// Trusts only the certificates in `pem`: as authorities, or as that of the server. `clock` is used to check their validity.
     pub fn in_authorities(pem: &[u8], clock: Arc<dyn WallClock>) -> Result<Self, TrustError> {
-        let mut config = client(roots(pem)?, &[&TLS13], clock);
+        let mut verifier = verifier(certificates(pem)?)?;
+        verifier.announced = (verifier.roots.len() <= ANNOUNCED_MAX).then(|| verifier.roots.subjects());
+        let mut config = client(verifier, clock);
         config.alpn_protocols = vec![b"http/1.1".to_vec()];
         Ok(Self { connector: Arc::new(config).into(), plaintext_remedy: "check the port, or use http:// in the URL" })
     }
 
-    /// Trusts the authorities of the operating system and those in `pem`, with TLS 1.2 or 1.3, for servers outside the cluster.
-    /// It reads files, so it blocks.
+    /// Also trusts the authorities of the operating system, for servers outside the cluster. It reads files, so it blocks.
     pub fn in_system_and(pem: Option<&[u8]>, clock: Arc<dyn WallClock>) -> Result<Self, TrustError> {
-        let mut roots = pem.map_or_else(|| Ok(RootCertStore::empty()), roots)?;
+        let mut verifier = verifier(pem.map(certificates).transpose()?.unwrap_or_default())?;
         // Unreadable certificates of the system are skipped. If one of them is needed, the handshake reports an unknown issuer.
-        roots.add_parsable_certificates(rustls_native_certs::load_native_certs().certs);
-        let config = client(roots, &[&TLS13, &TLS12], clock);
-        Ok(Self { connector: Arc::new(config).into(), plaintext_remedy: "check the port and the protocol" })
+        Arc::make_mut(&mut verifier.roots).add_parsable_certificates(rustls_native_certs::load_native_certs().certs);
+        Ok(Self { connector: Arc::new(client(verifier, clock)).into(), plaintext_remedy: "check the port and the protocol" })
     }
 
-    /// Performs the TLS handshake with `address` on a new connection.
+    /// Performs the handshake of TLS 1.2 or 1.3 with `address` on a new connection.
     pub async fn secure(&self, address: &Address, stream: BoxedStream) -> io::Result<BoxedStream> {
         let name = ServerName::try_from(address.host().to_owned()).map_err(io::Error::other)?;
-        Ok(Box::new(self.connector.connect(name, stream).await.map_err(|error| self.explain(error))?))
+        let explain = |error: io::Error| {
+            let cause = error.get_ref().and_then(|cause| cause.downcast_ref());
+            let failure = cause.and_then(|cause| HandshakeFailure::of(cause, address.host(), self.plaintext_remedy));
+            failure.map(|failure| io::Error::new(error.kind(), failure)).unwrap_or(error)
+        };
+        Ok(Box::new(self.connector.connect(name, stream).await.map_err(explain)?))
     }
 
-    /// Explains the error that occurs if the server answers without TLS.
-    fn explain(&self, error: io::Error) -> io::Error {
-        let cause = error.get_ref().and_then(|cause| cause.downcast_ref::<rustls::Error>());
-        match cause {
-            Some(rustls::Error::InvalidMessage(InvalidMessage::InvalidContentType)) => {
-                io::Error::new(error.kind(), format!("the server does not use TLS on this port: {}", self.plaintext_remedy))
-            }
-            _ => error,
-        }
+    /// Whether an error of [`Self::secure`] says that the issuer of the server's certificate is not trusted.
+    pub fn is_unknown_issuer(error: &io::Error) -> bool {
+        error.get_ref().and_then(|cause| cause.downcast_ref()) == Some(&HandshakeFailure::UnknownIssuer)
     }
 }
 
-fn roots(pem: &[u8]) -> Result<RootCertStore, TrustError> {
-    let unusable = |detail: String| TrustError::Unusable { detail };
+fn unusable(error: impl ToString) -> TrustError {
+    TrustError::Unusable { detail: error.to_string() }
+}
+
+fn certificates(pem: &[u8]) -> Result<Vec<CertificateDer<'static>>, TrustError> {
     let pem = text::decode(pem)?;
-    let mut roots = RootCertStore::empty();
-    for certificate in CertificateDer::pem_slice_iter(pem.as_bytes()) {
-        let certificate = certificate.map_err(|error| unusable(error.to_string()))?;
-        roots.add(certificate).map_err(|error| unusable(error.to_string()))?;
-    }
-    if roots.is_empty() { Err(TrustError::Empty) } else { Ok(roots) }
+    let certificates: Vec<_> = CertificateDer::pem_slice_iter(pem.as_bytes()).collect::<Result<_, _>>().map_err(unusable)?;
+    if certificates.is_empty() { Err(TrustError::Empty) } else { Ok(certificates) }
 }
 
-fn client(roots: RootCertStore, versions: &[&'static SupportedProtocolVersion], clock: Arc<dyn WallClock>) -> ClientConfig {
+fn verifier(given: Vec<CertificateDer<'static>>) -> Result<Verifier, TrustError> {
+    let mut roots = RootCertStore::empty();
+    given.iter().try_for_each(|certificate| roots.add(certificate.clone())).map_err(unusable)?;
+    let algorithms = ring::default_provider().signature_verification_algorithms;
+    Ok(Verifier { roots: Arc::new(roots), given, announced: None, algorithms })
+}
+
+fn client(verifier: Verifier, clock: Arc<dyn WallClock>) -> ClientConfig {
     ClientConfig::builder_with_details(Arc::new(ring::default_provider()), Arc::new(CertificateTime(clock)))
-        .with_protocol_versions(versions)
+        .with_protocol_versions(&[&TLS13, &TLS12])
         .expect("the provider supports these versions")
-        .with_root_certificates(roots)
+        .dangerous()
+        .with_custom_certificate_verifier(Arc::new(verifier))
         .with_no_client_auth()
 }
 

@@ -9,14 +9,13 @@ use std::{
 use bursar_net::{Address, BoxedStream, Trust};
 use tokio::{net::lookup_host, time::timeout};
 
-use super::{NetworkSender, quote};
-use crate::{Message, SendError};
+use super::{NetworkSender, Sending, quote};
+use crate::SendError;
 
 /// Timeout for each address of a host, so that a dead address leaves time for the next one.
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(5);
 
-pub(super) const TLS_REMEDY: &str = "Check that the server's certificate is valid for this host name. For a private certificate \
-                                     authority, set the channel's CA certificate";
+pub(super) const NOT_ALLOWED: &str = "link-local, multicast and unspecified addresses are not allowed";
 
 /// Resolves the host once and connects to the result, so that DNS cannot change the address after it was checked.
 pub(super) async fn connect(sender: &NetworkSender, server: &Address) -> Result<BoxedStream, SendError> {
@@ -24,7 +23,7 @@ pub(super) async fn connect(sender: &NetworkSender, server: &Address) -> Result<
         SendError::Retry(format!("cannot resolve {}: {error}. Check the host name, and DNS on every node", server.host()))
     })?;
     let allowed: Vec<SocketAddr> = resolved.filter(|address| is_allowed(address.ip())).collect();
-    let mut cause = "link-local, multicast and unspecified addresses are not allowed".to_owned();
+    let mut cause = NOT_ALLOWED.to_owned();
     for address in allowed {
         match timeout(CONNECT_TIMEOUT, sender.network.connect(&Address::from(address))).await {
             Ok(Ok(stream)) => return Ok(stream),
@@ -35,30 +34,28 @@ pub(super) async fn connect(sender: &NetworkSender, server: &Address) -> Result<
     Err(SendError::Retry(format!("cannot connect to {server}: {cause}. Check the host, the port, and that the server runs")))
 }
 
-/// Like [`connect`], with TLS from the start.
-pub(super) async fn connect_with_tls(
-    sender: &NetworkSender,
-    server: &Address,
-    message: &Message,
-) -> Result<BoxedStream, SendError> {
-    let (pem, clock) = (message.ca_certificate.clone(), Arc::clone(&sender.clock));
-    let loaded = sender.blocking.run(move || Trust::in_system_and(pem.as_deref().map(str::as_bytes), clock)).await;
+/// Performs the TLS handshake with `server` on a connection.
+pub(super) async fn secure(sending: Sending<'_>, server: &Address, stream: BoxedStream) -> Result<BoxedStream, SendError> {
+    let (pem, clock) = (sending.message.ca_certificate.clone(), Arc::clone(&sending.sender.clock));
+    let loaded = sending.sender.blocking.run(move || Trust::in_system_and(pem.as_deref().map(str::as_bytes), clock)).await;
     let trust = loaded.map_err(unusable_authorities)?.map_err(unusable_authorities)?;
-    let stream = connect(sender, server).await?;
     trust.secure(server, stream).await.map_err(|error| {
-        let failure = format!("TLS handshake with {server} failed: {}", quote(&error.to_string()));
-        SendError::Retry(if failure.contains("certificate") { format!("{failure}. {TLS_REMEDY}") } else { failure })
+        let remedy = match Trust::is_unknown_issuer(&error) {
+            true => ". Set the channel's CA certificate to that of the issuer, or to the server's own certificate",
+            false => "",
+        };
+        SendError::Retry(format!("TLS handshake with {server} failed: {}{remedy}", quote(&error.to_string())))
     })
 }
 
-pub(super) fn unusable_authorities(error: impl ToString) -> SendError {
+fn unusable_authorities(error: impl ToString) -> SendError {
     let cause = quote(&error.to_string());
     SendError::Retry(format!("cannot load the certificate authorities: {cause}. Check the channel's CA certificate"))
 }
 
 /// Link-local addresses include the metadata services of cloud providers. Private and loopback addresses are allowed: most mail
 /// relays and receivers have one.
-fn is_allowed(address: IpAddr) -> bool {
+pub(super) fn is_allowed(address: IpAddr) -> bool {
     match address.to_canonical() {
         IpAddr::V4(ip) => !(ip.is_link_local() || ip.is_multicast() || ip.is_broadcast() || ip.octets()[0] == 0),
         IpAddr::V6(ip) => !(ip.is_unicast_link_local() || ip.is_multicast() || ip.is_unspecified()),

@@ -1,4 +1,4 @@
-//! The body of webhooks. Receivers depend on it: fields can be added, but not changed.
+//! The body of webhooks in the standard format. Receivers depend on it: fields can be added, but not changed.
 
 use bursar_domain::{
     State,
@@ -59,6 +59,8 @@ fn alert(content: &Content, alert: &AlertSnapshot) -> Value {
         "detail": alert.reason.to_string(),
         "condition": condition,
         "occurrences": alert.occurrences,
+        "location": alert.location,
         "url": link(content, alert.id),
+        "api_url": content.base_url.as_ref().map(|base_url| format!("{base_url}/api/v1/alerts/{}", alert.id.0)),
     })
 }

@@ -6,10 +6,13 @@
 
 use std::collections::BTreeMap;
 
-use bursar_domain::alert::{Alert, Condition, Kind};
-use bursar_domain::channel::Channel;
-use bursar_domain::notification::{self, AttemptResult, Status, Topic};
-use bursar_domain::{AlertId, ChannelId, Event, NotificationId, ObjectRef, Record, State, Timestamp, alert_settings};
+use bursar_domain::{
+    AlertId, ChannelId, Event, NotificationId, ObjectRef, Record, State, Timestamp,
+    alert::{Alert, Condition, Kind},
+    alert_settings,
+    channel::Channel,
+    notification::{self, AttemptResult, Status, Topic},
+};
 
 use super::{InvariantViolation, Journals, broken};
 use crate::system::receivers::Attempts;
@@ -70,6 +73,14 @@ impl Notifications {
     pub(super) fn check_final(&self, state: &State, attempts: &Attempts, now: Timestamp) -> Result<(), InvariantViolation> {
         if let Some(key) = attempts.contents.keys().find(|sent| !self.keys.values().any(|key| key == *sent)) {
             return Err(broken(NAME, format!("a message with the key {key} was sent, but never enqueued")));
+        }
+        // The receivers refuse no single recipient, so all must have got a mail, unless the rest of it was refused.
+        let delivered = state.notifications().iter().filter(|row| row.status == Status::Delivered && !row.settled.is_empty());
+        for row in delivered.filter(|row| !attempts.refused.contains(&row.key)) {
+            let has_mail = |address: &str| attempts.arrived_for.contains(&(row.key.clone(), address.to_owned()));
+            if let Some(address) = row.recipients.iter().find(|address| !has_mail(address.as_str())) {
+                return Err(broken(NAME, format!("{} counts as delivered, but {} has not got it", row.id, address.as_str())));
+            }
         }
         for channel in state.channels().iter().filter(|channel| channel.enabled && alert_settings::general(state).enabled) {
             if let Some(row) = state.notifications().iter().find(|row| row.channel == channel.id && row.status == Status::Pending)

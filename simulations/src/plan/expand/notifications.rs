@@ -1,11 +1,12 @@
 //! Plans with notification channels, their faults, and an operator who changes the settings of alerts.
 
-use super::faults::any_node_host;
-use super::{DURATION_MS, FAULTS_FROM_MS, FAULTS_UNTIL_MS, random_times};
-use crate::faults::points::{Crash, NOTIFICATION_SENT};
-use crate::plan::{Action, Fault, FaultKind, FleetOverrides, Operation, Plan, Topology, UPGRADE_OPERATOR};
-use crate::runtime::random::{CERTAIN, RandomStream, RandomStreams};
-use crate::system::receivers::{ChannelFaultEffect, Receiver};
+use super::{DURATION_MS, FAULTS_FROM_MS, FAULTS_UNTIL_MS, faults::any_node_host, random_times};
+use crate::{
+    faults::points::{Crash, NOTIFICATION_SENT},
+    plan::{Action, Fault, FaultKind, FleetOverrides, Operation, Plan, Topology, UPGRADE_OPERATOR},
+    runtime::random::{CERTAIN, RandomStream, RandomStreams},
+    system::receivers::{ChannelFaultEffect, Receiver},
+};
 
 /// Operators mute the alerts up to this number. Some do not exist.
 const MUTED_ALERTS: u64 = 8;
@@ -68,12 +69,13 @@ fn operations(rng: &mut RandomStream, client: u32) -> Vec<Operation> {
 
 /// Both receivers fail in all ways, and the leader is killed, also between an attempt and its record.
 fn faults(rng: &mut RandomStream, fleet: &Topology) -> Vec<Fault> {
-    const EFFECTS: [ChannelFaultEffect; 5] = [
+    const EFFECTS: [ChannelFaultEffect; 6] = [
         ChannelFaultEffect::Lost,
         ChannelFaultEffect::Unanswered,
         ChannelFaultEffect::Slow,
         ChannelFaultEffect::Refused,
         ChannelFaultEffect::Down,
+        ChannelFaultEffect::Deferred,
     ];
     let mut faults = Vec::new();
     for at_ms in random_times(rng, FAULTS_FROM_MS..FAULTS_UNTIL_MS, 2_000..=8_000) {

@@ -34,6 +34,7 @@ impl AuthorityConnection {
             let node = link.peer.member;
             let connected = search.last_address().map(|address| (node, address));
             let caller = Caller::new(link.reader, link.writer, CALLS_MAX);
+            outbox.remove_installed();
             outbox.resend_all();
             let reason = tokio::select! {
                 reason = heartbeats.run(&caller, &mut search, &outbox) => reason,

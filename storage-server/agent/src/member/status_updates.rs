@@ -40,6 +40,7 @@ enum Subject {
     // Before the store points, whose updates are accepted only while the server is online.
     Upgrade,
     Projection,
+    Installed,
     StorePoint(StorePointId),
 }
 
@@ -100,6 +101,11 @@ impl Outbox {
         entries.values().filter(|_| all_answered).map(|entry| entry.update.clone()).collect()
     }
 
+    /// For a new connection: after a restore, its node may be too old to decode this update. It is queued again if not.
+    pub(super) fn remove_installed(&self) {
+        self.entries().remove(&Subject::Installed);
+    }
+
     /// Drops the update of a removed store point.
     pub(crate) fn remove_store_point(&self, store_point: StorePointId) {
         self.entries().remove(&Subject::StorePoint(store_point));
@@ -110,7 +116,7 @@ impl Outbox {
     pub(crate) fn latest_report(&self, store_point: StorePointId) -> Option<bursar_domain::store_point::Report> {
         match self.entries().get(&Subject::StorePoint(store_point))?.update {
             StatusUpdate::StorePoint { report, .. } => Some(report),
-            StatusUpdate::Program(_) | StatusUpdate::Projection { .. } | StatusUpdate::Upgrade { .. } => None,
+            _ => None,
         }
     }
 
@@ -185,6 +191,7 @@ impl Subject {
     fn of(update: &StatusUpdate) -> Self {
         match update {
             StatusUpdate::Program(_) => Self::Program,
+            StatusUpdate::Installed(_) => Self::Installed,
             StatusUpdate::Projection { .. } => Self::Projection,
             StatusUpdate::StorePoint { store_point, .. } => Self::StorePoint(*store_point),
             StatusUpdate::Upgrade { .. } => Self::Upgrade,

@@ -1,11 +1,11 @@
 //! Upgrades of this server. The answers to its heartbeats have its assignments; it does not read the events of upgrades.
 
-use std::{future::pending, sync::Arc, time::Duration};
+use std::{convert::Infallible, future::pending, sync::Arc, time::Duration};
 
 use async_trait::async_trait;
 use bursar_artifacts::{Artifact, ArtifactStore, StoreError, TransferError, fetch};
-use bursar_domain::{AuthorityNodeId, UpgradeId, Version, upgrade::Report};
-use bursar_installer::Coordinator;
+use bursar_domain::{AuthorityNodeId, Level, UpgradeId, Version, upgrade::Report};
+use bursar_installer::{Coordinator, INSTALLED_CHECK_INTERVAL, Programs};
 use bursar_net::{Caller, Lane, Link};
 use bursar_protocol::{Assignment, ServerRequest, ServerResponse, SignedRelease, StatusUpdate};
 use tokio::{
@@ -14,7 +14,7 @@ use tokio::{
 };
 use tracing::debug;
 
-use super::{Outbox, search::Search};
+use super::{Outbox, level::AgreedLevel, search::Search};
 
 /// Timeout for the answer to a request.
 const ANSWER_TIMEOUT: Duration = Duration::from_secs(10);
@@ -29,6 +29,17 @@ pub(super) struct HeartbeatAnswer {
     /// The node that has answered.
     pub node: Option<AuthorityNodeId>,
     pub assignment: Option<Assignment>,
+}
+
+/// Reports the version of the installed program, so that the status shows a newer one.
+pub(super) async fn report_installed(programs: Arc<dyn Programs>, level: Arc<AgreedLevel>, outbox: Arc<Outbox>) -> Infallible {
+    loop {
+        level.wait_for(Level::SIXTH).await;
+        if let Some(version) = programs.installed_version().await {
+            outbox.queue(StatusUpdate::Installed(version));
+        }
+        sleep(INSTALLED_CHECK_INTERVAL).await;
+    }
 }
 
 /// The authority, as the upgrade of this server uses it.

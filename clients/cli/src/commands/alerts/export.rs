@@ -1,6 +1,6 @@
 //! `bursar alert export`
 
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 
 use bursar_wire::{
     alerts::{Alert, csv},
@@ -8,7 +8,13 @@ use bursar_wire::{
 };
 use clap::Args;
 
-use crate::{failure::Failure, new_file::NewFile, options::ListOptions, session::Session};
+use crate::{
+    failure::Failure,
+    new_file::NewFile,
+    options::ListOptions,
+    out_file::{self, OutFile},
+    session::Session,
+};
 
 /// `bursar alert export`
 #[derive(Args, Clone, Debug)]
@@ -26,17 +32,15 @@ pub struct Export {
 impl Export {
     /// Reads the list page by page, because the API's export is limited to one response.
     pub(super) async fn run(self, session: &mut Session<'_>) -> Result<(), Failure> {
-        let file = (self.out != Path::new("-")).then(|| NewFile::create(&self.out, self.force)).transpose()?;
+        let mut file = OutFile::open(&self.out, session.console, |path| NewFile::create(path, self.force))?;
         let (alerts, has_more) = session.list::<Alert>(&self.list).await?;
         let count = alerts.len() as u64;
-        let text = csv(&mut alerts.into_iter());
-        match file {
-            Some(mut file) => {
-                file.write(text.as_bytes())?;
-                file.finish()?;
-                session.console.eprintln(&format!("exported {} to {}", counted(count, "alert"), self.out.display()))?;
-            }
-            None => session.console.write(text.as_bytes())?,
+        // Spreadsheets need the byte-order mark to read UTF-8. Programs in a pipe would take it for a part of the first heading.
+        let mark = if file.is_file() { "\u{feff}" } else { "" };
+        file.write(format!("{mark}{}", csv(&mut alerts.into_iter())).as_bytes())?;
+        file.finish()?;
+        if !out_file::is_standard(&self.out) {
+            session.console.eprintln(&format!("exported {} to {}", counted(count, "alert"), self.out.display()))?;
         }
         if has_more {
             session.console.eprintln(&format!("export truncated at --limit {count}, there are more alerts"))?;

@@ -6,7 +6,7 @@ use bursar_archives::{ArchiveClient, ClientError, Endpoint};
 use bursar_device::DeviceClient;
 use bursar_domain::ServerId;
 use bursar_net::{
-    ClusterId, DiskFiles, SystemClock, SystemEntropy, TcpNetwork, TlsTransport,
+    ClusterId, DialError, DiskFiles, SystemClock, SystemEntropy, TcpNetwork, TlsTransport,
     shell::{quoted, quoted_path},
 };
 use bursar_protocol::{ArchiveRefusal, ArchiveRefusalCode, SignedTicket};
@@ -109,6 +109,8 @@ impl ArchiveAccess {
     }
 }
 
+const UNREACHABLE: &str = "the server is unreachable";
+
 pub(super) struct Connection<'c> {
     pub console: &'c mut Console,
     format: Format,
@@ -128,11 +130,15 @@ impl Connection<'_> {
         action: &str,
         mut send: impl AsyncFnMut(&mut ArchiveClient, &mut Console) -> Result<T, ClientError>,
     ) -> Result<T, Failure> {
-        let (mut first_refusal, mut pause, mut absences) = (None, PAUSE_MIN, 0);
+        let (mut retries, mut absences) = (Retries { timeout: self.retry_timeout, since: None, pause: PAUSE_MIN }, 0);
         loop {
             let (mut client, ticket) = match self.connected.take() {
                 Some(connected) => connected,
-                None => self.connect().await?,
+                None => match self.connect(retries.since.is_some()).await? {
+                    Ok(connected) => connected,
+                    Err(_) if retries.wait(action, UNREACHABLE, self.console).await? => continue,
+                    Err(failure) => return Err(failure),
+                },
             };
             let error = match send(&mut client, self.console).await {
                 Ok(value) => {
@@ -156,18 +162,16 @@ impl Connection<'_> {
                 ));
             }
             let is_file = matches!(self.source, TicketSource::File(_));
-            let code =
-                error.code().filter(|code| *code == ArchiveRefusalCode::ServerBusy || (needs_new_ticket(*code) && !is_file));
-            let Some(code) = code.filter(|_| first_refusal.is_none_or(|at: Instant| at.elapsed() < self.retry_timeout)) else {
-                return Err(self.explain(action, &ticket, &error));
+            let cause = match error.code() {
+                Some(code) => {
+                    (code == ArchiveRefusalCode::ServerBusy || (needs_new_ticket(code) && !is_file)).then(|| code.name())
+                }
+                None => is_connection_failure(&error).then_some(UNREACHABLE),
             };
-            if first_refusal.is_none() {
-                first_refusal = Some(Instant::now());
-                let (code, seconds) = (code.name(), self.retry_timeout.as_secs());
-                self.console.eprintln(&format!("cannot {action} now ({code}), retrying for up to {seconds} s"))?;
+            match cause {
+                Some(cause) if retries.wait(action, cause, self.console).await? => {}
+                _ => return Err(self.explain(action, &ticket, &error)),
             }
-            sleep(pause).await;
-            pause = (pause * 2).min(PAUSE_MAX);
         }
     }
 
@@ -178,8 +182,12 @@ impl Connection<'_> {
         }
     }
 
-    async fn connect(&self) -> Result<(ArchiveClient, ArchiveTicket), Failure> {
-        let ticket = self.source.ticket(self.access).await?;
+    /// The inner error can end by itself. While a server restarts, the authority may refuse tickets for it.
+    async fn connect(&self, is_retry: bool) -> Result<Result<(ArchiveClient, ArchiveTicket), Failure>, Failure> {
+        let ticket = match self.source.ticket(self.access).await {
+            Err(failure) if is_retry && failure.exit == Exit::Conflict => return Ok(Err(failure)),
+            ticket => ticket?,
+        };
         let invalid = |error: &dyn Display| Failure::new(Exit::Failed, format!("Cannot use the ticket: {error}."), Next::Help);
         let addresses = ticket.addresses.iter().map(|address| address.parse().map_err(|error| invalid(&error)));
         let endpoint = Endpoint {
@@ -191,8 +199,11 @@ impl Connection<'_> {
         let (transport, signed) =
             (TlsTransport::new(Arc::new(SystemClock)), SignedTicket::new(ticket.ticket.expose().to_owned()));
         match ArchiveClient::connect(Arc::new(TcpNetwork), &transport, endpoint, signed).await {
-            Ok(client) => Ok((client, ticket)),
-            Err(error) => Err(self.explain(&format!("connect to server {}", ticket.server), &ticket, &error)),
+            Ok(client) => Ok(Ok((client, ticket))),
+            Err(error) => {
+                let failure = self.explain(&format!("connect to server {}", ticket.server), &ticket, &error);
+                if is_connection_failure(&error) { Ok(Err(failure)) } else { Err(failure) }
+            }
         }
     }
 
@@ -219,14 +230,47 @@ impl Connection<'_> {
     }
 }
 
+/// The repetitions of one request.
+struct Retries {
+    timeout: Duration,
+    /// The time of the first failure.
+    since: Option<Instant>,
+    pause: Duration,
+}
+
+impl Retries {
+    /// Pauses before the next attempt. Returns `false` if the time is up.
+    async fn wait(&mut self, action: &str, cause: &str, console: &mut Console) -> Result<bool, Failure> {
+        match self.since {
+            Some(since) if since.elapsed() >= self.timeout => return Ok(false),
+            Some(_) => {}
+            None => {
+                self.since = Some(Instant::now());
+                console.eprintln(&format!("cannot {action} now ({cause}), retrying for up to {} s", self.timeout.as_secs()))?;
+            }
+        }
+        sleep(self.pause).await;
+        self.pause = (self.pause * 2).min(PAUSE_MAX);
+        Ok(true)
+    }
+}
+
+/// Whether the server may be restarting. A certificate that is refused stays so.
+fn is_connection_failure(error: &ClientError) -> bool {
+    matches!(error, ClientError::Connection(_))
+        || matches!(error, ClientError::Dial(error) if !matches!(error, DialError::Tls { .. }))
+}
+
 /// A refusal with its reason and its remedy.
 pub(super) fn refused(action: &str, ArchiveRefusal { code, detail }: &ArchiveRefusal, next: impl Into<Next>) -> Failure {
     let message = format!("Cannot {action}: {detail}. ({})", code.name());
     Failure::new(exit_for(*code), message, next).with_hint(sentence(code.remedy()))
 }
 
+/// A ticket becomes invalid when the cluster key is rotated.
 const fn needs_new_ticket(code: ArchiveRefusalCode) -> bool {
-    matches!(code, ArchiveRefusalCode::ArchiveMoving | ArchiveRefusalCode::ArchiveNotHere | ArchiveRefusalCode::TicketExpired)
+    use ArchiveRefusalCode as Code;
+    matches!(code, Code::ArchiveMoving | Code::ArchiveNotHere | Code::TicketExpired | Code::TicketInvalid)
 }
 
 const fn exit_for(code: ArchiveRefusalCode) -> Exit {

@@ -30,7 +30,7 @@ pub struct Export {
     #[arg(value_name = "DIRECTORY")]
     copy: PathBuf,
     /// New or empty directory for the repository
-    #[arg(long, value_name = "DIRECTORY")]
+    #[arg(long, value_name = "DIRECTORY", value_parser = crate::out_file::parse_directory)]
     out: PathBuf,
     /// Earlier time to export, as far as the trash reaches back: RFC 3339, or an age such as 2h
     #[arg(long, value_name = "TIME", value_parser = parse_time)]

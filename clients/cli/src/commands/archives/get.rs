@@ -92,6 +92,9 @@ async fn download(
             (Err(ClientError::Refused(refusal)), None) if output.has_data => {
                 Ok(Err(refused(&format!("complete the download of {name}"), &refusal, Next::Help)))
             }
+            (Err(error @ ClientError::Connection(_)), None) if output.has_data => {
+                Ok(Err(Failure::new(Exit::Failed, format!("Cannot complete the download of {name}: {error}."), Next::Help)))
+            }
             (result, None) => result.map(Ok),
         }
     };

@@ -32,7 +32,7 @@ pub(super) fn single_name(operands: Vec<String>) -> Result<ObjectName, Failure> 
 pub(super) fn table(objects: &[ObjectInfo], unreadable: &[ObjectName]) -> String {
     let rows = objects.iter().map(|object| vec![object.name.to_string(), sizes::display(object.size), object.hash.to_string()]);
     let unreadable = unreadable.iter().map(|name| vec![name.to_string(), UNKNOWN.into(), UNKNOWN.into()]);
-    output::table(&["name", "size", "hash"], rows.chain(unreadable))
+    output::table(&["name", "size", "blake3 hash"], rows.chain(unreadable))
 }
 
 async fn listing(connection: &mut Connection<'_>) -> Result<Listing, Failure> {

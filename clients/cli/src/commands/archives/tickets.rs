@@ -18,7 +18,12 @@ use serde_json::json;
 
 use super::lookup::ArchiveReference;
 use crate::{
-    commands::devices::explain_device_error, failure::Failure, new_file::NewFile, options::VersionOptions, output,
+    commands::devices::explain_device_error,
+    failure::Failure,
+    new_file::NewFile,
+    options::VersionOptions,
+    out_file::{self, OutFile},
+    output,
     session::Session,
 };
 
@@ -85,7 +90,7 @@ pub struct SaveTicket {
     /// What the ticket allows: backup is put, objects and delete; restore is objects, get and verify; verify is objects and verify
     #[arg(long, value_parser = access_parser())]
     access: TicketAccess,
-    /// New file for the ticket, readable only by its owner
+    /// New file for the ticket, readable only by its owner; - for standard output
     #[arg(long, value_name = "FILE")]
     out: PathBuf,
     /// Replace the file if it exists
@@ -106,11 +111,13 @@ fn access_parser() -> impl TypedValueParser<Value = TicketAccess> {
 
 impl SaveTicket {
     pub(super) async fn run(self, session: &mut Session<'_>) -> Result<(), Failure> {
-        let mut file = NewFile::create(&self.out, self.force)?;
+        let mut file = OutFile::open(&self.out, session.console, |path| NewFile::create(path, self.force))?;
         let ticket = TicketSource::of_operator(session, &self.archive, self.stale).await?.ticket(self.access).await?;
         file.write(format!("{}\n", output::json(&ticket)).as_bytes())?;
         file.finish()?;
-        session.console.eprintln(&format!("ticket saved in {}, readable only by its owner", self.out.display()))?;
+        if !out_file::is_standard(&self.out) {
+            session.console.eprintln(&format!("ticket saved in {}, readable only by its owner", self.out.display()))?;
+        }
         let ArchiveTicket { access, expires_at, archive, guid, server, addresses, .. } = &ticket;
         let shown = json!({
             "archive": archive, "guid": guid, "access": access, "expires_at": expires_at, "server": server, "addresses": addresses,

@@ -24,6 +24,7 @@ use crate::{
     failure::{Exit, Failure, Next},
     new_file::NewFile,
     options::Options,
+    out_file::{self, OutFile},
     output,
     session::{NeededNodes, Session},
 };
@@ -35,7 +36,7 @@ const PATH: &str = "cluster/backups";
 #[derive(Args, Clone, Debug)]
 #[command(subcommand_negates_reqs = true)]
 pub struct BackupCommand {
-    /// New file for the backup
+    /// New file for the backup; - for standard output
     #[arg(long, value_name = "FILE", required = true)]
     out: Option<PathBuf>,
     /// Public key to encrypt to; repeatable [default: the recipients of the cluster]
@@ -95,11 +96,16 @@ impl BackupCommand {
     async fn take(&self, out: &Path, session: &mut Session<'_>) -> Result<(), Failure> {
         let recipients = Some(parse_recipients(&self.recipients)?.join(",")).filter(|recipients| !recipients.is_empty());
         let consistency = if self.stale { Consistency::Stale } else { Consistency::Linearizable };
-        let mut file = NewFile::create(out, self.force)?;
+        out_file::check_binary(out, session.console)?;
+        let mut file = OutFile::open(out, session.console, |path| NewFile::create(path, self.force))?;
         let mut download = session.client.download(&format!("{PATH}/file"), &BackupQuery { consistency, recipients }).await?;
         let no_revision = || Failure::new(Exit::Failed, "The response is not a backup: it names no revision.", "bursar status");
         let revision = download.revision.clone().ok_or_else(no_revision)?;
-        let interrupted = |error| Failure::from(error).with_hint("The incomplete backup was deleted. Run the command again.");
+        let hint = match out_file::is_standard(out) {
+            true => "The output is incomplete: discard it, and run the command again.",
+            false => "The incomplete backup was deleted. Run the command again.",
+        };
+        let interrupted = |error| Failure::from(error).with_hint(hint);
         let mut bytes = 0;
         while let Some(part) = download.next_part().await.map_err(interrupted)? {
             file.write(&part)?;
@@ -121,7 +127,7 @@ impl BackupCommand {
         }
         let taken = Taken { file: out.display().to_string(), bytes, revision, recorded: recorded.is_ok() };
         session.show(&taken, || {
-            format!("saved the backup of revision {} in {}, {}", taken.revision, taken.file, sizes::display(bytes))
+            format!("saved the backup of revision {} in {}, {}", taken.revision, out_file::shown(out), sizes::display(bytes))
         })
     }
 }
@@ -150,8 +156,8 @@ async fn record(session: &Session<'_>, report: &RecordBackup) -> Result<(), Clie
 
 /// The machine and the absolute path of a file.
 fn location(file: &Path) -> String {
-    let path = path::absolute(file).unwrap_or_else(|_| file.to_owned());
-    format!("{}:{}", rustix::system::uname().nodename().to_string_lossy(), path.display())
+    let path = path::absolute(file).ok().filter(|_| !out_file::is_standard(file)).unwrap_or_else(|| file.to_owned());
+    format!("{}:{}", rustix::system::uname().nodename().to_string_lossy(), out_file::shown(&path))
 }
 
 /// Normalizes public keys. This is no value parser of clap, whose error would show a secret key that was given by mistake.

@@ -2,7 +2,7 @@
 
 use bursar_wire::{
     Client,
-    certificates::{Certificates, MachineCertificate, RenewCertificates, RetireCa, RotateCa},
+    certificates::{Certificates, MachineCertificate, RenewCertificates, RetireCa, RotateCa, RotateKey},
     servers::Server,
     wording::counted,
 };
@@ -36,6 +36,8 @@ enum CertificatesSubcommand {
     Renew(Renew),
     /// Replace the certificate authority; the former one is retired when all machines have new certificates
     RotateCa(ConfirmedOptions),
+    /// Replace the cluster key, which seals secrets and signs tickets, so that removed authority nodes no longer have it
+    RotateKey(ConfirmedOptions),
     /// Retire the former certificate authority without waiting for some storage servers
     RetireCa {
         /// ID or name of a storage server that cannot connect afterwards until it is renewed; repeatable
@@ -77,6 +79,7 @@ impl CertificatesCommand {
             }
             CertificatesSubcommand::Renew(renew) => renew.run(session).await,
             CertificatesSubcommand::RotateCa(options) => rotate(session, &options).await,
+            CertificatesSubcommand::RotateKey(options) => rotate_key(session, &options).await,
             CertificatesSubcommand::RetireCa { leave_behind, options } => retire(session, &leave_behind, &options).await,
         }
     }
@@ -112,6 +115,19 @@ async fn rotate(session: &mut Session<'_>, options: &ConfirmedOptions) -> Result
     session.console.eprintln("give API clients the new certificate authority: bursar cluster certificates ca > ca.crt")
 }
 
+async fn rotate_key(session: &mut Session<'_>, options: &ConfirmedOptions) -> Result<(), Failure> {
+    let question = Confirmation::permanent("Replace the cluster key", "bursar cluster certificates rotate-key");
+    let path = format!("{PATH}/rotate-key");
+    let rotate_key = async |client: &Client, change| Ok(client.post(&path, &RotateKey {}, change).await?);
+    let answer = session.confirmed(question, options, rotate_key).await?;
+    if options.dry_run() {
+        return session.show_dry_run(&answer);
+    }
+    let certificates: Certificates = answer.json()?;
+    session.show(&certificates, || "rotation requested; `bursar cluster certificates` shows the progress".to_owned())?;
+    session.console.eprintln("when it is done, replace the certificate authority too: bursar cluster certificates rotate-ca")
+}
+
 async fn retire(session: &mut Session<'_>, servers: &[String], options: &ConfirmedOptions) -> Result<(), Failure> {
     let mut request = RetireCa::default();
     let mut retry_command = "bursar cluster certificates retire-ca".to_owned();
@@ -141,7 +157,14 @@ fn summary(certificates: &Certificates) -> String {
         None if status.with_former_ca > 0 => format!("finished, {waiting} left behind"),
         None => "none in progress".to_owned(),
     };
-    output::details([("certificate authority", format!("{ca}, expires {}", status.ca_expires_at)), ("rotation", rotation)])
+    let key = certificates.cluster_key.as_ref().map(|key| {
+        let nodes: Vec<_> = key.waiting_for.iter().map(ToString::to_string).collect();
+        let awaited = if nodes.is_empty() { "the leader".to_owned() } else { nodes.join(", ") };
+        let rotation = key.rotating_since.as_ref().map(|since| format!(", rotation since {since}, waiting for {awaited}"));
+        ("cluster key", format!("{}{}", key.number, rotation.unwrap_or_default()))
+    });
+    let authority = [("certificate authority", format!("{ca}, expires {}", status.ca_expires_at)), ("rotation", rotation)];
+    output::details(authority.into_iter().chain(key))
 }
 
 fn table(certificates: &Certificates) -> String {

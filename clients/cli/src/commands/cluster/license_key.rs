@@ -15,6 +15,7 @@ use crate::{
     failure::{Failure, Next},
     new_file::NewFile,
     options::ConfirmedOptions,
+    out_file::{self, OutFile},
     session::{Confirmation, Session},
 };
 
@@ -27,7 +28,7 @@ pub struct ReplaceLicenseKey {
     /// File with the new key, readable only by its owner [default: read from standard input]
     #[arg(long, value_name = "FILE", conflicts_with = "out")]
     license_key_file: Option<PathBuf>,
-    /// New file for a generated key, readable only by its owner
+    /// New file for a generated key, readable only by its owner; - for standard output
     #[arg(long, value_name = "FILE")]
     out: Option<PathBuf>,
     #[command(flatten)]
@@ -48,10 +49,14 @@ impl ReplaceLicenseKey {
         let request = LicenseKey::of(&key);
         let warning = "storage servers that are initialised, but not added yet, must be initialised again".to_owned();
         let question = Confirmation::new("Replace the master license key", command).with_warning(Some(warning));
+        let file = out.as_deref().filter(|_| !options.dry_run());
+        let file = file.map(|out| OutFile::open(out, session.console, |path| NewFile::create(path, false))).transpose()?;
+        let file = std::sync::Mutex::new(file);
         let replace = async |client: &Client, change: Change| {
             // The key is on disk before the cluster depends on it.
-            if let Some(out) = out.as_deref().filter(|_| !change.dry_run) {
-                save(&key, out)?;
+            let file = file.lock().unwrap_or_else(std::sync::PoisonError::into_inner).take_if(|_| !change.dry_run);
+            if let Some(file) = file {
+                save(&key, file)?;
             }
             Ok(client.put("cluster/license-key", &request, change).await?)
         };
@@ -60,14 +65,14 @@ impl ReplaceLicenseKey {
             return session.show_dry_run(&answer);
         }
         if let Some(out) = &out {
-            session.console.eprintln(&format!("new key saved in {}: keep a copy in a safe place", out.display()))?;
+            session.console.eprintln(&format!("new key saved in {}: keep a copy in a safe place", out_file::shown(out)))?;
         }
         session.show(&request, || "new storage servers now need the new master license key".to_owned())
     }
 }
 
 fn generate(out: &Path) -> Result<MasterLicenseKey, Failure> {
-    if out.symlink_metadata().is_ok() {
+    if !out_file::is_standard(out) && out.symlink_metadata().is_ok() {
         let next = format!("{COMMAND} --license-key-file {}", quoted_path(out));
         return Err(Failure::usage(format!("{} already exists.", out.display()), next)
             .with_hint("Choose another file, or use the key in this one."));
@@ -75,8 +80,7 @@ fn generate(out: &Path) -> Result<MasterLicenseKey, Failure> {
     Ok(MasterLicenseKey::generate(&SystemEntropy::new()))
 }
 
-fn save(key: &MasterLicenseKey, out: &Path) -> Result<(), Failure> {
-    let mut file = NewFile::create(out, false)?;
+fn save(key: &MasterLicenseKey, mut file: OutFile) -> Result<(), Failure> {
     file.write(format!("{}\n", key.as_str()).as_bytes())?;
     file.finish()
 }

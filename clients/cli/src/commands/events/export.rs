@@ -1,6 +1,6 @@
 //! `bursar event export`
 
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 
 use bursar_domain::{Cursor, Hash, Revision};
 use bursar_releases::ProgramMark;
@@ -18,9 +18,9 @@ use super::{
     moment::{Moment, parse_moment},
 };
 use crate::{
-    Console,
     failure::{Exit, Failure},
     new_file::NewFile,
+    out_file::OutFile,
     session::Session,
 };
 
@@ -66,7 +66,7 @@ impl Export {
                 "bursar event list",
             ));
         }
-        let mut output = Output::open(&self.out, self.force)?;
+        let mut output = OutFile::open(&self.out, session.console, |path| NewFile::create(path, self.force))?;
         let footer = write_events(session, status.cluster, (from, to), &mut output).await?;
         output.finish()?;
         let Footer { events, head } = footer;
@@ -79,7 +79,7 @@ async fn write_events(
     session: &mut Session<'_>,
     cluster: String,
     (from, to): (Cursor, Cursor),
-    output: &mut Output,
+    output: &mut OutFile,
 ) -> Result<Footer, Failure> {
     // The stream follows new events, because the node may lag behind the one that reported the latest revision.
     let query = EventsQuery { since: Some(from.to_string()), records: Some(true), ..EventsQuery::default() };
@@ -101,14 +101,14 @@ async fn write_events(
         }
         if last.is_none() {
             let release = ProgramMark::of_this_program().version;
-            output.write(session.console, &line(&Header::new(release, cluster.clone(), from, to, previous)))?;
+            write_line(output, &line(&Header::new(release, cluster.clone(), from, to, previous)))?;
         }
-        output.write(session.console, &event_line(from.epoch, &sealed))?;
+        write_line(output, &event_line(from.epoch, &sealed))?;
         events += 1;
         last = Some((revision, sealed.hash));
         if revision >= to.revision {
             let footer = Footer { events, head: sealed.hash };
-            output.write(session.console, &line(&footer))?;
+            write_line(output, &line(&footer))?;
             return Ok(footer);
         }
     }
@@ -118,28 +118,6 @@ pub(super) fn invalid(what: String) -> Failure {
     Failure::new(Exit::Failed, format!("The node sent an invalid {what}."), "bursar status")
 }
 
-/// Where the export is written to.
-enum Output {
-    Standard,
-    File(NewFile),
-}
-
-impl Output {
-    fn open(path: &Path, replaces: bool) -> Result<Self, Failure> {
-        if path == Path::new("-") { Ok(Self::Standard) } else { NewFile::create(path, replaces).map(Self::File) }
-    }
-
-    fn write(&mut self, console: &mut Console, line: &str) -> Result<(), Failure> {
-        match self {
-            Self::Standard => console.line(line),
-            Self::File(file) => file.write(format!("{line}\n").as_bytes()),
-        }
-    }
-
-    fn finish(self) -> Result<(), Failure> {
-        match self {
-            Self::Standard => Ok(()),
-            Self::File(file) => file.finish(),
-        }
-    }
+fn write_line(output: &mut OutFile, line: &str) -> Result<(), Failure> {
+    output.write(format!("{line}\n").as_bytes())
 }

@@ -23,7 +23,7 @@ use crate::{
 pub struct Verify {
     /// Export to verify
     file: PathBuf,
-    /// Expected hash of the last event, noted earlier from `head` in `bursar status -o json` or from an export; only this detects
+    /// Expected BLAKE3 hash of the last event, noted earlier from `head` in `bursar status -o json` or from an export; only this detects
     /// a file that was rewritten completely
     #[arg(long, value_name = "HASH")]
     head: Option<Hash>,

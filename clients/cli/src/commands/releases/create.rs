@@ -17,7 +17,7 @@ use crate::{
     failure::{Failure, Next},
     new_file::check_free,
     options::Format,
-    output,
+    out_file, output,
 };
 
 /// `bursar release create`
@@ -32,7 +32,7 @@ pub struct Create {
     /// Text file with the release notes [default: the notes in the template]
     #[arg(long, value_name = "FILE")]
     notes_file: Option<PathBuf>,
-    /// File for the manifest
+    /// File for the manifest; - for standard output
     #[arg(long, value_name = "FILE")]
     out: PathBuf,
     /// Replace an existing file
@@ -43,12 +43,13 @@ pub struct Create {
 impl Create {
     pub(super) fn run(&self, format: Format, console: &mut Console) -> Result<(), Failure> {
         // Measuring the files can take minutes.
-        check_free(&self.out, self.force)?;
+        check_free(&self.out, self.force || out_file::is_standard(&self.out))?;
         if let Some(folder) = &self.files {
             check_directory(folder, Next::Help)?;
         }
         let template = read_text(&self.from)?;
         let mut manifest = Manifest::parse_template(template.as_bytes()).map_err(|error| invalid(&self.from, &error))?;
+        manifest.check_effective().map_err(|error| invalid(&self.from, &error))?;
         if let Some(path) = &self.notes_file {
             manifest.notes = read_text(path)?.replace("\r\n", "\n");
         }
@@ -62,6 +63,9 @@ impl Create {
             console.eprintln(&warning)?;
         }
         let json = manifest.to_json().map_err(|error| invalid(&self.from, &error))?;
+        if out_file::is_standard(&self.out) {
+            return console.write(json.as_bytes());
+        }
         write(&self.out, &json, self.force)?;
         let (out, count) = (self.out.display(), manifest.files.len());
         console.eprintln(&format!("manifest of release {} saved in {out}, number of files: {count}", manifest.version))?;

@@ -50,7 +50,7 @@ pub struct Download {
     #[arg(long)]
     all: bool,
     /// Existing directory for the files [default: the current directory]
-    #[arg(long = "to", value_name = "DIRECTORY")]
+    #[arg(long = "to", value_name = "DIRECTORY", value_parser = crate::out_file::parse_directory)]
     folder: Option<PathBuf>,
     /// Public key of the publisher, or its file, to verify the signature of the release
     #[arg(long, value_name = "KEY|FILE")]

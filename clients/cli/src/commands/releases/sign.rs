@@ -31,7 +31,9 @@ impl Sign {
     pub(super) fn run(&self, format: Format, console: &mut Console) -> Result<(), Failure> {
         let json = read(&self.manifest)?;
         // Report an invalid manifest before asking for the password.
-        Manifest::parse(&json).map_err(|error| invalid(&self.manifest, &error))?;
+        Manifest::parse(&json)
+            .and_then(|manifest| manifest.check_effective())
+            .map_err(|error| invalid(&self.manifest, &error))?;
         if read_text(&self.key).is_ok_and(|text| PublicKey::parse(&text).is_ok()) {
             let message = format!("{} is a public key, but only the secret key can sign.", self.key.display());
             return Err(Failure::usage(message, Next::Help));
@@ -41,14 +43,18 @@ impl Sign {
             Failure::usage(format!("Cannot sign with the key in {}: {error}.", self.key.display()), Next::Help)
         };
         let password = if needs_password(&key).map_err(refused)? {
-            let password = password::current(self.password_file.as_deref(), "--password-file", "Password of the key:", console)?;
+            let password = password::of_key(self.password_file.as_deref(), console)?;
             console.eprintln("deriving the key from its password, which takes several seconds")?;
             Some(password.expose().to_owned())
         } else {
             None
         };
         let name = self.manifest.file_name().unwrap_or_default().to_string_lossy();
-        let signature = sign(&json, &name, &key, password).map_err(refused)?;
+        let is_guessed = self.password_file.is_none() && !console.interactive;
+        let signature = sign(&json, &name, &key, password).map_err(|error| match error {
+            SignError::WrongPassword if is_guessed => Failure::usage("A password is required: set --password-file.", Next::Help),
+            error => refused(error),
+        })?;
         let path = signature_path(&self.manifest);
         write(&path, &signature.text, true)?;
         let path = path.display().to_string();

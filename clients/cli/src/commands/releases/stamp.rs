@@ -15,7 +15,7 @@ use crate::{
     Console,
     failure::{Failure, Next},
     options::Format,
-    output,
+    out_file, output,
 };
 
 /// `bursar release stamp`
@@ -30,7 +30,7 @@ pub struct Stamp {
     /// Highest feature level that the copy supports [default: that of this program]
     #[arg(long, value_name = "LEVEL")]
     level: Option<u16>,
-    /// File for the copy, which must not exist
+    /// File for the copy, which must not exist; - for standard output
     #[arg(long, value_name = "FILE")]
     out: PathBuf,
 }
@@ -42,6 +42,12 @@ impl Stamp {
         let program = File::open(&self.program).map_err(|error| Failure::file("read", &self.program, &error))?;
         let offset =
             find_mark(&program).map_err(|error| Failure::usage(format!("{} {error}.", self.program.display()), Next::Help))?;
+        if out_file::is_standard(&self.out) {
+            out_file::check_binary(&self.out, console)?;
+            let mut program = fs::read(&self.program).map_err(|error| Failure::file("read", &self.program, &error))?;
+            program[offset as usize..][..mark.len()].copy_from_slice(&mark);
+            return console.write(&program);
+        }
         self.copy(&mark, offset).map_err(|error| Failure::file("write", &self.out, &error))?;
         let (program, version) = (self.out.display().to_string(), self.version.to_string());
         match format {

@@ -101,7 +101,7 @@ impl Report {
             upgrade,
         };
         let json = output::json(&document);
-        match &self.out {
+        match self.out.as_deref().filter(|path| !crate::out_file::is_standard(path)) {
             Some(path) => {
                 write_file(path, &format!("{json}\n"), self.force)?;
                 session.console.eprintln(&format!("wrote {}", path.display()))?;

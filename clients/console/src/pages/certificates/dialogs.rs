@@ -20,6 +20,9 @@ pub(super) const RENEW: Action = Action::new("renew-certificates", "Renew", |con
 pub(super) const ROTATE_CA: Action = Action::new("rotate-ca", "Rotate", |context| Box::pin(rotate_ca(context)))
     .needs(Permission::ClusterCertificateRotate)
     .covers(&[("rotate_ca", "cluster certificates rotate-ca")]);
+pub(super) const ROTATE_KEY: Action = Action::new("rotate-key", "Rotate key", |context| Box::pin(rotate_key(context)))
+    .needs(Permission::ClusterCertificateRotate)
+    .covers(&[("rotate_key", "cluster certificates rotate-key")]);
 pub(super) const RETIRE_CA: Action = Action::new("retire-ca", "Retire former CA", |context| Box::pin(retire_ca(context)))
     .needs(Permission::ClusterCertificateRotate)
     .covers(&[("retire_ca", "cluster certificates retire-ca")]);
@@ -59,6 +62,16 @@ fn select_machine(change: &mut Change) -> Result<()> {
         }
     }
     Ok(())
+}
+
+async fn rotate_key(_: &Context) -> Result<Dialog> {
+    Ok(dialog("Rotate the cluster key", "rotate-key")
+        .description(
+            "The present authority nodes get a new key for secrets and tickets, which removed nodes do not have. Tickets that \
+             were issued before become invalid. Afterwards, rotate the certificate authority too.",
+        )
+        .body(json!({}))
+        .destructive())
 }
 
 async fn rotate_ca(_: &Context) -> Result<Dialog> {

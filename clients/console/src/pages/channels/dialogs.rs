@@ -22,8 +22,8 @@ pub(super) async fn add_mail(context: &Context) -> Result<Dialog> {
 }
 
 pub(super) async fn add_webhook(_: &Context) -> Result<Dialog> {
-    let [url, secret] = fields::webhook();
-    Ok(add("Add webhook", [url.required(), secret, fields::heartbeat().advanced()]))
+    let [url, secrets @ ..] = fields::webhook();
+    Ok(add("Add webhook", [fields::format(), url.required()].into_iter().chain(secrets).chain([fields::heartbeat().advanced()])))
 }
 
 pub(super) async fn edit(context: &Context) -> Result<Dialog> {
@@ -34,8 +34,8 @@ pub(super) async fn edit(context: &Context) -> Result<Dialog> {
             "Enter the password again if you change the server, the user name or the certificate authority.",
         ),
         None => (
-            fields::webhook().map(|field| field.placeholder("Unchanged")).into(),
-            "Enter both the URL and the secret if you change the URL or the certificate authority.",
+            [fields::format()].into_iter().chain(fields::webhook().map(|field| field.placeholder("Unchanged"))).collect(),
+            "Enter the URL and all secrets again if you change the URL, the proxy or the certificate authority.",
         ),
     };
     Ok(dialog("Edit", Method::PATCH, &channel)
@@ -90,6 +90,12 @@ fn current_values(channel: &Channel) -> Value {
     values["name"] = json!(channel.name);
     values["ca_certificate"] = json!(channel.ca_certificate);
     values["heartbeat_seconds"] = json!(channel.heartbeat_seconds);
+    values["format"] = json!(channel.format);
+    if let Some(client) = &channel.oauth {
+        values["oauth_token_url"] = json!(client.token_url);
+        values["oauth_client_id"] = json!(client.client_id);
+        values["oauth_scope"] = json!(client.scope);
+    }
     values["etag"] = json!(channel.etag);
     values
 }

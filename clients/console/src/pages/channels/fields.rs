@@ -1,9 +1,9 @@
 //! The fields of the dialogs that add and edit a channel.
 
 use bursar_domain::Permission;
-use bursar_wire::channels::MailSecurity;
+use bursar_wire::channels::{MailSecurity, WebhookFormat};
 
-use super::encryption;
+use super::{encryption, format_name};
 use crate::{
     context::Context,
     dialog::{Choice, Field, plain},
@@ -22,6 +22,14 @@ pub(super) async fn mail(context: &Context, security: MailSecurity) -> Result<Ve
             .option("--port"),
         Field::text("/user", "User name").when_empty("", "No authentication").option("--user"),
         Field::password("/password", "Password").fixed_arguments(&["--password-file", "FILE"]),
+        Field::text("/oauth_token_url", "OAuth token URL")
+            .help("With this URL, the password is the secret of the OAuth client.")
+            .when_empty("", "No OAuth")
+            .advanced()
+            .option("--oauth-token-url"),
+        Field::text("/oauth_client_id", "OAuth client ID").advanced().option("--oauth-client-id"),
+        Field::text("/oauth_scope", "OAuth scope").placeholder("That of Microsoft 365").advanced().option("--oauth-scope"),
+        proxy(),
         Field::text("/from", "Sender address").required().option("--from"),
         replacing(Field::list("/addresses", "Recipients").help("Addresses that get all alerts, one per line."), "--to"),
     ];
@@ -33,13 +41,31 @@ pub(super) async fn mail(context: &Context, security: MailSecurity) -> Result<Ve
     Ok(fields)
 }
 
-pub(super) fn webhook() -> [Field; 2] {
+pub(super) fn format() -> Field {
+    let formats = WebhookFormat::ALL.map(|format| Choice::new(format.as_str(), format_name(format)));
+    Field::choice("/format", "Format", formats.into()).initial(WebhookFormat::Standard.as_str()).option("--format")
+}
+
+/// The fields whose values are stored encrypted.
+pub(super) fn webhook() -> [Field; 5] {
     [
         Field::text("/url", "URL").help("Only its scheme, host and port are shown later.").option("--webhook-url"),
         Field::password("/secret", "Secret")
-            .help("The key that signs the requests. It must not contain spaces.")
+            .help("The key that signs the requests. It must not contain spaces. Only the standard format needs it.")
             .fixed_arguments(&["--secret-file", "FILE"]),
+        Field::password("/routing_key", "Routing key")
+            .help("Only for PagerDuty: the integration key of the service.")
+            .fixed_arguments(&["--routing-key-file", "FILE"]),
+        Field::password("/authorization", "Authorization header")
+            .help("A scheme and its credentials, as in “Bearer TOKEN”.")
+            .advanced()
+            .fixed_arguments(&["--authorization-file", "FILE"]),
+        proxy(),
     ]
+}
+
+fn proxy() -> Field {
+    Field::text("/proxy", "HTTP proxy").help("For example http://proxy.example.com:3128.").advanced().option("--proxy")
 }
 
 pub(super) fn heartbeat() -> Field {

@@ -107,7 +107,7 @@ fn settings(current: Option<&Destination>) -> impl Iterator<Item = Field> {
 /// The form and the command have the window as one text, the API as two times.
 fn split_window(change: &mut Change) -> Result<()> {
     let Some(text) = change.body.pointer(WINDOW).and_then(Value::as_str) else { return Ok(()) };
-    let (from, to) = text.split_once('-').ok_or_else(|| FieldError::new(WINDOW, "must be a time span such as 22:00-06:00"))?;
-    change.set(WINDOW, json!({ "from": from, "to": to }));
+    let window: bursar_wire::destinations::Window = text.parse().map_err(|fault| FieldError::new(WINDOW, fault))?;
+    change.set(WINDOW, json!(window));
     Ok(())
 }

@@ -28,7 +28,7 @@ pub(super) async fn show(context: &Context) -> Result<Page> {
         .fact("Suppressed alerts", alerts(&message.covered, message.covered_total))
         .fact("Further alerts", alerts(&message.others, message.others_total))
         .fact("Channel", &message.channel)
-        .fact("Recipients", message.recipients.join(", "))
+        .fact("Recipients", recipients(&message))
         .fact("Enqueued", Cell::time(&message.created.at))
         .fact("Attempts", Cell::number(message.attempts.into()))
         .fact("Last attempt", (message.attempts > 0).then(|| Cell::time(&message.changed.at)))
@@ -72,6 +72,16 @@ fn status(message: &Notification) -> Cell {
         NotificationStatus::Delivered => Cell::status(Tone::Good, "Delivered"),
         NotificationStatus::Refused => Cell::status(Tone::Bad, "Refused"),
     }
+}
+
+fn recipients(message: &Notification) -> Cell {
+    if message.deliveries.is_empty() {
+        return Cell::text(message.recipients.join(", "));
+    }
+    Cell::lines(message.deliveries.iter().map(|delivery| {
+        let status = Cell::muted(delivery.status.as_str()).and(delivery.answer.as_ref().map(Cell::muted));
+        Cell::text(&delivery.address).and(status)
+    }))
 }
 
 fn alert(alert: &NotifiedAlert) -> Cell {

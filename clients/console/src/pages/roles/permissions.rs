@@ -8,6 +8,7 @@ use bursar_domain::{
     Level, Permission,
     permission::{self, PermissionSet},
 };
+use bursar_wire::roles::PermissionInfo;
 use serde_json::Value;
 
 use crate::{
@@ -32,8 +33,9 @@ struct Difference {
 
 impl PermissionEditor {
     pub(super) fn fields(&self) -> [Field; 2] {
-        let choice =
-            |permission: Permission| Choice::new(permission.name(), format!("{permission}: {}", permission.description()));
+        let choice = |permission: Permission| {
+            Choice::new(permission.name(), format!("{permission}: {}", PermissionInfo::from(permission).explanation()))
+        };
         let included: Vec<_> = self.current.permissions_at(self.level).map(Permission::name).collect();
         [
             Field::choices(PERMISSIONS, "Permissions", self.known().map(choice).collect())

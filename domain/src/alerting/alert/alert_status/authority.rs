@@ -45,6 +45,17 @@ pub(super) fn stalled(state: &State, node: AuthorityNodeId) -> AlertStatus {
     stall.map_or(AlertStatus::Inactive, |stall| whole(stall.reason(), restarting(state, node)))
 }
 
+pub(super) fn mixed_versions(state: &State) -> AlertStatus {
+    let mut versions = state.authority_nodes().iter().filter(|row| row.intent == Intent::Voting).map(|row| &row.version);
+    let first = versions.next();
+    let is_mixed = versions.any(|version| Some(version) != first);
+    if is_mixed && state.level() >= Kind::MixedVersions.level() && upgrade::current(state).is_none() {
+        whole(Reason::NodesDiffer, None)
+    } else {
+        AlertStatus::Inactive
+    }
+}
+
 pub(super) fn clock_skew(state: &State, node: AuthorityNodeId) -> AlertStatus {
     if member(state, node).is_some_and(|row| row.clock_skewed) {
         whole(Reason::ClockDiffers, None)

@@ -147,6 +147,10 @@ impl Host for Stores {
         self.fleet()?.tasks.ticket_key
     }
 
+    fn former_ticket_keys(&self) -> Vec<TicketKey> {
+        self.fleet().map(|fleet| fleet.tasks.former_ticket_keys.clone()).unwrap_or_default()
+    }
+
     fn store_point(&self, id: StorePointId) -> Option<HostedStorePoint> {
         let fleet = self.fleet()?;
         let config = fleet.store_points.get(&id)?;

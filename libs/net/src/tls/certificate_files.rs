@@ -1,0 +1,89 @@
+//! An operator's own certificate in files. They are read again when they change, as they do after each renewal.
+
+use std::{
+    convert::Infallible,
+    path::{Path, PathBuf},
+    sync::Arc,
+    time::Duration,
+};
+
+use serde::Deserialize;
+use tokio::time::sleep;
+use tracing::{info, warn};
+
+use super::{Acceptor, CertificateError, HostAcceptor, HostCertificate};
+use crate::{Blocking, Files, WallClock};
+
+const FILE_BYTES_MAX: usize = 256 << 10;
+const CHECK_INTERVAL: Duration = Duration::from_secs(10);
+
+/// A table of the settings.
+#[derive(Clone, Debug, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct CertificatePaths {
+    certificate_file: PathBuf,
+    key_file: PathBuf,
+}
+
+impl CertificatePaths {
+    /// Lets relative paths start at `directory`.
+    #[must_use]
+    pub fn within(self, directory: &Path) -> Self {
+        Self { certificate_file: directory.join(self.certificate_file), key_file: directory.join(self.key_file) }
+    }
+}
+
+type Parse = fn(&str, &str, Arc<dyn WallClock>) -> Result<HostCertificate, CertificateError>;
+
+/// The files of a certificate, and how to read them.
+pub struct CertificateFiles {
+    pub paths: CertificatePaths,
+    /// A constructor of [`HostCertificate`].
+    pub parse: Parse,
+    pub files: Arc<dyn Files>,
+    pub blocking: Arc<dyn Blocking>,
+    pub clock: Arc<dyn WallClock>,
+}
+
+impl CertificateFiles {
+    /// Returns an acceptor, and the task that keeps its certificate current. `others` accepts the clients that ask for another name.
+    pub async fn load(
+        self,
+        others: Arc<dyn Acceptor>,
+    ) -> Result<(Arc<dyn Acceptor>, impl Future<Output = Infallible> + use<>), String> {
+        let contents = self.contents().await?;
+        let acceptor = Arc::new(HostAcceptor::new(self.certificate(&contents)?, others));
+        Ok((Arc::clone(&acceptor) as Arc<dyn Acceptor>, self.follow(acceptor, Ok(contents))))
+    }
+
+    async fn follow(self, acceptor: Arc<HostAcceptor>, mut former: Result<[String; 2], String>) -> Infallible {
+        loop {
+            sleep(CHECK_INTERVAL).await;
+            let contents = self.contents().await;
+            if contents == former {
+                continue;
+            }
+            match contents.clone().and_then(|contents| self.certificate(&contents)) {
+                Ok(certificate) => {
+                    acceptor.replace(certificate);
+                    info!(file = %self.paths.certificate_file.display(), "certificate reloaded");
+                }
+                Err(error) => warn!(error, "cannot reload the certificate, keeping the former one"),
+            }
+            former = contents;
+        }
+    }
+
+    async fn contents(&self) -> Result<[String; 2], String> {
+        let (paths, files) = (self.paths.clone(), Arc::clone(&self.files));
+        let read = move |path: &Path| files.read_text(path, FILE_BYTES_MAX).map_err(|error| error.to_string());
+        let both = move || Ok([read(&paths.certificate_file)?, read(&paths.key_file)?]);
+        self.blocking.run(both).await.map_err(|lost| lost.to_string())?
+    }
+
+    fn certificate(&self, [chain, key]: &[String; 2]) -> Result<HostCertificate, String> {
+        let CertificatePaths { certificate_file, key_file } = &self.paths;
+        (self.parse)(chain, key, Arc::clone(&self.clock))
+            .map_err(|error| format!("{} with {}: {error}", certificate_file.display(), key_file.display()))
+    }
+}

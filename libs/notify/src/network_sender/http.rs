@@ -1,0 +1,193 @@
+//! One HTTP/1.1 request, directly or through a proxy.
+
+use std::time::{Duration, UNIX_EPOCH};
+
+use base64::{Engine, engine::general_purpose::STANDARD};
+use bursar_net::{Address, BoxedStream, TaskSet};
+use bytes::Bytes;
+use http_body_util::{BodyExt, Full};
+use hyper::{
+    Request, StatusCode, Uri,
+    body::Incoming,
+    client::conn::http1,
+    header::{HOST, PROXY_AUTHORIZATION, RETRY_AFTER, USER_AGENT},
+    http::request::Builder,
+    upgrade,
+};
+use hyper_util::rt::TokioIo;
+use percent_encoding::percent_decode_str;
+use tokio::time::{Instant, timeout_at};
+
+use super::{
+    CLOSING_TIMEOUT, Sending,
+    connect::{NOT_ALLOWED, connect, is_allowed, secure},
+    quote,
+};
+use crate::{Secret, SendError};
+
+/// The maximum size of a response head.
+const HEAD_BYTES_MAX: usize = 64 << 10;
+/// The bytes of a response body that are read. Access tokens have a few KiB.
+const BODY_BYTES_MAX: usize = 64 << 10;
+/// Shorter parts of a path do not count as secrets.
+const SECRET_BYTES_MIN: usize = 5;
+
+/// The parts of a URL. Errors name only the server, because the path often contains a token.
+pub(super) struct Target {
+    is_secure: bool,
+    pub(super) server: Address,
+    /// The value of the `Host` header.
+    authority: String,
+    path: String,
+    /// The user and the password, as the value of a header.
+    credentials: Option<Secret>,
+}
+
+impl Target {
+    pub(super) fn parse(what: &str, url: &str) -> Result<Self, SendError> {
+        let invalid = || SendError::Retry(format!("the {what} is not a valid http or https URL. Correct the channel"));
+        let uri: Uri = url.parse().map_err(|_| invalid())?;
+        let (is_secure, default_port) = match uri.scheme_str() {
+            Some("https") => (true, 443),
+            Some("http") => (false, 80),
+            _ => return Err(invalid()),
+        };
+        let (host, port) = (uri.host().ok_or_else(invalid)?, uri.port_u16());
+        let login = uri.authority().and_then(|authority| authority.as_str().rsplit_once('@'));
+        let basic = |login: &str| format!("Basic {}", STANDARD.encode(percent_decode_str(login).collect::<Vec<_>>()));
+        Ok(Self {
+            is_secure,
+            server: Address::new(host.trim_matches(['[', ']']), port.unwrap_or(default_port)).map_err(|_| invalid())?,
+            authority: port.map_or_else(|| host.to_owned(), |port| format!("{host}:{port}")),
+            path: uri.query().map_or_else(|| uri.path().to_owned(), |query| format!("{}?{query}", uri.path())),
+            credentials: login.map(|(login, _)| Secret::new(basic(login))),
+        })
+    }
+
+    async fn open(&self, sending: Sending<'_>) -> Result<BoxedStream, SendError> {
+        let stream = connect(sending.sender, &self.server).await?;
+        if self.is_secure { secure(sending, &self.server, stream).await } else { Ok(stream) }
+    }
+
+    /// Adds the credentials of this proxy to a request.
+    fn authorize(&self, request: Builder) -> Builder {
+        self.credentials.iter().fold(request, |request, credentials| request.header(PROXY_AUTHORIZATION, credentials.expose()))
+    }
+}
+
+pub(super) struct Response {
+    pub(super) status: StatusCode,
+    pub(super) retry_after: Option<Duration>,
+    /// The start of the body.
+    pub(super) body: String,
+}
+
+impl Response {
+    /// The status and the body in one line. Error pages often repeat the path and headers, and responses are logged and stored.
+    pub(super) fn quoted<'s>(&self, target: &'s Target, secrets: impl IntoIterator<Item = &'s Secret>) -> String {
+        let texts = secrets.into_iter().map(Secret::expose).chain([target.path.as_str()]);
+        let parts = texts.flat_map(|text| [text].into_iter().chain(text.split(['/', '?', '&', '=', ' '])));
+        let parts = parts.filter(|part| part.len() >= SECRET_BYTES_MIN && !part.starts_with('/'));
+        let body = parts.fold(self.body.clone(), |body, part| body.replace(part, "…"));
+        let reason = self.status.canonical_reason().unwrap_or_default();
+        quote(&format!("{} {reason}{}{body}", self.status.as_u16(), if body.trim().is_empty() { "" } else { ": " }))
+    }
+}
+
+/// Posts `body` with the headers of `request`. Redirects are not followed.
+pub(super) async fn post(sending: Sending<'_>, target: &Target, request: Builder, body: String) -> Result<Response, SendError> {
+    let request = request.method("POST").header(HOST, &target.authority).header(USER_AGENT, "bursar");
+    // Dropping the set closes the connections, also if a response never ends.
+    let mut connections = TaskSet::new();
+    let proxy = sending.options.proxy.as_ref().map(|url| Target::parse("proxy", url.expose())).transpose()?;
+    let (stream, request) = match &proxy {
+        None => (target.open(sending).await?, request.uri(&target.path)),
+        Some(_) if target.server.host().parse().is_ok_and(|address| !is_allowed(address)) => {
+            return Err(SendError::Retry(format!("cannot connect to {}: {NOT_ALLOWED}. Correct the channel", target.server)));
+        }
+        Some(proxy) if target.is_secure => {
+            let tunnel = tunnel(sending, proxy, &target.server, &mut connections).await?;
+            (secure(sending, &target.server, tunnel).await?, request.uri(&target.path))
+        }
+        Some(proxy) => {
+            (proxy.open(sending).await?, proxy.authorize(request).uri(format!("http://{}{}", target.authority, target.path)))
+        }
+    };
+    let response = exchange(stream, &target.server, request, body, &mut connections).await?;
+    let now = UNIX_EPOCH + Duration::from_millis(sending.sender.clock.now_unix_ms());
+    let retry_after = response.headers().get(RETRY_AFTER).and_then(|value| value.to_str().ok()).and_then(|value| {
+        value.parse().map(Duration::from_secs).ok().or_else(|| httpdate::parse_http_date(value).ok()?.duration_since(now).ok())
+    });
+    Ok(Response { status: response.status(), retry_after, body: start_of(response.into_body()).await })
+}
+
+/// A connection to `server` through a proxy.
+async fn tunnel(
+    sending: Sending<'_>,
+    proxy: &Target,
+    server: &Address,
+    connections: &mut TaskSet<hyper::Result<()>>,
+) -> Result<BoxedStream, SendError> {
+    let request = proxy.authorize(Request::connect(server.to_string()).header(HOST, server.to_string()));
+    let response = exchange(proxy.open(sending).await?, &proxy.server, request, String::new(), connections).await?;
+    let failed = |cause: String| {
+        let proxy = &proxy.server;
+        SendError::Retry(format!("the proxy {proxy} cannot connect to {server}: {cause}. Check its user, password and rules"))
+    };
+    if !response.status().is_success() {
+        return Err(failed(response.status().to_string()));
+    }
+    let upgraded = upgrade::on(response).await.map_err(|error| failed(error.to_string()))?;
+    Ok(Box::new(TokioIo::new(upgraded)))
+}
+
+async fn exchange(
+    stream: BoxedStream,
+    server: &Address,
+    request: Builder,
+    body: String,
+    connections: &mut TaskSet<hyper::Result<()>>,
+) -> Result<hyper::Response<Incoming>, SendError> {
+    let request = request.body(Full::new(Bytes::from(body)));
+    let request = request.map_err(|error| SendError::Retry(format!("cannot build the request: {error}. Correct the channel")))?;
+    let broken = |error: hyper::Error| {
+        SendError::Retry(format!("no HTTP response from {server}: {error}. Check the scheme and the port of the URL"))
+    };
+    let mut builder = http1::Builder::new();
+    builder.max_buf_size(HEAD_BYTES_MAX);
+    let (mut client, connection) = builder.handshake(TokioIo::new(stream)).await.map_err(broken)?;
+    connections.spawn(connection.with_upgrades());
+    client.send_request(request).await.map_err(broken)
+}
+
+/// The start of a response body. The status alone decides, so a slow, broken or endless body is no error.
+async fn start_of(mut body: Incoming) -> String {
+    let (mut bytes, deadline) = (Vec::new(), Instant::now() + CLOSING_TIMEOUT);
+    while bytes.len() < BODY_BYTES_MAX {
+        let Ok(Some(Ok(frame))) = timeout_at(deadline, body.frame()).await else { break };
+        if let Some(data) = frame.data_ref() {
+            bytes.extend_from_slice(&data[..data.len().min(BODY_BYTES_MAX - bytes.len())]);
+        }
+    }
+    String::from_utf8_lossy(&bytes).into_owned()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn url_is_split_into_server_and_path() {
+        let parts =
+            |url: &str| Target::parse("URL", url).map(|target| format!("{} {} {}", target.server, target.authority, target.path));
+        assert_eq!(parts("https://hooks.example").unwrap(), "hooks.example:443 hooks.example /");
+        assert_eq!(parts("http://[::1]:81/a?b=c").unwrap(), "[::1]:81 [::1]:81 /a?b=c");
+        assert!(parts("ftp://hooks.example/").is_err());
+    }
+
+    #[test]
+    fn password_of_a_proxy_is_percent_decoded() {
+        let proxy = Target::parse("proxy", "http://a:b%40c@proxy.example:3128").unwrap();
+        assert_eq!(proxy.credentials.unwrap().expose(), format!("Basic {}", STANDARD.encode("a:b@c")));
+    }
+}
