@@ -22,7 +22,7 @@ pub enum StopReason {
     /// The cluster has agreed on a level that this program does not support. It would decide differently from the other nodes.
     #[error(
         "the cluster requires {agreed}, but this program supports only up to {supported}. Install the version that the other \
-         nodes run, and restart this node"
+         nodes run, select it with `bursar select-version`, and restart this node"
     )]
     Outdated { agreed: Level, supported: Level },
     /// Applying an event to the state panicked.

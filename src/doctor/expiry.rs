@@ -3,7 +3,7 @@
 use std::path::Path;
 
 use bursar_domain::{Timestamp, cluster::certificates::Urgency};
-use bursar_net::{AuthorityFacts, CertificateFacts, Member, Role, text::decode_lossy};
+use bursar_net::{AuthorityFacts, CertificateFacts, CertificatePaths, HostCertificate, Member, Role, text::decode_lossy};
 
 use super::report::{Finding, Report};
 use crate::{World, authority::CA_FILE};
@@ -24,6 +24,19 @@ pub fn examine(world: &World, directory: &Path, certificate_file: &str, report: 
         let remedy = "Replace it with `bursar cluster certificates rotate-ca`";
         report.add(finding("CA expiry", Timestamp(facts.not_after_unix_s * 1_000), now, remedy));
     }
+}
+
+/// Checks the operator's certificate for the API port.
+pub fn examine_own(world: &World, paths: &CertificatePaths, report: &mut Report) {
+    const CHECK: &str = "API certificate";
+    let (path, now) = (&paths.certificate_file, Timestamp(world.clock.now_unix_ms()));
+    let chain = world.files.read_text(path, FILE_BYTES_MAX).ok();
+    report.add(match chain.and_then(|chain| HostCertificate::not_after_unix_s(&chain)) {
+        Some(end) => {
+            finding(CHECK, Timestamp(u64::try_from(end).unwrap_or_default() * 1_000), now, &format!("Renew {}", path.display()))
+        }
+        None => Finding::failed(CHECK, format!("cannot read a certificate in {}. Check [api_certificate]", path.display())),
+    });
 }
 
 fn machine(member: Member, expires_at: Timestamp, now: Timestamp) -> Finding {

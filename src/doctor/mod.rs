@@ -49,6 +49,9 @@ pub async fn run(world: &World, options: arguments::Doctor) -> ExitCode {
     } else if DataDirectory::may_have_node(world, directory) {
         authority_node(world, directory, &mut report).await;
         expiry::examine(world, directory, CERTIFICATE_FILE, &mut report);
+        if let Ok(Some(paths)) = DataDirectory::api_certificate_in(&*world.files, directory) {
+            expiry::examine_own(world, &paths, &mut report);
+        }
         disk_space::examine(world, directory, &mut report);
     } else {
         return print_invalid_directory(world, directory);

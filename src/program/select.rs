@@ -18,7 +18,7 @@ pub enum SelectError {
     Runs(PathBuf),
     #[error("cannot read {}: {}", .0.display(), .1)]
     Read(PathBuf, io::Error),
-    #[error("{} does not print a version of bursar. Unpack the release for this platform, and name its program", .0.display())]
+    #[error("{} does not print a version of bursar. Unpack the release for this platform, and check that its program is executable", .0.display())]
     NoProgram(PathBuf),
     #[error("cannot act as the owner of the directory: {0}. Run the command as that user")]
     Owner(io::Error),

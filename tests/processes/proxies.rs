@@ -125,4 +125,11 @@ async fn own_certificate_is_served_and_reloaded() {
 
     self_signed(site.fleet.folder(), "api", NAMES);
     until("the node presents the renewed certificate", async || works("").then_some(())).await;
+    // The certificate is valid for 30 days.
+    let diagnosis = String::from_utf8_lossy(&site.shell.run("bursar doctor --dir node").stdout).into_owned();
+    assert!(diagnosis.lines().any(|line| line.contains("API certificate") && line.contains("expires at")), "{diagnosis}");
+
+    site.shell.output_of("openssl x509 -in api.crt -key api.key -days -1 -out expired.crt 2>&1; mv expired.crt api.crt");
+    let log = || fs::read_to_string(&site.fleet.node(1).log).expect("the log");
+    until("the node refuses an expired certificate", async || log().contains("api.crt has expired").then_some(())).await;
 }

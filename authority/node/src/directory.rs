@@ -227,12 +227,17 @@ impl DataDirectory {
 
     /// The files of the operator's own certificate for the API, if the settings name them.
     pub fn api_certificate(&self) -> Result<Option<CertificatePaths>, DirectoryError> {
+        Self::api_certificate_in(&*self.base.files, &self.base.root)
+    }
+
+    /// Like [`Self::api_certificate`], without the lock.
+    pub fn api_certificate_in(files: &dyn bursar_net::Files, root: &Path) -> Result<Option<CertificatePaths>, DirectoryError> {
         #[derive(serde::Deserialize)]
         struct Part {
             api_certificate: Option<CertificatePaths>,
         }
-        let part: Part = read_partial_settings::<_, ConfigFault>(&*self.base.files, &self.base.root)?;
-        Ok(part.api_certificate.map(|paths| paths.within(&self.base.root)))
+        let part: Part = read_partial_settings::<_, ConfigFault>(files, root)?;
+        Ok(part.api_certificate.map(|paths| paths.within(root)))
     }
 
     /// Reads the node's certificate and key, and verifies them against each other, the certificate authority and the identity.

@@ -37,6 +37,8 @@ pub const CHANNELS_MAX: u32 = 20;
 pub const FAILURES_ALERTED: u32 = 3;
 /// The number of consecutive deferrals of one recipient that raises an alert. They take 15 minutes, which outlasts greylisting.
 pub const DEFERRALS_ALERTED: u32 = 20;
+/// The wait that raises an alert if a receiver asks for it, in milliseconds.
+pub const WAIT_ALERTED_MS: u64 = 15 * 60_000;
 /// The longest interval of a heartbeat channel.
 pub const HEARTBEAT_SECONDS_MAX: u32 = 86_400;
 /// The purpose for which the passwords, secrets and URLs of channels are sealed.
@@ -84,6 +86,9 @@ pub struct Failure {
     pub answer: Text,
     /// The earliest time for the next attempt.
     pub retry_at: Timestamp,
+    /// Whether the receiver has asked to wait for [`WAIT_ALERTED_MS`] or longer. From feature level 6 on.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_long: bool,
 }
 
 /// The last message about an alert.
@@ -99,7 +104,7 @@ pub struct Notified {
 
 impl Channel {
     pub fn is_failing(&self) -> bool {
-        self.failure.as_ref().is_some_and(|failure| failure.attempts >= FAILURES_ALERTED)
+        self.failure.as_ref().is_some_and(|failure| failure.attempts >= FAILURES_ALERTED || failure.is_long)
             || self.deferred.values().any(|deferral| deferral.attempts >= DEFERRALS_ALERTED)
     }
 }

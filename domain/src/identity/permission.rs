@@ -56,7 +56,7 @@ permissions! {
     ClusterBackupConfigure = "cluster.backup.configure", "Choose the keys that open backups, and schedule backups";
     ClusterBackupCreate = "cluster.backup.create", "Download encrypted backups, and record their verification";
     ClusterCertificateRenew = "cluster.certificate.renew", "Renew certificates, also expired ones";
-    ClusterCertificateRotate = "cluster.certificate.rotate", "Replace the certificate authority";
+    ClusterCertificateRotate = "cluster.certificate.rotate", "Replace the certificate authority and the cluster key";
     ClusterLevelRaise = "cluster.level.raise", "Raise the feature level";
     ClusterLicenseReplace = "cluster.license.replace", "Replace the master license key";
     ClusterMemberEdit = "cluster.member.edit", "Change authority nodes";

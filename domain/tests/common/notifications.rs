@@ -212,7 +212,7 @@ fn channel_with(endpoint: Endpoint) -> Channel {
         integration: Default::default(),
         deferred: Default::default(),
         active_since: NOW,
-        failure: Some(Failure { attempts: 3, since: NOW, answer: text("an answer"), retry_at: LATER }),
+        failure: Some(Failure { attempts: 3, since: NOW, answer: text("an answer"), retry_at: LATER, is_long: false }),
         notified: [(ALERT, Notified { at: NOW, occurrences: 2, impact })].into(),
         created: STAMP,
         changed: STAMP,

@@ -28,22 +28,44 @@ pub(crate) fn parse(text: &str) -> Option<DailyWindow> {
     let text = text.to_lowercase().replace(['–', '—', '−'], "-").replace(" to ", "-").replace(['(', ')'], " ");
     let (from, rest) = time(text.trim().trim_start_matches("from"))?;
     let (to, zone) = time(rest.trim_start().strip_prefix('-')?)?;
+    if is_ambiguous(from, to) {
+        return None;
+    }
     let offset = offset(zone.trim())?;
-    let [from, to] = [from, to].map(|minute| (minute - offset).rem_euclid(DAY));
+    let [from, to] = [from, to].map(|time| (time.minute - offset).rem_euclid(DAY));
     let (from, to) = if from == to { (0, DAY) } else { (from, if to == 0 { DAY } else { to }) };
     Some(DailyWindow { from_minute: from.try_into().ok()?, to_minute: to.try_into().ok()? })
 }
 
-/// The minutes after midnight at the start of a text, and the rest.
-fn time(text: &str) -> Option<(i32, &str)> {
-    let (hour, minute, rest) = hours_and_minutes(text.trim_start())?;
+#[derive(Clone, Copy)]
+struct Time {
+    /// After midnight.
+    minute: i32,
+    has_am_or_pm: bool,
+    /// Whether the writer may have left out “pm”.
+    may_be_later: bool,
+}
+
+/// `1-5pm` and `9-5` have a usual meaning that differs from that on a 24-hour clock.
+fn is_ambiguous(from: Time, to: Time) -> bool {
+    let is_short = to.minute < 10 * 60;
+    (from.may_be_later && to.has_am_or_pm)
+        || (to.may_be_later && (from.has_am_or_pm || (is_short && (to.minute..13 * 60).contains(&from.minute))))
+}
+
+/// The time at the start of a text, and the rest.
+fn time(text: &str) -> Option<(Time, &str)> {
+    let text = text.trim_start();
+    let (hour, minute, rest) = hours_and_minutes(text)?;
     let half_day =
         [("am", 0), ("pm", 12)].into_iter().find_map(|(word, hours)| Some((hours, rest.trim_start().strip_prefix(word)?)));
     let (hour, rest) = match half_day {
         Some((hours, rest)) => ((1..=12).contains(&hour).then_some(hour % 12 + hours)?, rest),
         None => (hour, rest),
     };
-    Some((hour * 60 + minute, rest)).filter(|(minutes, _)| *minutes <= DAY)
+    let (minute, has_am_or_pm) = (hour * 60 + minute, half_day.is_some());
+    let time = Time { minute, has_am_or_pm, may_be_later: !has_am_or_pm && hour <= 12 && !text.starts_with('0') };
+    (minute <= DAY).then_some((time, rest))
 }
 
 /// Reads `9`, `9:30`, `9.30` or `0930`.
@@ -87,12 +109,18 @@ mod tests {
             ("01:00-05:30 +05:30", "19:30-24:00"),
             ("22:00-06:00 UTC-5", "03:00-11:00"),
             ("00:00-24:00 UTC+2", "always"),
+            ("22-6", "22:00-06:00"),
+            ("12:00-11:00", "12:00-11:00"),
+            ("09:00-05:00", "09:00-05:00"),
             ("Always", "always"),
         ] {
             assert_eq!(typed.parse::<Window>().unwrap().to_string(), in_utc, "{typed}");
         }
         for wrong in ["", "22:00", "22:00-25:00", "9:5-17:00", "13pm-14pm", "9-17 IST", "9-17 +20", "9-17 UTC later"] {
             assert!(wrong.parse::<Window>().is_err(), "{wrong}");
+        }
+        for ambiguous in ["1-5pm", "8-11pm", "8pm-11", "9-5", "9:00-5:30", "9-9"] {
+            assert!(ambiguous.parse::<Window>().is_err(), "{ambiguous}");
         }
     }
 }

@@ -78,7 +78,7 @@ impl Window {
     /// How people write a window that covers the whole day.
     pub const ALWAYS: &'static str = "always";
     /// Why a text is not a window.
-    pub const EXPECTED: &'static str = "must be a time span such as 22:00-06:00 (in UTC) or 9:00-17:00 UTC+2, or always";
+    pub const EXPECTED: &'static str = "must be a time span such as 22:00-06:00 (in UTC), 9am-5pm or 9:00-17:00 UTC+2, or always";
     const WHOLE_DAY: &'static str = "00:00-24:00";
 }
 

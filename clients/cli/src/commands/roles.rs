@@ -78,10 +78,10 @@ pub enum RoleCommand {
 #[derive(Args, Clone, Debug)]
 pub struct PermissionOptions {
     /// Permission to add, or a group such as storage.server; repeatable
-    #[arg(long, value_name = "PERMISSION", value_parser = parse_permission)]
+    #[arg(long, value_name = "PERMISSION", value_delimiter = ',', value_parser = parse_permission)]
     allow: Vec<String>,
     /// Permission to take away, or a group; repeatable. A permission takes precedence over its group
-    #[arg(long, value_name = "PERMISSION", value_parser = parse_permission)]
+    #[arg(long, value_name = "PERMISSION", value_delimiter = ',', value_parser = parse_permission)]
     deny: Vec<String>,
 }
 

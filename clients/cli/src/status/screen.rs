@@ -57,7 +57,10 @@ pub(super) fn render(report: &StatusReport, console: &Console, width: Option<usi
     }
     for candidate in &status.candidates {
         let (version, machines) = (&candidate.version, counted(candidate.machines, "machine"));
-        line("Installed", format!("version {version} on {machines}; it runs after an upgrade: bursar upgrade plan {version}"));
+        line(
+            "Installed",
+            format!("version {version} on {machines}; to run it, add its release and upgrade: bursar upgrade plan {version}"),
+        );
     }
     if let Some(floor) = &status.floor {
         line("History", format!("begins after {floor}"));

@@ -182,7 +182,7 @@ catalogue! {
             SERVER_ONLINE,
             Step::checked(
                 Check::Ended,
-                "Check that the server runs the authority's version. If not, download the installer and install it there.",
+                "Check that the server runs the authority's version. If not, download that, and select it there with `bursar select-version`.",
             )
             .with("bursar release download"),
         ],

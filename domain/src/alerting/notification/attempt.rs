@@ -9,7 +9,7 @@ use serde::{Deserialize, Serialize};
 
 use super::{ANSWER_CHARACTERS_MAX, BACKOFF_MS_MAX, FINISHED_MAX, Notification, PENDING_MAX, Status, of_channel, pending};
 use crate::{
-    channel::{Channel, DEFERRALS_ALERTED, Failure},
+    channel::{Channel, DEFERRALS_ALERTED, Failure, WAIT_ALERTED_MS},
     nouns::{ChannelId, NotificationId},
     state::{Stamp, State},
     text::{Email, Text},
@@ -168,7 +168,9 @@ fn failure(channel: &Channel, message: &Notification, attempt: &Attempted<'_>, n
     }
     let failure = after_failed_attempt(channel.failure.as_ref(), attempt.answer, now);
     let retry_at = if is_deferred { failure.retry_at } else { now };
-    Some(Failure { retry_at: retry_at.max(now.plus_ms(attempt.details.retry_after_ms.unwrap_or(0))), ..failure })
+    let wait_ms = attempt.details.retry_after_ms.unwrap_or(0);
+    let is_long = failure.is_long || wait_ms >= WAIT_ALERTED_MS;
+    Some(Failure { retry_at: retry_at.max(now.plus_ms(wait_ms)), is_long, ..failure })
 }
 
 /// A recipient stays deferred until a mail to it is accepted, or no message waits for it.
@@ -191,7 +193,7 @@ fn deferrals(state: &State, channel: &Channel, results: &[RecipientResult], now:
 }
 
 fn after_failed_attempt(before: Option<&Failure>, answer: &Text, now: Timestamp) -> Failure {
-    let (attempts, since) = before.map_or((0, now), |failure| (failure.attempts, failure.since));
+    let (attempts, since, is_long) = before.map_or((0, now, false), |failure| (failure.attempts, failure.since, failure.is_long));
     let backoff_ms = BACKOFF_MS_FIRST.saturating_mul(2_u64.saturating_pow(attempts)).min(BACKOFF_MS_MAX);
-    Failure { attempts: attempts.saturating_add(1), since, answer: answer.clone(), retry_at: now.plus_ms(backoff_ms) }
+    Failure { attempts: attempts.saturating_add(1), since, answer: answer.clone(), retry_at: now.plus_ms(backoff_ms), is_long }
 }

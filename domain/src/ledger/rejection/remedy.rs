@@ -76,7 +76,7 @@ impl Rejection {
             }
             Self::VersionDiffers { .. } => {
                 "Install the version that the authority nodes run: see `bursar status`, and get it with `bursar release download`. \
-                 A storage server then needs a new connection string."
+                 Select it with `bursar select-version`. A storage server then needs a new connection string."
             }
             Self::ServerNotOnline { .. } => "Bring the server online first.",
             Self::ServerNotOffline { .. } => "Stop the failed machine, and wait until the server is offline.",

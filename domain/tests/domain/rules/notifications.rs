@@ -743,9 +743,10 @@ fn channel_waits_as_long_as_its_receiver_asks() {
     scenario.report(1, MISSING);
     scenario.wait(MINUTE_MS);
     let message = notification::pending(&scenario.ledger.state, CHANNEL).next().expect("a message");
-    let details = AttemptDetails { retry_after_ms: Some(10 * MINUTE_MS), recipients: Vec::new() };
+    let details = AttemptDetails { retry_after_ms: Some(20 * MINUTE_MS), recipients: Vec::new() };
     scenario.run(DUTY, message.record_attempt_with(AttemptResult::Failed, "429", details).into());
-    assert_eq!(scenario.topics_after(10 * MINUTE_MS - 1), []);
+    assert!(scenario.alert_of(Kind::ChannelFailing, CHANNEL).is_some(), "a long wait must not pass unnoticed");
+    assert_eq!(scenario.topics_after(20 * MINUTE_MS - 1), []);
     assert_eq!(scenario.topics_after(1), [Topic::Firing]);
 }
 

@@ -12,7 +12,7 @@ use tokio::time::sleep;
 use tracing::{info, warn};
 
 use super::{Acceptor, CertificateError, HostAcceptor, HostCertificate};
-use crate::{Blocking, Files, WallClock};
+use crate::{Blocking, Files, WallClock, text::decode_lossy};
 
 const FILE_BYTES_MAX: usize = 256 << 10;
 const CHECK_INTERVAL: Duration = Duration::from_secs(10);
@@ -21,8 +21,8 @@ const CHECK_INTERVAL: Duration = Duration::from_secs(10);
 #[derive(Clone, Debug, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct CertificatePaths {
-    certificate_file: PathBuf,
-    key_file: PathBuf,
+    pub certificate_file: PathBuf,
+    pub key_file: PathBuf,
 }
 
 impl CertificatePaths {
@@ -53,6 +53,10 @@ impl CertificateFiles {
     ) -> Result<(Arc<dyn Acceptor>, impl Future<Output = Infallible> + use<>), String> {
         let contents = self.contents().await?;
         let acceptor = Arc::new(HostAcceptor::new(self.certificate(&contents)?, others));
+        // The machine must start nevertheless.
+        if let Err(error) = self.check_expiry(&contents) {
+            warn!(error, "clients will refuse the certificate");
+        }
         Ok((Arc::clone(&acceptor) as Arc<dyn Acceptor>, self.follow(acceptor, Ok(contents))))
     }
 
@@ -63,7 +67,7 @@ impl CertificateFiles {
             if contents == former {
                 continue;
             }
-            match contents.clone().and_then(|contents| self.certificate(&contents)) {
+            match contents.clone().and_then(|contents| self.check_expiry(&contents).and_then(|()| self.certificate(&contents))) {
                 Ok(certificate) => {
                     acceptor.replace(certificate);
                     info!(file = %self.paths.certificate_file.display(), "certificate reloaded");
@@ -76,13 +80,28 @@ impl CertificateFiles {
 
     async fn contents(&self) -> Result<[String; 2], String> {
         let (paths, files) = (self.paths.clone(), Arc::clone(&self.files));
-        let read = move |path: &Path| files.read_text(path, FILE_BYTES_MAX).map_err(|error| error.to_string());
+        let read = move |path: &Path| {
+            let bytes = files.read(path, FILE_BYTES_MAX).map_err(|error| error.to_string())?;
+            let pem = Some(decode_lossy(&bytes).into_owned()).filter(|text| text.contains("-----BEGIN "));
+            pem.ok_or_else(|| format!("{} is not in the PEM format. Convert it with openssl", path.display()))
+        };
         let both = move || Ok([read(&paths.certificate_file)?, read(&paths.key_file)?]);
         self.blocking.run(both).await.map_err(|lost| lost.to_string())?
     }
 
+    fn check_expiry(&self, [chain, _]: &[String; 2]) -> Result<(), String> {
+        let now_s = i64::try_from(self.clock.now_unix_ms() / 1_000).unwrap_or(i64::MAX);
+        if HostCertificate::not_after_unix_s(chain).is_some_and(|end| end < now_s) {
+            return Err(format!("{} has expired. Renew it", self.paths.certificate_file.display()));
+        }
+        Ok(())
+    }
+
     fn certificate(&self, [chain, key]: &[String; 2]) -> Result<HostCertificate, String> {
         let CertificatePaths { certificate_file, key_file } = &self.paths;
+        if !chain.contains("CERTIFICATE-----") {
+            return Err(format!("{} has no certificate. Check that it is not swapped with the key", certificate_file.display()));
+        }
         (self.parse)(chain, key, Arc::clone(&self.clock))
             .map_err(|error| format!("{} with {}: {error}", certificate_file.display(), key_file.display()))
     }

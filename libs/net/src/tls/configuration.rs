@@ -195,5 +195,11 @@ fn forbid_resumption(config: &mut ServerConfig) {
 }
 
 fn unusable_key(error: rustls::Error) -> CertificateError {
-    CertificateError::unusable("use the certificate and its key", error)
+    const ACTION: &str = "use the certificate and its key";
+    match error {
+        rustls::Error::InconsistentKeys(_) => {
+            CertificateError::unusable(ACTION, "the key does not belong to the first certificate")
+        }
+        error => CertificateError::unusable(ACTION, error),
+    }
 }

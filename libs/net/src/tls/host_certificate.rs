@@ -51,6 +51,12 @@ impl HostCertificate {
         Ok(Self { chain, acceptor: TlsAcceptor::new(config) })
     }
 
+    /// The end of the validity of the first certificate in a chain, as a Unix timestamp in seconds.
+    pub fn not_after_unix_s(chain_pem: &str) -> Option<i64> {
+        let chain = certificates_from_pem(chain_pem).ok()?;
+        Some(x509_parser::parse_x509_certificate(&chain[0]).ok()?.1.validity().not_after.timestamp())
+    }
+
     fn suits(&self, hello: &Hello) -> bool {
         hello.name.as_ref().is_some_and(|name| self.covers(name))
             && hello.authorities.as_ref().is_none_or(|trusted| trusted.iter().any(|name| self.has_in_chain(name)))

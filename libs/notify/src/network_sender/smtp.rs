@@ -53,7 +53,8 @@ pub(super) async fn send(sending: Sending<'_>, mail: &Mail) -> Result<Attempt, S
     let is_deferred = others.iter().any(|to| to.result == AttemptResult::Failed);
     let outcome = if accepted.is_empty() {
         let server = &session.server;
-        let text = format!("{server} accepted no recipient: {reasons}. Check the addresses, and that the channel may relay mail");
+        let text =
+            format!("{server} did not accept {reasons}. If that lasts, check the addresses, and that the channel may relay mail");
         Err(if is_deferred { SendError::Retry(text) } else { SendError::Refused(text) })
     } else {
         let to = accepted.iter().filter_map(|to| parse_address(to.address)).collect();

@@ -53,7 +53,7 @@ const fn remedy(status: StatusCode, options: &Options) -> &'static str {
         (401 | 403, _) => "Check the channel's URL and Authorization header",
         (404 | 405 | 410, _) => "Check the path of the URL",
         (407, _) => "Check the user and the password of the proxy",
-        (429, _) => "The receiver limits the rate of messages, so no action is needed",
+        (429, _) => "The receiver limits the rate of messages. If that lasts, raise its limit",
         _ => "Check the receiver's log",
     }
 }

@@ -32,10 +32,14 @@ impl Brief {
             lines.push(format!("{heading}:"));
             lines.extend(list(alerts, BRIEF_LISTED_MAX).iter().map(|item| format!("• {item}")));
         }
+        let link = link(content, content.cause.id);
+        if link.is_none() && content.topic != Topic::Resolved {
+            lines.push(format!("What to do: bursar alert show {}", content.cause.id.0));
+        }
         Self {
             title: one_line(&title(content), BRIEF_LINE_CHARS_MAX),
             lines: lines.iter().map(|line| one_line(line, BRIEF_LINE_CHARS_MAX)).collect(),
-            link: link(content, content.cause.id),
+            link,
             severity: (content.topic != Topic::Resolved).then_some(content.cause.severity),
         }
     }
