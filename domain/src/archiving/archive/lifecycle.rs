@@ -166,7 +166,12 @@ pub(crate) fn give_up(draft: &mut Draft<'_>, id: ArchiveId) {
     let now = draft.now();
     let Some(archive) = draft.state().archives().get(id).cloned() else { return };
     if !archive.status.is_stored() {
-        return remove(draft, &archive);
+        remove(draft, &archive);
+        // A repository can be overdue before it is created.
+        if archive.repository.is_some() {
+            alert::archive_changed(draft, id);
+        }
+        return;
     }
     let until = now.plus_ms(Policy::of(draft.state(), archive.destination).expired_ms());
     end_move(draft, &archive);

@@ -1,7 +1,7 @@
 //! Credentials, the trash and the alerts of restic repositories.
 
 use bursar_domain::{
-    ArchiveId, DeviceGroupId, Rejection, ServerId, StorePointId, Timestamp,
+    Actor, ArchiveId, DeviceGroupId, DeviceId, Rejection, ServerId, StorePointId, Timestamp,
     alert::Severity,
     archive::{self, DAY_MS, Damage, Policy, Report, Status},
     archive_move::Stage,
@@ -204,6 +204,20 @@ fn device_without_any_backup_becomes_overdue() {
     }
     fleet.report_usage(ARCHIVE, Usage { snapshots: 1, last_snapshot: Some(fleet.now), ..Usage::EMPTY });
     assert_eq!(fleet.repository(ARCHIVE).overdue, None);
+}
+
+#[test]
+fn replaced_repository_leaves_no_alert_behind() {
+    let mut fleet = Fleet::new(2, 1);
+    let holder = Holder::NewDevice { guid: "5f0c".into(), name: "ann".into(), group: Some(DeviceGroupId(1)) };
+    fleet.run(ADMINISTRATOR, fleet.issuance(holder, HOME, Access::Backup));
+    after_days(&mut fleet, 3);
+    assert!(fleet.repository(ARCHIVE).overdue.is_some(), "its server has never created it");
+
+    fleet.run(Actor::Server(ServerId(1)), store_point::Command::Report { store_point: HOME, report: MISSING });
+    fleet.run(ADMINISTRATOR, fleet.issuance(Holder::Device(DeviceId(1)), StorePointId(2), Access::Backup));
+    assert!(fleet.state().archives().get(ARCHIVE).is_none());
+    assert_eq!(invariants::violations(fleet.state()), []);
 }
 
 fn when_ordered(fleet: &Fleet, command: Command) -> When {
