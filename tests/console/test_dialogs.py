@@ -24,6 +24,7 @@ from releases import ReleaseKey, create_release
 
 PAGES = pathlib.Path(__file__).parents[2] / "clients/console/src/pages"
 WITHOUT_CASE = {
+    "rotate-key": "it has no fields, and the nodes add events with random keys in the background",
     "change-password": "has no dry run, and the command changes the password of its own user",
     "record-backup": "shows no command: `bursar cluster backup` records its own backup",
     "test-channel": "has no dry run, and records no event",
