@@ -39,6 +39,8 @@ FILE_OPTIONS = {
     "--file": "connection_string",
     "--password-file": "password",
     "--secret-file": "secret",
+    "--routing-key-file": "routing_key",
+    "--authorization-file": "authorization",
     "--server-ca-file": "ca_certificate",
     "--device-ca-file": "ca_certificate",
 }
@@ -116,15 +118,23 @@ def alert_cases(fleet, receivers):
     common = {"enabled": False, "ca_certificate": fleet.get("cluster/certificates")["ca_certificate"].strip()}
     mail = {**receivers.mail_server, "security": "tls", "user": TEXT, "password": f" {SECRET} "}
     mail |= {"roles": [SITE_OPERATOR, HELP_DESK], "addresses": "-o'neil@example.com\nb@example.com"}
-    yield Case("add-mail-channel", {"name": TEXT, **mail, **common})
+
+    def oauth(number):
+        client = {"oauth_token_url": f"https://localhost/{number}", "oauth_client_id": f"{TEXT} {number}"}
+        return client | {"oauth_scope": f"-scope-{number}", "proxy": f"http://localhost:{number}"}
+
+    yield Case("add-mail-channel", {"name": TEXT, **mail, **oauth(1), **common})
     mail = {"host": "localhost", "security": "starttls", "user": "b", "password": SECRET, "from": "c@example.com", "roles": []}
-    yield Case("edit-channel?id=4", {"name": f"{TEXT} 2", "addresses": "d@example.com", "ca_certificate": "", **mail})
+    yield Case("edit-channel?id=4", {"name": f"{TEXT} 2", "addresses": "d@example.com", "ca_certificate": "", **mail, **oauth(2)})
     other_port = urllib.parse.urlsplit(receivers.webhook["url"]).port
-    yield Case("edit-channel?id=4", {"user": "", "addresses": "", "roles": [HELP_DESK], "port": other_port})
+    yield Case("edit-channel?id=4", {"user": "", "oauth_token_url": "", "addresses": "", "roles": [HELP_DESK], "port": other_port})
     webhook = {"url": f"{receivers.webhook['url']}?a=1&b='2'", "secret": SECRET}
     yield Case("add-webhook-channel", {"name": TEXT, **webhook, **common})
     yield Case("edit-channel?id=5", {**receivers.webhook, "enabled": True})
+    pager = {"format": "pagerduty", "routing_key": "a" * 32, "authorization": "Bearer -a'b", "proxy": "http://localhost:1"}
+    yield Case("edit-channel?id=5", {**receivers.webhook, **pager, "enabled": False})
     yield Case("remove-channel?id=5")
+    yield Case("add-webhook-channel", {"name": "Pager", "url": receivers.webhook["url"], **pager, "enabled": False})
     yield Case("add-webhook-channel", {"name": "Heartbeat", "heartbeat_seconds": "5m", **receivers.webhook})
 
 

@@ -110,7 +110,7 @@ impl ProgramDirectory {
             source => InstallError::Unpack { version, source },
         })?;
         file.sync_all().map_err(failed("sync", &program))?;
-        File::open(&directory).and_then(|directory| directory.sync_all()).map_err(failed("sync", &directory))?;
+        sync_directory(&directory)?;
         Ok(program)
     }
 
@@ -124,7 +124,8 @@ impl ProgramDirectory {
     /// Like [`Self::complete`], but replaces the program in one step if the version is installed, for example as a preview.
     pub(crate) fn complete_or_replace(&self, version: &Version) -> Result<(), FileError> {
         let Some(installed) = self.find(version)? else { return self.complete(version) };
-        fs::rename(self.incomplete(version).join(PROGRAM), &installed).map_err(failed("replace", &installed))
+        fs::rename(self.incomplete(version).join(PROGRAM), &installed).map_err(failed("replace", &installed))?;
+        installed.parent().map_or(Ok(()), sync_directory)
     }
 
     /// Deletes all versions but these, and what interrupted installations have left. Other files stay.
@@ -164,6 +165,10 @@ impl ProgramDirectory {
         let space = folder.and_then(|folder| folder.space()).map_err(failed("examine", &path))?;
         Ok(space.free.saturating_sub(RESERVED_BYTES))
     }
+}
+
+fn sync_directory(directory: &Path) -> Result<(), FileError> {
+    File::open(directory).and_then(|directory| directory.sync_all()).map_err(failed("sync", directory))
 }
 
 fn remove_directory(directory: &Path) -> Result<(), FileError> {

@@ -141,13 +141,14 @@ fn mail(to: &[&str]) -> Mail {
 /// A mail server without STARTTLS. `special` has its replies by the start of a line; the greeting is that for an empty start.
 /// Returns all that it has received.
 async fn serve_mail(stream: DuplexStream, special: &[(&str, &[u8])]) -> String {
-    const USUAL: [(&str, &[u8]); 9] = [
+    const USUAL: [(&str, &[u8]); 10] = [
         ("DATA", b"354 go on"),
         ("EHLO", b"250-mail.test\r\n250 AUTH PLAIN"),
         ("AUTH", b"535 5.7.8 Wrong password"),
         ("RCPT TO:<unknown", b"550 5.1.1 No such mailbox"),
         ("RCPT TO:<gone", b"550 5.4.1 Recipient address rejected: Access denied"),
         ("RCPT TO:<full", b"452 4.2.2 Mailbox full"),
+        ("RCPT TO:<crowded", b"552 Mailbox full"),
         ("RCPT TO:<foreign", b"550 5.7.1 Not allowed"),
         ("RCPT TO:<left", b"550 5.1.1 User unknown in relay recipient table"),
         ("RCPT TO:<innocent", b"550 Sender verify failed"),
@@ -279,14 +280,18 @@ async fn refused_recipients_do_not_block_the_others() {
 
 #[tokio::test(start_paused = true)]
 async fn mail_is_given_up_only_if_it_is_the_cause() {
-    for (to, stored) in
-        [("unknown@example.com", "250 Stored"), ("left@example.com", "250 Stored"), ("vera@example.com", "554 5.6.0 Spam")]
-    {
+    for (to, stored) in [
+        ("unknown@example.com", "250 Stored"),
+        ("left@example.com", "250 Stored"),
+        ("vera@example.com", "554 5.6.0 Spam"),
+        ("vera@example.com", "552 5.2.3 Message exceeds the size limit of the sender"),
+    ] {
         let (outcome, _) = submit(mail(&[to]), stored).await;
         assert!(matches!(outcome, Err(SendError::Refused(_))), "{outcome:?}");
     }
     for (to, code) in [
         ("full@example.com", "452"),
+        ("crowded@example.com", "552"),
         ("foreign@example.com", "550"),
         ("innocent@example.com", "550"),
         ("vera@example.com", "451"),

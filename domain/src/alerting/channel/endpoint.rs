@@ -189,7 +189,10 @@ impl Endpoint {
             Medium::Webhook => {
                 let is_heartbeat = change.heartbeat_seconds.or(channel.and_then(|channel| channel.heartbeat_seconds)).is_some();
                 let needs_secret = integration.format == Format::Standard && !is_heartbeat;
-                webhook(current, change, ca_certificate, is_same_route, needs_secret)?
+                // A receiver that checks signatures would refuse the requests, so only another service starts without the secret.
+                let is_other_service = !is_same_route && integration.format != old.format;
+                let signing = Signing { is_required: needs_secret, may_end: is_other_service };
+                webhook(current, change, ca_certificate, is_same_route, signing)?
             }
         };
         if integration.oauth.is_some() && matches!(endpoint, Self::Mail { user: None, .. }) {
@@ -243,12 +246,19 @@ fn mail(
     Ok(Endpoint::Mail { host, port, security, user, sealed_password, from, ca_certificate })
 }
 
+#[derive(Clone, Copy)]
+struct Signing {
+    is_required: bool,
+    /// Whether a stored secret is dropped if the change has none.
+    may_end: bool,
+}
+
 fn webhook(
     current: Option<&Endpoint>,
     change: &Change,
     ca_certificate: Option<String>,
     is_same_route: bool,
-    needs_secret: bool,
+    signing: Signing,
 ) -> Result<Endpoint, Rejection> {
     let (old_url, old_secret) = match current {
         Some(Endpoint::Webhook { url, sealed_secret, .. }) => (Some(url), Some(sealed_secret)),
@@ -256,7 +266,7 @@ fn webhook(
     };
     let url = secret("url", change.url.as_ref(), old_url, is_same_route)?;
     let sealed_secret = match (change.sealed_secret.as_ref(), old_secret) {
-        (None, stored) if !needs_secret && (!is_same_route || stored.is_none_or(SealedSecret::is_empty)) => {
+        (None, stored) if !signing.is_required && (signing.may_end || stored.is_none_or(SealedSecret::is_empty)) => {
             SealedSecret::default()
         }
         (None, Some(stored)) if stored.is_empty() => return Err(invalid("secret", FieldFault::Empty)),

@@ -777,3 +777,22 @@ fn stored_secrets_do_not_follow_to_another_receiver() {
         assert_eq!(scenario.submit(ADMINISTRATOR, edit(change)), Err(Rejection::InvalidField { field: field.into(), fault }));
     }
 }
+
+#[test]
+fn signing_ends_only_with_a_change_to_another_service() {
+    let mut scenario = Scenario::at_sixth_level(1);
+    let in_format = |format| Change {
+        url: Some(url()),
+        integration: IntegrationChange { format: Some(format), ..Default::default() },
+        ..Change::default()
+    };
+    let values = Box::new(Change { name: Some("phone".into()), sealed_secret: Some(sealed()), ..in_format(Format::Ntfy) });
+    scenario.run(ADMINISTRATOR, channel::Command::Create { medium: Medium::Webhook, values }.into());
+
+    let refusal = Rejection::InvalidField { field: "secret".into(), fault: FieldFault::SecretRequired };
+    assert_eq!(scenario.submit(ADMINISTRATOR, edit(in_format(Format::Ntfy))), Err(refusal));
+
+    scenario.run(ADMINISTRATOR, edit(in_format(Format::Slack)));
+    let endpoint = &scenario.ledger.state.channels().get(CHANNEL).expect("the channel").endpoint;
+    assert!(matches!(endpoint, Endpoint::Webhook { sealed_secret, .. } if sealed_secret.is_empty()), "{endpoint:?}");
+}
