@@ -1,6 +1,8 @@
 //! The bugs that prove that the simulator detects violations. Their code is in `injected-bugs.patch`, so that production code does
 //! not contain them. `scripts/injected-bugs` changes the patch, and builds the program with the bugs.
 
+use crate::plan::Feature;
+
 /// The function that injects a bug into this process, in a program with the bugs. The patch changes this line.
 pub const INJECT: Option<fn(&'static str)> = None;
 
@@ -57,6 +59,24 @@ pub const INJECTED_BUGS: &[InjectedBug] = &[
     bug("emergency-unknown-copy-ignored", "the copies that a restored ledger lacks are reported"),
     bug("emergency-merge-skipped", "a diverged copy is merged before it is deleted"),
     bug("emergency-vanished-object-ignored", "the loss of the last copy of an object is reported"),
+    bug("user-password-keeps-sessions", "a new password ends the user's other sessions"),
+    bug("archive-cleanup-while-home-offline", "a leftover stays while its home is offline"),
+    bug("upgrade-excluded-server-gets-events", "a server that has missed an upgrade gets no events"),
+    bug("failure-claims-not-done", "a failure says that a change was not made only if that is true"),
+    bug("archive-quota-ignored", "a store point accepts no object beyond its quota"),
+    bug("archive-restic-quota-ignored", "a repository accepts no backup beyond its quota"),
+    bug("user-token-ignores-its-grants", "the grants of a token limit the rights of its user"),
+    bug("user-stream-ignores-scope", "an event stream has only the events that its caller may see"),
+    bug("notification-resolution-skipped", "the resolution of a sent alert is sent, also if the alert is silenced"),
+    bug("upgrade-accepts-old-backup", "a finalization needs a backup from after the installation"),
+    bug("archive-restic-stays-sealed", "a repository serves again after its move has failed"),
+    bug("archive-restic-append-deletes", "a credential that may only append cannot delete"),
+    bug("archive-restic-terms-not-synced", "a revocation that the home has confirmed is durable"),
+    bug("retention-deletes-young-events", "events that are younger than the policy's age remain"),
+    bug("certificate-ca-retired-early", "the former CA is retired only after all machines have renewed"),
+    bug("emergency-keeps-join-tokens", "a restore or a recovery revokes unused join tokens"),
+    bug("emergency-recovery-drops-log-tail", "a survivor keeps all entries of its log"),
+    bug("site-leader-returns-at-once", "a preferred node gets the leadership only after it was healthy for 15 s"),
 ];
 
 const fn bug(name: &'static str, breaks: &'static str) -> InjectedBug {
@@ -68,6 +88,22 @@ impl InjectedBug {
     pub fn named(name: &str) -> Option<Self> {
         let name = crate::former_names::current_bug_name(name);
         INJECTED_BUGS.iter().copied().find(|bug| bug.name == name)
+    }
+
+    /// The feature that a plan needs to detect it, if the beginning of its name says so.
+    pub fn feature(self) -> Option<Feature> {
+        const PREFIXES: [(&str, Feature); 9] = [
+            ("archive-restic-", Feature::Repositories),
+            ("archive-", Feature::Archives),
+            ("certificate-", Feature::Certificates),
+            ("emergency-", Feature::Emergencies),
+            ("notification-", Feature::Notifications),
+            ("retention-", Feature::Retention),
+            ("site-", Feature::Sites),
+            ("upgrade-", Feature::Upgrades),
+            ("user-", Feature::Users),
+        ];
+        PREFIXES.into_iter().find_map(|(prefix, feature)| self.name.starts_with(prefix).then_some(feature))
     }
 
     /// Reports whether only plans with archives can detect it.

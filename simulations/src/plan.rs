@@ -4,10 +4,12 @@
 //! independent item with its own time, and can be removed without affecting the others.
 
 mod check;
+pub mod clients;
 mod emergencies;
 mod error;
 mod expand;
 mod fault;
+mod feature;
 mod operation;
 
 use std::collections::BTreeSet;
@@ -15,10 +17,12 @@ use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 
+pub use self::clients::UPGRADE_OPERATOR;
 pub use self::emergencies::{Emergency, EmergencyKind};
 pub use self::error::PlanError;
 use self::fault::Named;
 pub use self::fault::{Accident, Fault, FaultKind, Loss, ProgramFailure};
+pub use self::feature::{Feature, FeatureFilter};
 pub use self::operation::{Action, Operation};
 use crate::injected_bugs::InjectedBug;
 use crate::machine::network::Distances;
@@ -28,10 +32,6 @@ const VERSION: u32 = 1;
 /// The machine of the API clients. It is not part of the topology, but network faults can refer to it. Saved plans contain
 /// the name.
 pub const CLIENT_HOST: &str = "desk";
-/// The number of the client that administers users and roles, counted from the operator of storage servers.
-const ADMINISTRATOR: u32 = 1;
-/// The number of the client that upgrades the fleet, counted in the same way.
-pub const UPGRADE_OPERATOR: u32 = 2;
 /// The limits for the options that set the size of the fleet.
 const AUTHORITY_NODES_MAX: u64 = 7;
 const STORAGE_SERVERS_MAX: u64 = 200;
@@ -60,7 +60,7 @@ pub struct Plan {
     /// without the others. These faults end last.
     #[serde(default)]
     pub left_broken: Vec<FaultKind>,
-    /// The emergencies, in order. A plan that has some runs in the scenario of [`crate::system::emergencies`].
+    /// The emergencies, in order.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub emergencies: Vec<Emergency>,
     /// The name of the injected bug.
@@ -128,7 +128,7 @@ pub struct Knobs {
     pub disk_bytes: u64,
     /// The delay before a process is restarted after it ended, in milliseconds.
     pub restart_after_ms: u64,
-    /// The number of clients.
+    /// The number of ordinary clients. Those in [`clients`] follow them.
     pub clients: u32,
     /// The Raft heartbeat interval, in milliseconds. With 100, the default, the timeouts follow the round trips.
     pub heartbeat_ms: u64,
@@ -145,6 +145,16 @@ pub struct Knobs {
     /// The release that all machines run at the beginning. From 1 on, the cluster has the highest feature level at once.
     #[serde(default)]
     pub first_release: u32,
+    /// The quota of each store point in a plan with archives, in bytes. The second repository gets a quarter of it.
+    #[serde(default = "Knobs::usual_quota_bytes")]
+    pub quota_bytes: u64,
+}
+
+impl Knobs {
+    /// Small enough that the balancer has work, and that some store points become full.
+    pub(crate) const fn usual_quota_bytes() -> u64 {
+        512 << 10
+    }
 }
 
 /// The part of a plan that all versions share.
@@ -175,7 +185,30 @@ impl Plan {
 
     /// Like [`of_seed`](Self::of_seed), with parts of the fleet overridden.
     pub fn of_seed_as(seed: u64, overrides: FleetOverrides) -> Self {
-        expand::expand(seed, overrides)
+        Self::of_seed_filtered(seed, overrides, &FeatureFilter::default())
+    }
+
+    /// Like [`of_seed_as`](Self::of_seed_as), with and without certain features.
+    pub fn of_seed_filtered(seed: u64, overrides: FleetOverrides, filter: &FeatureFilter) -> Self {
+        expand::expand(seed, overrides, filter)
+    }
+
+    pub fn of_seed_with_archives(seed: u64, overrides: FleetOverrides) -> Self {
+        Self::of_seed_filtered(seed, overrides, &FeatureFilter::with([Feature::Archives, Feature::Repositories]))
+    }
+
+    pub fn of_seed_with_notifications(seed: u64, overrides: FleetOverrides) -> Self {
+        Self::of_seed_filtered(seed, overrides, &FeatureFilter::with([Feature::Notifications]))
+    }
+
+    pub fn of_seed_with_emergencies(seed: u64, tls: Option<bool>) -> Self {
+        let overrides = FleetOverrides { tls, ..FleetOverrides::default() };
+        Self::of_seed_filtered(seed, overrides, &FeatureFilter::with([Feature::Emergencies]))
+    }
+
+    /// The features that [`of_seed_filtered`](Self::of_seed_filtered) draws.
+    pub fn features_of_seed(seed: u64, filter: &FeatureFilter) -> BTreeSet<Feature> {
+        expand::features::draw(seed, filter).features
     }
 
     /// Parses and validates a plan.
@@ -194,7 +227,7 @@ impl Plan {
         serde_json::to_string_pretty(self).expect("a plan can be written as JSON") + "\n"
     }
 
-    /// Returns the plan without faults and operations.
+    /// Returns the plan without faults and operations. Its emergencies stay.
     #[must_use]
     pub fn without_items(&self) -> Self {
         Self { faults: Vec::new(), operations: Vec::new(), left_broken: Vec::new(), ..self.clone() }
@@ -221,7 +254,7 @@ impl Plan {
         !self.time_steps.is_empty() || self.operations.iter().any(replaces)
     }
 
-    /// Reports whether the clients are devices with archives.
+    /// Reports whether devices use archives.
     pub fn has_archives(&self) -> bool {
         self.operations.iter().any(|operation| operation.action.needs_archives())
     }
@@ -229,6 +262,11 @@ impl Plan {
     /// Reports whether clients use restic.
     pub fn has_repositories(&self) -> bool {
         self.operations.iter().any(|operation| operation.action.needs_repositories())
+    }
+
+    /// Reports whether operators take backups of the authority.
+    pub fn has_backups(&self) -> bool {
+        !self.emergencies.is_empty() || self.operations.iter().any(|operation| operation.action == Action::DownloadBackup)
     }
 
     pub fn duration(&self) -> Duration {

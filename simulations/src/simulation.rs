@@ -154,7 +154,7 @@ pub fn run(plan: Plan, system: Arc<dyn SystemUnderTest>, lines: Option<Box<dyn W
         let result = AssertUnwindSafe(result).catch_unwind().await;
         let result = result.unwrap_or_else(|panic| Err(InvariantViolation::new("no-panic", panic_message(panic.as_ref()))));
         let result = result.and_then(|()| panics::check());
-        let (recent, coverage) = (simulation.trace.recent(), simulation.trace.coverage());
+        let (recent, coverage) = (simulation.trace.recent(), simulation.trace.coverage().with_pairs());
         simulation.trace.record("world", format_args!("result {result:?}"));
         simulation.trace.flush();
         Outcome { digest: simulation.trace.digest(), elapsed: simulation.started_at.elapsed(), recent, coverage, result }

@@ -3,12 +3,15 @@
 //! Each client sends one request at a time. It records every response for the checks in [`crate::checks::history`]; without a response,
 //! the outcome stays unknown. Each name is used once, so that a name identifies the write that set it.
 
+mod authority_backups;
 mod backups;
 mod certificates;
 mod devices;
 pub mod followers;
+mod housekeeping;
 mod moves;
 mod notifications;
+mod observations;
 pub mod overview;
 mod permissions;
 pub mod restic;
@@ -17,9 +20,11 @@ mod upgrades;
 
 use std::collections::BTreeMap;
 use std::fmt;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
+use std::time::Duration;
 
-use bursar_domain::{Actor, Cursor, DestinationId, Effect, Epoch, ObjectRef, RequestId, Revision, TokenId};
+use bursar_backup::SecretKeys;
+use bursar_domain::{Actor, Cursor, DestinationId, Effect, Hash, ObjectRef, RequestId, Revision, TokenId};
 use bursar_wire::alerts::{AcknowledgeAlerts, Alert};
 use bursar_wire::client::{self, Client, ClientError};
 use bursar_wire::destinations::{CreateDestination, Destination, EditDestination};
@@ -34,6 +39,7 @@ use tokio::time::Instant;
 use crate::checks::history::{
     Change, Client as ClientId, History, Moment, NOT_FOUND, Read, ReadConsistency, ReturnedObject, Write, WriteEnd, WriteResponse,
 };
+use crate::checks::invariants::InvariantViolation;
 use crate::checks::secrets::Secrets;
 use crate::plan::{Action, Operation};
 use crate::system::fleet::ClientFactory;
@@ -41,7 +47,9 @@ use crate::system::releases::Publisher;
 use backups::Device;
 use permissions::{Account, Service, Session};
 
+pub(crate) use authority_backups::AuthorityBackup;
 pub use backups::{Acknowledged, Backups};
+pub(crate) use devices::{ENROLLMENT_KEY, GROUP};
 
 /// The site of all destinations.
 const SITE: u64 = 1;
@@ -51,6 +59,8 @@ const MAINTENANCE_S: u64 = 15;
 const UNKNOWN_ALERT: u64 = u32::MAX as u64;
 /// The problem code for removing an object that others need.
 const IN_USE: &str = "in_use";
+/// Shorter than an election, so that nodes must say what has become of a request before they know it.
+const IMPATIENT_TIMEOUT: Duration = Duration::from_millis(700);
 
 /// The clients of a run.
 pub struct Workload {
@@ -61,7 +71,13 @@ struct Shared {
     begun: Instant,
     /// The token that all clients use, except services and users.
     actor: Actor,
+    /// The release that all machines run at the beginning.
+    first_release: u32,
     history: Mutex<History>,
+    /// For each restore or recovery: a revision that it has kept, and the time at which it was complete.
+    losses: Mutex<Vec<(Revision, Moment)>>,
+    /// Opens the backups of the authority.
+    backup_keys: OnceLock<SecretKeys>,
     /// The secrets that no response may contain.
     secrets: Secrets,
     /// The id of each object, by its number in the plan.
@@ -89,15 +105,37 @@ pub enum Claim {
     Invalid { request: RequestId },
     /// A request that must be refused has ended.
     MustBeRefused { request: RequestId, outcome: OperationOutcome },
+    /// A request has failed, and its client was told that it was not carried out. It must leave no record.
+    NotDone { request: RequestId },
+    /// A verified backup of the authority ends with this record.
+    BackedUp { cursor: Cursor, head: Hash },
+    /// A client has seen a violation by itself.
+    Violated(InvariantViolation),
 }
 
 impl Workload {
     /// `begun` is the start of the simulation, and `token` the id of the token that all clients use.
     pub fn new(begun: Instant, token: u64, secrets: Secrets) -> Self {
-        let actor = Actor::Token(TokenId(token));
-        let (history, objects, claims) = (Mutex::default(), Mutex::default(), Mutex::default());
-        let (services, accounts, backups) = (Mutex::default(), Mutex::default(), Mutex::default());
-        Self { shared: Arc::new(Shared { begun, actor, history, secrets, objects, services, accounts, claims, backups }) }
+        Self::of_release(0, begun, token, secrets)
+    }
+
+    /// Like [`new`](Self::new), for a fleet that starts with this release.
+    pub fn of_release(first_release: u32, begun: Instant, token: u64, secrets: Secrets) -> Self {
+        let shared = Shared {
+            begun,
+            actor: Actor::Token(TokenId(token)),
+            first_release,
+            history: Mutex::default(),
+            losses: Mutex::default(),
+            backup_keys: OnceLock::new(),
+            secrets,
+            objects: Mutex::default(),
+            services: Mutex::default(),
+            accounts: Mutex::default(),
+            claims: Mutex::default(),
+            backups: Mutex::default(),
+        };
+        Self { shared: Arc::new(shared) }
     }
 
     pub fn worker(&self, number: u32, clients: ClientFactory) -> Worker {
@@ -129,9 +167,16 @@ impl Workload {
         self.shared.backups()
     }
 
-    /// Everything that the clients have observed so far.
+    /// Records that the cluster now runs without some of the records after `kept`.
+    pub fn record_loss(&self, kept: Revision) {
+        self.shared.losses().push((kept, self.shared.now()));
+    }
+
+    /// Everything that the clients have observed so far, except what may belong to lost records.
     pub fn history(&self) -> History {
-        self.shared.history().clone()
+        let mut history = self.shared.history().clone();
+        self.shared.losses().iter().for_each(|(kept, at)| history.forget_after(*kept, *at));
+        history
     }
 }
 
@@ -140,8 +185,22 @@ impl Shared {
         Moment(u64::try_from(self.begun.elapsed().as_nanos()).expect("a run ends within centuries"))
     }
 
-    /// Checks a response for leaked secrets.
+    /// Checks a response for leaked secrets, and notes if it says that a change was not made. The request must not be repeated.
     fn check_response(&self, response: &Result<client::Answer, ClientError>) {
+        self.check_for_leaks(response);
+        if let Err(ClientError::Problem { problem, request: Some(key), .. }) = response
+            && problem.status == 503
+            && problem.fate == Some(Fate::NotDone)
+        {
+            self.claims().push(Claim::NotDone { request: request(key) });
+        }
+    }
+
+    fn report(&self, invariant: &str, detail: impl fmt::Display) {
+        self.claims().push(Claim::Violated(InvariantViolation::new(invariant, detail)));
+    }
+
+    fn check_for_leaks(&self, response: &Result<client::Answer, ClientError>) {
         match response {
             Ok(answer) => self.secrets.check_for_leaks("a response", &answer.body),
             Err(error) => self.secrets.check_for_leaks("an error", error.to_string().as_bytes()),
@@ -150,6 +209,10 @@ impl Shared {
 
     fn history(&self) -> MutexGuard<'_, History> {
         self.history.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    fn losses(&self) -> MutexGuard<'_, Vec<(Revision, Moment)>> {
+        self.losses.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     fn claims(&self) -> MutexGuard<'_, Vec<Claim>> {
@@ -227,10 +290,10 @@ pub struct Worker {
     number: u32,
     /// The number of writes sent so far.
     writes_sent: u64,
-    /// The newest revision in any response so far.
-    last_shown: Option<Revision>,
-    /// The revision of the last change of each object, as read last. Each is used for one change.
-    versions: BTreeMap<u64, Revision>,
+    /// The newest cursor in any response so far.
+    last_shown: Option<Cursor>,
+    /// The cursor of the last change of each object, as read last. Each is used for one change.
+    versions: BTreeMap<u64, Cursor>,
     /// The role that this client has created last for each service.
     roles: BTreeMap<u32, u64>,
     /// The last session that this client has started.
@@ -254,11 +317,14 @@ impl Worker {
         match (action, known) {
             (Action::Create, _) => self.create(subject).await,
             (Action::Change, Some(id)) => self.rename(id, None).await,
+            (Action::ChangeImpatiently, Some(id)) => self.rename_impatiently(id).await,
             (Action::ChangeIfMatch, Some(id)) => self.rename_if_match(id).await,
             (Action::ReuseKey, Some(id)) => self.reuse_key(id).await,
             (Action::Remove, Some(id)) => self.remove(subject, id).await,
             (Action::Read, Some(id)) => self.read(id, ReadConsistency::Linearizable).await,
-            (Action::ReadStale, Some(id)) => self.read(id, ReadConsistency::Stale { min_revision: self.last_shown }).await,
+            (Action::ReadStale, Some(id)) => {
+                self.read(id, ReadConsistency::Stale { min_revision: self.last_shown.map(|shown| shown.revision) }).await
+            }
             (Action::Maintain, _) => {
                 let body = MaintainServer { until: None, for_seconds: Some(MAINTENANCE_S), reason: String::new() };
                 self.send_write(async |client, change| {
@@ -338,9 +404,26 @@ impl Worker {
             }
             (Action::RollBack, _) => OperationOutcome::of_result(self.roll_back(subject).await),
             (Action::ReleaseTrash, _) => OperationOutcome::of_result(self.release_trash(subject).await),
+            (Action::DeactivateDevice, _) => OperationOutcome::of_result(self.act_on_device("deactivate").await),
+            (Action::ReactivateDevice, _) => OperationOutcome::of_result(self.act_on_device("reactivate").await),
+            (Action::PurgeArchive, _) => OperationOutcome::of_result(self.purge_archive().await),
+            (Action::DownloadBackup, _) => {
+                OperationOutcome::of_result(self.take_backup(Duration::from_millis(subject.into())).await.map(drop))
+            }
+            (Action::DoChore, _) => OperationOutcome::of_result(self.do_chore(subject).await),
+            (Action::SendInvalid, _) => self.send_invalid(subject).await,
+            (Action::FollowAsService, _) => self.follow_as_service(subject).await,
+            (Action::DeleteWithoutAccess, _) => OperationOutcome::of_result(self.delete_without_access(subject).await),
+            (Action::WithdrawRelease, _) => self.withdraw_release(subject).await,
             // The object does not exist yet.
             (
-                Action::Change | Action::ChangeIfMatch | Action::ReuseKey | Action::Remove | Action::Read | Action::ReadStale,
+                Action::Change
+                | Action::ChangeImpatiently
+                | Action::ChangeIfMatch
+                | Action::ReuseKey
+                | Action::Remove
+                | Action::Read
+                | Action::ReadStale,
                 None,
             ) => OperationOutcome::Skipped,
         }
@@ -360,12 +443,20 @@ impl Worker {
     }
 
     /// Renames an object. With a version, only if the object still has it.
-    async fn rename(&mut self, id: u64, version: Option<Revision>) -> OperationOutcome {
+    async fn rename(&mut self, id: u64, version: Option<Cursor>) -> OperationOutcome {
+        self.rename_with(self.client.clone(), id, version).await
+    }
+
+    /// The nodes take turns.
+    async fn rename_impatiently(&mut self, id: u64) -> OperationOutcome {
+        self.rename_with(self.clients.client_of_one_node(self.writes_sent, IMPATIENT_TIMEOUT), id, None).await
+    }
+
+    async fn rename_with(&mut self, client: Client, id: u64, version: Option<Cursor>) -> OperationOutcome {
         let name = self.next_name();
         let body = EditDestination { name: Some(name.clone()), ..EditDestination::default() };
         let change = Change::Rename { object: object(id), name };
-        let (client, path) = (self.client.clone(), path_of(id));
-        let if_match = version.map(|revision| Cursor { epoch: FIRST_EPOCH, revision }.to_string());
+        let (path, if_match) = (path_of(id), version.map(|version| version.to_string()));
         let send = async |change| client.patch(&path, &body, client::Change { if_match, ..change }).await;
         self.write(change, Effect::Changed, Some(id), send).await.1
     }
@@ -379,7 +470,11 @@ impl Worker {
             }
         }
         let version = self.versions.remove(&id).expect("it was read");
-        self.shared.claims().push(Claim::IfMatch { request: request(&self.next_key()), object: object(id), version });
+        self.shared.claims().push(Claim::IfMatch {
+            request: request(&self.next_key()),
+            object: object(id),
+            version: version.revision,
+        });
         self.rename(id, Some(version)).await
     }
 
@@ -394,8 +489,13 @@ impl Worker {
         self.writes_sent += 1;
         let reused = client::Change { request_id: Some(key.clone()), ..client::Change::default() };
         let response = self.client.patch(&path_of(id), &body, reused).await;
-        self.shared.check_response(&response);
-        self.must_be_refused(&key, response.map_or_else(OperationOutcome::of, |_| OperationOutcome::Done))
+        self.shared.check_for_leaks(&response);
+        let epoch = self.last_shown.map(|shown| shown.epoch);
+        match response {
+            // The first rename may be lost.
+            Ok(answer) if answer.revision.as_deref().map(|shown| cursor_of(shown).epoch) != epoch => OperationOutcome::Skipped,
+            response => self.must_be_refused(&key, response.map_or_else(OperationOutcome::of, |_| OperationOutcome::Done)),
+        }
     }
 
     fn must_be_refused(&self, key: &str, outcome: OperationOutcome) -> OperationOutcome {
@@ -437,6 +537,10 @@ impl Worker {
 
     async fn delete(&mut self, path: &str) -> OperationOutcome {
         self.send_write(async |client, change| client.delete(path, change).await).await
+    }
+
+    async fn act(&mut self, path: &str) -> Result<(), OperationOutcome> {
+        self.send_write(async |client, change| client.act(path, change).await).await.into_result()
     }
 
     async fn list<T: DeserializeOwned>(&self, path: &str, filter: &str) -> Result<Page<T>, ClientError> {
@@ -511,9 +615,9 @@ impl Worker {
     async fn read(&mut self, id: u64, consistency: ReadConsistency) -> OperationOutcome {
         let query = match consistency {
             ReadConsistency::Linearizable => ReadQuery::default(),
-            ReadConsistency::Stale { min_revision } => ReadQuery {
+            ReadConsistency::Stale { .. } => ReadQuery {
                 consistency: Some(bursar_wire::query::Consistency::Stale),
-                min_revision: min_revision.map(|revision| Cursor { epoch: FIRST_EPOCH, revision }.to_string()),
+                min_revision: self.last_shown.map(|shown| shown.to_string()),
                 ..ReadQuery::default()
             },
         };
@@ -523,9 +627,8 @@ impl Worker {
         self.shared.check_response(&response);
         let (shown, returned, outcome) = match response {
             Ok(answer) => {
-                let returned = returned(&answer);
-                self.versions.insert(id, returned.version);
-                (self.shown(&answer), Some(returned), OperationOutcome::Done)
+                self.versions.insert(id, version_of(&answer));
+                (self.shown(&answer), Some(returned(&answer)), OperationOutcome::Done)
             }
             Err(error) => match (self.shown_by(&error), OperationOutcome::of(error)) {
                 (Some(shown), outcome) if outcome == OperationOutcome::Refused(NOT_FOUND.to_owned()) => (shown, None, outcome),
@@ -540,16 +643,18 @@ impl Worker {
     /// The revision of the state that a problem is based on, if it has one.
     fn shown_by(&mut self, error: &ClientError) -> Option<Revision> {
         let ClientError::Problem { problem, .. } = error else { return None };
-        let shown = revision_of(problem.revision.as_deref()?);
-        self.last_shown = self.last_shown.max(Some(shown));
-        Some(shown)
+        Some(self.note_shown(problem.revision.as_deref()?))
     }
 
     /// The revision of the state that a response shows.
     fn shown(&mut self, answer: &client::Answer) -> Revision {
-        let shown = revision_of(answer.revision.as_deref().expect("every response has a revision"));
+        self.note_shown(answer.revision.as_deref().expect("every response has a revision"))
+    }
+
+    fn note_shown(&mut self, cursor: &str) -> Revision {
+        let shown = cursor_of(cursor);
         self.last_shown = self.last_shown.max(Some(shown));
-        shown
+        shown.revision
     }
 
     /// The options of the next write, with its own idempotency key.
@@ -568,9 +673,6 @@ impl Worker {
     }
 }
 
-/// The epoch of a cluster that was never restored.
-pub(crate) const FIRST_EPOCH: Epoch = Epoch(1);
-
 fn object(id: u64) -> ObjectRef {
     ObjectRef::Destination(DestinationId(id))
 }
@@ -588,12 +690,15 @@ fn destination(answer: &client::Answer) -> Destination {
 }
 
 fn returned(answer: &client::Answer) -> ReturnedObject {
-    let version = revision_of(answer.etag.as_deref().expect("a destination has an entity tag"));
-    ReturnedObject { version, name: Some(destination(answer).name) }
+    ReturnedObject { version: version_of(answer).revision, name: Some(destination(answer).name) }
 }
 
-pub(crate) fn revision_of(cursor: &str) -> Revision {
-    cursor.parse::<Cursor>().expect("the API returns valid cursors").revision
+fn version_of(answer: &client::Answer) -> Cursor {
+    cursor_of(answer.etag.as_deref().expect("a destination has an entity tag"))
+}
+
+fn cursor_of(text: &str) -> Cursor {
+    text.parse().expect("the API returns valid cursors")
 }
 
 /// Reports whether a problem means that the request was refused and will never take effect.

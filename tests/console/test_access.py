@@ -132,6 +132,13 @@ def test_dialog_outlasts_its_session(empty_cluster, open_console):
     assert [site["name"] for site in empty_cluster.items("sites")] == ["Lisbon"]
 
 
+def test_pages_allow_only_their_own_scripts(empty_cluster):
+    node = empty_cluster.node
+    response = requests.get(f"{node.url}/console/sign-in", verify=node.ca_file, timeout=TIMEOUT_SECONDS)
+    policy = {directive.strip() for directive in response.headers["Content-Security-Policy"].split(";")}
+    assert {"default-src 'none'", "script-src 'self'", "frame-ancestors 'none'"} <= policy
+
+
 def test_foreign_and_oversized_forms_are_refused(empty_cluster, open_console):
     fleet, console = empty_cluster, open_console(empty_cluster)
     cookies = {cookie["name"]: cookie["value"] for cookie in console.context.cookies()}

@@ -1,4 +1,4 @@
-//! Checks the dependencies between the crates against docs/architecture.md.
+//! Checks the dependencies between the crates against docs/architecture.md, and the names in docs/guarantees.md.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -304,4 +304,23 @@ fn program_is_built_without_simulation_features() {
     let tree = tree("bursar", "--edges features,normal,build");
     let found: Vec<_> = tree.lines().filter(|line| line.contains("feature \"simulation\"")).collect();
     assert!(found.is_empty(), "{found:?}");
+}
+
+/// A guarantee must not lose its check unnoticed when a test or an invariant is renamed or deleted.
+#[test]
+fn guarantees_name_existing_tests_and_invariants() {
+    let grep = |pattern: &str, paths: &[&str]| {
+        let mut git = Command::new("git");
+        git.args(["grep", "--untracked", "-ohE", pattern, "--"]).args(paths).current_dir(env!("CARGO_MANIFEST_DIR"));
+        String::from_utf8(git.output().expect("git is installed").stdout).expect("UTF-8")
+    };
+    let (functions, texts) = (grep("(fn|def) [a-z0-9_]+", &["*.rs", "*.py"]), grep("\"[a-z-]+\"", &["simulations/src"]));
+    let tests: BTreeSet<_> = functions.lines().filter_map(|line| Some(line.split_once(' ')?.1)).collect();
+    let invariants: BTreeSet<_> = texts.lines().map(|text| text.trim_matches('"')).collect();
+    for row in include_str!("../../docs/guarantees.md").lines().filter(|line| line.starts_with("| ")) {
+        for (cell, known) in row.split('|').skip(2).zip([&invariants, &tests]) {
+            let unknown: Vec<_> = cell.split('`').skip(1).step_by(2).filter(|name| !known.contains(name)).collect();
+            assert!(unknown.is_empty(), "{unknown:?} in {row}");
+        }
+    }
 }

@@ -109,6 +109,14 @@ async fn survivor_continues_and_refuses_the_lost_nodes() {
     fleet.wait_until_ready(3).await;
     assert_eq!(fleet.site_names().await, ["Dublin", "Frankfurt", "here"]);
 
+    add_store_point(&fleet, &server, "in the new epoch").await;
+    // Only the storage server can then tell a lost node that the cluster has continued.
+    fleet.kill(3);
+    let outdated = shell.run(&format!("bursar authority recover --yes --dir {}", lost[0].dir.display()));
+    assert!(outdated.status.code() == Some(5) && stderr_of(&outdated).contains("epoch"), "{}", stderr_of(&outdated));
+    fleet.restart(3);
+    fleet.wait_until_ready(3).await;
+
     // Together they are a majority of the former cluster.
     for id in lost.map(|node| fleet.add_node(node)) {
         let ended = fleet.ended(id).await;
@@ -177,4 +185,19 @@ async fn new_setup_secret_creates_an_administrator() {
     shell.output_of(login);
     assert!(shell.output_of("bursar event list").contains("new setup secret issued"));
     until("the used secret is deleted", async || (!dir.join("setup-secret").exists()).then_some(())).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn damaged_backup_creates_no_node() {
+    let fleet = Fleet::single_node().await;
+    let (shell, file) = (Manual::of(&fleet, &[]).shell, fleet.folder().join("authority.backup"));
+    take_backup(&shell);
+    let mut backup = fs::read(&file).expect("the backup");
+    *backup.last_mut().expect("it is not empty") ^= 1;
+    fs::write(&file, backup).expect("the backup is writable");
+
+    let restore = "bursar authority restore --from authority.backup --key-file backup.key --dir restored";
+    let refused = shell.run(&format!("{restore} {}", fleet.addresses_of(1).arguments().join(" ")));
+    assert!(!refused.status.success() && stderr_of(&refused).contains("damaged"), "{}", stderr_of(&refused));
+    assert!(!fleet.folder().join("restored/identity.toml").exists());
 }

@@ -72,6 +72,37 @@ async fn rollback_undoes_the_work_of_a_hijacked_device() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn revoked_device_loses_also_its_credentials_that_only_read() {
+    let laptop = Laptop::with_backup().await;
+    laptop.shell.output_of("bursar credential add laptop --access restore --out reader");
+    laptop.until_in_force().await;
+    assert_eq!(laptop.raw("reader").send("GET", "config", "").await.status, 200);
+
+    laptop.shell.output_of("bursar device revoke-secret laptop --yes");
+    laptop.until_in_force().await;
+    for credential in ["laptop", "reader"] {
+        assert_eq!(laptop.raw(credential).send("GET", "config", "").await.status, 401, "{credential}");
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn export_selects_a_time_and_leaves_out_damaged_objects() {
+    let laptop = Laptop::with_backup().await;
+    let before = laptop.shell.output_of(NOW);
+    let (path, _) = laptop.raw("laptop").put("data", "a later pack").await;
+    let id = path.rsplit('/').next().expect("an ID");
+    let disks: Vec<_> = laptop.vault.directories.values().map(|directory| directory.display().to_string()).collect();
+    let archive = format!("$(find {} -name 'object.data.{id}.*' -printf %h)", disks.join(" "));
+    laptop.shell.output_of(&format!("cp -r {archive} copy && sed -i 's/a later pack/a wrong pack/' copy/object.data.{id}.*"));
+
+    laptop.shell.output_of(&format!("bursar archive export copy --at {} --out earlier", before.trim()));
+    let damaged = laptop.shell.run("bursar archive export copy --out latest");
+    let printed = format!("{}{}", String::from_utf8_lossy(&damaged.stdout), stderr_of(&damaged));
+    assert!(!damaged.status.success() && printed.contains(&id[..8]), "{printed}");
+    assert_eq!(laptop.shell.output_of(&format!("find earlier latest -name {id}")), "");
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn clients_of_different_servers_see_each_others_locks() {
     let laptop = Laptop::with_backup().await;
     let [first, second] = [0, 1].map(|server| laptop.through(server, "laptop"));

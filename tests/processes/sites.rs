@@ -1,6 +1,6 @@
 //! Authority nodes with names and sites, the preferred site of the leader, and what works at a site that is cut off.
 
-use std::{fs, process::Command};
+use std::{fs, process::Command, time::Duration};
 
 use bursar_wire::{
     client::Change,
@@ -105,11 +105,18 @@ async fn frequent_elections_raise_an_alert() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn heartbeat_channel_is_called_while_the_leader_has_a_quorum() {
-    let (fleet, (receiver, address)) = (Fleet::start(), WebhookReceiver::start().await);
+    let (mut fleet, (receiver, address)) = (Fleet::start(), WebhookReceiver::start().await);
     fleet.ids().into_iter().for_each(|node| fleet.node(node).signal(Signal::HUP));
     run(&fleet, &format!("channel add watchdog --webhook-url http://{address}/ping --heartbeat 1s"));
-    until("three heartbeats", async || (receiver.requests(r#""type":"heartbeat""#).len() >= 3).then_some(())).await;
+    let heartbeats = || receiver.requests(r#""type":"heartbeat""#).len();
+    until("three heartbeats", async || (heartbeats() >= 3).then_some(())).await;
     assert_eq!(fleet.running().len(), 3, "SIGHUP has ended a node");
+
+    let leader = fleet.leader().await;
+    fleet.ids().into_iter().filter(|node| *node != leader).for_each(|node| fleet.kill(node));
+    let before = heartbeats();
+    tokio::time::sleep(Duration::from_secs(4)).await;
+    assert!(heartbeats() <= before + 1, "only a heartbeat that was confirmed before may still arrive");
 }
 
 #[tokio::test(flavor = "multi_thread")]

@@ -188,6 +188,20 @@ async fn sign_in_is_delayed_after_failures() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn session_in_use_ends_after_12_hours() {
+    let world = World::new().await;
+    ann(&world, json!([])).await;
+    let session = session(&world).await;
+    for _ in 1..12 * 3 {
+        world.clock.advance_ms(20 * 60_000);
+        assert_eq!(whoami(&world, &session).await.status, StatusCode::OK);
+        settle().await;
+    }
+    world.clock.advance_ms(20 * 60_000);
+    whoami(&world, &session).await.refuses(401, "credential_expired");
+}
+
+#[tokio::test(start_paused = true)]
 async fn session_expires_without_use() {
     let world = World::new().await;
     ann(&world, json!([])).await;

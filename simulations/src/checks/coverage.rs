@@ -5,6 +5,8 @@
 //! was stopped, and stages of leadership, checkpoints and snapshots. Each item has a name with its category before a dot:
 //! `fault.pause`, `event.server.added`. The lists of all items come from the enums themselves, so a new variant counts as missed
 //! until a run exercises it, or until `simulations/uncovered.toml` gives a reason.
+//!
+//! Two features that both take effect in one run count as a pair: `pair.upgrades+archives`.
 
 mod by_seed;
 
@@ -19,16 +21,14 @@ use crate::checks::variants;
 use crate::faults::call_faults::CallFaultEffect;
 use crate::faults::points::POINTS;
 use crate::machine::disk::DiskOperation;
-use crate::plan::{Action, FaultKind, Loss, ProgramFailure};
+use crate::plan::{Action, FaultKind, Feature, Loss, ProgramFailure};
 use crate::trace::Line;
 use crate::workload::OperationOutcome;
 
 /// The items that no run exercises, by category and name, each with its reason.
 const UNCOVERED: &str = include_str!("../../uncovered.toml");
-/// The prefix of a reason for items that a sweep exercises only sometimes.
-const SELDOM: &str = "seldom: ";
-/// The prefix of a reason for items that only seeds with archives exercise. [`SELDOM`] may follow later in the reason.
-const WITH_ARCHIVES: &str = "only in plans with archives";
+/// The items that a sweep exercises only sometimes, in the same form.
+const SELDOM: &str = include_str!("../../seldom.toml");
 /// Counts the linearizability searches that ended without a result.
 const UNKNOWN: &str = "search.unknown";
 
@@ -60,40 +60,19 @@ pub struct Coverage {
 pub enum Gap {
     #[error("{0} was never exercised: add it to the plans, or add a reason to simulations/uncovered.toml")]
     Missed(String),
-    #[error("{0} was exercised: remove it from simulations/uncovered.toml, or begin its reason with \"seldom: \"")]
+    #[error("{0} was exercised: remove it from simulations/uncovered.toml, or move it to simulations/seldom.toml")]
     Excused(String),
-    #[error("{0} does not exist: remove it from simulations/uncovered.toml")]
+    #[error("{0} does not exist: remove it from simulations/uncovered.toml or simulations/seldom.toml")]
     Unknown(String),
 }
 
-/// The contents of `uncovered.toml`: items that no run exercises, with their reasons.
+/// The exceptions from the coverage gate, with their reasons.
 #[derive(Clone, Debug, Default)]
 pub struct Uncovered {
+    /// No run may exercise these.
     reasons: BTreeMap<String, String>,
-}
-
-/// What `uncovered.toml` expects of an item.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Expectation {
-    /// It is not listed, so some seed must exercise it.
-    Required,
-    /// Any seed may or may not exercise it.
-    Seldom,
-    /// Only seeds with archives exercise it. One of them must, unless it is seldom.
-    WithArchives { is_seldom: bool },
-    /// No seed exercises it.
-    Never,
-}
-
-impl Expectation {
-    /// Reports whether some seed must exercise the item, depending on whether seeds with archives have run.
-    fn is_required(self, has_archives: bool) -> bool {
-        match self {
-            Self::Required => true,
-            Self::WithArchives { is_seldom } => has_archives && !is_seldom,
-            Self::Seldom | Self::Never => false,
-        }
-    }
+    /// Any run may or may not exercise these.
+    seldom: BTreeMap<String, String>,
 }
 
 impl Coverage {
@@ -163,23 +142,19 @@ impl Coverage {
 
     /// Compares the coverage with `uncovered.toml`.
     pub fn gaps(&self, uncovered: &Uncovered) -> Vec<Gap> {
-        self.gaps_with(None, uncovered)
+        let all_items = all_items();
+        let missed = all_items.iter().filter(|name| uncovered.is_required(name) && !self.has(name)).cloned().map(Gap::Missed);
+        let stale = uncovered.reasons.keys().filter(|name| self.has(name)).cloned().map(Gap::Excused);
+        let unknown = uncovered.items().filter(|name| !self.has(name) && !all_items.contains(*name)).cloned().map(Gap::Unknown);
+        missed.chain(stale).chain(unknown).collect()
     }
 
-    /// Like [`gaps`](Self::gaps), together with the coverage of seeds with archives if any have run.
-    fn gaps_with(&self, archives: Option<&Self>, uncovered: &Uncovered) -> Vec<Gap> {
-        let (all_items, listed) = (all_items(), &uncovered.reasons);
-        let is_exercised = |name: &str| self.has(name) || archives.is_some_and(|archives| archives.has(name));
-        let is_missed = |name: &str| uncovered.expectation(name).is_required(archives.is_some()) && !is_exercised(name);
-        let is_stale = |name: &str| match uncovered.expectation(name) {
-            Expectation::Required | Expectation::Seldom => false,
-            Expectation::WithArchives { .. } => self.has(name),
-            Expectation::Never => is_exercised(name),
-        };
-        let missed = all_items.iter().filter(|name| is_missed(name)).cloned().map(Gap::Missed);
-        let stale = listed.keys().filter(|name| is_stale(name)).cloned().map(Gap::Excused);
-        let unknown = listed.keys().filter(|name| !is_exercised(name) && !all_items.contains(*name)).cloned().map(Gap::Unknown);
-        missed.chain(stale).chain(unknown).collect()
+    /// Counts the pairs of features that have taken effect. For the coverage of one run.
+    #[must_use]
+    pub(crate) fn with_pairs(mut self) -> Self {
+        let features: Vec<_> = Feature::all().filter(|feature| self.has(evidence_of(*feature))).collect();
+        pairs_of(&features).into_iter().for_each(|pair| self.count(pair));
+        self
     }
 
     fn has(&self, name: &str) -> bool {
@@ -198,26 +173,29 @@ impl fmt::Display for Coverage {
 }
 
 impl Uncovered {
-    /// Parses `simulations/uncovered.toml`.
+    /// Parses `simulations/uncovered.toml` and `simulations/seldom.toml`.
     pub fn load() -> Self {
-        Self::parse(UNCOVERED).expect("simulations/uncovered.toml has a table for each category, with a reason for each item")
+        Self::parse(UNCOVERED, SELDOM)
     }
 
-    fn expectation(&self, name: &str) -> Expectation {
-        match self.reasons.get(name) {
-            None => Expectation::Required,
-            Some(reason) if reason.starts_with(SELDOM) => Expectation::Seldom,
-            Some(reason) if reason.starts_with(WITH_ARCHIVES) => Expectation::WithArchives { is_seldom: reason.contains(SELDOM) },
-            Some(_) => Expectation::Never,
-        }
+    fn parse(uncovered: &str, seldom: &str) -> Self {
+        let [reasons, seldom] = [uncovered, seldom].map(|text| {
+            let kinds: BTreeMap<String, BTreeMap<String, String>> =
+                toml::from_str(text).expect("the file has a table for each category, with a reason for each item");
+            let items = |(kind, names): (String, BTreeMap<_, _>)| {
+                names.into_iter().map(move |(name, reason)| (format!("{kind}.{name}"), reason))
+            };
+            kinds.into_iter().flat_map(items).collect()
+        });
+        Self { reasons, seldom }
     }
 
-    fn parse(text: &str) -> Result<Self, toml::de::Error> {
-        let kinds: BTreeMap<String, BTreeMap<String, String>> = toml::from_str(text)?;
-        let reasons = kinds
-            .into_iter()
-            .flat_map(|(kind, names)| names.into_iter().map(move |(name, reason)| (format!("{kind}.{name}"), reason)));
-        Ok(Self { reasons: reasons.collect() })
+    fn items(&self) -> impl Iterator<Item = &String> {
+        self.reasons.keys().chain(self.seldom.keys())
+    }
+
+    fn is_required(&self, name: &str) -> bool {
+        !self.reasons.contains_key(name) && !self.seldom.contains_key(name)
     }
 }
 
@@ -252,10 +230,34 @@ fn all_items() -> BTreeSet<String> {
         named("crash_at", &POINTS),
         named("stage", &STAGES.map(|(stage, _)| stage)),
         operations.collect(),
+        pairs_of(&Feature::all().collect::<Vec<_>>()),
     ]
     .into_iter()
     .flatten()
     .collect()
+}
+
+/// The item that shows that a feature has taken effect.
+const fn evidence_of(feature: Feature) -> &'static str {
+    match feature {
+        Feature::Users => "operation.use_service_token.done",
+        Feature::Housekeeping => "operation.do_chore.done",
+        Feature::Upgrades => "event.upgrade.started",
+        Feature::Notifications => "event.notification.attempted",
+        Feature::Archives => "operation.put_object.done",
+        Feature::Repositories => "operation.back_up.done",
+        Feature::Retention => "event.cluster.floor_raised",
+        Feature::Certificates => "event.cluster.ca_rotated",
+        Feature::Backups => "operation.download_backup.done",
+        Feature::Sites => "fault.kill_tolerated",
+        Feature::Emergencies => "event.cluster.epoch_started",
+    }
+}
+
+fn pairs_of(features: &[Feature]) -> Vec<String> {
+    let with_earlier =
+        |(index, other): (usize, &Feature)| features[..index].iter().map(|one| format!("pair.{one}+{other}")).collect::<Vec<_>>();
+    features.iter().enumerate().flat_map(with_earlier).collect()
 }
 
 /// Returns the identifier at the beginning of a text.
@@ -358,15 +360,24 @@ mod tests {
         assert!(all.contains(&excused) && all.contains(&exercised));
         let coverage = Coverage { counts: all.iter().filter(|name| **name != excused).map(|name| (name.clone(), 1)).collect() };
         assert_eq!(coverage.gaps(&Uncovered::default()), [Gap::Missed(excused.clone())]);
-        let right = Uncovered::parse("[alert]\nserver_offline = \"a reason\"").unwrap();
+        let right = Uncovered::parse("[alert]\nserver_offline = \"a reason\"", "");
         assert_eq!(coverage.gaps(&right), []);
-        let seldom =
-            Uncovered::parse("[alert]\nserver_offline = \"seldom: it happens\"\n[event]\n\"site.created\" = \"seldom: too\"")
-                .unwrap();
+        let seldom = Uncovered::parse("", "[alert]\nserver_offline = \"it happens\"\n[event]\n\"site.created\" = \"too\"");
         assert_eq!(coverage.gaps(&seldom), []);
         let wrong = "[alert]\nserver_offline = \"\"\n[event]\n\"site.created\" = \"\"\n\"site.painted\" = \"\"";
-        let wrong = Uncovered::parse(wrong).unwrap();
+        let wrong = Uncovered::parse(wrong, "");
         assert_eq!(coverage.gaps(&wrong), [Gap::Excused(exercised), Gap::Unknown("event.site.painted".to_owned())]);
+    }
+
+    #[test]
+    fn features_that_take_effect_together_count_as_a_pair() {
+        let upgrade = ("history", "7 upgrade.started upgrade 1 started");
+        let [put, refused] =
+            ["done", "refused quota_reached"].map(|outcome| format!("client-9 put_object 1 {outcome} after 2 ms"));
+        let has_pair = |lines: &[(&str, &str)]| coverage_of(lines).with_pairs().has("pair.upgrades+archives");
+        assert!(has_pair(&[upgrade, ("operation", &put)]));
+        assert!(!has_pair(&[upgrade, ("operation", &refused)]));
+        assert!(Feature::all().all(|feature| all_items().contains(evidence_of(feature))));
     }
 
     #[test]
@@ -379,7 +390,7 @@ mod tests {
     #[test]
     fn uncovered_toml_lists_only_existing_items() {
         let all_items = all_items();
-        let unknown: Vec<_> = Uncovered::load().reasons.into_keys().filter(|name| !all_items.contains(name)).collect();
+        let unknown: Vec<_> = Uncovered::load().items().filter(|name| !all_items.contains(*name)).cloned().collect();
         assert!(unknown.is_empty(), "{unknown:?}");
     }
 }

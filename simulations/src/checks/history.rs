@@ -23,7 +23,7 @@ mod violation;
 #[cfg(test)]
 mod tests;
 
-use bursar_domain::Sealed;
+use bursar_domain::{Revision, Sealed};
 
 pub use operation::{
     Change, Client, Moment, NOT_FOUND, Operation, Read, ReadConsistency, ReturnedObject, Write, WriteEnd, WriteResponse,
@@ -46,6 +46,17 @@ impl History {
     /// are many. Takes time linear in the length of the journal, and O(n log n) in the number of operations.
     pub fn violations(&self, journal: &[Sealed]) -> Vec<Violation> {
         journal_check::violations(self, journal)
+    }
+
+    /// Drops the responses that may show records after `kept`, for requests that were sent before these records were lost.
+    pub fn forget_after(&mut self, kept: Revision, lost_at: Moment) {
+        let is_kept = |called: Moment, shown: Option<Revision>| called > lost_at || shown.is_some_and(|shown| shown <= kept);
+        self.reads.retain(|read| is_kept(read.called, Some(read.shown)));
+        self.writes.retain(|write| match &write.end {
+            WriteEnd::Done(response) => is_kept(write.called, Some(response.shown)),
+            WriteEnd::Refused { shown, .. } => is_kept(write.called, *shown),
+            WriteEnd::Unknown => true,
+        });
     }
 
     /// Checks for each object whether the reads and writes of its name are linearizable.

@@ -6,12 +6,15 @@
 mod alarms;
 mod archives;
 mod certificates;
+mod cleanups;
 mod decisions;
 mod election_events;
 mod endings;
 mod epochs;
+mod excluded_servers;
 mod journals;
 mod leaders;
+mod leadership;
 mod leaks;
 mod maintenance;
 mod mount_points;
@@ -21,10 +24,14 @@ mod permissions;
 mod preconditions;
 mod projections;
 mod promotions;
+mod quotas;
 mod refusals;
 mod removed_servers;
 mod repositories;
+mod repository_terms;
+mod retention;
 mod reused_ids;
+mod sessions;
 mod slots;
 mod streams;
 mod terms;
@@ -33,6 +40,8 @@ mod votes;
 
 use std::collections::BTreeSet;
 use std::fmt;
+
+use bursar_domain::Revision;
 
 use crate::simulation::Simulation;
 use crate::system::fleet::Fleet;
@@ -62,6 +71,9 @@ pub use upgrades::{UnfinishedUpgrade, Upgrades};
 pub use votes::Votes;
 
 pub use crate::checks::invariant_violation::InvariantViolation;
+
+/// Every fifth check also reads the disks for archives. What is wrong on a disk stays so for longer.
+const DISKS_EVERY: u64 = 5;
 
 /// The faults so far, as far as they explain observations that would otherwise be failures.
 pub trait FaultContext {
@@ -115,6 +127,14 @@ pub struct Invariants {
     reused_ids: ReusedIds,
     projections: Projections,
     upgrades: Upgrades,
+    excluded_servers: excluded_servers::ExcludedServers,
+    sessions: sessions::Sessions,
+    retention: retention::Retention,
+    retired_cas: certificates::RetiredCas,
+    repository_terms: repository_terms::RepositoryTerms,
+    cleanups: cleanups::Cleanups,
+    leadership: leadership::Leadership,
+    checks: u64,
 }
 
 impl Invariants {
@@ -133,7 +153,12 @@ impl Invariants {
         self.journals.check_new(fleet)?;
         self.decisions.check_new(&self.journals, fleet)?;
         self.permissions.check_new(&self.journals)?;
+        self.sessions.check_new(&self.journals)?;
         self.upgrades.check_new(&self.journals, fleet)?;
+        self.excluded_servers.check_new(&self.journals, fleet)?;
+        self.repository_terms.check_new(&self.journals, fleet)?;
+        self.retention.check_new(&self.journals)?;
+        self.retired_cas.check_new(self.journals.state(), fleet)?;
         self.promotions.check_new(fleet)?;
         self.reused_ids.check_new(fleet)?;
         self.streams.check_new(&self.journals, observers.followers)?;
@@ -147,10 +172,34 @@ impl Invariants {
         self.preconditions.check_new(&self.journals, observers.claims)?;
         self.refusals.check_new(&self.journals, observers.claims)?;
         if let Some(backups) = observers.backups {
-            archives::check_new(self.journals.state(), fleet, backups)?;
-            repositories::check_new(self.journals.state(), fleet, &backups.repositories)?;
+            self.checks += 1;
+            let reads_disks = self.checks.is_multiple_of(DISKS_EVERY);
+            if reads_disks {
+                archives::check_new(self.journals.state(), fleet, backups)?;
+                repositories::check_new(self.journals.state(), fleet, &backups.repositories)?;
+            }
+            // Merges delete leftovers without a delay, and are exempt from quotas.
+            if !backups.has_emergencies {
+                self.cleanups.check_new(self.journals.state(), fleet)?;
+                reads_disks.then(|| quotas::check_new(self.journals.state(), fleet, backups)).transpose()?;
+            }
         }
         leaks::check_new(&fleet.secrets)
+    }
+
+    /// Checks that the leader stays while nothing disturbs it, and is replaced in time otherwise.
+    pub fn check_leadership(&mut self, fleet: &Fleet, simulation: &Simulation) -> Result<(), InvariantViolation> {
+        self.leadership.check_new(self.journals.state(), fleet, simulation)
+    }
+
+    /// Starts again for a cluster that is restored or recovered, and is certain to keep only the records up to `kept`. No node of
+    /// the former cluster may run.
+    pub fn rewind(&mut self, kept: Revision) {
+        let Self { journals, endings, notifications, .. } = std::mem::take(self);
+        let journals = journals.up_to(kept);
+        // The faults that explain the alarms so far are no longer recent.
+        let alarms = Alarms::after(&journals);
+        *self = Self { journals, endings, alarms, notifications: notifications.rewound(), ..Self::default() };
     }
 
     /// Checks that the given processes have converged, after a time without faults. All other processes are ignored.

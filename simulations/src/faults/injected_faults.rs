@@ -93,6 +93,7 @@ impl FaultContext for InjectedFaults<'_> {
             FaultKind::NodeDataLoss { .. } | FaultKind::RetiredNode { .. } | FaultKind::LateNode { .. } => false,
             FaultKind::NonVotingNode { .. } | FaultKind::DamagedLogTail { .. } | FaultKind::PreferredLeader { .. } => false,
             FaultKind::ClockJump { .. } | FaultKind::ClockDrift { .. } => false,
+            FaultKind::RefusedLeader { host: affected } => affected == host,
             FaultKind::FaultyChannel { .. } | FaultKind::DamagedHome { .. } => false,
             // A new leader waits for a whole detection window.
             FaultKind::KillLeader | FaultKind::KillTolerated => false,

@@ -210,6 +210,12 @@ fn inject<'w>(
             links.extend(between(simulation, &[away]));
             impaired(simulation, links, Impairment::Cut)
         }
+        FaultKind::RefusedLeader { host } => {
+            let host = simulation.host_id(host);
+            let leader = system.leader(simulation).filter(|leader| *leader != host)?;
+            simulation.internet.reset(host, leader);
+            impaired(simulation, vec![(host, leader), (leader, host)], Impairment::Refused)
+        }
         FaultKind::Reset { one, other } => {
             let broken = simulation.internet.reset(simulation.host_id(one), simulation.host_id(other));
             if broken > 0 { undo_with(|| ()) } else { None }

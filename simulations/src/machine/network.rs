@@ -63,6 +63,8 @@ pub struct Distances {
 pub enum Impairment {
     /// Nothing arrives.
     Cut,
+    /// New connections are refused.
+    Refused,
     Slow {
         /// The additional latency, in milliseconds.
         added_ms: u64,
@@ -165,6 +167,12 @@ impl Internet {
             state.reschedule_queued();
             state.release();
         });
+    }
+
+    /// The impairments between two machines, in both directions.
+    pub fn impairments_between(&self, one: HostId, other: HostId) -> Vec<Impairment> {
+        let applies = |links: &BTreeSet<_>| links.contains(&(one, other)) || links.contains(&(other, one));
+        self.with(|state| state.impairments.values().filter(|(links, _)| applies(links)).map(|(_, found)| *found).collect())
     }
 
     /// Resets all connections between two machines. Returns how many there were.

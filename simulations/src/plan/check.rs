@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 
 use bursar_net::Address;
 
-use super::{CLIENT_HOST, Fault, FaultKind, Plan, PlanError, Role, UPGRADE_OPERATOR};
+use super::{CLIENT_HOST, Fault, FaultKind, Plan, PlanError, Role, clients};
 use crate::faults::points::POINTS;
 use crate::injected_bugs::InjectedBug;
 
@@ -136,6 +136,9 @@ impl Plan {
         if knobs.first_release == 0 && self.has_archives() {
             refuse!("knobs.first_release is 0, and must be at least 1 for operations on archives");
         }
+        if knobs.first_release == 0 && !self.emergencies.is_empty() {
+            refuse!("knobs.first_release is 0, and must be at least 1 for emergencies");
+        }
         if knobs.detection_window_ms < DETECTION_WINDOW_MS_MIN {
             refuse!("knobs.detection_window_ms is {}, and must be at least {DETECTION_WINDOW_MS_MIN}", knobs.detection_window_ms);
         }
@@ -221,9 +224,7 @@ impl Plan {
     }
 
     fn check_operations(&self) -> Result<(), PlanError> {
-        // In addition to the clients, there are the operator of storage servers, the administrator of users and roles, and the
-        // operator of upgrades.
-        let last = self.knobs.clients + UPGRADE_OPERATOR;
+        let last = self.knobs.clients + clients::LAST;
         match self.operations.iter().find(|operation| operation.client > last) {
             Some(operation) => {
                 refuse!("an operation has client {}, but knobs.clients allows 0 to {last}", operation.client)
@@ -239,7 +240,10 @@ impl Plan {
             match kind {
                 _ if kind.is_repaired_by_operators() => return refused("operators repair it"),
                 FaultKind::PowerLossEverywhere => return refused("it affects all machines"),
-                FaultKind::IsolateLeader | FaultKind::PartiallyIsolateLeader { .. } | FaultKind::KillLeader => {
+                FaultKind::IsolateLeader
+                | FaultKind::PartiallyIsolateLeader { .. }
+                | FaultKind::KillLeader
+                | FaultKind::RefusedLeader { .. } => {
                     return refused("it depends on who is leader");
                 }
                 FaultKind::FaultyChannel { .. } => return refused("notifications must arrive after the recovery"),

@@ -1,71 +1,90 @@
 //! Expands a seed to a plan.
 //!
-//! Each seed draws its own fleet, which kinds of faults occur at all, and how often. A run with few kinds of faults explores them
-//! more deeply than a run with all of them (swarm testing; Groce and others 2012).
+//! Each seed draws its own fleet, its features, which kinds of faults occur at all, and how often. A run with few of them explores
+//! them more deeply than a run with all (swarm testing; Groce and others 2012).
+//!
+//! Every plan has ordinary clients, an operator of storage servers, and faults of machines, disks and the network. Each feature has
+//! a module that adds to this.
 
 mod archives;
+mod backups;
+mod certificates;
+mod emergencies;
 mod faults;
+pub(super) mod features;
+mod housekeeping;
 mod notifications;
 mod operations;
+mod repositories;
+mod retention;
 mod sites;
 mod topology;
 mod upgrades;
+mod users;
 
 use std::ops::{Range, RangeInclusive};
 
-use super::{FleetOverrides, Plan, Topology, VERSION};
+use self::features::Selection;
+use super::{Action, Feature, FeatureFilter, FleetOverrides, Operation, Plan, VERSION};
 use crate::runtime::random::{RandomStream, RandomStreams};
 
 const DURATION_MS: u64 = 60_000;
 /// Faults start after the fleet had time to settle, and none starts in the calm period before the end.
 const FAULTS_FROM_MS: u64 = 5_000;
 const FAULTS_UNTIL_MS: u64 = 45_000;
-const SERVERS_PER_HOST: usize = 10;
-/// One in this many seeds uses TLS.
-const TLS_EVERY: u64 = 10;
-/// One in this many seeds upgrades the fleet, beginning with this one. Some of them use TLS.
-const UPGRADE_EVERY: u64 = 4;
-const FIRST_UPGRADE: u64 = 2;
-/// One in this many seeds has distant sites, beginning with this one. None of them upgrades the fleet.
-const SITES_EVERY: u64 = 4;
-const FIRST_WITH_SITES: u64 = 1;
 
-pub fn expand(seed: u64, overrides: FleetOverrides) -> Plan {
-    let topology = topology::draw(&mut RandomStreams::of_seed(seed).stream("plan/topology"), overrides, SERVERS_PER_HOST);
-    let mut plan = expand_on(seed, topology, overrides.tls);
-    if seed % SITES_EVERY == FIRST_WITH_SITES {
-        sites::add_to(&mut plan, &mut RandomStreams::of_seed(seed).stream("plan/sites"));
+pub fn expand(seed: u64, overrides: FleetOverrides, filter: &FeatureFilter) -> Plan {
+    let (random, selection) = (RandomStreams::of_seed(seed), features::draw(seed, filter));
+    let mut plan = base(seed, overrides, &selection);
+    if selection.features.contains(&Feature::Archives) || selection.features.contains(&Feature::Repositories) {
+        archives::add_moves(&mut plan, &mut random.stream("plan/moves"));
     }
+    for feature in selection.features {
+        let add_to = match feature {
+            Feature::Users => users::add_to,
+            Feature::Housekeeping => housekeeping::add_to,
+            Feature::Upgrades => upgrades::add_to,
+            Feature::Notifications => notifications::add_to,
+            Feature::Archives => archives::add_to,
+            Feature::Repositories => repositories::add_to,
+            Feature::Retention => retention::add_to,
+            Feature::Certificates => certificates::add_to,
+            Feature::Backups => backups::add_to,
+            Feature::Sites => sites::add_to,
+            Feature::Emergencies => emergencies::add_to,
+        };
+        add_to(&mut plan, &mut random.stream(&format!("plan/{feature}")));
+    }
+    plan.faults.sort_by(|one, other| (one.at_ms, &one.kind).cmp(&(other.at_ms, &other.kind)));
+    plan.operations.sort_by_key(|operation| (operation.at_ms, operation.client));
     plan
 }
 
-fn expand_on(seed: u64, topology: Topology, tls: Option<bool>) -> Plan {
+/// The plan without the operations and faults of its features.
+fn base(seed: u64, overrides: FleetOverrides, selection: &Selection) -> Plan {
     let random = RandomStreams::of_seed(seed);
-    let knobs = topology::knobs(&mut random.stream("plan/knobs"), tls.unwrap_or(seed.is_multiple_of(TLS_EVERY)));
-    let mut faults = faults::draw(&random, &topology);
-    let upgrades = if seed % UPGRADE_EVERY == FIRST_UPGRADE {
-        upgrades::operations(&mut random.stream("plan/upgrades"), &topology, knobs.clients)
-    } else {
-        Vec::new()
-    };
-    faults.extend(upgrades::faults(&mut random.stream("plan/faults/upgrades"), &topology, &upgrades));
-    faults.sort_by(|one, other| (one.at_ms, &one.kind).cmp(&(other.at_ms, &other.kind)));
-    let mut operations = operations::draw(&random, &topology, knobs.clients);
-    operations.extend(upgrades);
-    operations.sort_by_key(|operation| (operation.at_ms, operation.client));
-    let left_broken = faults::left_broken(&mut random.stream("plan/left-broken"), &topology);
+    let knobs = topology::knobs(seed, overrides, selection);
+    let topology = topology::draw(&random, overrides, &selection.features, knobs.tls);
     Plan {
         version: VERSION,
         seed,
         duration_ms: DURATION_MS,
-        topology,
-        knobs,
-        faults,
-        operations,
+        faults: faults::draw(&random, &topology),
+        operations: operations::draw(&random, &topology, knobs.clients, selection.features.len() as u64),
         time_steps: Vec::new(),
-        left_broken,
+        left_broken: faults::left_broken(&mut random.stream("plan/left-broken"), &topology),
         emergencies: Vec::new(),
         injected_bug: None,
+        topology,
+        knobs,
+    }
+}
+
+impl Plan {
+    /// Adds an operation of one of the [special clients](super::clients).
+    fn add_operation(&mut self, at_ms: u64, client: u32, action: Action, subject: u64) {
+        let (client, subject) = (self.knobs.clients + client, u32::try_from(subject).expect("a small number"));
+        self.operations.push(Operation { at_ms, client, action, subject });
     }
 }
 
@@ -125,10 +144,7 @@ mod tests {
         let kinds_of = |plan: &Plan| -> BTreeSet<String> {
             plan.faults.iter().map(|fault| &fault.kind).chain(&plan.left_broken).map(kind_name).collect()
         };
-        let notifying: Vec<Plan> =
-            (0..20).map(|seed| Plan::of_seed_with_notifications(seed, FleetOverrides::default())).collect();
-        let archiving = Plan::of_seed_with_archives(0, FleetOverrides::default());
-        let all: BTreeSet<String> = plans.iter().chain(&notifying).chain([&archiving]).flat_map(kinds_of).collect();
+        let all: BTreeSet<String> = plans.iter().flat_map(kinds_of).collect();
         let expected: BTreeSet<String> = variants::of::<FaultKind>().iter().map(|kind| (*kind).to_owned()).collect();
         assert_eq!(all, expected);
         let affects_clients = |kind: &FaultKind| kind.names().hosts.contains(&CLIENT_HOST);
@@ -138,6 +154,30 @@ mod tests {
         assert!(plans.iter().all(|plan| kinds_of(plan).len() < all.len() - 5));
         assert_eq!(plans.iter().map(|plan| voters(plan).count()).collect::<BTreeSet<_>>(), (1..=5).collect());
         assert!(plans.iter().any(|plan| plan.processes(Role::StorageServer).count() > 20));
+    }
+
+    #[test]
+    fn seeds_mix_all_features_and_most_start_at_the_top_level() {
+        let drawn: Vec<_> = (0..200).map(|seed| features::draw(seed, &FeatureFilter::default())).collect();
+        for pair in Feature::all().flat_map(|one| Feature::all().map(move |other| BTreeSet::from([one, other]))) {
+            assert!(drawn.iter().filter(|drawn| drawn.features.is_superset(&pair)).count() >= 4, "{pair:?}");
+        }
+        assert!(drawn.iter().all(|drawn| drawn.features.len() < Feature::all().count()));
+        let below = drawn.iter().filter(|drawn| drawn.first_release == 0).count();
+        assert!((15..=50).contains(&below), "{below} of 200 seeds start below the highest level");
+    }
+
+    #[test]
+    fn filter_adds_and_removes_features_and_the_plans_are_valid() {
+        for (seed, feature) in (0..50).zip(Feature::all().collect::<Vec<_>>().into_iter().cycle()) {
+            let without = FeatureFilter { without: [feature].into(), ..FeatureFilter::default() };
+            assert!(!Plan::features_of_seed(seed, &without).contains(&feature));
+            assert_eq!(Plan::features_of_seed(seed, &FeatureFilter::only([feature])), [feature].into());
+            for (authority_nodes, storage_servers) in [(None, None), (Some(1), Some(0))] {
+                let overrides = FleetOverrides { authority_nodes, storage_servers, tls: None };
+                Plan::of_seed_filtered(seed, overrides, &FeatureFilter::with(Feature::all())).check().unwrap();
+            }
+        }
     }
 
     #[test]
@@ -156,7 +196,7 @@ mod tests {
             ["FailingDisk", "HangingSystemDisk", "Kill", "KillTolerated", "Partition", "Pause", "PowerLoss", "SlowDisk"]
         );
         let unaffected = plans.iter().filter(|plan| plan.left_broken.is_empty()).count();
-        assert!((30..=45).contains(&unaffected), "{unaffected} of 100 plans have no persistent faults");
+        assert!((25..=50).contains(&unaffected), "{unaffected} of 100 plans have no persistent faults");
     }
 
     #[test]

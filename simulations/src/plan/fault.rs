@@ -124,6 +124,8 @@ pub enum FaultKind {
     PreferredLeader { process: String },
     /// Only in `left_broken`: after the first recovery, as many working voters are killed as the status claims to tolerate.
     KillTolerated,
+    /// A firewall refuses all connections between a machine and that of the current leader, which keeps running.
+    RefusedLeader { host: String },
 }
 
 /// How a disk loses an object.
@@ -226,6 +228,7 @@ impl FaultKind {
             | FaultKind::ClockDrift { host, .. }
             | FaultKind::SlowDisk { host, .. }
             | FaultKind::HangingSystemDisk { host }
+            | FaultKind::RefusedLeader { host }
             | FaultKind::HangingDisks { host } => Named { hosts: vec![host], ..Named::default() },
             FaultKind::FullDisk { host, path }
             | FaultKind::ReadOnlyDisk { host, path }

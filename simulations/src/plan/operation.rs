@@ -80,8 +80,8 @@ pub enum Action {
     UseSession,
     /// Change the password of the user who is signed in.
     ChangeOwnPassword,
-    /// Issue a token with the session of this client. The token issues another one, and then revokes both. With a number other
-    /// than 0, the token has grants of its own, so that it may only revoke itself.
+    /// Issue a token with the session of this client. The token sends a command, issues another token, and then revokes both. With
+    /// a number other than 0, the token has grants of its own, so that it may only revoke itself.
     UseOwnToken,
     /// Trust the key of the publisher, add this release, and upload its file to one of the nodes.
     AddRelease,
@@ -101,14 +101,13 @@ pub enum Action {
     FollowRemedies,
     /// This device enrolls if it has not, checks in, and installs the release that it is offered.
     CheckInDevice,
-    /// Keep events for this many seconds. If the feature level is too low, finish the last upgrade first. No seed draws it,
-    /// because followers must receive every event.
+    /// Keep events for this many seconds, or all of them if the number is 0.
     SetRetention,
-    /// Request a new certificate for this storage server, or for all machines if the number is 0. No seed draws it.
+    /// Request a new certificate for this storage server, or for all machines if the number is 0.
     RenewCertificates,
-    /// Replace the certificate authority. No seed draws it.
+    /// Replace the cluster key and the certificate authority.
     RotateCa,
-    /// Add this channel: 0 sends mail, and 1 is a webhook. Only plans with notifications draw it, and the actions below.
+    /// Add this channel: 0 sends mail, and 1 is a webhook.
     AddChannel,
     /// Disable this channel.
     DisableChannel,
@@ -128,8 +127,7 @@ pub enum Action {
     UnmuteAlert,
     /// List the channels and their messages.
     ReadOutbox,
-    /// Put a new object with this many bytes into the archive of the device that has the number of the client. Only plans with
-    /// archives draw it, and the actions below.
+    /// Put a new object with this many bytes into the archive of the device that has the number of the client.
     PutObject,
     /// The same, with the last ticket that the device has given up.
     PutWithOldTicket,
@@ -157,15 +155,56 @@ pub enum Action {
     RollBack,
     /// Accept the deletions in a repository, or empty its trash.
     ReleaseTrash,
+    /// Deactivate the device of this client, which puts its archive into cold storage.
+    DeactivateDevice,
+    /// Reactivate it.
+    ReactivateDevice,
+    /// Delete its archive from cold storage.
+    PurgeArchive,
+    /// Rename the object at one node, and give up if that takes long.
+    ChangeImpatiently,
+    /// Download a backup of the authority with a pause of this many milliseconds after each part, and verify it.
+    DownloadBackup,
+    /// Change a setting that nothing else depends on. The number selects it, and wraps around.
+    DoChore,
+    /// Send a request that must be refused. The number selects it, and wraps around.
+    SendInvalid,
+    /// Withdraw this release.
+    WithdrawRelease,
+    /// Follow the events for a few seconds with the token of this service.
+    FollowAsService,
+    /// Issue a credential that may only append, or only restore if the number is odd. Try to delete a snapshot with it.
+    DeleteWithoutAccess,
 }
 
 impl Action {
     pub fn needs_archives(self) -> bool {
-        (Self::PutObject..=Self::CancelDrain).contains(&self) || self.needs_repositories()
+        (Self::PutObject..=Self::PurgeArchive).contains(&self) || self.needs_repositories()
+    }
+
+    /// Reports whether the client must be enrolled as a device.
+    pub fn needs_device(self) -> bool {
+        (Self::PutObject..=Self::DeleteObject).contains(&self) || (Self::DeactivateDevice..=Self::PurgeArchive).contains(&self)
+    }
+
+    /// Reports whether the effect would outlast the loss of its events, so that operators would have to repair the fleet by hand.
+    pub fn is_irreversible(self) -> bool {
+        matches!(
+            self,
+            Self::RemoveStorePoint
+                | Self::RemoveServer
+                | Self::StartUpgrade
+                | Self::RotateCa
+                | Self::RollBack
+                | Self::ReleaseTrash
+                | Self::PurgeArchive
+                | Self::DoChore
+                | Self::DeleteWithoutAccess
+        )
     }
 
     pub fn needs_repositories(self) -> bool {
-        (Self::BackUp..=Self::ReleaseTrash).contains(&self)
+        (Self::BackUp..=Self::ReleaseTrash).contains(&self) || self == Self::DeleteWithoutAccess
     }
 }
 

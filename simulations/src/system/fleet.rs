@@ -17,7 +17,7 @@ use std::time::Duration;
 
 use bursar_agent::{ProjectionFile, Saved};
 use bursar_archives::{ArchiveClient, ClientError as ArchiveError, Endpoint};
-use bursar_domain::{ServerId, State, Timestamp};
+use bursar_domain::{ServerId, State, Timestamp, Version};
 use bursar_net::{Address, BoxedStream, Files, MasterLicenseKey, Transport, Trust, WallClock};
 use bursar_node::{Checkpoints, FleetTiming, RaftTiming};
 use bursar_protocol::SignedTicket;
@@ -133,6 +133,13 @@ impl ClientFactory {
     pub fn client_with(&self, token: Option<Secret>) -> Client {
         let config = ClientConfig { token, ..self.config.clone() };
         Client::new(config, self.parts.clone()).expect("there are nodes, and with TLS a trusted CA")
+    }
+
+    /// Creates a client that knows only one node. Its number wraps around.
+    pub(crate) fn client_of_one_node(&self, node: u64, timeout: Duration) -> Client {
+        let node = self.config.nodes[(node % self.config.nodes.len() as u64) as usize].clone();
+        let config = ClientConfig { nodes: vec![node], timeout, ..self.config.clone() };
+        Client::new(config, self.parts.clone()).expect("there is a node, and with TLS a trusted CA")
     }
 
     /// Connects to a storage server as a device.
@@ -353,7 +360,12 @@ impl Fleet {
         self.location_of(server).host.disks()
     }
 
-    fn location_of(&self, server: ServerId) -> &ProcessLocation {
+    /// The newest version that the machines of a storage server have ever started.
+    pub(crate) fn newest_version_of(&self, server: ServerId) -> Version {
+        self.location_of(server).programs.newest_version()
+    }
+
+    pub(crate) fn location_of(&self, server: ServerId) -> &ProcessLocation {
         let index = usize::try_from(server.0 - 1).expect("few servers");
         &self.storage_servers[index].location
     }
@@ -417,7 +429,7 @@ impl ProcessLocation {
         self.host.start(&self.process);
     }
 
-    fn root(&self) -> PathBuf {
+    pub(crate) fn root(&self) -> PathBuf {
         data_directory(&self.process)
     }
 

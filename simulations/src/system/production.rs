@@ -1,34 +1,39 @@
 //! The production fleet in a simulation: sets it up, operates it, and checks it.
 
 mod archives;
+mod emergencies;
 mod notifications;
 mod tolerance;
 mod upgrades;
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::path::Path;
+use std::pin::pin;
 use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
 use std::time::Duration;
 
 use async_trait::async_trait;
-use bursar_net::{MasterLicenseKey, tasks};
+use bursar_net::{Files, MasterLicenseKey, tasks};
 use bursar_wire::client::Client;
 use futures_util::future::LocalBoxFuture;
-use tokio::sync::Mutex as AsyncMutex;
+use tokio::sync::{Mutex as AsyncMutex, RwLock};
 use tokio::task::JoinHandle;
 use tokio::time::{Instant, sleep};
 
+use self::emergencies::Devices;
 use crate::checks::history::{Limits, SearchResults};
-use crate::checks::invariants::{InvariantViolation, Invariants, Observers};
+use crate::checks::invariants::{Epochs, InvariantViolation, Invariants, Observers};
 use crate::faults::injected_faults::InjectedFaults;
 use crate::faults::nemesis::DueFault;
 use crate::machine::network::HostId;
-use crate::plan::{Accident, Action, Fault, FaultKind, Operation, UPGRADE_OPERATOR};
+use crate::plan::clients::{BACKUP_OPERATOR, PROBE};
+use crate::plan::{Accident, Action, Fault, FaultKind, Operation};
 use crate::simulation::{CHECK_INTERVAL, Simulation, SystemUnderTest};
 use crate::system::fleet::{ClientCredentials, Fleet};
 use crate::trace::journal_tracer::JournalTracer;
 use crate::workload::followers::Follower;
 use crate::workload::overview::Overview;
-use crate::workload::{OperationOutcome, Worker, Workload};
+use crate::workload::{Claim, OperationOutcome, Worker, Workload};
 
 /// The time limit for convergence after all faults have ended. It covers a detection window, an election, a few back-offs, and a
 /// snapshot.
@@ -37,9 +42,9 @@ const CONVERGENCE: Duration = Duration::from_secs(90);
 const POLL_INTERVAL: Duration = Duration::from_millis(500);
 /// How long the fleet must stay converged, in addition to a detection window.
 const STABLE_FOR: Duration = Duration::from_secs(10);
-/// The number of the client that checks whether the fleet serves requests, after those of the plan.
-const PROBE_CLIENT: u32 = UPGRADE_OPERATOR + 1;
-/// The object that this client creates. No plan uses the number.
+/// The directory for scheduled backups, on all nodes.
+const BACKUP_DIRECTORY: &str = "/var/backups";
+/// The object that the probe creates. No plan uses the number.
 const PROBE_OBJECT: u32 = u32::MAX;
 /// The invariant for the history of the clients.
 const LINEARIZABLE: &str = "linearizable";
@@ -55,7 +60,12 @@ pub struct Production {
     workers: Mutex<BTreeMap<u32, Arc<AsyncMutex<Worker>>>>,
     /// The API clients that repair faults, by the name of the affected process.
     operators: Mutex<BTreeMap<String, Client>>,
+    /// The devices that back up during emergencies.
+    devices: OnceLock<Devices>,
+    /// Shared by repairs and irreversible operations, and exclusive during an emergency.
+    irreversible: RwLock<()>,
     invariants: Mutex<Invariants>,
+    epochs: Mutex<Epochs>,
     journal_tracer: Mutex<JournalTracer>,
 }
 
@@ -70,7 +80,10 @@ impl Production {
             overview: OnceLock::new(),
             workers: Mutex::default(),
             operators: Mutex::default(),
+            devices: OnceLock::new(),
+            irreversible: RwLock::default(),
             invariants: Mutex::default(),
+            epochs: Mutex::default(),
             journal_tracer: Mutex::default(),
         }
     }
@@ -78,22 +91,42 @@ impl Production {
     async fn set_up(&self, simulation: &Simulation) -> Result<(), InvariantViolation> {
         let fleet = self.fleet.get_or_init(|| Fleet::install(simulation, &self.license_key));
         let credentials = fleet.set_up(&simulation.plan).await.map_err(|error| InvariantViolation::new("setup", error))?;
-        self.workload.get_or_init(|| Workload::new(simulation.started_at, credentials.token_id, fleet.secrets.clone()));
+        let (plan, secrets) = (&simulation.plan, fleet.secrets.clone());
+        self.workload
+            .get_or_init(|| Workload::of_release(plan.knobs.first_release, simulation.started_at, credentials.token_id, secrets));
         self.followers.get_or_init(|| {
             let client = |number| fleet.client(&format!("follower-{number}"), &credentials, number as usize);
             let follower = |number| Follower::start(client(number), fleet.secrets.clone());
             (0..simulation.plan.knobs.followers).map(follower).collect()
         });
         self.overview.get_or_init(|| Overview::start(fleet.client("overview", &credentials, 0), fleet.secrets.clone()));
+        if !plan.emergencies.is_empty() {
+            self.devices.get_or_init(|| Devices::new(fleet.client_factory("devices", &credentials, 0)));
+        }
         self.credentials.get_or_init(|| credentials);
-        if simulation.plan.has_archives() {
+        if plan.has_archives() || !plan.emergencies.is_empty() {
             self.set_up_archives(simulation).await?;
+        }
+        if plan.has_backups() {
+            self.set_up_backups(simulation).await?;
         }
         Ok(())
     }
 
+    async fn set_up_backups(&self, simulation: &Simulation) -> Result<(), InvariantViolation> {
+        for node in &self.fleet().authority_nodes {
+            let created = node.location.host.disks().files(1).create_directory(Path::new(BACKUP_DIRECTORY));
+            created.map_err(|error| InvariantViolation::new("setup", error))?;
+        }
+        match self.special_worker(simulation, BACKUP_OPERATOR).lock().await.schedule_backups(BACKUP_DIRECTORY).await {
+            OperationOutcome::Done => Ok(()),
+            outcome => Err(InvariantViolation::new("setup", format_args!("the outcome of scheduling backups is {outcome}"))),
+        }
+    }
+
     /// Injects a fault that operators repair, and repairs it.
     async fn repair_fault(&self, simulation: &Simulation, due_fault: &mut DueFault<'_>) -> Result<(), InvariantViolation> {
+        let _no_emergency = self.irreversible.read().await;
         let Fault { for_ms, kind, .. } = due_fault.fault;
         let (fleet, duration) = (self.fleet(), Duration::from_millis(*for_ms));
         let repaired = match kind {
@@ -129,14 +162,25 @@ impl Production {
 
     /// The client with this number. Each client starts with another node.
     fn worker(&self, number: u32) -> Arc<AsyncMutex<Worker>> {
-        const SET_UP: &str = "the fleet is set up";
         let mut workers = self.workers.lock().unwrap_or_else(PoisonError::into_inner);
         let new = || {
-            let credentials = self.credentials.get().expect(SET_UP);
+            let credentials = self.credentials.get().expect("the fleet is set up");
             let clients = self.fleet().client_factory(&format!("client-{number}"), credentials, number as usize);
-            Arc::new(AsyncMutex::new(self.workload.get().expect(SET_UP).worker(number, clients)))
+            Arc::new(AsyncMutex::new(self.workload().worker(number, clients)))
         };
         Arc::clone(workers.entry(number).or_insert_with(new))
+    }
+
+    /// One of the [special clients](crate::plan::clients).
+    fn special_worker(&self, simulation: &Simulation, client: u32) -> Arc<AsyncMutex<Worker>> {
+        self.worker(simulation.plan.knobs.clients + client)
+    }
+
+    /// Carries out an operation that is not in the plan, as one of the special clients.
+    async fn carry_out_special(&self, simulation: &Simulation, client: u32, action: Action, subject: u32) -> OperationOutcome {
+        let operation =
+            Operation { at_ms: simulation.plan.duration_ms, client: simulation.plan.knobs.clients + client, action, subject };
+        carry_out(&self.worker(operation.client), simulation, operation).await
     }
 
     /// Waits until the given processes have converged, and a client could create and read an object.
@@ -173,9 +217,21 @@ impl Production {
         Ok(())
     }
 
+    /// Checks the invariants until `work` has ended.
+    async fn checking<T>(&self, simulation: &Simulation, work: impl Future<Output = T>) -> Result<T, InvariantViolation> {
+        let mut work = pin!(work);
+        loop {
+            tokio::select! {
+                biased;
+                done = &mut work => return Ok(done),
+                () = sleep(CHECK_INTERVAL) => self.check_new(simulation)?,
+            }
+        }
+    }
+
     /// Starts a client that creates a destination and reads it, with as many attempts as necessary.
     fn probe(&self, simulation: &Arc<Simulation>) -> JoinHandle<()> {
-        let (simulation, client) = (Arc::clone(simulation), simulation.plan.knobs.clients + PROBE_CLIENT);
+        let (simulation, client) = (Arc::clone(simulation), simulation.plan.knobs.clients + PROBE);
         let worker = self.worker(client);
         tasks::spawn(async move {
             for action in [Action::Create, Action::Read] {
@@ -189,6 +245,32 @@ impl Production {
 
     fn fleet(&self) -> &Fleet {
         self.fleet.get().expect("the fleet is set up first")
+    }
+
+    fn workload(&self) -> &Workload {
+        self.workload.get().expect("the fleet is set up first")
+    }
+
+    fn epochs(&self) -> MutexGuard<'_, Epochs> {
+        self.epochs.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// Checks what clients have found by themselves, and the histories in backups.
+    fn check_claims_and_epochs(&self, simulation: &Simulation, claims: &[Claim]) -> Result<(), InvariantViolation> {
+        for claim in claims {
+            match claim {
+                Claim::Violated(violation) => return Err(violation.clone()),
+                Claim::BackedUp { cursor, head } => {
+                    self.epochs().add(*cursor, *head, "the last record of a backup".to_owned())?
+                }
+                _ => {}
+            }
+        }
+        if self.workload.get().is_some_and(Workload::has_backups) {
+            self.epochs().check_new(self.fleet(), &simulation.trace)
+        } else {
+            Ok(())
+        }
     }
 
     fn invariants(&self) -> MutexGuard<'_, Invariants> {
@@ -205,7 +287,6 @@ impl Default for Production {
 /// Carries out an operation of a client, and traces its outcome.
 async fn carry_out(worker: &AsyncMutex<Worker>, simulation: &Simulation, operation: Operation) -> OperationOutcome {
     let begun = Instant::now();
-    // Never contended, because a client sends one request after another.
     let outcome = worker.lock().await.carry_out(operation).await;
     let Operation { client, action, subject, .. } = operation;
     let took_ms = begun.elapsed().as_millis();
@@ -220,8 +301,12 @@ impl SystemUnderTest for Production {
     }
 
     async fn operate(&self, simulation: &Arc<Simulation>, operation: Operation) {
-        let worker = self.worker(operation.client);
-        carry_out(&worker, simulation, operation).await;
+        let _no_emergency = if operation.action.is_irreversible() { Some(self.irreversible.read().await) } else { None };
+        carry_out(&self.worker(operation.client), simulation, operation).await;
+    }
+
+    fn handle_emergencies<'a>(&'a self, simulation: &'a Arc<Simulation>) -> LocalBoxFuture<'a, Result<(), InvariantViolation>> {
+        Box::pin(self.handle_all_emergencies(simulation))
     }
 
     fn check_new(&self, simulation: &Simulation) -> Result<(), InvariantViolation> {
@@ -233,7 +318,9 @@ impl SystemUnderTest for Production {
         let checked = invariants.check_new(self.fleet(), observers, &InjectedFaults::of(simulation));
         self.fleet().update_new_machines(invariants.journals.state());
         self.journal_tracer.lock().unwrap_or_else(PoisonError::into_inner).trace_new(&invariants.journals, &simulation.trace);
-        checked
+        checked?;
+        invariants.check_leadership(self.fleet(), simulation)?;
+        self.check_claims_and_epochs(simulation, &claims)
     }
 
     fn leader(&self, _simulation: &Simulation) -> Option<HostId> {
@@ -256,6 +343,8 @@ impl SystemUnderTest for Production {
         let is_complete = core.len() == self.fleet().processes().count();
         if is_complete {
             self.finish_upgrades(simulation).await?;
+            self.try_early_upgrade(simulation).await?;
+            self.recover_archives(simulation).await?;
             self.wait_for_moves(simulation).await?;
             self.check_repositories(simulation).await?;
         } else {
@@ -283,7 +372,7 @@ impl SystemUnderTest for Production {
     }
 
     async fn check_history(&self, simulation: &Arc<Simulation>) -> Result<(), InvariantViolation> {
-        let history = self.workload.get().expect("the fleet is set up").history();
+        let history = self.workload().history();
         let invariants = self.invariants();
         invariants.check_secrets(self.fleet(), simulation)?;
         invariants.check_mount_points(simulation)?;

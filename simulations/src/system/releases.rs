@@ -28,6 +28,11 @@ pub fn version(release: u32) -> Version {
     format!("{}.0.0", release + 1).parse().expect("a version")
 }
 
+/// The release that has a version.
+pub(crate) fn number_of(version: &str) -> Option<u32> {
+    version.strip_suffix(".0.0")?.parse::<u32>().ok()?.checked_sub(1)
+}
+
 /// The feature level that a version supports. The first upgrade raises the level of the cluster.
 pub fn level(running: &Version) -> Level {
     if *running == version(0) { Level(Level::SUPPORTED.0 - 1) } else { Level::SUPPORTED }

@@ -3,6 +3,7 @@
 mod bug_search;
 mod child_runner;
 mod coverage_gate;
+mod feature_options;
 mod output;
 mod patched_program;
 mod shrinking;
@@ -24,13 +25,13 @@ use tokio::runtime::{Builder, Runtime};
 
 use crate::checks::invariants::InvariantViolation;
 use crate::injected_bugs::{INJECT, INJECTED_BUGS, InjectedBug};
-use crate::plan::{FleetOverrides, Plan, PlanError};
+use crate::plan::{Feature, FleetOverrides, Plan, PlanError};
 use crate::runtime::shim;
 use crate::simulation::{SystemUnderTest, run as run_simulation};
-use crate::system::emergencies::Emergencies;
 use crate::tool::report::{FailedPlans, ReplayCommand, Report};
 use crate::trace::timeline::Timeline;
 use child_runner::ChildRunner;
+use feature_options::FeatureOptions;
 use output::{ignore_closed_output, print, reason, warn};
 use trace_file::TraceFile;
 
@@ -63,15 +64,8 @@ enum Action {
         seed: u64,
         #[command(flatten)]
         overrides: FleetOverrides,
-        /// Simulate backups, a restore, a recovery and cloned directories
-        #[arg(long, conflicts_with_all = ["authority_nodes", "storage_servers"])]
-        emergencies: bool,
-        /// Add notification channels that fail, and an operator who changes the settings of alerts
-        #[arg(long, conflicts_with = "emergencies")]
-        notifications: bool,
-        /// Replace the clients with devices that use archives, and an operator who moves them
-        #[arg(long, conflicts_with_all = ["emergencies", "notifications"])]
-        archives: bool,
+        #[command(flatten)]
+        features: FeatureOptions,
         /// File to write the expanded plan to
         #[arg(long, value_name = "FILE")]
         plan: Option<PathBuf>,
@@ -121,43 +115,11 @@ struct Seeds {
     /// Number of seeds to run in parallel
     #[arg(long, value_name = "COUNT", default_value = "1", value_parser = parse_positive)]
     jobs: u64,
-    /// Run the seeds with archives, like `run --archives`
-    #[arg(long)]
-    archives: bool,
-}
-
-/// How the plan of a seed is drawn in a child process.
-#[derive(Clone, Copy)]
-enum PlanKind {
-    Plain,
-    Archives,
-    Emergencies,
-}
-
-impl PlanKind {
-    fn plan(self, seed: u64) -> Plan {
-        match self {
-            Self::Plain => Plan::of_seed(seed),
-            Self::Archives => Plan::of_seed_with_archives(seed, FleetOverrides::default()),
-            Self::Emergencies => Plan::of_seed_with_emergencies(seed, None),
-        }
-    }
-
-    /// The option of `run` that draws the same plan.
-    const fn option(self) -> Option<&'static str> {
-        match self {
-            Self::Plain => None,
-            Self::Archives => Some("--archives"),
-            Self::Emergencies => Some("--emergencies"),
-        }
-    }
+    #[command(flatten)]
+    features: FeatureOptions,
 }
 
 impl Seeds {
-    const fn kind(&self) -> PlanKind {
-        if self.archives { PlanKind::Archives } else { PlanKind::Plain }
-    }
-
     fn parallel_runs(&self) -> usize {
         usize::try_from(self.jobs).unwrap_or(usize::MAX)
     }
@@ -218,6 +180,8 @@ enum CommandError {
     NotATrace(PathBuf),
     #[error("{} is not a complete coverage file: {source}. Create one with sweep --save-coverage FILE", path.display())]
     NotCoverage { path: PathBuf, source: serde_json::Error },
+    #[error("the feature {0} is both included and excluded. Remove it from --with or from --without")]
+    ConflictingFilter(Feature),
     #[error("the output was closed")]
     OutputClosed,
     #[error("cannot write the output: {}", reason(.0))]
@@ -262,16 +226,8 @@ impl CommandError {
 /// Runs a command.
 pub fn run(arguments: Arguments, system: Arc<dyn SystemUnderTest>) -> ExitCode {
     let done = shim::fix_addresses().map_err(CommandError::AddressRandomization).and_then(|()| match arguments.command {
-        Action::Run { seed, overrides, emergencies, notifications, archives, plan, keep, bug, options } => {
-            let planned = if emergencies {
-                Plan::of_seed_with_emergencies(seed, overrides.tls)
-            } else if notifications {
-                Plan::of_seed_with_notifications(seed, overrides)
-            } else if archives {
-                Plan::of_seed_with_archives(seed, overrides)
-            } else {
-                Plan::of_seed_as(seed, overrides)
-            };
+        Action::Run { seed, overrides, features, plan, keep, bug, options } => {
+            let planned = Plan::of_seed_filtered(seed, overrides, &features.filter()?);
             run_seed(planned.with_injected(bug), plan.as_deref(), &keep, &options, |plan| run_plan(plan, &options, system))
         }
         Action::Replay { plan, bug_override, options } => replay(&plan, &bug_override, &options, system),
@@ -354,7 +310,6 @@ fn run_plan(
     let (file, lines) = options.trace.as_deref().map(TraceFile::create).transpose()?.unzip();
     trace_panics();
     let seed = plan.seed;
-    let system: Arc<dyn SystemUnderTest> = if plan.emergencies.is_empty() { system } else { Arc::new(Emergencies::default()) };
     let report = Report::of(seed, run_simulation(plan, system, lines), shim::processor_time());
     Ok((report, file.map_or(Ok(()), TraceFile::check)))
 }
@@ -430,8 +385,9 @@ fn print_result(
 
 async fn check_determinism(chosen: &Seeds) -> Result<(), CommandError> {
     let child_runner = ChildRunner::new(DETERMINISM_LIMIT_SECONDS)?;
-    let runs = stream::iter(chosen.seeds.clone().flat_map(|seed| [seed, seed]))
-        .map(|seed| child_runner.run_seed(seed, chosen.kind(), None));
+    let filter = chosen.features.filter()?;
+    let runs =
+        stream::iter(chosen.seeds.clone().flat_map(|seed| [seed, seed])).map(|seed| child_runner.run_seed(seed, &filter, None));
     let mut pairs = pin!(runs.buffered(chosen.parallel_runs()).try_chunks(2));
     while let Some(pair) = pairs.next().await {
         let pair = pair.map_err(|TryChunksError(_, error)| error)?;

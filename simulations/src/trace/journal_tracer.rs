@@ -14,7 +14,7 @@ pub struct JournalTracer {
 impl JournalTracer {
     /// Traces new records with revision, kind and description, and each alert that they raise.
     pub fn trace_new(&mut self, journals: &Journals, trace: &Trace) {
-        for record in journals.records()[self.traced..].iter().map(|sealed| &sealed.record) {
+        for record in journals.records().iter().skip(self.traced).map(|sealed| &sealed.record) {
             trace.record("history", format_args!("{} {} {}", record.revision, record.event.kind(), record.event));
             if let Event::Alert(alert::Event::Raised { alerts }) = &record.event {
                 for raised in alerts {

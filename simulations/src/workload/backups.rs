@@ -15,7 +15,7 @@ use bytes::Bytes;
 
 use super::moves::DESTINATION;
 use super::restic::Repository;
-use super::{OperationOutcome, Worker, revision_of};
+use super::{OperationOutcome, Worker, cursor_of};
 use crate::runtime::random::RandomStreams;
 
 /// What the storage servers have acknowledged.
@@ -28,6 +28,8 @@ pub struct Backups {
     /// The first read that returned other bytes than were put.
     pub wrong_read: Option<String>,
     pub repositories: Vec<Repository>,
+    /// Whether emergencies have begun. The ledger may then name a home that lacks objects, until operators have adopted all copies.
+    pub(crate) has_emergencies: bool,
 }
 
 /// The last acknowledged change of an object.
@@ -40,6 +42,7 @@ pub struct Acknowledged {
 }
 
 pub(super) struct Device {
+    id: u64,
     /// Sends the secret of the device.
     client: Client,
     ticket: Option<Ticket>,
@@ -65,8 +68,8 @@ impl Worker {
         if outcome != OperationOutcome::Done {
             return Err(format!("setting the enrollment key: {outcome}"));
         }
-        let client = self.enroll(self.number).await.map_err(|error| error.to_string())?;
-        self.device = Some(Device { client, ticket: None, old_ticket: None, objects: Vec::new(), puts: 0 });
+        let (id, client) = self.enroll(self.number).await.map_err(|error| error.to_string())?;
+        self.device = Some(Device { id, client, ticket: None, old_ticket: None, objects: Vec::new(), puts: 0 });
         Ok(())
     }
 
@@ -110,6 +113,25 @@ impl Worker {
         deleted.map_err(|error| self.give_up(ticket, &error))
     }
 
+    pub(super) async fn act_on_device(&mut self, action: &str) -> Result<(), OperationOutcome> {
+        let id = self.device()?.id;
+        self.act(&format!("devices/{id}/{action}")).await
+    }
+
+    /// The operator accepts the loss of all objects in the archive, unless the request is refused.
+    pub(super) async fn purge_archive(&mut self) -> Result<(), OperationOutcome> {
+        let (archive, ..) = *self.device()?.objects.last().ok_or(OperationOutcome::Skipped)?;
+        let purged: Vec<_> = self.shared.backups().objects.extract_if(.., |(id, _), _| *id == archive).collect();
+        let result = self.act(&format!("archives/{}/purge", archive.0)).await;
+        if matches!(result, Err(OperationOutcome::Refused(_))) {
+            self.shared.backups().objects.extend(purged);
+        } else {
+            let device = self.device()?;
+            (device.objects, device.ticket, device.old_ticket) = (Vec::new(), None, None);
+        }
+        result
+    }
+
     async fn put_with(&mut self, ticket: &Ticket, bytes: u32) -> Result<(), ArchiveError> {
         let device = self.device.as_mut().expect("it has a ticket");
         device.puts += 1;
@@ -148,7 +170,7 @@ impl Worker {
             server: ServerId(issued.server),
             authorities_pem: issued.ca_certificates,
         };
-        let revision = answer.revision.as_deref().map_or(Revision::ZERO, revision_of);
+        let revision = answer.revision.as_deref().map_or(Revision::ZERO, |shown| cursor_of(shown).revision);
         let signed = SignedTicket::new(issued.ticket.expose().to_owned());
         Ok(Ticket { archive: ArchiveId(issued.archive), revision, endpoint, signed })
     }

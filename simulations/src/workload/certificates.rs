@@ -15,6 +15,9 @@ impl Worker {
     pub(super) async fn rotate_ca(&mut self) -> OperationOutcome {
         self.send_write(async |client, change| client.post("cluster/certificates/rotate-key", &RotateKey {}, change).await).await;
         let body = RotateCa {};
-        self.send_write(async |client, change| client.post("cluster/certificates/rotate-ca", &body, change).await).await
+        let outcome =
+            self.send_write(async |client, change| client.post("cluster/certificates/rotate-ca", &body, change).await).await;
+        self.distribute_ca().await;
+        outcome
     }
 }

@@ -8,17 +8,16 @@ use bursar_wire::{ClientError, Secret};
 use super::{OperationOutcome, Worker};
 use crate::system::releases::{self, APP};
 
-/// The only device group. All devices may upgrade at once after the first one, but only two at a time.
-const GROUP: u64 = 1;
+/// The group of the devices. All devices may upgrade at once after the first one, but only two at a time.
+pub(crate) const GROUP: u64 = 1;
 const PARALLEL: u32 = 2;
-const ENROLLMENT_KEY: &str = "a simulated enrollment key with many characters";
+pub(crate) const ENROLLMENT_KEY: &str = "a simulated enrollment key with many characters";
 
 impl Worker {
     /// A device enrolls if it has not, checks in, and installs what it is offered. Every third installation fails.
     pub(super) async fn check_in_device(&mut self, number: u32) -> OperationOutcome {
         if !self.devices.contains_key(&number) {
             let outcome = self.open_enrollment(number).await;
-            // Before the first upgrade is finalized, the feature level is too low.
             if outcome != OperationOutcome::Done {
                 return outcome;
             }
@@ -30,7 +29,7 @@ impl Worker {
     }
 
     /// Creates the group unless it exists, sets its enrollment key, and installs the first release on a device.
-    pub(super) async fn open_enrollment(&mut self, number: u32) -> OperationOutcome {
+    pub(crate) async fn open_enrollment(&mut self, number: u32) -> OperationOutcome {
         let rules = EditUpgradeRules {
             automatic: Some(true),
             waves: Some(vec![100]),
@@ -51,8 +50,8 @@ impl Worker {
         outcome
     }
 
-    /// Returns a client that sends the secret of the device.
-    pub(super) async fn enroll(&self, number: u32) -> Result<Client, ClientError> {
+    /// Returns the ID of the device, and a client that sends its secret.
+    pub(super) async fn enroll(&self, number: u32) -> Result<(u64, Client), ClientError> {
         let secret = Secret::new(format!("a simulated secret with many characters {number}"));
         let enroll = EnrollDevice {
             key: Secret::new(ENROLLMENT_KEY),
@@ -65,11 +64,11 @@ impl Worker {
         let enrolled = self.clients.client_with(None).post("devices/enroll", &enroll, Change::default()).await;
         self.shared.check_response(&enrolled);
         let EnrolledDevice { id, .. } = enrolled?.json()?;
-        Ok(self.clients.client_with(Some(Secret::new(format!("{id}.{}", secret.expose())))))
+        Ok((id, self.clients.client_with(Some(Secret::new(format!("{id}.{}", secret.expose()))))))
     }
 
     async fn use_device(&mut self, number: u32) -> Result<(), ClientError> {
-        let client = self.enroll(number).await?;
+        let (_, client) = self.enroll(number).await?;
         let mut failure = None;
         // The second check-in reports the result of the installation.
         for _ in 0..2 {

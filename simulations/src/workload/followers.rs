@@ -1,15 +1,22 @@
-//! API clients that follow the event stream from the first event to the end of the run.
+//! API clients that follow the event stream from the first event to the end of the run. If their position is gone, or
+//! belongs to a former epoch, they continue at the floor.
 
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::time::Duration;
 
-use bursar_domain::{Cursor, Revision};
+use bursar_domain::{Cursor, Epoch, Revision};
 use bursar_net::tasks;
 use bursar_wire::client::{Client, ClientError};
 use bursar_wire::events::StreamItem;
-use bursar_wire::query::EventsQuery;
+use bursar_wire::problem::code;
+use bursar_wire::query::{EventsQuery, ReadQuery};
+use bursar_wire::retention::Retention;
+use tokio::time::sleep;
 
 use crate::checks::secrets::Secrets;
-use crate::workload::{FIRST_EPOCH, revision_of};
+use crate::workload::cursor_of;
+use crate::workload::observations::Observations;
+
+const RETRY_DELAY: Duration = Duration::from_millis(500);
 
 /// An item that a follower has received.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -23,53 +30,70 @@ pub enum FollowedItem {
     },
     /// A position from which the stream can be resumed.
     Bookmark { revision: Revision },
+    /// The stream could not continue, and starts again after the floor.
+    Restarted { floor: Revision },
     /// An error that should never occur.
     Failed { problem: String },
 }
 
 /// A client that follows the event stream.
 pub struct Follower {
-    received: Arc<Mutex<Vec<FollowedItem>>>,
+    pub(crate) received: Observations<FollowedItem>,
 }
 
 impl Follower {
     /// Starts to follow the event stream. Reconnects when a node fails, and checks all events for secrets.
     pub fn start(client: Client, secrets: Secrets) -> Self {
-        let received: Arc<Mutex<Vec<FollowedItem>>> = Arc::default();
-        tasks::spawn(follow(client, secrets, Arc::clone(&received)));
+        let received = Observations::default();
+        tasks::spawn(follow(client, secrets, received.clone()));
         Self { received }
     }
 
     /// Returns the items received since the last call.
     pub fn take(&self) -> Vec<FollowedItem> {
-        std::mem::take(&mut *lock(&self.received))
+        self.received.take()
     }
 }
 
-async fn follow(client: Client, secrets: Secrets, received: Arc<Mutex<Vec<FollowedItem>>>) {
-    let mut since = Cursor { epoch: FIRST_EPOCH, revision: Revision::ZERO };
+async fn follow(client: Client, secrets: Secrets, received: Observations<FollowedItem>) {
+    let mut since = Cursor { epoch: Epoch::FIRST, revision: Revision::ZERO };
     loop {
         let mut reader = client.events(EventsQuery { since: Some(since.to_string()), ..EventsQuery::default() });
-        loop {
-            let item = match reader.next().await {
+        let is_outdated = loop {
+            match reader.next().await {
+                Ok(Some(StreamItem::Gone(_))) => break true,
                 Ok(Some(item)) => {
                     let json = serde_json::to_vec(&item).expect("an item of the stream can be written as JSON");
                     secrets.check_for_leaks("the stream of events", &json);
-                    followed(item)
+                    since = reader.position().expect("the reader has started with a position");
+                    received.add(since.epoch, followed(item));
                 }
                 // Reconnect after the last received item.
-                Ok(None) => break,
-                Err(error) if is_transient(&error) => break,
-                Err(error) => FollowedItem::Failed { problem: error.to_string() },
-            };
-            let has_failed = matches!(item, FollowedItem::Failed { .. });
-            lock(&received).push(item);
-            if has_failed {
-                return;
+                Ok(None) => break false,
+                Err(error) if is_transient(&error) => break false,
+                Err(error) if is_outdated(&error) => break true,
+                Err(error) => return received.add_failure(FollowedItem::Failed { problem: error.to_string() }),
             }
-            since = reader.position().expect("the reader has a position after the first item");
+        };
+        if is_outdated {
+            since = floor(&client).await;
+            received.add(since.epoch, FollowedItem::Restarted { floor: since.revision });
         }
     }
+}
+
+async fn floor(client: &Client) -> Cursor {
+    loop {
+        match client.get("cluster/retention", &ReadQuery::default()).await.and_then(|answer| answer.json::<Retention>()) {
+            Ok(retention) => return cursor_of(&retention.floor),
+            Err(_) => sleep(RETRY_DELAY).await,
+        }
+    }
+}
+
+/// Reports whether a cursor was refused because its events were deleted, or the cluster was restored.
+pub(super) fn is_outdated(error: &ClientError) -> bool {
+    matches!(error, ClientError::Problem { problem, .. } if [code::GONE, code::FOREIGN_EPOCH].contains(&problem.code.as_str()))
 }
 
 /// Reports whether an error is temporary.
@@ -86,12 +110,8 @@ fn followed(item: StreamItem) -> FollowedItem {
         StreamItem::Event(line) => {
             FollowedItem::Event { revision: Revision(line.revision), kind: line.kind, request: line.request }
         }
-        StreamItem::Bookmark(bookmark) => FollowedItem::Bookmark { revision: revision_of(&bookmark.cursor) },
+        StreamItem::Bookmark(bookmark) => FollowedItem::Bookmark { revision: cursor_of(&bookmark.cursor).revision },
         StreamItem::Gone(gone) => FollowedItem::Failed { problem: format!("{gone:?}") },
         StreamItem::Problem(problem) => FollowedItem::Failed { problem: problem.to_string() },
     }
-}
-
-fn lock(received: &Mutex<Vec<FollowedItem>>) -> MutexGuard<'_, Vec<FollowedItem>> {
-    received.lock().unwrap_or_else(PoisonError::into_inner)
 }

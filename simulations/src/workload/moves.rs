@@ -7,11 +7,10 @@ use bursar_wire::moves::{CreateMove, Move};
 use bursar_wire::store_points::EditStorePoint;
 
 use super::{OperationOutcome, Worker, path_of};
+use crate::plan::Knobs;
 
 /// The destination of all storage servers.
 pub(super) const DESTINATION: u64 = 1;
-/// Small enough that the balancer has work, and that some store points become full.
-const QUOTA_BYTES: u64 = 512 << 10;
 /// A move takes a few seconds, so that devices write and faults occur meanwhile.
 const RATE_BYTES_PER_SECOND: u64 = 128 << 10;
 const VARIANCE_PERCENT: u8 = 10;
@@ -20,15 +19,20 @@ const POLICY: SetArchivePolicy =
     SetArchivePolicy { cold_days: 365, expired_days: 20, cleanup_delay_seconds: 2, move_timeout_seconds: 5 };
 
 impl Worker {
-    /// Sets the policy and the balancing of the destination, and the quotas of this many store points.
+    /// Like [`configure_archives_with`](Self::configure_archives_with), with the usual quota.
     pub async fn configure_archives(&mut self, store_points: u64) -> Result<(), String> {
+        self.configure_archives_with(store_points, Knobs::usual_quota_bytes()).await
+    }
+
+    /// Sets the policy and the balancing of the destination, and the quotas of this many store points.
+    pub async fn configure_archives_with(&mut self, store_points: u64, quota_bytes: u64) -> Result<(), String> {
         let balancing = EditBalancing {
             allowed_variance_percent: Some(VARIANCE_PERCENT),
             rate_bytes_per_second: Some(Some(RATE_BYTES_PER_SECOND)),
             ..EditBalancing::default()
         };
         let (path, edit) = (path_of(DESTINATION), EditDestination { balancing, ..EditDestination::default() });
-        let quota = EditStorePoint { quota_bytes: Some(Some(QUOTA_BYTES)), ..EditStorePoint::default() };
+        let quota = EditStorePoint { quota_bytes: Some(Some(quota_bytes)), ..EditStorePoint::default() };
         let client = self.client.clone();
         let configured = async {
             client.put(&format!("{path}/archive-policy"), &POLICY, self.next_change()).await?;
@@ -66,12 +70,10 @@ impl Worker {
             return self.cancel("drains", Some(newest.id)).await;
         }
         let collection = if newest.source.kind == "server" { "servers" } else { "store-points" };
-        let path = format!("{collection}/{}/activate", newest.source.id);
-        self.send_write(async |client, change| client.act(&path, change).await).await.into_result()
+        self.act(&format!("{collection}/{}/activate", newest.source.id)).await
     }
 
     async fn cancel(&mut self, collection: &str, id: Option<u64>) -> Result<(), OperationOutcome> {
-        let path = format!("{collection}/{}/cancel", id.ok_or(OperationOutcome::Skipped)?);
-        self.send_write(async |client, change| client.act(&path, change).await).await.into_result()
+        self.act(&format!("{collection}/{}/cancel", id.ok_or(OperationOutcome::Skipped)?)).await
     }
 }

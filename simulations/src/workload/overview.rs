@@ -1,10 +1,9 @@
 //! An API client that polls the open alerts and other overviews until the end of the run.
 
 use std::collections::BTreeSet;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
-use bursar_domain::Revision;
+use bursar_domain::{Cursor, Revision};
 use bursar_net::tasks;
 use bursar_wire::alerts::Alert;
 use bursar_wire::client::{Client, ClientError};
@@ -13,8 +12,9 @@ use bursar_wire::query::{Consistency, CurrentQuery, ListQuery};
 use tokio::time::sleep;
 
 use crate::checks::secrets::Secrets;
-use crate::workload::followers::is_transient;
-use crate::workload::revision_of;
+use crate::workload::cursor_of;
+use crate::workload::followers::{is_outdated, is_transient};
+use crate::workload::observations::Observations;
 
 /// The polling interval.
 const POLL_INTERVAL: Duration = Duration::from_secs(2);
@@ -47,28 +47,28 @@ pub struct AlertsPage {
 
 /// The client that polls the overviews.
 pub struct Overview {
-    results: Arc<Mutex<Vec<PollResult>>>,
+    pub(crate) results: Observations<PollResult>,
 }
 
 impl Overview {
     /// Starts polling. Retries when a node fails, and checks all responses for secrets.
     pub fn start(client: Client, secrets: Secrets) -> Self {
-        let results: Arc<Mutex<Vec<PollResult>>> = Arc::default();
-        let poller = Poller { client, secrets, results: Arc::clone(&results) };
+        let results = Observations::default();
+        let poller = Poller { client, secrets, results: results.clone() };
         tasks::spawn(async move { poller.poll().await });
         Self { results }
     }
 
     /// Returns the results since the last call.
     pub fn take(&self) -> Vec<PollResult> {
-        std::mem::take(&mut *lock(&self.results))
+        self.results.take()
     }
 }
 
 struct Poller {
     client: Client,
     secrets: Secrets,
-    results: Arc<Mutex<Vec<PollResult>>>,
+    results: Observations<PollResult>,
 }
 
 impl Poller {
@@ -81,9 +81,8 @@ impl Poller {
                 self.read_path(path, &CurrentQuery { consistency, ..CurrentQuery::default() }).await
             };
             match polled.await {
-                Err(error) if !is_transient(&error) => {
-                    lock(&self.results).push(PollResult::Failed { problem: error.to_string() });
-                    return;
+                Err(error) if !is_transient(&error) && !is_outdated(&error) && !is_of_former_epoch(&error) => {
+                    return self.results.add_failure(PollResult::Failed { problem: error.to_string() });
                 }
                 _ => sleep(POLL_INTERVAL).await,
             }
@@ -106,12 +105,8 @@ impl Poller {
             let last = page.items.last().map_or(after, |alert| alert.id);
             let upto = page.next_page_token.is_some().then_some(last);
             let alerts = page.items.iter().map(|alert| alert.id).collect();
-            lock(&self.results).push(PollResult::Alerts(AlertsPage {
-                revision: revision_of(&page.revision),
-                after,
-                upto,
-                alerts,
-            }));
+            let Cursor { epoch, revision } = cursor_of(&page.revision);
+            self.results.add(epoch, PollResult::Alerts(AlertsPage { revision, after, upto, alerts }));
             if upto.is_none() {
                 return Ok(());
             }
@@ -126,6 +121,7 @@ impl Poller {
     }
 }
 
-fn lock(results: &Mutex<Vec<PollResult>>) -> MutexGuard<'_, Vec<PollResult>> {
-    results.lock().unwrap_or_else(PoisonError::into_inner)
+/// The poller passes each page token on unchanged, so only a restore between two pages makes one invalid.
+fn is_of_former_epoch(error: &ClientError) -> bool {
+    matches!(error, ClientError::Problem { problem, .. } if problem.code == "invalid_page_token")
 }

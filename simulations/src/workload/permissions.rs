@@ -6,10 +6,14 @@
 //! Clients also sign in as users, and send the same commands with their sessions. Meanwhile, the administrator changes the roles
 //! and passwords of the users, disables them, and removes them.
 
+use std::time::Duration;
+
 use bursar_wire::Password;
 use bursar_wire::access::GrantRequest;
 use bursar_wire::client::{Answer, Client, ClientError};
 use bursar_wire::destinations::{CreateDestination, Destination, EditDestination};
+use bursar_wire::events::StreamItem;
+use bursar_wire::query::EventsQuery;
 use bursar_wire::roles::{CreateRole, EditRole, Role};
 use bursar_wire::session::{ChangePassword, SignIn, StartedSession};
 use bursar_wire::sites::EditSite;
@@ -17,12 +21,13 @@ use bursar_wire::tokens::{IssueToken, IssuedToken};
 use bursar_wire::users::{CreateUser, EditUser, User};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
+use tokio::time::{Instant, timeout_at};
 
 use super::{IN_USE, OperationOutcome, Worker};
 
 /// The permissions of a service's role: those to change things, or only to see them.
-pub(super) const EXTENDED: [&str; 3] = ["destination", "site.edit", "site.read"];
-pub(super) const REDUCED: [&str; 2] = ["destination.read", "site.read"];
+pub(super) const EXTENDED: [&str; 4] = ["destination", "event.read", "site.edit", "site.read"];
+pub(super) const REDUCED: [&str; 3] = ["destination.read", "event.read", "site.read"];
 /// The site and the destination that services and users change. No storage server belongs to them.
 const SITE: u64 = 2;
 const DESTINATION: u64 = 2;
@@ -30,6 +35,8 @@ const DESTINATION: u64 = 2;
 const OPERATOR: u64 = 3;
 /// The number of built-in roles other than the system administrator, which has the number 1.
 const OTHER_ROLES: u64 = 5;
+
+const FOLLOWED_FOR: Duration = Duration::from_secs(3);
 
 /// A service with its token.
 #[derive(Clone)]
@@ -128,6 +135,26 @@ impl Worker {
         self.send_limited(&client, subject).await
     }
 
+    /// Follows the events for a while as a service. `scopes-enforced`: one without rights for the whole fleet gets none about
+    /// storage servers, which all belong to another destination.
+    pub(super) async fn follow_as_service(&self, service: u32) -> OperationOutcome {
+        let Some(Service { client, .. }) = self.shared.services().get(&service).cloned() else {
+            return OperationOutcome::Skipped;
+        };
+        let GrantRequest { site, destination, .. } = grant(OPERATOR, service);
+        let (mut reader, until) = (client.events(EventsQuery::default()), Instant::now() + FOLLOWED_FOR);
+        loop {
+            match timeout_at(until, reader.next()).await {
+                Ok(Ok(Some(StreamItem::Event(line)))) if line.subject.kind == "server" && site.or(destination).is_some() => {
+                    self.shared.report("scopes-enforced", format_args!("service {service} received “{}”", line.summary));
+                }
+                Ok(Ok(Some(_))) => {}
+                Ok(Err(error)) => return OperationOutcome::of(error),
+                Ok(Ok(None)) | Err(_) => return OperationOutcome::Done,
+            }
+        }
+    }
+
     /// Sends a command that requires permissions at the site or the destination.
     async fn send_limited(&mut self, client: &Client, subject: u32) -> OperationOutcome {
         let (name, change) = (self.next_name(), self.next_change());
@@ -173,7 +200,8 @@ impl Worker {
     }
 
     pub(super) async fn change_grants(&mut self, subject: u32) -> OperationOutcome {
-        let role = 2 + self.writes_sent % OTHER_ROLES;
+        // Most other roles allow none of the commands that users send.
+        let role = if self.writes_sent.is_multiple_of(2) { OPERATOR } else { 2 + self.writes_sent % OTHER_ROLES };
         let grants = Some(vec![grant(role, subject)]);
         self.edit_user(subject, EditUser { grants, enabled: Some(true), ..EditUser::default() }).await
     }
@@ -241,6 +269,7 @@ impl Worker {
             Ok(issued) => issued,
             Err(outcome) => return outcome,
         };
+        self.send_limited(&client, 0).await;
         if let Ok((other, _)) = self.issue_own_token(&client, None).await {
             self.revoke_with(&client, other).await;
         }

@@ -30,11 +30,16 @@ const LARGE_PACK_BYTES: u64 = 34 << 10;
 type Attempt<T = ()> = Result<T, OperationOutcome>;
 
 impl Worker {
-    /// Runs a command of restic with its lock. `choice` decides all that is random.
-    pub(super) async fn run_restic(&mut self, action: Action, choice: u32) -> Attempt {
+    /// Starts a command on the repository of this client.
+    fn restic(&mut self, choice: u32) -> Attempt<Backend<'_>> {
         let rng = RandomStreams::of_seed(choice.into()).stream(&self.next_key());
         self.writes_sent += 1;
-        let mut restic = Backend::open(self, rng).ok_or(OperationOutcome::Skipped)?;
+        Backend::open(self, rng).ok_or(OperationOutcome::Skipped)
+    }
+
+    /// Runs a command of restic with its lock. `choice` decides all that is random.
+    pub(super) async fn run_restic(&mut self, action: Action, choice: u32) -> Attempt {
+        let mut restic = self.restic(choice)?;
         let is_exclusive = action == Action::Prune;
         let lock = restic.create(ObjectKind::Locks, BTreeSet::new(), 0);
         restic.model(|model| model.request_lock(lock, is_exclusive));

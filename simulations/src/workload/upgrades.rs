@@ -10,13 +10,12 @@ use bursar_wire::release_keys::AddReleaseKey;
 use bursar_wire::releases::SignedManifest;
 use bursar_wire::upgrades::{AcceptCheck, ExcludeServer, Plan, PlanUpgrade, StartOptions, StartUpgrade, Upgrade, UpgradeSummary};
 use serde::Serialize;
+use serde_json::json;
 use tokio::time::sleep;
 
 use super::{OperationOutcome, Worker};
 use crate::system::releases::{self, NewRelease, Publisher};
 
-/// The release with the version that all machines run at the beginning. Machines that lack it need it after an abort.
-const FORMER_RELEASE: u32 = 0;
 /// The number of attempts to start an upgrade, and the delay between them.
 const STARTS_MAX: u32 = 5;
 const START_RETRY_DELAY: Duration = Duration::from_secs(1);
@@ -55,7 +54,8 @@ impl Worker {
     }
 
     pub(super) async fn start_upgrade(&mut self, release: u32) -> OperationOutcome {
-        self.add_release(FORMER_RELEASE).await;
+        // Machines that lack it need it after an abort.
+        self.add_release(self.shared.first_release).await;
         let mut outcome = OperationOutcome::Skipped;
         for _ in 0..STARTS_MAX {
             outcome = self.add_release(release).await;
@@ -76,6 +76,11 @@ impl Worker {
             OperationOutcome::Done => self.plan_and_start(release, &[WAITING_PERIOD]).await,
             outcome => outcome,
         }
+    }
+
+    pub(super) async fn withdraw_release(&mut self, release: u32) -> OperationOutcome {
+        let (path, body) = (format!("releases/{}/withdraw", releases::version(release)), json!({ "reason": self.next_name() }));
+        self.send_write(async |client, change| client.post(&path, &body, change).await).await
     }
 
     /// Plans an upgrade, and starts it. Accepts the checks that fail, except those in `unaccepted`.
@@ -140,6 +145,11 @@ impl Worker {
         };
         let waits_for = |codes: &[&str]| upgrade.waiting_on.iter().any(|wait| codes.contains(&wait.code.as_str()));
         if waits_for(&["paused", "machine_failed"]) {
+            // A fault may have kept the cluster from getting the release to which a machine must return.
+            if let Some(former) = releases::number_of(&upgrade.summary.former_version).filter(|_| waits_for(&["machine_failed"]))
+            {
+                self.add_release(former).await;
+            }
             self.control_upgrade("resume").await
         } else if waits_for(&["destination_at_risk"]) {
             let body = AcceptCheck { check: "ok_to_stop".to_owned(), reason: self.next_name() };

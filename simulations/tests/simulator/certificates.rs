@@ -10,7 +10,7 @@ use bursar_simulations::machine::network::Distances;
 use bursar_simulations::plan::{Action, FaultKind, FleetOverrides, Knobs, Plan, TimeStep};
 use bursar_simulations::trace::Line;
 
-use crate::support::plan_items::{fault, kill, operation};
+use crate::support::plan_items::{empty_plan, fault, kill, operation};
 use crate::support::program::replay;
 
 const NODES: [&str; 3] = ["authority node 1", "authority node 2", "authority node 3"];
@@ -101,7 +101,7 @@ fn fleet_returns_after_all_certificates_expired() {
 /// Three nodes on a1 to a3 and two servers on s1, at the highest feature level. A step has its second and its number of days.
 fn plan(duration_s: u64, steps: &[(u64, u32)]) -> Plan {
     let overrides = FleetOverrides { authority_nodes: Some(3), storage_servers: Some(2), tls: Some(true) };
-    let mut plan = Plan::of_seed_as(2, overrides).without_items();
+    let mut plan = empty_plan(2, overrides, []);
     plan.topology.distances = Distances { latency_ms: vec![vec![1]], jitter_ms: 1, buffer_bytes: 64 << 10 };
     for host in &mut plan.topology.hosts {
         (host.site, host.clock_offset_ms, host.clock_drift_ppm) = (0, 0, 0);
@@ -115,7 +115,6 @@ fn plan(duration_s: u64, steps: &[(u64, u32)]) -> Plan {
         // A node needs its stored state to renew without a quorum, and a power loss keeps only the last checkpoint for certain.
         checkpoint_every: 10,
         log_kept: 20,
-        first_release: 1,
         ..plan.knobs.clone()
     };
     let time_steps = steps.iter().map(|&(at_s, days)| TimeStep { at_ms: at_s * 1_000, days }).collect();

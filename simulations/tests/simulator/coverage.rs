@@ -29,30 +29,30 @@ fn saved_coverage_is_checked_later() {
     let swept = simulate(&["sweep", "--seeds", "31..32", "--save-coverage", text(&file), "--keep", text(directory.path())]);
     assert!(swept.succeeded && !swept.out.contains("coverage gate"), "{}{}", swept.out, swept.error);
     let saved: Value = serde_json::from_slice(&fs::read(&file).unwrap()).unwrap();
-    assert_eq!(saved["seeds"][SMALL_SEED]["event.server.joined"], 1, "{saved}");
+    assert_eq!(saved["seeds"][SMALL_SEED]["event.server.joined"], 3, "{saved}");
 
     let checked = simulate(&["check-coverage", text(&file)]);
     assert_eq!(checked.code, Some(1));
     checked
         .has(MISSED)
         .has("rarest required items, with the number of seeds in which each occurred:\n           0  ")
-        .has("coverage gate FAILED; seeds: 1, seeds with archives: 0\n");
+        .has("coverage gate FAILED; seeds: 1\n");
 }
 
 #[test]
 fn files_pass_together_if_they_have_all_required_items() {
     let directory = tempfile::tempdir().unwrap();
     let [one, other] = ["one", "other"].map(|name| directory.path().join(name));
-    write(&one, &json!({ "seeds": { "1": { "fault.kill": 3 } }, "seeds_with_archives": {} }));
+    write(&one, &json!({ "seeds": { "1": { "fault.kill": 3 } } }));
     let alone = simulate(&["check-coverage", text(&one)]);
     assert_eq!(alone.code, Some(1));
 
     let missed = alone.error.lines().filter_map(|line| line.strip_prefix("coverage: ")?.split_once(" was never exercised"));
     let rest: Value = missed.map(|(item, _)| (item, 1)).collect();
-    write(&other, &json!({ "seeds": { "2": rest }, "seeds_with_archives": {} }));
+    write(&other, &json!({ "seeds": { "2": rest } }));
     let together = simulate(&["check-coverage", text(&one), text(&other)]);
     assert!(together.succeeded, "{}", together.error);
-    together.has("           3  fault.kill\n").has("coverage gate passed; seeds: 2, seeds with archives: 0\n");
+    together.has("           3  fault.kill\n").has("coverage gate passed; seeds: 2\n");
     simulate(&["check-coverage", text(&other)]).has("coverage: fault.kill was never exercised");
 }
 

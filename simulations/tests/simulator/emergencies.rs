@@ -3,6 +3,8 @@
 use std::fs;
 use std::path::Path;
 
+use bursar_simulations::plan::{Action, EmergencyKind, Feature, FeatureFilter, FleetOverrides, Plan};
+
 use crate::support::program::command;
 
 /// Runs a command that must pass, and returns its output and its trace.
@@ -20,9 +22,18 @@ fn steps(trace: &str) -> String {
     trace.lines().filter(is_step).collect::<Vec<_>>().join("\n")
 }
 
-/// Runs a seed that restores its backup `restores` times, and returns its output and its trace.
-fn run(directory: &Path, seed: &str, restores: usize) -> (String, String) {
-    let (out, trace) = simulate(directory, &["run", "--emergencies", "--seed", seed, "--plan", "plan.json"]);
+/// Runs the emergencies and faults of a seed, in a plan that restores its backup `restores` times, and returns its output and its trace.
+fn run(directory: &Path, seed: u64, restores: usize) -> (String, String) {
+    let overrides = FleetOverrides { authority_nodes: Some(3), storage_servers: Some(2), tls: None };
+    let mut plan = Plan::of_seed_filtered(seed, overrides, &FeatureFilter::only([Feature::Emergencies]));
+    plan.operations.retain(|operation| operation.action == Action::Create);
+    for emergency in &mut plan.emergencies {
+        if let EmergencyKind::Restore { .. } = emergency.kind {
+            emergency.kind = EmergencyKind::Restore { times: restores as u32, power_loss_at_sync: Some(1 + 5 * seed % 20) };
+        }
+    }
+    fs::write(directory.join("plan.json"), plan.to_json()).unwrap();
+    let (out, trace) = simulate(directory, &["replay", "plan.json"]);
     for (expected, at_least) in [
         (" cluster.backup_stored ", 1),
         (" cluster.backup_verified ", 1),
@@ -41,14 +52,14 @@ fn run(directory: &Path, seed: &str, restores: usize) -> (String, String) {
 
 #[test]
 fn restored_and_recovered_clusters_work_with_tls() {
-    let (_, trace) = run(tempfile::tempdir().unwrap().path(), "0", 1);
+    let (_, trace) = run(tempfile::tempdir().unwrap().path(), 0, 1);
     assert!(!trace.contains(" and 0 reported as lost"), "no accident has destroyed an object\n{}", steps(&trace));
 }
 
 #[test]
 fn interrupted_commands_can_be_repeated() {
     let directory = tempfile::tempdir().unwrap();
-    let (_, trace) = run(directory.path(), "1", 2);
+    let (_, trace) = run(directory.path(), 1, 2);
     assert!(trace.contains(" was interrupted\n"), "{}", steps(&trace));
 }
 
@@ -57,7 +68,17 @@ fn interrupted_commands_can_be_repeated() {
 fn run_with_backups_is_replayed_exactly() {
     let directory = tempfile::tempdir().unwrap();
     let hash = |out: &str| out.lines().next_back().unwrap().to_owned();
-    let (first, _) = run(directory.path(), "2", 1);
+    let (first, _) = run(directory.path(), 2, 1);
     let (second, _) = simulate(directory.path(), &["replay", "plan.json"]);
     assert_eq!(hash(&first), hash(&second));
+}
+
+#[test]
+fn all_features_work_in_one_seed() {
+    let features: Vec<String> = Feature::all().map(|feature| feature.to_string()).collect();
+    let arguments = ["run", "--seed", "1", "--nodes", "3", "--with", &features.join(",")];
+    let (_, trace) = simulate(tempfile::tempdir().unwrap().path(), &arguments);
+    for event in ["upgrade.started", "notification.attempted", "move.switched", "cluster.floor_raised", "cluster.ca_rotated"] {
+        assert!(trace.contains(event) && trace.contains(" cluster.epoch_started "), "{event}\n{}", steps(&trace));
+    }
 }

@@ -7,12 +7,12 @@ use std::time::Duration;
 
 use bursar_simulations::faults::points::{Crash, NOTIFICATION_SENT};
 use bursar_simulations::machine::network::Distances;
-use bursar_simulations::plan::{Action, FaultKind, FleetOverrides, Knobs, Plan};
+use bursar_simulations::plan::{Action, FaultKind, Feature, FeatureFilter, FleetOverrides, Knobs, Plan};
 use bursar_simulations::system::receivers::{ChannelFaultEffect, Receiver};
 use bursar_simulations::trace::Line;
 use bursar_testing::scaled;
 
-use crate::support::plan_items::{fault, kill, operation};
+use crate::support::plan_items::{empty_plan, fault, kill, operation};
 use crate::support::program::replay;
 
 const RECEIVERS: [Receiver; 2] = [Receiver::Mail, Receiver::Webhook];
@@ -127,7 +127,10 @@ fn random_plans_deliver_over_lossy_channels() {
     let overrides = FleetOverrides { authority_nodes: Some(3), storage_servers: Some(3), tls: Some(false) };
     let (mut arrived, mut faulty) = (0, 0);
     for seed in 0..4 {
-        let run = Run::of(&format!("seed-{seed}"), &Plan::of_seed_with_notifications(seed, overrides));
+        let run = Run::of(
+            &format!("seed-{seed}"),
+            &Plan::of_seed_filtered(seed, overrides, &FeatureFilter::only([Feature::Notifications])),
+        );
         let arrivals = run.texts("channel", " arrived").len();
         arrived += arrivals;
         faulty += run.texts("channel", "").len() - arrivals;
@@ -142,21 +145,14 @@ fn random_plans_deliver_over_lossy_channels() {
 /// Nodes on a1 and following, and two servers with one disk each on s1. Channel 1 sends mail, and channel 2 is the webhook.
 fn plan(nodes: u64, duration_s: u64) -> Plan {
     let overrides = FleetOverrides { authority_nodes: Some(nodes), storage_servers: Some(2), tls: Some(false) };
-    let mut plan = Plan::of_seed_as(2, overrides).without_items();
+    let mut plan = empty_plan(2, overrides, []);
     plan.topology.distances = Distances { latency_ms: vec![vec![1]], jitter_ms: 1, buffer_bytes: 64 << 10 };
     for host in &mut plan.topology.hosts {
         (host.site, host.clock_offset_ms, host.clock_drift_ppm) = (0, 0, 0);
     }
     plan.topology.hosts.last_mut().unwrap().disks = vec![disk("storage-1", 1), disk("storage-2", 1)];
-    let knobs = Knobs {
-        job_ms: 1,
-        clients: 1,
-        followers: 1,
-        heartbeat_ms: 100,
-        detection_window_ms: 8_000,
-        first_release: 1,
-        ..plan.knobs.clone()
-    };
+    let knobs =
+        Knobs { job_ms: 1, clients: 1, followers: 1, heartbeat_ms: 100, detection_window_ms: 8_000, ..plan.knobs.clone() };
     let operations = vec![operation(0, Action::AddChannel, 0), operation(0, Action::AddChannel, 1)];
     Plan { duration_ms: duration_s * 1_000, knobs, operations, ..plan }
 }

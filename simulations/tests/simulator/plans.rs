@@ -9,7 +9,7 @@ use bursar_simulations::checks::variants;
 use bursar_simulations::faults::call_faults::CallFaultEffect;
 use bursar_simulations::faults::points::Crash;
 use bursar_simulations::machine::disk::DiskOperation;
-use bursar_simulations::plan::{CLIENT_HOST, Fault, FaultKind, Loss, Plan, ProgramFailure, Role};
+use bursar_simulations::plan::{CLIENT_HOST, Fault, FaultKind, FeatureFilter, FleetOverrides, Loss, Plan, ProgramFailure, Role};
 use bursar_simulations::simulation::{Outcome, run};
 use bursar_simulations::system::receivers::{ChannelFaultEffect, Receiver};
 use bursar_simulations::trace::Line;
@@ -40,7 +40,7 @@ fn run_traced(plan: &Plan) -> (Outcome, String) {
 
 /// A small fleet with all kinds of processes and several disks, without faults.
 fn plan_without_faults() -> Plan {
-    let plans = (0..100).map(Plan::of_seed);
+    let plans = (0..100).map(|seed| Plan::of_seed_filtered(seed, FleetOverrides::default(), &FeatureFilter::only([])));
     let is_suitable = |plan: &Plan| {
         plan.processes(Role::Authority).count() > 1
             && (2..6).contains(&plan.processes(Role::StorageServer).count())
@@ -204,7 +204,8 @@ fn each_fault_takes_effect_and_ends() {
     let kinds = kinds(&plan);
     // These have no duration or need the production fleet, and have tests of their own.
     let instant =
-        ["reset", "damaged_home", "damaged_log_tail", "non_voting_node", "preferred_leader", "kill_tolerated"].map(str::to_owned);
+        ["reset", "damaged_home", "damaged_log_tail", "non_voting_node", "preferred_leader", "kill_tolerated", "refused_leader"]
+            .map(str::to_owned);
     let tried: BTreeSet<String> = kinds.iter().map(|(kind, _)| kind_name(kind)).chain(instant).collect();
     assert_eq!(tried, variants::of::<FaultKind>().iter().map(|name| (*name).to_owned()).collect());
     for (kind, shows) in kinds.into_iter().step_by(scaled(4, 1)) {

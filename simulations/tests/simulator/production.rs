@@ -5,10 +5,11 @@ use std::fs;
 use bursar_simulations::faults::points::{Crash, with_archives};
 use bursar_simulations::machine::network::Distances;
 use bursar_simulations::plan::{
-    Accident, Action, Fault, FaultKind, FleetOverrides, Knobs, Operation, Plan, Role, UPGRADE_OPERATOR,
+    Accident, Action, Fault, FaultKind, Feature, FleetOverrides, Knobs, Operation, Plan, Role, UPGRADE_OPERATOR,
 };
 use bursar_testing::scaled;
 
+use crate::support::plan_items::empty_plan;
 use crate::support::program::{simulate, text};
 
 /// The time for a move with a crash, and for its cleanup.
@@ -51,7 +52,8 @@ fn assert_in_order(mut trace: &str, expected: &[&str]) {
 #[test]
 fn all_machines_switch_to_a_release() {
     let overrides = FleetOverrides { authority_nodes: Some(3), storage_servers: Some(2), tls: None };
-    let plan = Plan::of_seed_as(2, overrides).without_items();
+    let mut plan = empty_plan(2, overrides, []);
+    plan.knobs.first_release = 0;
     let client = plan.knobs.clients + UPGRADE_OPERATOR;
     let start = Operation { at_ms: 1_000, client, action: Action::StartUpgrade, subject: 1 };
     let trace = trace_of(&Plan { operations: vec![start], ..plan });
@@ -64,21 +66,17 @@ fn all_machines_switch_to_a_release() {
 #[test]
 fn node_catches_up_from_below_the_floor() {
     let overrides = FleetOverrides { authority_nodes: Some(3), storage_servers: Some(2), tls: None };
-    let plan = Plan::of_seed_as(2, overrides).without_items();
-    let operator = plan.knobs.clients + UPGRADE_OPERATOR;
-    let mut operations = vec![
-        Operation { at_ms: 1_000, client: operator, action: Action::StartUpgrade, subject: 1 },
-        Operation { at_ms: 2_000, client: operator, action: Action::SetRetention, subject: 5 },
-    ];
+    let plan = empty_plan(2, overrides, []);
+    let mut operations = vec![Operation { at_ms: 2_000, client: 0, action: Action::SetRetention, subject: 5 }];
     let create =
-        |subject: u32| Operation { at_ms: 300_000 + 1_000 * u64::from(subject), client: 0, action: Action::Create, subject };
+        |subject: u32| Operation { at_ms: 10_000 + 1_000 * u64::from(subject), client: 0, action: Action::Create, subject };
     operations.extend((1..=20).map(create));
     let faults = vec![
-        Fault { at_ms: 300_000, for_ms: 45_000, kind: FaultKind::Kill { process: "authority-3".to_owned() } },
-        Fault { at_ms: 360_000, for_ms: 2_000, kind: FaultKind::PowerLossEverywhere },
+        Fault { at_ms: 10_000, for_ms: 45_000, kind: FaultKind::Kill { process: "authority-3".to_owned() } },
+        Fault { at_ms: 70_000, for_ms: 2_000, kind: FaultKind::PowerLossEverywhere },
     ];
-    let knobs = Knobs { followers: 0, log_kept: 0, ..plan.knobs.clone() };
-    let trace = trace_of(&Plan { duration_ms: 370_000, knobs, faults, operations, ..plan });
+    let knobs = Knobs { followers: 1, log_kept: 0, ..plan.knobs.clone() };
+    let trace = trace_of(&Plan { duration_ms: 80_000, knobs, faults, operations, ..plan });
     for expected in [" set_retention 5 done ", " cluster.floor_raised "] {
         assert!(trace.contains(expected), "{expected}");
     }
@@ -89,7 +87,7 @@ fn node_catches_up_from_below_the_floor() {
 #[test]
 fn distant_nodes_survive_what_their_status_claims() {
     let overrides = FleetOverrides { authority_nodes: Some(6), storage_servers: Some(1), tls: Some(false) };
-    let mut plan = Plan::of_seed_as(0, overrides).without_items();
+    let mut plan = empty_plan(0, overrides, []);
     plan.topology.distances.latency_ms = vec![vec![1, 200, 200], vec![200, 1, 200], vec![200, 200, 1]];
     (0..).zip(&mut plan.topology.hosts).for_each(|(index, host)| host.site = index % 3);
     let node = |number: u64| format!("authority-{number}");
@@ -99,7 +97,7 @@ fn distant_nodes_survive_what_their_status_claims() {
         Fault { at_ms: 100_000, for_ms: 1_000, kind: FaultKind::DamagedLogTail { process: node(2) } },
     ];
     let left_broken = vec![FaultKind::HangingSystemDisk { host: "a3".to_owned() }, FaultKind::KillTolerated];
-    let knobs = Knobs { first_release: 1, followers: 0, ..plan.knobs.clone() };
+    let knobs = Knobs { followers: 0, ..plan.knobs.clone() };
     let trace = trace_of(&Plan { duration_ms: 110_000, knobs, faults, left_broken, ..plan });
     assert_in_order(
         &trace,
@@ -112,6 +110,16 @@ fn distant_nodes_survive_what_their_status_claims() {
             " the status claims to tolerate 1 failures",
         ],
     );
+}
+
+/// The follower takes the refusals for the end of the leader's process. `stable-leader` checks that it wins no election.
+#[test]
+fn link_that_refuses_connections_causes_no_election() {
+    let overrides = FleetOverrides { authority_nodes: Some(3), storage_servers: Some(2), tls: Some(false) };
+    let faults = vec![Fault { at_ms: 20_000, for_ms: 10_000, kind: FaultKind::RefusedLeader { host: "a2".to_owned() } }];
+    let trace = trace_of(&Plan { duration_ms: 35_000, faults, ..empty_plan(2, overrides, []) });
+    let (_, after) = trace.split_once(" fault RefusedLeader ").unwrap();
+    assert!(after.contains("leader refuses connections") && !after.contains(" leader.elected"));
 }
 
 #[test]
@@ -231,14 +239,21 @@ fn archives_survive_random_faults() {
 /// One node, and two servers with one disk each. Device 0 fills its archive, which then moves to each store point in turn.
 fn plan_of_moves(moves: u64) -> Plan {
     let overrides = FleetOverrides { authority_nodes: Some(1), storage_servers: Some(2), tls: Some(false) };
-    let mut plan = Plan::of_seed_with_archives(1, overrides).without_items();
+    let mut plan = empty_plan(1, overrides, [Feature::Archives]);
     plan.topology.distances = Distances { latency_ms: vec![vec![1]], jitter_ms: 1, buffer_bytes: 64 << 10 };
     for host in &mut plan.topology.hosts {
         (host.site, host.clock_offset_ms, host.clock_drift_ppm) = (0, 0, 0);
         host.disks.truncate(1);
     }
-    let knobs =
-        Knobs { job_ms: 1, clients: 1, followers: 0, heartbeat_ms: 100, detection_window_ms: 8_000, ..plan.knobs.clone() };
+    let knobs = Knobs {
+        job_ms: 1,
+        quota_bytes: 512 << 10,
+        clients: 1,
+        followers: 0,
+        heartbeat_ms: 100,
+        detection_window_ms: 8_000,
+        ..plan.knobs.clone()
+    };
     let puts = (1..=12).map(|number| Operation { at_ms: 500 * number, client: 0, action: Action::PutObject, subject: 4_000 });
     let move_to = |(number, subject)| Operation { at_ms: number * MOVE_MS, client: 1, action: Action::MoveArchive, subject };
     let operations = puts.chain((1..=moves).zip([1, 2].into_iter().cycle()).map(move_to)).collect();

@@ -182,6 +182,7 @@ fn invalid_arguments_and_files_are_rejected() {
     let (plan, none) = (text(&plan), text(&none));
     for (command, pattern) in [
         (&["run", "--seed", "x"][..], "expected an integer from 0 to "),
+        (&["run", "--seed", "1", "--archives", "--without", "Archives"], "archives is both included and excluded"),
         (&["sweep", "--seeds", "0..1", "--jobs", "0"], "expected an integer of at least 1"),
         (&["sweep", "--seeds", "0..1", "--limit", "0"], "expected an integer of at least 1"),
         (&["inject-bugs", "--seeds", "0..1", "--part", "5/4"], "expected a part such as 1/4"),

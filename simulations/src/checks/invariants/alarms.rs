@@ -17,6 +17,11 @@ pub struct Alarms {
 }
 
 impl Alarms {
+    /// Checks only later records.
+    pub(super) fn after(journals: &Journals) -> Self {
+        Self { checked: journals.records().len() }
+    }
+
     pub(super) fn check_new(
         &mut self,
         journals: &Journals,

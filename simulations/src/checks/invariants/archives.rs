@@ -1,6 +1,7 @@
 //! `archives-intact`: the home of an archive has every acknowledged change, durably and at any time. So neither is a home
 //! switched before its copy is complete, nor deleted before the switch. If a fault has damaged an object there, another
 //! copy has it. `moves-finish`: without faults, each move ends, damaged homes are repaired, and only the homes remain on the disks.
+//! During emergencies, any copy may have an object, until operators have adopted all copies.
 //!
 //! The disks are read without the production code, and only what is certain to survive a power loss counts.
 
@@ -22,9 +23,15 @@ const FINISH: &str = "moves-finish";
 /// The file of an object has this prefix, and a header with the hash before the contents.
 const OBJECT_PREFIX: &str = "object.";
 
+/// The entries of a directory, each file with its contents.
+type Files = BTreeMap<String, Option<Bytes>>;
+
 pub(super) fn check_new(state: &State, fleet: &Fleet, backups: &Backups) -> Result<(), InvariantViolation> {
     if let Some(detail) = &backups.wrong_read {
         return Err(broken(INTACT, detail));
+    }
+    if backups.has_emergencies {
+        return check_stored(backups, "any disk", state.store_points().iter().flat_map(|row| copies_on(fleet, row)));
     }
     let revision = state.revision();
     let mut homes = BTreeMap::new();
@@ -55,14 +62,32 @@ pub(super) fn check_new(state: &State, fleet: &Fleet, backups: &Backups) -> Resu
 
 /// Each name is used once, in all archives.
 fn is_on_any_disk(state: &State, fleet: &Fleet, name: &ObjectName, stored: &(Hash, Bytes)) -> bool {
-    state.store_points().iter().any(|store_point| {
-        let (disks, directory) = (fleet.disks_of(store_point.server), directory_of(store_point));
-        let copies = disks.durable_entries(&directory).unwrap_or_default().into_keys();
-        copies.filter_map(|copy| disks.durable_entries(&directory.join(copy))).any(|files| is_intact(&files, name, stored))
-    })
+    state.store_points().iter().flat_map(|row| copies_on(fleet, row)).any(|files| is_intact(&files, name, stored))
 }
 
-fn is_intact(files: &BTreeMap<String, Option<Bytes>>, name: &ObjectName, stored: &(Hash, Bytes)) -> bool {
+/// The files of each directory on a store point.
+fn copies_on<'f>(fleet: &'f Fleet, store_point: &StorePoint) -> impl Iterator<Item = Files> + use<'f> {
+    let (disks, directory) = (fleet.disks_of(store_point.server), directory_of(store_point));
+    let copies = disks.durable_entries(&directory).unwrap_or_default().into_keys();
+    copies.filter_map(move |copy| disks.durable_entries(&directory.join(copy)))
+}
+
+/// Checks that each object that was put and not deleted is intact in one of the copies, which are in `place`.
+fn check_stored(backups: &Backups, place: &str, copies: impl Iterator<Item = Files>) -> Result<(), InvariantViolation> {
+    let stored = backups.objects.iter().filter_map(|((_, name), object)| Some((file_of_object(name), object.stored.as_ref()?)));
+    let mut missing: BTreeMap<_, _> = stored.collect();
+    if missing.is_empty() {
+        return Ok(());
+    }
+    for (name, file) in copies.flatten() {
+        if missing.get(&name).is_some_and(|stored| check_object(Some(stored), file.as_ref()).is_ok()) {
+            missing.remove(&name);
+        }
+    }
+    missing.keys().next().map_or(Ok(()), |name| Err(broken(INTACT, format!("{name} was acknowledged, but is not on {place}"))))
+}
+
+fn is_intact(files: &Files, name: &ObjectName, stored: &(Hash, Bytes)) -> bool {
     check_object(Some(stored), files.get(&file_of_object(name)).and_then(Option::as_ref)).is_ok()
 }
 
@@ -97,6 +122,11 @@ pub(super) fn check_final(
         if row.stage.is_active() || (row.cleanup.is_some() && !is_kept) {
             return Err(broken(FINISH, format!("{} is {:?}, with the cleanup {:?}", row.id, row.stage, row.cleanup)));
         }
+    }
+    if backups.has_emergencies && !state.archives().iter().any(|archive| keeps_copies(archive)) {
+        let homes = state.archives().iter().filter(|archive| archive.status.is_stored()).map(|archive| archive.home);
+        let homes = homes.filter_map(|home| fleet.disks_of(home.server).durable_entries(&directory_of_copy(state, home)));
+        check_stored(backups, "the disk of a home", homes)?;
     }
     for archive in state.archives().iter().filter(|archive| !keeps_copies(archive)) {
         let files =
@@ -137,7 +167,7 @@ pub(crate) fn object_of_file(file: &str) -> Option<ObjectName> {
     ObjectName::parse(file.strip_prefix(OBJECT_PREFIX)?).ok()
 }
 
-fn store_point_of(state: &State, location: Location) -> &StorePoint {
+pub(super) fn store_point_of(state: &State, location: Location) -> &StorePoint {
     state.store_points().get(location.store_point).expect("the journal has created it, and keeps removed ones")
 }
 

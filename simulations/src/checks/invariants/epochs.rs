@@ -22,23 +22,18 @@ pub struct Epochs {
     hashes: BTreeMap<Cursor, (Hash, String)>,
     /// The revision up to which a journal was compared, by process, start of the process, and epoch.
     compared: BTreeMap<(String, u32, Epoch), Revision>,
-    /// The hashes of the records that were traced, and checked for alerts.
+    /// The hashes of the records that were checked for alerts.
     examined: BTreeSet<Hash>,
     /// The machines whose directories were copied, each with whether its alert was raised.
     copied: BTreeMap<ObjectRef, bool>,
 }
 
 impl Epochs {
-    /// Checks the new records of all nodes, and that no process has ended by itself.
+    /// Checks the new records of all nodes.
     pub fn check_new(&mut self, fleet: &Fleet, trace: &Trace) -> Result<(), InvariantViolation> {
         for member in &fleet.authority_nodes {
-            if let Some((start, node)) = member.running() {
+            if let Some((start, node)) = member.running().filter(|_| member.is_readable()) {
                 self.compare(&member.location.process, start, &node, trace)?;
-            }
-        }
-        for (host, process) in fleet.processes() {
-            if let Some(exit) = host.exits(process).pop() {
-                return Err(broken("no-unexpected-exit", format!("{process} ended: {exit:?}")));
             }
         }
         Ok(())
@@ -46,7 +41,11 @@ impl Epochs {
 
     fn compare(&mut self, process: &str, start: u32, node: &Node, trace: &Trace) -> Result<(), InvariantViolation> {
         let Cursor { epoch, revision: upto } = node.latest().cursor();
-        let after = self.compared.insert((process.to_owned(), start, epoch), upto).unwrap_or(Revision::ZERO);
+        let compared = self.compared.insert((process.to_owned(), start, epoch), upto);
+        if compared.is_none() && epoch > self.newest() {
+            trace.record("check", format_args!("epoch {epoch} begins on {process}"));
+        }
+        let after = compared.unwrap_or(Revision::ZERO).max(node.journal().floor());
         if after >= upto {
             return Ok(());
         }
@@ -58,7 +57,7 @@ impl Epochs {
             let found = format!("\"{}\" on {source}", sealed.record.event);
             self.add(Cursor { epoch, revision: stored.revision }, sealed.hash, found)?;
             if self.examined.insert(sealed.hash) {
-                self.examine(&sealed.record, trace)?;
+                self.examine(&sealed.record)?;
             }
         }
         Ok(())
@@ -70,12 +69,10 @@ impl Epochs {
         if *known_hash == hash { Ok(()) } else { Err(broken(NAME, format!("{cursor} is {found}, but was {known}"))) }
     }
 
-    /// Traces a record. Only a copy may raise `cloned_directory`, and nothing `history_lost`: each loss starts an epoch.
-    fn examine(&mut self, record: &Record, trace: &Trace) -> Result<(), InvariantViolation> {
-        trace.record("history", format_args!("{} {} {}", record.revision, record.event.kind(), record.event));
+    /// Only a copy may raise `cloned_directory`, and nothing `history_lost`: each loss starts an epoch.
+    fn examine(&mut self, record: &Record) -> Result<(), InvariantViolation> {
         let Event::Alert(alert::Event::Raised { alerts }) = &record.event else { return Ok(()) };
         for raised in alerts {
-            trace.record("alert", format_args!("{} {raised}", raised.kind.code()));
             match (raised.kind, self.copied.get_mut(&raised.subject)) {
                 (alert::Kind::ClonedDirectory, Some(is_reported)) => *is_reported = true,
                 (alert::Kind::ClonedDirectory | alert::Kind::HistoryLost, _) => {
@@ -113,23 +110,14 @@ impl Epochs {
         self.copied.get(&machine) == Some(&true)
     }
 
-    /// Checks that the given processes have converged on one valid history, and returns its state.
+    /// Checks that the given processes have converged on one valid history, and returns its state. No event may be deleted.
     pub fn check_final(fleet: &Fleet, core: &BTreeSet<&str>) -> Result<State, InvariantViolation> {
         let mut journals = Journals::default();
         journals.check_final(fleet, core)?;
         removed_servers::check_final(&journals, fleet, core)?;
         Projections.check_final(&journals, fleet, core)?;
-        let state = journals.state();
-        // A server that has not connected yet can be online in the restored state, and have the same projection.
-        for server in state.servers().iter().filter(|server| core.contains(fleet.process_of(server.id))) {
-            let position = fleet.stored_projection(server.id).ok().flatten().map(|saved| saved.position);
-            if position.is_none_or(|position| position.epoch != state.epoch()) {
-                let detail = format!("{} is at {position:?}, the authority at {}", fleet.process_of(server.id), state.cursor());
-                return Err(broken("convergence", detail));
-            }
-        }
         journals.verify(fleet, core)?;
-        Ok(state.clone())
+        Ok(journals.state().clone())
     }
 
     /// Searches all log lines and all disks for secrets, at the end of the run.

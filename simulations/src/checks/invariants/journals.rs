@@ -50,6 +50,19 @@ impl Journals {
         &self.state
     }
 
+    /// The journal without the records after `kept`.
+    pub(super) fn up_to(self, kept: Revision) -> Self {
+        let mut journals = Self::default();
+        self.records.into_iter().take_while(|sealed| sealed.record.revision <= kept).for_each(|sealed| journals.append(sealed));
+        journals
+    }
+
+    fn append(&mut self, sealed: Sealed) {
+        evolve(&mut self.state, &sealed);
+        self.digests.push(self.state.digest());
+        self.records.push(sealed);
+    }
+
     pub(super) fn check_new(&mut self, fleet: &Fleet) -> Result<(), InvariantViolation> {
         self.checks += 1;
         let is_whole = self.checks.is_multiple_of(WHOLE_EVERY);
@@ -99,7 +112,10 @@ impl Journals {
                         format!("node {id} skips revision {} and continues with {}", after.next(), stored.revision),
                     ));
                 }
-                self.add_record(id, &stored.bytes)?;
+                // Most records are known from another node, and need not be decoded.
+                if self.at(stored.revision).is_none_or(|known| stored.bytes != known.bytes) {
+                    self.add_record(id, &stored.bytes)?;
+                }
                 after = stored.revision;
             }
         }
@@ -111,7 +127,7 @@ impl Journals {
     /// compared later.
     fn compare_damaged(&mut self, id: u64, start: u32, journal: &Ledger, state: &State) -> Result<(), InvariantViolation> {
         let upto = self.head().min(journal.head());
-        let mut after = self.compared_upto(id, start);
+        let mut after = self.compared_upto(id, start).max(journal.floor());
         while after < upto {
             let due = after.next();
             // One at a time, because an unreadable record must not hide those after it.
@@ -156,9 +172,7 @@ impl Journals {
                 Err(broken(NAME, format!("revision {revision} on node {id} does not continue the hash chain")))
             }
             None => {
-                evolve(&mut self.state, &sealed);
-                self.digests.push(self.state.digest());
-                self.records.push(sealed);
+                self.append(sealed);
                 Ok(())
             }
         }

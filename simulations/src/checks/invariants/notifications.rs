@@ -4,7 +4,7 @@
 //! Which alerts are due is computed without the planner of the production code, and without the notes that it keeps in channels.
 //! Reminders, and the messages about alerts that flap or worsen, are checked only once they are in the outbox.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use bursar_domain::{
     AlertId, ChannelId, Event, NotificationId, ObjectRef, Record, State, Timestamp,
@@ -25,11 +25,18 @@ pub struct Notifications {
     /// The number of records checked so far.
     checked: usize,
     keys: BTreeMap<NotificationId, String>,
+    /// The keys from before a restore or a recovery, whose records may be lost.
+    former_keys: BTreeSet<String>,
     /// The time and the topic of the last message about each alert.
     last_messages: BTreeMap<(ChannelId, AlertId), (Timestamp, Topic)>,
 }
 
 impl Notifications {
+    /// Starts again with the first record.
+    pub(super) fn rewound(self) -> Self {
+        Self { former_keys: self.former_keys.into_iter().chain(self.keys.into_values()).collect(), ..Self::default() }
+    }
+
     pub(super) fn check_new(&mut self, journals: &Journals, attempts: &Attempts) -> Result<(), InvariantViolation> {
         if let Some(conflict) = &attempts.conflict {
             return Err(broken(NAME, conflict));
@@ -71,7 +78,8 @@ impl Notifications {
 
     /// Checks a fleet that had a leader and working channels for some time. `now` is the correct time.
     pub(super) fn check_final(&self, state: &State, attempts: &Attempts, now: Timestamp) -> Result<(), InvariantViolation> {
-        if let Some(key) = attempts.contents.keys().find(|sent| !self.keys.values().any(|key| key == *sent)) {
+        let was_enqueued = |sent: &String| self.keys.values().chain(&self.former_keys).any(|key| key == sent);
+        if let Some(key) = attempts.contents.keys().find(|sent| !was_enqueued(sent)) {
             return Err(broken(NAME, format!("a message with the key {key} was sent, but never enqueued")));
         }
         // The receivers refuse no single recipient, so all must have got a mail, unless the rest of it was refused.

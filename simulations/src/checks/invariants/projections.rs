@@ -38,7 +38,8 @@ impl Projections {
             let saved = fleet.stored_projection(row.id).map_err(unreadable)?.ok_or_else(|| unreadable("not found".to_owned()))?;
             let known: Projection = decode(&saved.projection).map_err(|error| unreadable(error.to_string()))?;
             let expected = Projection::of(state, row.id).expect("it is part of the fleet");
-            if known != expected {
+            // A server that has not connected yet can be online in a restored state, and have the same projection.
+            if known != expected || saved.position.epoch != state.epoch() {
                 return Err(broken(
                     NAME,
                     format!("{name} has projection {known:?} at {}, expected {expected:?}", saved.position),

@@ -1,4 +1,5 @@
-//! `refusals-change-nothing`: an invalid request is refused, and a refused request leaves no record.
+//! `refusals-change-nothing`: an invalid request is refused, and leaves no record. Neither does a request that has
+//! failed with the statement that it was not carried out.
 
 use std::collections::BTreeSet;
 
@@ -14,6 +15,7 @@ pub struct Refusals {
     /// The number of records checked so far.
     checked_records: usize,
     invalid: BTreeSet<RequestId>,
+    not_done: BTreeSet<RequestId>,
 }
 
 impl Refusals {
@@ -26,7 +28,13 @@ impl Refusals {
                 Claim::MustBeRefused { request, outcome: OperationOutcome::Done } => {
                     return Err(broken(NAME, format!("request {request} must be refused, but succeeded")));
                 }
-                Claim::MustBeRefused { .. } | Claim::IfMatch { .. } => {}
+                Claim::NotDone { request } => {
+                    self.not_done.insert(request.clone());
+                    // The record can be older than the response.
+                    let mut own = journals.records().iter().filter(|sealed| sealed.record.request == *request);
+                    own.try_for_each(|sealed| self.check(&sealed.record))?;
+                }
+                _ => {}
             }
         }
         for sealed in &journals.records()[self.checked_records..] {
@@ -38,10 +46,12 @@ impl Refusals {
 
     fn check(&self, record: &Record) -> Result<(), InvariantViolation> {
         let Record { revision, request, event, .. } = record;
-        if !self.invalid.contains(request) {
-            return Ok(());
-        }
-        Err(broken(NAME, format!("request {request} has an invalid part, but caused revision {revision}: {event}")))
+        let why = match (self.invalid.contains(request), self.not_done.contains(request)) {
+            (true, _) => "has an invalid part",
+            (_, true) => "was said not to be carried out",
+            _ => return Ok(()),
+        };
+        Err(broken(NAME, format!("request {request} {why}, but caused revision {revision}: {event}")))
     }
 }
 

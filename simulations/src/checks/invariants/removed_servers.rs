@@ -1,7 +1,12 @@
-//! `removed-servers-stop`: a removed storage server stops, and no other server stops for this reason.
+//! `removed-servers-stop`: a removed storage server stops, and no other server stops for this reason. A server
+//! that has missed the retirement of its CA cannot connect, and so does not learn that it was removed.
 
 use std::collections::BTreeSet;
 
+use bursar_domain::server::Server;
+use bursar_domain::upgrade::Machine;
+
+use super::certificates::has_former_ca;
 use super::{InvariantViolation, Journals, broken};
 use crate::system::fleet::Fleet;
 
@@ -10,7 +15,8 @@ const NAME: &str = "removed-servers-stop";
 /// Checks the servers of the given processes.
 pub(super) fn check_final(journals: &Journals, fleet: &Fleet, core: &BTreeSet<&str>) -> Result<(), InvariantViolation> {
     let servers = journals.state().servers().iter().map(|row| (row, fleet.process_of(row.id)));
-    let servers = servers.filter(|(_, process)| core.contains(process));
+    let is_locked_out = |row: &Server| !row.is_present() && has_former_ca(journals.state(), fleet, Machine::Server(row.id));
+    let servers = servers.filter(|(row, process)| core.contains(process) && !is_locked_out(row));
     servers.map(|(row, process)| (process, !row.is_present(), fleet.has_stopped_as_removed(row.id))).try_for_each(check)
 }
 

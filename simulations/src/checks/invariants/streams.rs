@@ -1,4 +1,5 @@
 //! `complete-streams`: the event stream has no gaps and no duplicates, and bookmarks never separate the events of one decision.
+//! A stream ends for good only if the events that it needs were deleted, or the cluster was restored.
 
 use std::collections::VecDeque;
 
@@ -63,6 +64,12 @@ impl Stream {
                 FollowedItem::Bookmark { revision } if revision != self.reached => {
                     return Err(format!("a bookmark at {revision} before revision {due}"));
                 }
+                // In a new epoch, nothing is reached yet.
+                FollowedItem::Restarted { floor } if floor <= self.reached && self.reached > Revision::ZERO => {
+                    return Err(format!("a refusal to continue after revision {}, although the floor is {floor}", self.reached));
+                }
+                FollowedItem::Restarted { floor } if floor > journals.state().floor() => return Ok(()),
+                FollowedItem::Restarted { floor } => self.reached = floor,
                 FollowedItem::Failed { problem } => return Err(problem),
                 FollowedItem::Event { revision, kind, request } => {
                     // The event may come from a node that failed before any other had the record.

@@ -1,10 +1,16 @@
 //! Upgrades keep the fleet working: `authority-upgraded-first` and `one-node-upgrades-at-a-time`. `waiting-period-enforced`: a
 //! new upgrade starts only after the work that follows the last one, unless an administrator has accepted that it may last.
-//! `devices-upgraded-last`: devices are upgraded only to what all authority nodes run.
+//! `devices-upgraded-last`: devices are upgraded only to what all authority nodes run. `finalized-with-backup`: an upgrade is
+//! finalized only with a verified backup of its installation, unless an administrator has accepted to go without.
+
+use std::collections::BTreeMap;
 
 use bursar_domain::plan::upgrade::{ObservedNodes, waits};
 use bursar_domain::upgrade::{self, Check, Event as UpgradeEvent, Phase};
-use bursar_domain::{AuthorityNodeId, DeviceId, Event, ReleaseId, ServerId, State, Timestamp, Version, device, server::Server};
+use bursar_domain::{
+    AuthorityNodeId, DeviceId, Event, ReleaseId, Revision, ServerId, State, Timestamp, UpgradeId, Version, cluster, device,
+    server::Server,
+};
 
 use super::{InvariantViolation, Journals, broken};
 use crate::system::fleet::Fleet;
@@ -15,6 +21,10 @@ pub struct Upgrades {
     checked: usize,
     /// The end of the waiting period after the last upgrade.
     waiting_until: Timestamp,
+    /// The revision at which each upgrade was first installed.
+    installed: BTreeMap<UpgradeId, Revision>,
+    /// The newest revision in a verified backup.
+    verified: Revision,
 }
 
 impl Upgrades {
@@ -22,7 +32,13 @@ impl Upgrades {
         let (state, new) = (journals.state(), &journals.records()[self.checked..]);
         for record in new.iter().map(|sealed| &sealed.record) {
             match &record.event {
-                Event::Upgrade(event) => self.check_waiting_period(state, event, record.time)?,
+                Event::Upgrade(event) => {
+                    self.check_waiting_period(state, event, record.time)?;
+                    self.check_backup(state, event, record.revision)?;
+                }
+                Event::Cluster(cluster::Event::BackupVerified { cursor, .. }) => {
+                    self.verified = self.verified.max(cursor.revision)
+                }
                 Event::Device(device::Event::UpgradeOffered { device, release, .. }) => check_offer(state, *device, *release)?,
                 _ => {}
             }
@@ -32,6 +48,20 @@ impl Upgrades {
         }
         self.checked = journals.records().len();
         check_switching(state, fleet)
+    }
+
+    fn check_backup(&mut self, state: &State, event: &UpgradeEvent, revision: Revision) -> Result<(), InvariantViolation> {
+        let UpgradeEvent::Reached { upgrade, phase: phase @ (Phase::Installed | Phase::Finalized) } = event else {
+            return Ok(());
+        };
+        let installed = *self.installed.entry(*upgrade).or_insert(revision);
+        let is_accepted = state.upgrades().get(*upgrade).is_some_and(|row| row.has_accepted(Check::Backup));
+        if *phase == Phase::Finalized && self.verified < installed && !is_accepted {
+            let detail =
+                format!("{upgrade} was installed at revision {installed}, but the newest backup ends at {}", self.verified);
+            return Err(broken("finalized-with-backup", detail));
+        }
+        Ok(())
     }
 
     /// `state` may be newer than the event.
@@ -131,7 +161,7 @@ impl UnfinishedUpgrade {
 #[cfg(test)]
 mod tests {
     use bursar_domain::upgrade::Accepted;
-    use bursar_domain::{ReleaseId, Text, UpgradeId};
+    use bursar_domain::{ReleaseId, Text};
 
     use super::*;
 

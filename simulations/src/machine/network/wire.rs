@@ -198,7 +198,11 @@ impl State {
     }
 
     fn is_cut(&self, link: Link) -> bool {
-        self.impairments.values().any(|(links, impairment)| *impairment == Impairment::Cut && links.contains(&link))
+        self.has(link, Impairment::Cut)
+    }
+
+    fn has(&self, link: Link, wanted: Impairment) -> bool {
+        self.impairments.values().any(|(links, impairment)| *impairment == wanted && links.contains(&link))
     }
 
     /// Returns when a segment of `length` bytes that is sent now arrives.
@@ -325,8 +329,11 @@ impl State {
     /// Handles a connection request.
     fn handle_syn(&mut self, id: ConnectionId) {
         let connection = self.connections.get_mut(&id).expect("what arrives belongs to a connection");
-        let (port, from) = (connection.port, connection.dialler.host);
-        let end = &mut connection.acceptor;
+        let (port, from, to) = (connection.port, connection.dialler.host, connection.acceptor.host);
+        if self.has((from, to), Impairment::Refused) {
+            return self.send(id, Side::Acceptor, Segment::Reset);
+        }
+        let end = &mut self.connections.get_mut(&id).expect("it exists").acceptor;
         let machine = self.hosts.get_mut(&end.host).expect("machines are never detached");
         if let Some(boot) = end.boot {
             // A repeated request: the response is still in transit, or the machine accepted the request before it lost power, and

@@ -1,12 +1,13 @@
 use super::*;
 use crate::faults::points::Crash;
-use crate::plan::{Action, HostPlan, Loss, Operation};
+use crate::plan::{Action, FeatureFilter, FleetOverrides, HostPlan, Loss, Operation};
 
 /// A plan without faults and operations, with three nodes and with servers.
 fn plan_without_faults() -> Plan {
     let fits =
         |plan: &Plan| plan.processes(Role::Authority).count() == 3 && plan.topology.hosts.iter().any(|host| host.disks.len() > 1);
-    (0..100).map(Plan::of_seed).find(fits).expect("one of a hundred fleets").without_items()
+    let plain = |seed| Plan::of_seed_filtered(seed, FleetOverrides::default(), &FeatureFilter::only([]));
+    (0..100).map(plain).find(fits).expect("one of a hundred fleets").without_items()
 }
 
 fn refused(change: impl FnOnce(&mut Plan)) -> String {
@@ -93,12 +94,12 @@ fn faults_must_match_the_role_and_the_duration() {
 fn clients_and_injected_bugs_must_exist() {
     let operation = |client| Operation { at_ms: 1, client, action: Action::Read, subject: 1 };
     assert_refusal(
-        &refused(|plan| plan.operations.push(operation(plan.knobs.clients + UPGRADE_OPERATOR + 1))),
+        &refused(|plan| plan.operations.push(operation(plan.knobs.clients + clients::LAST + 1))),
         "an operation has client ",
     );
     assert_refusal(&refused(|plan| plan.injected_bug = Some("none".into())), "unknown injected bug \"none\"");
     let mut plan = plan_without_faults();
-    plan.operations.push(operation(plan.knobs.clients + UPGRADE_OPERATOR));
+    plan.operations.push(operation(plan.knobs.clients + clients::LAST));
     plan.injected_bug = Some("vote-not-persisted".into());
     assert_eq!(Plan::from_json(&plan.to_json()).unwrap(), plan);
 }

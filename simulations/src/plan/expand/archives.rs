@@ -1,51 +1,17 @@
-//! Plans with devices that use their archives, an operator who moves them, crashes at the steps of moves, and damaged homes.
+//! Devices that use their archives, an operator who moves them, crashes at the steps of moves, and damaged homes.
 
-use super::operations::{removals, storage_operations};
-use super::topology::{self, processes_of};
-use super::{DURATION_MS, FAULTS_FROM_MS, FAULTS_UNTIL_MS, expand_on, random_times};
+use super::topology::processes_of;
+use super::{DURATION_MS, FAULTS_FROM_MS, FAULTS_UNTIL_MS, random_times};
 use crate::faults::points::{Crash, with_archives};
-use crate::plan::{
-    ADMINISTRATOR, Accident, Action, Fault, FaultKind, FleetOverrides, Operation, Plan, Role, Topology, UPGRADE_OPERATOR,
-};
-use crate::runtime::random::{CERTAIN, RandomStream, RandomStreams};
-use crate::workload::restic::REPOSITORIES;
+use crate::plan::clients::{ARCHIVE_OPERATOR, DEVICES};
+use crate::plan::{Accident, Action, Fault, FaultKind, Plan, Role, Topology};
+use crate::runtime::random::{CERTAIN, RandomStream};
 
-/// The first clients are devices with tickets, and the others use restic.
-const DEVICES: u32 = 6;
-const CLIENTS: u32 = DEVICES + 2 * REPOSITORIES;
-/// With more servers, few faults would affect a move.
-const STORAGE_SERVERS_DRAWN: u64 = 4;
 /// The maximum size of an object. It exceeds the smallest buffer of a connection.
 const OBJECT_BYTES_MAX: u64 = 12 << 10;
 
-impl Plan {
-    /// Like [`of_seed_as`](Self::of_seed_as), at the highest feature level, with one machine for each storage server, and with
-    /// devices in place of the other clients.
-    pub fn of_seed_with_archives(seed: u64, overrides: FleetOverrides) -> Self {
-        let random = RandomStreams::of_seed(seed);
-        let servers = random.stream("plan/archives/servers").within(2..=STORAGE_SERVERS_DRAWN);
-        let overrides = FleetOverrides { storage_servers: overrides.storage_servers.or(Some(servers)), ..overrides };
-        let mut plan = expand_on(seed, topology::draw(&mut random.stream("plan/topology"), overrides, 1), overrides.tls);
-        (plan.knobs.first_release, plan.knobs.clients) = (1, CLIENTS);
-        let fleet = &plan.topology;
-        plan.operations = [
-            backups(&mut random.stream("plan/archives/backups")),
-            restic(&mut random.stream("plan/archives/restic")),
-            moves(&mut random.stream("plan/archives/moves"), fleet),
-            storage_operations(&mut random.stream("plan/orders"), fleet, CLIENTS),
-            removals(&mut random.stream("plan/removals"), fleet, CLIENTS),
-        ]
-        .concat();
-        plan.operations.sort_by_key(|operation| (operation.at_ms, operation.client));
-        plan.faults.extend(crashes(&mut random.stream("plan/faults/archives"), fleet));
-        plan.faults.extend(accidents(&mut random.stream("plan/faults/accidents")));
-        plan.faults.sort_by(|one, other| (one.at_ms, &one.kind).cmp(&(other.at_ms, &other.kind)));
-        plan
-    }
-}
-
 /// Each device has its own pace, so that the archives differ in size.
-fn backups(rng: &mut RandomStream) -> Vec<Operation> {
+pub(super) fn add_to(plan: &mut Plan, rng: &mut RandomStream) {
     const ACTIONS: [Action; 8] = [
         Action::PutObject,
         Action::PutObject,
@@ -56,42 +22,33 @@ fn backups(rng: &mut RandomStream) -> Vec<Operation> {
         Action::DeleteObject,
         Action::DeleteObject,
     ];
-    let mut operations = Vec::new();
-    for client in 0..DEVICES {
-        operations.push(Operation { at_ms: 0, client, action: Action::PutObject, subject: 1 });
+    for device in DEVICES {
+        plan.add_operation(0, device, Action::PutObject, 1);
         for at_ms in random_times(rng, 0..DURATION_MS, 300..=2_000) {
-            let subject = u32::try_from(rng.within(0..=OBJECT_BYTES_MAX)).expect("small");
-            operations.push(Operation { at_ms, client, action: *rng.one_of(&ACTIONS), subject });
+            plan.add_operation(at_ms, device, *rng.one_of(&ACTIONS), rng.within(0..=OBJECT_BYTES_MAX));
         }
     }
-    operations
+    add_cold_storage(plan, rng);
+    plan.faults.extend(accidents(rng));
 }
 
-fn restic(rng: &mut RandomStream) -> Vec<Operation> {
-    const COMMANDS: [Action; 5] = [Action::BackUp, Action::BackUp, Action::BackUp, Action::Prune, Action::CheckRepository];
-    const OF_OPERATOR: [Action; 2] = [Action::RollBack, Action::ReleaseTrash];
-    /// Some rollbacks reach beyond the trash.
-    const SUBJECT_MAX: u64 = 20_000;
-    let clients = (DEVICES..CLIENTS).map(|client| (client, &COMMANDS[..], 1_000..=5_000));
-    let mut operations = Vec::new();
-    for (client, actions, pauses_ms) in clients.chain([(CLIENTS + ADMINISTRATOR, &OF_OPERATOR[..], 5_000..=20_000)]) {
-        for at_ms in random_times(rng, 0..DURATION_MS, pauses_ms) {
-            let subject = u32::try_from(rng.within(0..=SUBJECT_MAX)).expect("small");
-            operations.push(Operation { at_ms, client, action: *rng.one_of(actions), subject });
-        }
+/// The first device is deactivated for a while, and half of the time its archive is purged meanwhile.
+fn add_cold_storage(plan: &mut Plan, rng: &mut RandomStream) {
+    let mut at_ms = rng.within(FAULTS_FROM_MS..=FAULTS_UNTIL_MS);
+    let purge = rng.happens(CERTAIN / 2).then_some(Action::PurgeArchive);
+    for action in [Some(Action::DeactivateDevice), purge, Some(Action::ReactivateDevice)].into_iter().flatten() {
+        plan.add_operation(at_ms, DEVICES.start, action, 0);
+        at_ms += rng.within(1..=6_000);
     }
-    operations
 }
 
-/// Most moves take a few seconds, so a cancellation follows closely on what it cancels.
-fn moves(rng: &mut RandomStream, fleet: &Topology) -> Vec<Operation> {
-    let servers = processes_of(fleet, Role::StorageServer).len() as u64;
-    let store_points = fleet.hosts.iter().map(|host| host.disks.len() as u64).sum::<u64>();
-    let mut operations = Vec::new();
+/// For archives of both formats. Most moves take a few seconds, so a cancellation follows closely on what it cancels.
+pub(super) fn add_moves(plan: &mut Plan, rng: &mut RandomStream) {
+    let servers = processes_of(&plan.topology, Role::StorageServer).len() as u64;
+    let store_points = plan.topology.hosts.iter().map(|host| host.disks.len() as u64).sum::<u64>();
     if servers == 0 {
-        return operations;
+        return;
     }
-    let client = CLIENTS + UPGRADE_OPERATOR;
     for at_ms in random_times(rng, 2_000..DURATION_MS, 1_000..=4_000) {
         // Without cancellations, drains would soon leave no target.
         let (action, subjects, cancel, probability, within_ms) = match rng.below(10) {
@@ -99,13 +56,12 @@ fn moves(rng: &mut RandomStream, fleet: &Topology) -> Vec<Operation> {
             1 => (Action::DrainStorePoint, store_points, Action::CancelDrain, CERTAIN / 4 * 3, 5_000),
             _ => (Action::MoveArchive, store_points, Action::CancelMove, CERTAIN / 4, 2_000),
         };
-        let subject = u32::try_from(rng.within(1..=subjects)).expect("few");
-        operations.push(Operation { at_ms, client, action, subject });
+        plan.add_operation(at_ms, ARCHIVE_OPERATOR, action, rng.within(1..=subjects));
         if rng.happens(probability) {
-            operations.push(Operation { at_ms: at_ms + rng.within(1..=within_ms), client, action: cancel, subject: 0 });
+            plan.add_operation(at_ms + rng.within(1..=within_ms), ARCHIVE_OPERATOR, cancel, 0);
         }
     }
-    operations
+    plan.faults.extend(crashes(rng, &plan.topology));
 }
 
 /// Any machine can be the source, the target or the leader when the point is passed.
@@ -133,18 +89,4 @@ fn accidents(rng: &mut RandomStream) -> Vec<Fault> {
         Fault { at_ms, for_ms: 0, kind: FaultKind::DamagedHome { accident, choice } }
     };
     times.into_iter().map(accident).collect()
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn plans_with_archives_are_valid() {
-        for seed in 0..20 {
-            let plan = Plan::of_seed_with_archives(seed, FleetOverrides::default());
-            assert!(plan.has_archives() && !Plan::of_seed(seed).has_archives());
-            assert_eq!(Plan::from_json(&plan.to_json()).unwrap(), plan);
-        }
-    }
 }

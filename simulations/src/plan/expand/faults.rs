@@ -14,7 +14,7 @@ use crate::runtime::random::{CERTAIN, RandomStream, RandomStreams};
 type DrawFault = fn(&mut RandomStream, &Topology) -> Option<FaultKind>;
 
 /// All kinds of faults, each with its maximum duration in milliseconds.
-const KINDS: [(&str, u64, DrawFault); 30] = [
+const KINDS: [(&str, u64, DrawFault); 31] = [
     ("power-loss", 10_000, |rng, fleet| Some(FaultKind::PowerLoss { host: any_host(rng, fleet) })),
     ("power-loss-everywhere", 5_000, |_, _| Some(FaultKind::PowerLossEverywhere)),
     ("power-loss-at-sync", 10_000, |rng, fleet| {
@@ -72,6 +72,7 @@ const KINDS: [(&str, u64, DrawFault); 30] = [
         let [reached, away, _, ..] = &nodes[..] else { return None };
         Some(FaultKind::PartiallyIsolateLeader { reached: reached.name.clone(), away: away.name.clone() })
     }),
+    ("refused-leader", 15_000, |rng, fleet| Some(FaultKind::RefusedLeader { host: any_node_host(rng, fleet) })),
     ("reset", 0, |rng, fleet| two_hosts(rng, fleet).map(|(one, other)| FaultKind::Reset { one, other })),
     ("slow-link", 20_000, |rng, fleet| {
         let (one, other) = two_hosts(rng, fleet)?;

@@ -1,10 +1,10 @@
-//! Plans with notification channels, their faults, and an operator who changes the settings of alerts.
+//! Notification channels, their faults, and an operator who changes the settings of alerts.
 
 use super::{DURATION_MS, FAULTS_FROM_MS, FAULTS_UNTIL_MS, faults::any_node_host, random_times};
 use crate::{
     faults::points::{Crash, NOTIFICATION_SENT},
-    plan::{Action, Fault, FaultKind, FleetOverrides, Operation, Plan, Topology, UPGRADE_OPERATOR},
-    runtime::random::{CERTAIN, RandomStream, RandomStreams},
+    plan::{Action, Fault, FaultKind, Operation, Plan, Topology, clients::NOTIFICATION_OPERATOR},
+    runtime::random::{CERTAIN, RandomStream},
     system::receivers::{ChannelFaultEffect, Receiver},
 };
 
@@ -14,22 +14,11 @@ const MUTED_ALERTS: u64 = 8;
 /// no fault would last long enough.
 const DELAY_S_MAX: u64 = 5;
 
-impl Plan {
-    /// Like [`of_seed_as`](Self::of_seed_as), at the highest feature level and with notifications in place of an upgrade.
-    pub fn of_seed_with_notifications(seed: u64, overrides: FleetOverrides) -> Self {
-        let (mut plan, random) = (Self::of_seed_as(seed, overrides), RandomStreams::of_seed(seed));
-        plan.knobs.first_release = 1;
-        let client = plan.knobs.clients + UPGRADE_OPERATOR;
-        // An acknowledged alert needs no notification, so the last check would find nothing to miss.
-        let hides_alerts =
-            |operation: &Operation| operation.action == Action::AcknowledgeAlerts && operation.at_ms > DURATION_MS / 2;
-        plan.operations.retain(|operation| operation.client != client && !hides_alerts(operation));
-        plan.operations.extend(operations(&mut random.stream("plan/notifications"), client));
-        plan.operations.sort_by_key(|operation| (operation.at_ms, operation.client));
-        plan.faults.extend(faults(&mut random.stream("plan/faults/notifications"), &plan.topology));
-        plan.faults.sort_by(|one, other| (one.at_ms, &one.kind).cmp(&(other.at_ms, &other.kind)));
-        plan
-    }
+pub(super) fn add_to(plan: &mut Plan, rng: &mut RandomStream) {
+    // An acknowledged alert needs no notification, so the last check would find nothing to miss.
+    plan.operations.retain(|operation| operation.action != Action::AcknowledgeAlerts || operation.at_ms <= DURATION_MS / 2);
+    plan.operations.extend(operations(rng, plan.knobs.clients + NOTIFICATION_OPERATOR));
+    plan.faults.extend(faults(rng, &plan.topology));
 }
 
 /// Both channels exist from the beginning. At the end they exist again, and are enabled.
@@ -93,17 +82,4 @@ fn faults(rng: &mut RandomStream, fleet: &Topology) -> Vec<Fault> {
         faults.push(Fault { at_ms, for_ms: rng.within(100..=10_000), kind });
     }
     faults
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn plans_with_notifications_are_valid() {
-        for seed in 0..20 {
-            let plan = Plan::of_seed_with_notifications(seed, FleetOverrides::default());
-            assert_eq!(Plan::from_json(&plan.to_json()).unwrap(), plan);
-        }
-    }
 }

@@ -1,33 +1,32 @@
-//! Draws the operations of the API clients, the operator of storage servers, and the administrator.
+//! Draws the operations of the ordinary clients, and of the operator of storage servers.
 
 use super::topology::processes_of;
 use super::{DURATION_MS, random_times};
-use crate::plan::{ADMINISTRATOR, Action, Operation, Role, Topology};
+use crate::plan::clients::STORAGE_OPERATOR;
+use crate::plan::{Action, Operation, Role, Topology};
 use crate::runtime::random::{CERTAIN, RandomStream, RandomStreams};
 
-/// The number of commands that services and users send with limited permissions.
-const LIMITED_COMMANDS: u64 = 3;
-/// The maximum time between a change of permissions and such a command, in milliseconds.
-const APART_MS: u64 = 250;
+/// The shortest average pause of a client, and what each feature after the second adds to it. Only plans with few features
+/// have a heavy load.
+const PAUSE_MS_MIN: u64 = 20;
+const PAUSE_MS_PER_FEATURE: u64 = 60;
 
 /// Draws the operations, not sorted by time. Every kind has its own random stream.
-pub(super) fn draw(random: &RandomStreams, fleet: &Topology, clients: u32) -> Vec<Operation> {
-    let mut operations = client_operations(&mut random.stream("plan/operations"), clients);
+pub(super) fn draw(random: &RandomStreams, fleet: &Topology, clients: u32, features: u64) -> Vec<Operation> {
+    let mut operations = client_operations(&mut random.stream("plan/operations"), clients, features);
     let if_match = additional_changes(&operations, &mut random.stream("plan/if-match"), Action::ChangeIfMatch);
     let reused_keys = additional_changes(&operations, &mut random.stream("plan/reused-keys"), Action::ReuseKey);
-    operations.extend(if_match.into_iter().chain(reused_keys));
-    operations.extend(storage_operations(&mut random.stream("plan/orders"), fleet, clients));
-    operations.extend(unknown_alerts(&mut random.stream("plan/unknown-alerts"), fleet, clients));
-    operations.extend(server_names(&mut random.stream("plan/server-names"), fleet, clients));
-    operations.extend(removals(&mut random.stream("plan/removals"), fleet, clients));
-    operations.extend(permissions(&mut random.stream("plan/permissions"), clients));
-    let users = users(&mut random.stream("plan/users"), clients);
-    operations.extend(sessions(&mut random.stream("plan/sessions"), &users, clients));
-    operations.extend(users);
+    let impatient = additional_changes(&operations, &mut random.stream("plan/impatient"), Action::ChangeImpatiently);
+    operations.extend([if_match, reused_keys, impatient].concat());
+    let operator = clients + STORAGE_OPERATOR;
+    operations.extend(storage_operations(&mut random.stream("plan/orders"), fleet, operator));
+    operations.extend(unknown_alerts(&mut random.stream("plan/unknown-alerts"), fleet, operator));
+    operations.extend(server_names(&mut random.stream("plan/server-names"), fleet, operator));
+    operations.extend(removals(&mut random.stream("plan/removals"), fleet, operator));
     operations
 }
 
-fn client_operations(rng: &mut RandomStream, clients: u32) -> Vec<Operation> {
+fn client_operations(rng: &mut RandomStream, clients: u32, features: u64) -> Vec<Operation> {
     const ACTIONS: [Action; 9] = [
         Action::Create,
         Action::Create,
@@ -40,7 +39,7 @@ fn client_operations(rng: &mut RandomStream, clients: u32) -> Vec<Operation> {
         Action::ReadStale,
     ];
     let subjects = *rng.one_of(&[1, 4, 16]);
-    let every_ms = rng.within(20..=1_000);
+    let every_ms = rng.within(PAUSE_MS_MIN..=1_000) + PAUSE_MS_PER_FEATURE * features.saturating_sub(2);
     let mut operations = Vec::new();
     for client in 0..clients {
         let mut at_ms = 0;
@@ -90,7 +89,7 @@ fn server_names(rng: &mut RandomStream, fleet: &Topology, client: u32) -> Vec<Op
 }
 
 /// In half of the plans, the operator of storage servers removes up to a quarter of the store points and of the servers.
-pub(super) fn removals(rng: &mut RandomStream, fleet: &Topology, client: u32) -> Vec<Operation> {
+fn removals(rng: &mut RandomStream, fleet: &Topology, client: u32) -> Vec<Operation> {
     let servers = processes_of(fleet, Role::StorageServer).len() as u64;
     let store_points = fleet.hosts.iter().map(|host| host.disks.len() as u64).sum::<u64>();
     let mut removals = Vec::new();
@@ -106,89 +105,8 @@ pub(super) fn removals(rng: &mut RandomStream, fleet: &Topology, client: u32) ->
     removals
 }
 
-/// The administrator changes the permissions of services. Around each change, the services send commands that need them: some
-/// arrive before it, some after it, and some while the nodes have different versions of the state.
-fn permissions(rng: &mut RandomStream, clients: u32) -> Vec<Operation> {
-    const CHANGES: [Action; 8] = [
-        Action::ExtendRole,
-        Action::ExtendRole,
-        Action::ReduceRole,
-        Action::ReduceRole,
-        Action::RemoveRole,
-        Action::IssueServiceToken,
-        Action::IssueServiceToken,
-        Action::MoveDestination,
-    ];
-    /// The maximum number of services. Each belongs to the client with its number.
-    const SERVICES: u32 = 3;
-    let (administrator, services) = (clients + ADMINISTRATOR, clients.min(SERVICES));
-    let issued = |subject| Operation { at_ms: 0, client: administrator, action: Action::IssueServiceToken, subject };
-    let mut operations: Vec<Operation> = (0..services).map(issued).collect();
-    for changed_ms in random_times(rng, APART_MS..DURATION_MS, 1_000..=5_000) {
-        let action = *rng.one_of(&CHANGES);
-        // There are two sites.
-        let subject = if action == Action::MoveDestination { rng.within(1..=2) } else { rng.below(services.into()) };
-        let subject = u32::try_from(subject).expect("few");
-        operations.push(Operation { at_ms: changed_ms, client: administrator, action, subject });
-        for client in 0..services {
-            let at_ms = changed_ms - APART_MS + rng.within(0..=2 * APART_MS);
-            let subject = u32::try_from(rng.below(LIMITED_COMMANDS)).expect("few");
-            operations.push(Operation { at_ms, client, action: Action::UseServiceToken, subject });
-        }
-    }
-    operations
-}
-
-/// The administrator also creates, changes and removes two users.
-fn users(rng: &mut RandomStream, clients: u32) -> Vec<Operation> {
-    const ACTIONS: [Action; 6] = [
-        Action::CreateUser,
-        Action::ChangeGrants,
-        Action::ChangeGrants,
-        Action::DisableUser,
-        Action::RemoveUser,
-        Action::ChangePassword,
-    ];
-    let client = clients + ADMINISTRATOR;
-    let random_times = random_times(rng, 0..DURATION_MS, 1_000..=5_000);
-    let changed = |at_ms| {
-        let subject = u32::try_from(rng.below(2)).expect("few");
-        Operation { at_ms, client, action: *rng.one_of(&ACTIONS), subject }
-    };
-    random_times.into_iter().map(changed).collect()
-}
-
-/// Before each change of a user, a client signs in as this user. Around the change, clients send commands with their sessions.
-fn sessions(rng: &mut RandomStream, changes: &[Operation], clients: u32) -> Vec<Operation> {
-    const ACTIONS: [Action; 6] = [
-        Action::UseSession,
-        Action::UseSession,
-        Action::UseSession,
-        Action::UseSession,
-        Action::ChangeOwnPassword,
-        Action::UseOwnToken,
-    ];
-    /// The maximum number of clients that sign in.
-    const CLIENTS: u32 = 3;
-    /// The maximum time between signing in and the change, in milliseconds.
-    const BEFORE_MS: u64 = 2_000;
-    let clients = clients.min(CLIENTS);
-    let mut operations = Vec::new();
-    for change in changes {
-        let client = u32::try_from(rng.below(clients.into())).expect("few");
-        let at_ms = change.at_ms.saturating_sub(rng.within(APART_MS..=BEFORE_MS));
-        operations.push(Operation { at_ms, client, action: Action::SignIn, subject: change.subject });
-        for client in 0..clients {
-            let at_ms = change.at_ms.saturating_sub(APART_MS) + rng.within(0..=2 * APART_MS);
-            let subject = u32::try_from(rng.below(LIMITED_COMMANDS)).expect("few");
-            operations.push(Operation { at_ms, client, action: *rng.one_of(&ACTIONS), subject });
-        }
-    }
-    operations
-}
-
 /// The operations of the operator of storage servers, a separate client.
-pub(super) fn storage_operations(rng: &mut RandomStream, fleet: &Topology, client: u32) -> Vec<Operation> {
+fn storage_operations(rng: &mut RandomStream, fleet: &Topology, client: u32) -> Vec<Operation> {
     const ACTIONS: [Action; 6] = [
         Action::Maintain,
         Action::Activate,

@@ -1,4 +1,4 @@
-//! Plans with authority nodes on several continents, a node that does not vote, and faults that leave a node running.
+//! Authority nodes on several continents, a node that does not vote, and faults that leave a node running.
 
 use super::faults::any_node_host;
 use super::topology::processes_of;
@@ -13,9 +13,8 @@ const SITES: usize = 3;
 /// With fewer voters, no other one may have a write that a damaged log has lost.
 const VOTERS_MIN: usize = 3;
 
-/// Spreads the machines of a plan over distant sites, at the highest feature level.
+/// Spreads the machines of a plan over distant sites.
 pub(super) fn add_to(plan: &mut Plan, rng: &mut RandomStream) {
-    plan.knobs.first_release = 1;
     let between = [rng.within(2..=LATENCY_MS_MAX), rng.within(2..=LATENCY_MS_MAX), *rng.one_of(&[100, LATENCY_MS_MAX])];
     let row = |one: usize| (0..SITES).map(|other| if one == other { 1 } else { between[one + other - 1] }).collect();
     plan.topology.distances = Distances { latency_ms: (0..SITES).map(row).collect(), ..plan.topology.distances.clone() };
@@ -39,7 +38,6 @@ pub(super) fn add_to(plan: &mut Plan, rng: &mut RandomStream) {
     if rng.happens(CERTAIN * 2 / 3) {
         add_non_voting_node(plan, rng, voters.len() + 1);
     }
-    plan.faults.sort_by(|one, other| (one.at_ms, &one.kind).cmp(&(other.at_ms, &other.kind)));
 
     // A node whose disk hangs responds like a healthy one, so the status is most likely to count it wrongly.
     if voters.len() >= VOTERS_MIN && rng.happens(CERTAIN / 2) {

@@ -1,20 +1,33 @@
 //! Draws the machines of a fleet, and their settings.
 
+use std::collections::BTreeSet;
+
 use bursar_domain::plan::failure_detection;
 
+use super::emergencies;
+use super::features::Selection;
 use crate::machine::network::Distances;
-use crate::plan::{FleetOverrides, HostPlan, Knobs, ProcessPlan, Role, Topology};
-use crate::runtime::random::{CERTAIN, RandomStream};
+use crate::plan::{Feature, FleetOverrides, HostPlan, Knobs, ProcessPlan, Role, Topology};
+use crate::runtime::random::{CERTAIN, RandomStream, RandomStreams};
 
 /// The default heartbeat interval of an authority node.
 const HEARTBEAT_MS: u64 = 100;
 /// The maximum number of storage servers that a seed draws.
 const STORAGE_SERVERS_DRAWN: u64 = 30;
+/// The same if they store objects. With more, few faults would affect a move.
+const SERVERS_WITH_OBJECTS: u64 = 4;
+/// The same with TLS, whose handshakes take most of the time.
+const SERVERS_WITH_TLS: u64 = 5;
+/// Servers that store objects have a machine each.
+const SERVERS_PER_HOST: usize = 10;
+/// One in this many seeds uses TLS, and every second one with rotations of certificates.
+const TLS_EVERY: u64 = 10;
 const DISK_BYTES: u64 = 64 << 30;
 /// The longest delay between two sites, in one direction.
 const LATENCY_MS_MAX: u64 = 80;
 
-pub(super) fn draw(rng: &mut RandomStream, overrides: FleetOverrides, servers_per_host: usize) -> Topology {
+pub(super) fn draw(random: &RandomStreams, overrides: FleetOverrides, features: &BTreeSet<Feature>, tls: bool) -> Topology {
+    let rng = &mut random.stream("plan/topology");
     let sites = rng.within(1..=3) as usize;
     // The distance of each site to each site before it. Distances are symmetric.
     let distances_before: Vec<Vec<u64>> =
@@ -26,7 +39,13 @@ pub(super) fn draw(rng: &mut RandomStream, overrides: FleetOverrides, servers_pe
         buffer_bytes: *rng.one_of(&[4 << 10, 64 << 10, 256 << 10]),
     };
     let (authorities, servers) = (*rng.one_of(&[1, 2, 3, 3, 3, 4, 5]), rng.within(0..=STORAGE_SERVERS_DRAWN));
-    let authorities = overrides.authority_nodes.unwrap_or(authorities);
+    let authorities_min = if features.contains(&Feature::Emergencies) { emergencies::VOTERS_MIN } else { 1 };
+    let (servers, servers_per_host) = if features.iter().any(|feature| feature.stores_objects()) {
+        (random.stream("plan/archives/servers").within(2..=SERVERS_WITH_OBJECTS), 1)
+    } else {
+        (if tls { servers % (SERVERS_WITH_TLS + 1) } else { servers }, SERVERS_PER_HOST)
+    };
+    let authorities = overrides.authority_nodes.unwrap_or(authorities.max(authorities_min));
     let servers = overrides.storage_servers.unwrap_or(servers);
     let mut hosts: Vec<HostPlan> = (1..=authorities)
         .map(|number| {
@@ -62,7 +81,9 @@ fn host(rng: &mut RandomStream, name: String, sites: usize, processes: Vec<Proce
     }
 }
 
-pub(super) fn knobs(rng: &mut RandomStream, tls: bool) -> Knobs {
+pub(super) fn knobs(seed: u64, overrides: FleetOverrides, selection: &Selection) -> Knobs {
+    let rng = &mut RandomStreams::of_seed(seed).stream("plan/knobs");
+    let tls_every = if selection.features.contains(&Feature::Certificates) { 2 } else { TLS_EVERY };
     let job_ms = *rng.one_of(&[0, 1, 2, 10]);
     Knobs {
         job_ms,
@@ -74,8 +95,9 @@ pub(super) fn knobs(rng: &mut RandomStream, tls: bool) -> Knobs {
         clients: u32::try_from(rng.within(1..=8)).expect("few"),
         detection_window_ms: *rng.one_of(&[8_000, failure_detection::WINDOW_MS]),
         followers: u32::try_from(rng.within(0..=2)).expect("few"),
-        tls,
-        first_release: 0,
+        tls: overrides.tls.unwrap_or(seed.is_multiple_of(tls_every)),
+        first_release: selection.first_release,
+        quota_bytes: *rng.one_of(&[Knobs::usual_quota_bytes(), Knobs::usual_quota_bytes(), 128 << 10]),
     }
 }
 

@@ -5,7 +5,7 @@ use std::ops::RangeInclusive;
 use super::topology::processes_of;
 use super::{DURATION_MS, FAULTS_FROM_MS, random_times};
 use crate::faults::points::{Crash, divided_by_upgrades};
-use crate::plan::{Action, Fault, FaultKind, HostPlan, Operation, ProgramFailure, Role, Topology, UPGRADE_OPERATOR};
+use crate::plan::{Action, Fault, FaultKind, HostPlan, Operation, Plan, ProgramFailure, Role, Topology, UPGRADE_OPERATOR};
 use crate::runtime::random::{CERTAIN, RandomStream};
 
 /// The time within which the first upgrade starts, in milliseconds. Most upgrades then end before the plan.
@@ -15,8 +15,15 @@ const SECOND_START_MS: RangeInclusive<u64> = 25_000..=40_000;
 /// The maximum time between the start of the first upgrade and the beginning of a fault, in milliseconds.
 const FAULTS_WITHIN_MS: u64 = 10_000;
 
-/// A client upgrades the fleet, perhaps twice, and devices follow. It also pauses, continues and aborts upgrades, and excludes servers from them.
-pub(super) fn operations(rng: &mut RandomStream, fleet: &Topology, clients: u32) -> Vec<Operation> {
+pub(super) fn add_to(plan: &mut Plan, rng: &mut RandomStream) {
+    let operations = operations(rng, &plan.topology, plan.knobs.clients, plan.knobs.first_release + 1);
+    plan.faults.extend(faults(rng, &plan.topology, &operations));
+    plan.operations.extend(operations);
+}
+
+/// A client upgrades the fleet, perhaps twice, and devices follow. It also pauses, continues and aborts upgrades, and excludes
+/// servers from them.
+fn operations(rng: &mut RandomStream, fleet: &Topology, clients: u32, release: u32) -> Vec<Operation> {
     const ACTIONS: [Action; 11] = [
         Action::FollowRemedies,
         Action::FollowRemedies,
@@ -33,7 +40,7 @@ pub(super) fn operations(rng: &mut RandomStream, fleet: &Topology, clients: u32)
     let client = clients + UPGRADE_OPERATOR;
     let operation = |at_ms, action, subject| Operation { at_ms, client, action, subject };
     let started_ms = rng.within(FIRST_START_MS);
-    let mut operations = vec![operation(0, Action::AddRelease, 1), operation(started_ms, Action::StartUpgrade, 1)];
+    let mut operations = vec![operation(0, Action::AddRelease, release), operation(started_ms, Action::StartUpgrade, release)];
     let servers = processes_of(fleet, Role::StorageServer).len() as u64;
     for at_ms in random_times(rng, started_ms..DURATION_MS, 1_000..=4_000) {
         // The server may not exist.
@@ -44,13 +51,13 @@ pub(super) fn operations(rng: &mut RandomStream, fleet: &Topology, clients: u32)
         operations.push(operation(rng.within(started_ms..=DURATION_MS - 1), Action::AbortUpgrade, 0));
     }
     if rng.happens(CERTAIN / 2) {
-        operations.push(operation(rng.within(SECOND_START_MS), Action::StartUpgrade, 2));
+        operations.push(operation(rng.within(SECOND_START_MS), Action::StartUpgrade, release + 1));
     }
     operations
 }
 
 /// Up to three faults during the first upgrade: programs that do not work, and crashes at points that machines pass only then.
-pub(super) fn faults(rng: &mut RandomStream, fleet: &Topology, upgrades: &[Operation]) -> Vec<Fault> {
+fn faults(rng: &mut RandomStream, fleet: &Topology, upgrades: &[Operation]) -> Vec<Fault> {
     const FAILURES: [ProgramFailure; 3] = [ProgramFailure::SelfTest, ProgramFailure::Start, ProgramFailure::Health];
     let Some(started) = upgrades.iter().find(|operation| operation.action == Action::StartUpgrade) else { return Vec::new() };
     let mut faults = Vec::new();

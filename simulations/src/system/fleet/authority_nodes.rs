@@ -106,6 +106,15 @@ impl AuthorityNode {
         lock(&self.lifecycle).has_damaged_log
     }
 
+    /// Stops its process. It runs again only as a new member.
+    pub(crate) fn stop_for_good(&self) {
+        {
+            let mut lifecycle = lock(&self.lifecycle);
+            (lifecycle.lost, lifecycle.initialisation) = (lifecycle.lost.or(Some(Loss::Everything)), Initialisation::Join);
+        }
+        self.location.host.disable(&self.location.process);
+    }
+
     /// The private key of the cluster's certificate authority, in PEM form. `None` before the node has joined.
     pub(super) fn authority_key(&self, state: &State) -> Option<String> {
         lock(&self.lifecycle).backup.as_ref()?.authority_key(state)

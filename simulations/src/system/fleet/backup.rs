@@ -8,6 +8,7 @@ use bursar_domain::{State, StoreId};
 use bursar_host::World;
 use bursar_net::{ClusterKey, NodeKey, SEALED_CA_KEY, read_versioned_toml};
 use bursar_node::{CA_FILE, Config, DataDirectory, DirectoryError, Identity, Members, NewNode};
+use bursar_protocol::cluster_key_at;
 
 use super::error_text;
 use crate::checks::secrets::Secrets;
@@ -67,9 +68,10 @@ impl Backup {
         secrets.bytes("the cluster key", self.cluster_key.as_bytes(), &paths(&[CLUSTER_KEY_FILE]));
     }
 
-    /// Decrypts the private key of the cluster's certificate authority, in PEM form. `None` before the cluster exists.
+    /// Decrypts the private key of the cluster's certificate authority, in PEM form. `None` before the cluster exists, or if the
+    /// node has missed a rotation of the cluster key.
     pub fn authority_key(&self, state: &State) -> Option<String> {
-        let opened = self.cluster_key.open(SEALED_CA_KEY, &state.cluster()?.sealed_ca_key);
-        Some(String::from_utf8_lossy(&opened.expect("the cluster key decrypts the CA key")).into_owned())
+        let opened = cluster_key_at(&self.cluster_key, state).open(SEALED_CA_KEY, &state.cluster()?.sealed_ca_key);
+        Some(String::from_utf8_lossy(&opened.ok()?).into_owned())
     }
 }

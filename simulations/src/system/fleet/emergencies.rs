@@ -6,7 +6,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bursar_backup::SecretKeys;
-use bursar_domain::{AuthorityNodeId, ObjectRef, ServerId, State};
+use bursar_domain::{AuthorityNodeId, ObjectRef, Revision, ServerId, State};
 use bursar_host::World;
 use bursar_net::tasks;
 use bursar_node::DataDirectory;
@@ -67,12 +67,17 @@ impl Fleet {
     /// # Errors
     /// If it does not run as a member.
     pub async fn stop_survivor(&self, process: &str) -> Result<Arc<State>, SetUpError> {
+        self.stop_survivor_after(process, Revision::ZERO).await
+    }
+
+    /// Like [`stop_survivor`](Self::stop_survivor), once the node has reached a revision.
+    pub(crate) async fn stop_survivor_after(&self, process: &str, revision: Revision) -> Result<Arc<State>, SetUpError> {
         let node = self.node_of(process);
         let stored = until("the survivor runs as a member", async || {
             let (start, state) = node.running().map(|(start, running)| (start, running.latest()))?;
             let is_member = state.authority_nodes().get(AuthorityNodeId(node.id())).is_some();
             sleep(SYNC_DELAY).await;
-            (is_member && node.running()?.0 == start).then_some(state)
+            (is_member && state.revision() >= revision && node.running()?.0 == start).then_some(state)
         });
         let stored = stored.await?;
         node.location.host.disable(process);

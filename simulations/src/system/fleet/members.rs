@@ -203,11 +203,7 @@ impl Fleet {
     /// Stops the process of a node and erases all its data. The new node joins once it is invited.
     pub(super) async fn erase(&self, node: &AuthorityNode) {
         let location = &node.location;
-        {
-            let mut lifecycle = lock(&node.lifecycle);
-            (lifecycle.lost, lifecycle.initialisation) = (lifecycle.lost.or(Some(Loss::Everything)), Initialisation::Join);
-        }
-        location.host.disable(&location.process);
+        node.stop_for_good();
         sleep(STOP_DELAY).await;
         lock(&node.lifecycle).node = None;
         location.host.disks().erase(&location.root());

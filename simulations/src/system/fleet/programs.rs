@@ -48,6 +48,8 @@ pub(super) struct MachinePrograms {
 struct Status {
     /// The version that an operator has installed.
     installed: Version,
+    /// The newest version that has started, also on trial.
+    newest: Version,
     activity: Activity,
 }
 
@@ -95,7 +97,7 @@ impl NewMachines {
 
 impl MachinePrograms {
     pub(super) fn new(process: &str, role: Role, new_machines: &NewMachines, fault_log: &FaultLog) -> Self {
-        let status = Status { installed: releases::version(0), activity: Activity::Running };
+        let status = Status { installed: releases::version(0), newest: releases::version(0), activity: Activity::Running };
         Self {
             process: process.to_owned(),
             role,
@@ -115,6 +117,10 @@ impl MachinePrograms {
         lock(&self.status).activity == Activity::Stuck
     }
 
+    pub(super) fn newest_version(&self) -> Version {
+        lock(&self.status).newest.clone()
+    }
+
     /// Selects the version for a process that starts now.
     pub(super) fn start(&self, files: &Arc<dyn Files>, volumes: &Arc<dyn Volumes>) -> RunningProgram {
         let root = data_directory(&self.process);
@@ -123,7 +129,8 @@ impl MachinePrograms {
         if is_on_trial {
             info!(%version, "running another version on trial");
         }
-        lock(&self.status).activity = Activity::Running;
+        let mut status = lock(&self.status);
+        (status.activity, status.newest) = (Activity::Running, version.clone().max(status.newest.clone()));
         RunningProgram { machine: self.clone(), directory, files: Arc::clone(files), root, version, is_on_trial }
     }
 

@@ -1,5 +1,6 @@
 //! Archives before the first fault of a plan, damage to their objects, and the time after the last fault: all moves must finish.
 
+use std::collections::BTreeSet;
 use std::time::Duration;
 
 use bursar_domain::archive_move::{Cleanup, Stage};
@@ -9,7 +10,8 @@ use tokio::time::Instant;
 use super::{POLL_INTERVAL, Production, carry_out};
 use crate::checks::invariants::{InvariantViolation, directory_of_copy, file_of_object};
 use crate::faults::injected_faults::InjectedFaults;
-use crate::plan::{Accident, Action, Operation, UPGRADE_OPERATOR};
+use crate::plan::clients::ARCHIVE_OPERATOR;
+use crate::plan::{Accident, Action, Operation};
 use crate::simulation::Simulation;
 use crate::workload::OperationOutcome;
 use crate::workload::restic::REPOSITORIES;
@@ -20,16 +22,24 @@ const FINISHED_WITHIN: Duration = Duration::from_secs(900);
 impl Production {
     /// Sets quotas and short periods, and enrolls the devices.
     pub(super) async fn set_up_archives(&self, simulation: &Simulation) -> Result<(), InvariantViolation> {
-        let clients = simulation.plan.knobs.clients;
-        let store_points = simulation.plan.topology.hosts.iter().map(|host| host.disks.len() as u64).sum();
-        let failed = |error| InvariantViolation::new("setup", format_args!("cannot prepare archives: {error}"));
-        self.worker(clients + UPGRADE_OPERATOR).lock().await.configure_archives(store_points).await.map_err(failed)?;
-        for client in 0..clients {
-            self.worker(client).lock().await.enroll_for_backups().await.map_err(failed)?;
+        let plan = &simulation.plan;
+        let store_points = plan.topology.hosts.iter().map(|host| host.disks.len() as u64).sum();
+        let failed = |error: String| InvariantViolation::new("setup", format_args!("cannot prepare archives: {error}"));
+        let operator = self.special_worker(simulation, ARCHIVE_OPERATOR);
+        let mut operator = operator.lock().await;
+        operator.configure_archives_with(store_points, plan.knobs.quota_bytes).await.map_err(failed)?;
+        match operator.open_enrollment(0).await {
+            OperationOutcome::Done => {}
+            outcome => return Err(failed(format!("the outcome of setting the enrollment key is {outcome}"))),
         }
-        if simulation.plan.has_repositories() {
-            let operator = self.worker(clients + UPGRADE_OPERATOR);
-            operator.lock().await.add_repositories().await.map_err(|error| failed(error.to_string()))?;
+        if plan.has_repositories() {
+            operator.add_repositories().await.map_err(|error| failed(error.to_string()))?;
+            operator.limit_repository(plan.knobs.quota_bytes / 4).await.map_err(|error| failed(error.to_string()))?;
+        }
+        drop(operator);
+        let of_devices = plan.operations.iter().filter(|operation| operation.action.needs_device());
+        for client in of_devices.map(|operation| operation.client).collect::<BTreeSet<_>>() {
+            self.worker(client).lock().await.enroll_for_backups().await.map_err(failed)?;
         }
         Ok(())
     }
@@ -40,7 +50,9 @@ impl Production {
         for client in (0..REPOSITORIES).filter(|_| simulation.plan.has_repositories()) {
             let check = Operation { at_ms: simulation.plan.duration_ms, client, action: Action::CheckRepository, subject: 0 };
             loop {
-                let outcome = carry_out(&self.worker(client), simulation, check).await;
+                let worker = self.worker(client);
+                worker.lock().await.distribute_ca().await;
+                let outcome = self.checking(simulation, carry_out(&worker, simulation, check)).await?;
                 self.check_during(simulation, POLL_INTERVAL).await?;
                 if outcome == OperationOutcome::Done {
                     break;
@@ -85,12 +97,16 @@ impl Production {
         damaged.ok().map(|()| _ = backups.damaged.insert(key))
     }
 
-    /// Waits until no move is active, and no copy is left over. Without archives, no time passes.
+    /// Waits until no move is active, and no copy is left over.
     pub(super) async fn wait_for_moves(&self, simulation: &Simulation) -> Result<(), InvariantViolation> {
+        // In other plans, accidents can have destroyed objects, whose leftovers then stay.
+        if !simulation.plan.has_archives() {
+            return Ok(());
+        }
         let deadline = Instant::now() + FINISHED_WITHIN;
         loop {
             let found = {
-                let backups = self.workload.get().expect("the fleet is set up").backups();
+                let backups = self.workload().backups();
                 self.invariants().check_moves(self.fleet(), &backups, &InjectedFaults::of(simulation))
             };
             let Err(broken) = found else { return Ok(()) };

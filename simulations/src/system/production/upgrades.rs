@@ -5,11 +5,11 @@ use std::time::Duration;
 
 use bursar_domain::State;
 use bursar_domain::upgrade::{self, Pause, Phase};
-use tokio::time::Instant;
+use tokio::time::{Instant, sleep};
 
-use super::{CONVERGENCE, Production, carry_out};
+use super::{CONVERGENCE, POLL_INTERVAL, Production};
 use crate::checks::invariants::{InvariantViolation, UnfinishedUpgrade};
-use crate::plan::{Action, Operation, UPGRADE_OPERATOR};
+use crate::plan::{Action, UPGRADE_OPERATOR};
 use crate::simulation::Simulation;
 
 const UPGRADES_END: &str = "upgrades-complete";
@@ -22,7 +22,7 @@ const STEP_INTERVAL: Duration = Duration::from_secs(2);
 /// After this time, operators install the version by hand on servers that have missed an upgrade. Such a server may try again only
 /// the next day.
 const BY_HAND_AFTER: Duration = Duration::from_secs(60);
-/// A release that no plan uses.
+/// A release that no plan uses, counted from the first one.
 const UNUSED_RELEASE: u32 = 3;
 
 impl Production {
@@ -37,8 +37,18 @@ impl Production {
         Ok(())
     }
 
-    /// Does what the current upgrade asks of operators until it is finished, and all storage servers have followed. Then tries to
-    /// start another one during the waiting period.
+    /// Waits until the plan's operator has finished the current upgrade. After the last fault, finishes it.
+    pub(super) async fn wait_for_upgrades(&self, simulation: &Simulation) -> Result<(), InvariantViolation> {
+        loop {
+            // The upgrade may have started since the last check.
+            sleep(POLL_INTERVAL).await;
+            if self.unfinished_upgrade().is_none() || simulation.elapsed() >= simulation.plan.duration() {
+                return self.finish_upgrades(simulation).await;
+            }
+        }
+    }
+
+    /// Does what the current upgrade asks of operators until it is finished, and all storage servers have followed.
     pub(super) async fn finish_upgrades(&self, simulation: &Simulation) -> Result<(), InvariantViolation> {
         let begun = Instant::now();
         let (mut named_at, mut installed_at) = (begun, begun);
@@ -62,9 +72,16 @@ impl Production {
             self.operate_upgrade(simulation, Action::FollowRemedies, 0).await?;
             self.check_during(simulation, STEP_INTERVAL).await?;
         }
+        Ok(())
+    }
+
+    /// Tries to start another upgrade during the waiting period of the last one, and withdraws its release.
+    pub(super) async fn try_early_upgrade(&self, simulation: &Simulation) -> Result<(), InvariantViolation> {
         let is_finalized = |state: &State| state.upgrades().iter().next_back().is_some_and(|last| last.phase == Phase::Finalized);
         if self.check_state(is_finalized) {
-            self.operate_upgrade(simulation, Action::StartUpgradeEarly, UNUSED_RELEASE).await?;
+            for action in [Action::StartUpgradeEarly, Action::WithdrawRelease] {
+                self.operate_upgrade(simulation, action, simulation.plan.knobs.first_release + UNUSED_RELEASE).await?;
+            }
         }
         Ok(())
     }
@@ -80,14 +97,6 @@ impl Production {
 
     /// Carries out an operation of the client that upgrades the fleet, and checks the invariants meanwhile.
     async fn operate_upgrade(&self, simulation: &Simulation, action: Action, subject: u32) -> Result<(), InvariantViolation> {
-        let client = simulation.plan.knobs.clients + UPGRADE_OPERATOR;
-        let worker = self.worker(client);
-        let operation = Operation { at_ms: simulation.plan.duration_ms, client, action, subject };
-        tokio::select! {
-            biased;
-            _outcome = carry_out(&worker, simulation, operation) => Ok(()),
-            // No operation takes that long.
-            checked = self.check_during(simulation, FINISHED_WITHIN) => checked,
-        }
+        self.checking(simulation, self.carry_out_special(simulation, UPGRADE_OPERATOR, action, subject)).await.map(drop)
     }
 }

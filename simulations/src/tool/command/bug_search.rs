@@ -6,8 +6,9 @@ use futures_util::{StreamExt, TryStreamExt, stream};
 
 use super::child_runner::ChildRunner;
 use super::output::{print, warn};
-use super::{CommandError, PlanKind, Seeds, failed_plans, parse_injected_bug, parse_positive, patched_program, save_plan};
+use super::{CommandError, Seeds, failed_plans, parse_injected_bug, parse_positive, patched_program, save_plan};
 use crate::injected_bugs::{INJECTED_BUGS, InjectedBug};
+use crate::plan::{FeatureFilter, FleetOverrides, Plan};
 use crate::tool::report::ReplayCommand;
 
 const HEAD: &str = "| injected bug | what it breaks | found by | in seed | seeds | simulated time |\n|---|---|---|--:|--:|--:|\n";
@@ -73,23 +74,19 @@ struct Finding {
 /// Searches for each bug, and prints a table row as soon as a search ends. Prints the command that replays each finding to the
 /// standard error. Returns whether all bugs were found.
 pub(super) async fn run(arguments: &Arguments) -> Result<bool, CommandError> {
-    let failed_plans = failed_plans(&arguments.keep)?;
+    let (filter, failed_plans) = (arguments.seeds.features.filter()?, failed_plans(&arguments.keep)?);
     patched_program::enter()?;
     let child_runner = ChildRunner::new(arguments.limit)?;
     let mut all_found = true;
     print(format_args!("{HEAD}"))?;
     let bugs = arguments.part.unwrap_or(Part::ALL).bugs();
     for bug in bugs.filter(|bug| arguments.only.is_empty() || arguments.only.contains(bug)) {
-        let kind = match bug {
-            _ if bug.needs_emergencies() => PlanKind::Emergencies,
-            _ if bug.needs_archives() => PlanKind::Archives,
-            _ => arguments.seeds.kind(),
-        };
-        let result = search(&child_runner, bug, &arguments.seeds, kind).await?;
+        let result = search(&child_runner, bug, &arguments.seeds, &filter).await?;
         all_found &= result.found.is_some();
         print(format_args!("{}\n", result.row(bug)))?;
         if let Some(Finding { seed, .. }) = result.found {
-            match save_plan(&failed_plans, &kind.plan(seed).with_injected(Some(bug))) {
+            let plan = Plan::of_seed_filtered(seed, FleetOverrides::default(), &filter).with_injected(Some(bug));
+            match save_plan(&failed_plans, &plan) {
                 Ok(plan) => warn(format_args!("replay: {}\n", ReplayCommand { plan: &plan, options: "" })),
                 Err(error) => warn(format_args!("error: {error}\n")),
             }
@@ -98,14 +95,16 @@ pub(super) async fn run(arguments: &Arguments) -> Result<bool, CommandError> {
     Ok(all_found)
 }
 
-/// Runs seed after seed until one fails. Runs in parallel of later seeds do not count.
+/// Runs seed after seed until one fails. Skips those without the feature that has the bug. Runs in parallel of later seeds do not
+/// count.
 async fn search(
     child_runner: &ChildRunner,
     bug: InjectedBug,
     chosen: &Seeds,
-    kind: PlanKind,
+    filter: &FeatureFilter,
 ) -> Result<SearchResult, CommandError> {
-    let runs = stream::iter(chosen.seeds.clone()).map(|seed| child_runner.run_seed(seed, kind, Some(bug)));
+    let can_find = |seed: &u64| bug.feature().is_none_or(|feature| Plan::features_of_seed(*seed, filter).contains(&feature));
+    let runs = stream::iter(chosen.seeds.clone().filter(can_find)).map(|seed| child_runner.run_seed(seed, filter, Some(bug)));
     let mut reports = runs.buffered(chosen.parallel_runs());
     let mut result = SearchResult::default();
     while let (None, Some(report)) = (&result.found, reports.try_next().await?) {
@@ -113,7 +112,7 @@ async fn search(
         result.virtual_ms += report.virtual_ms;
         let Some(broken) = report.failure else { continue };
         // A seed that also fails without the bug has not found it.
-        if child_runner.run_seed(report.seed, kind, None).await?.failure.is_none() {
+        if child_runner.run_seed(report.seed, filter, None).await?.failure.is_none() {
             result.found = Some(Finding { invariant: broken.invariant, seed: report.seed });
         }
     }

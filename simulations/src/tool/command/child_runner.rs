@@ -7,9 +7,10 @@ use std::time::Duration;
 use tokio::process::Command;
 use tokio::time::timeout;
 
-use super::{CommandError, PlanKind};
+use super::CommandError;
 use crate::checks::invariants::InvariantViolation;
 use crate::injected_bugs::InjectedBug;
+use crate::plan::FeatureFilter;
 use crate::runtime::shim;
 use crate::tool::report::Report;
 
@@ -31,10 +32,15 @@ impl ChildRunner {
     }
 
     /// Runs a seed, optionally with an injected bug. Dropping the future kills the process.
-    pub(super) async fn run_seed(&self, seed: u64, kind: PlanKind, bug: Option<InjectedBug>) -> Result<Report, CommandError> {
+    pub(super) async fn run_seed(
+        &self,
+        seed: u64,
+        filter: &FeatureFilter,
+        bug: Option<InjectedBug>,
+    ) -> Result<Report, CommandError> {
         let mut command = Command::new(&self.program);
         command.args(["run", "--json", "--seed", &seed.to_string()]);
-        command.args(kind.option());
+        command.args(filter.options());
         if let Some(bug) = bug {
             command.args(["--bug", bug.name]);
         }

@@ -55,9 +55,8 @@ pub(super) fn check(coverage: &CoverageBySeed) -> Result<bool, CommandError> {
     for gap in &gaps {
         warn(format_args!("coverage: {gap}\n"));
     }
-    let (seeds, with_archives) = coverage.seed_counts();
     let result = if gaps.is_empty() { "passed" } else { "FAILED" };
-    print(format_args!("\ncoverage gate {result}; seeds: {seeds}, seeds with archives: {with_archives}\n"))?;
+    print(format_args!("\ncoverage gate {result}; seeds: {}\n", coverage.seed_count()))?;
     Ok(gaps.is_empty())
 }
 

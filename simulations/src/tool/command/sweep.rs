@@ -13,6 +13,7 @@ use super::child_runner::ChildRunner;
 use super::output::{print, warn};
 use super::{CommandError, Seeds, coverage_gate, failed_plans, parse_positive, report_failure};
 use crate::checks::coverage::CoverageBySeed;
+use crate::plan::{FeatureFilter, FleetOverrides, Plan};
 use crate::tool::report::Report;
 
 /// The minimum number of seeds from which a sweep requires full coverage.
@@ -29,8 +30,8 @@ pub(super) struct Arguments {
     /// Run all seeds, instead of stopping at the first failure
     #[arg(long)]
     all: bool,
-    /// Also fail if coverage is incomplete; always on for 100 seeds or more, except with --archives or --save-coverage
-    #[arg(long, conflicts_with = "archives")]
+    /// Also fail if coverage is incomplete; always on for 100 seeds or more, except with a filter or --save-coverage
+    #[arg(long)]
     coverage: bool,
     /// File to save the coverage to, for `check-coverage`; the sweep then does not check coverage itself
     #[arg(long, value_name = "FILE", conflicts_with = "coverage")]
@@ -56,7 +57,8 @@ impl Arguments {
 
     /// Reports whether the sweep must check coverage once all seeds have run.
     fn is_gate_due(&self) -> bool {
-        self.coverage || (self.seed_count() >= COVERING_SEEDS && !self.seeds.archives && self.save_coverage.is_none())
+        let has_all_features = self.seeds.features.filter().is_ok_and(|filter| filter == FeatureFilter::default());
+        self.coverage || (self.seed_count() >= COVERING_SEEDS && has_all_features && self.save_coverage.is_none())
     }
 
     /// Reports whether the time budget allows to start another seed after `started` ones.
@@ -67,28 +69,27 @@ impl Arguments {
 
 /// Runs the seeds, and returns whether all checks passed.
 pub(super) async fn run(arguments: &Arguments) -> Result<bool, CommandError> {
+    let (seeds, filter) = (&arguments.seeds.seeds, arguments.seeds.features.filter()?);
     let (child_runner, failed_plans) = (ChildRunner::new(arguments.limit)?, failed_plans(&arguments.keep)?);
     if let Some(path) = &arguments.save_coverage {
         coverage_gate::clear(path)?;
     }
     let (begun, mut last_progress) = (Instant::now(), Instant::now());
     let (mut tally, mut coverage, has_failed) = (Tally::default(), CoverageBySeed::default(), Cell::new(false));
-    let (seeds, archives) = (&arguments.seeds.seeds, arguments.seeds.archives);
     let count = arguments.seed_count();
     let may_start =
         |seed: u64| (arguments.all || !has_failed.get()) && arguments.is_within_budget(seed - seeds.start, begun.elapsed());
     let chosen = stream::iter(seeds.clone()).take_while(|seed| ready(may_start(*seed)));
-    let mut reports = chosen
-        .map(|seed| child_runner.run_seed(seed, arguments.seeds.kind(), None))
-        .buffer_unordered(arguments.seeds.parallel_runs());
+    let mut reports =
+        chosen.map(|seed| child_runner.run_seed(seed, &filter, None)).buffer_unordered(arguments.seeds.parallel_runs());
     while let Some(report) = reports.next().await {
         let report = report?;
         if report.failure.is_some() {
             has_failed.set(true);
-            report_failure(&report, &failed_plans, &arguments.seeds.kind().plan(report.seed));
+            report_failure(&report, &failed_plans, &Plan::of_seed_filtered(report.seed, FleetOverrides::default(), &filter));
         }
         tally.add(&report);
-        coverage.add(report.seed, archives, report.coverage);
+        coverage.add(report.seed, &filter, report.coverage);
         if last_progress.elapsed() >= PROGRESS_EVERY {
             last_progress = Instant::now();
             print(format_args!("{} of {count} seeds: {}\n", tally.runs, tally.progress(begun.elapsed())))?;

@@ -12,6 +12,7 @@ use bytes::Bytes;
 pub struct Repository {
     pub archive: ArchiveId,
     pub(super) device: u64,
+    pub(super) quota_bytes: Option<u64>,
     /// `None` from the request for a rollback until its end.
     pub(super) credential: Option<Credential>,
     /// The time to which each rollback returns, or the end of time for a refused one. Its length is the present era.
@@ -63,6 +64,7 @@ impl Repository {
         Self {
             archive,
             device,
+            quota_bytes: None,
             credential: Some(credential),
             rollbacks: Vec::new(),
             objects: BTreeMap::new(),
@@ -90,6 +92,12 @@ impl Repository {
         if key.kind == ObjectKind::Snapshots {
             self.snapshots.insert(key, Snapshot { era, forgotten: None });
         }
+    }
+
+    /// The size of those of the given objects that are still stored, without locks.
+    pub(super) fn bytes_still_stored(&self, keys: &BTreeSet<ObjectKey>) -> u64 {
+        let counted = keys.intersection(&self.stored).filter(|key| key.kind != ObjectKind::Locks);
+        counted.map(|key| self.objects[key].contents.len() as u64).sum()
     }
 
     pub(super) fn begin_deletion(&mut self, key: ObjectKey) {

@@ -95,14 +95,35 @@ impl<'w> Backend<'w> {
 
     pub async fn put(&mut self, key: ObjectKey) -> Attempt {
         let contents = self.model(|model| model.objects[&key].contents.clone());
+        let before = self.model(|model| model.stored.clone());
         self.retry(Method::POST, &key.to_string(), contents).await?;
         self.model(|model| model.acknowledge(key, self.era));
+        if key.kind == ObjectKind::Snapshots {
+            self.check_quota(key, &before);
+        }
         Ok(())
+    }
+
+    /// A prune may exceed the quota, but a backup may not. `before` was stored when the upload of its snapshot began.
+    fn check_quota(&self, snapshot: ObjectKey, before: &BTreeSet<ObjectKey>) {
+        let (used, quota) = self.model(|model| (model.bytes_still_stored(before), model.quota_bytes));
+        // A restored home may lack objects.
+        if let Some(quota) = quota.filter(|quota| used > *quota && !self.shared.backups().has_emergencies) {
+            self.shared.report("quotas-hold", format_args!("{snapshot} was accepted with {used} bytes, and a quota of {quota}"));
+        }
     }
 
     pub async fn delete(&mut self, key: ObjectKey) -> Attempt {
         self.model(|model| model.begin_deletion(key));
         self.retry(Method::DELETE, &key.to_string(), Bytes::new()).await?;
+        Ok(())
+    }
+
+    /// Sends the deletion with another credential, which does not allow it.
+    pub async fn try_to_delete_a_snapshot(mut self, credential: Credential) -> Attempt {
+        let snapshot = self.model(|model| model.stored.iter().find(|key| key.kind == ObjectKind::Snapshots).copied());
+        self.credential = credential;
+        self.retry(Method::DELETE, &snapshot.ok_or(OperationOutcome::Skipped)?.to_string(), Bytes::new()).await?;
         Ok(())
     }
 

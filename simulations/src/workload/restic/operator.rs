@@ -5,9 +5,12 @@ use std::time::Duration;
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use bursar_domain::{ArchiveId, Timestamp};
+use bursar_wire::certificates::Certificates;
 use bursar_wire::client::{Answer, ClientError};
-use bursar_wire::repositories::{AddDevice, IssueCredential, IssuedCredential, RollBack, SetResticSettings};
+use bursar_wire::query::ReadQuery;
+use bursar_wire::repositories::{AddDevice, CredentialAccess, IssueCredential, IssuedCredential, RollBack, SetResticSettings};
 use bursar_wire::times::rfc3339;
+use serde_json::json;
 use tokio::time::sleep;
 
 use super::acknowledged::{Credential, Repository};
@@ -34,6 +37,36 @@ impl Worker {
             self.shared.backups().repositories.push(repository);
         }
         Ok(())
+    }
+
+    /// Sets the quota of the last repository.
+    pub(crate) async fn limit_repository(&mut self, quota_bytes: u64) -> Result<(), ClientError> {
+        let Some(archive) = self.shared.backups().repositories.last_mut().map(|repository| {
+            repository.quota_bytes = Some(quota_bytes);
+            repository.archive
+        }) else {
+            return Ok(());
+        };
+        let (quota, change) = (json!({ "quota_inherited": false, "quota_bytes": quota_bytes }), self.next_change());
+        self.client.put(&format!("archives/{}/quota", archive.0), &quota, change).await.map(drop)
+    }
+
+    /// Gives the clients of all repositories the present certificate authorities, if the cluster responds.
+    pub(crate) async fn distribute_ca(&self) {
+        let response = self.client.get("cluster/certificates", &ReadQuery::default()).await;
+        let Ok(Certificates { ca_certificate, .. }) = response.and_then(|answer| answer.json()) else { return };
+        for credential in self.shared.backups().repositories.iter_mut().filter_map(|repository| repository.credential.as_mut()) {
+            credential.ca_certificates.clone_from(&ca_certificate);
+        }
+    }
+
+    /// Gives the clients of all repositories new credentials. A restore of the authority can revoke the former ones.
+    pub(crate) async fn replace_credentials(&mut self) {
+        let devices: Vec<_> = self.shared.backups().repositories.iter().map(|repository| repository.device).collect();
+        for (number, device) in devices.into_iter().enumerate() {
+            let credential = self.issue_credential(device).await;
+            self.shared.backups().repositories[number].credential = credential;
+        }
     }
 
     /// Rolls a repository back by this many milliseconds, and gives its clients a new credential.
@@ -78,13 +111,26 @@ impl Worker {
         None
     }
 
+    /// The model does not learn of the attempt, so the checks notice if the snapshot is gone.
+    pub(in crate::workload) async fn delete_without_access(&mut self, choice: u32) -> Attempt {
+        let (archive, device) = self.restic(choice)?.model(|model| (model.archive, model.device));
+        let access = if choice.is_multiple_of(2) { CredentialAccess::Append } else { CredentialAccess::Restore };
+        let (body, change) = (IssueCredential { destination: DESTINATION, access: Some(access), at: None }, self.next_change());
+        let answer = self.client.post(&format!("devices/{device}/credentials"), &body, change).await;
+        let (issued, credential) = self.credential_in(&answer.map_err(OperationOutcome::of)?);
+        // The home needs a moment to learn of it.
+        sleep(RETRY_DELAY).await;
+        let attempt = self.restic(choice)?.try_to_delete_a_snapshot(credential).await;
+        self.delete(&format!("archives/{}/credentials/{}", archive.0, issued.credential.id)).await;
+        attempt
+    }
+
     /// `choice` selects the repository, and whether a mass deletion is accepted or the trash is emptied.
     pub(in crate::workload) async fn release_trash(&mut self, choice: u32) -> Attempt {
         let archive =
             self.shared.backups().repositories.get((choice % REPOSITORIES) as usize).map(|repository| repository.archive);
         let action = if (choice / REPOSITORIES).is_multiple_of(3) { "empty-trash" } else { "accept-deletions" };
-        let path = format!("archives/{}/{action}", archive.ok_or(OperationOutcome::Skipped)?.0);
-        self.send_write(async |client, change| client.act(&path, change).await).await.into_result()
+        self.act(&format!("archives/{}/{action}", archive.ok_or(OperationOutcome::Skipped)?.0)).await
     }
 
     fn credential_in(&self, answer: &Answer) -> (IssuedCredential, Credential) {

@@ -6,7 +6,7 @@ use std::process::Command;
 
 use bursar_simulations::plan::Plan;
 
-/// A seed with one authority node and one storage server that restarts the node.
+/// A seed with one authority node, which restarts, and three storage servers.
 pub const SMALL_SEED: &str = "31";
 
 /// The output of a command.

@@ -144,6 +144,10 @@ async fn ticket_allows_only_its_access() {
     assert_eq!(code(restore.delete(&info.name).await), Code::AccessDenied);
     assert_eq!(code(backup.get(&info.name, ByteRange::ALL, Vec::new()).await), Code::AccessDenied);
     assert_eq!(code(backup.verify(&info.name).await), Code::AccessDenied);
+    let mut verify = server.client(Access::Verify).await;
+    assert_eq!(code(verify.get(&info.name, ByteRange::ALL, Vec::new()).await), Code::AccessDenied);
+    assert_eq!(code(verify.put(&info, &contents[..]).await), Code::AccessDenied);
+    assert_eq!(code(verify.delete(&info.name).await), Code::AccessDenied);
 }
 
 #[tokio::test(start_paused = true)]

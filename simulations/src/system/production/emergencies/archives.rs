@@ -29,23 +29,23 @@ use serde::de::DeserializeOwned;
 use serde_json::json;
 use tokio::time::{Instant, sleep, timeout};
 
-use super::POLL_INTERVAL;
 use super::accidents::{self, History};
 use crate::checks::invariants::InvariantViolation;
 use crate::runtime::random::RandomStreams;
 use crate::simulation::Simulation;
 use crate::system::fleet::{ClientFactory, Fleet};
+use crate::system::production::POLL_INTERVAL;
+use crate::workload::{ENROLLMENT_KEY, GROUP};
 
 const RECOVERED: &str = "archives-recovered";
 const REPORTED: &str = "losses-reported";
-const ENROLLMENT_KEY: &str = "the enrollment key of the devices in an emergency";
 /// A step that a fault delays for longer is skipped.
 const STEP_TIMEOUT: Duration = Duration::from_secs(5);
 const RECOVERY_TIMEOUT: Duration = Duration::from_secs(300);
 
 type Attempt<T = ()> = Result<T, Box<dyn Error + Send + Sync>>;
 
-pub(super) struct Devices {
+pub(in crate::system::production) struct Devices {
     clients: ClientFactory,
     operator: Client,
     progress: Mutex<Progress>,
@@ -68,21 +68,13 @@ pub(super) struct Recovered {
 }
 
 impl Devices {
-    pub async fn set_up(clients: ClientFactory) -> Result<Self, InvariantViolation> {
-        let operator = clients.client();
-        let policy = json!({ "cold_days": 365, "expired_days": 20, "cleanup_delay_seconds": 1, "move_timeout_seconds": 5 });
-        let configured = async {
-            operator.put("destinations/1/archive-policy", &policy, Change::default()).await?;
-            operator.post("device-groups", &json!({ "name": "devices" }), Change::default()).await?;
-            operator.put("device-groups/1/enrollment-key", &json!({ "key": ENROLLMENT_KEY }), Change::default()).await
-        };
-        configured.await.map_err(|error| InvariantViolation::new("setup", format_args!("cannot prepare archives: {error}")))?;
-        Ok(Self { clients, operator, progress: Mutex::default() })
+    pub fn new(clients: ClientFactory) -> Self {
+        Self { operator: clients.client(), clients, progress: Mutex::default() }
     }
 
     /// A new device and all earlier ones put an object, start a move at random, and put another one while it runs. Meanwhile
     /// a store point may drain, and a disk has an accident.
-    pub async fn back_up(&self, simulation: &Simulation, fleet: &Fleet, history: History) {
+    pub(super) async fn back_up(&self, simulation: &Simulation, fleet: &Fleet, history: History) {
         let round = {
             let mut progress = self.progress();
             progress.rounds += 1;
@@ -117,7 +109,7 @@ impl Devices {
             let _refused_if_active =
                 self.operator.act(&format!("store-points/{}/activate", store_point.id), Change::default()).await;
         }
-        if let Some(choice) = choice {
+        if let Some(choice) = choice.filter(|_| !store_points.is_empty()) {
             let drain = StartDrain { store_point: Some(store_points[choice % store_points.len()].id), ..StartDrain::default() };
             self.operator.post("drains", &drain, Change::default()).await?;
         }
@@ -125,7 +117,7 @@ impl Devices {
     }
 
     /// Adopts unknown copies until each object can be restored, or is reported as lost.
-    pub async fn check_recovery(&self, fleet: &Fleet) -> Result<Recovered, InvariantViolation> {
+    pub(super) async fn check_recovery(&self, fleet: &Fleet) -> Result<Recovered, InvariantViolation> {
         let deadline = Instant::now() + RECOVERY_TIMEOUT;
         loop {
             let failed = |error| InvariantViolation::new(RECOVERED, error);
@@ -139,7 +131,7 @@ impl Devices {
     /// The outer error is one of `archives-recovered`.
     async fn adopt_and_restore(&self, fleet: &Fleet) -> Attempt<Result<Recovered, InvariantViolation>> {
         for copy in self.list::<UnknownCopy>("unknown-copies", None).await?.into_iter().filter(|copy| copy.complete) {
-            let request = AdoptCopy { directory: copy.location.directory, ..AdoptCopy::default() };
+            let request = AdoptCopy { directory: copy.location.directory, device: None, device_group: Some(GROUP) };
             let path = format!("store-points/{}/adopt", copy.location.store_point);
             // An earlier adoption can have taken it in, and a copy without objects can lack its label.
             let _refused = self.operator.post(&path, &request, Change::default()).await;

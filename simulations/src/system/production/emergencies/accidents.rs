@@ -1,4 +1,5 @@
-//! Accidents with the disks for archives. They can hit any copy of an object, also the only one.
+//! Accidents with the disks for archives. They can hit any copy of an object, also the only one. So they happen only in plans
+//! without other devices, whose checks expect that no object is lost.
 //!
 //! The disks are read without the production code, and only what is certain to survive a power loss counts.
 
@@ -13,6 +14,7 @@ use tokio::time::{Instant, sleep};
 use super::archives::contents_of;
 use crate::checks::invariants::object_of_file;
 use crate::machine::disk::Disks;
+use crate::plan::FaultKind;
 use crate::runtime::random::RandomStream;
 use crate::simulation::Simulation;
 use crate::system::fleet::{Fleet, ProcessLocation};
@@ -41,6 +43,9 @@ pub(super) async fn inject(
     rng: &mut RandomStream,
     history: History,
 ) -> BTreeSet<ObjectName> {
+    if simulation.plan.has_archives() || fleet.storage_servers.is_empty() {
+        return BTreeSet::new();
+    }
     let server = rng.one_of(&fleet.storage_servers);
     let (host, disk) = (&server.location.host, Path::new(rng.one_of(&server.disks)));
     let (disks, snapshot) = (host.disks(), host.disks().snapshot(disk));
@@ -54,6 +59,7 @@ pub(super) async fn inject(
     // A copy that both its disk and the ledger have forgotten leaves nothing to detect.
     let harmed: Vec<_> = if history == History::Kept && rng.below(3) > 0 {
         record("returns in an older state", disk);
+        let _active_fault = simulation.fault_log.begin(&FaultKind::PowerLoss { host: host.name().to_owned() });
         host.power_off();
         let before = intact_files(disks, disk);
         disks.roll_back(disk, snapshot);

@@ -1,0 +1,37 @@
+//! `quotas-hold`: the objects on a store point do not exceed its quota. The clients of restic check the quotas of repositories.
+//!
+//! The disks are read without the production code.
+
+use bursar_domain::State;
+use bursar_domain::store_point::Quota;
+
+use super::archives::directory_of;
+use super::{InvariantViolation, broken};
+use crate::system::fleet::Fleet;
+use crate::workload::Backups;
+
+/// The file of an object has a header before the contents.
+const HEADER_BYTES: u64 = 56;
+/// A repair may exceed the quota by its object.
+const OBJECT_BYTES_MAX: u64 = 12 << 10;
+
+pub(super) fn check_new(state: &State, fleet: &Fleet, backups: &Backups) -> Result<(), InvariantViolation> {
+    let repaired = backups.damaged.len() as u64 * OBJECT_BYTES_MAX;
+    for row in state.store_points().iter() {
+        let Quota::Bytes(quota) = row.quota else { continue };
+        let (disks, directory) = (fleet.disks_of(row.server), directory_of(row));
+        let copies = disks.durable_entries(&directory).unwrap_or_default().into_keys().filter(|name| is_copy(name));
+        let files = copies.filter_map(|copy| disks.durable_entries(&directory.join(copy))).flatten();
+        let objects = files.filter(|(name, _)| name.starts_with("object.") && !name.starts_with("object.locks."));
+        let used: u64 = objects.filter_map(|(_, file)| (file?.len() as u64).checked_sub(HEADER_BYTES)).sum();
+        if used > quota + repaired {
+            return Err(broken("quotas-hold", format!("{} has {used} bytes of objects, and a quota of {quota}", row.id)));
+        }
+    }
+    Ok(())
+}
+
+/// The directory of a copy is `GUID.GENERATION`. A further suffix marks one that is incomplete, or being deleted.
+fn is_copy(name: &str) -> bool {
+    name.matches('.').count() == 1
+}
