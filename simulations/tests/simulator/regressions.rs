@@ -61,6 +61,9 @@ regressions! {
     server_finds_the_successors_of_replaced_nodes:
         "Both authority nodes were replaced while a server was paused. The server rejected their successors at the same \
          addresses forever.",
+    distant_server_gets_its_order_to_switch:
+        "A node relayed a heartbeat to a distant leader, and only then confirmed the server's order to switch. Both together \
+         always exceeded the timeout, so the upgrade never ended.",
 }
 
 fn directory() -> PathBuf {

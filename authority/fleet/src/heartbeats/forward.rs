@@ -1,9 +1,12 @@
 //! Forwards heartbeats of storage servers to the leader.
 
-use std::{sync::atomic::Ordering::Relaxed, time::Duration};
+use std::{
+    sync::{Arc, atomic::Ordering::Relaxed},
+    time::Duration,
+};
 
 use bursar_domain::{ServerGuid, ServerId, State};
-use bursar_protocol::{AssignedStep, Assignment, Heartbeat, ServerResponse, StatusUpdate};
+use bursar_protocol::{AssignedStep, Heartbeat, ServerResponse, StatusUpdate};
 use bursar_raft::Consistency;
 use tokio::time::Instant;
 
@@ -31,14 +34,22 @@ impl Shared {
         self.heartbeat_batches.wait(self.meter.feeds_open.load(Relaxed)).await;
         let (version, deadline) = (heartbeat.version.clone(), Instant::now() + HEARTBEAT_TIMEOUT);
         let message = leader_rpc::encode(&LeaderRequest::Heartbeat { server, guid, heartbeat });
-        let answered = self.node.relay(message, deadline).await;
+        // Between distant sites, the timeout is too short for one after the other.
+        let (answered, confirmed) =
+            tokio::join!(biased; self.node.relay(message, deadline), self.confirm_order(server, &version, deadline));
         let answered = answered.map_err(|error| error.to_string());
         match answered.and_then(|answer| leader_rpc::decode(&answer).map_err(|error| error.to_string())) {
             Ok(LeaderResponse::HeartbeatReceived { again_ms }) => {
                 self.meter.heartbeats_relayed.fetch_add(1, Relaxed);
                 let state = self.node.latest();
                 let ledger_differs = reported.into_iter().any(|update| differs_from_ledger(&state, server, update));
-                let assignment = self.current_assignment(&state, server, &version, deadline).await;
+                let assignment = match confirmed {
+                    Some(confirmed) => server_assignment(&confirmed, server, &version),
+                    // The next heartbeat gets the order.
+                    None => {
+                        server_assignment(&state, server, &version).filter(|assignment| assignment.step != AssignedStep::Switch)
+                    }
+                };
                 ServerResponse::HeartbeatReceived { again_ms, level: state.level(), ledger_differs, assignment }
             }
             Ok(_) => self.unanswered_heartbeat("unexpected response type from the leader".to_owned()),
@@ -46,16 +57,11 @@ impl Shared {
         }
     }
 
-    /// What is required of the server. This node may lag behind: by an obsolete order, the server would switch to the release
-    /// although it has acknowledged that the upgrade was aborted.
-    async fn current_assignment(&self, state: &State, server: ServerId, version: &str, deadline: Instant) -> Option<Assignment> {
-        let assignment = server_assignment(state, server, version)?;
-        if assignment.step != AssignedStep::Switch {
-            return Some(assignment);
-        }
-        // After an error, the next heartbeat gets the order.
-        let state = self.node.read(Consistency::Linearizable, None, deadline).await.ok()?;
-        server_assignment(&state, server, version)
+    /// Reads the current state if the server is ordered to switch. This node may lag behind: by an obsolete order, the server would
+    /// switch to the release although it has acknowledged that the upgrade was aborted.
+    async fn confirm_order(&self, server: ServerId, version: &str, deadline: Instant) -> Option<Arc<State>> {
+        server_assignment(&self.node.latest(), server, version).filter(|assignment| assignment.step == AssignedStep::Switch)?;
+        self.node.read(Consistency::Linearizable, None, deadline).await.ok()
     }
 
     fn unanswered_heartbeat(&self, detail: String) -> ServerResponse {
