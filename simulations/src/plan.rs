@@ -32,6 +32,8 @@ const VERSION: u32 = 1;
 /// The machine of the API clients. It is not part of the topology, but network faults can refer to it. Saved plans contain
 /// the name.
 pub const CLIENT_HOST: &str = "desk";
+/// The maximum size of an object that a seed draws. It exceeds the smallest buffer of a connection.
+pub(crate) const OBJECT_BYTES_MAX: u64 = 12 << 10;
 /// The limits for the options that set the size of the fleet.
 const AUTHORITY_NODES_MAX: u64 = 7;
 const STORAGE_SERVERS_MAX: u64 = 200;
@@ -262,6 +264,11 @@ impl Plan {
     /// Reports whether clients use restic.
     pub fn has_repositories(&self) -> bool {
         self.operations.iter().any(|operation| operation.action.needs_repositories())
+    }
+
+    /// Reports whether old events are deleted.
+    pub(crate) fn has_retention(&self) -> bool {
+        self.operations.iter().any(|operation| operation.action == Action::SetRetention)
     }
 
     /// Reports whether operators take backups of the authority.

@@ -90,6 +90,11 @@ pub trait SystemUnderTest: Send + Sync + 'static {
     /// The violated invariant.
     fn check_new(&self, simulation: &Simulation) -> Result<(), InvariantViolation>;
 
+    /// Returns when the invariants are to be checked again.
+    async fn until_next_check(&self, _simulation: &Simulation) {
+        sleep(CHECK_INTERVAL).await;
+    }
+
     /// The machine of the current leader, if there is one.
     fn leader(&self, simulation: &Simulation) -> Option<HostId>;
 
@@ -299,7 +304,7 @@ impl Simulation {
         loop {
             panics::check()?;
             system.check_new(self)?;
-            sleep(CHECK_INTERVAL).await;
+            system.until_next_check(self).await;
         }
     }
 }

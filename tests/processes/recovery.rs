@@ -113,7 +113,11 @@ async fn survivor_continues_and_refuses_the_lost_nodes() {
     // Only the storage server can then tell a lost node that the cluster has continued.
     fleet.kill(3);
     let outdated = shell.run(&format!("bursar authority recover --yes --dir {}", lost[0].dir.display()));
-    assert!(outdated.status.code() == Some(5) && stderr_of(&outdated).contains("epoch"), "{}", stderr_of(&outdated));
+    assert!(
+        outdated.status.code() == Some(5) && stderr_of(&outdated).contains("recovered without this node"),
+        "{}",
+        stderr_of(&outdated)
+    );
     fleet.restart(3);
     fleet.wait_until_ready(3).await;
 

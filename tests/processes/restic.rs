@@ -78,7 +78,7 @@ async fn revoked_device_loses_also_its_credentials_that_only_read() {
     laptop.until_in_force().await;
     assert_eq!(laptop.raw("reader").send("GET", "config", "").await.status, 200);
 
-    laptop.shell.output_of("bursar device revoke-secret laptop --yes");
+    laptop.shell.output_of("bursar device revoke-secret laptop");
     laptop.until_in_force().await;
     for credential in ["laptop", "reader"] {
         assert_eq!(laptop.raw(credential).send("GET", "config", "").await.status, 401, "{credential}");

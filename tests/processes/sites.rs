@@ -114,8 +114,11 @@ async fn heartbeat_channel_is_called_while_the_leader_has_a_quorum() {
 
     let leader = fleet.leader().await;
     fleet.ids().into_iter().filter(|node| *node != leader).for_each(|node| fleet.kill(node));
+    let client = fleet.short_timeout_client(leader);
+    until("the leader notices", async || client.probe("/readyz").await.err()).await;
     let before = heartbeats();
-    tokio::time::sleep(Duration::from_secs(4)).await;
+    // The time of three more heartbeats.
+    tokio::time::sleep(Duration::from_millis(3_500)).await;
     assert!(heartbeats() <= before + 1, "only a heartbeat that was confirmed before may still arrive");
 }
 

@@ -50,7 +50,7 @@ use crate::workload::overview::Overview;
 use crate::workload::{Backups, Claim};
 
 pub use alarms::Alarms;
-pub(crate) use archives::{directory_of_copy, file_of_object, object_of_file};
+pub(crate) use archives::{HEADER_BYTES, directory_of_copy, file_of_object, object_of_file};
 pub use decisions::Decisions;
 pub use endings::Endings;
 pub use epochs::Epochs;
@@ -134,6 +134,8 @@ pub struct Invariants {
     repository_terms: repository_terms::RepositoryTerms,
     cleanups: cleanups::Cleanups,
     leadership: leadership::Leadership,
+    /// The number of the last CA whose key was registered as a secret.
+    ca: Option<u32>,
     checks: u64,
 }
 
@@ -183,6 +185,10 @@ impl Invariants {
                 self.cleanups.check_new(self.journals.state(), fleet)?;
                 reads_disks.then(|| quotas::check_new(self.journals.state(), fleet, backups)).transpose()?;
             }
+        }
+        let ca = self.journals.state().cluster().map(|cluster| cluster.certificates.ca());
+        if std::mem::replace(&mut self.ca, ca) != ca {
+            fleet.register_authority_key(self.journals.state());
         }
         leaks::check_new(&fleet.secrets)
     }
@@ -261,6 +267,9 @@ impl Invariants {
 
     /// Searches all log lines and all disks for secrets, at the end of the run.
     pub fn check_secrets(&self, fleet: &Fleet, simulation: &Simulation) -> Result<(), InvariantViolation> {
+        if fleet.authority_key(self.journals.state()).is_none() {
+            return Err(broken("valid-state", "no node can decrypt the key of the certificate authority"));
+        }
         fleet.register_authority_key(self.journals.state());
         let machines = simulation.hosts.values().map(|host| (host.name(), host.disks()));
         leaks::check_final(&fleet.secrets, &simulation.trace.process_lines(), machines)

@@ -43,8 +43,11 @@ impl<'w> InjectedFaults<'w> {
         machine == host || self.authorities().any(|authority| authority == machine)
     }
 
-    /// Reports whether there may be only one voter at some time. Of two nodes, one may leave.
+    /// Reports whether there may be only one voter at some time. Of two nodes, one may leave. A restored node begins alone.
     fn may_have_one_voter(&self) -> bool {
+        if !self.plan.emergencies.is_empty() {
+            return true;
+        }
         let leaves = || self.plan.faults.iter().any(|fault| matches!(fault.kind, FaultKind::RetiredNode { .. }));
         match self.plan.processes(Role::Authority).filter(|(_, process)| self.plan.is_voter(&process.name)).count() {
             1 => true,

@@ -2,7 +2,7 @@
 
 use serde::{Deserialize, Serialize};
 
-use super::{Plan, PlanError, Role};
+use super::{FaultKind, Plan, PlanError, Role};
 
 /// An emergency. It begins at its time, or when the one before it has ended.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -28,7 +28,19 @@ pub enum EmergencyKind {
     Clone,
 }
 
+impl FaultKind {
+    /// An accident must hit the disk that it has chosen, and is noticed only if one of the two inventories remains.
+    pub(super) const fn precludes_accidents(&self) -> bool {
+        matches!(self, Self::FailingDisk { .. } | Self::PulledDisk { .. } | Self::SwappedDisks { .. } | Self::LostServer { .. })
+    }
+}
+
 impl Plan {
+    /// Reports whether disks lose objects during the emergencies. The checks of other devices expect that none is lost.
+    pub(crate) fn has_accidents(&self) -> bool {
+        !self.has_archives() && !self.faults.iter().any(|fault| fault.kind.precludes_accidents())
+    }
+
     pub(super) fn check_emergencies(&self) -> Result<(), PlanError> {
         for Emergency { process, kind, .. } in &self.emergencies {
             let has_role = |role| self.processes(role).any(|(_, found)| found.name == *process);

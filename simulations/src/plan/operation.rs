@@ -188,6 +188,7 @@ impl Action {
     }
 
     /// Reports whether the effect would outlast the loss of its events, so that operators would have to repair the fleet by hand.
+    /// Or whether it uses an ID that it has created, and that could then belong to another object.
     pub fn is_irreversible(self) -> bool {
         matches!(
             self,

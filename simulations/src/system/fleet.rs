@@ -17,6 +17,7 @@ use std::time::Duration;
 
 use bursar_agent::{ProjectionFile, Saved};
 use bursar_archives::{ArchiveClient, ClientError as ArchiveError, Endpoint};
+use bursar_domain::upgrade::Machine;
 use bursar_domain::{ServerId, State, Timestamp, Version};
 use bursar_net::{Address, BoxedStream, Files, MasterLicenseKey, Transport, Trust, WallClock};
 use bursar_node::{Checkpoints, FleetTiming, RaftTiming};
@@ -45,7 +46,7 @@ use crate::runtime::random::RandomStreams;
 use crate::simulation::Simulation;
 use crate::system::receivers::Receivers;
 use programs::{MachinePrograms, NewMachines};
-use servers::ConnectionDetails;
+use servers::{ConnectionDetails, STOP_DELAY};
 
 pub use authority_nodes::AuthorityNode;
 pub use servers::StorageServer;
@@ -370,6 +371,19 @@ impl Fleet {
         &self.storage_servers[index].location
     }
 
+    /// Installs a version by hand, and restarts the machine's process.
+    pub async fn install_by_hand(&self, machine: Machine, version: &Version) {
+        let location = match machine {
+            Machine::Server(server) => Some(self.location_of(server)),
+            Machine::AuthorityNode(id) => self.authority_nodes.iter().find(|node| node.id() == id.0).map(|node| &node.location),
+        };
+        let Some(ProcessLocation { process, host, programs, .. }) = location else { return };
+        host.disable(process);
+        sleep(STOP_DELAY).await;
+        programs.install_by_hand(Arc::new(host.disks().files(1)), Arc::new(host.disks().volumes()), version);
+        host.enable(process);
+    }
+
     /// Makes operators install current versions on new machines from now on.
     pub fn update_new_machines(&self, state: &State) {
         self.new_machines.update(state);
@@ -406,10 +420,13 @@ impl Fleet {
 
     /// Registers the private key of the cluster's certificate authority as a secret. It is only stored encrypted.
     pub fn register_authority_key(&self, state: &State) {
-        let mut keys = self.authority_nodes.iter().filter_map(|node| node.authority_key(state));
-        if let Some(key) = keys.next() {
+        if let Some(key) = self.authority_key(state) {
             self.secrets.private_key("the key of the cluster's certificate authority", &key, &[]);
         }
+    }
+
+    pub(crate) fn authority_key(&self, state: &State) -> Option<String> {
+        self.authority_nodes.iter().find_map(|node| node.authority_key(state))
     }
 }
 

@@ -18,7 +18,7 @@ use bursar_wire::client::Client;
 use futures_util::future::LocalBoxFuture;
 use tokio::sync::{Mutex as AsyncMutex, RwLock};
 use tokio::task::JoinHandle;
-use tokio::time::{Instant, sleep};
+use tokio::time::{Instant, sleep, sleep_until};
 
 use self::emergencies::Devices;
 use crate::checks::history::{Limits, SearchResults};
@@ -29,7 +29,7 @@ use crate::machine::network::HostId;
 use crate::plan::clients::{BACKUP_OPERATOR, PROBE};
 use crate::plan::{Accident, Action, Fault, FaultKind, Operation};
 use crate::simulation::{CHECK_INTERVAL, Simulation, SystemUnderTest};
-use crate::system::fleet::{ClientCredentials, Fleet};
+use crate::system::fleet::{AuthorityNode, ClientCredentials, Fleet};
 use crate::trace::journal_tracer::JournalTracer;
 use crate::workload::followers::Follower;
 use crate::workload::overview::Overview;
@@ -40,6 +40,8 @@ use crate::workload::{Claim, OperationOutcome, Worker, Workload};
 const CONVERGENCE: Duration = Duration::from_secs(90);
 /// The polling interval while waiting for convergence.
 const POLL_INTERVAL: Duration = Duration::from_millis(500);
+/// The polling interval while waiting for the journal to grow again.
+const STALL_POLL_INTERVAL: Duration = Duration::from_millis(5);
 /// How long the fleet must stay converged, in addition to a detection window.
 const STABLE_FOR: Duration = Duration::from_secs(10);
 /// The directory for scheduled backups, on all nodes.
@@ -211,7 +213,7 @@ impl Production {
     async fn check_during(&self, simulation: &Simulation, duration: Duration) -> Result<(), InvariantViolation> {
         let until = Instant::now() + duration;
         while Instant::now() < until {
-            sleep(CHECK_INTERVAL).await;
+            self.until_next_check(simulation).await;
             self.check_new(simulation)?;
         }
         Ok(())
@@ -224,7 +226,7 @@ impl Production {
             tokio::select! {
                 biased;
                 done = &mut work => return Ok(done),
-                () = sleep(CHECK_INTERVAL) => self.check_new(simulation)?,
+                () = self.until_next_check(simulation) => self.check_new(simulation)?,
             }
         }
     }
@@ -321,6 +323,25 @@ impl SystemUnderTest for Production {
         checked?;
         invariants.check_leadership(self.fleet(), simulation)?;
         self.check_claims_and_epochs(simulation, &claims)
+    }
+
+    /// Records that have waited for a quorum can be old enough for retention as soon as they appear. They must be read before.
+    async fn until_next_check(&self, simulation: &Simulation) {
+        let due = Instant::now() + CHECK_INTERVAL;
+        let (head, has_stalled) = {
+            let journals = &self.invariants().journals;
+            (journals.head(), journals.has_stalled_recently())
+        };
+        if !has_stalled || !simulation.plan.has_retention() {
+            return sleep_until(due).await;
+        }
+        let is_ahead = |member: &AuthorityNode| member.running().is_some_and(|(_, node)| node.latest().revision() > head);
+        loop {
+            sleep(STALL_POLL_INTERVAL).await;
+            if Instant::now() >= due || self.fleet().authority_nodes.iter().any(is_ahead) {
+                return;
+            }
+        }
     }
 
     fn leader(&self, _simulation: &Simulation) -> Option<HostId> {

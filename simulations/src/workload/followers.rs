@@ -82,7 +82,8 @@ async fn follow(client: Client, secrets: Secrets, received: Observations<Followe
     }
 }
 
-async fn floor(client: &Client) -> Cursor {
+/// Asks until a node responds.
+pub(super) async fn floor(client: &Client) -> Cursor {
     loop {
         match client.get("cluster/retention", &ReadQuery::default()).await.and_then(|answer| answer.json::<Retention>()) {
             Ok(retention) => return cursor_of(&retention.floor),
@@ -92,7 +93,7 @@ async fn floor(client: &Client) -> Cursor {
 }
 
 /// Reports whether a cursor was refused because its events were deleted, or the cluster was restored.
-pub(super) fn is_outdated(error: &ClientError) -> bool {
+fn is_outdated(error: &ClientError) -> bool {
     matches!(error, ClientError::Problem { problem, .. } if [code::GONE, code::FOREIGN_EPOCH].contains(&problem.code.as_str()))
 }
 

@@ -67,7 +67,7 @@ impl Worker {
             3 => client.patch("roles/1", &json!({ "permissions": [] }), change).await,
             4 => client.delete("tokens/1", change).await,
             5 => client.put("cluster/level", &json!({ "level": 99 }), change).await,
-            _ => client.act("operations/1/cancel", change).await,
+            _ => client.act(&format!("operations/{}/cancel", u32::MAX), change).await,
         };
         let outcome = self.send_write(send).await;
         self.must_be_refused(&key, outcome)

@@ -35,6 +35,10 @@ impl<T> Observations<T> {
         self.pending().lost = Some(epoch);
     }
 
+    pub fn has_ended(&self, epoch: Epoch) -> bool {
+        Some(epoch) <= self.pending().lost
+    }
+
     fn pending(&self) -> MutexGuard<'_, Pending<T>> {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }

@@ -13,7 +13,7 @@ use tokio::time::sleep;
 
 use crate::checks::secrets::Secrets;
 use crate::workload::cursor_of;
-use crate::workload::followers::{is_outdated, is_transient};
+use crate::workload::followers::{floor, is_transient};
 use crate::workload::observations::Observations;
 
 /// The polling interval.
@@ -54,7 +54,7 @@ impl Overview {
     /// Starts polling. Retries when a node fails, and checks all responses for secrets.
     pub fn start(client: Client, secrets: Secrets) -> Self {
         let results = Observations::default();
-        let poller = Poller { client, secrets, results: results.clone() };
+        let mut poller = Poller { client, secrets, results: results.clone(), continued: None };
         tasks::spawn(async move { poller.poll().await });
         Self { results }
     }
@@ -69,10 +69,12 @@ struct Poller {
     client: Client,
     secrets: Secrets,
     results: Observations<PollResult>,
+    /// The cursor of the list whose next page is being requested.
+    continued: Option<Cursor>,
 }
 
 impl Poller {
-    async fn poll(&self) {
+    async fn poll(&mut self) {
         // Alternate between consistent and possibly outdated reads.
         let consistencies = [Consistency::Linearizable, Consistency::Stale].into_iter().cycle();
         for (consistency, path) in consistencies.zip(OTHER_PATHS.into_iter().cycle()) {
@@ -81,7 +83,7 @@ impl Poller {
                 self.read_path(path, &CurrentQuery { consistency, ..CurrentQuery::default() }).await
             };
             match polled.await {
-                Err(error) if !is_transient(&error) && !is_outdated(&error) && !is_of_former_epoch(&error) => {
+                Err(error) if !is_transient(&error) && !self.is_last_page_outdated().await => {
                     return self.results.add_failure(PollResult::Failed { problem: error.to_string() });
                 }
                 _ => sleep(POLL_INTERVAL).await,
@@ -89,7 +91,14 @@ impl Poller {
         }
     }
 
-    async fn list_alerts(&self, consistency: Consistency) -> Result<(), ClientError> {
+    /// A list cannot be continued after a restore, or once the events before it are deleted.
+    async fn is_last_page_outdated(&self) -> bool {
+        let Some(Cursor { epoch, revision }) = self.continued else { return false };
+        self.results.has_ended(epoch) || floor(&self.client).await.revision > revision
+    }
+
+    async fn list_alerts(&mut self, consistency: Consistency) -> Result<(), ClientError> {
+        self.continued = None;
         let (mut after, mut page_token) = (0, None);
         loop {
             let query = ListQuery {
@@ -107,6 +116,7 @@ impl Poller {
             let alerts = page.items.iter().map(|alert| alert.id).collect();
             let Cursor { epoch, revision } = cursor_of(&page.revision);
             self.results.add(epoch, PollResult::Alerts(AlertsPage { revision, after, upto, alerts }));
+            self.continued = upto.map(|_| Cursor { epoch, revision });
             if upto.is_none() {
                 return Ok(());
             }
@@ -119,9 +129,4 @@ impl Poller {
         self.secrets.check_for_leaks(path, &response.body);
         Ok(())
     }
-}
-
-/// The poller passes each page token on unchanged, so only a restore between two pages makes one invalid.
-fn is_of_former_epoch(error: &ClientError) -> bool {
-    matches!(error, ClientError::Problem { problem, .. } if problem.code == "invalid_page_token")
 }

@@ -74,6 +74,7 @@ fn run_with_backups_is_replayed_exactly() {
 }
 
 #[test]
+#[ignore = "slow: runs in make test-full"]
 fn all_features_work_in_one_seed() {
     let features: Vec<String> = Feature::all().map(|feature| feature.to_string()).collect();
     let arguments = ["run", "--seed", "1", "--nodes", "3", "--with", &features.join(",")];

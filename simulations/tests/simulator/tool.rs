@@ -84,7 +84,7 @@ fn run_writes_a_trace_and_prints_its_hash_last() {
     let last = ran.out.lines().last().unwrap();
     assert!(last.len() > 64 && last[..64].chars().all(|digit| digit.is_ascii_hexdigit()), "{last}");
     let timeline = simulate(&["timeline", text(&trace)]);
-    timeline.has("authority-1 starts").has("the plan begins").has("all invariants hold");
+    timeline.has("storage-1 starts").has("the plan begins").has("all invariants hold");
     ran.has(&format!("seed {SEED} passed: "));
 }
 

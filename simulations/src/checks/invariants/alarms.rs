@@ -29,10 +29,12 @@ impl Alarms {
         fault_context: &dyn FaultContext,
     ) -> Result<(), InvariantViolation> {
         let new = &journals.records()[self.checked..];
+        // Without a quorum, a report waits in the log.
+        let waited_ms = journals.recent_stall().map_or(0, |stall| stall.as_millis() as u64);
         for record in new.iter().map(|sealed| &sealed.record) {
             match &record.event {
                 Event::Server(server::Event::WentOffline { server }) => {
-                    let within_ms = fleet.detection_window_ms() + SLACK_MS;
+                    let within_ms = fleet.detection_window_ms() + SLACK_MS + waited_ms;
                     check_silence(fleet.process_of(*server), within_ms, record.revision, fault_context)?;
                 }
                 Event::StorePoint(store_point::Event::Reported {

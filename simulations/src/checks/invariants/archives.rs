@@ -1,7 +1,8 @@
 //! `archives-intact`: the home of an archive has every acknowledged change, durably and at any time. So neither is a home
 //! switched before its copy is complete, nor deleted before the switch. If a fault has damaged an object there, another
 //! copy has it. `moves-finish`: without faults, each move ends, damaged homes are repaired, and only the homes remain on the disks.
-//! During emergencies, any copy may have an object, until operators have adopted all copies.
+//! During emergencies, any copy may have an object, until operators have adopted all copies, and a merge may bring a deleted one
+//! back.
 //!
 //! The disks are read without the production code, and only what is certain to survive a power loss counts.
 
@@ -10,18 +11,19 @@ use std::path::{Path, PathBuf};
 
 use bursar_domain::archive::{Archive, Location};
 use bursar_domain::store_point::StorePoint;
-use bursar_domain::{Hash, State};
+use bursar_domain::{ArchiveId, Hash, State};
 use bursar_protocol::ObjectName;
 use bytes::Bytes;
 
 use super::{FaultContext, InvariantViolation, broken};
 use crate::system::fleet::Fleet;
-use crate::workload::Backups;
+use crate::workload::{Acknowledged, Backups};
 
 const INTACT: &str = "archives-intact";
 const FINISH: &str = "moves-finish";
 /// The file of an object has this prefix, and a header with the hash before the contents.
 const OBJECT_PREFIX: &str = "object.";
+pub(crate) const HEADER_BYTES: u64 = 56;
 
 /// The entries of a directory, each file with its contents.
 type Files = BTreeMap<String, Option<Bytes>>;
@@ -31,7 +33,11 @@ pub(super) fn check_new(state: &State, fleet: &Fleet, backups: &Backups) -> Resu
         return Err(broken(INTACT, detail));
     }
     if backups.has_emergencies {
-        return check_stored(backups, "any disk", state.store_points().iter().flat_map(|row| copies_on(fleet, row)));
+        return check_stored(
+            backups.objects.iter(),
+            "any disk",
+            state.store_points().iter().flat_map(|row| copies_on(fleet, row)),
+        );
     }
     let revision = state.revision();
     let mut homes = BTreeMap::new();
@@ -73,8 +79,12 @@ fn copies_on<'f>(fleet: &'f Fleet, store_point: &StorePoint) -> impl Iterator<It
 }
 
 /// Checks that each object that was put and not deleted is intact in one of the copies, which are in `place`.
-fn check_stored(backups: &Backups, place: &str, copies: impl Iterator<Item = Files>) -> Result<(), InvariantViolation> {
-    let stored = backups.objects.iter().filter_map(|((_, name), object)| Some((file_of_object(name), object.stored.as_ref()?)));
+fn check_stored<'b>(
+    objects: impl Iterator<Item = (&'b (ArchiveId, ObjectName), &'b Acknowledged)>,
+    place: &str,
+    copies: impl Iterator<Item = Files>,
+) -> Result<(), InvariantViolation> {
+    let stored = objects.filter_map(|((_, name), object)| Some((file_of_object(name), object.stored.as_ref()?)));
     let mut missing: BTreeMap<_, _> = stored.collect();
     if missing.is_empty() {
         return Ok(());
@@ -123,10 +133,12 @@ pub(super) fn check_final(
             return Err(broken(FINISH, format!("{} is {:?}, with the cleanup {:?}", row.id, row.stage, row.cleanup)));
         }
     }
-    if backups.has_emergencies && !state.archives().iter().any(|archive| keeps_copies(archive)) {
+    if backups.has_emergencies {
+        let objects =
+            backups.objects.iter().filter(|((id, _), _)| !state.archives().get(*id).is_some_and(|row| keeps_copies(row)));
         let homes = state.archives().iter().filter(|archive| archive.status.is_stored()).map(|archive| archive.home);
         let homes = homes.filter_map(|home| fleet.disks_of(home.server).durable_entries(&directory_of_copy(state, home)));
-        check_stored(backups, "the disk of a home", homes)?;
+        check_stored(objects, "the disk of a home", homes)?;
     }
     for archive in state.archives().iter().filter(|archive| !keeps_copies(archive)) {
         let files =

@@ -2,9 +2,11 @@
 //! node may fail to read a record, but must not read a different one.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
 
 use bursar_domain::{Digest, Revision, Sealed, State, evolve, invariants};
 use bursar_storage::ledger::Ledger;
+use tokio::time::Instant;
 
 use super::{InvariantViolation, broken};
 use crate::system::fleet::Fleet;
@@ -15,6 +17,8 @@ const PAGE_BYTES: usize = 1 << 20;
 
 /// Every 50th check also verifies the whole state of each node.
 const WHOLE_EVERY: u64 = 50;
+/// A journal that has not grown for this long has stalled.
+const STALL: Duration = Duration::from_secs(1);
 
 /// The journal of the cluster, as far as any node has shown it.
 #[derive(Debug, Default)]
@@ -27,6 +31,10 @@ pub struct Journals {
     /// The revision up to which the journal was compared, by node id and start of its process.
     compared: BTreeMap<(u64, u32), Revision>,
     checks: u64,
+    /// When the last record was found.
+    grown_at: Option<Instant>,
+    /// The start and the end of the last stall that has ended.
+    last_stall: Option<(Instant, Instant)>,
 }
 
 impl Journals {
@@ -48,6 +56,16 @@ impl Journals {
     /// The state after the last record.
     pub fn state(&self) -> &State {
         &self.state
+    }
+
+    /// The length of a stall that has just ended. The newest records may have waited in the log for this long.
+    pub(super) fn recent_stall(&self) -> Option<Duration> {
+        self.last_stall.filter(|(_, end)| end.elapsed() < STALL).map(|(start, end)| end - start)
+    }
+
+    /// Reports whether the journal is stalled, or has just grown again.
+    pub(crate) fn has_stalled_recently(&self) -> bool {
+        self.grown_at.is_some_and(|at| at.elapsed() >= STALL) || self.recent_stall().is_some()
     }
 
     /// The journal without the records after `kept`.
@@ -172,6 +190,9 @@ impl Journals {
                 Err(broken(NAME, format!("revision {revision} on node {id} does not continue the hash chain")))
             }
             None => {
+                if let Some(start) = self.grown_at.replace(Instant::now()).filter(|at| at.elapsed() >= STALL) {
+                    self.last_stall = Some((start, Instant::now()));
+                }
                 self.append(sealed);
                 Ok(())
             }

@@ -40,11 +40,31 @@ const ROUND_TRIP_MS_MAX: u64 = 760;
 pub(super) struct Leadership {
     /// The last time at which the link between two nodes had a fault, or a node itself if both are the same.
     disturbed_at: BTreeMap<(usize, usize), Instant>,
-    /// The number of the start of each node that runs, and since when.
-    starts: BTreeMap<usize, (u32, Instant)>,
+    uptimes: BTreeMap<usize, Uptime>,
     /// The leader that must stay, with its term.
     stable: Option<(usize, u64)>,
     leaderless_since: Option<Instant>,
+}
+
+/// The last period in which a node ran, apart from outages that are too short for the leader to notice.
+#[derive(Debug)]
+struct Uptime {
+    /// The number of its last start.
+    start: u32,
+    since: Instant,
+    until: Instant,
+}
+
+impl Uptime {
+    /// Notes that the node runs now, and returns whether it has restarted.
+    fn extend(&mut self, start: u32, simulation: &Simulation) -> bool {
+        let has_restarted = std::mem::replace(&mut self.start, start) != start;
+        if has_restarted && self.until.elapsed() > failover_limit(simulation) {
+            self.since = Instant::now();
+        }
+        self.until = Instant::now();
+        has_restarted
+    }
 }
 
 impl Leadership {
@@ -100,7 +120,7 @@ impl Leadership {
                 state.authority_nodes().get(AuthorityNodeId(nodes[node].id())).and_then(|row| state.sites().get(row.site?));
             site.is_some_and(|site| site.leader_rank.is_some())
         };
-        let is_back = |node: usize| self.starts.get(&node).is_some_and(|(_, since)| since.elapsed() >= PREFERRED_AFTER);
+        let is_back = |node: usize| self.uptimes.get(&node).is_some_and(|uptime| uptime.until - uptime.since >= PREFERRED_AFTER);
         upgrade::current(state).is_some()
             || voters.iter().any(|voter| *voter != leader && is_preferred(*voter) && is_back(*voter))
             || 2 * voters.iter().filter(|voter| time_ms(**voter).abs_diff(time_ms(leader)) < CLOCKS_AGREE_MS).count()
@@ -111,15 +131,14 @@ impl Leadership {
         // The majority is then not that of the ledger's voters.
         let is_changing =
             state.authority_nodes().iter().any(|row| matches!(row.intent, Intent::Joining { .. } | Intent::Leaving { .. }));
-        let is_first_check = self.starts.is_empty() && self.disturbed_at.is_empty();
+        let is_first_check = self.uptimes.is_empty() && self.disturbed_at.is_empty();
         for (index, node) in nodes.iter().enumerate() {
             let start = node.running().map(|(start, _)| start);
-            let before = self.starts.remove(&index);
-            let continued = before.filter(|(number, _)| Some(*number) == start);
-            // Nodes that run at the first check have done so since the setup.
-            let since = if is_first_check { simulation.started_at } else { Instant::now() };
-            self.starts.extend(continued.or_else(|| Some((start?, since))).map(|running| (index, running)));
-            let has_restarted = before.is_some() && continued.is_none();
+            let has_restarted = start.is_some_and(|start| {
+                // Nodes that run at the first check have done so since the setup.
+                let since = if is_first_check { simulation.started_at } else { Instant::now() };
+                self.uptimes.entry(index).or_insert(Uptime { start, since, until: Instant::now() }).extend(start, simulation)
+            });
             if is_changing || start.is_none() || has_restarted || has_fault(node, simulation) {
                 self.disturbed_at.insert((index, index), Instant::now());
             }

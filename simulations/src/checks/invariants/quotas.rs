@@ -5,17 +5,14 @@
 use bursar_domain::State;
 use bursar_domain::store_point::Quota;
 
-use super::archives::directory_of;
+use super::archives::{HEADER_BYTES, directory_of};
 use super::{InvariantViolation, broken};
+use crate::plan::OBJECT_BYTES_MAX;
 use crate::system::fleet::Fleet;
 use crate::workload::Backups;
 
-/// The file of an object has a header before the contents.
-const HEADER_BYTES: u64 = 56;
-/// A repair may exceed the quota by its object.
-const OBJECT_BYTES_MAX: u64 = 12 << 10;
-
 pub(super) fn check_new(state: &State, fleet: &Fleet, backups: &Backups) -> Result<(), InvariantViolation> {
+    // A repair may exceed the quota by its object.
     let repaired = backups.damaged.len() as u64 * OBJECT_BYTES_MAX;
     for row in state.store_points().iter() {
         let Quota::Bytes(quota) = row.quota else { continue };

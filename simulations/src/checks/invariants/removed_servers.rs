@@ -5,6 +5,7 @@ use std::collections::BTreeSet;
 
 use bursar_domain::server::Server;
 use bursar_domain::upgrade::Machine;
+use bursar_domain::{Event, cluster};
 
 use super::certificates::has_former_ca;
 use super::{InvariantViolation, Journals, broken};
@@ -15,7 +16,10 @@ const NAME: &str = "removed-servers-stop";
 /// Checks the servers of the given processes.
 pub(super) fn check_final(journals: &Journals, fleet: &Fleet, core: &BTreeSet<&str>) -> Result<(), InvariantViolation> {
     let servers = journals.state().servers().iter().map(|row| (row, fleet.process_of(row.id)));
-    let is_locked_out = |row: &Server| !row.is_present() && has_former_ca(journals.state(), fleet, Machine::Server(row.id));
+    let is_ca_retired =
+        journals.records().iter().any(|sealed| matches!(sealed.record.event, Event::Cluster(cluster::Event::CaRetired { .. })));
+    let is_locked_out =
+        |row: &Server| !row.is_present() && is_ca_retired && has_former_ca(journals.state(), fleet, Machine::Server(row.id));
     let servers = servers.filter(|(row, process)| core.contains(process) && !is_locked_out(row));
     servers.map(|(row, process)| (process, !row.is_present(), fleet.has_stopped_as_removed(row.id))).try_for_each(check)
 }

@@ -52,7 +52,10 @@ impl RepositoryTerms {
 fn check_durable(terms: &Terms, fleet: &Fleet) -> Result<(), InvariantViolation> {
     let server = fleet.location_of(terms.home.server);
     // The machine may have been lost since.
-    let Some(mut files) = server.host.disks().durable_entries(&server.root().join(DIRECTORY)) else { return Ok(()) };
+    if !server.host.disks().durable_entries(&server.root()).is_some_and(|files| files.contains_key("projection")) {
+        return Ok(());
+    }
+    let mut files = server.host.disks().durable_entries(&server.root().join(DIRECTORY)).unwrap_or_default();
     let file = files.remove(&terms.repository.to_string()).flatten().unwrap_or_default();
     let stored = file.get(HEADER_BYTES..).and_then(|encoded| bursar_net::frame::decode::<Terms>(encoded).ok());
     match stored.map(|stored| stored.issued) {

@@ -7,7 +7,7 @@ use super::{InvariantViolation, Journals, broken};
 #[derive(Debug, Default)]
 pub(super) struct Retention {
     checked: usize,
-    /// The shortest age of any policy so far, because the leader may have chosen a floor just before the policy changed.
+    /// The shortest age since the policy was turned on, because the leader may have chosen a floor just before the policy changed.
     age_ms: Option<u64>,
 }
 
@@ -16,7 +16,7 @@ impl Retention {
         for Record { revision, time, event, .. } in journals.records()[self.checked..].iter().map(|sealed| &sealed.record) {
             match event {
                 Event::Cluster(cluster::Event::RetentionSet { policy }) => {
-                    self.age_ms = policy.max_age_seconds.map(|age_s| age_s * 1_000).into_iter().chain(self.age_ms).min();
+                    self.age_ms = policy.max_age_seconds.map(|age_s| self.age_ms.unwrap_or(u64::MAX).min(age_s * 1_000));
                 }
                 Event::Cluster(cluster::Event::FloorRaised { floor }) => {
                     let age_ms = time.since_ms(journals.at(*floor).expect("the floor is below its event").record.time);

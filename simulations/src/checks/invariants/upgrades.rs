@@ -6,10 +6,9 @@
 use std::collections::BTreeMap;
 
 use bursar_domain::plan::upgrade::{ObservedNodes, waits};
-use bursar_domain::upgrade::{self, Check, Event as UpgradeEvent, Phase};
+use bursar_domain::upgrade::{self, Check, Event as UpgradeEvent, Failure, Machine, Phase, Step, Upgrade};
 use bursar_domain::{
-    AuthorityNodeId, DeviceId, Event, ReleaseId, Revision, ServerId, State, Timestamp, UpgradeId, Version, cluster, device,
-    server::Server,
+    AuthorityNodeId, DeviceId, Event, ReleaseId, Revision, State, Timestamp, UpgradeId, Version, cluster, device, server::Server,
 };
 
 use super::{InvariantViolation, Journals, broken};
@@ -138,24 +137,33 @@ fn check_switching(state: &State, fleet: &Fleet) -> Result<(), InvariantViolatio
 pub struct UnfinishedUpgrade {
     /// What it waits for.
     pub waits: Vec<String>,
-    /// The servers that have missed an upgrade, each with the version that it needs.
-    pub left_behind: Vec<(ServerId, Version)>,
+    /// The servers that have missed an upgrade and the nodes that lack the former version, each with the version that it needs.
+    pub left_behind: Vec<(Machine, Version)>,
 }
 
 impl UnfinishedUpgrade {
     /// Returns `None` if all upgrades are finished. `observed` are the observations of the leader.
     pub fn find(state: &State, observed: Option<&ObservedNodes>) -> Option<Self> {
         let current = upgrade::current(state);
-        let missed = |row: &Server| Some((row.id, upgrade::missed_upgrade(state, row.id)?.target().clone()));
-        let left_behind: Vec<_> = state.servers().iter().filter(|row| row.is_present()).filter_map(|row| missed(row)).collect();
+        let missed = |row: &Server| Some((Machine::Server(row.id), upgrade::missed_upgrade(state, row.id)?.target().clone()));
+        let servers = state.servers().iter().filter(|row| row.is_present()).filter_map(|row| missed(row));
+        let left_behind: Vec<_> = servers.chain(current.into_iter().flat_map(nodes_without_former_version)).collect();
         if current.is_none() && left_behind.is_empty() {
             return None;
         }
         let waits = current.map(|upgrade| waits(state, upgrade, observed, state.time())).unwrap_or_default();
         let waits = waits.iter().map(|wait| format!("{} {}", wait.reason.code(), wait.object));
-        let missing = left_behind.iter().map(|(server, version)| format!("{server} without version {version}"));
+        let missing = left_behind.iter().map(|(machine, version)| format!("{machine} without version {version}"));
         Some(Self { waits: waits.chain(missing).collect(), left_behind })
     }
+}
+
+/// A node that has joined with the new version has no other program to return to.
+fn nodes_without_former_version(upgrade: &Upgrade) -> impl Iterator<Item = (Machine, Version)> {
+    let failed = upgrade.machines.iter().filter(|status| {
+        matches!((status.machine, &status.step), (Machine::AuthorityNode(_), Step::Failed { failure: Failure::Download, .. }))
+    });
+    failed.filter(|_| upgrade.phase == Phase::Reverting).map(|status| (status.machine, upgrade.from.clone()))
 }
 
 #[cfg(test)]

@@ -4,11 +4,8 @@ use super::topology::processes_of;
 use super::{DURATION_MS, FAULTS_FROM_MS, FAULTS_UNTIL_MS, random_times};
 use crate::faults::points::{Crash, with_archives};
 use crate::plan::clients::{ARCHIVE_OPERATOR, DEVICES};
-use crate::plan::{Accident, Action, Fault, FaultKind, Plan, Role, Topology};
+use crate::plan::{Accident, Action, Fault, FaultKind, OBJECT_BYTES_MAX, Plan, Role, Topology};
 use crate::runtime::random::{CERTAIN, RandomStream};
-
-/// The maximum size of an object. It exceeds the smallest buffer of a connection.
-const OBJECT_BYTES_MAX: u64 = 12 << 10;
 
 /// Each device has its own pace, so that the archives differ in size.
 pub(super) fn add_to(plan: &mut Plan, rng: &mut RandomStream) {

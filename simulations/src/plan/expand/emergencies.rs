@@ -18,7 +18,7 @@ pub(super) fn add_to(plan: &mut Plan, rng: &mut RandomStream) {
         host.site = if is_distant { host.site } else { 0 };
     }
     let has_accidents = !plan.has_archives();
-    plan.faults.retain(|fault| accompanies_emergencies(&fault.kind, has_accidents));
+    plan.faults.retain(|fault| accompanies_emergencies(&fault.kind) && !(has_accidents && fault.kind.precludes_accidents()));
 
     let mut nodes = processes_of(&plan.topology, Role::Authority);
     nodes.retain(|process| plan.is_voter(process));
@@ -45,17 +45,16 @@ pub(super) fn add_to(plan: &mut Plan, rng: &mut RandomStream) {
 }
 
 /// Reports whether the commands of operators and the checks work in spite of a fault.
-fn accompanies_emergencies(kind: &FaultKind, has_accidents: bool) -> bool {
+fn accompanies_emergencies(kind: &FaultKind) -> bool {
     match kind {
         // The commands use the system disk, and a survivor must have synced what it has shown.
         FaultKind::SlowDisk { .. } | FaultKind::HangingSystemDisk { .. } => false,
-        FaultKind::FullDisk { path, .. } | FaultKind::ReadOnlyDisk { path, .. } => path != "/",
-        FaultKind::FailingDisk { path, .. } => path != "/" && !has_accidents,
+        FaultKind::FullDisk { path, .. } | FaultKind::ReadOnlyDisk { path, .. } | FaultKind::FailingDisk { path, .. } => {
+            path != "/"
+        }
         FaultKind::ClockJump { .. } | FaultKind::ClockDrift { .. } => false,
         // It needs the leftover of a move that the ledger knows.
         FaultKind::DamagedHome { .. } => false,
-        // An accident must hit the disk that it has chosen, and is noticed only if one of the two inventories remains.
-        FaultKind::PulledDisk { .. } | FaultKind::SwappedDisks { .. } | FaultKind::LostServer { .. } => !has_accidents,
         _ => true,
     }
 }

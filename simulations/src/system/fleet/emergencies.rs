@@ -77,7 +77,9 @@ impl Fleet {
             let (start, state) = node.running().map(|(start, running)| (start, running.latest()))?;
             let is_member = state.authority_nodes().get(AuthorityNodeId(node.id())).is_some();
             sleep(SYNC_DELAY).await;
-            (is_member && state.revision() >= revision && node.running()?.0 == start).then_some(state)
+            // It must still have the last record of that state.
+            let is_kept = node.running().is_some_and(|(again, now)| again == start && now.latest().floor() < state.revision());
+            (is_member && state.revision() >= revision && is_kept).then_some(state)
         });
         let stored = stored.await?;
         node.location.host.disable(process);

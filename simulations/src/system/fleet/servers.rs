@@ -6,7 +6,6 @@ use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use bursar_agent::{Issued, MemberError, Settings};
-use bursar_domain::{ServerId, Version};
 use bursar_net::MasterLicenseKey;
 use bursar_storage_server::RunError;
 use bursar_wire::Secret;
@@ -29,7 +28,7 @@ use crate::plan::FaultKind;
 use crate::simulation::Simulation;
 
 /// The delay between stopping a process and changing its data.
-const STOP_DELAY: Duration = Duration::from_millis(100);
+pub(super) const STOP_DELAY: Duration = Duration::from_millis(100);
 /// The problem code for a version that does not fit the phase of an upgrade.
 const WRONG_PHASE: &str = "wrong_phase";
 
@@ -186,15 +185,6 @@ impl Fleet {
             None
         })
         .await
-    }
-
-    /// Installs a version by hand on the machine of a storage server, and restarts it.
-    pub async fn install_by_hand(&self, server: ServerId, version: &Version) {
-        let ProcessLocation { process, host, programs, .. } = self.location_of(server);
-        host.disable(process);
-        sleep(STOP_DELAY).await;
-        programs.install_by_hand(Arc::new(host.disks().files(1)), Arc::new(host.disks().volumes()), version);
-        host.enable(process);
     }
 
     fn server_of(&self, process: &str) -> (u64, &StorageServer) {

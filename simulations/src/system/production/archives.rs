@@ -44,8 +44,9 @@ impl Production {
         Ok(())
     }
 
-    /// Waits until a check of each repository succeeds.
+    /// Waits until a check of each repository succeeds. All moves and merges must have ended.
     pub(super) async fn check_repositories(&self, simulation: &Simulation) -> Result<(), InvariantViolation> {
+        self.workload().backups().repositories.iter_mut().for_each(|repository| repository.is_scattered = false);
         let deadline = Instant::now() + FINISHED_WITHIN;
         for client in (0..REPOSITORIES).filter(|_| simulation.plan.has_repositories()) {
             let check = Operation { at_ms: simulation.plan.duration_ms, client, action: Action::CheckRepository, subject: 0 };

@@ -26,12 +26,13 @@ use crate::checks::invariants::InvariantViolation;
 use crate::plan::clients::EMERGENCY_OPERATOR;
 use crate::plan::{Action, Emergency, EmergencyKind};
 use crate::simulation::{Simulation, SystemUnderTest};
-use crate::workload::AuthorityBackup;
+use crate::workload::followers::is_transient;
+use crate::workload::{AuthorityBackup, OperationOutcome};
 
 /// The time for storage servers to read a change, and for processes to start after the last fault.
 const SETTLE_DELAY: Duration = Duration::from_secs(1);
-/// A change that is going to be lost is given up after this time.
-const CHANGE_TIMEOUT: Duration = Duration::from_secs(5);
+/// Changes that are going to be lost are given up after this time.
+const CHANGE_TIMEOUT: Duration = Duration::from_secs(20);
 /// The time limit for the alert after a copy was refused.
 const ALERT_TIMEOUT: Duration = Duration::from_secs(10);
 /// The name of the API client that adds nodes.
@@ -48,6 +49,8 @@ impl Production {
     pub(super) async fn handle_all_emergencies(&self, simulation: &Arc<Simulation>) -> Result<(), InvariantViolation> {
         for Emergency { at_ms, process, kind } in &simulation.plan.emergencies {
             simulation.until(*at_ms).await;
+            // The operator of a running upgrade must not wait for the lock. Another upgrade may start before it is held.
+            self.wait_for_upgrades(simulation).await?;
             let _exclusive = self.irreversible.write().await;
             self.wait_for_upgrades(simulation).await?;
             simulation.trace.record("check", format_args!("{kind:?} of {process} begins"));
@@ -132,8 +135,15 @@ impl Production {
     /// Makes changes that storage servers read, and whose revisions are assigned again after the loss.
     async fn make_changes_to_lose(&self, simulation: &Simulation) {
         self.devices().back_up(simulation, self.fleet(), History::Lost).await;
-        let rename = self.carry_out_special(simulation, EMERGENCY_OPERATOR, Action::RenameServer, 1);
-        let _unless_it_lacks_a_quorum = timeout(CHANGE_TIMEOUT, rename).await;
+        let rename_servers = async {
+            for server in (1..).take(self.fleet().storage_servers.len()) {
+                let rename = || self.carry_out_special(simulation, EMERGENCY_OPERATOR, Action::RenameServer, server);
+                while let OperationOutcome::Unknown(_) = rename().await {
+                    sleep(POLL_INTERVAL).await;
+                }
+            }
+        };
+        let _unless_the_others_lack_a_quorum = timeout(CHANGE_TIMEOUT, rename_servers).await;
         sleep(SETTLE_DELAY).await;
     }
 
@@ -145,6 +155,9 @@ impl Production {
         let former = self.epochs().newest();
         self.followers.get().into_iter().flatten().for_each(|follower| follower.received.end_epoch(former));
         self.overview.get().into_iter().for_each(|overview| overview.results.end_epoch(former));
+        self.workload().backups().repositories.iter_mut().for_each(|repository| repository.is_scattered = true);
+        let head = self.invariants().journals.head();
+        simulation.trace.record("check", format_args!("the history returns from revision {head} to {}", kept.cursor.revision));
         self.invariants().rewind(kept.cursor.revision);
         self.check_new(simulation)?;
         Ok(former)
@@ -154,10 +167,6 @@ impl Production {
     fn check_start(&self, simulation: &Simulation, started: &State, former: Epoch, kept: Kept) -> Result<(), InvariantViolation> {
         self.workload().record_loss(kept.cursor.revision);
         self.check_new(simulation)?;
-        // A survivor may have deleted the record since.
-        if kept.cursor.revision <= started.floor() {
-            return Ok(());
-        }
         self.epochs().check_start(started.epoch(), former, kept.cursor, kept.hash)
     }
 
@@ -165,6 +174,16 @@ impl Production {
     async fn issue_join_token(&self) -> Option<String> {
         let issued = self.operator(OPERATOR).post("cluster/members", &InviteMember::default(), Change::default()).await;
         Some(format!("cluster/invitations/{}", issued.ok()?.json::<IssuedInvitation>().ok()?.id))
+    }
+
+    async fn exists(&self, path: &str) -> bool {
+        let deadline = Instant::now() + CONVERGENCE;
+        loop {
+            match self.operator(OPERATOR).get(path, &ReadQuery::default()).await {
+                Err(error) if is_transient(&error) && Instant::now() < deadline => sleep(POLL_INTERVAL).await,
+                response => return response.is_ok(),
+            }
+        }
     }
 
     /// Checks that the unused join token is revoked, and does what the manual asks for after a restore or a recovery.
@@ -175,7 +194,7 @@ impl Production {
         join_token: Option<String>,
     ) -> Result<(), InvariantViolation> {
         if let Some(path) = join_token
-            && self.operator(OPERATOR).get(&path, &ReadQuery::default()).await.is_ok()
+            && self.exists(&path).await
         {
             return Err(InvariantViolation::new(
                 "join-tokens-revoked",

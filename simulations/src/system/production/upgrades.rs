@@ -19,8 +19,8 @@ const FINISHED_WITHIN: Duration = Duration::from_secs(300);
 const NAMED_WITHIN: Duration = Duration::from_secs(30);
 /// The time between two steps of the operators.
 const STEP_INTERVAL: Duration = Duration::from_secs(2);
-/// After this time, operators install the version by hand on servers that have missed an upgrade. Such a server may try again only
-/// the next day.
+/// After this time, operators install the version by hand on machines that are left behind. A server that has missed an upgrade
+/// may try again only the next day.
 const BY_HAND_AFTER: Duration = Duration::from_secs(60);
 /// A release that no plan uses, counted from the first one.
 const UNUSED_RELEASE: u32 = 3;
@@ -64,8 +64,8 @@ impl Production {
                 return Err(InvariantViolation::new(UPGRADES_END, detail));
             }
             if installed_at.elapsed() >= BY_HAND_AFTER {
-                for (server, version) in &left_behind {
-                    self.fleet().install_by_hand(*server, version).await;
+                for (machine, version) in &left_behind {
+                    self.fleet().install_by_hand(*machine, version).await;
                 }
                 installed_at = Instant::now();
             }

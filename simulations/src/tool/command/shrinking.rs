@@ -189,6 +189,8 @@ impl Reducible {
         if hosts.len() == count {
             return None;
         }
+        let processes: Vec<_> = hosts.iter().flat_map(|host| &host.processes).map(|process| &process.name).collect();
+        plan.emergencies.retain(|emergency| processes.contains(&&emergency.process));
         Some(self.apply_items_to(&Self(plan)))
     }
 

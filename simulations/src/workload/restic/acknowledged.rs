@@ -25,6 +25,8 @@ pub struct Repository {
     pub snapshots: BTreeMap<ObjectKey, Snapshot>,
     /// Those of the running commands.
     locks: BTreeMap<ObjectKey, Lock>,
+    /// From a loss of history until all copies are merged, the home may lack objects.
+    pub(crate) is_scattered: bool,
     /// The first wrong response.
     pub violation: Option<String>,
 }
@@ -71,6 +73,7 @@ impl Repository {
             stored: BTreeSet::new(),
             snapshots: BTreeMap::new(),
             locks: BTreeMap::new(),
+            is_scattered: false,
             violation: None,
         }
     }
@@ -114,7 +117,7 @@ impl Repository {
 
     /// A rollback excuses what the commands of earlier eras see.
     pub(super) fn report(&mut self, era: usize, detail: String) {
-        if era == self.rollbacks.len() {
+        if era == self.rollbacks.len() && !self.is_scattered {
             self.violation.get_or_insert(detail);
         }
     }

@@ -1,5 +1,4 @@
-//! Accidents with the disks for archives. They can hit any copy of an object, also the only one. So they happen only in plans
-//! without other devices, whose checks expect that no object is lost.
+//! Accidents with the disks for archives. They can hit any copy of an object, also the only one.
 //!
 //! The disks are read without the production code, and only what is certain to survive a power loss counts.
 
@@ -12,7 +11,7 @@ use bursar_protocol::ObjectName;
 use tokio::time::{Instant, sleep};
 
 use super::archives::contents_of;
-use crate::checks::invariants::object_of_file;
+use crate::checks::invariants::{HEADER_BYTES, object_of_file};
 use crate::machine::disk::Disks;
 use crate::plan::FaultKind;
 use crate::runtime::random::RandomStream;
@@ -25,8 +24,6 @@ const UPTIME_POLL: Duration = Duration::from_millis(10);
 const OUTAGE: Duration = Duration::from_millis(300);
 /// A cleanup that the home has confirmed before an accident is over by then.
 const CLEANUP_DURATION: Duration = Duration::from_secs(1);
-/// A flipped bit is in the contents of an object, which begin after this many bytes of its file.
-const HEADER_BYTES: u64 = 56;
 
 /// Whether the authority will remember what happens to the archives now.
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -43,7 +40,7 @@ pub(super) async fn inject(
     rng: &mut RandomStream,
     history: History,
 ) -> BTreeSet<ObjectName> {
-    if simulation.plan.has_archives() || fleet.storage_servers.is_empty() {
+    if !simulation.plan.has_accidents() || fleet.storage_servers.is_empty() {
         return BTreeSet::new();
     }
     let server = rng.one_of(&fleet.storage_servers);
@@ -52,8 +49,10 @@ pub(super) async fn inject(
     if !keeps_running(&server.location, UPTIME_MIN + Duration::from_millis(rng.below(1_000))).await {
         return BTreeSet::new();
     }
-    // The operating system's writeback.
-    disks.volumes().open(Path::new("/")).and_then(|root| root.sync_file_system()).expect("the system disk works");
+    // The operating system's writeback. It can be the sync at which the machine is to lose power.
+    if disks.volumes().open(Path::new("/")).and_then(|root| root.sync_file_system()).is_err() {
+        return BTreeSet::new();
+    }
     let record = |what: &str, path: &Path| simulation.trace.record("fault", format_args!("accident: {} {what}", path.display()));
 
     // A copy that both its disk and the ledger have forgotten leaves nothing to detect.
