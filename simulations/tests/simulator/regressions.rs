@@ -64,6 +64,9 @@ regressions! {
     distant_server_gets_its_order_to_switch:
         "A node relayed a heartbeat to a distant leader, and only then confirmed the server's order to switch. Both together \
          always exceeded the timeout, so the upgrade never ended.",
+    request_sent_twice_has_an_unknown_outcome:
+        "An idle connection broke after a change was sent on it, and the client sent the change again on a new one. The second \
+         response said that nothing was changed, and the client passed that on, although the first request was carried out.",
 }
 
 fn directory() -> PathBuf {

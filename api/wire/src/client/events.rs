@@ -201,13 +201,13 @@ impl EventReader {
     }
 
     async fn open(&mut self, index: usize, call: &Call) -> Result<Stream, Attempt> {
-        let temporary = |failure| Attempt::Temporary { failure, retry_after: None, sent: true };
+        let temporary = |failure| Attempt::Temporary { failure, retry_after: None, sends: 1 };
         let node = self.client.nodes()[index].clone();
         let request = || self.request(&node, call);
         let (sender, response) = self.client.shared.connections[index].send(request).await.map_err(temporary)?;
         if !response.status().is_success() {
             let reply = connection::read(response).await.map_err(temporary)?;
-            return Err(self.client.classify_response(&node, reply, call).expect_err("the status is an error"));
+            return Err(self.client.classify_response(&node, reply, call, 1).expect_err("the status is an error"));
         }
         let (head, body) = response.into_parts();
         if self.position.is_none() {

@@ -16,7 +16,7 @@ use std::{
     pin::pin,
     sync::{
         Arc, Mutex,
-        atomic::{AtomicBool, AtomicUsize, Ordering},
+        atomic::{AtomicU32, AtomicUsize, Ordering},
     },
     time::Duration,
 };
@@ -294,9 +294,10 @@ impl Client {
                 let failure = match self.attempt(index, call, self.attempt_deadline(turn, deadline), deadline).await {
                     Ok(answer) => return Ok(answer),
                     Err(Attempt::Final(error)) => return Err(error),
-                    Err(Attempt::Temporary { failure, retry_after, sent }) => {
+                    Err(Attempt::Temporary { failure, retry_after, sends }) => {
                         round.note(&failure, retry_after);
-                        failures.may_be_done |= sent && failure.may_be_done();
+                        // A response says nothing about an earlier connection that broke after the request was sent on it.
+                        failures.may_be_done |= sends > 1 || (sends == 1 && failure.may_be_done());
                         failure
                     }
                 };
@@ -338,29 +339,29 @@ impl Client {
         let started = Instant::now();
         let until = if call.once { deadline.min(started + self.shared.config.attempt_timeout) } else { attempt_deadline };
         let node = &self.shared.config.nodes[index];
-        // The closure is called once there is a connection to send the request on.
-        let sent = AtomicBool::new(false);
+        // The closure is called for each connection to send the request on.
+        let sends = AtomicU32::new(0);
         let mut exchange = pin!(self.shared.connections[index].exchange(|| {
-            sent.store(true, Ordering::Relaxed);
+            sends.fetch_add(1, Ordering::Relaxed);
             self.request(node, call, until)
         }));
         let outcome = match timeout_at(attempt_deadline, &mut exchange).await {
-            Err(_) if sent.load(Ordering::Relaxed) => timeout_at(until, exchange).await,
+            Err(_) if sends.load(Ordering::Relaxed) > 0 => timeout_at(until, exchange).await,
             outcome => outcome,
         };
-        let sent = sent.load(Ordering::Relaxed);
+        let sends = sends.load(Ordering::Relaxed);
         let waited_ms = millis(started.elapsed());
         let failure = match outcome {
             Ok(Ok(reply)) => {
-                let answer = self.classify_response(node, reply, call)?;
+                let answer = self.classify_response(node, reply, call, sends)?;
                 self.prefer(index);
                 return Ok(answer);
             }
             Ok(Err(failure)) => failure,
-            Err(_) if sent => Failure::Silent { waited_ms },
+            Err(_) if sends > 0 => Failure::Silent { waited_ms },
             Err(_) => Failure::NotConnected { waited_ms },
         };
-        Err(Attempt::Temporary { failure, retry_after: None, sent })
+        Err(Attempt::Temporary { failure, retry_after: None, sends })
     }
 
     fn prefer(&self, index: usize) {
@@ -400,7 +401,7 @@ impl Client {
 
     /// Separates successful responses, final errors, and temporary errors, after which another node or a later attempt may
     /// succeed.
-    fn classify_response(&self, node: &NodeUrl, reply: Reply, call: &Call) -> Result<Answer, Attempt> {
+    fn classify_response(&self, node: &NodeUrl, reply: Reply, call: &Call, sends: u32) -> Result<Answer, Attempt> {
         let text = |name: &str| Some(reply.headers.get(name)?.to_str().ok()?.to_owned());
         let answer = Answer {
             node: node.clone(),
@@ -419,7 +420,7 @@ impl Client {
             // The response comes from a proxy or another program.
             let failure = Failure::NoProblem { status: answer.status };
             return Err(if reply.status.is_server_error() {
-                Attempt::Temporary { failure, retry_after: None, sent: true }
+                Attempt::Temporary { failure, retry_after: None, sends }
             } else {
                 Attempt::Final(ClientError::Malformed { node: answer.node, status: answer.status, detail: failure.to_string() })
             });
@@ -432,7 +433,7 @@ impl Client {
         }
         let retry_after = text(RETRY_AFTER.as_str()).and_then(|seconds| seconds.parse().ok()).or(problem.retry_after_seconds);
         let (failure, retry_after) = (Failure::Refused(Box::new(problem)), retry_after.map(Duration::from_secs));
-        Err(Attempt::Temporary { failure, retry_after, sent: true })
+        Err(Attempt::Temporary { failure, retry_after, sends })
     }
 
     fn note_revision(&self, revision: Option<&str>) {
@@ -485,8 +486,8 @@ impl Call {
 enum Attempt {
     /// Other nodes and later attempts would fail as well.
     Final(ClientError),
-    /// A temporary error. `sent` is whether the request was sent.
-    Temporary { failure: Failure, retry_after: Option<Duration>, sent: bool },
+    /// A temporary error. `sends` is the number of connections on which the request was sent.
+    Temporary { failure: Failure, retry_after: Option<Duration>, sends: u32 },
 }
 
 /// The result of trying every node once.
