@@ -117,7 +117,7 @@ impl AuthorityNode {
 
     /// The private key of the cluster's certificate authority, in PEM form. `None` before the node has joined.
     pub(super) fn authority_key(&self, state: &State) -> Option<String> {
-        lock(&self.lifecycle).backup.as_ref()?.authority_key(state)
+        super::backup::authority_key(&self.location.host.disks().files(1), &self.location.root(), state)
     }
 
     /// Installs a node that founds the cluster or joins it.

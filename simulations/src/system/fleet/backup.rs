@@ -6,7 +6,7 @@ use std::path::{Path, PathBuf};
 
 use bursar_domain::{State, StoreId};
 use bursar_host::World;
-use bursar_net::{ClusterKey, NodeKey, SEALED_CA_KEY, read_versioned_toml};
+use bursar_net::{ClusterKey, Files, NodeKey, SEALED_CA_KEY, read_versioned_toml};
 use bursar_node::{CA_FILE, Config, DataDirectory, DirectoryError, Identity, Members, NewNode};
 use bursar_protocol::cluster_key_at;
 
@@ -67,11 +67,12 @@ impl Backup {
         secrets.private_key(format_args!("the key of {process}"), &self.key, &paths(&[KEY_FILE, JOINING_FILE]));
         secrets.bytes("the cluster key", self.cluster_key.as_bytes(), &paths(&[CLUSTER_KEY_FILE]));
     }
+}
 
-    /// Decrypts the private key of the cluster's certificate authority, in PEM form. `None` before the cluster exists, or if the
-    /// node has missed a rotation of the cluster key.
-    pub fn authority_key(&self, state: &State) -> Option<String> {
-        let opened = cluster_key_at(&self.cluster_key, state).open(SEALED_CA_KEY, &state.cluster()?.sealed_ca_key);
-        Some(String::from_utf8_lossy(&opened.ok()?).into_owned())
-    }
+/// Decrypts the private key of the cluster's certificate authority, in PEM form, with the keys in a data directory. `None` before
+/// the cluster exists, or if the node has missed a rotation of the cluster key.
+pub(super) fn authority_key(files: &dyn Files, root: &Path, state: &State) -> Option<String> {
+    let stored = ClusterKey::from_bytes(&files.read_private(&root.join(CLUSTER_KEY_FILE), FILE_BYTES_MAX).ok()?).ok()?;
+    let opened = cluster_key_at(&stored, state).open(SEALED_CA_KEY, &state.cluster()?.sealed_ca_key);
+    Some(String::from_utf8_lossy(&opened.ok()?).into_owned())
 }
