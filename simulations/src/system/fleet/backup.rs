@@ -72,7 +72,9 @@ impl Backup {
 /// Decrypts the private key of the cluster's certificate authority, in PEM form, with the keys in a data directory. `None` before
 /// the cluster exists, or if the node has missed a rotation of the cluster key.
 pub(super) fn authority_key(files: &dyn Files, root: &Path, state: &State) -> Option<String> {
-    let stored = ClusterKey::from_bytes(&files.read_private(&root.join(CLUSTER_KEY_FILE), FILE_BYTES_MAX).ok()?).ok()?;
+    let read = |file: &str| files.read_private(&root.join(file), FILE_BYTES_MAX).ok();
+    let node_key = NodeKey::from_pem(&String::from_utf8_lossy(&read(KEY_FILE)?)).ok()?;
+    let stored = ClusterKey::from_bytes(&read(CLUSTER_KEY_FILE)?).ok()?.for_node(&node_key);
     let opened = cluster_key_at(&stored, state).open(SEALED_CA_KEY, &state.cluster()?.sealed_ca_key);
     Some(String::from_utf8_lossy(&opened.ok()?).into_owned())
 }
