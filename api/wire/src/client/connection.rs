@@ -29,14 +29,23 @@ pub(super) struct Reply {
     pub body: Bytes,
 }
 
+/// Whether a request may use an idle connection. The node may have closed it, which is only noticed when it is used.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Reuse {
+    /// If an idle connection breaks, the request is sent again, although the node may have received it.
+    Idle,
+    /// The request is sent at most once, on a new connection.
+    Never,
+}
+
 impl Connections {
     pub fn new(node: NodeUrl, parts: ClientParts) -> Self {
         Self { node, parts, idle: Mutex::new(Vec::new()) }
     }
 
     /// Sends a request and reads the complete response.
-    pub async fn exchange(&self, request: impl Fn() -> Result<Request<Body>, Failure>) -> Result<Reply, Failure> {
-        let (sender, response) = self.send(request).await?;
+    pub async fn exchange(&self, reuse: Reuse, request: impl Fn() -> Result<Request<Body>, Failure>) -> Result<Reply, Failure> {
+        let (sender, response) = self.send(reuse, request).await?;
         let reply = read(response).await?;
         self.keep(sender);
         Ok(reply)
@@ -45,10 +54,12 @@ impl Connections {
     /// Sends a request and returns the response head with the body stream. The connection stays open until the sender is dropped.
     pub async fn send(
         &self,
+        reuse: Reuse,
         request: impl Fn() -> Result<Request<Body>, Failure>,
     ) -> Result<(http1::SendRequest<Body>, Response<Incoming>), Failure> {
-        // The node may have closed an idle connection, which is only noticed when it is used.
-        while let Some(mut sender) = self.take_idle() {
+        while reuse == Reuse::Idle
+            && let Some(mut sender) = self.take_idle()
+        {
             if sender.ready().await.is_ok()
                 && let Ok(response) = sender.send_request(request()?).await
             {

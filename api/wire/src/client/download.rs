@@ -9,7 +9,11 @@ use serde::Serialize;
 use tokio::time::{Instant, timeout, timeout_at};
 
 use super::{
-    Attempt, Call, Client, ClientError, Failure, Failures, NodeFailure, NodeUrl, connection, millis, parts::BYTES, target,
+    Attempt, Call, Client, ClientError, Failure, Failures, NodeFailure, NodeUrl,
+    connection::{self, Reuse},
+    millis,
+    parts::BYTES,
+    target,
 };
 use crate::header;
 
@@ -47,13 +51,13 @@ impl Client {
     }
 
     async fn start_download(&self, index: usize, call: &Call, until: Instant) -> Result<Download, Attempt> {
-        let temporary = |failure| Attempt::Temporary { failure, retry_after: None, sends: 1 };
+        let temporary = |failure| Attempt::Temporary { failure, retry_after: None };
         let node = self.nodes()[index].clone();
         let (sender, response) =
-            self.shared.connections[index].send(|| self.request(&node, call, until)).await.map_err(temporary)?;
+            self.shared.connections[index].send(Reuse::Idle, || self.request(&node, call, until)).await.map_err(temporary)?;
         if !response.status().is_success() {
             let reply = connection::read(response).await.map_err(temporary)?;
-            return Err(self.classify_response(&node, reply, call, 1).expect_err("the status is an error"));
+            return Err(self.classify_response(&node, reply, call).expect_err("the status is an error"));
         }
         self.prefer(index);
         let (head, body) = response.into_parts();

@@ -15,7 +15,7 @@ use tokio::time::{Instant, sleep, timeout, timeout_at};
 
 use super::{
     Attempt, Call, Client, ClientError, Failure, Failures, NodeUrl, ROUND_PAUSE, ROUNDS_MAX,
-    connection::{self, Body},
+    connection::{self, Body, Reuse},
     is_temporary, millis, target,
 };
 use crate::{
@@ -201,13 +201,13 @@ impl EventReader {
     }
 
     async fn open(&mut self, index: usize, call: &Call) -> Result<Stream, Attempt> {
-        let temporary = |failure| Attempt::Temporary { failure, retry_after: None, sends: 1 };
+        let temporary = |failure| Attempt::Temporary { failure, retry_after: None };
         let node = self.client.nodes()[index].clone();
         let request = || self.request(&node, call);
-        let (sender, response) = self.client.shared.connections[index].send(request).await.map_err(temporary)?;
+        let (sender, response) = self.client.shared.connections[index].send(Reuse::Idle, request).await.map_err(temporary)?;
         if !response.status().is_success() {
             let reply = connection::read(response).await.map_err(temporary)?;
-            return Err(self.client.classify_response(&node, reply, call, 1).expect_err("the status is an error"));
+            return Err(self.client.classify_response(&node, reply, call).expect_err("the status is an error"));
         }
         let (head, body) = response.into_parts();
         if self.position.is_none() {

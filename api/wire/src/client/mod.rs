@@ -33,7 +33,7 @@ use serde::{Serialize, de::DeserializeOwned};
 use tokio::time::{Instant, sleep, timeout_at};
 
 use crate::{API, Problem, Secret, header, page::Page, problem::code, query::ListQuery, status::Readiness};
-use connection::{Connections, Reply};
+use connection::{Connections, Reply, Reuse};
 pub use download::Download;
 pub use error::{ClientError, Failure, NodeFailure};
 pub use events::EventReader;
@@ -291,13 +291,18 @@ impl Client {
                 if Instant::now() >= deadline {
                     return Err(failures.into_error(call));
                 }
-                let failure = match self.attempt(index, call, self.attempt_deadline(turn, deadline), deadline).await {
+                let sends = AtomicU32::new(0);
+                let failure = match self.attempt(index, call, self.attempt_deadline(turn, deadline), deadline, &sends).await {
                     Ok(answer) => return Ok(answer),
                     Err(Attempt::Final(error)) => return Err(error),
-                    Err(Attempt::Temporary { failure, retry_after, sends }) => {
+                    Err(Attempt::Temporary { failure, retry_after }) => {
                         round.note(&failure, retry_after);
-                        // A response says nothing about an earlier connection that broke after the request was sent on it.
-                        failures.may_be_done |= sends > 1 || (sends == 1 && failure.may_be_done());
+                        failures.may_be_done |= match sends.into_inner() {
+                            0 => false,
+                            1 => failure.may_be_done(),
+                            // A response says nothing about an earlier connection that broke after the request was sent on it.
+                            _ => true,
+                        };
                         failure
                     }
                 };
@@ -334,34 +339,41 @@ impl Client {
         now + share.min(self.shared.config.attempt_timeout)
     }
 
-    /// Sends the request to one node. A request that must not be repeated is waited for beyond the node's share of the time.
-    async fn attempt(&self, index: usize, call: &Call, attempt_deadline: Instant, deadline: Instant) -> Result<Answer, Attempt> {
+    /// Sends the request to one node, and counts in `sends` the connections on which it is sent. A request that must not be
+    /// repeated is waited for beyond the node's share of the time.
+    async fn attempt(
+        &self,
+        index: usize,
+        call: &Call,
+        attempt_deadline: Instant,
+        deadline: Instant,
+        sends: &AtomicU32,
+    ) -> Result<Answer, Attempt> {
         let started = Instant::now();
         let until = if call.once { deadline.min(started + self.shared.config.attempt_timeout) } else { attempt_deadline };
         let node = &self.shared.config.nodes[index];
-        // The closure is called for each connection to send the request on.
-        let sends = AtomicU32::new(0);
-        let mut exchange = pin!(self.shared.connections[index].exchange(|| {
+        let reuse = if call.once { Reuse::Never } else { Reuse::Idle };
+        let mut exchange = pin!(self.shared.connections[index].exchange(reuse, || {
             sends.fetch_add(1, Ordering::Relaxed);
             self.request(node, call, until)
         }));
+        let is_sent = || sends.load(Ordering::Relaxed) > 0;
         let outcome = match timeout_at(attempt_deadline, &mut exchange).await {
-            Err(_) if sends.load(Ordering::Relaxed) > 0 => timeout_at(until, exchange).await,
+            Err(_) if is_sent() => timeout_at(until, exchange).await,
             outcome => outcome,
         };
-        let sends = sends.load(Ordering::Relaxed);
         let waited_ms = millis(started.elapsed());
         let failure = match outcome {
             Ok(Ok(reply)) => {
-                let answer = self.classify_response(node, reply, call, sends)?;
+                let answer = self.classify_response(node, reply, call)?;
                 self.prefer(index);
                 return Ok(answer);
             }
             Ok(Err(failure)) => failure,
-            Err(_) if sends > 0 => Failure::Silent { waited_ms },
+            Err(_) if is_sent() => Failure::Silent { waited_ms },
             Err(_) => Failure::NotConnected { waited_ms },
         };
-        Err(Attempt::Temporary { failure, retry_after: None, sends })
+        Err(Attempt::Temporary { failure, retry_after: None })
     }
 
     fn prefer(&self, index: usize) {
@@ -401,7 +413,7 @@ impl Client {
 
     /// Separates successful responses, final errors, and temporary errors, after which another node or a later attempt may
     /// succeed.
-    fn classify_response(&self, node: &NodeUrl, reply: Reply, call: &Call, sends: u32) -> Result<Answer, Attempt> {
+    fn classify_response(&self, node: &NodeUrl, reply: Reply, call: &Call) -> Result<Answer, Attempt> {
         let text = |name: &str| Some(reply.headers.get(name)?.to_str().ok()?.to_owned());
         let answer = Answer {
             node: node.clone(),
@@ -420,7 +432,7 @@ impl Client {
             // The response comes from a proxy or another program.
             let failure = Failure::NoProblem { status: answer.status };
             return Err(if reply.status.is_server_error() {
-                Attempt::Temporary { failure, retry_after: None, sends }
+                Attempt::Temporary { failure, retry_after: None }
             } else {
                 Attempt::Final(ClientError::Malformed { node: answer.node, status: answer.status, detail: failure.to_string() })
             });
@@ -433,7 +445,7 @@ impl Client {
         }
         let retry_after = text(RETRY_AFTER.as_str()).and_then(|seconds| seconds.parse().ok()).or(problem.retry_after_seconds);
         let (failure, retry_after) = (Failure::Refused(Box::new(problem)), retry_after.map(Duration::from_secs));
-        Err(Attempt::Temporary { failure, retry_after, sends })
+        Err(Attempt::Temporary { failure, retry_after })
     }
 
     fn note_revision(&self, revision: Option<&str>) {
@@ -486,8 +498,8 @@ impl Call {
 enum Attempt {
     /// Other nodes and later attempts would fail as well.
     Final(ClientError),
-    /// A temporary error. `sends` is the number of connections on which the request was sent.
-    Temporary { failure: Failure, retry_after: Option<Duration>, sends: u32 },
+    /// A temporary error.
+    Temporary { failure: Failure, retry_after: Option<Duration> },
 }
 
 /// The result of trying every node once.

@@ -2,7 +2,6 @@
 
 use std::{
     collections::{BTreeMap, VecDeque},
-    convert::Infallible,
     io,
     sync::{Arc, Mutex},
     time::Duration,
@@ -41,6 +40,8 @@ enum ScriptedResponse {
     Stream { chunks: Vec<String>, then: Then },
     /// Never responds.
     NoResponse,
+    /// Closes the connection without a response.
+    Close,
 }
 
 #[derive(Clone, Copy, Debug)]
@@ -130,7 +131,7 @@ impl World {
         self.nodes.lock().unwrap()[host].connections
     }
 
-    async fn answer(&self, host: &str, request: Request<Incoming>) -> Result<Response<Body>, Infallible> {
+    async fn answer(&self, host: &str, request: Request<Incoming>) -> io::Result<Response<Body>> {
         let (head, body) = request.into_parts();
         let body = body.collect().await.unwrap().to_bytes();
         let received = ReceivedRequest { method: head.method, target: head.uri.to_string(), headers: head.headers, body };
@@ -142,6 +143,7 @@ impl World {
         };
         let (response, chunks, then) = match response {
             ScriptedResponse::NoResponse => std::future::pending().await,
+            ScriptedResponse::Close => return Err(io::ErrorKind::ConnectionReset.into()),
             ScriptedResponse::Answer { status, headers, body } => {
                 let head =
                     headers.iter().fold(Response::builder().status(status), |head, (name, value)| head.header(*name, value));
@@ -465,6 +467,27 @@ async fn non_idempotent_request_is_not_sent_to_another_node() {
     world.script("a", [problem(503, "leader_unreachable", None)]);
     world.script("b", [ok(json!({ "leader": 2 }))]);
     assert_eq!(transfer().await.unwrap().node.to_string(), B);
+}
+
+#[tokio::test(start_paused = true)]
+async fn change_that_was_sent_twice_has_an_unknown_outcome() {
+    let world = World::with(&["a"]);
+    world.script("a", [ok(json!({})), ScriptedResponse::Close, problem(503, "no_quorum", None)]);
+    let client = world.client(&[A]);
+    client.get("status", &()).await.unwrap();
+    let error = client.delete("sites/1", Change::default()).await.unwrap_err();
+    assert!(matches!(error, ClientError::OutcomeUnknown { .. }), "the refusal covers only the second request: {error}");
+}
+
+#[tokio::test(start_paused = true)]
+async fn non_idempotent_request_is_not_sent_twice_to_one_node() {
+    let world = World::with(&["a"]);
+    world.script("a", [ok(json!({})), ScriptedResponse::Close, ok(json!({ "leader": 2 }))]);
+    let client = world.client(&[A]);
+    client.get("status", &()).await.unwrap();
+    let error = client.post_once("cluster/transfer-leadership", &json!({}), Change::default()).await.unwrap_err();
+    assert!(matches!(error, ClientError::OutcomeUnknown { .. }), "{error}");
+    assert_eq!(world.requests("a").len(), 2);
 }
 
 #[tokio::test(start_paused = true)]

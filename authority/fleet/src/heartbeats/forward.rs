@@ -34,12 +34,14 @@ impl Shared {
         self.heartbeat_batches.wait(self.meter.feeds_open.load(Relaxed)).await;
         let (version, deadline) = (heartbeat.version.clone(), Instant::now() + HEARTBEAT_TIMEOUT);
         let message = leader_rpc::encode(&LeaderRequest::Heartbeat { server, guid, heartbeat });
+        let relay = async {
+            let answer = self.node.relay(message, deadline).await.map_err(|error| error.to_string())?;
+            leader_rpc::decode(&answer).map_err(|error| error.to_string())
+        };
+        let confirm = async { Ok(self.confirm_order(server, &version, deadline).await) };
         // Between distant sites, the timeout is too short for one after the other.
-        let (answered, confirmed) =
-            tokio::join!(biased; self.node.relay(message, deadline), self.confirm_order(server, &version, deadline));
-        let answered = answered.map_err(|error| error.to_string());
-        match answered.and_then(|answer| leader_rpc::decode(&answer).map_err(|error| error.to_string())) {
-            Ok(LeaderResponse::HeartbeatReceived { again_ms }) => {
+        match tokio::try_join!(biased; relay, confirm) {
+            Ok((LeaderResponse::HeartbeatReceived { again_ms }, confirmed)) => {
                 self.meter.heartbeats_relayed.fetch_add(1, Relaxed);
                 let state = self.node.latest();
                 let ledger_differs = reported.into_iter().any(|update| differs_from_ledger(&state, server, update));
