@@ -11,6 +11,7 @@ mod expand;
 mod fault;
 mod feature;
 mod operation;
+mod sequel;
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -24,6 +25,7 @@ use self::fault::Named;
 pub use self::fault::{Accident, Fault, FaultKind, Loss, ProgramFailure};
 pub use self::feature::{Feature, FeatureFilter};
 pub use self::operation::{Action, Operation};
+pub use self::sequel::Sequel;
 use crate::injected_bugs::InjectedBug;
 use crate::machine::network::Distances;
 
@@ -55,7 +57,7 @@ pub struct Plan {
     pub faults: Vec<Fault>,
     /// The operations of the clients, in order of time.
     pub operations: Vec<Operation>,
-    /// When days pass at once. No seed draws them.
+    /// When days pass at once, between the faults. Seeds let them pass only in sequels.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub time_steps: Vec<TimeStep>,
     /// Faults that persist, or begin, after all others have ended. The unaffected processes must converge and serve requests
@@ -65,6 +67,9 @@ pub struct Plan {
     /// The emergencies, in order.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub emergencies: Vec<Emergency>,
+    /// What happens after the recovery, in order.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub sequels: Vec<Sequel>,
     /// The name of the injected bug.
     #[serde(default, skip_serializing_if = "Option::is_none", alias = "mutant")]
     pub injected_bug: Option<String>,
@@ -150,6 +155,9 @@ pub struct Knobs {
     /// The quota of each store point in a plan with archives, in bytes. The second repository gets a quarter of it.
     #[serde(default = "Knobs::usual_quota_bytes")]
     pub quota_bytes: u64,
+    /// Whether storage servers have a port of their own for devices.
+    #[serde(default)]
+    pub device_port: bool,
 }
 
 impl Knobs {
@@ -229,10 +237,10 @@ impl Plan {
         serde_json::to_string_pretty(self).expect("a plan can be written as JSON") + "\n"
     }
 
-    /// Returns the plan without faults and operations. Its emergencies stay.
+    /// Returns the plan without faults, operations and sequels. Its emergencies stay.
     #[must_use]
     pub fn without_items(&self) -> Self {
-        Self { faults: Vec::new(), operations: Vec::new(), left_broken: Vec::new(), ..self.clone() }
+        Self { faults: Vec::new(), operations: Vec::new(), left_broken: Vec::new(), sequels: Vec::new(), ..self.clone() }
     }
 
     /// Returns the plan with this injected bug, or with none.
@@ -253,7 +261,8 @@ impl Plan {
     /// Reports whether certificates may expire or be replaced.
     pub fn affects_certificates(&self) -> bool {
         let replaces = |operation: &Operation| matches!(operation.action, Action::RenewCertificates | Action::RotateCa);
-        !self.time_steps.is_empty() || self.operations.iter().any(replaces)
+        let passes_days = self.sequels.iter().any(|sequel| matches!(sequel, Sequel::DaysPass { .. }));
+        passes_days || !self.time_steps.is_empty() || self.operations.iter().any(replaces)
     }
 
     /// Reports whether devices use archives.

@@ -103,6 +103,11 @@ pub trait SystemUnderTest: Send + Sync + 'static {
         None
     }
 
+    /// Injects [`FaultKind::DamagedRelease`]. Returns `None` if it has no target.
+    fn damage_releases(&self, _process: &str) -> Option<()> {
+        None
+    }
+
     /// Waits until the given processes have converged and serve requests, regardless of all others.
     ///
     /// # Errors
@@ -118,6 +123,14 @@ pub trait SystemUnderTest: Send + Sync + 'static {
         _simulation: &'a Simulation,
         _core: &'a BTreeSet<&str>,
     ) -> LocalBoxFuture<'a, Result<(), InvariantViolation>> {
+        Box::pin(std::future::ready(Ok(())))
+    }
+
+    /// Carries out the sequels of the plan, after all processes have converged.
+    ///
+    /// # Errors
+    /// The violated invariant.
+    fn carry_out_sequels<'a>(&'a self, _simulation: &'a Arc<Simulation>) -> LocalBoxFuture<'a, Result<(), InvariantViolation>> {
         Box::pin(std::future::ready(Ok(())))
     }
 
@@ -154,6 +167,7 @@ pub fn run(plan: Plan, system: Arc<dyn SystemUnderTest>, lines: Option<Box<dyn W
             system.prepare(&simulation).await?;
             simulation.run_plan(&system).await?;
             simulation.converge(&system).await?;
+            system.carry_out_sequels(&simulation).await?;
             system.check_history(&simulation).await
         };
         let result = AssertUnwindSafe(result).catch_unwind().await;
@@ -235,9 +249,12 @@ impl Simulation {
         Timestamp(self.clock.now_unix_ms())
     }
 
-    /// Waits for a time step, and advances all wall clocks.
-    async fn advance_clocks(self: Arc<Self>, TimeStep { at_ms, days }: TimeStep) {
+    async fn take_time_step(self: Arc<Self>, TimeStep { at_ms, days }: TimeStep) {
         self.until(at_ms).await;
+        self.advance_clocks(days);
+    }
+
+    pub(crate) fn advance_clocks(&self, days: u32) {
         self.hosts.values().map(Host::clock).chain([&self.clock]).for_each(|clock| clock.advance(days));
         self.trace.record("world", format_args!("all clocks advance by {days} days, to {}", self.now()));
     }
@@ -261,7 +278,7 @@ impl Simulation {
             });
         }
         for step in &self.plan.time_steps {
-            working.spawn(Arc::clone(self).advance_clocks(*step));
+            working.spawn(Arc::clone(self).take_time_step(*step));
         }
         let finished = async {
             nemesis::run(self, system).await;

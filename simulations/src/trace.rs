@@ -187,7 +187,7 @@ impl<'l> Line<'l> {
     /// notifications and debug lines are not, nor is a disk that had no unsynced changes to lose.
     pub fn is_relevant(&self) -> bool {
         match self.kind {
-            "net" | "call" | "point" | "missed" | "message" => false,
+            "net" | "call" | "point" | "missed" | "message" | "problem" => false,
             "disk" => !self.text.ends_with(" kept 0 of 0"),
             "log" => self.logged().is_some_and(|logged| logged.level != "DEBUG"),
             _ => true,

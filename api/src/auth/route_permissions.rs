@@ -42,7 +42,7 @@ impl RouteAccess {
 }
 
 /// The declarations of all routes, by path template.
-#[derive(Debug, Default)]
+#[derive(Clone, Debug, Default)]
 pub(crate) struct RoutePermissions(HashMap<String, Vec<(Method, RouteAccess)>>);
 
 impl RoutePermissions {

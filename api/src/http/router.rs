@@ -1,5 +1,7 @@
 //! All routes and their middleware.
 
+use std::sync::LazyLock;
+
 use axum::{
     Router,
     extract::{Request, State},
@@ -37,12 +39,8 @@ pub fn router(api: Api) -> Router {
 
 /// The HTTP services. All routes need a token and the permission that they declare, except those listed as open.
 pub fn routers(api: Api) -> Routers {
-    let Routes { guarded, open, devices, health } = documented();
-    let (guarded, document) = guarded.split_for_parts();
-    let service = Service::new(api, RoutePermissions::of(&document));
-    let (open, _) = open.split_for_parts();
-    let (health, _) = health.split_for_parts();
-    let (devices, _) = devices.split_for_parts();
+    let ([guarded, open, devices, health], permissions) = UNDOCUMENTED.clone();
+    let service = Service::new(api, permissions);
     let devices = devices.route_layer(from_fn_with_state(service.clone(), admit_device));
     let open = open.route_layer(from_fn_with_state(service.clone(), admit_unauthenticated));
     let complete = |routes: Router<Service>| {
@@ -55,6 +53,13 @@ pub fn routers(api: Api) -> Routers {
     let guarded = guarded.route_layer(from_fn_with_state(service.clone(), guard));
     Routers { api: complete(guarded.merge(open).merge(devices.clone()).merge(health)), devices: complete(devices) }
 }
+
+/// The routes without their descriptions. Those take several milliseconds to build, so the nodes of one process share the result.
+static UNDOCUMENTED: LazyLock<([Router<Service>; 4], RoutePermissions)> = LazyLock::new(|| {
+    let Routes { guarded, open, devices, health } = documented();
+    let permissions = RoutePermissions::of(guarded.get_openapi());
+    ([guarded, open, devices, health].map(Router::from), permissions)
+});
 
 /// The routes with their descriptions.
 pub(crate) struct Routes {

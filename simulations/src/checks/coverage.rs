@@ -21,7 +21,7 @@ use crate::checks::variants;
 use crate::faults::call_faults::CallFaultEffect;
 use crate::faults::points::POINTS;
 use crate::machine::disk::DiskOperation;
-use crate::plan::{Action, FaultKind, Feature, Loss, ProgramFailure};
+use crate::plan::{Action, FaultKind, Feature, Loss, ProgramFailure, Sequel};
 use crate::trace::Line;
 use crate::workload::OperationOutcome;
 
@@ -111,6 +111,8 @@ impl Coverage {
                 self.count(format!("event.{kind}"));
             }
             "alert" => self.count(format!("alert.{}", word())),
+            "problem" => self.count(format!("problem.{}", word())),
+            "sequel" => self.count(format!("sequel.{}", snake_case(word()))),
             "operation" => {
                 let (_client, action, _subject, ended, code) = (word(), word(), word(), word(), word());
                 self.count(format!("operation.{action}.{ended}"));
@@ -222,6 +224,7 @@ fn all_items() -> BTreeSet<String> {
         named("loss", &variants::of::<Loss>()),
         named("disk_operation", &variants::of::<DiskOperation>()),
         named("program_failure", &variants::of::<ProgramFailure>()),
+        named("sequel", &variants::of::<Sequel>()),
         named("call", &variants::of::<CallFaultEffect>()),
         named("event", &Event::kinds().collect::<Vec<_>>()),
         named("alert", &variants::of::<alert::Kind>()),
@@ -251,6 +254,7 @@ const fn evidence_of(feature: Feature) -> &'static str {
         Feature::Backups => "operation.download_backup.done",
         Feature::Sites => "fault.kill_tolerated",
         Feature::Emergencies => "event.cluster.epoch_started",
+        Feature::Sequels => "sequel.days_pass",
     }
 }
 

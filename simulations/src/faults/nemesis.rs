@@ -118,7 +118,7 @@ pub fn end_all_faults(simulation: &Simulation) {
 }
 
 /// Runs a fault from its beginning to its end.
-async fn run_fault(simulation: &Simulation, system: &dyn SystemUnderTest, fault: &Fault) {
+pub(crate) async fn run_fault(simulation: &Simulation, system: &dyn SystemUnderTest, fault: &Fault) {
     let mut due_fault = DueFault::new(simulation, fault);
     // The affected process, if the trigger determines it.
     let Some(stopped_process) = wait_for_trigger(simulation, &fault.kind).await else { return };
@@ -258,6 +258,7 @@ fn inject<'w>(
             undo_with(move || disks.revert_swap(&swapped))
         }
         FaultKind::DamagedHome { accident, choice } => system.damage_home(*accident, *choice).and_then(|()| undo_with(|| ())),
+        FaultKind::DamagedRelease { process } => system.damage_releases(process).and_then(|()| undo_with(|| ())),
         // The programs of the machine, and the receivers, look it up in the fault log.
         FaultKind::BrokenProgram { .. } | FaultKind::FaultyChannel { .. } => undo_with(|| ()),
         // The system under test chooses the nodes after it has converged.

@@ -23,6 +23,8 @@ const WITH_CHANNELS: usize = 1;
 const LEADING_ARCHIVES: usize = 2;
 /// The point between an attempt to send a notification and its record.
 pub const NOTIFICATION_SENT: &str = "notification.sent";
+/// The points of a storage server that creates a store point.
+pub(crate) const CREATING_STORE_POINT: [&str; 3] = ["store-point.prepared", "store-point.recorded", "store-point.renamed"];
 
 /// All points: first those of authority nodes, then those of storage servers. No process passes both.
 pub const POINTS: [&str; 27 + LEADING_ARCHIVES + WITH_ARCHIVES] = [

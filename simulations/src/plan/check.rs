@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 
 use bursar_net::Address;
 
-use super::{CLIENT_HOST, Fault, FaultKind, Plan, PlanError, Role, clients};
+use super::{CLIENT_HOST, Fault, FaultKind, Plan, PlanError, Role, Sequel, clients};
 use crate::faults::points::POINTS;
 use crate::injected_bugs::InjectedBug;
 
@@ -15,6 +15,8 @@ const DETECTION_WINDOW_MS_MIN: u64 = 3_000;
 const NODES_MIN: usize = 3;
 /// The site is one byte of the IP address of a machine.
 const SITES_MAX: usize = 256;
+/// In a longer step, a certificate could become due and expire.
+const DAYS_WITH_TLS_MAX: u32 = 240;
 
 /// Returns an error with this reason.
 macro_rules! refuse {
@@ -36,6 +38,7 @@ impl Plan {
         self.left_broken.iter().try_for_each(|kind| self.check_fault(kind))?;
         self.check_operations()?;
         self.check_emergencies()?;
+        self.check_sequels()?;
         match &self.injected_bug {
             Some(name) if InjectedBug::named(name).is_none() => {
                 refuse!("unknown injected bug {name:?}: docs/simulation.md lists them")
@@ -190,6 +193,7 @@ impl Plan {
             | FaultKind::LateNode { process }
             | FaultKind::NonVotingNode { process }
             | FaultKind::DamagedLogTail { process }
+            | FaultKind::DamagedRelease { process }
             | FaultKind::PreferredLeader { process }
                 if !has_role(process, Role::Authority) =>
             {
@@ -233,6 +237,27 @@ impl Plan {
         }
     }
 
+    fn check_sequels(&self) -> Result<(), PlanError> {
+        if self.knobs.first_release == 0 && !self.sequels.is_empty() {
+            refuse!("knobs.first_release is 0, and must be at least 1 for sequels");
+        }
+        if let Some(pair) = self.sequels.windows(2).find(|pair| pair[0] > pair[1]) {
+            refuse!("the sequel {:?} must come before {:?}", pair[1], pair[0]);
+        }
+        for sequel in &self.sequels {
+            match sequel {
+                Sequel::NewDisk { point, .. } if !POINTS.contains(&point.as_str()) => {
+                    return Err(PlanError::UnknownPoint { name: point.clone() });
+                }
+                Sequel::DaysPass { days } if self.knobs.tls && *days > DAYS_WITH_TLS_MAX => {
+                    refuse!("{days} days pass at once, but with TLS a step has at most {DAYS_WITH_TLS_MAX}: use several steps")
+                }
+                _ => {}
+            }
+        }
+        Ok(())
+    }
+
     /// Rejects a plan whose `left_broken` prevents the rest of the fleet from converging.
     fn check_core(&self) -> Result<(), PlanError> {
         for kind in &self.left_broken {
@@ -247,7 +272,10 @@ impl Plan {
                     return refused("it depends on who is leader");
                 }
                 FaultKind::FaultyChannel { .. } => return refused("notifications must arrive after the recovery"),
-                FaultKind::Reset { .. } | FaultKind::ClockJump { .. } | FaultKind::DamagedHome { .. } => {
+                FaultKind::Reset { .. }
+                | FaultKind::ClockJump { .. }
+                | FaultKind::DamagedHome { .. }
+                | FaultKind::DamagedRelease { .. } => {
                     return refused("it has no duration");
                 }
                 _ => {}

@@ -17,6 +17,7 @@ mod notifications;
 mod operations;
 mod repositories;
 mod retention;
+mod sequels;
 mod sites;
 mod topology;
 mod upgrades;
@@ -52,6 +53,7 @@ pub fn expand(seed: u64, overrides: FleetOverrides, filter: &FeatureFilter) -> P
             Feature::Backups => backups::add_to,
             Feature::Sites => sites::add_to,
             Feature::Emergencies => emergencies::add_to,
+            Feature::Sequels => sequels::add_to,
         };
         add_to(&mut plan, &mut random.stream(&format!("plan/{feature}")));
     }
@@ -74,6 +76,7 @@ fn base(seed: u64, overrides: FleetOverrides, selection: &Selection) -> Plan {
         time_steps: Vec::new(),
         left_broken: faults::left_broken(&mut random.stream("plan/left-broken"), &topology),
         emergencies: Vec::new(),
+        sequels: Vec::new(),
         injected_bug: None,
         topology,
         knobs,

@@ -126,6 +126,8 @@ pub enum FaultKind {
     KillTolerated,
     /// A firewall refuses all connections between a machine and that of the current leader, which keeps running.
     RefusedLeader { host: String },
+    /// A bit flips in each release file of an authority node. Nothing happens unless two other nodes have the file.
+    DamagedRelease { process: String },
 }
 
 /// How a disk loses an object.
@@ -213,6 +215,7 @@ impl FaultKind {
             | FaultKind::LateNode { process }
             | FaultKind::NonVotingNode { process }
             | FaultKind::DamagedLogTail { process }
+            | FaultKind::DamagedRelease { process }
             | FaultKind::PreferredLeader { process }
             | FaultKind::BrokenProgram { process, .. } => Named { process: Some(process), ..Named::default() },
             FaultKind::Partition { hosts } => Named { hosts: hosts.iter().map(String::as_str).collect(), ..Named::default() },

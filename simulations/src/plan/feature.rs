@@ -11,7 +11,7 @@ use serde::Serialize;
 pub enum Feature {
     /// Users, sessions and services, whose permissions change
     Users,
-    /// Rare changes of settings, and requests that must be refused
+    /// Rare changes of settings, dry runs, and requests that must be refused
     Housekeeping,
     /// Upgrades of the fleet and of devices
     Upgrades,
@@ -31,6 +31,8 @@ pub enum Feature {
     Sites,
     /// A restore, a recovery and cloned directories
     Emergencies,
+    /// After the recovery: days pass, disks are added and abandoned, and machines fail to join
+    Sequels,
 }
 
 impl Feature {
@@ -40,7 +42,7 @@ impl Feature {
 
     /// Reports whether the cluster must start at the highest feature level.
     pub(super) const fn needs_highest_level(self) -> bool {
-        matches!(self, Self::Archives | Self::Repositories | Self::Sites | Self::Emergencies)
+        matches!(self, Self::Archives | Self::Repositories | Self::Sites | Self::Emergencies | Self::Sequels)
     }
 
     /// Reports whether storage servers get objects.

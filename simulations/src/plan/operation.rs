@@ -175,11 +175,15 @@ pub enum Action {
     FollowAsService,
     /// Issue a credential that may only append, or only restore if the number is odd. Try to delete a snapshot with it.
     DeleteWithoutAccess,
+    /// Preview a dangerous change. The number selects it and its object, and wraps around.
+    TryDryRun,
+    /// Drain this store point to the next one. If it drains already, this changes its drain.
+    NameSuccessor,
 }
 
 impl Action {
     pub fn needs_archives(self) -> bool {
-        (Self::PutObject..=Self::PurgeArchive).contains(&self) || self.needs_repositories()
+        (Self::PutObject..=Self::PurgeArchive).contains(&self) || self == Self::NameSuccessor || self.needs_repositories()
     }
 
     /// Reports whether the client must be enrolled as a device.

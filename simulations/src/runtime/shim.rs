@@ -22,6 +22,11 @@ pub const EPOCH_SECONDS: u64 = 1_767_225_600;
 /// The monotonic clock at the beginning of a simulation, in seconds. Not zero, so that durations can be subtracted.
 const MONOTONIC_SECONDS: u64 = 1_000_000;
 
+const TUNABLES: &str = "GLIBC_TUNABLES";
+/// The allocator keeps more of the freed memory for reuse, which makes runs a tenth faster.
+const ALLOCATOR: &str =
+    "glibc.malloc.tcache_count=1000:glibc.malloc.trim_threshold=1073741824:glibc.malloc.mmap_threshold=33554432";
+
 thread_local! {
     // Plain cells without destructors, because they may be accessed at any time in the life of a thread.
     static ARMED: Cell<bool> = const { Cell::new(false) };
@@ -61,14 +66,14 @@ pub fn processor_time() -> Duration {
     Duration::new(time.tv_sec.cast_unsigned(), u32::try_from(time.tv_nsec).unwrap_or_default())
 }
 
-/// Restarts this process without address space randomization, unless that is disabled already, because some libraries order data
-/// by address. Returns only if the addresses are fixed, or on an error.
+/// Restarts this process without address space randomization and with fixed settings of the allocator, unless it has both already,
+/// because some libraries order data by address. Returns only if the addresses are fixed, or on an error.
 pub fn fix_addresses() -> io::Result<()> {
     const QUERY: libc::c_ulong = 0xffff_ffff;
     // SAFETY: personality(2) takes and returns plain numbers, and touches no memory.
     let fixed = unsafe {
         let current = libc::personality(QUERY);
-        if current & libc::ADDR_NO_RANDOMIZE != 0 {
+        if current & libc::ADDR_NO_RANDOMIZE != 0 && std::env::var_os(TUNABLES).is_some_and(|found| found == ALLOCATOR) {
             return Ok(());
         }
         libc::personality((current | libc::ADDR_NO_RANDOMIZE) as libc::c_ulong)
@@ -78,7 +83,7 @@ pub fn fix_addresses() -> io::Result<()> {
     }
     let mut arguments = std::env::args_os();
     let name = arguments.next().unwrap_or_default();
-    Err(Command::new("/proc/self/exe").arg0(name).args(arguments).exec())
+    Err(Command::new("/proc/self/exe").arg0(name).args(arguments).env(TUNABLES, ALLOCATOR).exec())
 }
 
 /// Kills the child process that `command` starts as soon as the calling thread ends.

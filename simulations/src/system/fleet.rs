@@ -3,12 +3,14 @@
 mod authority_nodes;
 mod backup;
 mod certificates;
+mod commands;
 mod emergencies;
 mod environment;
 mod members;
 mod programs;
 mod servers;
 mod sites;
+mod spare_machines;
 
 use std::path::{Path, PathBuf};
 use std::sync::atomic::Ordering;
@@ -17,6 +19,7 @@ use std::time::Duration;
 
 use bursar_agent::{ProjectionFile, Saved};
 use bursar_archives::{ArchiveClient, ClientError as ArchiveError, Endpoint};
+use bursar_domain::server::Server;
 use bursar_domain::upgrade::Machine;
 use bursar_domain::{ServerId, State, Timestamp, Version};
 use bursar_net::{Address, BoxedStream, Files, MasterLicenseKey, Transport, Trust, WallClock};
@@ -55,6 +58,7 @@ pub use servers::StorageServer;
 const PEER_PORT: u16 = 4283;
 const API_PORT: u16 = 4285;
 const TRANSFER_PORT: u16 = 4286;
+const DEVICE_PORT: u16 = 4287;
 const CONTROL_PORT: u16 = 4288;
 const PORT_STEP: u16 = 10;
 /// The timeout for each step of the setup, during which no faults occur.
@@ -120,7 +124,7 @@ pub struct ClientFactory {
     parts: ClientParts,
     /// For connections to storage servers.
     transport: Arc<dyn Transport>,
-    /// The transfer ports of all storage servers.
+    /// The ports at which all storage servers serve devices.
     servers: Vec<Address>,
     clock: HostClock,
 }
@@ -182,7 +186,8 @@ impl Fleet {
         let raft = RaftTiming { heartbeat_ms, election_ms_min: 4 * heartbeat_ms, election_ms_max: 8 * heartbeat_ms };
         let checkpoints = Checkpoints { every: simulation.plan.knobs.checkpoint_every, log_kept: simulation.plan.knobs.log_kept };
         let fleet = FleetTiming { detection_window_ms: simulation.plan.knobs.detection_window_ms };
-        let shared = SharedSettings { raft, checkpoints, fleet, tls: simulation.plan.knobs.tls, restart_after };
+        let (tls, device_port) = (simulation.plan.knobs.tls, simulation.plan.knobs.device_port);
+        let shared = SharedSettings { raft, checkpoints, fleet, tls, device_port, restart_after };
         let secrets = Secrets::default();
         secrets.text("the master license key", license_key.as_str(), &[]);
         let receivers = Receivers::new(simulation.random.stream("receivers"), &simulation.fault_log, &simulation.trace, &secrets);
@@ -340,7 +345,8 @@ impl Fleet {
         };
         let token = (!credentials.token.expose().is_empty()).then(|| credentials.token.clone());
         let transport = environment::transport(self.shared.tls, Arc::new(self.clock.clone()));
-        let servers = self.storage_servers.iter().map(|server| server.location.address(TRANSFER_PORT)).collect();
+        let port = if self.shared.device_port { DEVICE_PORT } else { TRANSFER_PORT };
+        let servers = self.storage_servers.iter().map(|server| server.location.address(port)).collect();
         ClientFactory { config: ClientConfig::new(nodes, token), parts, transport, servers, clock: self.clock.clone() }
     }
 
@@ -349,6 +355,11 @@ impl Fleet {
         let nodes = self.authority_nodes.iter().map(|node| &node.location);
         let servers = self.storage_servers.iter().map(|server| &server.location);
         nodes.chain(servers).map(|location| (&location.host, location.process.as_str()))
+    }
+
+    /// The servers of the ledger that a process of the plan runs. Sequels add others, which never join.
+    pub(crate) fn planned_servers<'s>(&self, state: &'s State) -> impl Iterator<Item = &'s Server> + use<'s> {
+        state.servers().iter().take(self.storage_servers.len()).map(|row| &**row)
     }
 
     /// The name of the process that runs a storage server.
@@ -382,6 +393,11 @@ impl Fleet {
         sleep(STOP_DELAY).await;
         programs.install_by_hand(Arc::new(host.disks().files(1)), Arc::new(host.disks().volumes()), version);
         host.enable(process);
+    }
+
+    /// Installs a version with the package manager of a storage server. The server keeps running its own.
+    pub(crate) fn install_package(&self, server: ServerId, version: Version) {
+        self.location_of(server).programs.install_package(version);
     }
 
     /// Makes operators install current versions on new machines from now on.
@@ -437,6 +453,7 @@ struct SharedSettings {
     checkpoints: Checkpoints,
     fleet: FleetTiming,
     tls: bool,
+    device_port: bool,
     /// The delay before a process is restarted after it ended.
     restart_after: Duration,
 }

@@ -3,6 +3,7 @@
 mod archives;
 mod emergencies;
 mod notifications;
+mod sequels;
 mod tolerance;
 mod upgrades;
 
@@ -156,7 +157,7 @@ impl Production {
     /// The API client that repairs the faults of a process. There is one for each process, because a second one would generate
     /// the same idempotency keys.
     fn operator(&self, process: &str) -> Client {
-        let credentials = self.credentials.get().expect("the fleet is set up");
+        let credentials = self.credentials();
         let mut operators = self.operators.lock().unwrap_or_else(PoisonError::into_inner);
         let new = || self.fleet().client(&format!("operator-of-{process}"), credentials, 0);
         operators.entry(process.to_owned()).or_insert_with(new).clone()
@@ -166,7 +167,7 @@ impl Production {
     fn worker(&self, number: u32) -> Arc<AsyncMutex<Worker>> {
         let mut workers = self.workers.lock().unwrap_or_else(PoisonError::into_inner);
         let new = || {
-            let credentials = self.credentials.get().expect("the fleet is set up");
+            let credentials = self.credentials();
             let clients = self.fleet().client_factory(&format!("client-{number}"), credentials, number as usize);
             Arc::new(AsyncMutex::new(self.workload().worker(number, clients)))
         };
@@ -249,6 +250,10 @@ impl Production {
         self.fleet.get().expect("the fleet is set up first")
     }
 
+    fn credentials(&self) -> &ClientCredentials {
+        self.credentials.get().expect("the fleet is set up first")
+    }
+
     fn workload(&self) -> &Workload {
         self.workload.get().expect("the fleet is set up first")
     }
@@ -320,6 +325,9 @@ impl SystemUnderTest for Production {
         let checked = invariants.check_new(self.fleet(), observers, &InjectedFaults::of(simulation));
         self.fleet().update_new_machines(invariants.journals.state());
         self.journal_tracer.lock().unwrap_or_else(PoisonError::into_inner).trace_new(&invariants.journals, &simulation.trace);
+        for code in self.workload.get().map(Workload::take_problem_codes).unwrap_or_default() {
+            simulation.trace.record("problem", format_args!("{code}"));
+        }
         checked?;
         invariants.check_leadership(self.fleet(), simulation)?;
         self.check_claims_and_epochs(simulation, &claims)
@@ -350,6 +358,10 @@ impl SystemUnderTest for Production {
 
     fn damage_home(&self, accident: Accident, choice: u64) -> Option<()> {
         self.damage_repairable_object(accident, choice)
+    }
+
+    fn damage_releases(&self, process: &str) -> Option<()> {
+        self.damage_release_files(process)
     }
 
     fn repair<'a>(
@@ -390,6 +402,10 @@ impl SystemUnderTest for Production {
         core: &'a BTreeSet<&str>,
     ) -> LocalBoxFuture<'a, Result<(), InvariantViolation>> {
         Box::pin(self.check_tolerance(simulation, core))
+    }
+
+    fn carry_out_sequels<'a>(&'a self, simulation: &'a Arc<Simulation>) -> LocalBoxFuture<'a, Result<(), InvariantViolation>> {
+        Box::pin(self.carry_out_all_sequels(simulation))
     }
 
     async fn check_history(&self, simulation: &Arc<Simulation>) -> Result<(), InvariantViolation> {

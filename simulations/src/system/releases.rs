@@ -1,7 +1,7 @@
 //! The releases of a simulated fleet. Their programs are the same, but state different versions and feature levels.
 
 use bursar_domain::{Level, Version};
-use bursar_releases::{Component, Manifest, NewSignature, RehearsalRelease, ReleaseFile, generate_key, sign};
+use bursar_releases::{Component, Day, Manifest, NewSignature, RehearsalRelease, ReleaseFile, generate_key, sign};
 
 /// The component that devices run.
 pub const APP: &str = "backup app";
@@ -44,7 +44,15 @@ impl Publisher {
     }
 
     pub fn release(&self, number: u32) -> NewRelease {
-        let version = version(number);
+        self.signed(version(number), None)
+    }
+
+    /// A release that has expired, and one that is older than all machines.
+    pub(crate) fn unusable_releases(&self) -> [NewRelease; 2] {
+        [self.signed(version(99), Some("2025-01-01".parse().expect(VALID))), self.signed("0.9.0".parse().expect(VALID), None)]
+    }
+
+    fn signed(&self, version: Version, expires: Option<Day>) -> NewRelease {
         let (file_name, file) = (format!("bursar-{version}"), format!("the program of version {version}").into_bytes());
         let platform = bursar_host::program::facts().platform;
         let release = RehearsalRelease::of_program(&file[..], &file_name, &platform, &version, level(&version)).expect(VALID);
@@ -56,7 +64,8 @@ impl Publisher {
             name: format!("app-{version}"),
             ..manifest.files[0].clone()
         });
-        let manifest = Manifest { waiting_hours: WAITING_HOURS, ..manifest }.to_json().expect(VALID);
+        let date = expires.map_or(manifest.date, |_| "2024-01-01".parse().expect(VALID));
+        let manifest = Manifest { waiting_hours: WAITING_HOURS, date, expires, ..manifest }.to_json().expect(VALID);
         let signature = sign(manifest.as_bytes(), "manifest.json", &self.key, None).expect(VALID);
         NewRelease { manifest, signature, file_name, file }
     }

@@ -128,7 +128,7 @@ fn other_event(line: &Line<'_>, column_map: &ColumnMap<'_>) -> Option<Event> {
         "world" if line.text.starts_with(RESULT_PREFIX) => {
             Some(Event { lines_max: usize::MAX, ..Event::new(line.at, 0, format_result(&line.text[RESULT_PREFIX.len()..])) })
         }
-        "operation" | "world" | "check" | "channel" => event(0, line.text),
+        "operation" | "world" | "check" | "channel" | "sequel" => event(0, line.text),
         _ => None,
     }
 }

@@ -28,7 +28,8 @@ pub struct Backups {
     /// The first read that returned other bytes than were put.
     pub wrong_read: Option<String>,
     pub repositories: Vec<Repository>,
-    /// Whether emergencies have begun. The ledger may then name a home that lacks objects, until operators have adopted all copies.
+    /// Whether emergencies have begun, or a disk was abandoned. The ledger may then name a home that lacks objects, until operators
+    /// have adopted all copies.
     pub(crate) has_emergencies: bool,
 }
 

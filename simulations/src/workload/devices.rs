@@ -11,6 +11,8 @@ use crate::system::releases::{self, APP};
 /// The group of the devices. All devices may upgrade at once after the first one, but only two at a time.
 pub(crate) const GROUP: u64 = 1;
 const PARALLEL: u32 = 2;
+/// Low enough that failed installations pause an upgrade.
+const FAILURE_PERCENT: u8 = 10;
 pub(crate) const ENROLLMENT_KEY: &str = "a simulated enrollment key with many characters";
 
 impl Worker {
@@ -35,8 +37,7 @@ impl Worker {
             waves: Some(vec![100]),
             wave_seconds: Some(0),
             parallel: Some(PARALLEL),
-            // The upgrade must also continue after failures.
-            failure_percent: Some(100),
+            failure_percent: Some(FAILURE_PERCENT),
             ..EditUpgradeRules::default()
         };
         let group = CreateDeviceGroup { name: "devices".to_owned(), upgrade_rules: rules };
@@ -69,7 +70,7 @@ impl Worker {
 
     async fn use_device(&mut self, number: u32) -> Result<(), ClientError> {
         let (_, client) = self.enroll(number).await?;
-        let mut failure = None;
+        let (mut failure, mut has_failed) = (None, false);
         // The second check-in reports the result of the installation.
         for _ in 0..2 {
             let report = CheckIn { apps: self.apps_of(number), failure: failure.take() };
@@ -78,10 +79,14 @@ impl Worker {
             let Some(offer) = answer?.json::<CheckInAnswer>()?.upgrade else { break };
             self.installations += 1;
             if self.installations.is_multiple_of(3) {
-                failure = Some("simulated".to_owned());
+                (failure, has_failed) = (Some("simulated".to_owned()), true);
             } else {
                 self.devices.insert(number, offer.version);
             }
+        }
+        if has_failed {
+            // The failure may have paused the upgrade.
+            let _ = self.act(&format!("device-groups/{GROUP}/resume")).await;
         }
         Ok(())
     }

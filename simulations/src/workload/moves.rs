@@ -62,6 +62,13 @@ impl Worker {
         self.send_write(async |client, change| client.post("drains", &body, change).await).await
     }
 
+    /// Names the next store point as the successor of one that drains.
+    pub(super) async fn name_successor(&mut self, store_point: u64) -> OperationOutcome {
+        let body =
+            StartDrain { store_point: Some(store_point), successor_store_point: Some(store_point + 1), ..StartDrain::default() };
+        self.send_write(async |client, change| client.post("drains", &body, change).await).await
+    }
+
     /// A finished drain cannot be cancelled, so its source is activated.
     pub(super) async fn cancel_drain(&mut self) -> Result<(), OperationOutcome> {
         let drains = self.list::<Drain>("drains", &format!("destination={DESTINATION}")).await.map_err(OperationOutcome::of)?;

@@ -10,7 +10,7 @@ use std::time::Duration;
 
 use bursar_wire::Password;
 use bursar_wire::access::GrantRequest;
-use bursar_wire::client::{Answer, Client, ClientError};
+use bursar_wire::client::Client;
 use bursar_wire::destinations::{CreateDestination, Destination, EditDestination};
 use bursar_wire::events::StreamItem;
 use bursar_wire::query::EventsQuery;
@@ -19,8 +19,6 @@ use bursar_wire::session::{ChangePassword, SignIn, StartedSession};
 use bursar_wire::sites::EditSite;
 use bursar_wire::tokens::{IssueToken, IssuedToken};
 use bursar_wire::users::{CreateUser, EditUser, User};
-use serde::Serialize;
-use serde::de::DeserializeOwned;
 use tokio::time::{Instant, timeout_at};
 
 use super::{IN_USE, OperationOutcome, Worker};
@@ -182,11 +180,6 @@ impl Worker {
         self.outcome_of(response)
     }
 
-    pub(super) fn outcome_of(&self, response: Result<Answer, ClientError>) -> OperationOutcome {
-        self.shared.check_response(&response);
-        response.map_or_else(OperationOutcome::of, |_| OperationOutcome::Done)
-    }
-
     pub(super) async fn create_user(&mut self, subject: u32) -> OperationOutcome {
         let (name, password, grants) = (self.next_name(), self.next_password(), vec![grant(OPERATOR, subject)]);
         let body = CreateUser { name: name.clone(), email: None, password: Some(password.clone()), grants, enabled: true };
@@ -312,29 +305,6 @@ impl Worker {
         let password = format!("password-of-client-{}-{}", self.number, self.writes_sent);
         self.shared.secrets.text("the password of a user", &password, &[]);
         Password::new(&password)
-    }
-
-    /// Creates an object, and returns it as the response shows it.
-    pub(super) async fn create_object<T: DeserializeOwned>(
-        &mut self,
-        path: &str,
-        body: &impl Serialize,
-    ) -> Result<T, OperationOutcome> {
-        let client = self.client.clone();
-        self.create_object_with(&client, path, body).await
-    }
-
-    /// Like [`create_object`](Self::create_object), with another client.
-    async fn create_object_with<T: DeserializeOwned>(
-        &mut self,
-        client: &Client,
-        path: &str,
-        body: &impl Serialize,
-    ) -> Result<T, OperationOutcome> {
-        let change = self.next_change();
-        let response = client.post(path, body, change).await;
-        self.shared.check_response(&response);
-        response.and_then(|answer| answer.json()).map_err(OperationOutcome::of)
     }
 }
 

@@ -22,7 +22,7 @@ use crate::workload::{Acknowledged, Backups};
 const INTACT: &str = "archives-intact";
 const FINISH: &str = "moves-finish";
 /// The file of an object has this prefix, and a header with the hash before the contents.
-const OBJECT_PREFIX: &str = "object.";
+pub(super) const OBJECT_PREFIX: &str = "object.";
 pub(crate) const HEADER_BYTES: u64 = 56;
 
 /// The entries of a directory, each file with its contents.

@@ -9,7 +9,7 @@ use bursar_domain::archive::Location;
 use bursar_domain::archive_move::{Cleanup, Stage};
 use bursar_domain::{MoveId, State};
 
-use super::archives::store_point_of;
+use super::archives::{OBJECT_PREFIX, directory_of_copy, store_point_of};
 use super::{InvariantViolation, broken};
 use crate::system::fleet::Fleet;
 
@@ -25,7 +25,8 @@ impl Cleanups {
             let Some(archive) = state.archives().get(row.archive).filter(|archive| archive.status.is_stored()) else { continue };
             // Without a leader, the request may be in a journal that no running node shows.
             if matches!(row.cleanup, Some(Cleanup::Scheduled { .. })) && fleet.leader().is_some() {
-                self.could_confirm.insert(row.id, false);
+                // Without objects, there is nothing to confirm.
+                self.could_confirm.insert(row.id, !has_objects(state, fleet, row.route.from));
             }
             let Some(could_confirm) = self.could_confirm.get_mut(&row.id) else { continue };
             *could_confirm = *could_confirm || is_there(state, fleet, archive.home);
@@ -36,6 +37,11 @@ impl Cleanups {
         }
         Ok(())
     }
+}
+
+fn has_objects(state: &State, fleet: &Fleet, copy: Location) -> bool {
+    let files = fleet.disks_of(copy.server).durable_entries(&directory_of_copy(state, copy)).unwrap_or_default();
+    files.keys().any(|name| name.starts_with(OBJECT_PREFIX))
 }
 
 fn is_there(state: &State, fleet: &Fleet, home: Location) -> bool {

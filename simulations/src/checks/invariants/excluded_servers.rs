@@ -26,7 +26,9 @@ impl ExcludedServers {
         }
         self.checked = journals.records().len();
         for (version, last) in &self.finalized {
-            for server in state.servers().iter().filter(|row| row.is_present() && fleet.newest_version_of(row.id) < *version) {
+            for server in
+                fleet.planned_servers(state).filter(|row| row.is_present() && fleet.newest_version_of(row.id) < *version)
+            {
                 let position = fleet.stored_projection(server.id).ok().flatten().map(|saved| saved.position);
                 if let Some(position) = position.filter(|position| position.revision > *last) {
                     let detail =

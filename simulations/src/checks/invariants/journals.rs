@@ -30,6 +30,8 @@ pub struct Journals {
     state: State,
     /// The revision up to which the journal was compared, by node id and start of its process.
     compared: BTreeMap<(u64, u32), Revision>,
+    /// The revision at which the whole state was verified last, in the same way.
+    verified: BTreeMap<(u64, u32), Revision>,
     checks: u64,
     /// When the last record was found.
     grown_at: Option<Instant>,
@@ -93,7 +95,7 @@ impl Journals {
                     self.compare_state(member.id(), &node.latest())?;
                 }
                 if is_whole {
-                    check_state(&node.latest())?;
+                    self.check_changed_state(member.id(), start, &node.latest())?;
                 }
             }
         }
@@ -107,6 +109,10 @@ impl Journals {
             }
         }
         Ok(())
+    }
+
+    fn check_changed_state(&mut self, id: u64, start: u32, state: &State) -> Result<(), InvariantViolation> {
+        if self.verified.insert((id, start), state.revision()) == Some(state.revision()) { Ok(()) } else { check_state(state) }
     }
 
     /// Compares the new records and the current state of a node. After a restart its whole journal is compared again: it may have

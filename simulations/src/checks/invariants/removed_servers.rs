@@ -15,7 +15,7 @@ const NAME: &str = "removed-servers-stop";
 
 /// Checks the servers of the given processes.
 pub(super) fn check_final(journals: &Journals, fleet: &Fleet, core: &BTreeSet<&str>) -> Result<(), InvariantViolation> {
-    let servers = journals.state().servers().iter().map(|row| (row, fleet.process_of(row.id)));
+    let servers = fleet.planned_servers(journals.state()).map(|row| (row, fleet.process_of(row.id)));
     let is_ca_retired =
         journals.records().iter().any(|sealed| matches!(sealed.record.event, Event::Cluster(cluster::Event::CaRetired { .. })));
     let is_locked_out =

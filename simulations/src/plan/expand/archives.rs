@@ -53,7 +53,11 @@ pub(super) fn add_moves(plan: &mut Plan, rng: &mut RandomStream) {
             1 => (Action::DrainStorePoint, store_points, Action::CancelDrain, CERTAIN / 4 * 3, 5_000),
             _ => (Action::MoveArchive, store_points, Action::CancelMove, CERTAIN / 4, 2_000),
         };
-        plan.add_operation(at_ms, ARCHIVE_OPERATOR, action, rng.within(1..=subjects));
+        let subject = rng.within(1..=subjects);
+        plan.add_operation(at_ms, ARCHIVE_OPERATOR, action, subject);
+        if action == Action::DrainStorePoint && subject.is_multiple_of(2) {
+            plan.add_operation(at_ms, ARCHIVE_OPERATOR, Action::NameSuccessor, subject);
+        }
         if rng.happens(probability) {
             plan.add_operation(at_ms + rng.within(1..=within_ms), ARCHIVE_OPERATOR, cancel, 0);
         }

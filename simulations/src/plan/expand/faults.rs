@@ -162,7 +162,21 @@ pub(super) fn draw(random: &RandomStreams, fleet: &Topology) -> Vec<Fault> {
         }
     }
     faults.extend(kills_at_writes(&mut random.stream("plan/faults/kill-at-write"), fleet));
+    faults.extend(early_crash_points(&mut random.stream("plan/faults/early-crash-points"), fleet));
     faults
+}
+
+/// Many points are passed seldom, such as those of an install. In half of the plans, each machine waits for two of its points from the
+/// start.
+fn early_crash_points(rng: &mut RandomStream, fleet: &Topology) -> Vec<Fault> {
+    let per_host = if rng.happens(CERTAIN / 2) { 2 } else { 0 };
+    let crash_of = |HostPlan { name, processes, .. }: &HostPlan| {
+        let point = (*rng.one_of(divided_by_upgrades(processes[0].role).0)).to_owned();
+        let kind =
+            FaultKind::CrashAtPoint { host: name.clone(), point, nth: 1, crash: *rng.one_of(&[Crash::Exit, Crash::PowerLoss]) };
+        Fault { at_ms: FAULTS_FROM_MS + rng.below(5_000), for_ms: rng.within(100..=3_000), kind }
+    };
+    fleet.hosts.iter().flat_map(|host| std::iter::repeat_n(host, per_host)).map(crash_of).collect()
 }
 
 /// In half of the plans, some storage servers are killed repeatedly, each time before one of the next files that they write.

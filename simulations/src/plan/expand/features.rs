@@ -32,7 +32,7 @@ const fn probability(feature: Feature) -> u32 {
     match feature {
         Feature::Users | Feature::Housekeeping | Feature::Notifications => CERTAIN / 2,
         Feature::Upgrades | Feature::Archives | Feature::Repositories => CERTAIN / 5 * 2,
-        Feature::Retention | Feature::Certificates | Feature::Backups => CERTAIN / 3,
+        Feature::Retention | Feature::Certificates | Feature::Backups | Feature::Sequels => CERTAIN / 3,
         Feature::Sites | Feature::Emergencies => CERTAIN / 4,
     }
 }

@@ -98,6 +98,7 @@ pub(super) fn knobs(seed: u64, overrides: FleetOverrides, selection: &Selection)
         tls: overrides.tls.unwrap_or(seed.is_multiple_of(tls_every)),
         first_release: selection.first_release,
         quota_bytes: *rng.one_of(&[Knobs::usual_quota_bytes(), Knobs::usual_quota_bytes(), 128 << 10]),
+        device_port: selection.first_release > 0 && rng.happens(CERTAIN / 4),
     }
 }
 

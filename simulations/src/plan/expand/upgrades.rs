@@ -56,7 +56,7 @@ fn operations(rng: &mut RandomStream, fleet: &Topology, clients: u32, release: u
     operations
 }
 
-/// Up to three faults during the first upgrade: programs that do not work, and crashes at points that machines pass only then.
+/// Faults during the first upgrade: programs that do not work, crashes at points that machines pass only then, and a damaged file.
 fn faults(rng: &mut RandomStream, fleet: &Topology, upgrades: &[Operation]) -> Vec<Fault> {
     const FAILURES: [ProgramFailure; 3] = [ProgramFailure::SelfTest, ProgramFailure::Start, ProgramFailure::Health];
     let Some(started) = upgrades.iter().find(|operation| operation.action == Action::StartUpgrade) else { return Vec::new() };
@@ -73,6 +73,10 @@ fn faults(rng: &mut RandomStream, fleet: &Topology, upgrades: &[Operation]) -> V
         };
         let at_ms = (started.at_ms + rng.below(FAULTS_WITHIN_MS)).max(FAULTS_FROM_MS);
         faults.push(Fault { at_ms, for_ms: rng.within(1_000..=for_ms_max), kind });
+    }
+    if rng.happens(CERTAIN / 2) {
+        let kind = FaultKind::DamagedRelease { process: (*rng.one_of(&processes_of(fleet, Role::Authority))).clone() };
+        faults.push(Fault { at_ms: (started.at_ms - 1).max(FAULTS_FROM_MS), for_ms: 0, kind });
     }
     faults
 }

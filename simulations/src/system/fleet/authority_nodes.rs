@@ -141,23 +141,7 @@ impl AuthorityNode {
     /// The program of its process.
     fn program(&self, shared: SharedSettings, license_key: &Arc<MasterLicenseKey>, secrets: &Secrets) -> Program {
         let location = &self.location;
-        let config = Config {
-            listen: Listen {
-                peer: location.listen_address(PEER_PORT),
-                api: location.listen_address(API_PORT),
-                control: location.listen_address(CONTROL_PORT),
-                devices: None,
-            },
-            advertised: bursar_node::Advertised {
-                peer: location.address(PEER_PORT),
-                api: location.address(API_PORT),
-                control: location.address(CONTROL_PORT),
-            },
-            plain_http_on_loopback: false,
-            raft: shared.raft,
-            checkpoints: shared.checkpoints,
-            fleet: shared.fleet,
-        };
+        let config = config_of(location, shared);
         let (tls, license_key, root) = (shared.tls, Arc::clone(license_key), location.root());
         let (process, secrets, disks) = (location.process.clone(), secrets.clone(), location.host.disks().clone());
         let (invitation, lifecycle) = (Arc::clone(&self.invitation), Arc::clone(&self.lifecycle));
@@ -209,5 +193,25 @@ impl AuthorityNode {
                 bursar_node::run_watched(&world, &root, pending(), watch).await.map(drop).map_err(error_text)
             }
         })
+    }
+}
+
+pub(super) fn config_of(location: &ProcessLocation, shared: SharedSettings) -> Config {
+    Config {
+        listen: Listen {
+            peer: location.listen_address(PEER_PORT),
+            api: location.listen_address(API_PORT),
+            control: location.listen_address(CONTROL_PORT),
+            devices: None,
+        },
+        advertised: bursar_node::Advertised {
+            peer: location.address(PEER_PORT),
+            api: location.address(API_PORT),
+            control: location.address(CONTROL_PORT),
+        },
+        plain_http_on_loopback: false,
+        raft: shared.raft,
+        checkpoints: shared.checkpoints,
+        fleet: shared.fleet,
     }
 }

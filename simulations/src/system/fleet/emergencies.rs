@@ -8,25 +8,21 @@ use std::time::Duration;
 use bursar_backup::SecretKeys;
 use bursar_domain::{AuthorityNodeId, ObjectRef, Revision, ServerId, State};
 use bursar_host::World;
-use bursar_net::tasks;
 use bursar_node::DataDirectory;
 use bursar_node::recovery::{self, RecoveryOptions, Restoring};
 use bursar_wire::client::Client;
 use futures_util::future::join_all;
-use tokio::sync::{mpsc, oneshot};
 use tokio::time::sleep;
 
+use super::commands::unique_name;
 use super::environment::program;
-use super::{AuthorityNode, Fleet, ProcessLocation, SetUpError, error_text, lock, until};
+use super::servers::STOP_DELAY;
+use super::{AuthorityNode, Fleet, SECRET_BYTES_MAX, SetUpError, error_text, lock, until};
 use crate::machine::host::{Exit, Host};
 use crate::simulation::Simulation;
 
-/// The delay between stopping a process and using its data.
-const STOP_DELAY: Duration = Duration::from_millis(100);
 /// A node that runs this long after it has shown a record has it on its disk.
 const SYNC_DELAY: Duration = Duration::from_millis(500);
-/// The duration of a power loss that interrupts a command.
-const OUTAGE: Duration = Duration::from_millis(500);
 /// The place of a backup that is restored.
 const BACKUP_FILE: &str = "/var/lib/authority.backup";
 
@@ -82,9 +78,7 @@ impl Fleet {
             (is_member && state.revision() >= revision && is_kept).then_some(state)
         });
         let stored = stored.await?;
-        node.location.host.disable(process);
-        sleep(STOP_DELAY).await;
-        lock(&node.lifecycle).node = None;
+        stop(node).await;
         Ok(stored)
     }
 
@@ -114,6 +108,46 @@ impl Fleet {
         start(node).await
     }
 
+    /// Stops all nodes at once, and copies their data directories to new machines.
+    pub(crate) async fn copy_all_nodes(&self, simulation: &Simulation) -> Vec<Host> {
+        self.stop_all_nodes().await;
+        let copy_of = |AuthorityNode { location, .. }: &AuthorityNode| {
+            let copy = self.new_host(simulation, &unique_name(simulation, &format!("copy-of-{}", location.process)), 0);
+            location.host.disks().copy_directory(&location.root(), copy.disks());
+            location.host.enable(&location.process);
+            copy
+        };
+        self.authority_nodes.iter().map(copy_of).collect()
+    }
+
+    /// Starts all nodes from the copies of their data directories.
+    pub(crate) async fn return_to_copies(&self, copies: &[Host]) {
+        self.stop_all_nodes().await;
+        for (AuthorityNode { location, .. }, copy) in self.authority_nodes.iter().zip(copies) {
+            location.host.disks().erase(&location.root());
+            copy.disks().copy_directory(&location.root(), location.host.disks());
+            location.host.enable(&location.process);
+        }
+    }
+
+    async fn stop_all_nodes(&self) {
+        join_all(self.authority_nodes.iter().map(stop)).await;
+    }
+
+    /// Stops a node, has it write a new setup secret, and starts it again.
+    pub(crate) async fn new_setup_secret(&self, simulation: &Simulation, node: &AuthorityNode) -> Result<String, String> {
+        stop(node).await;
+        let write = async |world: &World| {
+            let file = recovery::new_setup_secret(world, &node.location.root()).map_err(error_text)?;
+            let secret = world.files.read_private(&file, SECRET_BYTES_MAX).map_err(error_text)?;
+            let secret = String::from_utf8_lossy(&secret).into_owned();
+            self.secrets.text("a new setup secret", &secret, &[file]);
+            Ok(secret)
+        };
+        let secret = self.run_command(simulation, &node.location, "new-setup-secret", None, write).await?;
+        start(node).await.map(|_| secret)
+    }
+
     /// Adds the erased nodes to the cluster of the node of `process`.
     ///
     /// # Errors
@@ -140,11 +174,8 @@ impl Fleet {
     pub async fn start_copy(&self, simulation: &Simulation, process: &str) -> Result<(), String> {
         let server = self.server_id(process);
         let original = server.map_or_else(|| &self.node_of(process).location, |server| self.location_of(server));
-        let (name, root, knobs) =
-            (unique_name(simulation, &format!("copy-of-{process}")), original.root(), &simulation.plan.knobs);
-        let site = simulation.planned(original.host.name()).site;
-        let host = Host::new(&name, site, knobs.disk_bytes, knobs.job_ms, &self.internet, self.random, &simulation.trace);
-        host.clock().correct(simulation.started_at);
+        let (name, root) = (unique_name(simulation, &format!("copy-of-{process}")), original.root());
+        let host = self.new_host(simulation, &name, simulation.planned(original.host.name()).site);
         original.host.disks().copy_directory(&root, host.disks());
         let is_server = server.is_some();
         let copy = program(original, self.shared.tls, move |world| {
@@ -171,51 +202,6 @@ impl Fleet {
         }
     }
 
-    /// Runs a command on the machine of a stopped node, and runs it again after each interruption.
-    ///
-    /// The futures of commands need not be `Send`, so the caller's task runs them. A process on the machine provides their
-    /// environment, and its end interrupts them.
-    async fn run_command(
-        &self,
-        simulation: &Simulation,
-        location: &ProcessLocation,
-        name: &str,
-        power_loss_at_sync: Option<u64>,
-        command: impl AsyncFn(&World) -> Result<(), String>,
-    ) -> Result<(), String> {
-        let (host, name) = (&location.host, unique_name(simulation, name));
-        let (sender, mut starts) = mpsc::unbounded_channel();
-        let provider = program(location, self.shared.tls, move |world| {
-            let (alive, ended) = oneshot::channel::<()>();
-            // The receiver exists until the process is disabled.
-            let _ = sender.send((world, ended));
-            async move {
-                let _alive = alive;
-                pending::<Result<(), String>>().await
-            }
-        });
-        host.install(&name, None, provider);
-        if let Some(nth) = power_loss_at_sync {
-            lose_power_at_sync(host, nth);
-        }
-        host.start(&name);
-        loop {
-            let (world, ended) = starts.recv().await.expect("the machine keeps the program");
-            let result = tokio::select! {
-                biased;
-                _ = ended => None,
-                result = command(&world) => Some(result),
-            };
-            // The errors after a power loss are not those of the command.
-            if let Some(result) = result.filter(|_| host.is_running(&name)) {
-                host.disable(&name);
-                sleep(STOP_DELAY).await;
-                return result;
-            }
-            simulation.trace.record("check", format_args!("{name} was interrupted"));
-        }
-    }
-
     fn other_nodes(&self, process: &str) -> Vec<&AuthorityNode> {
         self.authority_nodes.iter().filter(|node| node.location.process != process).collect()
     }
@@ -226,8 +212,10 @@ impl Fleet {
     }
 }
 
-fn unique_name(simulation: &Simulation, prefix: &str) -> String {
-    format!("{prefix}-{}", simulation.started_at.elapsed().as_millis())
+async fn stop(node: &AuthorityNode) {
+    node.location.host.disable(&node.location.process);
+    sleep(STOP_DELAY).await;
+    lock(&node.lifecycle).node = None;
 }
 
 /// Starts a node after a command, and returns its state.
@@ -235,14 +223,4 @@ async fn start(node: &AuthorityNode) -> Result<Arc<State>, String> {
     lock(&node.lifecycle).lost = None;
     node.location.host.enable(&node.location.process);
     until("the only node runs", async || Some(node.running()?.1.latest())).await.map_err(error_text)
-}
-
-fn lose_power_at_sync(host: &Host, nth: u64) {
-    let (host, power_loss) = (host.clone(), host.disks().power_off_at_sync(nth));
-    tasks::spawn(async move {
-        if power_loss.await.is_ok() {
-            sleep(OUTAGE).await;
-            host.power_on();
-        }
-    });
 }

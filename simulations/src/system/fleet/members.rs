@@ -11,14 +11,12 @@ use bursar_wire::query::ReadQuery;
 use tokio::time::sleep;
 
 use super::authority_nodes::Initialisation;
+use super::servers::STOP_DELAY;
 use super::{AuthorityNode, Fleet, SetUpError, checked, lock, until};
 use crate::checks::invariants::InvariantViolation;
 use crate::faults::nemesis::DueFault;
 use crate::plan::{FaultKind, Loss};
 use crate::simulation::Simulation;
-
-/// The delay between stopping a process and changing its data.
-const STOP_DELAY: Duration = Duration::from_millis(100);
 
 impl Fleet {
     /// Adds a node that is not a member, and returns when it has joined. Retries every step that fails.

@@ -50,6 +50,8 @@ struct Status {
     installed: Version,
     /// The newest version that has started, also on trial.
     newest: Version,
+    /// The version that a package manager has installed since.
+    packaged: Option<Version>,
     activity: Activity,
 }
 
@@ -97,7 +99,8 @@ impl NewMachines {
 
 impl MachinePrograms {
     pub(super) fn new(process: &str, role: Role, new_machines: &NewMachines, fault_log: &FaultLog) -> Self {
-        let status = Status { installed: releases::version(0), newest: releases::version(0), activity: Activity::Running };
+        let status =
+            Status { installed: releases::version(0), newest: releases::version(0), packaged: None, activity: Activity::Running };
         Self {
             process: process.to_owned(),
             role,
@@ -150,6 +153,10 @@ impl MachinePrograms {
         if let Err(error) = directory.select(&Selection::of_installed(version.clone())) {
             warn!(process = %self.process, %version, %error, "cannot install a version by hand");
         }
+    }
+
+    pub(super) fn install_package(&self, version: Version) {
+        lock(&self.status).packaged = Some(version);
     }
 
     /// The injected failure of other versions.
@@ -377,6 +384,10 @@ impl Programs for SimulatedPrograms {
 
     async fn failed_switch(&self) -> Result<Option<FailedSwitch>, InstallError> {
         Ok(self.running.selection()?.failed)
+    }
+
+    async fn installed_version(&self) -> Option<Version> {
+        lock(&self.running.machine.status).packaged.clone()
     }
 
     async fn forget_failed_switch(&self) -> Result<(), InstallError> {

@@ -18,7 +18,7 @@ use tokio::time::sleep;
 use super::environment::program;
 use super::programs::shorten_probation;
 use super::{
-    CONTROL_PORT, Fleet, PEER_PORT, ProcessLocation, SECRET_BYTES_MAX, SetUpError, SharedSettings, TRANSFER_PORT,
+    CONTROL_PORT, DEVICE_PORT, Fleet, PEER_PORT, ProcessLocation, SECRET_BYTES_MAX, SetUpError, SharedSettings, TRANSFER_PORT,
     VERSION_DIFFERS, error_text, lock, until,
 };
 use crate::checks::secrets::Secrets;
@@ -67,13 +67,13 @@ impl StorageServer {
             is_removed: Arc::default(),
             replacing: AsyncMutex::default(),
         };
-        let program = server.program(shared.tls, license_key, secrets);
+        let program = server.program(shared, license_key, secrets);
         server.location.host.install(&server.location.process, Some(shared.restart_after), program);
         server
     }
 
     /// The program of its process.
-    fn program(&self, tls: bool, license_key: &Arc<MasterLicenseKey>, secrets: &Secrets) -> Program {
+    fn program(&self, shared: SharedSettings, license_key: &Arc<MasterLicenseKey>, secrets: &Secrets) -> Program {
         let location = &self.location;
         let settings = Settings {
             name: location.process.clone(),
@@ -81,7 +81,7 @@ impl StorageServer {
                 peer: location.listen_address(PEER_PORT),
                 transfer: location.listen_address(TRANSFER_PORT),
                 control: location.listen_address(CONTROL_PORT),
-                devices: None,
+                devices: shared.device_port.then(|| location.listen_address(DEVICE_PORT)),
             },
             advertised: bursar_agent::Advertised { primary: location.address(CONTROL_PORT), secondary: None, devices: None },
             authority: Default::default(),
@@ -91,7 +91,7 @@ impl StorageServer {
             (Arc::clone(license_key), Arc::clone(&self.connection_details), location.root());
         let (process, secrets, disks) = (location.process.clone(), secrets.clone(), location.host.disks().clone());
         let is_removed = Arc::clone(&self.is_removed);
-        program(location, tls, move |environment| {
+        program(location, shared.tls, move |environment| {
             let (settings, license_key) = (settings.clone(), Arc::clone(&license_key));
             let (process, secrets, disks) = (process.clone(), secrets.clone(), disks.clone());
             let (connection_details, root, is_removed) = (Arc::clone(&connection_details), root.clone(), Arc::clone(&is_removed));

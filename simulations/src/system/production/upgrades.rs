@@ -11,6 +11,7 @@ use super::{CONVERGENCE, POLL_INTERVAL, Production};
 use crate::checks::invariants::{InvariantViolation, UnfinishedUpgrade};
 use crate::plan::{Action, UPGRADE_OPERATOR};
 use crate::simulation::Simulation;
+use crate::system::fleet::ProcessLocation;
 
 const UPGRADES_END: &str = "upgrades-complete";
 /// The time limit for finishing an upgrade. It covers a restart of each authority node, and two rounds of storage servers.
@@ -24,6 +25,8 @@ const STEP_INTERVAL: Duration = Duration::from_secs(2);
 const BY_HAND_AFTER: Duration = Duration::from_secs(60);
 /// A release that no plan uses, counted from the first one.
 const UNUSED_RELEASE: u32 = 3;
+/// The directory with the files of releases, in the data directory of a node.
+const RELEASES: &str = "releases";
 
 impl Production {
     /// Pauses the current upgrade, because it cannot be finished while machines are broken.
@@ -84,6 +87,18 @@ impl Production {
             }
         }
         Ok(())
+    }
+
+    /// Flips a bit in each release file of a node that two other nodes have, too. One of them can still lose its data.
+    pub(super) fn damage_release_files(&self, process: &str) -> Option<()> {
+        let files_of =
+            |node: &ProcessLocation| node.host.disks().durable_entries(&node.root().join(RELEASES)).unwrap_or_default();
+        let nodes = self.fleet().authority_nodes.iter().map(|node| &node.location);
+        let damaged = nodes.clone().find(|node| node.process == process)?;
+        let has_copies =
+            |(name, file): &(String, _)| nodes.clone().filter(|node| files_of(node).get(name) == Some(file)).count() > 2;
+        let paths = files_of(damaged).into_iter().filter(has_copies).map(|(name, _)| damaged.root().join(RELEASES).join(name));
+        (paths.filter(|path| damaged.host.disks().flip_bit(path, 0).is_ok()).count() > 0).then_some(())
     }
 
     fn check_state(&self, check: impl Fn(&State) -> bool) -> bool {

@@ -10,7 +10,7 @@ use super::child_runner::ChildRunner;
 use super::output::{ignore_closed_output, print};
 use super::{BugOverride, CommandError, enter_program_for, parse_positive, read_plan};
 use crate::checks::invariants::InvariantViolation;
-use crate::plan::{Fault, FaultKind, HostPlan, Operation, Plan, Role};
+use crate::plan::{Fault, FaultKind, HostPlan, Operation, Plan, Role, Sequel};
 use crate::tool::report::ReplayCommand;
 use crate::tool::shrink::{Plan as _, Shrunk, TrialResult, shrink};
 
@@ -137,6 +137,7 @@ enum Item {
     Fault(Fault),
     LeftBroken(FaultKind),
     Operation(Operation),
+    Sequel(Sequel),
 }
 
 impl crate::tool::shrink::Plan for Reducible {
@@ -145,7 +146,8 @@ impl crate::tool::shrink::Plan for Reducible {
     fn items(&self) -> Vec<Item> {
         let faults = self.0.faults.iter().cloned().map(Item::Fault);
         let left_broken = self.0.left_broken.iter().cloned().map(Item::LeftBroken);
-        faults.chain(left_broken).chain(self.0.operations.iter().copied().map(Item::Operation)).collect()
+        let sequels = self.0.sequels.iter().cloned().map(Item::Sequel);
+        faults.chain(left_broken).chain(self.0.operations.iter().copied().map(Item::Operation)).chain(sequels).collect()
     }
 
     fn with_items(&self, items: Vec<Item>) -> Self {
@@ -155,6 +157,7 @@ impl crate::tool::shrink::Plan for Reducible {
                 Item::Fault(fault) => plan.faults.push(fault),
                 Item::LeftBroken(kind) => plan.left_broken.push(kind),
                 Item::Operation(operation) => plan.operations.push(operation),
+                Item::Sequel(sequel) => plan.sequels.push(sequel),
             }
         }
         Self(plan)

@@ -11,7 +11,7 @@ use bytes::Bytes;
 #[derive(Debug)]
 pub struct Repository {
     pub archive: ArchiveId,
-    pub(super) device: u64,
+    pub(crate) device: u64,
     pub(super) quota_bytes: Option<u64>,
     /// `None` from the request for a rollback until its end.
     pub(super) credential: Option<Credential>,

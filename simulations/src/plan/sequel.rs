@@ -1,0 +1,41 @@
+//! Sequels: what happens to a fleet after it has recovered from the faults of its plan.
+
+use serde::{Deserialize, Serialize};
+
+use crate::faults::points::Crash;
+
+/// A situation whose outcome can be judged only in a working fleet, or that no request in progress would survive. It meets the state
+/// that the faults have left. Sequels happen in the order of this list; a `choice` selects a machine or a disk, and wraps around.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case", deny_unknown_fields)]
+pub enum Sequel {
+    /// A storage server gets another disk, and crashes at a code point while it creates the store point.
+    NewDisk { choice: u64, point: String, crash: Crash },
+    /// A disk vanishes, and operators abandon its store point. Then it returns, and they attach it and adopt its copies.
+    AbandonedDisk { choice: u64 },
+    /// Operators deactivate the device of a repository, and purge it.
+    PurgedRepository,
+    /// A new storage server is added with wrong and outdated connection strings, and never joins.
+    StrayServer,
+    /// New authority nodes use revoked and used join tokens. One is admitted, but never starts.
+    StrayNodes,
+    /// A package manager installs a newer version on a storage server.
+    NewPackage { choice: u64 },
+    /// The directory for scheduled backups is missing for a while.
+    LostBackupDirectory,
+    /// Operators get a new setup secret from an authority node, and a token with it.
+    NewSetupSecret { choice: u64 },
+    /// The wall clocks of all machines and clients advance.
+    DaysPass { days: u32 },
+    /// All authority nodes start from older copies of their data directories. The invariants end before this.
+    OlderCopies,
+    /// Operators revoke their token, and try to remove the last administrator. The invariants end before this.
+    LastAdministrator,
+}
+
+impl Sequel {
+    /// Reports whether the history or the credentials that the invariants rely on are gone afterwards.
+    pub const fn ends_invariants(&self) -> bool {
+        matches!(self, Self::OlderCopies | Self::LastAdministrator)
+    }
+}

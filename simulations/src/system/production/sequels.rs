@@ -1,0 +1,173 @@
+//! Carries out the [sequels](Sequel) of a plan. `sequels-hold`: each has the outcome that the manual promises.
+//!
+//! The other invariants are checked meanwhile, and the fleet must converge after each sequel.
+
+mod credentials;
+mod disks;
+mod machines;
+mod time;
+
+use std::collections::BTreeSet;
+use std::error::Error;
+use std::sync::Arc;
+use std::time::Duration;
+
+use bursar_domain::{ServerId, State};
+use bursar_wire::alerts::{Alert, AlertCondition};
+use bursar_wire::client::{Answer, Change, Client, ClientError};
+use bursar_wire::query::{ListQuery, ReadQuery};
+use serde::de::DeserializeOwned;
+use serde_json::Value;
+use tokio::time::{Instant, sleep};
+
+use super::{CONVERGENCE, POLL_INTERVAL, Production};
+use crate::checks::invariants::InvariantViolation;
+use crate::plan::Sequel;
+use crate::simulation::Simulation;
+use crate::system::fleet::{ClientFactory, Fleet};
+
+const NAME: &str = "sequels-hold";
+
+type Attempt<T = ()> = Result<T, Box<dyn Error + Send + Sync>>;
+
+impl Production {
+    pub(super) async fn carry_out_all_sequels(&self, simulation: &Arc<Simulation>) -> Result<(), InvariantViolation> {
+        let all: BTreeSet<&str> = self.fleet().processes().map(|(_, process)| process).collect();
+        let clients = self.fleet().client_factory("sequels", self.credentials(), 0);
+        for sequel in &simulation.plan.sequels {
+            simulation.trace.record("sequel", format_args!("{sequel:?}"));
+            let operator =
+                Operator { system: self, simulation, fleet: self.fleet(), clients: &clients, client: clients.client() };
+            let failed = |error| InvariantViolation::new(NAME, format_args!("{sequel:?}: {error}"));
+            if sequel.ends_invariants() {
+                operator.carry_out(sequel).await.map_err(failed)?;
+                continue;
+            }
+            self.checking(simulation, operator.carry_out(sequel)).await?.map_err(failed)?;
+            self.wait_for_moves(simulation).await?;
+            self.wait_for_notifications(simulation).await?;
+            self.wait_for_convergence(simulation, &all).await?;
+        }
+        Ok(())
+    }
+}
+
+/// The operator of a working fleet, whose requests must succeed at once. A sequel without a target does nothing.
+struct Operator<'o> {
+    system: &'o Production,
+    simulation: &'o Simulation,
+    fleet: &'o Fleet,
+    clients: &'o ClientFactory,
+    client: Client,
+}
+
+impl Operator<'_> {
+    async fn carry_out(&self, sequel: &Sequel) -> Attempt {
+        match sequel {
+            Sequel::NewDisk { choice, point, crash } => self.add_disk_with_crash(*choice, point, *crash).await,
+            Sequel::AbandonedDisk { choice } => self.abandon_disk(*choice).await,
+            Sequel::PurgedRepository => self.purge_repository().await,
+            Sequel::StrayServer => self.add_stray_server().await,
+            Sequel::StrayNodes => self.join_stray_nodes().await,
+            Sequel::NewPackage { choice } => self.install_package(*choice).await,
+            Sequel::LostBackupDirectory => self.lose_backup_directory().await,
+            Sequel::NewSetupSecret { choice } => self.use_new_setup_secret(*choice).await,
+            Sequel::DaysPass { days } => self.let_days_pass(*days).await,
+            Sequel::OlderCopies => self.start_from_older_copies().await,
+            Sequel::LastAdministrator => self.remove_last_administrator().await,
+        }
+    }
+
+    /// The state after the journal that the invariants have read.
+    fn state(&self) -> State {
+        self.system.invariants().journals.state().clone()
+    }
+
+    /// One of the storage servers that were not removed.
+    fn server(&self, choice: u64) -> Option<ServerId> {
+        let state = self.state();
+        one_of(self.fleet.planned_servers(&state).filter(|row| row.is_present()).map(|row| row.id).collect(), choice)
+    }
+
+    async fn get(&self, path: &str) -> Attempt<Value> {
+        Ok(self.client.get(path, &ReadQuery::default()).await?.json()?)
+    }
+
+    async fn list<T: DeserializeOwned>(&self, path: &str, filter: Option<&str>) -> Attempt<Vec<T>> {
+        let query = ListQuery { filter: filter.map(str::to_owned), limit: Some(1_000), ..ListQuery::default() };
+        Ok(self.client.page(path, &query).await?.items)
+    }
+
+    async fn post(&self, path: &str, body: Value) -> Result<Answer, ClientError> {
+        self.client.post(path, &body, Change::default()).await
+    }
+
+    async fn act(&self, path: &str) -> Result<Answer, ClientError> {
+        self.client.act(path, Change::default()).await
+    }
+
+    /// Checks that a request was refused with one of the codes.
+    fn refused(&self, response: Result<Answer, ClientError>, codes: &[&str]) -> Attempt {
+        match response {
+            Ok(_) => self.refused_with(None, codes),
+            Err(ClientError::Problem { problem, .. }) => self.refused_with(Some(&problem.code), codes),
+            Err(error) => Err(error.into()),
+        }
+    }
+
+    fn refused_with(&self, code: Option<&str>, expected: &[&str]) -> Attempt {
+        match code {
+            Some(code) if expected.contains(&code) => self.simulation.trace.record("problem", format_args!("{code}")),
+            Some(code) => {
+                return Err(format!("a request was refused with {code}, but must be with {}", expected.join(" or ")).into());
+            }
+            None => return Err(format!("a request succeeded, but must be refused with {}", expected.join(" or ")).into()),
+        }
+        Ok(())
+    }
+
+    /// Waits until `holds` returns true.
+    async fn until(&self, what: &str, holds: impl AsyncFn() -> Attempt<bool>) -> Attempt {
+        self.until_within(CONVERGENCE, what, holds).await
+    }
+
+    async fn until_within(&self, limit: Duration, what: &str, holds: impl AsyncFn() -> Attempt<bool>) -> Attempt {
+        let deadline = Instant::now() + limit;
+        loop {
+            let cause = match holds().await {
+                Ok(true) => return Ok(()),
+                Ok(false) => String::new(),
+                Err(error) => format!(": {error}"),
+            };
+            if Instant::now() >= deadline {
+                return Err(format!("timed out after {} s waiting until {what}{cause}", limit.as_secs()).into());
+            }
+            sleep(POLL_INTERVAL).await;
+        }
+    }
+
+    /// Waits until a field of an object has a value. `pointer` is a JSON pointer.
+    async fn until_field(&self, path: &str, pointer: &str, value: &str) -> Attempt {
+        let has_value = async || Ok(self.get(path).await?.pointer(pointer).is_some_and(|found| found == value));
+        self.until(&format!("{pointer} of {path} is {value}"), has_value).await
+    }
+
+    async fn until_alert(&self, kind: &str) -> Attempt {
+        let is_firing = |alert: &Alert| !matches!(alert.condition, AlertCondition::Resolved { .. });
+        let fires = async || Ok(self.list("alerts", Some(&format!("kind={kind}"))).await?.iter().any(is_firing));
+        self.until(&format!("the alert {kind} fires"), fires).await?;
+        // The journal is not traced after the invariants have ended.
+        self.simulation.trace.record("alert", format_args!("{kind} fires"));
+        Ok(())
+    }
+}
+
+/// The ID of the object in a response.
+fn id_in(answer: Answer) -> Attempt<u64> {
+    Ok(answer.json::<Value>()?["id"].as_u64().ok_or("the response has no ID")?)
+}
+
+fn one_of<T>(items: Vec<T>, choice: u64) -> Option<T> {
+    let index = usize::try_from(choice).ok()?.checked_rem(items.len())?;
+    items.into_iter().nth(index)
+}

@@ -1,0 +1,100 @@
+//! Sequels with machines that must not become members, and with their programs.
+
+use base64::Engine;
+use base64::engine::general_purpose::STANDARD;
+use bursar_domain::cluster::installed::candidate;
+use bursar_domain::upgrade::Machine;
+use bursar_net::MasterLicenseKey;
+use bursar_wire::Secret;
+use bursar_wire::client::Change;
+use bursar_wire::cluster::IssuedInvitation;
+use bursar_wire::operations::Operation;
+use serde_json::json;
+
+use super::{Attempt, Operator};
+use crate::system::releases;
+
+const ADD_SERVER: &str = "destinations/1/servers";
+/// A release that no authority node runs.
+const FUTURE_RELEASE: u32 = 9;
+/// Longer than a connection string is valid.
+const TWO_DAYS_MS: i64 = 48 * 3_600 * 1_000;
+
+impl Operator<'_> {
+    /// A connection string works once, for a day, and only in its cluster. A later one replaces it.
+    pub(super) async fn add_stray_server(&self) -> Attempt {
+        let (simulation, license_key) = (self.simulation, &self.system.license_key);
+        let with = |line: &Secret| json!({ "connection_string": line.expose() });
+        let add = async |line: &Secret| self.post(ADD_SERVER, with(line)).await;
+        let newer = self.fleet.spare_server(simulation, license_key, Some(releases::version(FUTURE_RELEASE))).await?;
+        self.refused(add(&self.fleet.new_connection_string(simulation, &newer).await?).await, &["version_differs"])?;
+
+        let server = self.fleet.spare_server(simulation, license_key, None).await?;
+        let issue = async || self.fleet.new_connection_string(simulation, &server).await;
+        server.host.clock().jump(-TWO_DAYS_MS);
+        self.refused(add(&issue().await?).await, &["connection_string_expired"])?;
+        server.host.clock().jump(TWO_DAYS_MS);
+        let first = issue().await?;
+        self.set_license_key(&MasterLicenseKey::parse("BURSAR-ANOTHER-SIMULATED-FLEET")?).await?;
+        self.refused(add(&first).await, &["license_foreign"])?;
+        self.set_license_key(license_key).await?;
+        if let Some(online) = self.server(0) {
+            self.refused(self.post(&format!("servers/{}/replace", online.0), with(&first)).await, &["server_not_offline"])?;
+        }
+
+        let joining: Operation = add(&first).await?.json()?;
+        self.refused(add(&first).await, &["connection_string_used"])?;
+        let store_points = format!("servers/{}/store-points", joining.task.object.id);
+        self.refused(self.post(&store_points, json!({ "name": "early", "path": "/srv" })).await, &["server_not_online"])?;
+        let second = issue().await?;
+        self.refused(add(&second).await, &["server_joining"])?;
+        server.host.enable(&server.process);
+        self.until_field(&format!("operations/{}", joining.id), "/status", "failed").await?;
+        server.host.disable(&server.process);
+
+        let joining: Operation = add(&second).await?.json()?;
+        self.act(&format!("operations/{}/cancel", joining.id)).await?;
+        self.refused(add(&issue().await?).await, &["server_known"])
+    }
+
+    async fn set_license_key(&self, key: &MasterLicenseKey) -> Attempt {
+        self.client
+            .put("cluster/license-key", &json!({ "public_key": STANDARD.encode(key.public_key()) }), Change::default())
+            .await?;
+        Ok(())
+    }
+
+    /// A join token works once, unless it is revoked. A node whose admission is cancelled stays removed.
+    pub(super) async fn join_stray_nodes(&self) -> Attempt {
+        let join = async |invited: &IssuedInvitation| self.fleet.join_spare_node(self.simulation, &invited.join_token).await;
+        let (revoked, used) = (self.invite().await?, self.invite().await?);
+        self.client.delete(&format!("cluster/invitations/{}", revoked.id), Change::default()).await?;
+        self.refused_with(join(&revoked).await?.as_deref(), &["join_token_unknown"])?;
+        if let Some(code) = join(&used).await? {
+            return Err(format!("a valid join token was refused with {code}").into());
+        }
+        self.refused_with(join(&used).await?.as_deref(), &["join_token_used"])?;
+
+        let admission =
+            self.list::<Operation>("operations", Some("status=running")).await?.pop().ok_or("no operation admits the node")?;
+        self.act(&format!("operations/{}/cancel", admission.id)).await?;
+        let removal = format!("operations/{}", admission.id + 1);
+        self.refused(self.act(&format!("{removal}/cancel")).await, &["not_cancellable", "operation_ended"])?;
+        self.until_field(&removal, "/status", "succeeded").await
+    }
+
+    pub(super) async fn invite(&self) -> Attempt<IssuedInvitation> {
+        Ok(self.post("cluster/members", json!({})).await?.json()?)
+    }
+
+    /// The ledger learns of the version, and the server keeps running its own.
+    pub(super) async fn install_package(&self, choice: u64) -> Attempt {
+        let Some(server) = self.server(choice) else { return Ok(()) };
+        let version = releases::version(FUTURE_RELEASE);
+        self.fleet.install_package(server, version.clone());
+        self.until("the ledger knows the package", async || {
+            Ok(candidate(&self.state(), Machine::Server(server)) == Some(&version))
+        })
+        .await
+    }
+}
