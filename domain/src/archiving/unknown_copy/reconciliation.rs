@@ -149,8 +149,10 @@ pub(super) fn give_to_device(
 ) -> ArchiveId {
     let size = contents.size;
     claim(draft, location);
-    let mut leftovers = Vec::new();
+    let (mut leftovers, mut is_repository) = (Vec::new(), contents.is_repository);
     if let Some(lost) = archive::with_guid(draft.state(), location.copy.guid).cloned() {
+        // The disk may have lost the files by which a survey recognises a repository.
+        is_repository |= lost.repository.is_some();
         leftovers = keep_leftovers(draft, &lost);
         archive::forget(draft, &lost);
     }
@@ -163,7 +165,7 @@ pub(super) fn give_to_device(
     } else {
         replaced.into_iter().for_each(|replaced| archive::give_up(draft, replaced));
         draft.emit(archive::Event::Adopted { archive, device, destination, home: location, size }.into());
-        if contents.is_repository {
+        if is_repository {
             repository::open(draft, archive);
         }
         archive::device_changed(draft, device);

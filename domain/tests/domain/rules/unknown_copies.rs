@@ -315,6 +315,16 @@ rules! {
         assert_eq!(firing(&fleet, alert::Kind::BackupsLost), ["Backups were lost with store point shelf 1: the backups of laptop-1"]);
     }
 
+    fn repository_comes_back_as_one_without_its_configuration() {
+        let mut fleet = Fleet::new(2, 1);
+        let lost = fleet.add_repository(SOURCE);
+        let copy = fleet.archive(lost).home.copy;
+        abandon(&mut fleet, SOURCE);
+        let attached = attach(&mut fleet);
+        fleet.survey(attached, [(copy, Contents { is_repository: false, ..Fleet::contents("1") })]);
+        assert!(fleet.archive(ArchiveId(2)).repository.is_some());
+    }
+
     fn archives_come_back_with_their_disk() {
         for has_new_archive in [false, true] {
             let mut fleet = an_archive();
