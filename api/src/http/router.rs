@@ -39,7 +39,7 @@ pub fn router(api: Api) -> Router {
 
 /// The HTTP services. All routes need a token and the permission that they declare, except those listed as open.
 pub fn routers(api: Api) -> Routers {
-    let ([guarded, open, devices, health], permissions) = UNDOCUMENTED.clone();
+    let Handlers { guarded, open, devices, health, permissions } = HANDLERS.clone();
     let service = Service::new(api, permissions);
     let devices = devices.route_layer(from_fn_with_state(service.clone(), admit_device));
     let open = open.route_layer(from_fn_with_state(service.clone(), admit_unauthenticated));
@@ -54,11 +54,21 @@ pub fn routers(api: Api) -> Routers {
     Routers { api: complete(guarded.merge(open).merge(devices.clone()).merge(health)), devices: complete(devices) }
 }
 
-/// The routes without their descriptions. Those take several milliseconds to build, so the nodes of one process share the result.
-static UNDOCUMENTED: LazyLock<([Router<Service>; 4], RoutePermissions)> = LazyLock::new(|| {
+/// [`Routes`] without their descriptions.
+#[derive(Clone)]
+struct Handlers {
+    guarded: Router<Service>,
+    open: Router<Service>,
+    devices: Router<Service>,
+    health: Router<Service>,
+    permissions: RoutePermissions,
+}
+
+/// The descriptions take several milliseconds to build, so the nodes of one process share the result.
+static HANDLERS: LazyLock<Handlers> = LazyLock::new(|| {
     let Routes { guarded, open, devices, health } = documented();
     let permissions = RoutePermissions::of(guarded.get_openapi());
-    ([guarded, open, devices, health].map(Router::from), permissions)
+    Handlers { guarded: guarded.into(), open: open.into(), devices: devices.into(), health: health.into(), permissions }
 });
 
 /// The routes with their descriptions.

@@ -292,17 +292,16 @@ impl Client {
                     return Err(failures.into_error(call));
                 }
                 let sends = AtomicU32::new(0);
-                let failure = match self.attempt(index, call, self.attempt_deadline(turn, deadline), deadline, &sends).await {
+                let attempt = self.attempt(index, call, self.attempt_deadline(turn, deadline), deadline, &sends).await;
+                let sends = sends.into_inner();
+                // A response says nothing about an earlier connection that broke after the request was sent on it.
+                failures.may_be_done |= sends > 1;
+                let failure = match attempt {
                     Ok(answer) => return Ok(answer),
-                    Err(Attempt::Final(error)) => return Err(error),
+                    Err(Attempt::Final(error)) => return Err(failures.ending_with(error, call)),
                     Err(Attempt::Temporary { failure, retry_after }) => {
                         round.note(&failure, retry_after);
-                        failures.may_be_done |= match sends.into_inner() {
-                            0 => false,
-                            1 => failure.may_be_done(),
-                            // A response says nothing about an earlier connection that broke after the request was sent on it.
-                            _ => true,
-                        };
+                        failures.may_be_done |= sends > 0 && failure.may_be_done();
                         failure
                     }
                 };
@@ -552,6 +551,19 @@ impl Failures {
     /// Whether a node has responded with an error.
     fn has_refusal(&self) -> bool {
         self.last.iter().any(|failed| matches!(failed.failure, Failure::Refused(_)))
+    }
+
+    /// A node checks the credentials before it looks for the outcome of an earlier attempt, which may have revoked them.
+    fn ending_with(mut self, error: ClientError, call: &Call) -> ClientError {
+        match error {
+            ClientError::Problem { node, problem, request: Some(_) }
+                if self.may_be_done && matches!(problem.status, 401 | 403) =>
+            {
+                self.note(node, Failure::Refused(problem));
+                self.into_error(call)
+            }
+            error => error,
+        }
     }
 
     /// An unknown outcome takes precedence over all other errors. Otherwise, a problem document from a node is more useful than

@@ -480,6 +480,17 @@ async fn change_that_was_sent_twice_has_an_unknown_outcome() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn refused_token_does_not_hide_an_earlier_attempt() {
+    let world = World::with(&["a", "b"]);
+    world.script("a", [ScriptedResponse::Close]);
+    world.script("b", [problem(401, "unauthenticated", None), problem(401, "unauthenticated", None)]);
+    let error = world.client(&[A, B]).delete("tokens/1", Change::default()).await.unwrap_err();
+    assert!(matches!(error, ClientError::OutcomeUnknown { .. }), "the token may have revoked itself: {error}");
+    let error = world.client(&[B]).delete("tokens/1", Change::default()).await.unwrap_err();
+    assert!(matches!(error, ClientError::Problem { .. }), "{error}");
+}
+
+#[tokio::test(start_paused = true)]
 async fn non_idempotent_request_is_not_sent_twice_to_one_node() {
     let world = World::with(&["a"]);
     world.script("a", [ok(json!({})), ScriptedResponse::Close, ok(json!({ "leader": 2 }))]);

@@ -1,11 +1,8 @@
 //! Forwards heartbeats of storage servers to the leader.
 
-use std::{
-    sync::{Arc, atomic::Ordering::Relaxed},
-    time::Duration,
-};
+use std::{sync::atomic::Ordering::Relaxed, time::Duration};
 
-use bursar_domain::{ServerGuid, ServerId, State};
+use bursar_domain::{ServerGuid, ServerId};
 use bursar_protocol::{AssignedStep, Heartbeat, ServerResponse, StatusUpdate};
 use bursar_raft::Consistency;
 use tokio::time::Instant;
@@ -41,17 +38,13 @@ impl Shared {
         let confirm = async { Ok(self.confirm_order(server, &version, deadline).await) };
         // Between distant sites, the timeout is too short for one after the other.
         match tokio::try_join!(biased; relay, confirm) {
-            Ok((LeaderResponse::HeartbeatReceived { again_ms }, confirmed)) => {
+            Ok((LeaderResponse::HeartbeatReceived { again_ms }, is_confirmed)) => {
                 self.meter.heartbeats_relayed.fetch_add(1, Relaxed);
                 let state = self.node.latest();
                 let ledger_differs = reported.into_iter().any(|update| differs_from_ledger(&state, server, update));
-                let assignment = match confirmed {
-                    Some(confirmed) => server_assignment(&confirmed, server, &version),
-                    // The next heartbeat gets the order.
-                    None => {
-                        server_assignment(&state, server, &version).filter(|assignment| assignment.step != AssignedStep::Switch)
-                    }
-                };
+                // Without a confirmation, the next heartbeat gets the order.
+                let assignment = server_assignment(&state, server, &version)
+                    .filter(|assignment| is_confirmed || assignment.step != AssignedStep::Switch);
                 ServerResponse::HeartbeatReceived { again_ms, level: state.level(), ledger_differs, assignment }
             }
             Ok(_) => self.unanswered_heartbeat("unexpected response type from the leader".to_owned()),
@@ -59,11 +52,12 @@ impl Shared {
         }
     }
 
-    /// Reads the current state if the server is ordered to switch. This node may lag behind: by an obsolete order, the server would
-    /// switch to the release although it has acknowledged that the upgrade was aborted.
-    async fn confirm_order(&self, server: ServerId, version: &str, deadline: Instant) -> Option<Arc<State>> {
-        server_assignment(&self.node.latest(), server, version).filter(|assignment| assignment.step == AssignedStep::Switch)?;
-        self.node.read(Consistency::Linearizable, None, deadline).await.ok()
+    /// Catches up with the leader if the server is ordered to switch, and reports whether it has. This node may lag
+    /// behind: by an obsolete order, the server would switch to the release although it has acknowledged that the upgrade was
+    /// aborted.
+    async fn confirm_order(&self, server: ServerId, version: &str, deadline: Instant) -> bool {
+        server_assignment(&self.node.latest(), server, version).is_some_and(|assignment| assignment.step == AssignedStep::Switch)
+            && self.node.read(Consistency::Linearizable, None, deadline).await.is_ok()
     }
 
     fn unanswered_heartbeat(&self, detail: String) -> ServerResponse {
