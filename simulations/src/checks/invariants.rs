@@ -50,7 +50,7 @@ use crate::workload::overview::Overview;
 use crate::workload::{Backups, Claim};
 
 pub use alarms::Alarms;
-pub(crate) use archives::{HEADER_BYTES, directory_of_copy, file_of_object, object_of_file};
+pub(crate) use archives::{HEADER_BYTES, directory_of_copy, file_of_object, has_objects, object_of_file};
 pub use decisions::Decisions;
 pub use endings::Endings;
 pub use epochs::Epochs;

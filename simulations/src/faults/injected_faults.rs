@@ -92,8 +92,10 @@ impl FaultContext for InjectedFaults<'_> {
             FaultKind::FaultyCalls { host: affected_host, effect, .. } => {
                 self.is_on_path(host, affected_host) && self.can_silence(*effect)
             }
+            // The server may not have learned yet of a node that has just joined the only other one.
+            FaultKind::RetiredNode { .. } => self.may_have_one_voter(),
             // These do not affect servers: other nodes remain, or there was no leader yet.
-            FaultKind::NodeDataLoss { .. } | FaultKind::RetiredNode { .. } | FaultKind::LateNode { .. } => false,
+            FaultKind::NodeDataLoss { .. } | FaultKind::LateNode { .. } => false,
             FaultKind::NonVotingNode { .. } | FaultKind::DamagedLogTail { .. } | FaultKind::PreferredLeader { .. } => false,
             FaultKind::ClockJump { .. } | FaultKind::ClockDrift { .. } => false,
             FaultKind::RefusedLeader { host: affected } => affected == host,

@@ -6,7 +6,7 @@ use std::collections::BTreeSet;
 use bursar_net::Address;
 
 use super::{CLIENT_HOST, Fault, FaultKind, Plan, PlanError, Role, Sequel, clients};
-use crate::faults::points::POINTS;
+use crate::faults::points::{CREATING_STORE_POINT, POINTS};
 use crate::injected_bugs::InjectedBug;
 
 /// The minimum of `fleet.detection_window_ms` in an authority node, in milliseconds.
@@ -15,7 +15,7 @@ const DETECTION_WINDOW_MS_MIN: u64 = 3_000;
 const NODES_MIN: usize = 3;
 /// The site is one byte of the IP address of a machine.
 const SITES_MAX: usize = 256;
-/// In a longer step, a certificate could become due and expire.
+/// In a longer step, a certificate could expire before it is renewed.
 const DAYS_WITH_TLS_MAX: u32 = 240;
 
 /// Returns an error with this reason.
@@ -246,8 +246,8 @@ impl Plan {
         }
         for sequel in &self.sequels {
             match sequel {
-                Sequel::NewDisk { point, .. } if !POINTS.contains(&point.as_str()) => {
-                    return Err(PlanError::UnknownPoint { name: point.clone() });
+                Sequel::NewDisk { point, .. } if !CREATING_STORE_POINT.contains(&point.as_str()) => {
+                    refuse!("a new disk does not pass the point {point:?}: use one of {}", CREATING_STORE_POINT.join(", "))
                 }
                 Sequel::DaysPass { days } if self.knobs.tls && *days > DAYS_WITH_TLS_MAX => {
                     refuse!("{days} days pass at once, but with TLS a step has at most {DAYS_WITH_TLS_MAX}: use several steps")

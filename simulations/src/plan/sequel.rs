@@ -11,7 +11,7 @@ use crate::faults::points::Crash;
 pub enum Sequel {
     /// A storage server gets another disk, and crashes at a code point while it creates the store point.
     NewDisk { choice: u64, point: String, crash: Crash },
-    /// A disk vanishes, and operators abandon its store point. Then it returns, and they attach it and adopt its copies.
+    /// A disk vanishes, and operators abandon its store point. Then it returns, and they attach it.
     AbandonedDisk { choice: u64 },
     /// Operators deactivate the device of a repository, and purge it.
     PurgedRepository,

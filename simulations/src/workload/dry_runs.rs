@@ -5,7 +5,7 @@ use serde_json::json;
 
 use super::{Claim, OperationOutcome, Worker, request};
 
-const KINDS: u32 = 8;
+const KINDS: u32 = 9;
 /// Objects of each kind have the numbers from 1 to this one. They may not exist.
 const OBJECTS: u32 = 3;
 
@@ -19,9 +19,10 @@ impl Worker {
             1 => self.client.delete("cluster/members/1", change).await,
             2 => self.client.act(&format!("archives/{id}/purge-without-delay"), change).await,
             3 => self.client.act(&format!("archives/{id}/accept-deletions"), change).await,
-            4 => post("cluster/certificates/retire-ca", json!({})).await,
-            5 => post("upgrades/1/accept", json!({ "check": "release_valid", "reason": "a preview" })).await,
-            6 => post("device-groups/1/upgrade", json!({ "release": format!("{}.0.0", id + 1) })).await,
+            4 => self.client.act(&format!("operations/{id}/cancel"), change).await,
+            5 => post("cluster/certificates/retire-ca", json!({})).await,
+            6 => post("upgrades/1/accept", json!({ "check": "release_valid", "reason": "a preview" })).await,
+            7 => post("device-groups/1/upgrade", json!({ "release": format!("{}.0.0", id + 1) })).await,
             _ => post(&format!("devices/{id}/credentials"), json!({ "destination": 2, "access": "restore" })).await,
         };
         self.outcome_of(response)

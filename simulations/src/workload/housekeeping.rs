@@ -40,9 +40,10 @@ impl Worker {
         let releases = Publisher::new().unusable_releases();
         let key = json!({ "name": name, "public_key": releases[0].signature.public_key });
         let Created { id } = self.create_object("release-keys", &key).await?;
-        for NewRelease { manifest, signature, .. } in releases {
+        for (NewRelease { manifest, signature, .. }, code) in releases.into_iter().zip(["release_expired", "release_outdated"]) {
             let body = SignedManifest { manifest, signature: signature.text };
-            self.send_refused(async |client, change| client.post("releases", &body, change).await).await;
+            let outcome = self.send_refused(async |client, change| client.post("releases", &body, change).await).await;
+            self.check_code(&outcome, code);
         }
         self.delete(&format!("release-keys/{id}")).await.into_result()
     }
@@ -55,6 +56,12 @@ impl Worker {
         let body = json!({ "device": device, "destination": id });
         self.send_refused(async |client, change| client.post("archives", &body, change).await).await;
         self.delete(&path_of(id)).await.into_result()
+    }
+
+    fn check_code(&self, outcome: &OperationOutcome, expected: &str) {
+        if matches!(outcome, OperationOutcome::Refused(code) if code != expected) {
+            self.shared.report("refusals-change-nothing", format_args!("a request was {outcome}, but must be with {expected}"));
+        }
     }
 
     async fn use_spare_group(&mut self, name: String) -> Result<(), OperationOutcome> {
@@ -94,7 +101,12 @@ impl Worker {
             5 => client.put("cluster/level", &json!({ "level": 99 }), change).await,
             6 => client.put("cluster/level", &json!({ "level": Level::SUPPORTED.0 + 1 }), change).await,
             7 => client.post("store-points/1/adopt", &json!({ "directory": NO_COPY }), change).await,
-            8 => client.act("operations/1/cancel", change).await,
+            8 => {
+                let secret = "a simulated secret that no device has";
+                let device =
+                    json!({ "key": secret, "guid": "0", "name": "0", "platform": "linux", "apps": [], "secret": secret });
+                client.post("devices/enroll", &device, change).await
+            }
             _ => client.act(&format!("operations/{}/cancel", u32::MAX), change).await,
         };
         self.send_refused(send).await

@@ -23,6 +23,7 @@ mod plans;
 mod points;
 mod production;
 mod regressions;
+mod sequels;
 mod support;
 mod timeline;
 mod tool;

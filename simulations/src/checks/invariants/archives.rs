@@ -9,7 +9,7 @@
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 
-use bursar_domain::archive::{Archive, Location};
+use bursar_domain::archive::{Archive, Location, Status};
 use bursar_domain::store_point::StorePoint;
 use bursar_domain::{ArchiveId, Hash, State};
 use bursar_protocol::ObjectName;
@@ -22,7 +22,7 @@ use crate::workload::{Acknowledged, Backups};
 const INTACT: &str = "archives-intact";
 const FINISH: &str = "moves-finish";
 /// The file of an object has this prefix, and a header with the hash before the contents.
-pub(super) const OBJECT_PREFIX: &str = "object.";
+const OBJECT_PREFIX: &str = "object.";
 pub(crate) const HEADER_BYTES: u64 = 56;
 
 /// The entries of a directory, each file with its contents.
@@ -140,7 +140,9 @@ pub(super) fn check_final(
         let homes = homes.filter_map(|home| fleet.disks_of(home.server).durable_entries(&directory_of_copy(state, home)));
         check_stored(objects, "the disk of a home", homes)?;
     }
-    for archive in state.archives().iter().filter(|archive| !keeps_copies(archive)) {
+    for archive in
+        state.archives().iter().filter(|archive| !keeps_copies(archive) && !matches!(archive.status, Status::Lost { .. }))
+    {
         let files =
             fleet.disks_of(archive.home.server).durable_entries(&directory_of_copy(state, archive.home)).unwrap_or_default();
         for key @ (_, name) in backups.damaged.iter().filter(|(damaged, _)| *damaged == archive.id) {
@@ -153,18 +155,24 @@ pub(super) fn check_final(
                 return Err(broken(FINISH, format!("the object {name} of {} is not repaired", archive.id)));
             }
         }
-        let (guid, home) = (archive.guid.to_string(), archive.home.copy.to_string());
+        let (guid, home) = (archive.guid.to_string(), directory_of_copy(state, archive.home));
         for store_point in state.store_points().iter() {
             let (disks, path) = (fleet.disks_of(store_point.server), directory_of(store_point));
             let mut entries = disks.durable_entries(&path).unwrap_or_default();
             entries.retain(|name, _| !disks.has_lost_removal(&path.join(name)));
-            let is_home = |name: &str| store_point.id == archive.home.store_point && name == home;
+            // An attached store point has the directory of a retired one.
+            let is_home = |name: &str| store_point.server == archive.home.server && path.join(name) == home;
             if let Some(name) = entries.keys().find(|name| name.starts_with(&guid) && !is_home(name)) {
                 return Err(broken(FINISH, format!("{} has the copy {name} in {} besides its home", archive.id, path.display())));
             }
         }
     }
     Ok(())
+}
+
+pub(crate) fn has_objects(state: &State, fleet: &Fleet, copy: Location) -> bool {
+    let files = fleet.disks_of(copy.server).durable_entries(&directory_of_copy(state, copy)).unwrap_or_default();
+    files.keys().any(|name| name.starts_with(OBJECT_PREFIX))
 }
 
 pub(crate) fn directory_of_copy(state: &State, location: Location) -> PathBuf {

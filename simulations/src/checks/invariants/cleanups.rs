@@ -9,7 +9,7 @@ use bursar_domain::archive::Location;
 use bursar_domain::archive_move::{Cleanup, Stage};
 use bursar_domain::{MoveId, State};
 
-use super::archives::{OBJECT_PREFIX, directory_of_copy, store_point_of};
+use super::archives::{has_objects, store_point_of};
 use super::{InvariantViolation, broken};
 use crate::system::fleet::Fleet;
 
@@ -37,11 +37,6 @@ impl Cleanups {
         }
         Ok(())
     }
-}
-
-fn has_objects(state: &State, fleet: &Fleet, copy: Location) -> bool {
-    let files = fleet.disks_of(copy.server).durable_entries(&directory_of_copy(state, copy)).unwrap_or_default();
-    files.keys().any(|name| name.starts_with(OBJECT_PREFIX))
 }
 
 fn is_there(state: &State, fleet: &Fleet, home: Location) -> bool {

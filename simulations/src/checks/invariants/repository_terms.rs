@@ -34,8 +34,13 @@ impl RepositoryTerms {
             match event {
                 repository::Event::TermsIssued { terms } => _ = self.issued.insert(*archive, Terms::clone(terms)),
                 repository::Event::TermsStored { .. } if is_recent => {
-                    let is_home =
-                        |terms: &&Terms| journals.state().archives().get(*archive).is_some_and(|row| row.home == terms.home);
+                    let is_home = |terms: &&Terms| {
+                        journals
+                            .state()
+                            .archives()
+                            .get(*archive)
+                            .is_some_and(|row| row.home == terms.home && row.status.is_stored())
+                    };
                     self.issued.get(archive).filter(is_home).map_or(Ok(()), |terms| check_durable(terms, fleet))?;
                 }
                 _ => {}

@@ -1,5 +1,7 @@
 //! Devices that use their archives, an operator who moves them, crashes at the steps of moves, and damaged homes.
 
+use std::ops::RangeInclusive;
+
 use super::topology::processes_of;
 use super::{DURATION_MS, FAULTS_FROM_MS, FAULTS_UNTIL_MS, random_times};
 use crate::faults::points::{Crash, with_archives};
@@ -63,6 +65,24 @@ pub(super) fn add_moves(plan: &mut Plan, rng: &mut RandomStream) {
         }
     }
     plan.faults.extend(crashes(rng, &plan.topology));
+    if rng.happens(CERTAIN / 2) {
+        // Each outage is longer than the cleanup delay.
+        let kills = outages(rng, &plan.topology, 4_000..=8_000, |process| FaultKind::Kill { process });
+        plan.faults.extend(kills);
+    }
+}
+
+/// Storage servers fail for a few seconds, and too briefly to be reported offline.
+pub(super) fn outages(
+    rng: &mut RandomStream,
+    fleet: &Topology,
+    apart_ms: RangeInclusive<u64>,
+    kind: fn(String) -> FaultKind,
+) -> Vec<Fault> {
+    let (servers, times) =
+        (processes_of(fleet, Role::StorageServer), random_times(rng, FAULTS_FROM_MS..FAULTS_UNTIL_MS, apart_ms));
+    let outage = |at_ms| Fault { at_ms, for_ms: rng.within(2_000..=4_000), kind: kind((*rng.one_of(&servers)).clone()) };
+    times.into_iter().map(outage).collect()
 }
 
 /// Any machine can be the source, the target or the leader when the point is passed.

@@ -1,5 +1,6 @@
 //! restic clients, and an operator who rolls their repositories back.
 
+use super::archives::outages;
 use super::{DURATION_MS, FAULTS_UNTIL_MS, random_times};
 use crate::faults::points::Crash;
 use crate::plan::clients::{ARCHIVE_OPERATOR, REPOSITORY_OPERATOR, RESTIC_CLIENTS};
@@ -23,6 +24,11 @@ pub(super) fn add_to(plan: &mut Plan, rng: &mut RandomStream) {
     }
     if rng.happens(CERTAIN / 2) {
         add_cancellation_after_seal(plan, rng);
+    }
+    if rng.happens(CERTAIN / 2) {
+        // Requests wait in a paused server, while their clients give up and try again.
+        let pauses = outages(rng, &plan.topology, 3_000..=5_000, |process| FaultKind::Pause { process });
+        plan.faults.extend(pauses);
     }
 }
 

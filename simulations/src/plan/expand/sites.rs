@@ -44,6 +44,12 @@ pub(super) fn add_to(plan: &mut Plan, rng: &mut RandomStream) {
         let voter = rng.one_of(&voters);
         let (host, _) = plan.processes(Role::Authority).find(|(_, process)| process.name == *voter).expect("it has a machine");
         plan.left_broken = vec![FaultKind::HangingSystemDisk { host: host.name.clone() }];
+    } else if voters.len() >= VOTERS_MIN && rng.happens(CERTAIN / 2) {
+        // The preferred node returns to a cluster that has been calm for a while.
+        let process = rng.one_of(&voters).clone();
+        let kind = FaultKind::PreferredLeader { process: process.clone() };
+        plan.faults.push(Fault { at_ms: FAULTS_UNTIL_MS - 1, for_ms: 0, kind });
+        plan.left_broken = vec![FaultKind::Kill { process }];
     }
     plan.left_broken.push(FaultKind::KillTolerated);
 }

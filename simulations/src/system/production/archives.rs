@@ -14,7 +14,6 @@ use crate::plan::clients::ARCHIVE_OPERATOR;
 use crate::plan::{Accident, Action, Operation};
 use crate::simulation::Simulation;
 use crate::workload::OperationOutcome;
-use crate::workload::restic::REPOSITORIES;
 
 /// The time limit for moves and their cleanup. After clocks have jumped forward, the time of the ledger stands still for minutes.
 const FINISHED_WITHIN: Duration = Duration::from_secs(900);
@@ -48,7 +47,8 @@ impl Production {
     pub(super) async fn check_repositories(&self, simulation: &Simulation) -> Result<(), InvariantViolation> {
         self.workload().backups().repositories.iter_mut().for_each(|repository| repository.is_scattered = false);
         let deadline = Instant::now() + FINISHED_WITHIN;
-        for client in (0..REPOSITORIES).filter(|_| simulation.plan.has_repositories()) {
+        let repositories = self.workload().backups().repositories.len();
+        for client in (0..).take(repositories) {
             let check = Operation { at_ms: simulation.plan.duration_ms, client, action: Action::CheckRepository, subject: 0 };
             loop {
                 let worker = self.worker(client);

@@ -1,6 +1,7 @@
 //! Carries out the [sequels](Sequel) of a plan. `sequels-hold`: each has the outcome that the manual promises.
 //!
-//! The other invariants are checked meanwhile, and the fleet must converge after each sequel.
+//! Unless a sequel [ends them](Sequel::ends_invariants), the other invariants are checked meanwhile, and the fleet must converge
+//! after it.
 
 mod credentials;
 mod disks;
@@ -13,6 +14,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bursar_domain::{ServerId, State};
+use bursar_wire::Secret;
 use bursar_wire::alerts::{Alert, AlertCondition};
 use bursar_wire::client::{Answer, Change, Client, ClientError};
 use bursar_wire::query::{ListQuery, ReadQuery};
@@ -45,6 +47,7 @@ impl Production {
             }
             self.checking(simulation, operator.carry_out(sequel)).await?.map_err(failed)?;
             self.wait_for_moves(simulation).await?;
+            self.check_repositories(simulation).await?;
             self.wait_for_notifications(simulation).await?;
             self.wait_for_convergence(simulation, &all).await?;
         }
@@ -106,11 +109,20 @@ impl Operator<'_> {
         self.client.act(path, Change::default()).await
     }
 
+    /// A client with a new secret, which must not leak from now on.
+    fn client_with(&self, secret: Secret) -> Client {
+        self.fleet.secrets.text("a token of a sequel", secret.expose(), &[]);
+        self.clients.client_with(Some(secret))
+    }
+
     /// Checks that a request was refused with one of the codes.
     fn refused(&self, response: Result<Answer, ClientError>, codes: &[&str]) -> Attempt {
         match response {
             Ok(_) => self.refused_with(None, codes),
-            Err(ClientError::Problem { problem, .. }) => self.refused_with(Some(&problem.code), codes),
+            Err(ClientError::Problem { problem, .. }) => {
+                self.fleet.secrets.check_for_leaks("an error", problem.to_string().as_bytes());
+                self.refused_with(Some(&problem.code), codes)
+            }
             Err(error) => Err(error.into()),
         }
     }
@@ -152,10 +164,13 @@ impl Operator<'_> {
         self.until(&format!("{pointer} of {path} is {value}"), has_value).await
     }
 
+    async fn is_firing(&self, kind: &str) -> Attempt<bool> {
+        let alerts: Vec<Alert> = self.list("alerts", Some(&format!("kind={kind}"))).await?;
+        Ok(alerts.iter().any(|alert| !matches!(alert.condition, AlertCondition::Resolved { .. })))
+    }
+
     async fn until_alert(&self, kind: &str) -> Attempt {
-        let is_firing = |alert: &Alert| !matches!(alert.condition, AlertCondition::Resolved { .. });
-        let fires = async || Ok(self.list("alerts", Some(&format!("kind={kind}"))).await?.iter().any(is_firing));
-        self.until(&format!("the alert {kind} fires"), fires).await?;
+        self.until(&format!("the alert {kind} fires"), async || self.is_firing(kind).await).await?;
         // The journal is not traced after the invariants have ended.
         self.simulation.trace.record("alert", format_args!("{kind} fires"));
         Ok(())

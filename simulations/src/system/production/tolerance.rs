@@ -5,7 +5,7 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use bursar_wire::client::{Change, Client};
+use bursar_wire::client::{Change, Client, ClientError};
 use bursar_wire::cluster::InviteMember;
 use bursar_wire::query::StatusQuery;
 use bursar_wire::status::Status;
@@ -59,7 +59,9 @@ async fn claim(client: &Client) -> Option<usize> {
 }
 
 async fn write(client: &Client) {
-    while client.post("cluster/members", &InviteMember::default(), Change::default()).await.is_err() {
+    // The response to a retry does not repeat the token.
+    let is_done = |error: &ClientError| matches!(error, ClientError::Problem { problem, .. } if problem.code == "already_issued");
+    while client.post("cluster/members", &InviteMember::default(), Change::default()).await.is_err_and(|error| !is_done(&error)) {
         sleep(POLL_INTERVAL).await;
     }
 }

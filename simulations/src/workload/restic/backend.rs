@@ -157,12 +157,14 @@ impl<'w> Backend<'w> {
     async fn retry(&mut self, method: Method, path: &str, body: Bytes) -> Result<Bytes, Failure> {
         let mut attempt = 0;
         loop {
-            let failure = match self.send(method.clone(), path, body.clone()).await {
+            let breaks = self.rng.below(4) == 0;
+            let failure = match self.send(method.clone(), path, body.clone(), breaks).await {
                 Ok(response) => return Ok(response),
                 Err(failure) => failure,
             };
             if method == Method::POST {
-                let _ignored = self.send(Method::DELETE, path, Bytes::new()).await;
+                // What has broken the upload often lasts, so the deletion may arrive after the next attempt.
+                let _ignored = self.send(Method::DELETE, path, Bytes::new(), breaks).await;
             }
             attempt += 1;
             if attempt == ATTEMPTS || (self.is_current && failure.is_refusal()) {
@@ -172,8 +174,8 @@ impl<'w> Backend<'w> {
         }
     }
 
-    async fn send(&mut self, method: Method, path: &str, body: Bytes) -> Result<Bytes, Failure> {
-        let lifetime = if self.rng.below(4) == 0 { Duration::from_millis(self.rng.below(BREAKS_WITHIN_MS)) } else { STUCK_AFTER };
+    async fn send(&mut self, method: Method, path: &str, body: Bytes, breaks: bool) -> Result<Bytes, Failure> {
+        let lifetime = if breaks { Duration::from_millis(self.rng.below(BREAKS_WITHIN_MS)) } else { STUCK_AFTER };
         let first_server = self.rng.index(1 << 10);
         let request = Request::builder().method(method).uri(format!("{}{path}", self.credential.path));
         let request = request.header(HOST, "backup").header(AUTHORIZATION, &self.credential.authorization);

@@ -5,22 +5,25 @@ use std::path::Path;
 use std::pin::pin;
 
 use bursar_domain::archive::{self, Status};
+use bursar_domain::store_point::Condition;
 use bursar_domain::{ArchiveId, ServerId, State};
-use bursar_net::Files;
+use bursar_net::{Files, Volumes};
 use bursar_wire::client::Change;
 use bursar_wire::store_points::{StorePoint, StorePointCondition};
-use bursar_wire::unknown_copies::UnknownCopy;
 use futures_util::future::{Either, select};
 use serde_json::json;
 use tokio::time::sleep;
 
 use super::{Attempt, Operator, id_in, one_of};
+use crate::checks::invariants::has_objects;
 use crate::faults::nemesis::run_fault;
 use crate::faults::points::Crash;
+use crate::plan::clients::REPOSITORY_OPERATOR;
 use crate::plan::{Fault, FaultKind};
+use crate::system::fleet::ProcessLocation;
 use crate::system::production::{BACKUP_DIRECTORY, POLL_INTERVAL};
-use crate::workload::GROUP;
 
+const NEW_DISK: &str = "new-disk";
 const CRASHED_FOR_MS: u64 = 1_000;
 /// A lost history goes unnoticed once the cluster has written as many new events.
 const LOST_CHANGES: u32 = 30;
@@ -32,17 +35,22 @@ impl Operator<'_> {
         let host = self.fleet.location_of(server).host.name().to_owned();
         let kind = FaultKind::CrashAtPoint { host, point: point.to_owned(), nth: 1, crash };
         let fault = Fault { at_ms: self.simulation.plan.duration_ms, for_ms: CRASHED_FOR_MS, kind };
-        let (crashed, added) = (run_fault(self.simulation, self.system, &fault), self.add_disk(server, "new-disk"));
+        let (crashed, added) = (run_fault(self.simulation, self.system, &fault), self.add_disk(server, NEW_DISK));
         match select(pin!(crashed), pin!(added)).await {
-            Either::Left(((), added)) => added.await.map(drop),
-            Either::Right((added, _)) => added.map(drop),
+            Either::Left(((), added)) => {
+                // The operating system writes the name of the directory back. Otherwise the server renames it after a power loss.
+                let location = self.fleet.location_of(server);
+                location.host.disks().volumes().open(Path::new(&mount_point(location, NEW_DISK)))?.sync()?;
+                added.await.map(drop)
+            }
+            Either::Right((added, _)) => added.and(Err("the server has not passed the point".into())),
         }
     }
 
     /// Returns the directory of the new store point.
     async fn add_disk(&self, server: ServerId, name: &str) -> Attempt<String> {
         let (location, knobs) = (self.fleet.location_of(server), &self.simulation.plan.knobs);
-        let path = format!("/srv/{}/{name}", location.process);
+        let path = mount_point(location, name);
         location.host.disks().mount(Path::new(&path), knobs.disk_bytes);
         let body = json!({ "name": name, "path": path, "quota_bytes": knobs.quota_bytes });
         let created: StorePoint = self.post(&format!("servers/{}/store-points", server.0), body).await?.json()?;
@@ -77,33 +85,32 @@ impl Operator<'_> {
             self.simulation.fault_log.begin(&FaultKind::PulledDisk { host: host.name().into(), path: path.into() });
         let pulled = host.disks().pull(Path::new(path)).ok_or("the disk is not mounted")?;
         self.system.workload().backups().has_emergencies = true;
-        self.until("the store point can be abandoned", async || Ok(self.act(&abandon).await.map(|_| true)?)).await?;
-        self.until("the journal has the abandonment", async || {
-            Ok(self.state().store_points().get(row.id).is_some_and(|row| !row.is_present()))
-        })
-        .await?;
-        let abandoned = self.state();
-        let lost = lost_archives(&abandoned);
-        let held =
-            archive::on_store_point(&abandoned, row.id).filter(|row| row.status != Status::Deleting).map(|row| row.id).collect();
-        if lost != held {
-            return Err(format!("the archives {lost:?} are lost, but the disk has held {held:?}").into());
-        }
-        if !lost.is_empty() {
+        let is_offline =
+            async || Ok(self.state().store_points().get(row.id).is_some_and(|row| row.condition != Condition::Online));
+        self.until("the store point is offline", is_offline).await?;
+        let before = self.state();
+        let held: Vec<_> = archive::on_store_point(&before, row.id).filter(|row| row.status.is_stored()).collect();
+        let with_objects: Vec<_> = held.iter().filter(|row| has_objects(&before, self.fleet, row.home)).collect();
+        self.act(&abandon).await?;
+        let expected: BTreeSet<_> = held.iter().map(|row| row.id).collect();
+        let are_lost = async || Ok(lost_archives(&self.state()) == expected);
+        self.until(&format!("exactly the archives {expected:?} are lost"), are_lost).await?;
+        if !expected.is_empty() {
             self.until_alert("backups_lost").await?;
         }
 
         host.disks().reinsert(&pulled);
         self.attach(row.server, &format!("{path}/{}", row.directory)).await?;
-        self.until("all lost archives are adopted", async || {
-            for copy in self.list::<UnknownCopy>("unknown-copies", None).await? {
-                let body = json!({ "directory": copy.location.directory, "device_group": GROUP });
-                // An earlier adoption can have taken it in.
-                let _refused = self.post(&format!("store-points/{}/adopt", copy.location.store_point), body).await;
+        for lost in with_objects {
+            let returned =
+                || self.state().archives().iter().find(|row| row.guid == lost.guid && row.status.is_stored()).map(|row| row.id);
+            self.until(&format!("{} is back", lost.id), async || Ok(returned().is_some())).await?;
+            for repository in self.system.workload().backups().repositories.iter_mut().filter(|model| model.archive == lost.id) {
+                repository.archive = returned().ok_or("a repository is lost again")?;
             }
-            Ok(lost_archives(&self.state()).is_empty())
-        })
-        .await
+        }
+        self.system.special_worker(self.simulation, REPOSITORY_OPERATOR).lock().await.replace_credentials().await;
+        Ok(())
     }
 
     /// The delay of the trash protects the whole repository, unless an operator overrides it.
@@ -116,15 +123,18 @@ impl Operator<'_> {
         self.until("the repository is deleted", async || Ok(self.state().archives().get(repository.archive).is_none())).await
     }
 
-    /// The cluster does not pretend to have backups.
+    /// The cluster does not pretend to have backups, and takes them again afterwards.
     pub(super) async fn lose_backup_directory(&self) -> Attempt {
         if !self.simulation.plan.has_backups() {
             return Ok(());
         }
         let disks = || self.fleet.authority_nodes.iter().map(|node| node.location.host.disks());
+        let has_backups = async || Ok(!self.is_firing("backup_overdue").await?);
+        self.until("scheduled backups work", has_backups).await?;
         disks().for_each(|disks| disks.erase(Path::new(BACKUP_DIRECTORY)));
         self.until_alert("backup_overdue").await?;
-        Ok(disks().try_for_each(|disks| disks.files(1).create_directory(Path::new(BACKUP_DIRECTORY)))?)
+        disks().try_for_each(|disks| disks.files(1).create_directory(Path::new(BACKUP_DIRECTORY)))?;
+        self.until("scheduled backups work again", has_backups).await
     }
 
     /// A storage server reveals the lost events, and the store point that was created in them.
@@ -151,6 +161,10 @@ impl Operator<'_> {
         self.until_alert("unknown_store_points").await?;
         self.until("the store point is attached", async || self.attach(server, &directory).await.map(|()| true)).await
     }
+}
+
+fn mount_point(server: &ProcessLocation, disk: &str) -> String {
+    format!("/srv/{}/{disk}", server.process)
 }
 
 fn lost_archives(state: &State) -> BTreeSet<ArchiveId> {

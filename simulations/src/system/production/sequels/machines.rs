@@ -26,8 +26,13 @@ impl Operator<'_> {
         let (simulation, license_key) = (self.simulation, &self.system.license_key);
         let with = |line: &Secret| json!({ "connection_string": line.expose() });
         let add = async |line: &Secret| self.post(ADD_SERVER, with(line)).await;
-        let newer = self.fleet.spare_server(simulation, license_key, Some(releases::version(FUTURE_RELEASE))).await?;
-        self.refused(add(&self.fleet.new_connection_string(simulation, &newer).await?).await, &["version_differs"])?;
+        for release in [0, FUTURE_RELEASE] {
+            let other = self.fleet.spare_server(simulation, license_key, Some(releases::version(release))).await?;
+            self.refused(
+                add(&self.fleet.new_connection_string(simulation, &other).await?).await,
+                &["level_too_low", "version_differs"],
+            )?;
+        }
 
         let server = self.fleet.spare_server(simulation, license_key, None).await?;
         let issue = async || self.fleet.new_connection_string(simulation, &server).await;
@@ -79,12 +84,15 @@ impl Operator<'_> {
             self.list::<Operation>("operations", Some("status=running")).await?.pop().ok_or("no operation admits the node")?;
         self.act(&format!("operations/{}/cancel", admission.id)).await?;
         let removal = format!("operations/{}", admission.id + 1);
+        // The removal can end at once.
         self.refused(self.act(&format!("{removal}/cancel")).await, &["not_cancellable", "operation_ended"])?;
-        self.until_field(&removal, "/status", "succeeded").await
+        self.until_field(&format!("cluster/members/{}", admission.task.object.id), "/intent", "removed").await
     }
 
     pub(super) async fn invite(&self) -> Attempt<IssuedInvitation> {
-        Ok(self.post("cluster/members", json!({})).await?.json()?)
+        let invited: IssuedInvitation = self.post("cluster/members", json!({})).await?.json()?;
+        self.fleet.secrets.text("a join token of a sequel", invited.join_token.expose(), &[]);
+        Ok(invited)
     }
 
     /// The ledger learns of the version, and the server keeps running its own.

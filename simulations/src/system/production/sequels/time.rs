@@ -20,7 +20,7 @@ const CONFIRMED_WITHIN: Duration = Duration::from_secs(660);
 const DEVICE_BACKUP_OVERDUE: u32 = 3;
 const BACKUP_UNVERIFIED: u32 = 30;
 const CA_EXPIRING: u32 = 10 * 365 - 30;
-/// Enough for a failed installation.
+/// Every third installation fails, so these devices include a failure.
 const DEVICES: u32 = 4;
 
 impl Operator<'_> {
@@ -29,6 +29,7 @@ impl Operator<'_> {
         self.check_in_devices().await?;
         let expires_at = rfc3339(self.simulation.now().plus_ms(DAY_MS / 2));
         let issued: IssuedToken = self.post("tokens", json!({ "name": expires_at, "expires_at": expires_at })).await?.json()?;
+        let expiring = self.client_with(issued.secret);
         let invited = self.invite().await?;
         self.simulation.advance_clocks(days);
         let new_time = self.simulation.now();
@@ -36,7 +37,7 @@ impl Operator<'_> {
         let all_have_it = async || Ok(self.fleet.authority_nodes.iter().all(has_new_time));
         self.until_within(CONFIRMED_WITHIN, "all nodes accept the new time", all_have_it).await?;
         if days > 0 {
-            let response = self.clients.client_with(Some(issued.secret)).get("sites", &ReadQuery::default()).await;
+            let response = expiring.get("sites", &ReadQuery::default()).await;
             self.refused(response, &["credential_expired"])?;
             // Retention may have removed it already.
             let refusal = self.fleet.join_spare_node(self.simulation, &invited.join_token).await?;
