@@ -11,7 +11,6 @@ use bursar_domain::{
     plan::{
         clock::SKEW_MS_MAX,
         leadership::{ObservedLeadership, successors},
-        membership::CAUGHT_UP_ENTRIES,
     },
 };
 use tokio::time::{Instant, sleep};
@@ -71,7 +70,6 @@ impl Succession {
         let (voters, clocks_ahead_ms) = (voters(metrics), self.clock.others_ahead_ms.borrow().clone());
         let state = self.published.state();
         let is_fit = |peer: &PeerStatus| {
-            let is_up_to_date = peer.matched.map(|matched| matched + CAUGHT_UP_ENTRIES) >= last_entry;
             let reached = voters.iter().filter(|voter| observations.round_trip_ms(peer.id, **voter).is_some()).count();
             // An older version reports no round trips.
             let is_older = state.authority_nodes().get(peer.id).is_some_and(|row| row.supported < Level::SIXTH);
@@ -79,7 +77,7 @@ impl Succession {
             let has_wrong_clock = clocks_ahead_ms.get(&peer.id).is_some_and(|ahead_ms| ahead_ms.unsigned_abs() > SKEW_MS_MAX);
             voters.contains(&peer.id)
                 && peer.responds()
-                && is_up_to_date
+                && peer.has_caught_up_with(last_entry)
                 && observations.stall(peer.id).is_none()
                 && (is_older || (reached + 1) * 2 > voters.len())
                 && !has_wrong_clock

@@ -106,6 +106,13 @@ pub struct PeerStatus {
     pub last_ack_ms: Option<u64>,
 }
 
+impl PeerStatus {
+    /// Whether it has nearly all entries up to `last_entry`, so that it could take over the leadership without a long pause.
+    pub(crate) fn has_caught_up_with(&self, last_entry: Option<u64>) -> bool {
+        self.matched.map(|matched| matched + CAUGHT_UP_ENTRIES) >= last_entry
+    }
+}
+
 impl NodeStatus {
     /// What an upgrade depends on: the members that respond, make progress and have replicated the log. `None` unless this node leads.
     pub fn observed_nodes(&self) -> Option<ObservedNodes> {

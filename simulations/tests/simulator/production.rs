@@ -9,7 +9,7 @@ use bursar_simulations::plan::{
 };
 use bursar_testing::scaled;
 
-use crate::support::plan_items::empty_plan;
+use crate::support::plan_items::{empty_plan, fault, kill};
 use crate::support::program::{simulate, text};
 
 /// The time for a move with a crash, and for its cleanup.
@@ -80,6 +80,25 @@ fn node_catches_up_from_below_the_floor() {
     for expected in [" set_retention 5 done ", " cluster.floor_raised "] {
         assert!(trace.contains(expected), "{expected}");
     }
+}
+
+/// Only the clock of the first node is right, and that node needs a snapshot. The others once passed the leadership to it every two
+/// seconds, and each election that followed interrupted the snapshot.
+#[test]
+fn leader_with_a_wrong_clock_waits_for_its_successor() {
+    let mut plan = empty_plan(3, FleetOverrides { authority_nodes: Some(3), storage_servers: Some(0), tls: Some(false) }, []);
+    plan.topology.distances = Distances { latency_ms: vec![vec![1]], jitter_ms: 1, buffer_bytes: 4 << 10 };
+    for (host, offset_ms) in plan.topology.hosts.iter_mut().zip([0, 20_000, -20_000]) {
+        (host.site, host.clock_offset_ms, host.clock_drift_ppm) = (0, offset_ms, 0);
+    }
+    let slow =
+        |other: &str| FaultKind::SlowLink { one: "a1".into(), other: other.into(), added_ms: 100, bytes_per_second: 10_000_000 };
+    let faults = vec![fault(2, 15, kill("authority-1")), fault(15, 60, slow("a2")), fault(15, 60, slow("a3"))];
+    let create = |subject: u32| Operation { at_ms: 5_000 + 50 * u64::from(subject), client: 0, action: Action::Create, subject };
+    let knobs = Knobs { checkpoint_every: 10, log_kept: 0, clients: 1, followers: 0, job_ms: 1, ..plan.knobs.clone() };
+    let trace = trace_of(&Plan { knobs, faults, operations: (0..100).map(create).collect(), ..plan });
+    assert_in_order(&trace, &[" authority-1 is killed", " a1 authority-1 leader.elected", " all faults ended"]);
+    assert_eq!(trace.matches(" leader.elected").count(), 3, "at the start, after the kill, and after the snapshot");
 }
 
 /// Five voters 400 ms apart with default settings, and a sixth node that does not vote. The leader moves to a preferred node, whose
