@@ -67,6 +67,9 @@ regressions! {
     request_sent_twice_has_an_unknown_outcome:
         "An idle connection broke after a change was sent on it, and the client sent the change again on a new one. The second \
          response said that nothing was changed, and the client passed that on, although the first request was carried out.",
+    deleted_copy_leaves_no_mirror_of_its_inventory:
+        "A server lost power just after it had deleted a leftover, and the mirror of its inventory came back. After a restore of \
+         the authority, a merge took its objects for lost, and the next backup of restic relied on an index without packs.",
 }
 
 fn directory() -> PathBuf {

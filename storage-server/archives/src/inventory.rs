@@ -238,8 +238,10 @@ impl InventoryFile<'_> {
         Ok(Tail { is_name_durable: true, ..tail })
     }
 
+    /// Removes the file durably.
     pub(crate) fn remove(self) -> io::Result<()> {
-        [self.name, &self.temporary()].into_iter().try_for_each(|name| if_found(self.folder.remove(name)).map(drop))
+        [self.name, &self.temporary()].into_iter().try_for_each(|name| if_found(self.folder.remove(name)).map(drop))?;
+        self.folder.sync()
     }
 
     fn temporary(self) -> String {

@@ -144,12 +144,13 @@ impl ArchiveStore {
     pub async fn delete(&self, copy: CopyId) -> Result<(), ArchiveRefusal> {
         self.locked(copy, move |store| {
             let root = store.root()?;
-            layout::retire(&*root, copy, &incoming_name(copy))?;
-            layout::retire(&*root, copy, &copy.to_string())?;
-            store.account(|accounts| accounts.remove(copy));
+            // First, because a mirror without its copy says that the objects are lost.
             if let Err(error) = Inventories::of(store, copy, None).remove_mirror() {
                 warn!(%copy, %error, "cannot remove the mirror of an inventory");
             }
+            layout::retire(&*root, copy, &incoming_name(copy))?;
+            layout::retire(&*root, copy, &copy.to_string())?;
+            store.account(|accounts| accounts.remove(copy));
             layout::remove_deleted(&*root, copy)?;
             Ok(root.sync()?)
         })
