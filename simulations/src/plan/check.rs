@@ -4,6 +4,7 @@
 use std::collections::BTreeSet;
 
 use bursar_net::Address;
+use serde_json::json;
 
 use super::{CLIENT_HOST, Fault, FaultKind, Plan, PlanError, Role, Sequel, clients};
 use crate::faults::points::{CREATING_STORE_POINT, POINTS};
@@ -242,7 +243,7 @@ impl Plan {
             refuse!("knobs.first_release is 0, and must be at least 1 for sequels");
         }
         if let Some(pair) = self.sequels.windows(2).find(|pair| pair[0] > pair[1]) {
-            refuse!("the sequel {:?} must come before {:?}", pair[1], pair[0]);
+            refuse!("the sequel {} must come before {}", json!(pair[1]), json!(pair[0]));
         }
         for sequel in &self.sequels {
             match sequel {

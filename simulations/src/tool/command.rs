@@ -421,8 +421,9 @@ fn child_runtime() -> Result<Runtime, CommandError> {
 }
 
 fn read_plan(path: &Path) -> Result<Plan, CommandError> {
-    let text = fs::read_to_string(path).map_err(CommandError::reading("a plan", path))?;
-    Plan::from_json(&text).map_err(|source| CommandError::Plan { path: path.to_owned(), source })
+    let bytes = fs::read(path).map_err(CommandError::reading("a plan", path))?;
+    let text = bursar_net::text::decode(&bytes).map_err(|error| PlanError::Invalid(error.to_string()));
+    text.and_then(|text| Plan::from_json(&text)).map_err(|source| CommandError::Plan { path: path.to_owned(), source })
 }
 
 fn parse_injected_bug(text: &str) -> Result<InjectedBug, String> {

@@ -88,6 +88,10 @@ impl<'l> ColumnMap<'l> {
         let mut column_map = Self { machines: BTreeSet::new(), processes: BTreeMap::new() };
         for line in lines.iter().filter(|line| line.kind == "host") {
             let Some((machine, what)) = line.text.split_once(' ') else { continue };
+            // Sequels use these for a moment, and would leave no room for the others.
+            if machine.starts_with("spare-") {
+                continue;
+            }
             column_map.machines.insert(machine);
             if let Some(process) = what.strip_suffix(" starts") {
                 column_map.processes.insert(process, machine);

@@ -50,5 +50,5 @@ fn all_sequels_take_effect_one_after_the_other() {
 fn sequels_in_the_wrong_order_are_refused() {
     let plan = plan_with(vec![Sequel::OlderCopies, Sequel::StrayServer]);
     let error = Plan::from_json(&plan.to_json()).unwrap_err().to_string();
-    assert!(error.contains("the sequel StrayServer must come before OlderCopies"), "{error}");
+    assert!(error.contains(r#"the sequel "stray_server" must come before "older_copies""#), "{error}");
 }

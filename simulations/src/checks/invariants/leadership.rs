@@ -27,6 +27,8 @@ const SETTLED_AFTER: Duration = Duration::from_secs(15);
 /// A preferred node must be healthy for 15 s before it gets the leadership. The check notices its start a little late.
 const PREFERRED_AFTER: Duration = Duration::from_secs(14);
 const CLOCKS_AGREE_MS: u64 = 1_000;
+/// The leader may have compared the clocks just before or during a jump, and its transfer then takes a few round trips.
+const JUMP_NOTICED_WITHIN: Duration = Duration::from_secs(3);
 /// A fault can begin and end between two checks.
 const RECENT_MS: u64 = 200;
 /// The limit for a failover: the lease, the turns of all candidates and a repeated vote, in heartbeats and in round trips.
@@ -44,6 +46,9 @@ pub(super) struct Leadership {
     /// The leader that must stay, with its term.
     stable: Option<(usize, u64)>,
     leaderless_since: Option<Instant>,
+    /// The time that each node showed at the last check.
+    clocks_ms: Vec<u64>,
+    clock_jumped_at: Option<Instant>,
 }
 
 /// The last period in which a node ran, apart from outages that are too short for the leader to notice.
@@ -71,6 +76,7 @@ impl Leadership {
     pub(super) fn check_new(&mut self, state: &State, fleet: &Fleet, simulation: &Simulation) -> Result<(), InvariantViolation> {
         let nodes = &fleet.authority_nodes;
         self.note_faults(state, nodes, simulation);
+        self.note_clocks(nodes);
         let is_voter =
             |node: &AuthorityNode| state.authority_nodes().get(AuthorityNodeId(node.id())).is_some_and(|row| row.is_voter());
         let voters: Vec<usize> = (0..nodes.len()).filter(|index| is_voter(&nodes[*index])).collect();
@@ -122,9 +128,18 @@ impl Leadership {
         };
         let is_back = |node: usize| self.uptimes.get(&node).is_some_and(|uptime| uptime.until - uptime.since >= PREFERRED_AFTER);
         upgrade::current(state).is_some()
+            || self.clock_jumped_at.is_some_and(|at| at.elapsed() < JUMP_NOTICED_WITHIN)
             || voters.iter().any(|voter| *voter != leader && is_preferred(*voter) && is_back(*voter))
             || 2 * voters.iter().filter(|voter| time_ms(**voter).abs_diff(time_ms(leader)) < CLOCKS_AGREE_MS).count()
                 <= voters.len()
+    }
+
+    fn note_clocks(&mut self, nodes: &[AuthorityNode]) {
+        let clocks_ms: Vec<_> = nodes.iter().map(|node| node.location.host.clock().now_unix_ms()).collect();
+        if clocks_ms.iter().zip(&self.clocks_ms).any(|(now, before)| now.abs_diff(*before) >= CLOCKS_AGREE_MS) {
+            self.clock_jumped_at = Some(Instant::now());
+        }
+        self.clocks_ms = clocks_ms;
     }
 
     fn note_faults(&mut self, state: &State, nodes: &[AuthorityNode], simulation: &Simulation) {

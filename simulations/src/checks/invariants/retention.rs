@@ -4,6 +4,9 @@ use bursar_domain::{Event, Record, cluster};
 
 use super::{InvariantViolation, Journals, broken};
 
+/// The accuracy of a comparison of clocks. The leader may make one between its choice of a floor and the event.
+const ACCURACY_MS: u64 = 500;
+
 #[derive(Debug, Default)]
 pub(super) struct Retention {
     checked: usize,
@@ -20,7 +23,7 @@ impl Retention {
                 }
                 Event::Cluster(cluster::Event::FloorRaised { floor }) => {
                     let age_ms = time.since_ms(journals.at(*floor).expect("the floor is below its event").record.time);
-                    if self.age_ms.is_none_or(|least_ms| age_ms < least_ms) {
+                    if self.age_ms.is_none_or(|least_ms| age_ms + ACCURACY_MS < least_ms) {
                         let detail =
                             format!("revision {revision} deletes revision {floor} after {age_ms} ms, not {:?}", self.age_ms);
                         return Err(broken("retention-respected", detail));

@@ -29,6 +29,7 @@ use crate::simulation::Simulation;
 use crate::system::fleet::{ClientFactory, Fleet};
 
 const NAME: &str = "sequels-hold";
+const NO_TARGET: &str = "its target is gone";
 
 type Attempt<T = ()> = Result<T, Box<dyn Error + Send + Sync>>;
 
@@ -37,15 +38,17 @@ impl Production {
         let all: BTreeSet<&str> = self.fleet().processes().map(|(_, process)| process).collect();
         let clients = self.fleet().client_factory("sequels", self.credentials(), 0);
         for sequel in &simulation.plan.sequels {
-            simulation.trace.record("sequel", format_args!("{sequel:?}"));
             let operator =
                 Operator { system: self, simulation, fleet: self.fleet(), clients: &clients, client: clients.client() };
+            let has_target = operator.has_target(sequel);
+            simulation.trace.record(if has_target { "sequel" } else { "missed" }, format_args!("{sequel:?}"));
+            let carried_out = async { if has_target { operator.carry_out(sequel).await } else { Ok(()) } };
             let failed = |error| InvariantViolation::new(NAME, format_args!("{sequel:?}: {error}"));
             if sequel.ends_invariants() {
-                operator.carry_out(sequel).await.map_err(failed)?;
+                carried_out.await.map_err(failed)?;
                 continue;
             }
-            self.checking(simulation, operator.carry_out(sequel)).await?.map_err(failed)?;
+            self.checking(simulation, carried_out).await?.map_err(failed)?;
             self.wait_for_moves(simulation).await?;
             self.check_repositories(simulation).await?;
             self.wait_for_notifications(simulation).await?;
@@ -55,7 +58,7 @@ impl Production {
     }
 }
 
-/// The operator of a working fleet, whose requests must succeed at once. A sequel without a target does nothing.
+/// The operator of a working fleet, whose requests must succeed at once.
 struct Operator<'o> {
     system: &'o Production,
     simulation: &'o Simulation,
@@ -65,6 +68,16 @@ struct Operator<'o> {
 }
 
 impl Operator<'_> {
+    fn has_target(&self, sequel: &Sequel) -> bool {
+        match sequel {
+            Sequel::NewDisk { .. } | Sequel::NewPackage { .. } | Sequel::OlderCopies => self.server(0).is_some(),
+            Sequel::AbandonedDisk { .. } => self.state().store_points().iter().any(|row| row.is_present()),
+            Sequel::PurgedRepository => !self.system.workload().backups().repositories.is_empty(),
+            Sequel::LostBackupDirectory => self.simulation.plan.has_backups(),
+            _ => true,
+        }
+    }
+
     async fn carry_out(&self, sequel: &Sequel) -> Attempt {
         match sequel {
             Sequel::NewDisk { choice, point, crash } => self.add_disk_with_crash(*choice, point, *crash).await,

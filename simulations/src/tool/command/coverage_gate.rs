@@ -9,6 +9,8 @@ use crate::checks::coverage::{CoverageBySeed, Frequency, Uncovered};
 
 /// The number of required items to list as the rarest.
 const RAREST: usize = 25;
+/// The number of seeds for which `seldom.toml` is made.
+const SEEDS_NEEDED: usize = 200;
 const WHAT: &str = "the coverage";
 
 #[derive(Debug, clap::Args)]
@@ -54,6 +56,11 @@ pub(super) fn check(coverage: &CoverageBySeed) -> Result<bool, CommandError> {
     let gaps = coverage.gaps(&uncovered);
     for gap in &gaps {
         warn(format_args!("coverage: {gap}\n"));
+    }
+    if !gaps.is_empty() && coverage.seed_count() < SEEDS_NEEDED {
+        warn(format_args!(
+            "warning: gaps are normal with fewer than {SEEDS_NEEDED} seeds, or with a filter. Run more seeds without one\n"
+        ));
     }
     let result = if gaps.is_empty() { "passed" } else { "FAILED" };
     print(format_args!("\ncoverage gate {result}; seeds: {}\n", coverage.seed_count()))?;

@@ -14,7 +14,7 @@ use futures_util::future::{Either, select};
 use serde_json::json;
 use tokio::time::sleep;
 
-use super::{Attempt, Operator, id_in, one_of};
+use super::{Attempt, NO_TARGET, Operator, id_in, one_of};
 use crate::checks::invariants::has_objects;
 use crate::faults::nemesis::run_fault;
 use crate::faults::points::Crash;
@@ -31,7 +31,7 @@ const LOST_CHANGES: u32 = 30;
 impl Operator<'_> {
     /// The store point becomes usable in spite of the crash.
     pub(super) async fn add_disk_with_crash(&self, choice: u64, point: &str, crash: Crash) -> Attempt {
-        let Some(server) = self.server(choice) else { return Ok(()) };
+        let server = self.server(choice).ok_or(NO_TARGET)?;
         let host = self.fleet.location_of(server).host.name().to_owned();
         let kind = FaultKind::CrashAtPoint { host, point: point.to_owned(), nth: 1, crash };
         let fault = Fault { at_ms: self.simulation.plan.duration_ms, for_ms: CRASHED_FOR_MS, kind };
@@ -76,7 +76,7 @@ impl Operator<'_> {
     pub(super) async fn abandon_disk(&self, choice: u64) -> Attempt {
         let state = self.state();
         let present = state.store_points().iter().filter(|row| row.is_present());
-        let Some(row) = one_of(present.collect(), choice) else { return Ok(()) };
+        let row = one_of(present.collect(), choice).ok_or(NO_TARGET)?;
         let (host, path) = (&self.fleet.location_of(row.server).host, row.path.as_str());
         let abandon = format!("store-points/{}/abandon", row.id.0);
         self.refused(self.act(&abandon).await, &["store_point_readable"])?;
@@ -115,7 +115,7 @@ impl Operator<'_> {
 
     /// The delay of the trash protects the whole repository, unless an operator overrides it.
     pub(super) async fn purge_repository(&self) -> Attempt {
-        let Some(repository) = self.system.workload().backups().repositories.pop() else { return Ok(()) };
+        let repository = self.system.workload().backups().repositories.pop().ok_or(NO_TARGET)?;
         let path = format!("archives/{}", repository.archive.0);
         self.act(&format!("devices/{}/deactivate", repository.device)).await?;
         self.refused(self.act(&format!("{path}/purge")).await, &["trash_delay"])?;
@@ -125,9 +125,6 @@ impl Operator<'_> {
 
     /// The cluster does not pretend to have backups, and takes them again afterwards.
     pub(super) async fn lose_backup_directory(&self) -> Attempt {
-        if !self.simulation.plan.has_backups() {
-            return Ok(());
-        }
         let disks = || self.fleet.authority_nodes.iter().map(|node| node.location.host.disks());
         let has_backups = async || Ok(!self.is_firing("backup_overdue").await?);
         self.until("scheduled backups work", has_backups).await?;
@@ -139,7 +136,7 @@ impl Operator<'_> {
 
     /// A storage server reveals the lost events, and the store point that was created in them.
     pub(super) async fn start_from_older_copies(&self) -> Attempt {
-        let Some(server) = self.server(0) else { return Ok(()) };
+        let server = self.server(0).ok_or(NO_TARGET)?;
         let copies = self.fleet.copy_all_nodes(self.simulation).await;
         let rename = async |name: &str| {
             self.client.patch(&format!("servers/{}", server.0), &json!({ "name": name }), Change::default()).await.map(|_| true)

@@ -11,7 +11,7 @@ use bursar_wire::cluster::IssuedInvitation;
 use bursar_wire::operations::Operation;
 use serde_json::json;
 
-use super::{Attempt, Operator};
+use super::{Attempt, NO_TARGET, Operator};
 use crate::system::releases;
 
 const ADD_SERVER: &str = "destinations/1/servers";
@@ -28,10 +28,7 @@ impl Operator<'_> {
         let add = async |line: &Secret| self.post(ADD_SERVER, with(line)).await;
         for release in [0, FUTURE_RELEASE] {
             let other = self.fleet.spare_server(simulation, license_key, Some(releases::version(release))).await?;
-            self.refused(
-                add(&self.fleet.new_connection_string(simulation, &other).await?).await,
-                &["level_too_low", "version_differs"],
-            )?;
+            self.refused(add(&self.fleet.new_connection_string(simulation, &other).await?).await, &["version_differs"])?;
         }
 
         let server = self.fleet.spare_server(simulation, license_key, None).await?;
@@ -97,7 +94,7 @@ impl Operator<'_> {
 
     /// The ledger learns of the version, and the server keeps running its own.
     pub(super) async fn install_package(&self, choice: u64) -> Attempt {
-        let Some(server) = self.server(choice) else { return Ok(()) };
+        let server = self.server(choice).ok_or(NO_TARGET)?;
         let version = releases::version(FUTURE_RELEASE);
         self.fleet.install_package(server, version.clone());
         self.until("the ledger knows the package", async || {
