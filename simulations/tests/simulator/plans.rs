@@ -203,9 +203,17 @@ fn each_fault_takes_effect_and_ends() {
     assert_eq!(run_traced(&plan).0.result, Ok(()));
     let kinds = kinds(&plan);
     // These have no duration or need the production fleet, and have tests of their own.
-    let instant =
-        ["reset", "damaged_home", "damaged_log_tail", "non_voting_node", "preferred_leader", "kill_tolerated", "refused_leader"]
-            .map(str::to_owned);
+    let instant = [
+        "reset",
+        "damaged_home",
+        "damaged_log_tail",
+        "damaged_release",
+        "non_voting_node",
+        "preferred_leader",
+        "kill_tolerated",
+        "refused_leader",
+    ]
+    .map(str::to_owned);
     let tried: BTreeSet<String> = kinds.iter().map(|(kind, _)| kind_name(kind)).chain(instant).collect();
     assert_eq!(tried, variants::of::<FaultKind>().iter().map(|name| (*name).to_owned()).collect());
     for (kind, shows) in kinds.into_iter().step_by(scaled(4, 1)) {

@@ -9,7 +9,7 @@ use bursar_simulations::plan::{
 };
 use bursar_testing::scaled;
 
-use crate::support::plan_items::{empty_plan, fault, kill};
+use crate::support::plan_items::{empty_plan, fault, kill, operation};
 use crate::support::program::{simulate, text};
 
 /// The time for a move with a crash, and for its cleanup.
@@ -60,6 +60,15 @@ fn all_machines_switch_to_a_release() {
     for expected in [" upgrade 1 installed\n", " upgrade 1 finalized\n", " start_upgrade_early 3 refused upgrade_blocked "] {
         assert!(trace.contains(expected), "{expected}");
     }
+}
+
+#[test]
+fn damaged_release_file_is_reported_and_fetched_again() {
+    let plan = empty_plan(2, FleetOverrides { authority_nodes: Some(3), storage_servers: Some(0), tls: None }, []);
+    let operations = vec![operation(1, Action::AddRelease, 2), operation(21, Action::StartUpgrade, 2)];
+    let faults = vec![fault(20, 20, FaultKind::DamagedRelease { process: "authority-2".to_owned() })];
+    let trace = trace_of(&Plan { faults, operations, ..plan });
+    assert_in_order(&trace, &[" fault DamagedRelease ", " alert corruption_found ", " upgrade 1 finalized\n"]);
 }
 
 /// The events that a node has missed expire while it is down. Afterwards, all machines lose power.

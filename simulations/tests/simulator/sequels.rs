@@ -3,8 +3,9 @@
 use std::fs;
 
 use bursar_simulations::faults::points::Crash;
-use bursar_simulations::plan::{Feature, FeatureFilter, FleetOverrides, Plan, Sequel};
+use bursar_simulations::plan::{Action, Feature, FeatureFilter, FleetOverrides, Plan, Sequel};
 
+use crate::support::plan_items::operation;
 use crate::support::program::replay;
 
 /// Eight seconds of backups without faults.
@@ -14,6 +15,7 @@ fn plan_with(sequels: Vec<Sequel>) -> Plan {
     let drawn = Plan::of_seed_filtered(3, overrides, &features);
     let mut plan = Plan { duration_ms: 8_000, sequels, ..drawn.without_items() };
     plan.operations.extend(drawn.operations.iter().filter(|operation| operation.at_ms < 8_000));
+    plan.operations.push(operation(8, Action::DownloadBackup, 0));
     plan.knobs.detection_window_ms = 8_000;
     plan
 }

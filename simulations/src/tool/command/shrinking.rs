@@ -221,7 +221,7 @@ mod tests {
     fn plan_is_rebuilt_from_its_items() {
         let plan = Reducible(Plan::of_seed(7));
         let items = plan.items();
-        assert_eq!(items.len(), plan.0.faults.len() + plan.0.left_broken.len() + plan.0.operations.len());
+        assert_eq!(items.len(), plan.0.fault_count() + plan.0.operations.len() + plan.0.sequels.len());
         assert_eq!(plan.with_items(items), plan);
     }
 
