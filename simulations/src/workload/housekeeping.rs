@@ -1,7 +1,7 @@
 //! The operator who changes what nothing else in a plan depends on, and who sends requests that must be refused.
 
 use bursar_domain::Level;
-use bursar_wire::client::{Change, Client};
+use bursar_wire::client::Client;
 use bursar_wire::releases::SignedManifest;
 use serde::Deserialize;
 use serde_json::{Value, json};
@@ -102,11 +102,10 @@ impl Worker {
             6 => client.put("cluster/level", &json!({ "level": Level::SUPPORTED.0 + 1 }), change).await,
             7 => client.post("store-points/1/adopt", &json!({ "directory": NO_COPY }), change).await,
             8 => {
-                let secret = "a simulated secret that no device has";
+                let secret = "a simulated secret with many characters that no device has";
                 let device =
                     json!({ "key": secret, "guid": "0", "name": "0", "platform": "linux", "apps": [], "secret": secret });
-                // Without a token, only a random idempotency key is accepted.
-                client.post("devices/enroll", &device, Change::default()).await
+                client.post("devices/enroll", &device, change).await
             }
             _ => client.act(&format!("operations/{}/cancel", u32::MAX), change).await,
         };
