@@ -64,7 +64,7 @@ struct Handlers {
     permissions: RoutePermissions,
 }
 
-/// The descriptions take several milliseconds to build, so the nodes of one process share the result.
+/// Built once, because the descriptions are large and a process can start many nodes.
 static HANDLERS: LazyLock<Handlers> = LazyLock::new(|| {
     let Routes { guarded, open, devices, health } = documented();
     let permissions = RoutePermissions::of(guarded.get_openapi());

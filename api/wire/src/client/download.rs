@@ -9,8 +9,9 @@ use serde::Serialize;
 use tokio::time::{Instant, timeout, timeout_at};
 
 use super::{
-    Attempt, Call, Client, ClientError, Failure, Failures, NodeFailure, NodeUrl,
+    Call, Client, ClientError, Failure, NodeFailure, NodeUrl,
     connection::{self, Reuse},
+    failover::{Attempt, Failures},
     millis,
     parts::BYTES,
     target,

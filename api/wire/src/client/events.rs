@@ -14,9 +14,10 @@ use hyper::{
 use tokio::time::{Instant, sleep, timeout, timeout_at};
 
 use super::{
-    Attempt, Call, Client, ClientError, Failure, Failures, NodeUrl, ROUND_PAUSE, ROUNDS_MAX,
+    Call, Client, ClientError, Failure, NodeUrl,
     connection::{self, Body, Reuse},
-    is_temporary, millis, target,
+    failover::{Attempt, Failures, ROUND_PAUSE, ROUNDS_MAX, is_temporary},
+    millis, target,
 };
 use crate::{
     Problem,
