@@ -98,8 +98,8 @@ pub enum TransferError {
     /// The target does not vote.
     #[error("cannot transfer the leadership to {node}: it is not a voter")]
     NotAVoter { node: AuthorityNodeId },
-    /// The target votes but does not respond to the leader.
-    #[error("cannot transfer the leadership to {node}: it does not respond to the leader")]
+    /// The target votes, but does not respond to the leader or has not caught up.
+    #[error("cannot transfer the leadership to {node}: it does not respond to the leader, or has not caught up")]
     Silent { node: AuthorityNodeId },
     #[error("cannot transfer the leadership: there is no other voter")]
     NoOtherVoter,

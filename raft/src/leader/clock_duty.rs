@@ -23,7 +23,7 @@ use crate::{
         transfer::LeadershipTransfer,
     },
     network::forward::Forwarder,
-    node::{leadership::Leadership, status::peers},
+    node::leadership::Leadership,
 };
 
 /// Interval of clock comparisons on the leader.
@@ -61,7 +61,6 @@ impl ClockMonitor {
         let mut comparisons = 0;
         loop {
             tick.tick().await;
-            let last_entry = self.leadership.metrics().last_log_index;
             let observed = self.compare().await;
             self.clock.others_ahead_ms.send_replace(observed.ahead_ms.clone());
             comparisons += 1;
@@ -69,7 +68,7 @@ impl ClockMonitor {
                 self.clock.release_proposals();
             }
             self.report(self.clock.time());
-            self.transfer(&observed, last_entry).await;
+            self.transfer(&observed).await;
         }
     }
 
@@ -83,12 +82,9 @@ impl ClockMonitor {
         }
     }
 
-    /// Transfers the leadership if this node's clock is wrong. A target that lags would not be elected, and the election that
-    /// follows would interrupt its snapshot again and again.
-    async fn transfer(&self, observed: &ClockOffsets, last_entry: Option<u64>) {
-        let correct = transfer_targets(observed);
-        let ready = peers(&self.leadership.metrics()).into_iter().filter(|peer| peer.has_caught_up_with(last_entry));
-        let transfer_targets: Vec<u64> = ready.filter(|peer| correct.contains(&peer.id)).map(|peer| peer.id.0).collect();
+    /// Transfers the leadership if this node's clock is wrong.
+    async fn transfer(&self, observed: &ClockOffsets) {
+        let transfer_targets: Vec<u64> = transfer_targets(observed).into_iter().map(|node| node.0).collect();
         if transfer_targets.is_empty() {
             return;
         }

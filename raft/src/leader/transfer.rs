@@ -30,7 +30,7 @@ pub(crate) struct LeadershipTransfer {
 pub(crate) enum LeadershipTransferError {
     /// The target does not vote.
     NotAVoter(u64),
-    /// The target votes but does not respond.
+    /// The target votes, but does not respond or has not caught up.
     Silent(u64),
     /// There is no other voter.
     NoOtherVoter,
@@ -93,10 +93,12 @@ impl LeadershipTransfer {
         self.transfer_to(target, deadline).await
     }
 
-    /// The candidate that can take over soonest; `None` if none of them responds. A transfer cannot be called off, so only
-    /// responses to requests that are sent after this call count.
+    /// The candidate that can take over soonest; `None` if none of them responds and has caught up. A transfer cannot be called
+    /// off, so only responses to requests that are sent after this call count. A target that lags would not be elected, and the
+    /// election that follows would interrupt its snapshot.
     async fn target(&self, candidates: &[u64], deadline: Instant) -> Option<u64> {
         let (sent_at, timeouts) = (Instant::now(), self.timing.get());
+        let last_entry = self.leadership.metrics().last_log_index;
         let responding = |metrics: &Metrics| {
             let responding = responding_since(metrics, sent_at);
             peers(metrics).into_iter().filter(move |peer| responding.contains(&peer.id) && candidates.contains(&peer.id.0))
@@ -104,7 +106,9 @@ impl LeadershipTransfer {
         // The first to respond need not be the most up-to-date one.
         let all = |metrics: &Metrics| (responding(metrics).count() == candidates.len()).then_some(());
         let _in_time = self.leadership.until(deadline.min(sent_at + timeouts.heartbeat * 2), all).await;
-        let best = |metrics: &Metrics| most_up_to_date(responding(metrics), candidates);
+        let best = |metrics: &Metrics| {
+            most_up_to_date(responding(metrics).filter(|peer| peer.has_caught_up_with(last_entry)), candidates)
+        };
         self.leadership.until(deadline.min(sent_at + timeouts.silence_max()), best).await
     }
 
