@@ -1,6 +1,7 @@
 //! The production fleet in a simulation: sets it up, operates it, and checks it.
 
 mod archives;
+mod attempts;
 mod emergencies;
 mod notifications;
 mod sequels;

@@ -47,8 +47,7 @@ impl Worker {
     ) -> OperationOutcome {
         let change = self.next_change();
         let response = send(&self.client, change).await;
-        self.shared.check_response(&response);
-        response.map_or_else(OperationOutcome::of, |_| OperationOutcome::Done)
+        self.outcome_of(response)
     }
 
     /// The options of the next write, with its own idempotency key.

@@ -46,8 +46,8 @@ pub(super) struct Leadership {
     /// The leader that must stay, with its term.
     stable: Option<(usize, u64)>,
     leaderless_since: Option<Instant>,
-    /// The time that each node showed at the last check.
-    clocks_ms: Vec<u64>,
+    /// The last check, and the time that each node showed then.
+    clocks_ms: Option<(Instant, Vec<u64>)>,
     clock_jumped_at: Option<Instant>,
 }
 
@@ -136,10 +136,13 @@ impl Leadership {
 
     fn note_clocks(&mut self, nodes: &[AuthorityNode]) {
         let clocks_ms: Vec<_> = nodes.iter().map(|node| node.location.host.clock().now_unix_ms()).collect();
-        if clocks_ms.iter().zip(&self.clocks_ms).any(|(now, before)| now.abs_diff(*before) >= CLOCKS_AGREE_MS) {
-            self.clock_jumped_at = Some(Instant::now());
+        if let Some((checked_at, before_ms)) = &self.clocks_ms {
+            let elapsed_ms = checked_at.elapsed().as_millis() as u64;
+            if clocks_ms.iter().zip(before_ms).any(|(now, before)| now.abs_diff(before + elapsed_ms) >= CLOCKS_AGREE_MS) {
+                self.clock_jumped_at = Some(Instant::now());
+            }
         }
-        self.clocks_ms = clocks_ms;
+        self.clocks_ms = Some((Instant::now(), clocks_ms));
     }
 
     fn note_faults(&mut self, state: &State, nodes: &[AuthorityNode], simulation: &Simulation) {

@@ -9,7 +9,6 @@ mod machines;
 mod time;
 
 use std::collections::BTreeSet;
-use std::error::Error;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -17,11 +16,11 @@ use bursar_domain::{ServerId, State};
 use bursar_wire::Secret;
 use bursar_wire::alerts::{Alert, AlertCondition};
 use bursar_wire::client::{Answer, Change, Client, ClientError};
-use bursar_wire::query::{ListQuery, ReadQuery};
-use serde::de::DeserializeOwned;
+use bursar_wire::query::ReadQuery;
 use serde_json::Value;
 use tokio::time::{Instant, sleep};
 
+use super::attempts::{Attempt, list};
 use super::{CONVERGENCE, POLL_INTERVAL, Production};
 use crate::checks::invariants::InvariantViolation;
 use crate::plan::Sequel;
@@ -30,8 +29,6 @@ use crate::system::fleet::{ClientFactory, Fleet};
 
 const NAME: &str = "sequels-hold";
 const NO_TARGET: &str = "its target is gone";
-
-type Attempt<T = ()> = Result<T, Box<dyn Error + Send + Sync>>;
 
 impl Production {
     pub(super) async fn carry_out_all_sequels(&self, simulation: &Arc<Simulation>) -> Result<(), InvariantViolation> {
@@ -109,11 +106,6 @@ impl Operator<'_> {
         Ok(self.client.get(path, &ReadQuery::default()).await?.json()?)
     }
 
-    async fn list<T: DeserializeOwned>(&self, path: &str, filter: Option<&str>) -> Attempt<Vec<T>> {
-        let query = ListQuery { filter: filter.map(str::to_owned), limit: Some(1_000), ..ListQuery::default() };
-        Ok(self.client.page(path, &query).await?.items)
-    }
-
     async fn post(&self, path: &str, body: Value) -> Result<Answer, ClientError> {
         self.client.post(path, &body, Change::default()).await
     }
@@ -178,7 +170,7 @@ impl Operator<'_> {
     }
 
     async fn is_firing(&self, kind: &str) -> Attempt<bool> {
-        let alerts: Vec<Alert> = self.list("alerts", Some(&format!("kind={kind}"))).await?;
+        let alerts: Vec<Alert> = list(&self.client, "alerts", Some(&format!("kind={kind}"))).await?;
         Ok(alerts.iter().any(|alert| !matches!(alert.condition, AlertCondition::Resolved { .. })))
     }
 

@@ -8,7 +8,6 @@
 //! - `losses-reported`: if it is destroyed, its archive still knows it, and has an alert.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::error::Error;
 use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
@@ -22,10 +21,9 @@ use bursar_wire::client::{Change, Client};
 use bursar_wire::devices::EnrolledDevice;
 use bursar_wire::drains::StartDrain;
 use bursar_wire::moves::{CreateMove, Move};
-use bursar_wire::query::{Consistency, ListQuery};
+use bursar_wire::query::Consistency;
 use bursar_wire::store_points::StorePoint;
 use bursar_wire::unknown_copies::{AdoptCopy, UnknownCopy};
-use serde::de::DeserializeOwned;
 use serde_json::json;
 use tokio::time::{Instant, sleep, timeout};
 
@@ -35,6 +33,7 @@ use crate::runtime::random::RandomStreams;
 use crate::simulation::Simulation;
 use crate::system::fleet::{ClientFactory, Fleet};
 use crate::system::production::POLL_INTERVAL;
+use crate::system::production::attempts::{Attempt, list};
 use crate::workload::{ENROLLMENT_KEY, GROUP};
 
 const RECOVERED: &str = "archives-recovered";
@@ -42,8 +41,6 @@ const REPORTED: &str = "losses-reported";
 /// A step that a fault delays for longer is skipped.
 const STEP_TIMEOUT: Duration = Duration::from_secs(5);
 const RECOVERY_TIMEOUT: Duration = Duration::from_secs(300);
-
-type Attempt<T = ()> = Result<T, Box<dyn Error + Send + Sync>>;
 
 pub(in crate::system::production) struct Devices {
     clients: ClientFactory,
@@ -104,7 +101,7 @@ impl Devices {
 
     /// Ends all drains, and starts that of one store point, if there is a choice.
     async fn drain_only(&self, choice: Option<usize>) -> Attempt {
-        let store_points = self.list::<StorePoint>("store-points", None).await?;
+        let store_points = list::<StorePoint>(&self.operator, "store-points", None).await?;
         for store_point in &store_points {
             let _refused_if_active =
                 self.operator.act(&format!("store-points/{}/activate", store_point.id), Change::default()).await;
@@ -130,7 +127,7 @@ impl Devices {
 
     /// The outer error is one of `archives-recovered`.
     async fn adopt_and_restore(&self, fleet: &Fleet) -> Attempt<Result<Recovered, InvariantViolation>> {
-        for copy in self.list::<UnknownCopy>("unknown-copies", None).await?.into_iter().filter(|copy| copy.complete) {
+        for copy in list::<UnknownCopy>(&self.operator, "unknown-copies", None).await?.into_iter().filter(|copy| copy.complete) {
             let request = AdoptCopy { directory: copy.location.directory, device: None, device_group: Some(GROUP) };
             let path = format!("store-points/{}/adopt", copy.location.store_point);
             // An earlier adoption can have taken it in, and a copy without objects can lack its label.
@@ -144,7 +141,7 @@ impl Devices {
         lost = &lost - &accidents::intact_objects(fleet);
         let mut recovered = Recovered::default();
         for (device, names) in &acknowledged {
-            let archive = self.list::<Archive>("archives", Some(format!("device_name=device-{device}"))).await?.pop();
+            let archive = list::<Archive>(&self.operator, "archives", Some(&format!("device_name=device-{device}"))).await?.pop();
             let archive = archive.ok_or_else(|| format!("device {device} has no archive"))?;
             let mut client = self.connect(archive.id, TicketAccess::Restore).await?;
             for name in names {
@@ -170,20 +167,20 @@ impl Devices {
             }
         }
         // Accidents also destroy objects whose put was not acknowledged.
-        let archives = self.list::<Archive>("archives", None).await?;
+        let archives = list::<Archive>(&self.operator, "archives", None).await?;
         let has_lost =
             |archive: &&Archive| lost.iter().any(|name| Some(format!("device-{}", device_of(name))) == archive.device_name);
         let damaged: BTreeSet<_> =
             archives.iter().filter(|archive| has_lost(archive) || is_missing(archive)).map(|archive| archive.id).collect();
         let is_unfinished = |row: &Move| row.stage.is_active() || (row.cleanup_pending && !damaged.contains(&row.archive));
-        match self.list::<Move>("moves", None).await?.into_iter().find(is_unfinished) {
+        match list::<Move>(&self.operator, "moves", None).await?.into_iter().find(is_unfinished) {
             Some(unfinished) => Err(format!("move {} is not finished: {:?}", unfinished.id, unfinished.waiting_on).into()),
             None => Ok(Ok(recovered)),
         }
     }
 
     async fn has_alert(&self, archive: &Archive) -> Attempt<bool> {
-        let alerts = self.list::<Alert>("alerts", Some("kind=archive_damaged".to_owned())).await?;
+        let alerts = list::<Alert>(&self.operator, "alerts", Some("kind=archive_damaged")).await?;
         Ok(alerts
             .iter()
             .any(|alert| alert.subject.id == archive.id && !matches!(alert.condition, AlertCondition::Resolved { .. })))
@@ -211,7 +208,7 @@ impl Devices {
     }
 
     async fn start_move(&self, archive: &Archive, choice: u8) -> Attempt {
-        let mut targets = self.list::<StorePoint>("store-points", None).await?;
+        let mut targets = list::<StorePoint>(&self.operator, "store-points", None).await?;
         targets.retain(|target| target.id != archive.home.store_point);
         let to = targets[usize::from(choice).checked_rem(targets.len()).ok_or("there is no other store point")?].id;
         self.operator.post("moves", &CreateMove { archive: archive.id, to }, Change::default()).await?;
@@ -229,10 +226,6 @@ impl Devices {
             authorities_pem: issued.ca_certificates,
         };
         Ok(self.clients.archive_client(endpoint, SignedTicket::new(issued.ticket.expose().to_owned())).await?)
-    }
-
-    async fn list<T: DeserializeOwned>(&self, path: &str, filter: Option<String>) -> Attempt<Vec<T>> {
-        Ok(self.operator.page(path, &ListQuery { filter, limit: Some(1_000), ..ListQuery::default() }).await?.items)
     }
 
     fn progress(&self) -> MutexGuard<'_, Progress> {

@@ -3,7 +3,7 @@
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use bursar_domain::cluster::installed::candidate;
-use bursar_domain::upgrade::Machine;
+use bursar_domain::upgrade::{Machine, version_of};
 use bursar_net::MasterLicenseKey;
 use bursar_wire::Secret;
 use bursar_wire::client::Change;
@@ -11,7 +11,7 @@ use bursar_wire::cluster::IssuedInvitation;
 use bursar_wire::operations::Operation;
 use serde_json::json;
 
-use super::{Attempt, NO_TARGET, Operator};
+use super::{Attempt, NO_TARGET, Operator, list};
 use crate::system::releases;
 
 const ADD_SERVER: &str = "destinations/1/servers";
@@ -77,8 +77,10 @@ impl Operator<'_> {
         }
         self.refused_with(join(&used).await?.as_deref(), &["join_token_used"])?;
 
-        let admission =
-            self.list::<Operation>("operations", Some("status=running")).await?.pop().ok_or("no operation admits the node")?;
+        let admission = list::<Operation>(&self.client, "operations", Some("status=running"))
+            .await?
+            .pop()
+            .ok_or("no operation admits the node")?;
         self.act(&format!("operations/{}/cancel", admission.id)).await?;
         let removal = format!("operations/{}", admission.id + 1);
         // The removal can end at once.
@@ -95,11 +97,13 @@ impl Operator<'_> {
     /// The ledger learns of the version, and the server keeps running its own.
     pub(super) async fn install_package(&self, choice: u64) -> Attempt {
         let server = self.server(choice).ok_or(NO_TARGET)?;
-        let version = releases::version(FUTURE_RELEASE);
+        let (version, running) = (releases::version(FUTURE_RELEASE), version_of(&self.state(), Machine::Server(server)));
         self.fleet.install_package(server, version.clone());
         self.until("the ledger knows the package", async || {
             Ok(candidate(&self.state(), Machine::Server(server)) == Some(&version))
         })
-        .await
+        .await?;
+        let is_kept = version_of(&self.state(), Machine::Server(server)) == running;
+        if is_kept { Ok(()) } else { Err(format!("{server} has changed its version without an upgrade").into()) }
     }
 }
