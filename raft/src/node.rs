@@ -60,7 +60,7 @@ use crate::{
         leadership::{Leader, Leadership},
         lease::Lease,
         monitor::Monitor,
-        readiness::{ReadinessCheck, ReadinessResult},
+        readiness::{Readiness, ReadinessCheck, ReadinessResult},
         status::{NodeStatus, node_status},
     },
     offline::StoppedNode,
@@ -114,6 +114,7 @@ impl Node {
         let core_config = Arc::new(config.openraft(dialer.me.cluster.to_string(), dialer.frame_bytes_max)?);
         let vote = log.vote().unwrap_or_default();
         bursar_net::point!("vote.loaded", vote.term, vote.leader, u64::from(vote.committed));
+        startup_repair::check_sync(&log).await?;
         startup_repair::checkpoint_if_log_is_behind(&log, &ledger, &recovered, &blocking).await?;
         let state_machine = StateMachine::new(ledger.clone(), recovered, config.supported, Arc::clone(&blocking), stop.clone());
         let (published, meter) = (state_machine.published(), state_machine.meter());
@@ -141,7 +142,7 @@ impl Node {
 
         let leadership = Leadership::new(id, &raft, timing.clone());
         let (lease, repair) = (Lease::new(&raft, timing.clone()), LogRepair::of(&log));
-        let monitor = Arc::new(Monitor::new(config.id, timing.clone(), log.clone()));
+        let monitor = Arc::new(Monitor::new(&config, timing.clone(), log.clone()));
         let ledger_clock = Arc::new(LedgerClock::new(Arc::clone(&wall_clock), Arc::clone(&published), leadership.clone()));
         let (proposer, batcher) = Proposer::new(raft.clone(), Arc::clone(&ledger_clock), Arc::clone(&meter), config.limits);
         let proposer = Arc::new(proposer);
@@ -456,6 +457,11 @@ impl Node {
         node_status(&leadership.metrics(), leadership, published, *readiness.borrow(), log.counters(), monitor.observations())
     }
 
+    /// [`NodeStatus::confirmed`], without the cost of the whole status.
+    pub fn is_confirmed(&self) -> bool {
+        self.0.readiness.borrow().readiness == Readiness::Confirmed
+    }
+
     /// Waits until `wanted` accepts the status and returns it. `None` at `deadline` or if the core has stopped.
     pub async fn status_when(&self, deadline: Instant, mut wanted: impl FnMut(&NodeStatus) -> bool) -> Option<NodeStatus> {
         let Inner { leadership, published, readiness, log, monitor, .. } = &*self.0;
@@ -471,6 +477,11 @@ impl Node {
                 Ok(()) = changes.changed() => {}
             }
         }
+    }
+
+    /// Tells the other nodes whether the version of this node has yet to prove that it works. An upgrade waits for that.
+    pub fn set_on_probation(&self, is_on_probation: bool) {
+        self.0.monitor.set_on_probation(is_on_probation);
     }
 
     /// Counters since the node started.

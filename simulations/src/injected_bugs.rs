@@ -77,6 +77,7 @@ pub const INJECTED_BUGS: &[InjectedBug] = &[
     bug("emergency-keeps-join-tokens", "a restore or a recovery revokes unused join tokens"),
     bug("emergency-recovery-drops-log-tail", "a survivor keeps all entries of its log"),
     bug("site-leader-returns-at-once", "a preferred node gets the leadership only after it was healthy for 15 s"),
+    bug("upgrade-confirms-node-on-trial", "an authority node has switched only when its version is permanent"),
 ];
 
 const fn bug(name: &'static str, breaks: &'static str) -> InjectedBug {

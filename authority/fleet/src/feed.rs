@@ -57,6 +57,7 @@ pub(crate) async fn serve(fleet: &Arc<Shared>, server: ServerId, guid: ServerGui
         head_at: Instant::now(),
         read_at: Instant::now(),
         digest: None,
+        was_confirmed: true,
         writer,
     };
     tokio::select! {
@@ -83,6 +84,8 @@ struct Feed<'f> {
     read_at: Instant,
     /// Digest of the server's projection at `position`. Reset when a record that concerns the server is sent.
     digest: Option<Hash>,
+    /// Whether this node had a quorum when it sent the last head.
+    was_confirmed: bool,
     revisions: watch::Receiver<Revision>,
     broadcasts: watch::Receiver<()>,
     writer: FrameWriter,
@@ -95,6 +98,8 @@ enum End {
     Disconnected,
     /// The server is no longer a member.
     Excluded,
+    /// This node may lack events that the other nodes have.
+    CutOff,
     /// This node cannot continue.
     Broken(String),
 }
@@ -111,6 +116,7 @@ impl Feed<'_> {
             End::Disconnected => {}
             // The server may have disconnected already.
             End::Excluded => drop(self.send_item(&FeedItem::Excluded).await),
+            End::CutOff => drop(self.send_item(&FeedItem::Ended { detail: "this node has no quorum".to_owned() }).await),
             End::Broken(detail) => {
                 tracing::warn!(%server, detail, "feed failed");
                 drop(self.send_item(&FeedItem::Ended { detail }).await);
@@ -202,8 +208,13 @@ impl Feed<'_> {
         Ok(())
     }
 
-    /// Sends the head, with the digest of the projection that the server should have there.
+    /// Sends the head, with the digest of the projection that the server should have there. Ends the feed if this node still
+    /// has no quorum: the server could not distinguish it from one without new events.
     async fn send_head(&mut self, state: &State) -> Result<(), End> {
+        let is_confirmed = self.node().is_confirmed();
+        if !std::mem::replace(&mut self.was_confirmed, is_confirmed) && !is_confirmed {
+            return Err(End::CutOff);
+        }
         if self.digest.is_none() {
             self.digest = Some(Projection::of(state, self.server).ok_or(End::Excluded)?.digest());
         }

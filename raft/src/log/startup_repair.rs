@@ -1,4 +1,4 @@
-//! Repairs of the stored data before the Raft core starts.
+//! Checks and repairs of the stored data before the Raft core starts.
 
 use std::sync::Arc;
 
@@ -7,8 +7,18 @@ use bursar_storage::{
     ledger::{Ledger, Recovered},
     log::RaftLog,
 };
+use tokio::sync::oneshot;
 
 use crate::error::StartError;
+
+/// Syncs the log once. A node whose syncs fail would otherwise respond until its first write, after each of its restarts, and so
+/// count for the fault tolerance.
+pub(crate) async fn check_sync(log: &RaftLog) -> Result<(), StartError> {
+    let (done, synced) = oneshot::channel();
+    log.sync(Box::new(move |outcome| drop(done.send(outcome))));
+    let synced = synced.await.map_err(|lost| StartError::Core(lost.to_string()))?;
+    synced.map_err(|error| StartError::Core(error.to_string()))
+}
 
 /// Writes a checkpoint if the ledger is ahead of the log.
 ///

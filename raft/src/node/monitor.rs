@@ -10,7 +10,10 @@ use std::{
     time::Duration,
 };
 
-use bursar_domain::{AuthorityNodeId, Level, authority_node::Stall};
+use bursar_domain::{
+    AuthorityNodeId, Level,
+    authority_node::{AuthorityNode, Stall},
+};
 use bursar_net::Lane;
 use bursar_storage::log::{RaftLog, SyncTimes};
 use futures_util::future::join_all;
@@ -18,6 +21,7 @@ use serde::{Deserialize, Serialize};
 use tokio::time::{Instant, sleep, sleep_until};
 
 use crate::{
+    config::NodeConfig,
     counters::Meter,
     log::repair::LogRepair,
     network::forward::Forwarder,
@@ -51,6 +55,9 @@ pub struct NodeReport {
     /// The nodes that have not responded to it for some seconds.
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
     pub unreachable: BTreeSet<AuthorityNodeId>,
+    /// The version that it runs, unless that is on probation.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub proven_version: Option<String>,
 }
 
 /// What a node knows about the links and the progress of all nodes.
@@ -78,6 +85,13 @@ impl Observations {
         misses(one, other) && misses(other, one)
     }
 
+    /// Whether a node may still return to its former version by itself. That of an older version is not known, and counts as not.
+    pub fn is_on_probation(&self, node: &AuthorityNode) -> bool {
+        // The report may be from the process before the switch.
+        let proven = self.reports.get(&node.id).and_then(|report| report.proven_version.as_deref());
+        node.supported >= Level::SIXTH && proven != Some(node.version.as_str())
+    }
+
     /// The round trip between two nodes, as measured by the first one.
     pub fn round_trip_ms(&self, from: AuthorityNodeId, to: AuthorityNodeId) -> Option<u64> {
         self.reports.get(&from)?.round_trips_ms.get(&to).copied()
@@ -86,6 +100,7 @@ impl Observations {
 
 pub(crate) struct Monitor {
     id: AuthorityNodeId,
+    version: String,
     timing: Timing,
     log: RaftLog,
     observed: Mutex<Observed>,
@@ -98,6 +113,7 @@ struct Observed {
     failures: BTreeMap<AuthorityNodeId, u32>,
     stalls: BTreeMap<AuthorityNodeId, Stall>,
     elections: RecentElections,
+    proven_version: Option<String>,
 }
 
 struct Link {
@@ -114,13 +130,24 @@ impl Observed {
     fn report(&self) -> NodeReport {
         let round_trips = self.current_links().filter_map(|(node, link)| Some((node, *link.samples_ms.iter().min()?)));
         let unreachable = self.failures.iter().filter(|(_, failures)| **failures >= FAILED_PROBES).map(|(node, _)| *node);
-        NodeReport { round_trips_ms: round_trips.collect(), stalls: self.stalls.clone(), unreachable: unreachable.collect() }
+        NodeReport {
+            round_trips_ms: round_trips.collect(),
+            stalls: self.stalls.clone(),
+            unreachable: unreachable.collect(),
+            proven_version: self.proven_version.clone(),
+        }
     }
 }
 
 impl Monitor {
-    pub(crate) fn new(id: AuthorityNodeId, timing: Timing, log: RaftLog) -> Self {
-        Self { id, timing, log, observed: Mutex::default() }
+    pub(crate) fn new(config: &NodeConfig, timing: Timing, log: RaftLog) -> Self {
+        let version = config.facts.version.clone();
+        let observed = Observed { proven_version: Some(version.clone()), ..Observed::default() };
+        Self { id: config.id, version, timing, log, observed: Mutex::new(observed) }
+    }
+
+    pub(crate) fn set_on_probation(&self, is_on_probation: bool) {
+        self.observed().proven_version = (!is_on_probation).then(|| self.version.clone());
     }
 
     pub(crate) fn report(&self) -> NodeReport {

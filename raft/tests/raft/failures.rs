@@ -107,6 +107,16 @@ async fn failed_log_sync_stops_the_node() {
     first.stop().await;
 }
 
+/// It would otherwise respond until its first write, and count for the fault tolerance.
+#[tokio::test(start_paused = true)]
+async fn node_whose_log_cannot_be_synced_does_not_start() {
+    let cluster = Cluster::new(|_| {});
+    let disk = cluster.found().await.stop().await;
+    disk.log.fail_sync(1);
+    let error = cluster.try_start(1, disk).await.err().expect("the start fails").to_string();
+    assert!(error.contains("failed to sync"), "{error}");
+}
+
 #[tokio::test(start_paused = true)]
 async fn panic_in_the_log_stops_the_node_at_once() {
     let cluster = Cluster::new(|_| {});

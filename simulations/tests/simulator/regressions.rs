@@ -70,6 +70,13 @@ regressions! {
     deleted_copy_leaves_no_mirror_of_its_inventory:
         "A server lost power just after it had deleted a leftover, and the mirror of its inventory came back. After a restore of \
          the authority, a merge took its objects for lost, and the next backup of restic relied on an index without packs.",
+    voter_whose_syncs_fail_adds_no_tolerance:
+        "A voter stopped at each sync, started again, and answered heartbeats in between. The status counted it as working.",
+    node_on_trial_has_not_switched:
+        "The leader confirmed the switch of a node whose version was still on trial. After the finalization, the node lost power \
+         for the third time, and returned to its former version.",
+    server_leaves_the_feed_of_a_node_without_quorum:
+        "The disk of a node hung, and the node kept sending its last position to a server. The server got no events any more.",
 }
 
 fn directory() -> PathBuf {

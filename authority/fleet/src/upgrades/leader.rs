@@ -5,7 +5,7 @@ use std::{convert::Infallible, time::Duration};
 use bursar_domain::{
     AuthorityNodeId, Duty,
     plan::upgrade::{Action, plan},
-    upgrade::current,
+    upgrade::{Machine, current, is_on_probation},
 };
 use tokio::time::{Instant, MissedTickBehavior, interval, sleep};
 
@@ -49,6 +49,11 @@ async fn take_next_step(tasks: &LeaderTasks<'_>) {
     let Some(mut observed) = status.observed_nodes().filter(|_| status.confirmed) else { return };
     // The upgrade covers the alerts of a node only until its switch is confirmed, so its return must be recorded before.
     observed.up_to_date.retain(|id| state.authority_nodes().get(*id).is_some_and(|row| !row.offline));
+    // A node that returned to its former version after the finalization could not read the ledger any more.
+    let switched = state.authority_nodes().iter().filter(|row| is_on_probation(&state, Machine::AuthorityNode(row.id)));
+    for row in switched.filter(|row| status.observations.is_on_probation(row)) {
+        observed.up_to_date.remove(&row.id);
+    }
     let probation_ms = tasks.fleet.config.probation.as_millis() as u64;
     match plan(&state, &observed, probation_ms, node.time().ledger) {
         Some(Action::Propose(command)) => tasks.propose(Duty::Upgrade, &state, command, PROPOSAL_TIMEOUT).await,

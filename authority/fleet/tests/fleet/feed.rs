@@ -1,5 +1,7 @@
 //! The record feed of members.
 
+use std::time::Duration;
+
 use bursar_domain::{
     Command, Cursor, DestinationId, Epoch, Projection, Revision, destination,
     projection::SCHEMA,
@@ -7,6 +9,7 @@ use bursar_domain::{
 };
 use bursar_protocol::FeedItem;
 use bursar_testing::create_site;
+use tokio::time::Instant;
 
 use crate::{
     cluster::{Cluster, DESTINATION, Running, stop_all},
@@ -190,4 +193,22 @@ async fn removed_server_receives_excluded_last() {
     let change = destination::Change { name: Some("cellar".into()), ..destination::Change::default() };
     first.administer(Command::Destination(destination::Command::Edit { destination: DESTINATION, change })).await;
     first.stop().await;
+}
+
+/// The other nodes may continue without it, and the server would never get their events.
+#[tokio::test(start_paused = true)]
+async fn feed_ends_when_its_node_loses_the_quorum() {
+    let cluster = Cluster::new();
+    let mut nodes = cluster.three().await;
+    let server = Joined::online(&cluster, &nodes[0], 1, DESTINATION).await;
+    let mut feed = server.open_feed(1, None).await;
+    feed.wait_for_head(nodes[0].node.latest().cursor()).await;
+
+    stop_all(nodes.split_off(1)).await;
+
+    let cut_off_at = Instant::now();
+    while !matches!(feed.next().await, FeedItem::Ended { detail } if detail == "this node has no quorum") {
+        assert!(cut_off_at.elapsed() < Duration::from_secs(20), "the feed continues");
+    }
+    stop_all(nodes).await;
 }

@@ -48,6 +48,7 @@ pub(crate) fn node_upgrade(
 /// Confirms that this version works after the node has been ready for the probation period without interruption: it had a quorum
 /// and everything that was committed.
 pub(crate) async fn confirm_program(node: &Node, programs: &dyn Programs, probation: Duration) -> Infallible {
+    node.set_on_probation(true);
     while node.status_when(Instant::now() + CONFIRMATION_TIMEOUT, |status| status.confirmed).await.is_some() {
         let end = Instant::now() + probation;
         if node.status_when(end, |status| !status.confirmed).await.is_some() {
@@ -56,6 +57,7 @@ pub(crate) async fn confirm_program(node: &Node, programs: &dyn Programs, probat
         // After the core has stopped there is no status either, and the node ends.
         if Instant::now() >= end {
             bursar_installer::confirm(programs).await;
+            node.set_on_probation(false);
         }
         break;
     }

@@ -259,6 +259,7 @@ fn forward_answers() -> Vec<forward::ForwardResponse> {
         forward::ForwardResponse::Report {
             report: crate::NodeReport {
                 unreachable: Default::default(),
+                proven_version: None,
                 round_trips_ms: [(AuthorityNodeId(2), 90)].into(),
                 stalls: [(AuthorityNodeId(1), bursar_domain::authority_node::Stall::Disk)].into(),
             },

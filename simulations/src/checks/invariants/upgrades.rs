@@ -2,13 +2,15 @@
 //! new upgrade starts only after the work that follows the last one, unless an administrator has accepted that it may last.
 //! `devices-upgraded-last`: devices are upgraded only to what all authority nodes run. `finalized-with-backup`: an upgrade is
 //! finalized only with a verified backup of its installation, unless an administrator has accepted to go without.
+//! `switch-is-permanent`: an authority node has switched only when it cannot return to its former version by itself.
 
 use std::collections::BTreeMap;
 
 use bursar_domain::plan::upgrade::{ObservedNodes, waits};
 use bursar_domain::upgrade::{self, Check, Event as UpgradeEvent, Failure, Machine, Phase, Step, Upgrade};
 use bursar_domain::{
-    AuthorityNodeId, DeviceId, Event, ReleaseId, Revision, State, Timestamp, UpgradeId, Version, cluster, device, server::Server,
+    AuthorityNodeId, DeviceId, Event, Level, ReleaseId, Revision, State, Timestamp, UpgradeId, Version, cluster, device,
+    server::Server,
 };
 
 use super::{InvariantViolation, Journals, broken};
@@ -46,7 +48,8 @@ impl Upgrades {
             check_versions(state)?;
         }
         self.checked = journals.records().len();
-        check_switching(state, fleet)
+        check_switching(state, fleet)?;
+        check_switched(state, fleet)
     }
 
     fn check_backup(&mut self, state: &State, event: &UpgradeEvent, revision: Revision) -> Result<(), InvariantViolation> {
@@ -130,6 +133,20 @@ fn check_switching(state: &State, fleet: &Fleet) -> Result<(), InvariantViolatio
         return Err(broken("one-node-upgrades-at-a-time", detail));
     }
     Ok(())
+}
+
+/// Versions before level 6 do not tell the leader that they are on trial.
+fn check_switched(state: &State, fleet: &Fleet) -> Result<(), InvariantViolation> {
+    let Some(upgrade) = upgrade::current(state) else { return Ok(()) };
+    let on_trial = fleet.authority_nodes.iter().filter(|node| node.is_on_trial(upgrade.target()) && !node.has_lost_data());
+    let mut rows = on_trial.filter_map(|node| state.authority_nodes().get(AuthorityNodeId(node.id())));
+    match rows.find(|row| row.supported >= Level::SIXTH && upgrade.step_of(Machine::AuthorityNode(row.id)) == Some(&Step::Done)) {
+        Some(row) => Err(broken(
+            "switch-is-permanent",
+            format!("{} counts as switched in {}, but version {} is still on trial", row.id, upgrade.id, upgrade.target()),
+        )),
+        None => Ok(()),
+    }
 }
 
 /// An upgrade that is not finished, or servers that have missed it.

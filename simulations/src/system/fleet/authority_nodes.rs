@@ -3,7 +3,7 @@
 use std::future::pending;
 use std::sync::{Arc, Mutex};
 
-use bursar_domain::State;
+use bursar_domain::{State, Version};
 use bursar_net::MasterLicenseKey;
 use bursar_node::{Config, DataDirectory, Founding, JoinError, Joining, Listen, Members};
 use bursar_raft::Node;
@@ -94,6 +94,11 @@ impl AuthorityNode {
     /// Reports whether it ends, or has ended, to continue with another version.
     pub fn is_switching(&self) -> bool {
         self.location.programs.is_switching()
+    }
+
+    /// Reports whether it was started with this version, and may still return to its former one.
+    pub fn is_on_trial(&self, version: &Version) -> bool {
+        self.location.programs.is_on_trial(version)
     }
 
     /// Reports whether it has lost data, and is not a new member yet.

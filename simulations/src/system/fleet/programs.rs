@@ -52,6 +52,8 @@ struct Status {
     newest: Version,
     /// The version that a package manager has installed since.
     packaged: Option<Version>,
+    /// The version of the last start, if that was a trial and is not confirmed.
+    on_trial: Option<Version>,
     activity: Activity,
 }
 
@@ -99,8 +101,13 @@ impl NewMachines {
 
 impl MachinePrograms {
     pub(super) fn new(process: &str, role: Role, new_machines: &NewMachines, fault_log: &FaultLog) -> Self {
-        let status =
-            Status { installed: releases::version(0), newest: releases::version(0), packaged: None, activity: Activity::Running };
+        let status = Status {
+            installed: releases::version(0),
+            newest: releases::version(0),
+            packaged: None,
+            on_trial: None,
+            activity: Activity::Running,
+        };
         Self {
             process: process.to_owned(),
             role,
@@ -120,6 +127,10 @@ impl MachinePrograms {
         lock(&self.status).activity == Activity::Stuck
     }
 
+    pub(super) fn is_on_trial(&self, version: &Version) -> bool {
+        lock(&self.status).on_trial.as_ref() == Some(version)
+    }
+
     pub(super) fn newest_version(&self) -> Version {
         lock(&self.status).newest.clone()
     }
@@ -134,6 +145,7 @@ impl MachinePrograms {
         }
         let mut status = lock(&self.status);
         (status.activity, status.newest) = (Activity::Running, version.clone().max(status.newest.clone()));
+        status.on_trial = is_on_trial.then(|| version.clone());
         RunningProgram { machine: self.clone(), directory, files: Arc::clone(files), root, version, is_on_trial }
     }
 
@@ -376,6 +388,7 @@ impl Programs for SimulatedPrograms {
         let mut selection = self.running.selection()?;
         if selection.confirm(&self.running.version) {
             self.running.directory.select(&selection)?;
+            lock(&self.running.machine.status).on_trial = None;
             info!(version = %self.running.version, "this version works and is permanent now");
             self.running.delete_unneeded(&selection)?;
         }
