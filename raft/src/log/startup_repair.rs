@@ -7,17 +7,13 @@ use bursar_storage::{
     ledger::{Ledger, Recovered},
     log::RaftLog,
 };
-use tokio::sync::oneshot;
 
-use crate::error::StartError;
+use crate::{error::StartError, log::store::durably};
 
 /// Syncs the log once. A node whose syncs fail would otherwise respond until its first write, after each of its restarts, and so
 /// count for the fault tolerance.
 pub(crate) async fn check_sync(log: &RaftLog) -> Result<(), StartError> {
-    let (done, synced) = oneshot::channel();
-    log.sync(Box::new(move |outcome| drop(done.send(outcome))));
-    let synced = synced.await.map_err(|lost| StartError::Core(lost.to_string()))?;
-    synced.map_err(|error| StartError::Core(error.to_string()))
+    durably("sync the log", |done| log.sync(done)).await.map_err(|error| StartError::Core(error.to_string()))
 }
 
 /// Writes a checkpoint if the ledger is ahead of the log.

@@ -7,7 +7,10 @@ use std::{
     sync::Arc,
 };
 
-use bursar_storage::{StorageError, log::RaftLog};
+use bursar_storage::{
+    StorageError,
+    log::{Done, RaftLog},
+};
 use futures_util::{Stream, stream};
 use openraft::{
     LogState, OptionalSend, RaftLogReader,
@@ -110,14 +113,7 @@ impl RaftLogStorage<TypeConfig> for LogStore {
     /// Returns once the vote is durable.
     async fn save_vote(&mut self, vote: &Vote) -> io::Result<()> {
         let saved = convert::vote_to_store(*vote);
-        let (sender, durable) = oneshot::channel();
-        let done = Box::new(move |outcome| {
-            // The receiver is gone if the core was shut down meanwhile.
-            let _ = sender.send(outcome);
-        });
-        self.log.save_vote(saved, done);
-        let lost = || Err(Arc::new(StorageError::io("save the vote", "the log writer has stopped")));
-        durable.await.unwrap_or_else(|_| lost()).map_err(|error| self.failed(&error))?;
+        durably("save the vote", |done| self.log.save_vote(saved, done)).await.map_err(|error| self.failed(&error))?;
         bursar_net::point!("vote.durable", saved.term, saved.leader, u64::from(saved.committed));
         // A quorum has elected this node, and it has not appended anything as the leader yet.
         if saved.committed && saved.leader == self.id {
@@ -149,14 +145,25 @@ impl RaftLogStorage<TypeConfig> for LogStore {
         Ok(())
     }
 
+    /// Returns once the entries are durably gone. The ledger can store the entries that replace them before the log does, and
+    /// the two would contradict each other after a crash.
     async fn truncate_after(&mut self, last: Option<LogId>) -> io::Result<()> {
-        self.log.truncate_after(last.map(|last| last.index)).map_err(|error| self.failed(&error))
+        self.log.truncate_after(last.map(|last| last.index)).map_err(|error| self.failed(&error))?;
+        durably("truncate the log", |done| self.log.sync(done)).await.map_err(|error| self.failed(&error))
     }
 
     async fn purge(&mut self, up_to: LogId) -> io::Result<()> {
         bursar_net::point!("log.purge");
         self.log.purge(convert::position(up_to)).map_err(|error| self.failed(&error))
     }
+}
+
+/// Starts a write of the log, and waits until it is durable.
+pub(super) async fn durably(action: &'static str, start: impl FnOnce(Done)) -> Result<(), Arc<StorageError>> {
+    let (sender, durable) = oneshot::channel();
+    // The receiver is gone if the node was shut down meanwhile.
+    start(Box::new(move |outcome| drop(sender.send(outcome))));
+    durable.await.unwrap_or_else(|_| Err(Arc::new(StorageError::io(action, "the log writer has stopped"))))
 }
 
 /// The range as its first index and the index after its last one.
@@ -172,4 +179,28 @@ fn index_range(range: &impl RangeBounds<u64>) -> (u64, u64) {
         Bound::Unbounded => u64::MAX,
     };
     (from, to)
+}
+
+#[cfg(test)]
+mod tests {
+    use bursar_domain::StoreId;
+    use bursar_net::{Blocking, ThreadBlocking};
+    use bursar_storage::{engine::MemoryEngine, log::LogPosition};
+    use openraft::{entry::RaftEntry, storage::RaftLogStorageExt};
+
+    use super::*;
+
+    #[tokio::test]
+    async fn truncation_is_durable_when_it_returns() {
+        let (engine, id) = (MemoryEngine::new(), StoreId([1; 16]));
+        let open = |engine| RaftLog::open(Arc::new(engine), id, ThreadBlocking.worker("raft-log"), 0).expect("a log");
+        RaftLog::create(&engine, id).expect("an empty engine");
+        let mut store = LogStore::new(1, open(engine.clone()), StopSignal::default());
+        let [kept, stale] = [0, 1].map(|index| LogPosition { term: 1, index });
+        store.blocking_append([kept, stale].map(|at| Entry::new_blank(convert::log_id(at)))).await.expect("it is stored");
+
+        store.truncate_after(Some(convert::log_id(kept))).await.expect("it is truncated");
+
+        assert_eq!(open(engine.crash()).bounds().last, Some(kept));
+    }
 }
