@@ -71,6 +71,19 @@ impl ProgramDirectory {
         self.files.write_atomic(&self.root.join(SELECTION_FILE), to_versioned_toml(selection).as_bytes())
     }
 
+    /// Makes the version `running` permanent. Returns the new record if it was on trial.
+    pub fn confirm(&self, running: &Version) -> Result<Option<Selection>, InstallError> {
+        let Some(mut selection) = self.selection()? else { return Ok(None) };
+        if selection.confirm(running) {
+            self.select(&selection)?;
+            return Ok(Some(selection));
+        }
+        // An earlier attempt may have replaced the record, and failed or ended before it was durable.
+        let root = self.volumes.canonical(&self.root).and_then(|root| self.volumes.open(&root));
+        root.and_then(|root| root.sync()).map_err(failed("sync", &self.root))?;
+        Ok(None)
+    }
+
     /// The program of an installed version.
     pub fn find(&self, version: &Version) -> Result<Option<PathBuf>, FileError> {
         for name in self.names()? {

@@ -221,9 +221,7 @@ impl MachinePrograms {
     }
 
     fn confirm(&self) -> Result<(), InstallError> {
-        let mut selection = self.selection()?;
-        if selection.confirm(&self.running) {
-            self.directory.select(&selection)?;
+        if let Some(selection) = self.directory.confirm(&self.running)? {
             info!(version = %self.running, "this version works and is permanent now");
             self.delete_unneeded(&selection)?;
         }

@@ -382,13 +382,9 @@ impl Programs for SimulatedPrograms {
     }
 
     async fn confirm(&self) -> Result<(), InstallError> {
-        if !self.running.is_on_trial {
-            return Ok(());
-        }
-        let mut selection = self.running.selection()?;
-        if selection.confirm(&self.running.version) {
-            self.running.directory.select(&selection)?;
-            lock(&self.running.machine.status).on_trial = None;
+        let confirmed = self.running.directory.confirm(&self.running.version)?;
+        lock(&self.running.machine.status).on_trial = None;
+        if let Some(selection) = confirmed {
             info!(version = %self.running.version, "this version works and is permanent now");
             self.running.delete_unneeded(&selection)?;
         }
@@ -429,6 +425,7 @@ mod tests {
     struct Machine {
         programs: MachinePrograms,
         fault_log: FaultLog,
+        disks: Disks,
         files: Arc<dyn Files>,
         volumes: Arc<dyn Volumes>,
     }
@@ -442,7 +439,7 @@ mod tests {
             files.create_directory(&root).unwrap();
             files.write_atomic(&root.join(IDENTITY_FILE), b"").unwrap();
             let programs = MachinePrograms::new(PROCESS, Role::StorageServer, &NewMachines::of_release(0), &fault_log);
-            Self { programs, fault_log, files, volumes: Arc::new(disks.volumes()) }
+            Self { programs, fault_log, files, volumes: Arc::new(disks.volumes()), disks }
         }
 
         fn start(&self) -> RunningProgram {
@@ -473,6 +470,23 @@ mod tests {
         assert_eq!((runs(&second), machine.programs.is_switching()), ((releases::version(1), true), false));
         second.programs(Path::new("/")).confirm().await.unwrap();
         assert_eq!(runs(&machine.start()), (releases::version(1), false));
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn repeated_confirmation_makes_the_record_durable() {
+        let (machine, root) = (Machine::new(), data_directory(PROCESS));
+        machine.switch(&machine.start(), 1).await;
+        let running = machine.start();
+        let mut selection = running.selection().unwrap();
+        selection.confirm(&running.version);
+        let (confirmed, folder) = (bursar_net::to_versioned_toml(&selection), machine.volumes.open(&root).unwrap());
+        // The first attempt has ended before its sync.
+        folder.write_new("new", confirmed.as_bytes()).unwrap();
+        folder.rename("new", "program.toml").unwrap();
+
+        running.programs(Path::new("/")).confirm().await.unwrap();
+
+        assert_eq!(machine.disks.durable_entries(&root).unwrap()["program.toml"], Some(confirmed.into()));
     }
 
     #[tokio::test(start_paused = true)]
