@@ -145,9 +145,7 @@ impl ArchiveStore {
         self.locked(copy, move |store| {
             let root = store.root()?;
             // First, because a mirror without its copy says that the objects are lost.
-            if let Err(error) = Inventories::of(store, copy, None).remove_mirror() {
-                warn!(%copy, %error, "cannot remove the mirror of an inventory");
-            }
+            store.remove_mirror(copy).inspect_err(|error| warn!(%copy, %error, "cannot remove the mirror of an inventory"))?;
             layout::retire(&*root, copy, &incoming_name(copy))?;
             layout::retire(&*root, copy, &copy.to_string())?;
             store.account(|accounts| accounts.remove(copy));

@@ -88,11 +88,6 @@ impl<'f> Inventories<'f> {
         mirror.is_some_and(|file| file.folder.open_file(file.name).is_ok())
     }
 
-    pub(super) fn remove_mirror(&self) -> io::Result<()> {
-        let [_, mirror] = self.files();
-        mirror.map_or(Ok(()), InventoryFile::remove)
-    }
-
     /// Writes to both files, and succeeds if one has taken the change.
     fn update(
         &self,
@@ -115,6 +110,11 @@ impl<'f> Inventories<'f> {
 }
 
 impl ArchiveStore {
+    pub(super) fn remove_mirror(&self, copy: CopyId) -> io::Result<()> {
+        let Some(open) = &self.0.open_mirrors else { return Ok(()) };
+        InventoryFile { folder: &*open()?, name: &copy.to_string() }.remove()
+    }
+
     /// A move has completed a copy, whose own inventory has this text and tail.
     pub(crate) fn complete(&self, copy: CopyId, inventory: &Inventory, text: String, own: Tail) {
         let tails = Inventories::of(self, copy, None).catch_up(|| text, [Some(own), None]);

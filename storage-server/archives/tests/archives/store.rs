@@ -28,6 +28,23 @@ async fn create_and_delete_are_idempotent() {
     assert_eq!(fs::read_dir(server.disk.mirrors.path()).unwrap().count(), 0);
 }
 
+/// A mirror without its copy would say that the objects are lost.
+#[tokio::test(start_paused = true)]
+async fn copy_stays_while_its_mirror_cannot_be_removed() {
+    let server = Server::start().await;
+    server.put("a", 10).await.unwrap();
+    let mirror = server.disk.mirrors.path().join(HOME.copy.to_string());
+    fs::remove_file(&mirror).unwrap();
+    fs::create_dir_all(mirror.join("obstacle")).unwrap();
+
+    server.disk.store.delete(HOME.copy).await.unwrap_err();
+    assert_eq!(server.disk.store.used_bytes(), 10);
+
+    fs::remove_dir_all(&mirror).unwrap();
+    server.disk.store.delete(HOME.copy).await.unwrap();
+    assert_eq!(server.disk.names("").len(), 0);
+}
+
 #[tokio::test(start_paused = true)]
 async fn foreign_entries_are_kept_and_do_not_block_a_deletion() {
     let server = Server::start().await;
