@@ -356,7 +356,7 @@ fn check_cluster(state: &State, is_excluded: impl Fn(Machine) -> bool, now: Time
     if versions.len() > 1 {
         found.push(Finding::new(Check::SameVersion));
     }
-    if nodes().count() < 3 {
+    if state.authority_nodes().iter().filter(|node| node.is_voter()).count() < 3 {
         found.push(Finding::new(Check::FaultTolerance));
     }
     if let Some(end) = waiting_period_end(state).filter(|end| *end > now) {

@@ -245,6 +245,23 @@ rules! {
         }
     }
 
+    fn non_voting_node_adds_no_fault_tolerance() {
+        let joined = |number| {
+            let (node, operation) = (AuthorityNodeId(number), bursar_domain::OperationId(number));
+            let admitted = authority_node::Event::Admitted { node, public_key: secret(2), facts: node_with("0.1.0"), operation };
+            [admitted.into(), authority_node::Event::Joined { node }.into()]
+        };
+        let lacks_tolerance = |given: Given| {
+            let (state, observed) = (&given.into_state(), Observed::default());
+            let release = state.releases().get(RELEASE).expect("it was added");
+            let findings = upgrade::findings(state, release, &observed, |_| false, state.time());
+            findings.iter().any(|finding| finding.check == Check::FaultTolerance)
+        };
+        let three = || a_release(Level::THIRD).and(joined(2)).and(joined(3));
+        assert!(!lacks_tolerance(three()));
+        assert!(lacks_tolerance(three().and([authority_node::Event::VotingSet { node: AuthorityNodeId(3), non_voting: true }.into()])));
+    }
+
     fn release_installed_by_hand_can_be_finalized() {
         let finding = Finding { check: Check::UpgradeNeeded, object: Some(RELEASE.into()), limit: None };
         let by_hand = || a_release(Level::THIRD).and([node_announced("0.2.0"), server_announced("0.2.0", FOURTH)]);
