@@ -25,6 +25,8 @@ pub struct Backups {
     pub objects: BTreeMap<(ArchiveId, ObjectName), Acknowledged>,
     /// The objects that a fault has damaged in their home, while another copy had them.
     pub damaged: BTreeSet<(ArchiveId, ObjectName)>,
+    /// The archives that an operator has purged, or may have. A node that is cut off can still issue tickets for them.
+    purged: BTreeSet<ArchiveId>,
     /// The first read that returned other bytes than were put.
     pub wrong_read: Option<String>,
     pub repositories: Vec<Repository>,
@@ -127,6 +129,7 @@ impl Worker {
         if matches!(result, Err(OperationOutcome::Refused(_))) {
             self.shared.backups().objects.extend(purged);
         } else {
+            self.shared.backups().purged.insert(archive);
             let device = self.device()?;
             (device.objects, device.ticket, device.old_ticket) = (Vec::new(), None, None);
         }
@@ -142,6 +145,9 @@ impl Worker {
         let (name, contents) = (ObjectName::parse(&name).expect("a short name in lower case"), Bytes::from(contents));
         let object = ObjectInfo::of(name.clone(), &contents);
         self.connect(ticket).await?.put(&object, &contents[..]).await?;
+        if self.shared.backups().purged.contains(&ticket.archive) {
+            return Ok(());
+        }
         let acknowledged = Acknowledged { since: ticket.revision, stored: Some((object.hash, contents.clone())) };
         self.shared.backups().objects.insert((ticket.archive, name.clone()), acknowledged);
         self.device.as_mut().expect("it has a ticket").objects.push((ticket.archive, name, contents));

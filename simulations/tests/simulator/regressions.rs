@@ -77,6 +77,14 @@ regressions! {
          for the third time, and returned to its former version.",
     server_leaves_the_feed_of_a_node_without_quorum:
         "The disk of a node hung, and the node kept sending its last position to a server. The server got no events any more.",
+    upgrade_of_two_voters_and_a_learner_ends:
+        "The checks before an upgrade counted a non-voting member for the fault tolerance. The upgrade then waited forever.",
+    truncation_is_durable_before_the_ledger_advances:
+        "A former leader applied the entries that replaced the end of its log, and was killed before it had written them. Its \
+         ledger contradicted its log, and it never started again.",
+    archive_created_after_a_restart_has_a_label:
+        "A server created an archive before its first heartbeat had told it the feature level, and wrote no label. After a \
+         restore of the authority, nothing named the device of these backups.",
 }
 
 fn directory() -> PathBuf {

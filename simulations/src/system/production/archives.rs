@@ -10,7 +10,7 @@ use tokio::time::Instant;
 use super::{POLL_INTERVAL, Production, carry_out};
 use crate::checks::invariants::{InvariantViolation, directory_of_copy, file_of_object};
 use crate::faults::injected_faults::InjectedFaults;
-use crate::plan::clients::ARCHIVE_OPERATOR;
+use crate::plan::clients::{ARCHIVE_OPERATOR, REPOSITORY_OPERATOR};
 use crate::plan::{Accident, Action, Operation};
 use crate::simulation::Simulation;
 use crate::workload::OperationOutcome;
@@ -48,6 +48,9 @@ impl Production {
         self.workload().backups().repositories.iter_mut().for_each(|repository| repository.is_scattered = false);
         let deadline = Instant::now() + FINISHED_WITHIN;
         let repositories = self.workload().backups().repositories.len();
+        if repositories > 0 {
+            self.special_worker(simulation, REPOSITORY_OPERATOR).lock().await.issue_missing_credentials().await;
+        }
         for client in (0..).take(repositories) {
             let check = Operation { at_ms: simulation.plan.duration_ms, client, action: Action::CheckRepository, subject: 0 };
             loop {

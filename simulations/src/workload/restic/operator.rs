@@ -62,8 +62,18 @@ impl Worker {
 
     /// Gives the clients of all repositories new credentials. A restore of the authority can revoke the former ones.
     pub(crate) async fn replace_credentials(&mut self) {
-        let devices: Vec<_> = self.shared.backups().repositories.iter().map(|repository| repository.device).collect();
-        for (number, device) in devices.into_iter().enumerate() {
+        self.issue_credentials(|_| true).await;
+    }
+
+    /// A client has no credential if a rollback has lasted longer than the operator has waited.
+    pub(crate) async fn issue_missing_credentials(&mut self) {
+        self.issue_credentials(|repository| repository.credential.is_none()).await;
+    }
+
+    async fn issue_credentials(&mut self, needs_one: impl Fn(&Repository) -> bool) {
+        let device = |(number, repository): (usize, &Repository)| needs_one(repository).then_some((number, repository.device));
+        let devices: Vec<_> = self.shared.backups().repositories.iter().enumerate().filter_map(device).collect();
+        for (number, device) in devices {
             let credential = self.issue_credential(device).await;
             self.shared.backups().repositories[number].credential = credential;
         }
