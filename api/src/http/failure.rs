@@ -410,9 +410,9 @@ impl From<TransferError> for Failure {
             TransferError::NotAVoter { node } => {
                 failed().about(node.into()).hint("Choose one of the voters listed at /api/v1/status.")
             }
-            TransferError::Silent { node } => {
-                failed().about(node.into()).hint("Start it and check that the leader can reach it, or choose another voter.")
-            }
+            TransferError::Silent { node } => failed()
+                .about(node.into())
+                .hint("Start it, check that the leader can reach it and wait until it has caught up, or choose another voter."),
             TransferError::NoOtherVoter => failed().hint("Add another authority node first."),
             TransferError::Unavailable { reason, fate: RequestOutcome::Unknown, .. } => {
                 unavailable(reason, detail).hint(CHECK_LEADER).fate(Fate::Unknown)

@@ -209,7 +209,7 @@ impl Feed<'_> {
     }
 
     /// Sends the head, with the digest of the projection that the server should have there. Ends the feed if this node still
-    /// has no quorum: the server could not distinguish it from one without new events.
+    /// has no quorum: the server could not distinguish that from a time without new events.
     async fn send_head(&mut self, state: &State) -> Result<(), End> {
         let is_confirmed = self.node().is_confirmed();
         if !std::mem::replace(&mut self.was_confirmed, is_confirmed) && !is_confirmed {

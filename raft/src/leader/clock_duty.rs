@@ -18,9 +18,10 @@ use futures_util::{StreamExt, stream::FuturesUnordered};
 use tokio::time::{Instant, MissedTickBehavior, interval, sleep};
 
 use crate::{
+    error::Unavailability,
     leader::{
         ledger_clock::{LedgerClock, Reading},
-        transfer::LeadershipTransfer,
+        transfer::{LeadershipTransfer, LeadershipTransferError},
     },
     network::forward::Forwarder,
     node::leadership::Leadership,
@@ -94,8 +95,12 @@ impl ClockMonitor {
             ?transfer_targets,
             "this node's clock is wrong, transferring leadership: correct the system time"
         );
-        if let Err(error) = self.transfer.to_one_of(&transfer_targets, Instant::now() + TRANSFER_TIMEOUT).await {
-            tracing::warn!(?transfer_targets, ?error, "leadership transfer failed");
+        match self.transfer.to_one_of(&transfer_targets, Instant::now() + TRANSFER_TIMEOUT).await {
+            Ok(_) => {}
+            Err(error) if error == LeadershipTransferError::not_done(Unavailability::NoQuorum) => {
+                tracing::warn!(?transfer_targets, "leadership transfer postponed: no voter with a correct clock has caught up");
+            }
+            Err(error) => tracing::warn!(?transfer_targets, ?error, "leadership transfer failed"),
         }
     }
 

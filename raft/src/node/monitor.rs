@@ -85,7 +85,7 @@ impl Observations {
         misses(one, other) && misses(other, one)
     }
 
-    /// Whether a node may still return to its former version by itself. That of an older version is not known, and counts as not.
+    /// Whether a node may still return to its former version by itself. Always false below level 6: those versions do not report it.
     pub fn is_on_probation(&self, node: &AuthorityNode) -> bool {
         // The report may be from the process before the switch.
         let proven = self.reports.get(&node.id).and_then(|report| report.proven_version.as_deref());
