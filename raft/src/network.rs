@@ -20,7 +20,7 @@ pub(crate) mod wire;
 use std::sync::{Arc, Mutex, PoisonError};
 
 use bursar_net::{Blocking, Lane};
-use bursar_storage::log::Member;
+use bursar_storage::log::{Member, RaftLog};
 use futures_util::{Stream, StreamExt, stream};
 use openraft::{
     OptionalSend, RaftNetworkFactory, RaftNetworkV2,
@@ -58,6 +58,7 @@ pub(crate) struct Network {
     pub(crate) meter: Arc<Meter>,
     pub(crate) stop: StopSignal,
     pub(crate) timing: Timing,
+    pub(crate) log: RaftLog,
 }
 
 impl RaftNetworkFactory<TypeConfig> for Network {
@@ -72,6 +73,7 @@ impl RaftNetworkFactory<TypeConfig> for Network {
             blocking: Arc::clone(&self.blocking),
             meter: Arc::clone(&self.meter),
             stop: self.stop.clone(),
+            log: self.log.clone(),
         }
     }
 }
@@ -85,6 +87,7 @@ pub(crate) struct PeerClient {
     blocking: Arc<dyn Blocking>,
     meter: Arc<Meter>,
     stop: StopSignal,
+    log: RaftLog,
 }
 
 impl PeerClient {
@@ -100,6 +103,21 @@ impl PeerClient {
             answer => Ok(answer),
         }
     }
+}
+
+/// Ends a stream after a request whose next entry is purged. The core would repeat that request forever, and notices only between
+/// two streams that it has decided on a snapshot meanwhile.
+fn until_purged<S>(requests: S, log: RaftLog) -> BoxStream<'static, AppendEntriesRequest<TypeConfig>>
+where
+    S: Stream<Item = AppendEntriesRequest<TypeConfig>> + Send + Unpin + 'static,
+{
+    Box::pin(stream::unfold(Some((requests, log)), async |open| {
+        let (mut requests, log) = open?;
+        let request = requests.next().await?;
+        let previous = request.prev_log_id.map(|position| position.index);
+        let is_last = request.entries.is_empty() && previous < log.bounds().purged.map(|position| position.index);
+        Some((request, (!is_last).then_some((requests, log))))
+    }))
 }
 
 fn unexpected_answer() -> RPCError<TypeConfig> {
@@ -133,7 +151,7 @@ impl RaftNetworkV2<TypeConfig> for PeerClient {
         S: Stream<Item = AppendEntriesRequest<TypeConfig>> + OptionalSend + Unpin + 'static,
     {
         let append = self.append.get_mut().unwrap_or_else(PoisonError::into_inner);
-        Box::pin(append.stream(input, option.soft_ttl()))
+        Box::pin(append.stream(until_purged(input, self.log.clone()), option.soft_ttl()))
     }
 
     async fn vote(&mut self, request: VoteRequest<TypeConfig>, option: RPCOption) -> RpcResult<VoteResponse<TypeConfig>> {

@@ -129,6 +129,7 @@ impl Node {
             meter: Arc::clone(&meter),
             stop: stop.clone(),
             timing: timing.clone(),
+            log: log.clone(),
         };
         #[cfg(feature = "simulation")]
         let network = crate::network::faults::FaultyNetwork(network);

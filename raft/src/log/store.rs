@@ -67,8 +67,11 @@ impl RaftLogReader<TypeConfig> for LogStore {
         self.read(from, to, u64::MAX)
     }
 
+    /// Returns nothing if the entry at `start` is purged. The core can purge entries that a replication stream still asks for, and
+    /// the stream would send the following ones with a gap.
     async fn limited_get_log_entries(&mut self, start: u64, end: u64) -> io::Result<Vec<Entry>> {
-        self.read(start, end, APPEND_BYTES_MAX)
+        let entries = self.read(start, end, APPEND_BYTES_MAX)?;
+        Ok(if entries.first().is_some_and(|first| first.log_id.index == start) { entries } else { Vec::new() })
     }
 
     /// Reads in pieces, so that a long backlog does not have to fit into memory.
@@ -190,17 +193,33 @@ mod tests {
 
     use super::*;
 
+    const STORE: StoreId = StoreId([1; 16]);
+    const FIRST: LogPosition = LogPosition { term: 1, index: 0 };
+    const SECOND: LogPosition = LogPosition { term: 1, index: 1 };
+
+    fn open(engine: MemoryEngine) -> RaftLog {
+        RaftLog::open(Arc::new(engine), STORE, ThreadBlocking.worker("raft-log"), 0).expect("a log")
+    }
+
+    async fn two_entries(engine: &MemoryEngine) -> LogStore {
+        RaftLog::create(engine, STORE).expect("an empty engine");
+        let mut store = LogStore::new(1, open(engine.clone()), StopSignal::default());
+        store.blocking_append([FIRST, SECOND].map(|at| Entry::new_blank(convert::log_id(at)))).await.expect("it is stored");
+        store
+    }
+
     #[tokio::test]
     async fn truncation_is_durable_when_it_returns() {
-        let (engine, id) = (MemoryEngine::new(), StoreId([1; 16]));
-        let open = |engine| RaftLog::open(Arc::new(engine), id, ThreadBlocking.worker("raft-log"), 0).expect("a log");
-        RaftLog::create(&engine, id).expect("an empty engine");
-        let mut store = LogStore::new(1, open(engine.clone()), StopSignal::default());
-        let [kept, stale] = [0, 1].map(|index| LogPosition { term: 1, index });
-        store.blocking_append([kept, stale].map(|at| Entry::new_blank(convert::log_id(at)))).await.expect("it is stored");
+        let engine = MemoryEngine::new();
+        two_entries(&engine).await.truncate_after(Some(convert::log_id(FIRST))).await.expect("it is truncated");
+        assert_eq!(open(engine.crash()).bounds().last, Some(FIRST));
+    }
 
-        store.truncate_after(Some(convert::log_id(kept))).await.expect("it is truncated");
-
-        assert_eq!(open(engine.crash()).bounds().last, Some(kept));
+    #[tokio::test]
+    async fn replication_gets_no_entries_after_a_gap() {
+        let mut store = two_entries(&MemoryEngine::new()).await;
+        store.purge(convert::log_id(FIRST)).await.expect("it is purged");
+        let mut entries_from = async |start| store.limited_get_log_entries(start, 2).await.expect("it is read").len();
+        assert_eq!((entries_from(0).await, entries_from(1).await), (0, 1));
     }
 }

@@ -85,6 +85,8 @@ regressions! {
     archive_created_after_a_restart_has_a_label:
         "A server created an archive before its first heartbeat had told it the feature level, and wrote no label. After a \
          restore of the authority, nothing named the device of these backups.",
+    purged_entries_leave_no_gap_in_a_stream:
+        "The leader purged entries that a replication stream still asked for. The stream continued with the next ones.",
 }
 
 fn directory() -> PathBuf {
