@@ -5,7 +5,7 @@
 use std::collections::BTreeMap;
 
 use bursar_domain::repository::{self, Terms};
-use bursar_domain::{ArchiveId, Cursor, Event, State, archive, archive_move};
+use bursar_domain::{ArchiveId, Cursor, Event, State, archive, archive_move, cluster};
 
 use super::archives::directory_of_copy;
 use super::{InvariantViolation, Journals, broken};
@@ -25,9 +25,10 @@ pub(super) struct RepositoryTerms {
 
 impl RepositoryTerms {
     pub(super) fn check_new(&mut self, journals: &Journals, fleet: &Fleet) -> Result<(), InvariantViolation> {
-        // After a restore or a recovery, the first check sees confirmations of long ago.
-        let is_recent = self.checked > 0;
         let new = || journals.records()[self.checked..].iter().map(|sealed| &sealed.record);
+        // After a restore or a recovery, the first check sees confirmations of long ago.
+        let starts_epoch = new().any(|record| matches!(record.event, Event::Cluster(cluster::Event::EpochStarted { .. })));
+        let is_recent = self.checked > 0 && !starts_epoch;
         let has_ended_move = new().any(|record| matches!(record.event, Event::Move(archive_move::Event::Ended { .. })));
         for record in new() {
             let Event::Archive(archive::Event::Repository { archive, event, .. }) = &record.event else { continue };

@@ -18,6 +18,9 @@ use crate::faults::nemesis::DueFault;
 use crate::plan::{FaultKind, Loss};
 use crate::simulation::Simulation;
 
+/// A node that never catches up with the writes also makes progress.
+const CATCH_UP_STEPS_MAX: u32 = 3;
+
 impl Fleet {
     /// Adds a node that is not a member, and returns when it has joined. Retries every step that fails.
     pub(super) async fn add_node(&self, client: &Client, node: &AuthorityNode) -> Result<(), SetUpError> {
@@ -38,11 +41,17 @@ impl Fleet {
         lock(&node.lifecycle).lost = None;
         node.location.host.enable(&node.location.process);
         let id = until("a node has joined", async || Some(node.id()).filter(|id| *id != former)).await?;
-        until("a node is a voter", async || {
-            let member = member(client, id).await?;
-            (member.intent == MemberIntent::Voting).then_some(())
-        })
-        .await
+        let votes = async || (member(client, id).await?.intent == MemberIntent::Voting).then_some(());
+        let revision = || node.running().map(|(_, running)| running.latest().revision());
+        // Over a slow link, a long history takes more than one step.
+        let mut steps = 1;
+        loop {
+            let before = revision();
+            match until("a node is a voter", votes).await {
+                Err(_) if revision() > before && steps < CATCH_UP_STEPS_MAX => steps += 1,
+                joined => return joined,
+            }
+        }
     }
 
     /// Adds a node for the first time, unless it is a member already.

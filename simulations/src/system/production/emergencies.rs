@@ -214,7 +214,8 @@ impl Production {
         let all: BTreeSet<&str> = fleet.processes().map(|(_, process)| process).collect();
         self.wait_for_convergence(simulation, &all).await?;
         let machine = fleet.object_of(process);
-        if matches!(machine, ObjectRef::Server(server) if fleet.has_stopped_as_removed(server)) {
+        let is_removed = |server| self.invariants().journals.state().servers().get(server).is_none_or(|row| !row.is_present());
+        if matches!(machine, ObjectRef::Server(server) if fleet.has_stopped_as_removed(server) || is_removed(server)) {
             return Ok(());
         }
         self.epochs().expect_clone(machine);
