@@ -87,6 +87,8 @@ regressions! {
          restore of the authority, nothing named the device of these backups.",
     purged_entries_leave_no_gap_in_a_stream:
         "The leader purged entries that a replication stream still asked for. The stream continued with the next ones.",
+    server_fetches_a_damaged_release_elsewhere:
+        "The release file of a node was damaged. A server fetched it from that node after each resumption of the upgrade.",
 }
 
 fn directory() -> PathBuf {

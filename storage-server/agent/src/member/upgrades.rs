@@ -12,7 +12,7 @@ use tokio::{
     sync::watch,
     time::{Instant, sleep, timeout_at},
 };
-use tracing::debug;
+use tracing::{debug, warn};
 
 use super::{Outbox, level::AgreedLevel, search::Search};
 
@@ -20,6 +20,8 @@ use super::{Outbox, level::AgreedLevel, search::Search};
 const ANSWER_TIMEOUT: Duration = Duration::from_secs(10);
 /// Delay before the next node is asked.
 const RETRY_DELAY: Duration = Duration::from_secs(1);
+/// How often a file with the wrong hash is fetched again, each time from the next node. The copy of one node can be damaged.
+const DOWNLOADS_REPEATED_MAX: u32 = 2;
 
 /// The last answer to a heartbeat, if there is one.
 #[derive(Clone, Debug, Default)]
@@ -81,6 +83,7 @@ impl Coordinator for AuthorityCoordinator {
     }
 
     async fn receive(&mut self, file: &Artifact) -> StoreError {
+        let mut repeated = 0;
         loop {
             let mut link = self.connect(Lane::Files).await;
             match fetch(&self.store, file, &mut link).await {
@@ -94,6 +97,10 @@ impl Coordinator for AuthorityCoordinator {
                 }
                 // A part of an earlier download was still being stored.
                 Err(TransferError::Store(StoreError::Busy(_) | StoreError::WrongOffset { .. })) => {}
+                Err(TransferError::Store(StoreError::WrongContents(sha256))) if repeated < DOWNLOADS_REPEATED_MAX => {
+                    warn!(node = %link.peer.member, %sha256, "received a damaged release file, trying the next authority node");
+                    repeated += 1;
+                }
                 Err(TransferError::Store(error)) => return error,
                 Err(error) => {
                     debug!(%error, "download interrupted, continuing at the next authority node");
