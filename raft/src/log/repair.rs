@@ -11,12 +11,13 @@ use bursar_storage::log::{LogPosition, RaftLog, Vote};
 use futures_util::future::join_all;
 use openraft::raft::VoteRequest;
 use tokio::{
-    sync::{oneshot, watch},
+    sync::watch,
     time::{Instant, sleep, timeout},
 };
 
 use crate::{
     convert,
+    log::store::durably,
     network::{
         peers::Peers,
         wire::{
@@ -89,6 +90,10 @@ impl LogRepair {
             return;
         }
         tracing::warn!("last write to the log was damaged, not voting until the other nodes have restored it");
+        // Until the core has started, its metrics name no voters, and the survey would ask nobody.
+        if raft.with_raft_state(|_| ()).await.is_err() {
+            return;
+        }
         let ballots = self.survey(&leadership, &peers).await;
         let (own, all) = (Ballot::refusal(&self.log), || ballots.values());
         let newest = all().map(|ballot| ballot.vote).max_by_key(|vote| vote.term).filter(|vote| vote.term > own.vote.term);
@@ -134,10 +139,8 @@ impl LogRepair {
     }
 
     async fn finish(&self, blocking: &Arc<dyn Blocking>) {
-        let (sender, synced) = oneshot::channel();
-        self.log.sync(Box::new(move |outcome| _ = sender.send(outcome)));
         // A failed sync stops the node.
-        let Ok(Ok(())) = synced.await else { return };
+        let Ok(()) = durably("sync the log", |done| self.log.sync(done)).await else { return };
         let log = self.log.clone();
         if let Ok(Err(error)) = blocking.run(move || log.confirm_repair()).await {
             tracing::warn!(%error, "cannot record the repair of the log, repeating it at the next start");
