@@ -101,12 +101,14 @@ impl Operator<'_> {
 
         host.disks().reinsert(&pulled);
         self.attach(row.server, &format!("{path}/{}", row.directory)).await?;
-        for lost in with_objects {
+        for lost in &held {
             let returned =
                 || self.state().archives().iter().find(|row| row.guid == lost.guid && row.status.is_stored()).map(|row| row.id);
-            self.until(&format!("{} is back", lost.id), async || Ok(returned().is_some())).await?;
+            if with_objects.contains(&lost) {
+                self.until(&format!("{} is back", lost.id), async || Ok(returned().is_some())).await?;
+            }
             for repository in self.system.workload().backups().repositories.iter_mut().filter(|model| model.archive == lost.id) {
-                repository.archive = returned().ok_or("a repository is lost again")?;
+                repository.archive = returned().unwrap_or(lost.id);
             }
         }
         self.system.special_worker(self.simulation, REPOSITORY_OPERATOR).lock().await.replace_credentials().await;
