@@ -101,17 +101,23 @@ impl Operator<'_> {
 
         host.disks().reinsert(&pulled);
         self.attach(row.server, &format!("{path}/{}", row.directory)).await?;
-        for lost in &held {
+        for lost in with_objects {
             let returned =
                 || self.state().archives().iter().find(|row| row.guid == lost.guid && row.status.is_stored()).map(|row| row.id);
-            if with_objects.contains(&lost) {
-                self.until(&format!("{} is back", lost.id), async || Ok(returned().is_some())).await?;
-            }
+            self.until(&format!("{} is back", lost.id), async || Ok(returned().is_some())).await?;
             for repository in self.system.workload().backups().repositories.iter_mut().filter(|model| model.archive == lost.id) {
-                repository.archive = returned().unwrap_or(lost.id);
+                repository.archive = returned().ok_or("a repository is lost again")?;
             }
         }
         self.system.special_worker(self.simulation, REPOSITORY_OPERATOR).lock().await.replace_credentials().await;
+        // An empty repository may have come back later, or been replaced by the new credential.
+        let after = self.state();
+        for repository in &mut self.system.workload().backups().repositories {
+            if let Some(lost) = held.iter().find(|lost| lost.id == repository.archive) {
+                repository.archive =
+                    after.archives().find(&(lost.device, lost.destination)).ok_or("a device has no repository")?.id;
+            }
+        }
         Ok(())
     }
 
