@@ -134,8 +134,12 @@ impl Node {
         #[cfg(feature = "simulation")]
         let network = crate::network::faults::FaultyNetwork(network);
         let log_store = LogStore::new(id, log.clone(), stop.clone());
-        let started = Raft::new(id, core_config, network, log_store, state_machine).await;
-        let raft = started.map_err(|fatal| match stop.reason() {
+        let started = async {
+            let raft = Raft::new(id, core_config, network, log_store, state_machine).await?;
+            // The initial metrics have an empty membership. The core replaces them before it handles its first request.
+            raft.with_raft_state(|_| ()).await.map(|()| raft.clone())
+        };
+        let raft = started.await.map_err(|fatal| match stop.reason() {
             Some(reason @ StopReason::Outdated { .. }) => StartError::Outdated(reason),
             Some(reason) => StartError::Core(reason.to_string()),
             None => StartError::Core(fatal.to_string()),

@@ -90,10 +90,6 @@ impl LogRepair {
             return;
         }
         tracing::warn!("last write to the log was damaged, not voting until the other nodes have restored it");
-        // Until the core has started, its metrics name no voters, and the survey would ask nobody.
-        if raft.with_raft_state(|_| ()).await.is_err() {
-            return;
-        }
         let ballots = self.survey(&leadership, &peers).await;
         let (own, all) = (Ballot::refusal(&self.log), || ballots.values());
         let newest = all().map(|ballot| ballot.vote).max_by_key(|vote| vote.term).filter(|vote| vote.term > own.vote.term);
