@@ -77,6 +77,8 @@ impl Job {
     pub(super) async fn run(self, archives: Arc<Archives>) -> Infallible {
         // Without a store, the store point was abandoned, and the leader ends the task.
         let Some(local) = archives.stores.get(self.location().store_point) else { return pending().await };
+        // Labels and the treatment of damage depend on the level, which is unknown until the first heartbeat.
+        archives.level.wait_for(Level::FIRST).await;
         let mut backoff = Backoff::new(self);
         let report = loop {
             match self.attempt(&archives, &local, &mut backoff).await {

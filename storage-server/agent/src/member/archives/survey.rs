@@ -42,8 +42,6 @@ pub(super) async fn run(archives: &Archives, id: StorePointId, epoch: Epoch, sto
 
 /// The label of a copy that a task creates. Without one, the next survey provides it.
 pub(super) async fn label_of(archives: &Archives, location: Location) -> Option<Label> {
-    // After a start, the level is unknown until the first heartbeat.
-    archives.level.wait_for(Level::FIRST).await;
     if archives.level.get() < Level::SIXTH {
         return None;
     }
