@@ -195,6 +195,24 @@ async fn restored_authority_keeps_valid_credentials() {
     assert_eq!(laptop.raw("stolen").put("snapshots", "of a thief").await.1, 401);
 }
 
+/// The other server may have a copy with a snapshot whose packs are in the home.
+#[tokio::test(flavor = "multi_thread")]
+async fn deletions_wait_for_the_surveys_after_a_restore() {
+    let mut laptop = Laptop::new().await;
+    let (_, other) = laptop.servers().await;
+    take_backup(&laptop.shell);
+    laptop.vault.servers[other].kill();
+    laptop.vault.restore_authority().await;
+    laptop.until_in_force().await;
+
+    let client = laptop.raw("laptop");
+    let delete = async |kind: &str, id: &str| client.send("DELETE", &format!("{kind}/{id}"), "").await.status;
+    let ((pack, _), (lock, _)) = (client.put("data", "a pack").await, client.put("locks", "a lock").await);
+    assert_eq!((delete("data", &pack).await, delete("locks", &lock).await), (403, 200));
+    laptop.vault.servers[other].start();
+    until("the home accepts deletions", async || (delete("data", &pack).await == 200).then_some(())).await;
+}
+
 #[tokio::test(flavor = "multi_thread")]
 async fn only_a_recorded_override_gets_around_the_trash() {
     let laptop = Laptop::new().await;

@@ -156,7 +156,7 @@ pub enum Accepting {
 impl RollUp {
     /// Summarizes a destination, without reading its servers and store points.
     pub fn of(state: &State, destination: DestinationId) -> Self {
-        let DestinationTotals { servers, offline_servers, store_points, accepting_store_points } =
+        let DestinationTotals { servers, offline_servers, store_points, accepting_store_points, .. } =
             state.tables.server_index.totals(destination);
         let accepting = match accepting_store_points {
             0 => Accepting::None,

@@ -89,6 +89,9 @@ regressions! {
         "The leader purged entries that a replication stream still asked for. The stream continued with the next ones.",
     server_fetches_a_damaged_release_elsewhere:
         "The release file of a node was damaged. A server fetched it from that node after each resumption of the upgrade.",
+    prune_after_a_restore_keeps_the_packs_of_other_copies:
+        "A backup had its packs in one copy and its snapshot in another. After a restore of the authority, a prune in the first \
+         copy moved the packs to the trash before a survey had found the second.",
 }
 
 fn directory() -> PathBuf {

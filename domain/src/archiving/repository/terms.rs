@@ -17,7 +17,7 @@ use crate::{
     time::Timestamp,
 };
 
-use super::{Access, Batch, Credential, Event, Repository, Rollback, credentials, emit, find, next_cursor};
+use super::{Batch, Credential, Event, Repository, Rollback, credentials, emit, find, next_cursor};
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
@@ -30,6 +30,10 @@ pub struct Terms {
     pub fence: Generation,
     /// `false` while the device is deactivated.
     pub accepts_backups: bool,
+    /// Whether another copy may have snapshots that the home lacks. A prune would take their packs for garbage, so the home
+    /// refuses deletions.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub awaits_merge: bool,
     pub credentials: Vec<Credential>,
     pub quota: Quota,
     /// The share of the file system that must stay free.
@@ -75,19 +79,15 @@ impl Terms {
     }
 
     fn of(state: &State, archive: &Archive, repository: &Repository) -> Self {
-        let mut credentials = repository.credentials.clone();
-        // A merge adds packs before their snapshots, and a prune would take them for garbage.
-        if archive_move::with_leftover(state, archive.id).any(|row| row.awaits_merge) {
-            let deleting = credentials.iter_mut().filter(|credential| credential.access == Access::Backup);
-            deleting.for_each(|credential| credential.access = Access::Append);
-        }
+        let awaits_survey = state.tables.server_index.totals(archive.destination).unsurveyed_store_points > 0;
         Self {
             repository: repository.name,
             home: archive.home,
             issued: next_cursor(state),
             fence: archive.fence(state),
             accepts_backups: archive.status == Status::Active,
-            credentials,
+            awaits_merge: awaits_survey || archive_move::with_leftover(state, archive.id).any(|row| row.awaits_merge),
+            credentials: repository.credentials.clone(),
             quota: repository.effective_quota(state, archive),
             reserve_percent: state.destinations().get(archive.destination).map_or(0, |row| row.free_space.critical_percent),
             trash_horizon: repository.trash.horizon,

@@ -33,6 +33,7 @@ pub(crate) struct DestinationTotals {
     pub(crate) offline_servers: u64,
     pub(crate) store_points: u64,
     pub(crate) accepting_store_points: u64,
+    pub(crate) unsurveyed_store_points: u64,
 }
 
 #[derive(Clone, Default, PartialEq, Eq)]
@@ -124,6 +125,7 @@ impl DestinationTotals {
         Self {
             store_points: u64::from(store_point.is_present()),
             accepting_store_points: u64::from(store_point.is_accepting()),
+            unsurveyed_store_points: u64::from(store_point.is_present() && store_point.awaits_survey()),
             ..Self::default()
         }
     }
@@ -134,6 +136,7 @@ impl DestinationTotals {
             offline_servers: combine(self.offline_servers, other.offline_servers),
             store_points: combine(self.store_points, other.store_points),
             accepting_store_points: combine(self.accepting_store_points, other.accepting_store_points),
+            unsurveyed_store_points: combine(self.unsurveyed_store_points, other.unsurveyed_store_points),
         }
     }
 }

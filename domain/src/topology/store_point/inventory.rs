@@ -96,6 +96,11 @@ impl StorePoint {
         let is_due = self.inventory.samples.last().is_none_or(|last| hour(last.at) < hour(now));
         is_due && self.is_present() && self.condition == Condition::Online && self.inventory.space.is_some()
     }
+
+    /// One whose directory could not be created or attached has no copies.
+    pub(crate) const fn awaits_survey(&self) -> bool {
+        self.inventory.awaits_survey && !matches!(self.condition, Condition::Failed(_))
+    }
 }
 
 pub(crate) fn record_space(draft: &mut Draft<'_>, server: ServerId, store_point: StorePointId, space: Space) {
@@ -118,10 +123,9 @@ pub(crate) fn record_write_obstacle(
     }
 }
 
-/// Whether the ledger knows all copies on a store point. One whose directory could not be created or attached has none.
+/// Whether the ledger knows all copies on a store point.
 pub fn is_surveyed(state: &State, store_point: StorePointId) -> bool {
-    let row = state.store_points().get(store_point);
-    row.is_none_or(|row| !row.inventory.awaits_survey || matches!(row.condition, Condition::Failed(_)))
+    state.store_points().get(store_point).is_none_or(|row| !row.awaits_survey())
 }
 
 /// The lost records may have placed or moved archives to any store point.

@@ -1,9 +1,9 @@
 //! Credentials, the trash and the alerts of restic repositories.
 
 use bursar_domain::{
-    Actor, ArchiveId, DeviceGroupId, DeviceId, Rejection, ServerId, StorePointId, Timestamp,
+    Actor, ArchiveId, Cursor, DeviceGroupId, DeviceId, Rejection, Revision, ServerId, StorePointId, Timestamp,
     alert::Severity,
-    archive::{self, DAY_MS, Damage, Policy, Report, Status},
+    archive::{self, CopyId, DAY_MS, Damage, Policy, Report, Status},
     archive_move::Stage,
     destination, device, device_group, invariants,
     repository::{self, Access, BackupPolicy, Command, DestinationSettings, Holder, Receipt, Usage},
@@ -180,6 +180,27 @@ fn new_home_gets_terms_with_a_higher_fencing_token() {
     let terms = fleet.repository(ARCHIVE).terms.clone().expect("terms");
     assert_eq!((terms.home.store_point, &terms.credentials), (StorePointId(2), &former.credentials));
     assert!(terms.fence > former.fence);
+}
+
+#[test]
+fn deletions_wait_for_all_surveys_and_merges() {
+    let mut fleet = a_repository();
+    let awaits_merge = |fleet: &mut Fleet| {
+        after_days(fleet, 0);
+        fleet.repository(ARCHIVE).terms.as_ref().expect("terms").awaits_merge
+    };
+    assert!(!awaits_merge(&mut fleet));
+    restore(&mut fleet);
+    fleet.survey(HOME, []);
+    assert!(awaits_merge(&mut fleet), "one store point is not surveyed");
+
+    let (home, other) = (fleet.archive(ARCHIVE).home.copy, StorePointId(2));
+    let mut without_copy = fleet.clone();
+    without_copy.survey(other, []);
+    assert!(!awaits_merge(&mut without_copy));
+    let generation = Cursor { revision: Revision(900), ..home.generation };
+    fleet.survey(other, [(CopyId { generation, ..home }, Fleet::contents("laptop-1"))]);
+    assert!(awaits_merge(&mut fleet), "the other copy is not merged");
 }
 
 #[test]

@@ -144,6 +144,10 @@ impl Gate {
         })?;
         if !visible.is_empty() {
             self.check_write(pass, key, |access| access == Access::Backup)?;
+            if pass.terms.awaits_merge && key.kind != ObjectKind::Locks {
+                let cause = "deletions wait until all store points are surveyed, and other copies of the repository are merged";
+                return Err(Code::AccessDenied.because(cause).into());
+            }
         }
         Ok(visible)
     }
