@@ -9,7 +9,10 @@
 //! Until step 2 is durable, the node is an ordinary member of its former cluster. Afterwards, its applied position is beyond its
 //! log, so the next start discards the log.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    sync::Arc,
+};
 
 use bursar_domain::{AuthorityNodeId, Level, Outcome, Proposal, Revision, Sealed, State, decide, evolve, seal};
 use bursar_storage::{
@@ -17,9 +20,8 @@ use bursar_storage::{
     ledger::{Applied, Ledger, Recovered, StoredMembership},
     log::{LogPosition, Member, Membership, Payload, RaftLog, Vote},
 };
-use tokio::sync::oneshot;
 
-use crate::stop::StopReason;
+use crate::{log::store::durably, stop::StopReason};
 
 /// The size of the entries that are read from the log at a time.
 const PAGE_BYTES: u64 = 4 << 20;
@@ -103,9 +105,8 @@ impl StoppedNode {
         let Self { log, ledger, state, records, .. } = self;
         // A node that knows an entry also has a vote in its term or a later one.
         let term = log.vote().map_or(0, |vote| vote.term) + 1;
-        let (done, saved) = oneshot::channel();
-        log.save_vote(Vote { term, leader: id.0, committed: false }, Box::new(move |saved| drop(done.send(saved))));
-        saved.await.map_err(|lost| StorageError::io("save the vote", lost))?.map_err(|error| (*error).clone())?;
+        let vote = Vote { term, leader: id.0, committed: false };
+        durably("save the vote", |done| log.save_vote(vote, done)).await.map_err(Arc::unwrap_or_clone)?;
 
         let known = [log.bounds().last, ledger.applied().position].into_iter().flatten();
         let position = Some(LogPosition { term, index: known.map(|position| position.index).max().unwrap_or(0) + 1 });

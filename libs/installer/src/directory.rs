@@ -16,7 +16,7 @@ use std::{
 
 use bursar_artifacts::RESERVED_BYTES;
 use bursar_domain::Version;
-use bursar_net::{FileError, Files, Volumes, read_versioned_toml, to_versioned_toml};
+use bursar_net::{FileError, Files, Folder, Volumes, read_versioned_toml, to_versioned_toml};
 
 use crate::{
     InstallError, Selection,
@@ -79,8 +79,7 @@ impl ProgramDirectory {
             return Ok(Some(selection));
         }
         // An earlier attempt may have replaced the record, and failed or ended before it was durable.
-        let root = self.volumes.canonical(&self.root).and_then(|root| self.volumes.open(&root));
-        root.and_then(|root| root.sync()).map_err(failed("sync", &self.root))?;
+        self.folder(&self.root).and_then(|root| root.sync()).map_err(failed("sync", &self.root))?;
         Ok(None)
     }
 
@@ -173,10 +172,13 @@ impl ProgramDirectory {
     /// The space that programs may use. The disk may also have the ledger, which needs space to continue.
     fn free_bytes(&self) -> Result<u64, FileError> {
         let path = self.programs();
-        // `canonical`, because the directory may be a symbolic link.
-        let folder = self.volumes.canonical(&path).and_then(|path| self.volumes.open(&path));
-        let space = folder.and_then(|folder| folder.space()).map_err(failed("examine", &path))?;
+        let space = self.folder(&path).and_then(|folder| folder.space()).map_err(failed("examine", &path))?;
         Ok(space.free.saturating_sub(RESERVED_BYTES))
+    }
+
+    /// The directory may be a symbolic link.
+    fn folder(&self, path: &Path) -> io::Result<Box<dyn Folder>> {
+        self.volumes.open(&self.volumes.canonical(path)?)
     }
 }
 

@@ -162,7 +162,7 @@ impl RaftLogStorage<TypeConfig> for LogStore {
 }
 
 /// Starts a write of the log, and waits until it is durable.
-pub(super) async fn durably(action: &'static str, start: impl FnOnce(Done)) -> Result<(), Arc<StorageError>> {
+pub(crate) async fn durably(action: &'static str, start: impl FnOnce(Done)) -> Result<(), Arc<StorageError>> {
     let (sender, durable) = oneshot::channel();
     // The receiver is gone if the node was shut down meanwhile.
     start(Box::new(move |outcome| drop(sender.send(outcome))));

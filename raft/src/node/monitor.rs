@@ -86,7 +86,7 @@ impl Observations {
     }
 
     /// Whether a node may still return to its former version by itself. Always false below level 6: those versions do not report it.
-    pub fn is_on_probation(&self, node: &AuthorityNode) -> bool {
+    pub fn is_on_trial(&self, node: &AuthorityNode) -> bool {
         // The report may be from the process before the switch.
         let proven = self.reports.get(&node.id).and_then(|report| report.proven_version.as_deref());
         node.supported >= Level::SIXTH && proven != Some(node.version.as_str())

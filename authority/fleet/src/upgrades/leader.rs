@@ -51,7 +51,7 @@ async fn take_next_step(tasks: &LeaderTasks<'_>) {
     observed.up_to_date.retain(|id| state.authority_nodes().get(*id).is_some_and(|row| !row.offline));
     // A node that returned to its former version after the finalization could not read the ledger any more.
     let switched = state.authority_nodes().iter().filter(|row| is_on_probation(&state, Machine::AuthorityNode(row.id)));
-    for row in switched.filter(|row| status.observations.is_on_probation(row)) {
+    for row in switched.filter(|row| status.observations.is_on_trial(row)) {
         observed.up_to_date.remove(&row.id);
     }
     let probation_ms = tasks.fleet.config.probation.as_millis() as u64;
