@@ -2,7 +2,7 @@
 
 use std::{cell::Cell, fs};
 
-use bursar_wire::{archives::Archive, moves::MoveStage};
+use bursar_wire::{archives::Archive, moves::MoveStage, store_points::StorePoint};
 use tokio::io::AsyncWriteExt;
 
 use crate::support::{
@@ -195,22 +195,41 @@ async fn restored_authority_keeps_valid_credentials() {
     assert_eq!(laptop.raw("stolen").put("snapshots", "of a thief").await.1, 401);
 }
 
-/// The other server may have a copy with a snapshot whose packs are in the home.
 #[tokio::test(flavor = "multi_thread")]
-async fn deletions_wait_for_the_surveys_after_a_restore() {
+async fn prune_that_has_missed_a_snapshot_deletes_nothing() {
     let mut laptop = Laptop::new().await;
-    let (_, other) = laptop.servers().await;
+    let (former, new) = laptop.servers().await;
+    let (pack, _) = laptop.raw("laptop").put("data", "a pack").await;
     take_backup(&laptop.shell);
-    laptop.vault.servers[other].kill();
-    laptop.vault.restore_authority().await;
-    laptop.until_in_force().await;
+    laptop.shell.output_of("bursar destination archive-policy 1 --cleanup-delay 1h");
+    laptop.move_away(MoveStage::Switched).await;
+    laptop.raw("laptop").put("snapshots", "it needs the pack").await;
 
-    let client = laptop.raw("laptop");
-    let delete = async |kind: &str, id: &str| client.send("DELETE", &format!("{kind}/{id}"), "").await.status;
-    let ((pack, _), (lock, _)) = (client.put("data", "a pack").await, client.put("locks", "a lock").await);
-    assert_eq!((delete("data", &pack).await, delete("locks", &lock).await), (403, 200));
-    laptop.vault.servers[other].start();
-    until("the home accepts deletions", async || (delete("data", &pack).await == 200).then_some(())).await;
+    // The prune starts in the former home, which lacks the snapshot.
+    laptop.vault.servers[new].kill();
+    laptop.vault.restore_authority().await;
+    laptop.until_repository("the former home revokes all credentials", |repository| repository.credentials.is_empty()).await;
+    let out = laptop.path("renewed").display().to_string();
+    assert!(laptop.vault.fleet.run_command(["credential", "add", "laptop", "--out", &out]).status.success());
+    laptop.until_in_force().await;
+    let client = laptop.raw(&laptop.through(former, "renewed"));
+    let (lock, _) = client.put("locks", "of the prune").await;
+    let is_refused = async |cause: &str| {
+        let response = client.send("DELETE", &pack, "").await;
+        assert_ne!(response.status, 200);
+        response.head.contains(cause).then_some(())
+    };
+    assert!(is_refused("until its other copies are found").await.is_some());
+    let unsurveyed: StorePoint = read(&laptop.vault.client, &format!("store-points/{}", new + 1)).await;
+    assert!(unsurveyed.awaits_survey);
+
+    laptop.vault.servers[new].start();
+    until("the copies are merged", async || is_refused("while it was locked").await).await;
+    // A home that has just started asks for the repetition of a deletion.
+    let delete = async |path: &str| (client.send("DELETE", path, "").await.status == 200).then_some(());
+    until("the lock is deleted", async || delete(&lock).await).await;
+    client.put("locks", "of the next prune").await;
+    until("the next prune deletes the pack", async || delete(&pack).await).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]

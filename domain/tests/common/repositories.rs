@@ -105,7 +105,7 @@ pub(super) fn terms() -> Terms {
         issued: cursor(301),
         fence: cursor(112),
         accepts_backups: true,
-        awaits_merge: false,
+        refuses_deletions: false,
         credentials: vec![credential(Access::Restore)],
         quota: QUOTA,
         reserve_percent: 5,

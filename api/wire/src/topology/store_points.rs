@@ -51,6 +51,10 @@ pub struct StorePoint {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schema(nullable = false)]
     pub cannot_write: Option<crate::archives::CodedReason>,
+    /// Whether the server has yet to compare the store point with the ledger, after a restore of the authority or an attachment.
+    /// Until then, the restic repositories of its destination refuse deletions. Absent if false.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub awaits_survey: bool,
     /// Archives on the store point. Changes of it do not change `etag`.
     #[serde(default)]
     pub archives: ArchiveTotals,
@@ -228,6 +232,7 @@ impl StorePoint {
             intent: store_point.intent.into(),
             condition: StorePointCondition::of(store_point.condition, server.map(AsRef::as_ref)),
             cannot_write: store_point.inventory.write_obstacle.map(|why| crate::archives::CodedReason::new(why.code(), why)),
+            awaits_survey: store_point.is_present() && !store_point::is_surveyed(state, store_point.id),
             archives: archive::holdings(state, store_point.id).into(),
             created: Stamp::of(state, store_point.created),
             changed: Stamp::of(state, store_point.changed),

@@ -294,6 +294,7 @@ impl ApiObject for StorePoint {
             self.server_name.clone().unwrap_or_else(|| self.server.to_string()),
             match &self.condition {
                 StorePointCondition::Online if self.cannot_write.is_some() => "yes, cannot write".into(),
+                StorePointCondition::Online if self.awaits_survey => "yes, not surveyed".into(),
                 StorePointCondition::Online => "yes".into(),
                 other => condition(other),
             },
@@ -310,12 +311,13 @@ impl ApiObject for StorePoint {
     fn details(&self) -> Vec<(&'static str, String)> {
         let server = self.server_name.as_ref().map_or_else(String::new, |name| format!(" “{name}”"));
         let cannot_write = self.cannot_write.as_ref().map_or_else(String::new, |why| format!(", cannot write: {}", why.detail));
+        let survey = if self.awaits_survey { ", not surveyed" } else { "" };
         let state = if self.server_online { "online" } else { "not online" };
         vec![
             ("id", self.id.to_string()),
             ("name", self.name.clone()),
             ("server", format!("{}{server}, {state}", self.server)),
-            ("condition", condition(&self.condition) + &cannot_write),
+            ("condition", condition(&self.condition) + &cannot_write + survey),
             ("intent", self.intent.as_str().into()),
             ("path", self.path.clone()),
             ("directory", self.directory.clone()),

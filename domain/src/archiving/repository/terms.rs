@@ -15,6 +15,7 @@ use crate::{
     state::State,
     store_point::Quota,
     time::Timestamp,
+    unknown_copy,
 };
 
 use super::{Batch, Credential, Event, Repository, Rollback, credentials, emit, find, next_cursor};
@@ -30,10 +31,9 @@ pub struct Terms {
     pub fence: Generation,
     /// `false` while the device is deactivated.
     pub accepts_backups: bool,
-    /// Whether another copy may have snapshots that the home lacks. A prune would take their packs for garbage, so the home
-    /// refuses deletions.
+    /// `true` while another copy may have snapshots that the home lacks. A prune would take their packs for garbage.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
-    pub awaits_merge: bool,
+    pub refuses_deletions: bool,
     pub credentials: Vec<Credential>,
     pub quota: Quota,
     /// The share of the file system that must stay free.
@@ -79,14 +79,13 @@ impl Terms {
     }
 
     fn of(state: &State, archive: &Archive, repository: &Repository) -> Self {
-        let awaits_survey = state.tables.server_index.totals(archive.destination).unsurveyed_store_points > 0;
         Self {
             repository: repository.name,
             home: archive.home,
             issued: next_cursor(state),
             fence: archive.fence(state),
             accepts_backups: archive.status == Status::Active,
-            awaits_merge: awaits_survey || archive_move::with_leftover(state, archive.id).any(|row| row.awaits_merge),
+            refuses_deletions: may_have_unmerged_copy(state, archive),
             credentials: repository.credentials.clone(),
             quota: repository.effective_quota(state, archive),
             reserve_percent: state.destinations().get(archive.destination).map_or(0, |row| row.free_space.critical_percent),
@@ -96,6 +95,12 @@ impl Terms {
             rollback: repository.rollback,
         }
     }
+}
+
+fn may_have_unmerged_copy(state: &State, archive: &Archive) -> bool {
+    state.tables.server_index.totals(archive.destination).unsurveyed_store_points > 0
+        || unknown_copy::with_guid(state, archive.guid).next().is_some()
+        || archive_move::with_leftover(state, archive.id).any(|row| row.awaits_merge)
 }
 
 /// Whether the archive needs other terms than those that were issued last.

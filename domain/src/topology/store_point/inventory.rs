@@ -97,7 +97,7 @@ impl StorePoint {
         is_due && self.is_present() && self.condition == Condition::Online && self.inventory.space.is_some()
     }
 
-    /// One whose directory could not be created or attached has no copies.
+    /// A store point whose directory could not be created or attached has no copies.
     pub(crate) const fn awaits_survey(&self) -> bool {
         self.inventory.awaits_survey && !matches!(self.condition, Condition::Failed(_))
     }

@@ -1,10 +1,10 @@
 //! Credentials, the trash and the alerts of restic repositories.
 
 use bursar_domain::{
-    Actor, ArchiveId, Cursor, DeviceGroupId, DeviceId, Rejection, Revision, ServerId, StorePointId, Timestamp,
+    Actor, ArchiveId, Cursor, DeviceGroupId, DeviceId, Epoch, MoveId, Rejection, Revision, ServerId, StorePointId, Timestamp,
     alert::Severity,
     archive::{self, CopyId, DAY_MS, Damage, Policy, Report, Status},
-    archive_move::Stage,
+    archive_move::{self, Progress, Stage},
     destination, device, device_group, invariants,
     repository::{self, Access, BackupPolicy, Command, DestinationSettings, Holder, Receipt, Usage},
     store_point::{self, Quota},
@@ -184,23 +184,31 @@ fn new_home_gets_terms_with_a_higher_fencing_token() {
 
 #[test]
 fn deletions_wait_for_all_surveys_and_merges() {
-    let mut fleet = a_repository();
-    let awaits_merge = |fleet: &mut Fleet| {
+    let refuses_deletions = |fleet: &mut Fleet| {
         after_days(fleet, 0);
-        fleet.repository(ARCHIVE).terms.as_ref().expect("terms").awaits_merge
+        fleet.repository(ARCHIVE).terms.as_ref().expect("terms").refuses_deletions
     };
-    assert!(!awaits_merge(&mut fleet));
-    restore(&mut fleet);
-    fleet.survey(HOME, []);
-    assert!(awaits_merge(&mut fleet), "one store point is not surveyed");
+    let mut restored = a_repository();
+    assert!(!refuses_deletions(&mut restored));
+    restore(&mut restored);
+    restored.survey(HOME, []);
+    assert!(refuses_deletions(&mut restored), "one store point is not surveyed");
 
-    let (home, other) = (fleet.archive(ARCHIVE).home.copy, StorePointId(2));
-    let mut without_copy = fleet.clone();
-    without_copy.survey(other, []);
-    assert!(!awaits_merge(&mut without_copy));
-    let generation = Cursor { revision: Revision(900), ..home.generation };
-    fleet.survey(other, [(CopyId { generation, ..home }, Fleet::contents("laptop-1"))]);
-    assert!(awaits_merge(&mut fleet), "the other copy is not merged");
+    let home = restored.archive(ARCHIVE).home.copy;
+    let surveyed = |generation: Option<Cursor>| {
+        let mut fleet = restored.clone();
+        fleet.survey(StorePointId(2), generation.map(|generation| (CopyId { generation, ..home }, Fleet::contents("laptop-1"))));
+        fleet
+    };
+    assert!(!refuses_deletions(&mut surveyed(None)));
+    assert!(refuses_deletions(&mut surveyed(Some(Cursor { epoch: Epoch(9), ..home.generation }))), "a copy needs an adoption");
+    let mut fleet = surveyed(Some(Cursor { revision: Revision(2), ..home.generation }));
+    assert!(refuses_deletions(&mut fleet), "a copy is not merged");
+
+    let (id, generation) = (MoveId(1), fleet.archive_move(MoveId(1)).route.to.copy.generation);
+    fleet.run(Fleet::LEADER, archive_move::Command::Clean { moves: vec![id] });
+    fleet.report(ServerId(2), Report::Move { id, generation, progress: Progress::Merged });
+    assert!(!refuses_deletions(&mut fleet));
 }
 
 #[test]

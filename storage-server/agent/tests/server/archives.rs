@@ -268,7 +268,7 @@ async fn ticket_cannot_change_a_repository() {
         issued: at(2),
         fence: at(2),
         accepts_backups: true,
-        awaits_merge: false,
+        refuses_deletions: false,
         credentials: Vec::new(),
         quota: Quota::Unlimited,
         reserve_percent: 0,

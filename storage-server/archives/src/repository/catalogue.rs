@@ -58,6 +58,10 @@ impl Catalogue {
         self.starting_at(ObjectKey { kind, id: Hash::ZERO }).take_while(move |(stored, _)| stored.kind() == kind)
     }
 
+    pub(crate) fn has_locks(&self) -> bool {
+        self.of_kind(ObjectKind::Locks).next().is_some()
+    }
+
     /// Includes the trash.
     pub(crate) fn with_key(&self, key: ObjectKey) -> impl Iterator<Item = (Stored, u64)> {
         self.starting_at(key).take_while(move |(stored, _)| stored.key == key)

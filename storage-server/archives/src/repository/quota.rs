@@ -24,6 +24,8 @@ pub(crate) struct Session {
     pub(super) read_bytes: u64,
     /// Whether an object was deleted since the last snapshot arrived.
     pub(super) has_deleted: bool,
+    /// Whether a merge has ended since a client last locked the unlocked repository.
+    pub(crate) has_merged: bool,
     /// See [`Usage::needed_quota`](bursar_domain::repository::Usage::needed_quota).
     pub(crate) needed_quota: Option<u64>,
     pub(super) recent_puts: RecentPuts,

@@ -62,7 +62,7 @@ impl Gate {
             }
             if key.kind == ObjectKind::Data {
                 gate.record_access(&pass, Some(key), None);
-                if pass.credential.access == Access::Backup {
+                if pass.credential.access == Access::Backup && !pass.terms.refuses_deletions {
                     gate.store().with_catalogue(gate.copy, folder, |_, session| session.read_bytes += length)?;
                 }
             }

@@ -15,7 +15,7 @@ use tokio::time::Instant;
 use super::{Gate, Pass};
 use crate::{
     REPOSITORY_CHUNK_BYTES,
-    repository::{Chunks, Contents, Stored, quota::Room},
+    repository::{Catalogue, Chunks, Contents, Session, Stored, quota::Room},
     service::Permit,
     store::{Limits, StoreError, StreamedUpload},
 };
@@ -120,6 +120,9 @@ impl Gate {
             let (store, (_, existing)) = (gate.store(), gate.admit(folder, &pass, key, size)?);
             let stored = store.with_catalogue(gate.copy, folder, |catalogue, session| {
                 session.recent_puts.record(key, begun);
+                if key.kind == ObjectKind::Locks && !catalogue.has_locks() {
+                    session.has_merged = false;
+                }
                 if key.kind == ObjectKind::Snapshots {
                     (session.has_deleted, session.needed_quota) = (false, None);
                 }
@@ -144,12 +147,24 @@ impl Gate {
         })?;
         if !visible.is_empty() {
             self.check_write(pass, key, |access| access == Access::Backup)?;
-            if pass.terms.awaits_merge && key.kind != ObjectKind::Locks {
-                let cause = "deletions wait until all store points are surveyed, and other copies of the repository are merged";
-                return Err(Code::AccessDenied.because(cause).into());
+            if key.kind != ObjectKind::Locks {
+                self.check_knows_all_snapshots(folder, pass)?;
             }
         }
         Ok(visible)
+    }
+
+    /// A prune lists the snapshots once, just after it has taken its lock, and deletes the packs that they do not need.
+    fn check_knows_all_snapshots(&self, folder: &dyn Folder, pass: &Pass) -> Result<(), StoreError> {
+        let began_before_merge = |catalogue: &mut Catalogue, session: &mut Session| session.has_merged && catalogue.has_locks();
+        let cause = if pass.terms.refuses_deletions {
+            "the repository refuses deletions until its other copies are found and merged. Try again later"
+        } else if self.store().with_catalogue(self.copy, folder, began_before_merge)? {
+            "another copy was merged into the repository while it was locked. Run the command again"
+        } else {
+            return Ok(());
+        };
+        Err(Code::AccessDenied.because(cause).into())
     }
 
     pub(super) async fn begin_delete(self, key: ObjectKey) -> Result<Write, ArchiveRefusal> {
@@ -172,7 +187,7 @@ impl Gate {
         if key.kind == ObjectKind::Locks {
             store.remove_objects(copy, folder, &visible.into_iter().map(Stored::name).collect::<Vec<_>>())?;
             return Ok(store.with_catalogue(copy, folder, |catalogue, session| {
-                if catalogue.of_kind(ObjectKind::Locks).next().is_none() {
+                if !catalogue.has_locks() {
                     session.read_bytes = 0;
                 }
             })?);
