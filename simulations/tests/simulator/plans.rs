@@ -1,6 +1,6 @@
 //! Runs plans with each kind of fault.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::io::Write;
 use std::ops::{Range, RangeInclusive};
 use std::sync::{Arc, Mutex};
@@ -77,6 +77,20 @@ impl TraceText {
     /// Reports whether such lines occur less than half as often during the fault as before.
     fn slows(&self, what: &str, pattern: &str) -> bool {
         2 * self.count(what, pattern, DURING) < self.count(what, pattern, BEFORE)
+    }
+
+    /// When the response to a `syn` first took half a second on a link, in milliseconds.
+    fn first_slow_handshake(&self, link: &str, back: &str) -> Option<u128> {
+        let mut begun = BTreeMap::new();
+        self.0.lines().filter_map(Line::parse).filter(|line| line.kind == "net").find_map(|line| {
+            let at = line.at.as_millis();
+            match line.text.split(' ').collect::<Vec<_>>()[..] {
+                [on, connection, "syn"] if on == link => _ = begun.entry(connection.to_owned()).or_insert(at),
+                [on, connection, "syn-ack"] if on == back && at >= begun.get(connection)? + 500 => return Some(at),
+                _ => {}
+            }
+            None
+        })
     }
 
     /// The change of the clock of a process relative to virtual time, from before the fault until after it, in milliseconds.
@@ -176,7 +190,7 @@ fn kinds(plan: &Plan) -> Vec<(FaultKind, EffectCheck)> {
         (FaultKind::OneWay { from: host(), to: client_host() }, cut(vec![format!("h0>h{desk_id} ")])),
         (FaultKind::IsolateLeader, cut(between(0, 0..desk_id))),
         (FaultKind::PartiallyIsolateLeader { reached: second.clone(), away: storage() }, cut(between(0, 2..desk_id))),
-        (slow(host(), second), slows("net", "h0>h1 ".to_owned())),
+        (slow(host(), second), shows(|text| text.first_slow_handshake("h0>h1", "h1>h0") >= Some(DURING.start))),
         (slow(client_host(), host()), text("operation", "Err(Elapsed".to_owned())),
         (FaultKind::ClockJump { host: host(), by_ms: -60_000 }, moved(-60_050..=-59_950)),
         (FaultKind::ClockDrift { host: host(), ppm: 50_000 }, moved(100..=200)),
