@@ -57,6 +57,7 @@ pub fn expand(seed: u64, overrides: FleetOverrides, filter: &FeatureFilter) -> P
         };
         add_to(&mut plan, &mut random.stream(&format!("plan/{feature}")));
     }
+    faults::add_long_pause(&mut plan, &mut random.stream("plan/faults/long-pause"));
     plan.faults.sort_by(|one, other| (one.at_ms, &one.kind).cmp(&(other.at_ms, &other.kind)));
     plan.operations.sort_by_key(|operation| (operation.at_ms, operation.client));
     plan

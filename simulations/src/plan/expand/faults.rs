@@ -7,7 +7,7 @@ use super::{FAULTS_FROM_MS, FAULTS_UNTIL_MS, random_times};
 use crate::faults::call_faults::CallFaultEffect;
 use crate::faults::points::{Crash, divided_by_upgrades};
 use crate::machine::disk::DiskOperation;
-use crate::plan::{CLIENT_HOST, Fault, FaultKind, HostPlan, Loss, ProcessPlan, Role, Topology};
+use crate::plan::{CLIENT_HOST, Fault, FaultKind, HostPlan, Loss, Plan, ProcessPlan, Role, Topology};
 use crate::runtime::random::{CERTAIN, RandomStream, RandomStreams};
 
 /// Draws a fault of one kind, or `None` if this fleet cannot have it.
@@ -164,6 +164,17 @@ pub(super) fn draw(random: &RandomStreams, fleet: &Topology) -> Vec<Fault> {
     faults.extend(kills_at_writes(&mut random.stream("plan/faults/kill-at-write"), fleet));
     faults.extend(early_crash_points(&mut random.stream("plan/faults/early-crash-points"), fleet));
     faults
+}
+
+/// In half of the plans with one authority node, it first pauses for longer than a detection window. With more nodes, it would not
+/// be the leader afterwards. Other faults would end the pause or excuse a false alarm, so they begin later.
+pub(super) fn add_long_pause(plan: &mut Plan, rng: &mut RandomStream) {
+    let [process] = processes_of(&plan.topology, Role::Authority)[..] else { return };
+    if rng.happens(CERTAIN / 2) {
+        let for_ms = plan.knobs.detection_window_ms + rng.within(1_000..=5_000);
+        plan.faults.retain(|fault| fault.at_ms > FAULTS_FROM_MS + for_ms + 2_000);
+        plan.faults.push(Fault { at_ms: FAULTS_FROM_MS, for_ms, kind: FaultKind::Pause { process: process.clone() } });
+    }
 }
 
 /// Many points are passed seldom, such as those of an install. In half of the plans, each machine waits for two of its points from the
