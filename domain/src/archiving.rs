@@ -1,7 +1,8 @@
-//! Archives, and their moves between store points.
+//! Archives, their moves between store points, and their mirrors in other destinations.
 
 pub mod archive;
 pub mod archive_move;
 pub mod drain;
+pub mod mirror;
 pub mod repository;
 pub mod unknown_copy;

@@ -35,7 +35,7 @@ mod values;
 
 // The folders group the modules for readers. Their paths are flat: `bursar_domain::site`.
 pub use alerting::{alert, alert_settings, channel, notification};
-pub use archiving::{archive, archive_move, drain, repository, unknown_copy};
+pub use archiving::{archive, archive_move, drain, mirror, repository, unknown_copy};
 pub use authority::{authority_node, cluster, join_token, operation};
 pub use identity::{access, actor, permission, role, token, user};
 pub use ledger::{

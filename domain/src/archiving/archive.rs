@@ -29,6 +29,7 @@ use crate::{
     encoding::{Encoded, Kind},
     ids::ArchiveGuid,
     level::Level,
+    mirror::{self, IssuedLink, Mirror, Promotion},
     nouns::{ArchiveId, DestinationId, DeviceId, MoveId, ServerId, StorePointId},
     rejection::{Blocker, Rejection},
     repository::{self, Issuance, Receipt, Repository, Usage},
@@ -41,8 +42,8 @@ use crate::{
 
 pub use access::{AccessSummary, ObjectSummary};
 pub use index::{
-    Amount, Holdings, awaiting_receipt, by_size, holdings, of_device, on_store_point, past_deadline, pending_tasks, repositories,
-    with_guid, with_repository_name, with_task,
+    Amount, Holdings, awaiting_link, awaiting_receipt, by_size, holdings, mirrors_of_device, of_device, on_store_point,
+    past_deadline, pending_tasks, repositories, with_guid, with_mirroring, with_repository_name, with_task,
 };
 pub(crate) use index::{ArchiveIndex, of_key};
 pub use lifecycle::{ADVANCED_MAX, TASKS_MAX, can_advance};
@@ -76,7 +77,7 @@ pub struct Archive {
     pub moving: Option<MoveId>,
     /// When its last move failed, or was cancelled by an operator. The planner leaves it in place for a while.
     pub move_failed_at: Option<Timestamp>,
-    /// Whether its server has yet to compare an adopted home with its inventory. From feature level 6 on, like the two fields below.
+    /// Whether its server has yet to compare an adopted home with its inventory. From feature level 6 on, like the fields below.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub awaits_audit: bool,
     /// Why its server keeps failing to create, audit or delete the directory.
@@ -85,6 +86,17 @@ pub struct Archive {
     /// Set if its format is `restic`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub repository: Option<Box<Repository>>,
+    /// Set if it is the [mirror] of another archive.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub as_mirror: Option<Box<Mirror>>,
+    /// Set if it has a mirror, or is one.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub link: Option<Box<IssuedLink>>,
+    /// Until when the alert about its damage waits for a repair from the other copy.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub repair_until: Option<Timestamp>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub promotion: Option<Box<Promotion>>,
     /// The time and actor of the creation.
     pub created: Stamp,
     /// The time and actor of the last change.
@@ -166,9 +178,10 @@ impl Row for Archive {
     fn id(&self) -> ArchiveId {
         self.id
     }
-    /// A device can get a new archive while its former one is deleted or lost.
+    /// A device can get a new archive while its former one is deleted or lost, and beside a mirror.
     fn key(&self) -> Option<(DeviceId, DestinationId)> {
-        (!matches!(self.status, Status::Deleting | Status::Lost { .. })).then_some((self.device, self.destination))
+        (!matches!(self.status, Status::Deleting | Status::Lost { .. }) && !self.is_mirror())
+            .then_some((self.device, self.destination))
     }
 }
 
@@ -188,6 +201,32 @@ impl Status {
 }
 
 impl Archive {
+    /// Its server has yet to create the directory.
+    pub(crate) fn new(id: ArchiveId, device: DeviceId, destination: DestinationId, home: Location, stamp: Stamp) -> Self {
+        Self {
+            id,
+            guid: home.copy.guid,
+            device,
+            destination,
+            home,
+            status: Status::Creating,
+            placement: Vec::new(),
+            size: Size::default(),
+            damage: None,
+            moving: None,
+            move_failed_at: None,
+            awaits_audit: false,
+            job_error: None,
+            repository: None,
+            as_mirror: None,
+            link: None,
+            repair_until: None,
+            promotion: None,
+            created: stamp,
+            changed: stamp,
+        }
+    }
+
     /// The fencing token for its tickets: all moves with a lower generation have ended without switching its present home. A
     /// server accepts a write unless a move with this or a higher generation has sealed the copy.
     pub fn fence(&self, state: &State) -> Generation {
@@ -195,7 +234,9 @@ impl Archive {
         moving.map_or_else(|| next_generation(state), |moving| moving.route.to.copy.generation)
     }
 
+    /// Forgets what was issued to a home that the archive no longer has.
     pub(crate) fn forget_terms(&mut self) {
+        (self.link, self.repair_until) = (None, None);
         self.repository.iter_mut().for_each(|repository| repository.forget_terms());
     }
 
@@ -255,6 +296,7 @@ pub enum Command {
         archives: Vec<ArchiveId>,
         at: Timestamp,
     },
+    Mirror(mirror::Command),
 }
 
 /// What a storage server has done or found.
@@ -321,6 +363,10 @@ pub enum Report {
     Usage {
         copy: CopyId,
         usage: Usage,
+    },
+    Mirror {
+        copy: CopyId,
+        report: mirror::Report,
     },
 }
 
@@ -395,6 +441,10 @@ pub enum Event {
         archive: ArchiveId,
         event: repository::Event,
     },
+    Mirror {
+        archive: ArchiveId,
+        event: mirror::Event,
+    },
 }
 
 impl Report {
@@ -406,7 +456,7 @@ impl Report {
             Self::Space { .. } | Self::DeviceAddress(_) | Self::Move { .. } => Level::FIFTH,
             Self::Audited { .. } | Self::JobFailed { .. } | Self::Accessed { .. } => Level::SIXTH,
             Self::WriteObstacle { .. } | Self::DroppedStorePoints(_) => Level::SIXTH,
-            Self::TermsStored(_) | Self::TermsLost { .. } | Self::Usage { .. } => Level::SIXTH,
+            Self::TermsStored(_) | Self::TermsLost { .. } | Self::Usage { .. } | Self::Mirror { .. } => Level::SIXTH,
         }
     }
 }
@@ -422,6 +472,7 @@ pub(crate) fn decide(draft: &mut Draft<'_>, command: &Command) -> Outcome {
         Command::IssueCredential(issuance) => repository::issue(draft, issuance),
         Command::Repository { archive, command } => repository::decide(draft, *archive, *command),
         Command::Review { archives, at } => repository::review(draft, archives, *at),
+        Command::Mirror(command) => mirror::decide(draft, command),
     }
 }
 
@@ -445,14 +496,16 @@ pub(crate) fn evolve(state: &mut State, event: &Event, stamp: Stamp) {
     match event {
         Event::TicketKeySet { key, former } => crate::cluster::set_ticket_key(state, *key, former),
         Event::Placed { archive, device, destination, home, reasons } => {
-            insert(state, *archive, (*device, *destination), *home, reasons.clone(), stamp);
+            insert(state, Archive { placement: reasons.clone(), ..Archive::new(*archive, *device, *destination, *home, stamp) });
         }
         Event::Adopted { archive, device, destination, home, size } => {
             if state.archives().get(*archive).is_none() {
-                insert(state, *archive, (*device, *destination), *home, Vec::new(), stamp);
+                insert(state, Archive::new(*archive, *device, *destination, *home, stamp));
             }
             change(state, *archive, stamp, |row| {
                 (row.home, row.size, row.damage, row.awaits_audit, row.job_error) = (*home, *size, None, true, None);
+                // The rest of a rebuild reaches an adopted home like any object that only the mirror has.
+                row.promotion = None;
                 row.forget_terms();
                 if row.status == Status::Creating {
                     row.status = Status::Active;
@@ -468,6 +521,7 @@ pub(crate) fn evolve(state: &mut State, event: &Event, stamp: Stamp) {
         }
         Event::StatusChanged { archive, status } => lifecycle::status_changed(state, *archive, *status, stamp),
         Event::Repository { archive, event } => repository::evolve(state, *archive, event, stamp),
+        Event::Mirror { archive, event } => mirror::evolve(state, *archive, event, stamp),
         Event::DeletionRequested { archive, .. } => {
             change(state, *archive, stamp, |row| {
                 (row.status, row.job_error) = (Status::Deleting, None);
@@ -480,37 +534,16 @@ pub(crate) fn evolve(state: &mut State, event: &Event, stamp: Stamp) {
                 state.tables.change_archive(*archive, |row| row.size = *size);
             }
         }
-        Event::Checked { archive, damage } => change(state, *archive, stamp, |row| row.damage.clone_from(damage)),
+        Event::Checked { archive, damage } => change(state, *archive, stamp, |row| {
+            row.damage.clone_from(damage);
+            row.repair_until = row.repair_until.filter(|_| damage.is_some());
+        }),
     }
 }
 
-fn insert(
-    state: &mut State,
-    id: ArchiveId,
-    (device, destination): (DeviceId, DestinationId),
-    home: Location,
-    placement: Vec<PlacementReason>,
-    stamp: Stamp,
-) {
-    advance_past(&mut state.header.next.archive, id.0);
-    state.tables.put_archive(Archive {
-        id,
-        guid: home.copy.guid,
-        device,
-        destination,
-        home,
-        status: Status::Creating,
-        placement,
-        size: Size::default(),
-        damage: None,
-        moving: None,
-        move_failed_at: None,
-        awaits_audit: false,
-        job_error: None,
-        repository: None,
-        created: stamp,
-        changed: stamp,
-    });
+pub(crate) fn insert(state: &mut State, archive: Archive) {
+    advance_past(&mut state.header.next.archive, archive.id.0);
+    state.tables.put_archive(archive);
 }
 
 pub(crate) fn change(state: &mut State, archive: ArchiveId, stamp: Stamp, change: impl FnOnce(&mut Archive)) {

@@ -36,7 +36,7 @@ use crate::{
 
 pub(crate) use alerts::{mass_deletion_status, overdue_status, quota_status};
 pub use credentials::{Access, CREDENTIALS_MAX, Credential, Holder, Issuance, NewArchive};
-pub(crate) use credentials::{issue, revoke_all};
+pub(crate) use credentials::{end_backups, issue, revoke_all, revoke_credentials};
 pub use review::due_for_review;
 pub(crate) use review::review;
 pub use settings::{BackupPolicy, DestinationSettings};
@@ -158,6 +158,11 @@ impl RepositoryName {
         let hash = Hash::of(format!("bursar repository 1 {}", device_guid.comparison_key()).as_bytes());
         Self(*hash.0.first_chunk().expect("32 bytes"))
     }
+
+    /// A device can have mirrors and an archive of its own in one destination, so each mirror has its own name.
+    fn of_mirror(mirror: crate::ArchiveGuid) -> Self {
+        Self(mirror.0)
+    }
 }
 
 impl Repository {
@@ -177,8 +182,11 @@ impl Repository {
         }
     }
 
-    /// Its own quota, or that of the device's group.
+    /// Its own quota, or that of the device's group. A mirror has none.
     pub fn effective_quota(&self, state: &State, archive: &Archive) -> Quota {
+        if archive.is_mirror() {
+            return Quota::Unlimited;
+        }
         self.quota.unwrap_or_else(|| BackupPolicy::of(state, archive.device).quota)
     }
 
@@ -211,10 +219,17 @@ fn emit(draft: &mut Draft<'_>, archive: ArchiveId, event: Event) {
 /// Gives a new archive the format `restic`.
 pub(crate) fn open(draft: &mut Draft<'_>, id: ArchiveId) {
     let state = draft.state();
-    let device = state.archives().get(id).and_then(|archive| state.devices().get(archive.device));
-    if let Some(Device { guid, .. }) = device.map(|device| &**device) {
-        let name = RepositoryName::of(guid);
+    let Some(archive) = state.archives().get(id) else { return };
+    if let Some(Device { guid, .. }) = state.devices().get(archive.device).map(|device| &**device) {
+        let name = if archive.is_mirror() { RepositoryName::of_mirror(archive.guid) } else { RepositoryName::of(guid) };
         emit(draft, id, Event::Opened { name });
+    }
+}
+
+/// Gives a mirror that takes over what operators have set for its source.
+pub(crate) fn inherit(draft: &mut Draft<'_>, id: ArchiveId, source: &Archive) {
+    if let Some(quota) = source.repository.as_ref().and_then(|repository| repository.quota) {
+        emit(draft, id, Event::QuotaSet { quota: Some(quota) });
     }
 }
 
@@ -224,8 +239,11 @@ fn next_cursor(state: &State) -> Cursor {
 }
 
 pub(crate) fn decide(draft: &mut Draft<'_>, id: ArchiveId, command: Command) -> Outcome {
-    let (_, repository) = existing(draft.state(), id)?;
+    let (archive, repository) = existing(draft.state(), id)?;
     match command {
+        Command::SetQuota { .. } | Command::RollBack { .. } if archive.is_mirror() => {
+            return Err(Rejection::IsMirror { archive: id });
+        }
         Command::RevokeCredential { credential } => {
             check_range("credential", credential.into(), 1, repository.last_credential.into())?;
             credentials::revoke(draft, id, |issued| issued.id == credential);

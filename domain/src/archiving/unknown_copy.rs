@@ -19,7 +19,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::{
     alert,
-    archive::{CopyId, Generation, Location, Size, TicketKey},
+    archive::{Archive, CopyId, Generation, Location, Size, TicketKey},
     cursor::Epoch,
     decision::Outcome,
     device::Device,
@@ -32,8 +32,8 @@ use crate::{
 };
 
 pub use adoption::Obstacle;
-pub(crate) use reconciliation::keep_leftovers;
 pub use reconciliation::{SURVEYED_MAX, is_known};
+pub(crate) use reconciliation::{can_have_archive, keep_leftovers, merge, reconcile_siblings};
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
@@ -107,6 +107,13 @@ pub fn on_store_point(state: &State, store_point: StorePointId, first: Option<Co
 pub fn with_guid(state: &State, guid: ArchiveGuid) -> impl Iterator<Item = &UnknownCopy> {
     let ids = crate::archive::of_key(&state.tables.archive_index.unknown_copies, guid);
     ids.filter_map(|id| state.unknown_copies().get(id)).map(|row| &**row)
+}
+
+/// Whether another copy may have objects that the home of an archive has yet to take over.
+pub(crate) fn may_have_unmerged(state: &State, archive: &Archive) -> bool {
+    state.tables.server_index.totals(archive.destination).unsurveyed_store_points > 0
+        || with_guid(state, archive.guid).next().is_some()
+        || crate::archive_move::with_leftover(state, archive.id).any(|row| row.awaits_merge)
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]

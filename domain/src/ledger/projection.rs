@@ -15,6 +15,7 @@ use crate::{
     encoding::{Encoded, Kind, encode},
     hash::Hash,
     ids::ServerGuid,
+    mirror::Schedule,
     nouns::{AuthorityNodeId, DestinationId, Event, ServerId, StorePointId},
     path::AbsolutePath,
     server::{self, Addresses, Intent},
@@ -155,6 +156,11 @@ impl Projection {
                 if *destination == self.destination =>
             {
                 self.tasks.destination_address.clone_from(&settings.address);
+            }
+            Event::Destination(destination::Event::MirroringSet { destination, settings })
+                if *destination == self.destination =>
+            {
+                self.tasks.mirror_schedule = Schedule::of(*settings);
             }
             // Servers need no other objects.
             _ => {}

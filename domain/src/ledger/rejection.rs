@@ -332,6 +332,18 @@ pub enum Rejection {
     RollbackRunning {
         archive: ArchiveId,
     },
+    /// Only its source changes a mirror.
+    IsMirror {
+        archive: ArchiveId,
+    },
+    /// The home of the archive is lost or missing, and its mirror is the copy that remains.
+    MirrorRemains {
+        archive: ArchiveId,
+    },
+    CannotPromote {
+        archive: ArchiveId,
+        obstacle: crate::mirror::Obstacle,
+    },
     /// The state of the repository at `time` is not known.
     OutsideTrash {
         archive: ArchiveId,
@@ -460,6 +472,7 @@ pub enum FieldFault {
     /// A mail channel has neither an address nor a role.
     NoRecipient,
     OtherDestination,
+    SameDestination,
     /// The successor of a drain has no store point besides those of the source.
     NoOtherStorePoint,
     /// The directory has no identity of a store point. Written from feature level 6 on.
@@ -534,6 +547,9 @@ impl Rejection {
             Self::NoRepository { device, .. } => Some((*device).into()),
             Self::WrongFormat { archive } | Self::RollbackRunning { archive } => Some((*archive).into()),
             Self::OutsideTrash { archive, .. } | Self::TrashDelay { archive, .. } => Some((*archive).into()),
+            Self::IsMirror { archive } | Self::MirrorRemains { archive } | Self::CannotPromote { archive, .. } => {
+                Some((*archive).into())
+            }
             Self::MoveSwitched { id } => Some((*id).into()),
             Self::DrainFinished { drain } => Some((*drain).into()),
             Self::AlreadyFounded | Self::LevelNotNext { .. } | Self::LevelUnsupported { .. } => Some(ObjectRef::Cluster),

@@ -17,6 +17,7 @@ use crate::{
 use super::{
     balance, capacity,
     drain::{WaitReason, outage},
+    mirrors,
 };
 
 /// How long the record of a finished move is kept.
@@ -30,7 +31,10 @@ const REVIEWED_MAX: usize = 10 * BATCH_MAX;
 
 /// Whether the state has anything to plan for. If not, the plan is empty at any time.
 pub fn has_work(state: &State) -> bool {
-    !state.archives().is_empty() || !state.moves().is_empty() || drain::running(state).next().is_some()
+    !state.archives().is_empty()
+        || !state.moves().is_empty()
+        || drain::running(state).next().is_some()
+        || mirrors::has_findings(state)
 }
 
 /// Like [`plan_with_heartbeats`], if all servers respond.
@@ -70,6 +74,7 @@ pub fn plan_with_heartbeats(state: &State, time: LedgerTime, has_heartbeat: impl
     commands.extend(batches(&advanced, BATCH_MAX, |archives| archive::Command::Advance { archives }));
     let reviewed: Vec<_> = repository::due_for_review(state, at).take(REVIEWED_MAX).collect();
     commands.extend(batches(&reviewed, BATCH_MAX, |archives| archive::Command::Review { archives, at }));
+    commands.extend(mirrors::plan(state, at).into_iter().map(|command| archive::Command::Mirror(command).into()));
     commands.extend(finishing(state).take(BATCH_MAX));
     commands.extend(batches(&sampled, SAMPLED_MAX as usize, |store_points| store_point::Command::Sample { store_points }));
     commands.extend(batches(&forgettable(state, now), BATCH_MAX, |moves| archive_move::Command::Forget { moves }));

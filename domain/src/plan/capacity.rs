@@ -84,6 +84,6 @@ pub(super) fn ppm(bytes: u64, capacity: u64) -> u64 {
 }
 
 /// The store points of a destination that are not retired.
-pub(super) fn store_points(state: &State, destination: DestinationId) -> impl Iterator<Item = &StorePoint> {
+pub(crate) fn store_points(state: &State, destination: DestinationId) -> impl Iterator<Item = &StorePoint> {
     destination::servers(state, destination).flat_map(|server| store_point::of_server(state, server.id))
 }

@@ -11,6 +11,7 @@ pub mod health;
 pub mod leadership;
 pub mod ledger_clock;
 pub mod membership;
+mod mirrors;
 pub mod notification;
 pub mod placement;
 pub mod upgrade;

@@ -6,7 +6,7 @@ use crate::{
     nouns::{DestinationId, StorePointId},
     rejection::{RejectedStorePoint, Rejection},
     state::State,
-    store_point::{StorePoint, check_target},
+    store_point::{Room, StorePoint, check_target},
 };
 
 use super::capacity::{self, Usage};
@@ -39,12 +39,37 @@ impl Score {
     }
 }
 
+/// The store points that can take new archives, for placing many with one plan.
+pub(super) struct Candidates<'s>(Vec<(&'s StorePoint, Usage, Room)>);
+
+impl<'s> Candidates<'s> {
+    pub(super) fn of(state: &'s State, destination: DestinationId) -> Self {
+        let reserve_percent = state.destinations().get(destination).map_or(0, |row| row.free_space.critical_percent);
+        let suitable = capacity::store_points(state, destination).filter(|row| check_target(state, row, destination, 0).is_ok());
+        Self(suitable.map(|row| (row, capacity::of(state, row), Room::of(state, row, reserve_percent))).collect())
+    }
+
+    /// Counts an archive for the best store point that has room for it.
+    pub(super) fn take(&mut self, bytes: u64) -> Option<StorePointId> {
+        let with_room = self.0.iter_mut().filter(|(_, _, room)| room.check(bytes).is_ok());
+        let (row, usage, room) = with_room.min_by_key(|(row, usage, _)| Score::of(row, *usage))?;
+        (usage.archives, usage.bytes) = (usage.archives + 1, usage.bytes.saturating_add(bytes));
+        [&mut room.quota, &mut room.disk].into_iter().flatten().for_each(|left| *left -= bytes);
+        Some(row.id)
+    }
+}
+
 /// The best store point of a destination for a new archive.
 pub fn choose(state: &State, destination: DestinationId) -> Result<Placement, Rejection> {
+    choose_for(state, destination, 0)
+}
+
+/// Like [`choose`], for an archive that will have this size.
+pub fn choose_for(state: &State, destination: DestinationId, bytes: u64) -> Result<Placement, Rejection> {
     destination::existing(state, destination)?;
     let (mut candidates, mut rejected) = (Vec::new(), Vec::new());
     for row in capacity::store_points(state, destination) {
-        match check_target(state, row, destination, 0) {
+        match check_target(state, row, destination, bytes) {
             Ok(()) => candidates.push((row, capacity::of(state, row))),
             Err(reason) => rejected.push(RejectedStorePoint { store_point: row.id, reason }),
         }

@@ -7,6 +7,7 @@ use serde::{Deserialize, Serialize};
 use crate::{
     access::{Place, Required},
     actor::Actor,
+    alert,
     archive::Policy,
     archive_move,
     audience::Audience,
@@ -15,10 +16,11 @@ use crate::{
     encoding::{Encoded, Kind},
     excerpt::Excerpt,
     level::Level,
+    mirror::{self, Findings, Mirroring},
     noun::{Noun, NounCommand, NounEvent, event_kinds},
     nouns::{DestinationId, ObjectRef, SiteId},
     permission::Permission,
-    rejection::{FieldFault, Rejection, check_range},
+    rejection::{Blocker, FieldFault, Rejection, check_range},
     repository::DestinationSettings,
     server::{self, DestinationTotals, Server, ServerKey},
     site,
@@ -45,9 +47,11 @@ pub struct Destination {
     /// From feature level 5 on.
     #[serde(default, skip_serializing_if = "Policy::is_default")]
     pub archive_policy: Policy,
-    /// From feature level 6 on.
+    /// From feature level 6 on, like the field below.
     #[serde(default, skip_serializing_if = "DestinationSettings::is_default")]
     pub restic: DestinationSettings,
+    #[serde(default, skip_serializing_if = "Mirroring::is_default")]
+    pub mirroring: Mirroring,
     /// The time and actor of the creation.
     pub created: Stamp,
     /// The time and actor of the last change.
@@ -83,6 +87,11 @@ impl DailyWindow {
         let minute = time.0 / 60_000 % MINUTES_PER_DAY as u64;
         let (from, to) = (self.from_minute as u64, self.to_minute as u64);
         if from < to { from <= minute && minute < to } else { from <= minute || minute < to }
+    }
+
+    pub(crate) fn check(self, from_field: &'static str, to_field: &'static str) -> Result<(), Rejection> {
+        check_range(from_field, self.from_minute.into(), 0, u64::from(MINUTES_PER_DAY) - 1)?;
+        check_range(to_field, self.to_minute.into(), 1, MINUTES_PER_DAY.into())
     }
 }
 
@@ -198,6 +207,8 @@ pub enum Command {
     SetArchivePolicy { destination: DestinationId, policy: Policy },
     /// From feature level 6 on.
     SetResticSettings { destination: DestinationId, settings: DestinationSettings },
+    /// `None` ends the mirroring. From feature level 6 on.
+    SetMirroring { destination: DestinationId, settings: Option<mirror::Settings> },
 }
 
 /// New values, not validated yet. `None` keeps the current value.
@@ -257,6 +268,14 @@ pub enum Event {
         destination: DestinationId,
         settings: DestinationSettings,
     },
+    MirroringSet {
+        destination: DestinationId,
+        settings: Option<mirror::Settings>,
+    },
+    MirrorsChecked {
+        destination: DestinationId,
+        findings: Findings,
+    },
 }
 
 pub(crate) fn decide(draft: &mut Draft<'_>, command: &Command) -> Outcome {
@@ -308,14 +327,22 @@ pub(crate) fn decide(draft: &mut Draft<'_>, command: &Command) -> Outcome {
             Ok(Reply::changed(*destination))
         }
         Command::Remove { destination } => {
-            existing(draft.state(), *destination)?;
-            let blockers: Excerpt<_> = servers(draft.state(), *destination).map(Server::as_blocker).collect();
+            let state = draft.state();
+            let has_alerts = existing(state, *destination)?.mirroring.findings != Findings::default();
+            let sources =
+                state.destinations().iter().filter(|row| row.mirroring.settings.is_some_and(|it| it.target == *destination));
+            let sources = sources.map(|row| Blocker { object: row.id.into(), name: row.name.to_string() });
+            let blockers: Excerpt<_> = servers(state, *destination).map(Server::as_blocker).chain(sources).collect();
             if !blockers.is_empty() {
                 return Err(Rejection::InUse { object: (*destination).into(), blockers });
             }
             draft.emit(Event::Removed { destination: *destination }.into());
+            if has_alerts {
+                alert::mirrors_changed(draft, *destination);
+            }
             Ok(Reply::removed(*destination))
         }
+        Command::SetMirroring { destination, settings } => mirror::configure(draft, *destination, *settings),
         Command::SetResticSettings { destination, settings } => {
             settings.check()?;
             if existing(draft.state(), *destination)?.restic != *settings {
@@ -358,8 +385,7 @@ fn checked_balancing(balancing: &Balancing) -> Result<Balancing, Rejection> {
         check_range("balancing/rate_bytes_per_second", rate, 1, u64::MAX)?;
     }
     if let Some(window) = balancing.window {
-        check_range("balancing/window/from_minute", window.from_minute.into(), 0, u64::from(MINUTES_PER_DAY) - 1)?;
-        check_range("balancing/window/to_minute", window.to_minute.into(), 1, MINUTES_PER_DAY.into())?;
+        window.check("balancing/window/from_minute", "balancing/window/to_minute")?;
     }
     Ok(balancing.clone())
 }
@@ -390,6 +416,7 @@ pub(crate) fn evolve(state: &mut State, event: &Event, stamp: Stamp) {
                 free_space,
                 archive_policy: Policy::default(),
                 restic: DestinationSettings::default(),
+                mirroring: Mirroring::default(),
                 created: stamp,
                 changed: stamp,
             });
@@ -408,6 +435,15 @@ pub(crate) fn evolve(state: &mut State, event: &Event, stamp: Stamp) {
         Event::Removed { destination } => state.tables.destinations.remove(destination),
         Event::ResticSettingsSet { destination, settings } => {
             state.tables.destinations.change(destination, |current| (current.restic, current.changed) = (settings, stamp));
+        }
+        Event::MirroringSet { destination, settings } => {
+            state.tables.destinations.change(destination, |current| {
+                current.mirroring.set(settings, stamp.at);
+                current.changed = stamp;
+            });
+        }
+        Event::MirrorsChecked { destination, findings } => {
+            state.tables.destinations.change(destination, |current| current.mirroring.findings = findings);
         }
         Event::ArchivePolicySet { destination, policy } => {
             state.tables.destinations.change(destination, |current| (current.archive_policy, current.changed) = (policy, stamp));
@@ -429,6 +465,7 @@ impl NounCommand for Command {
             Self::Edit { destination, .. }
             | Self::Remove { destination }
             | Self::SetArchivePolicy { destination, .. }
+            | Self::SetMirroring { destination, .. }
             | Self::SetResticSettings { destination, .. } => Some((*destination).into()),
         }
     }
@@ -450,6 +487,9 @@ impl NounCommand for Command {
             Self::Remove { destination } => {
                 Required::permission(Permission::DestinationRemove, Place::of_destination(state, *destination))
             }
+            Self::SetMirroring { destination, .. } => {
+                Required::permission(Permission::DestinationEdit, Place::of_destination(state, *destination))
+            }
             // Short periods delete archives early.
             Self::SetArchivePolicy { destination, .. } | Self::SetResticSettings { destination, .. } => Required::All(
                 vec![Permission::DestinationEdit, Permission::ArchivePurge],
@@ -462,7 +502,7 @@ impl NounCommand for Command {
         match self {
             Self::Create { .. } | Self::Edit { .. } | Self::Remove { .. } => Level::FIRST,
             Self::SetArchivePolicy { .. } => Level::FIFTH,
-            Self::SetResticSettings { .. } => Level::SIXTH,
+            Self::SetResticSettings { .. } | Self::SetMirroring { .. } => Level::SIXTH,
         }
     }
 }
@@ -491,6 +531,8 @@ impl NounEvent for Event {
         Removed => "destination.removed",
         ArchivePolicySet => "destination.archive_policy_set",
         ResticSettingsSet => "destination.restic_settings_set",
+        MirroringSet => "destination.mirroring_set",
+        MirrorsChecked => "destination.mirrors_checked",
     }
 
     fn subject(&self) -> ObjectRef {
@@ -499,13 +541,17 @@ impl NounEvent for Event {
             | Self::Edited { destination, .. }
             | Self::Removed { destination }
             | Self::ResticSettingsSet { destination, .. }
+            | Self::MirroringSet { destination, .. }
+            | Self::MirrorsChecked { destination, .. }
             | Self::ArchivePolicySet { destination, .. } => (*destination).into(),
         }
     }
 
     fn audience(&self) -> Audience {
         match self {
-            Self::ResticSettingsSet { destination, .. } => Audience::Destination(*destination),
+            Self::ResticSettingsSet { destination, .. } | Self::MirroringSet { destination, .. } => {
+                Audience::Destination(*destination)
+            }
             _ => Audience::Administrators,
         }
     }
@@ -528,6 +574,10 @@ impl fmt::Display for Command {
             Self::Remove { destination } => write!(f, "remove {destination}"),
             Self::SetArchivePolicy { destination, .. } => write!(f, "set the archive policy of {destination}"),
             Self::SetResticSettings { destination, .. } => write!(f, "set the restic settings of {destination}"),
+            Self::SetMirroring { destination, settings: Some(settings) } => {
+                write!(f, "mirror {destination} to {}", settings.target)
+            }
+            Self::SetMirroring { destination, settings: None } => write!(f, "stop mirroring {destination}"),
         }
     }
 }
@@ -562,6 +612,11 @@ impl fmt::Display for Event {
                 Ok(())
             }
             Self::Removed { destination } => write!(f, "{destination} removed"),
+            Self::MirroringSet { destination, settings: Some(settings) } => {
+                write!(f, "{destination} is mirrored to {}", settings.target)
+            }
+            Self::MirroringSet { destination, settings: None } => write!(f, "{destination} is no longer mirrored"),
+            Self::MirrorsChecked { destination, findings } => write!(f, "{destination}: {findings}"),
             Self::ResticSettingsSet { destination, settings } => {
                 write!(f, "restic settings of {destination} set: trash for {} s", settings.trash_seconds)?;
                 settings.address.as_ref().map_or(Ok(()), |address| write!(f, ", address {address}"))

@@ -55,6 +55,7 @@ fn hello(lane: Lane) -> Sample {
         | Lane::Farewell
         | Lane::Instance
         | Lane::Repository
+        | Lane::Mirror
         | Lane::Copy => (Some(member(2)), Some(StoreId([1; 16]))),
     };
     let cluster = ClusterId::new("c-0a1b").unwrap();

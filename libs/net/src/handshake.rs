@@ -50,6 +50,8 @@ pub enum Lane {
     Farewell,
     /// A storage server forwards a request to the home of its repository. Dialled from feature level 6 on.
     Repository,
+    /// Between the servers of an archive and of its mirror. Dialled from feature level 6 on.
+    Mirror,
 }
 
 /// First frame of the dialling node.

@@ -131,6 +131,7 @@ const fn needs_credential(lane: Lane) -> bool {
         | Lane::Farewell
         | Lane::Instance
         | Lane::Repository
+        | Lane::Mirror
         | Lane::Copy => true,
     }
 }

@@ -10,7 +10,7 @@ use std::{fmt, str::FromStr};
 use bursar_domain::{Hash, MoveId, archive::Generation};
 use serde::{Deserialize, Serialize};
 
-use crate::{MergeTerms, SignedTicket};
+use crate::{Comparison, MergeTerms, SignedTicket};
 
 pub use refusal::{ArchiveRefusal, ArchiveRefusalCode};
 
@@ -160,6 +160,8 @@ pub enum CopyOperation {
     Merge(MergeTerms),
     /// Like `List`: the objects that are known to be damaged, as they were stored. Those with an unknown hash are unreadable.
     ListDamaged,
+    /// The removals that a mirror has yet to learn of: data with 32 bytes for each, `Removals`, `Done`.
+    ListRemovals,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -178,4 +180,10 @@ pub enum ArchiveResponse {
         size: u64,
         length: u64,
     },
+    /// The version of the inventory, and whether it records removals.
+    Removals {
+        version: u64,
+        are_recorded: bool,
+    },
+    Compared(Comparison),
 }

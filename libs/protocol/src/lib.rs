@@ -14,7 +14,8 @@
 //! Authority nodes also request files from each other, through their peer ports.
 //!
 //! A storage server also serves archives: [`DeviceRequest`]s on `Lane::Archive`, and the [`CopyRequest`]s of other servers on
-//! `Lane::Copy`. It forwards [`RepositoryRequest`]s on `Lane::Repository`.
+//! `Lane::Copy`. It forwards [`RepositoryRequest`]s on `Lane::Repository`, and sends
+//! [`MirrorRequest`]s to another destination on `Lane::Mirror`.
 //!
 //! A server whose certificate is refused sends a [`CertificateCheck`] on `Lane::Join`, without a certificate.
 //! The check for cloned data directories is the same for both roles: see [`bursar_net::Instance`].
@@ -29,6 +30,7 @@ mod cluster_keys;
 mod feed;
 mod files;
 mod joining;
+mod mirrors;
 mod probes;
 mod reports;
 mod repositories;
@@ -45,6 +47,7 @@ pub use cluster_keys::{MissingKey, all_cluster_keys_at, cluster_key_at};
 pub use feed::{FeedItem, Follow};
 pub use files::{FILE_PART_BYTES_MAX, FileRequest, FileResponse};
 pub use joining::{Introduced, JoinRequest, JoinResponse, Membership};
+pub use mirrors::{Comparison, MirrorOperation, MirrorRequest, READ_OBJECTS_MAX};
 pub use probes::{MemberId, PROBE_REPORTS_MAX, PROBED_MAX, PortRole, ProbeOutcome, ProbeReport, Probed};
 pub use reports::{
     ARCHIVES_PER_PAGE, ArchiveFate, ArchivePage, COPIES_PER_PAGE, Capacity, Heartbeat, Leftover, LeftoverQuery, ListedArchive,

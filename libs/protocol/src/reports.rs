@@ -265,4 +265,7 @@ pub struct ListedArchive {
     /// For a repository: when the terms were issued that the server has confirmed. From [`Level::SIXTH`] on.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub terms: Option<Cursor>,
+    /// The same for the link of a source or a mirror.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub link: Option<Cursor>,
 }

@@ -13,6 +13,7 @@
 //! made.toml               ids of the store points whose directories were created
 //! scrub.toml              how far each store point is scrubbed, once the cluster has archives
 //! repositories/           the credentials and limits of each restic repository whose home is this server
+//! links/                  where the other copy of each mirrored archive is
 //! inventories/            a mirror of the inventory of each archive on the store points
 //! removed                 present if the authority has removed or replaced the server
 //! releases/               during an upgrade: the file of the release that is being installed
@@ -82,6 +83,7 @@ const MEMBERSHIP_FILE: &str = "membership.toml";
 const PROJECTION_FILE: &str = "projection";
 const CREATED_STORE_POINTS_FILE: &str = "made.toml";
 const REPOSITORIES_DIRECTORY: &str = "repositories";
+const LINKS_DIRECTORY: &str = "links";
 const INVENTORIES_DIRECTORY: &str = "inventories";
 const SCRUB_FILE: &str = "scrub.toml";
 const EXCLUDED_FILE: &str = "removed";
@@ -270,6 +272,10 @@ impl DataDirectory {
 
     pub(crate) fn repository_terms(&self) -> OwnFolder {
         OwnFolder { files: Arc::clone(&self.base.files), path: self.base.path(REPOSITORIES_DIRECTORY) }
+    }
+
+    pub(crate) fn mirror_links(&self) -> OwnFolder {
+        OwnFolder { files: Arc::clone(&self.base.files), path: self.base.path(LINKS_DIRECTORY) }
     }
 
     pub(crate) fn device_certificate(&self) -> Result<Option<CertificatePaths>, DirectoryError> {

@@ -32,7 +32,7 @@ mod upgrades;
 
 use std::{convert::Infallible, future::pending, sync::Arc, time::Duration};
 
-use bursar_archives::{ArchiveService, Repositories};
+use bursar_archives::{ArchiveService, Mirrors, Repositories};
 use bursar_domain::encoding::DecodeError;
 use bursar_installer::{MachineUpgrade, Programs};
 use bursar_net::{
@@ -164,7 +164,11 @@ impl Member {
             Arc::clone(&disk_usage),
         ));
         let (clock, terms) = (Arc::clone(&environment.clock), Arc::clone(&stores.terms));
-        let service = ArchiveService::with_repositories(membership.server, Arc::clone(&stores) as _, clock, terms);
+        let (host, links) = (Arc::clone(&stores) as _, Arc::clone(&stores.links));
+        let mirrors = Mirrors::new(membership.server, host, Arc::clone(&clock), links, Arc::clone(&terms));
+        let (service, repositories) =
+            ArchiveService::with_repositories(membership.server, Arc::clone(&stores) as _, clock, terms);
+        let service = (service.with_mirrors(mirrors.clone()), repositories);
         if let Err(error) = self.listen(ports, handler, service, &shutdown, &mut tasks).await {
             return error;
         }
@@ -199,6 +203,7 @@ impl Member {
             entropy: Arc::clone(&environment.entropy),
             level: Arc::clone(&level),
             stores,
+            mirrors,
             reports,
             scrub_positions: Arc::new(directory.scrub_positions(Arc::clone(&environment.blocking), fleet_projection.subscribe())),
         });

@@ -1,14 +1,15 @@
 //! Messages and data on a connection, with timeouts.
 
-use std::{io, time::Duration};
+use std::{collections::BTreeSet, io, time::Duration};
 
+use bursar_domain::Hash;
 use bursar_net::{FrameError, FrameReader, FrameWriter, Link, frame};
 use bursar_protocol::{ArchiveResponse, DATA_BYTES_MAX, Listing, OBJECTS_MAX, ObjectInfo, PAGE_OBJECTS_MAX};
 use bytes::Bytes;
 use serde::{Serialize, de::DeserializeOwned};
 use tokio::time::{Instant, sleep, timeout};
 
-use crate::ClientError;
+use crate::{ClientError, copy::Piece, store::Removals};
 
 /// Fits a page of objects with the longest names.
 pub(crate) const FRAME_BYTES_MAX: usize = 256 << 10;
@@ -113,6 +114,18 @@ impl Sender {
         Ok(())
     }
 
+    pub(crate) fn feed_pieces(&mut self, pieces: Vec<Piece>) -> Result<(), FrameError> {
+        pieces.into_iter().try_for_each(|piece| match piece {
+            Piece::Object(object) => self.feed(&ArchiveResponse::Object(object)),
+            Piece::Data(bytes) => self.feed_data(bytes),
+        })
+    }
+
+    pub(crate) fn feed_removals(&mut self, removals: &Removals) -> Result<(), FrameError> {
+        self.feed_data(removals.objects.iter().flatten().flat_map(|removal| removal.0).collect::<Vec<u8>>().into())?;
+        self.feed(&ArchiveResponse::Removals { version: removals.version, are_recorded: removals.objects.is_some() })
+    }
+
     /// Sends the queued frames while `work` runs, and then keeps the client from timing out.
     pub(crate) async fn during<T>(&mut self, work: impl Future<Output = T>) -> Result<T, FrameError> {
         let value = tokio::select! {
@@ -189,6 +202,38 @@ impl Receiver {
             Frame::Message(ArchiveResponse::Object(object)) => Ok(object),
             _ => Err(malformed("expected an object").into()),
         }
+    }
+
+    /// The next chunk of the response to a read, and whether it is the last.
+    pub(crate) async fn pieces(&mut self, mut room: usize) -> Result<(Vec<Piece>, bool), ClientError> {
+        let mut pieces = Vec::new();
+        while room > 0 {
+            let piece = match self.response().await? {
+                Frame::Message(ArchiveResponse::Object(object)) => Piece::Object(object),
+                Frame::Data(bytes) => Piece::Data(bytes),
+                Frame::Message(ArchiveResponse::Done) => return Ok((pieces, true)),
+                Frame::Message(_) => return Err(malformed("expected an object or data").into()),
+            };
+            room = room.saturating_sub(piece.weight());
+            pieces.push(piece);
+        }
+        Ok((pieces, false))
+    }
+
+    pub(crate) async fn removals(&mut self) -> Result<Removals, ClientError> {
+        let mut objects = BTreeSet::new();
+        while objects.len() as u64 <= OBJECTS_MAX {
+            match self.response().await? {
+                Frame::Data(bytes) if bytes.len().is_multiple_of(size_of::<Hash>()) => {
+                    objects.extend(bytes.as_chunks().0.iter().copied().map(Hash));
+                }
+                Frame::Message(ArchiveResponse::Removals { version, are_recorded }) => {
+                    return Ok(Removals { objects: are_recorded.then_some(objects), version });
+                }
+                _ => break,
+            }
+        }
+        Err(malformed(&format!("expected at most {OBJECTS_MAX} removals")).into())
     }
 
     pub(crate) async fn listing(&mut self) -> Result<Listing, ClientError> {

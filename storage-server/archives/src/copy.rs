@@ -28,7 +28,8 @@ use crate::{
     pacer::Pacer,
     store::{Limits, Reservation, StoreError},
 };
-use batch::{Batch, Rejected, discard};
+use batch::discard;
+pub(crate) use batch::{Batch, Parts, Rejected};
 pub(crate) use manifest::Manifest;
 pub use manifest::OnDamage;
 pub(crate) use outgoing::{Outgoing, Piece};
@@ -40,7 +41,7 @@ const PASSES_MAX: u32 = 4;
 /// The source is sealed after a pass that had at most this much to copy.
 const SETTLED_BYTES: u64 = 16 << 20;
 /// A batch ends with the object that reaches this size. After a crash, the batch is read again for its hashes.
-const BATCH_BYTES: u64 = 1 << 30;
+pub(crate) const BATCH_BYTES: u64 = 1 << 30;
 
 /// A complete and durable copy.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -138,7 +139,12 @@ pub async fn copy_with(
     if !manifest.intact.iter().all(|object| copier.present.contains_key(&object.name)) {
         return Err(inconsistent("the sealed source did not send all its objects".to_owned()));
     }
-    let (copied, inventory) = (manifest.copied(copier.present.len()), manifest.inventory());
+    let (copied, mut inventory) = (manifest.copied(copier.present.len()), manifest.inventory());
+    // A source that cannot leave damage behind is too old to have a mirror.
+    if on_damage == OnDamage::Carry {
+        let removals = copier.source.list_removals().await?.objects;
+        inventory.removals = removals.map(|removals| removals.into_iter().map(|removal| (removal, 0)).collect());
+    }
     let lacks_objects = copier.present.len() < inventory.objects.len();
     target.locked(copy, move |store| finish(store, copy, &inventory)).await?;
     if lacks_objects {
@@ -176,6 +182,19 @@ fn finish(store: &ArchiveStore, copy: CopyId, inventory: &Inventory) -> Result<(
     layout::sync_rename(&*root, &incoming, &complete)?;
     store.complete(copy, inventory, text, synced);
     Ok(())
+}
+
+/// The beginning of an object that an earlier attempt has left, unless it is empty or unreadable. It blocks.
+pub(crate) fn open_part(folder: &dyn Folder, name: &ObjectName) -> Option<ObjectReader> {
+    let reader = ObjectReader::open_part(folder.open_file(&file_name(PART, name)).ok()?, name).ok()?;
+    (reader.remaining() > 0).then_some(reader)
+}
+
+impl ArchiveStore {
+    pub(crate) async fn hash_part(&self, part: Option<ObjectReader>) -> Result<Option<Checksum>, ArchiveRefusal> {
+        let Some(reader) = part else { return Ok(None) };
+        Ok(self.read_to_end(reader, &mut Pacer::new(None)).await?.ok().map(ObjectReader::into_checksum))
+    }
 }
 
 struct Copier<'c> {
@@ -264,10 +283,8 @@ impl Copier<'_> {
     async fn resume(&mut self, wanted: Option<&ObjectInfo>) -> Result<Option<Checksum>, ArchiveRefusal> {
         let Some(wanted) = wanted else { return Ok(None) };
         let name = wanted.name.clone();
-        let open = move |folder: &dyn Folder| ObjectReader::open_part(folder.open_file(&file_name(PART, &name))?, &name);
-        let opened = self.in_incoming(move |_, folder| Ok(open(&*folder).ok())).await?;
-        let Some(reader) = opened.filter(|reader| reader.info == *wanted && reader.remaining() > 0) else { return Ok(None) };
-        Ok(self.target.read_to_end(reader, &mut Pacer::new(None)).await?.ok().map(ObjectReader::into_checksum))
+        let opened = self.in_incoming(move |_, folder| Ok(open_part(&*folder, &name))).await?;
+        self.target.hash_part(opened.filter(|reader| reader.info == *wanted)).await
     }
 
     async fn reserve(&mut self, resumed_bytes: u64, bytes: u64) -> Result<Reservation, ArchiveRefusal> {

@@ -11,6 +11,9 @@
 //! seal 1-52
 //! ```
 //!
+//! The inventory of a mirrored copy also has its *removals*: the objects that were deleted or replaced, until the mirror knows of
+//! that. Without them, a deleted object would look like one that the copy has lost together with its entry.
+//!
 //! Reading stops at the first invalid line, so a torn or damaged file yields an earlier state. All functions block.
 
 use std::{collections::BTreeMap, io};
@@ -20,11 +23,12 @@ use bursar_domain::{
     archive::{Generation, Size},
 };
 use bursar_net::Folder;
-use bursar_protocol::{ObjectInfo, ObjectName};
+use bursar_protocol::{OBJECTS_MAX, ObjectInfo, ObjectName};
 
 use crate::{
     CHUNK_BYTES,
     layout::{REPLACEMENT, if_found},
+    repository::Stored,
 };
 
 const FORMAT: &str = "bursar inventory 1";
@@ -37,6 +41,13 @@ pub(crate) struct Inventory {
     pub(crate) seal: Option<Generation>,
     /// Of two inventories of a copy, the one with the higher version is newer.
     pub(crate) version: u64,
+    /// Each [`removal`] with the version that made it. `None` if the copy is not mirrored.
+    pub(crate) removals: Option<BTreeMap<Hash, u64>>,
+}
+
+/// Identifies an object with these contents that was deleted or replaced.
+pub(crate) fn removal(name: &ObjectName, hash: Hash) -> Hash {
+    Hash(blake3::keyed_hash(&hash.0, name.as_str().as_bytes()).into())
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -51,6 +62,10 @@ pub(crate) enum Change {
     Put(ObjectName, Entry),
     Delete(ObjectName),
     Seal(Generation),
+    RecordRemovals(bool),
+    Removal(Hash, u64),
+    /// The mirror knows the removals up to this version.
+    Mirrored(u64),
 }
 
 impl From<&ObjectInfo> for Entry {
@@ -69,16 +84,40 @@ impl Entry {
 impl Inventory {
     pub(crate) fn of(objects: &[ObjectInfo]) -> Self {
         let objects = objects.iter().map(|object| (object.name.clone(), Entry::from(object)));
-        Self { objects: objects.collect(), seal: None, version: 1 }
+        Self { objects: objects.collect(), seal: None, version: 1, removals: None }
     }
 
     pub(crate) fn apply(&mut self, change: Change) {
         match change {
-            Change::Put(name, entry) => _ = self.objects.insert(name, entry),
-            Change::Delete(name) => _ = self.objects.remove(&name),
+            Change::Put(name, entry) => {
+                self.remove(&name);
+                if let Some((removals, hash)) = self.removals.as_mut().zip(entry.hash) {
+                    removals.remove(&removal(&name, hash));
+                }
+                self.objects.insert(name, entry);
+            }
+            Change::Delete(name) => self.remove(&name),
+            Change::RecordRemovals(is_on) => self.removals = is_on.then(|| self.removals.take().unwrap_or_default()),
+            Change::Removal(removal, version) => {
+                self.removals.iter_mut().for_each(|removals| _ = removals.insert(removal, version))
+            }
+            Change::Mirrored(until) => {
+                self.removals.iter_mut().for_each(|removals| removals.retain(|_, version| *version > until))
+            }
             Change::Seal(generation) => self.seal = self.seal.max(Some(generation)),
         }
         self.version += 1;
+    }
+
+    /// Beyond the limit, a removal is not recorded, and its object comes back from the mirror.
+    fn remove(&mut self, name: &ObjectName) {
+        if let Some(hash) = self.objects.remove(name).and_then(|entry| entry.hash)
+            && let Some(removals) = &mut self.removals
+            && (removals.len() as u64) < OBJECTS_MAX
+            && Stored::is_lasting(name)
+        {
+            removals.insert(removal(name, hash), self.version + 1);
+        }
     }
 
     pub(crate) fn size(&self) -> Size {
@@ -93,7 +132,12 @@ impl Inventory {
 
     pub(crate) fn text(&self) -> String {
         let objects = self.objects.iter().map(|(name, entry)| Change::Put(name.clone(), *entry));
-        let changes = objects.chain(self.seal.map(Change::Seal)).map(|change| change.line());
+        let removals = self.removals.iter().flat_map(|removals| {
+            [Change::RecordRemovals(true)]
+                .into_iter()
+                .chain(removals.iter().map(|(removal, version)| Change::Removal(*removal, *version)))
+        });
+        let changes = objects.chain(self.seal.map(Change::Seal)).chain(removals).map(|change| change.line());
         [line(FORMAT)].into_iter().chain(changes).chain([line(&format!("version {}", self.version))]).collect()
     }
 }
@@ -107,6 +151,9 @@ impl Change {
             Self::Put(name, Entry { size, hash: None }) => format!("put {name} {size}"),
             Self::Delete(name) => format!("delete {name}"),
             Self::Seal(generation) => format!("seal {generation}"),
+            Self::RecordRemovals(is_on) => format!("record-removals {is_on}"),
+            Self::Removal(removal, version) => format!("removal {} {version}", blake3::Hash::from(removal.0).to_hex()),
+            Self::Mirrored(version) => format!("mirrored {version}"),
         })
     }
 
@@ -117,6 +164,9 @@ impl Change {
             ["put", name, size] => put(name, size, None),
             ["delete", name] => name.parse().ok().map(Self::Delete),
             ["seal", generation] => generation.parse().ok().map(Self::Seal),
+            ["record-removals", is_on] => is_on.parse().ok().map(Self::RecordRemovals),
+            ["removal", removal, version] => Some(Self::Removal(removal.parse().ok()?, version.parse().ok()?)),
+            ["mirrored", version] => version.parse().ok().map(Self::Mirrored),
             _ => None,
         }
     }
@@ -176,7 +226,8 @@ impl Parser {
         if !self.has_version {
             self.inventory.version = 0;
         }
-        let is_compact = self.lines <= Inventory::compaction_threshold(self.inventory.objects.len() as u64);
+        let facts = self.inventory.objects.len() + self.inventory.removals.as_ref().map_or(0, BTreeMap::len);
+        let is_compact = self.lines <= Inventory::compaction_threshold(facts as u64);
         let tail = end.filter(|_| self.has_version && is_compact).map(|offset| Tail { offset, is_name_durable: false });
         Contents { inventory: self.inventory, tail }
     }

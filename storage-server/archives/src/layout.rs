@@ -7,6 +7,7 @@
 //! <copy>/damaged.<name>            empty: the object was found damaged
 //! <copy>/seal.<generation>         empty: a move has sealed the copy
 //! <copy>/upload.<anything>         temporary
+//! <copy>/part.<name>               the beginning of an object from the other copy of a mirrored archive
 //! <copy>.incoming/object.<name>    an object that a move has verified and synced
 //! <copy>.incoming/part.<name>      the beginning of one
 //! <copy>.deleted/                  temporary

@@ -3,7 +3,7 @@
 //! An [`ArchiveStore`] keeps the copies of archives on one store point. The [`ArchiveService`] serves them to devices, which use
 //! an [`ArchiveClient`], and to the targets of moves, which run [`copy`]. A copy that a move has left behind is
 //! deleted only after [`read_back`], and until then it can [`repair`] the home. One that has diverged needs a [`merge`] first.
-//! [`Repositories`] serves the archives that restic writes. The messages are in [`bursar_protocol`].
+//! [`Repositories`] serves the archives that restic writes, and [`Mirrors`] keeps their second copies. The messages are in [`bursar_protocol`].
 
 mod channel;
 mod client;
@@ -12,7 +12,9 @@ mod inventory;
 mod layout;
 mod leftover;
 mod merge;
+mod mirror;
 mod object;
+mod own_files;
 mod pacer;
 mod repository;
 mod service;
@@ -22,9 +24,11 @@ pub use client::{ArchiveClient, ClientError, Endpoint, describe};
 pub use copy::{Copied, CopyError, OnDamage, Source, copy, copy_with};
 pub use leftover::{Pair, read_back, repair};
 pub use merge::merge;
+pub use mirror::{LinkFiles, MirrorHost, Mirrors, Repaired};
+pub use own_files::{Issued, OwnFiles};
 pub use repository::{Chunks, Contents, Entry, ExportError, Exported, Repositories, RepositoryHost, TermsFiles, export};
 pub use service::{ArchiveService, Host, HostedStorePoint};
-pub use store::ArchiveStore;
+pub use store::{ArchiveStore, ChangedCopies};
 
 /// How much one blocking job reads or writes for a device or a scrub. A transfer holds two chunks: one for the disk and one for the network.
 const CHUNK_BYTES: usize = 1 << 20;

@@ -45,7 +45,7 @@ pub(crate) async fn take_over(pair: Pair, terms: MergeTerms, leftover: Source, h
     let (mut leftover, copy) = (SourceClient::of_pair(leftover, pair, pair.leftover), pair.home.copy);
     home.prepare_merge(copy).await?;
     let (own, offered) = (home.list(copy).await?, leftover.list_leftover().await?);
-    check_same_repository(&own, &offered)?;
+    check_same_repository(&own.objects, &offered.objects)?;
     // The objects are in the fleet already, so a quota must not keep them from their archive.
     let (author, limits) =
         (Author::Device { fence: terms.fence }, Limits { quota: Quota::Unlimited, reserve_percent: terms.reserve_percent });
@@ -76,17 +76,16 @@ pub(crate) async fn take_over(pair: Pair, terms: MergeTerms, leftover: Source, h
 }
 
 /// Two repositories have different keys, and restic opens none that has the index of another.
-fn check_same_repository(own: &Listing, offered: &Listing) -> Result<(), ArchiveRefusal> {
-    let configurations = |listing: &Listing| -> BTreeSet<Hash> {
+pub(crate) fn check_same_repository(own: &[ObjectInfo], offered: &[ObjectInfo]) -> Result<(), ArchiveRefusal> {
+    let configurations = |objects: &[ObjectInfo]| -> BTreeSet<Hash> {
         let is_configuration = |name| Stored::parse(name).is_some_and(|stored| stored.key == ObjectKey::CONFIG);
-        listing.objects.iter().filter(|object| is_configuration(&object.name)).map(|object| object.hash).collect()
+        objects.iter().filter(|object| is_configuration(&object.name)).map(|object| object.hash).collect()
     };
     let (own, offered) = (configurations(own), configurations(offered));
     if own.is_empty() || offered.is_empty() || !own.is_disjoint(&offered) {
         return Ok(());
     }
-    let detail =
-        "the copies are different restic repositories. Save the leftover with `bursar archive export`, then remove its directory";
+    let detail = "the copies are different restic repositories. Save the older one with `bursar archive export`, then remove its directory";
     Err(Code::ObjectExists.because(detail))
 }
 
@@ -99,7 +98,7 @@ fn has_name(listing: &Listing, name: &ObjectName) -> bool {
 }
 
 /// For instance `notes.txt.conflict-9b1e40c2d7aa`. It depends only on the object, so a repeated merge adds nothing.
-fn conflict_name(object: &ObjectInfo) -> ObjectName {
+pub(crate) fn conflict_name(object: &ObjectInfo) -> ObjectName {
     let suffix = format!(".conflict-{:.12}", object.hash.to_string());
     let (name, room) = (object.name.as_str(), OBJECT_NAME_BYTES_MAX - suffix.len());
     ObjectName::parse(&format!("{name:.room$}{suffix}")).expect("a name with hexadecimal digits appended is valid")

@@ -1,4 +1,4 @@
-//! The rate limit of moves and scrubs.
+//! The rate limit of moves, mirrors and scrubs.
 
 use std::time::Duration;
 
@@ -29,8 +29,21 @@ impl Pacer {
 
     /// Waits for the time that `bytes` take at the rate.
     pub(crate) async fn pace(&mut self, bytes: usize) {
-        let Some(rate) = self.bytes_per_second else { return };
+        if let Some(due) = self.book(bytes) {
+            sleep_until(due).await;
+        }
+    }
+
+    /// Until when to wait for `bytes`, for transfers that share the pacer.
+    pub(crate) fn book(&mut self, bytes: usize) -> Option<Instant> {
+        let rate = self.bytes_per_second?;
         self.due += self.due.elapsed().saturating_sub(BURST) + Duration::from_nanos(bytes as u64 * 1_000_000_000 / rate);
-        sleep_until(self.due).await;
+        Some(self.due)
+    }
+
+    pub(crate) fn set_rate(&mut self, bytes_per_second: Option<u64>) {
+        if self.bytes_per_second != bytes_per_second.map(|rate| rate.max(1)) {
+            *self = Self::new(bytes_per_second);
+        }
     }
 }

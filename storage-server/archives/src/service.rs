@@ -21,7 +21,7 @@ use bursar_protocol::{ArchiveRefusal, ArchiveRefusalCode as Code, ArchiveRespons
 use tokio::time::timeout;
 use tracing::debug;
 
-use crate::{ArchiveStore, Pair, Repositories, RepositoryHost, Source, TermsFiles, channel::Channel};
+use crate::{ArchiveStore, Mirrors, Pair, Repositories, RepositoryHost, Source, TermsFiles, channel::Channel};
 use peers::Peer;
 pub(crate) use permits::{Permit, Permits};
 
@@ -75,6 +75,7 @@ pub struct ArchiveService {
     permits: Arc<Permits>,
     serves_copies: bool,
     repositories: Option<Repositories>,
+    mirrors: Option<Mirrors>,
 }
 
 /// Why a connection ends.
@@ -115,7 +116,7 @@ impl End {
 
 impl ArchiveService {
     pub fn new(server: ServerId, host: Arc<dyn Host>, clock: Arc<dyn WallClock>) -> Self {
-        Self { server, host, clock, permits: Arc::default(), serves_copies: true, repositories: None }
+        Self { server, host, clock, permits: Arc::default(), serves_copies: true, repositories: None, mirrors: None }
     }
 
     /// Also serves the requests for repositories that other servers forward. The repositories share the limits of the service.
@@ -128,6 +129,12 @@ impl ArchiveService {
         let service = Self::new(server, Arc::clone(&host) as _, Arc::clone(&clock));
         let repositories = Repositories::new(server, host, clock, terms, Arc::clone(&service.permits));
         (Self { repositories: Some(repositories.clone()), ..service }, repositories)
+    }
+
+    /// Also serves the servers that have the other copies of mirrored archives.
+    #[must_use]
+    pub fn with_mirrors(self, mirrors: Mirrors) -> Self {
+        Self { mirrors: Some(mirrors), ..self }
     }
 
     /// For the device port. It shares the limits of this service, and serves no copies.
@@ -150,7 +157,7 @@ impl Admission for ArchiveService {
         let is_server = hello.from.is_some_and(|from| from.role == Role::Server);
         // The handshake has verified the certificate of a probe. Each request on the other lanes is authorized on its own.
         if matches!(hello.lane, Lane::Probe | Lane::Archive)
-            || (matches!(hello.lane, Lane::Copy | Lane::Repository) && self.serves_copies && is_server)
+            || (matches!(hello.lane, Lane::Copy | Lane::Repository | Lane::Mirror) && self.serves_copies && is_server)
         {
             return Ok(());
         }
@@ -166,7 +173,12 @@ impl Admission for ArchiveService {
 impl LaneHandler for ArchiveService {
     async fn serve(&self, hello: Hello, reader: FrameReader, writer: FrameWriter) {
         let Some(peer) = hello.from else { return };
-        let (mut channel, mut peer) = (Channel::new(reader, writer), Peer::new(ServerId(peer.id)));
+        let (mut channel, peer) = (Channel::new(reader, writer), ServerId(peer.id));
+        if let (Lane::Mirror, Some(mirrors)) = (hello.lane, &self.mirrors) {
+            let Err(end) = mirrors.serve(peer, &mut channel).await;
+            return end.close(channel).await;
+        }
+        let mut peer = Peer::new(peer);
         loop {
             let answered = match (hello.lane, &self.repositories) {
                 (Lane::Copy, _) => self.answer_peer(&mut peer, &mut channel).await,

@@ -8,6 +8,7 @@ mod audit;
 mod indexes;
 mod integrity;
 mod inventories;
+mod mirroring;
 mod repair;
 mod repositories;
 mod seal;
@@ -45,6 +46,8 @@ use accounts::{Account, Accounts};
 pub(crate) use accounts::{Limits, Reservation};
 use indexes::{Index, Key};
 use inventories::Inventories;
+pub use mirroring::ChangedCopies;
+pub(crate) use mirroring::{Arrival, CopyState, Removals};
 pub(crate) use streamed::StreamedUpload;
 pub(crate) use upload::Author;
 
@@ -96,10 +99,11 @@ struct Shared {
     open: OpenFolder,
     open_mirrors: Option<OpenFolder>,
     jobs: Arc<Semaphore>,
-    locks: Mutex<BTreeMap<CopyId, Weak<AsyncMutex<()>>>>,
+    locks: CopyLocks,
     accounts: Mutex<Accounts>,
     has_changes: watch::Sender<bool>,
     usage_changed: Notify,
+    copies_changed: Notify,
 }
 
 impl ArchiveStore {
@@ -124,10 +128,11 @@ impl ArchiveStore {
             open,
             open_mirrors,
             jobs: Arc::new(Semaphore::new(JOBS_MAX)),
-            locks: Mutex::default(),
+            locks: CopyLocks::default(),
             accounts: Mutex::default(),
             has_changes: watch::Sender::new(false),
             usage_changed: Notify::new(),
+            copies_changed: Notify::new(),
         }))
     }
 
@@ -363,7 +368,7 @@ impl ArchiveStore {
         copy: CopyId,
         work: impl FnOnce(&Self) -> Result<T, StoreError> + Send + 'static,
     ) -> Result<T, ArchiveRefusal> {
-        let guard = timeout(JOB_TIMEOUT, self.lock_of(copy).lock_owned()).await.map_err(|_| stalled())?;
+        let guard = timeout(JOB_TIMEOUT, self.0.locks.of(copy).lock_owned()).await.map_err(|_| stalled())?;
         self.run(move |store| {
             let _guard = guard;
             work(store)
@@ -387,9 +392,15 @@ impl ArchiveStore {
         let done = timeout(JOB_TIMEOUT, job).await.map_err(|_| stalled())?;
         Ok(done.map_err(|lost| Code::ServerBusy.because(lost.to_string()))??)
     }
+}
 
-    fn lock_of(&self, copy: CopyId) -> Arc<AsyncMutex<()>> {
-        let mut locks = lock(&self.0.locks);
+/// A lock for each copy, which exists while it is in use.
+#[derive(Default)]
+pub(crate) struct CopyLocks(Mutex<BTreeMap<CopyId, Weak<AsyncMutex<()>>>>);
+
+impl CopyLocks {
+    pub(crate) fn of(&self, copy: CopyId) -> Arc<AsyncMutex<()>> {
+        let mut locks = lock(&self.0);
         locks.retain(|_, lock| lock.strong_count() > 0);
         let found = locks.get(&copy).and_then(Weak::upgrade).unwrap_or_default();
         locks.insert(copy, Arc::downgrade(&found));

@@ -78,7 +78,8 @@ fn page(state: &State, store_point: StorePointId, after: Option<ArchiveId>) -> A
     let listed = |row: &Archive| {
         let confirmed = row.repository.as_ref().filter(|repository| !repository.awaits_receipt);
         let terms = confirmed.and_then(|repository| Some(repository.terms.as_ref()?.issued));
-        ListedArchive { copy: row.home.copy, status: row.status, size: row.size, damage: row.damage.clone(), terms }
+        let link = row.link.as_ref().filter(|issued| !issued.awaits_receipt).map(|issued| issued.link.issued);
+        ListedArchive { copy: row.home.copy, status: row.status, size: row.size, damage: row.damage.clone(), terms, link }
     };
     ArchivePage { archives: rows.into_iter().map(listed).collect(), next }
 }

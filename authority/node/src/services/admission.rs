@@ -92,7 +92,7 @@ impl LaneHandler for Lanes {
             // Admission rejects these lanes here and names their own port.
             Lane::Follow | Lane::Control => {}
             // Only storage servers admit these lanes.
-            Lane::Archive | Lane::Copy | Lane::Repository => {}
+            Lane::Archive | Lane::Copy | Lane::Repository | Lane::Mirror => {}
             // `WithFiles` serves them on both ports.
             Lane::Files => {}
         }

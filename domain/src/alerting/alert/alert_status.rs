@@ -9,7 +9,7 @@ use crate::{
         backups::Overdue,
         certificates::{Expiring, Urgency},
     },
-    destination, device_group,
+    destination, device_group, mirror,
     nouns::{ArchiveId, DestinationId, DeviceGroupId, ObjectRef, ServerId, StorePointId, UpgradeId},
     repository,
     server::{self, ProjectionState, Server},
@@ -64,6 +64,7 @@ pub fn alert_status(state: &State, kind: Kind, subject: ObjectRef) -> AlertStatu
         (Kind::DeviceBackupOverdue, ObjectRef::Archive(id)) => repository::overdue_status(state, id),
         (Kind::ArchiveQuota, ObjectRef::Archive(id)) => repository::quota_status(state, id),
         (Kind::MassDeletion, ObjectRef::Archive(id)) => repository::mass_deletion_status(state, id),
+        (Kind::MirrorBehind | Kind::PromotionNeeded, ObjectRef::Destination(id)) => mirror::alert_status(state, kind, id),
         (Kind::UnknownCopies, ObjectRef::StorePoint(id)) => unknown_copies(state, id),
         (Kind::StorePointUnwritable, ObjectRef::StorePoint(id)) => store_point_unwritable(state, id),
         _ if kind.is_incident() => AlertStatus::Undetermined,
@@ -230,7 +231,12 @@ fn device_upgrade_paused(state: &State, group: DeviceGroupId) -> AlertStatus {
 }
 
 fn archive_damaged(state: &State, archive: ArchiveId) -> AlertStatus {
-    match state.archives().get(archive).filter(|row| row.status.is_stored()).and_then(|row| row.damage.as_ref()) {
+    match state
+        .archives()
+        .get(archive)
+        .filter(|row| row.status.is_stored() && row.repair_until.is_none())
+        .and_then(|row| row.damage.as_ref())
+    {
         Some(Damage::Missing) => whole(Reason::ArchiveMissing, None),
         Some(Damage::Objects { .. }) => {
             AlertStatus::Fires { reason: Reason::HashMismatch, extent: Extent::Partial, inhibited_by: None }

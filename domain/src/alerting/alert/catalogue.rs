@@ -593,4 +593,25 @@ catalogue! {
         ],
         ..WARNING
     },
+    MirrorBehind = "mirror_behind" => Entry {
+        name: "Mirror behind",
+        text: "Mirrors are behind: NAME",
+        cause: "The mirror of an archive has lacked a change for longer than the destination's lag limit, or could not be placed.",
+        effects: "The newest backups have only one copy.",
+        remedy: &[
+            Step::manual("Find the archives, and the cause for each.").with("bursar protection --destination DESTINATION"),
+            Step::manual("Check that the target has room, and that the servers of both destinations reach each other's transfer ports."),
+            Step::checked(Check::Ended, "If the link is too slow, raise the rate or widen the window.")
+                .with("bursar destination edit DESTINATION --mirror-rate RATE"),
+        ],
+        ..WARNING
+    },
+    PromotionNeeded = "promotion_needed" => Entry {
+        name: "Promotion needed",
+        text: "Archives exist only in their mirrors: NAME",
+        cause: "A store point was abandoned, and the mirrors of its archives have not been promoted.",
+        effects: "The devices cannot back up, and their backups have only one copy.",
+        remedy: &[Step::checked(Check::Ended, "Rebuild the archives from their mirrors.").with("bursar destination promote DESTINATION")],
+        ..CRITICAL
+    },
 }

@@ -96,6 +96,7 @@ reasons! {
     TrashHeld = "trash_held" => "a key, or most of its data or history, was deleted within one day",
     NewSecret = "new_secret" => "its holder can become an administrator",
     NodesDiffer = "nodes_differ" => "no upgrade explains the difference",
+    LagAboveLimit = "lag_above_limit" => "the mirror of an archive has lacked a change for longer than the lag limit",
 }
 
 impl Reason {

@@ -149,6 +149,11 @@ pub(crate) fn channel_changed(draft: &mut Draft<'_>, channel: ChannelId) {
     update(draft, &[(Kind::ChannelFailing, channel.into())]);
 }
 
+/// Updates the alerts about the mirrors of a destination's archives.
+pub(crate) fn mirrors_changed(draft: &mut Draft<'_>, destination: DestinationId) {
+    update(draft, &[(Kind::MirrorBehind, destination.into()), (Kind::PromotionNeeded, destination.into())]);
+}
+
 /// The kinds of alerts that follow from the state of an archive.
 pub(crate) const ARCHIVE_KINDS: [Kind; 4] =
     [Kind::ArchiveDamaged, Kind::DeviceBackupOverdue, Kind::ArchiveQuota, Kind::MassDeletion];

@@ -30,6 +30,13 @@ pub struct ObjectSummary {
     pub first: String,
 }
 
+impl ObjectSummary {
+    /// The name of an object comes from a disk, so it can be any text.
+    pub(crate) fn sanitized(&self) -> Self {
+        Self { count: self.count, first: Text::of_output(&self.first, 200).as_str().to_owned() }
+    }
+}
+
 impl AccessSummary {
     /// Adds later requests of the same client.
     pub fn add(&mut self, later: Self) {
@@ -42,11 +49,8 @@ impl AccessSummary {
     }
 
     pub(super) fn sanitized(&self) -> Self {
-        let sanitized = |objects: &ObjectSummary| ObjectSummary {
-            count: objects.count,
-            first: Text::of_output(&objects.first, 200).as_str().to_owned(),
-        };
-        Self { read: self.read.as_ref().map(sanitized), deleted: self.deleted.as_ref().map(sanitized), ..*self }
+        let [read, deleted] = [&self.read, &self.deleted].map(|objects| objects.as_ref().map(ObjectSummary::sanitized));
+        Self { read, deleted, ..*self }
     }
 }
 

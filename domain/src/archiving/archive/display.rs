@@ -90,10 +90,12 @@ impl fmt::Display for Command {
             Self::Report { server, reports } => write!(f, "reports of {server} on archives ({})", reports.len()),
             Self::IssueCredential(issuance) => match &issuance.holder {
                 Holder::Device(device) => write!(f, "issue a credential to {device} for {}", issuance.destination),
+                Holder::Mirror(mirror) => write!(f, "issue a credential for the mirror {mirror}"),
                 Holder::NewDevice { name, .. } => write!(f, "add device “{}” to {}", escape_control(name), issuance.destination),
             },
             Self::Repository { archive, command } => command.describe(*archive, f),
             Self::Review { archives, .. } => write!(f, "review repositories ({})", archives.len()),
+            Self::Mirror(command) => command.fmt(f),
         }
     }
 }
@@ -122,6 +124,7 @@ impl fmt::Display for Event {
             }
             Self::Accessed { archive, summary } => write!(f, "{archive}: {summary}"),
             Self::Repository { archive, event } => event.describe(*archive, f),
+            Self::Mirror { archive, event } => event.describe(*archive, f),
         }
     }
 }

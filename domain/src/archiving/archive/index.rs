@@ -96,6 +96,12 @@ pub(crate) struct ArchiveIndex {
     repositories: OrdSet<(RepositoryName, ArchiveId)>,
     /// Repositories whose terms their server must store.
     awaiting_receipt: OrdSet<(ServerId, ArchiveId)>,
+    /// Mirrors, except those that are being deleted.
+    mirrors: OrdSet<(DeviceId, ArchiveId)>,
+    /// Archives that are mirrors, or have a link, a pending repair or a promotion.
+    with_mirroring: OrdSet<ArchiveId>,
+    /// Archives whose link their server must store.
+    awaiting_link: OrdSet<(ServerId, ArchiveId)>,
     /// Moves whose leftover copy a server must delete.
     pub(super) cleanup_tasks: OrdSet<(ServerId, MoveId)>,
     /// Moves that have neither switched the home nor ended.
@@ -116,9 +122,24 @@ pub fn with_guid(state: &State, guid: ArchiveGuid) -> Option<&Archive> {
     state.tables.archive_index.by_guid.get(&guid).and_then(|id| row(state, *id))
 }
 
-/// The archives of a device by destination, except those that are being deleted or lost.
+/// The archives of a device by destination, except mirrors and those that are being deleted or lost.
 pub fn of_device(state: &State, device: DeviceId) -> impl Iterator<Item = &Archive> {
     state.archives().range((device, DestinationId(0))..=(device, DestinationId(u64::MAX))).map(|archive| &**archive)
+}
+
+/// The mirrors of a device's archives, except those that are being deleted.
+pub fn mirrors_of_device(state: &State, device: DeviceId) -> impl Iterator<Item = &Archive> {
+    of_key(&state.tables.archive_index.mirrors, device).filter_map(|id| row(state, id))
+}
+
+/// The archives that are mirrors, or have a link, a pending repair or a promotion.
+pub fn with_mirroring(state: &State) -> impl Iterator<Item = &Archive> {
+    state.tables.archive_index.with_mirroring.iter().filter_map(|id| row(state, *id))
+}
+
+/// The archives whose links a server has yet to store.
+pub fn awaiting_link(state: &State, server: ServerId) -> impl Iterator<Item = &Archive> {
+    of_key(&state.tables.archive_index.awaiting_link, server).filter_map(|id| row(state, id))
 }
 
 /// The archives whose home is a store point, smallest first.
@@ -222,6 +243,15 @@ impl ArchiveIndex {
             if repository.awaits_receipt {
                 update.apply(&mut self.awaiting_receipt, (home.server, id));
             }
+        }
+        if archive.is_mirror() && status != Status::Deleting {
+            update.apply(&mut self.mirrors, (archive.device, id));
+        }
+        if archive.is_mirror() || archive.link.is_some() || archive.repair_until.is_some() || archive.promotion.is_some() {
+            update.apply(&mut self.with_mirroring, id);
+        }
+        if archive.link.as_ref().is_some_and(|issued| issued.awaits_receipt) {
+            update.apply(&mut self.awaiting_link, (home.server, id));
         }
         if matches!(status, Status::Lost { .. }) {
             return;

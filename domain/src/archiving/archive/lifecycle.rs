@@ -9,6 +9,7 @@ use crate::{
     draft::Draft,
     excerpt::Excerpt,
     level::Level,
+    mirror::{self, Scope},
     nouns::{ArchiveId, DeviceId, ObjectRef, StorePointId},
     rejection::{Rejection, check_count},
     repository,
@@ -18,7 +19,7 @@ use crate::{
     unknown_copy,
 };
 
-use super::{Archive, Damage, Event, Policy, Status, change, existing, of_device, on_store_point, past_deadline, pending_tasks};
+use super::{Archive, Damage, Event, Policy, Status, change, existing, of_device, past_deadline, pending_tasks};
 
 /// The maximum number of archives or moves that the leader advances with one command.
 pub const ADVANCED_MAX: u32 = 100;
@@ -29,10 +30,12 @@ pub const TASKS_MAX: usize = 500;
 pub fn can_advance(state: &State, archive: &Archive, now: Timestamp) -> bool {
     let is_due = archive.status.until().is_some_and(|until| until <= now);
     match archive.status {
-        Status::Lost { .. } => is_due,
+        Status::Lost { .. } => is_due && !mirror::awaits_promotion(state, archive),
         _ if store_point::is_retired(state, archive.home.store_point) => true,
         Status::Expired { .. } => {
-            is_due && store_point::is_online(state, archive.home.store_point) && has_room_for_task(state, archive)
+            let is_wanted =
+                archive.is_mirror() && (mirror::partner(state, archive).is_some() || mirror::may_be_last_copy(state, archive));
+            is_due && !is_wanted && store_point::is_online(state, archive.home.store_point) && has_room_for_task(state, archive)
         }
         _ => is_due,
     }
@@ -87,14 +90,21 @@ pub(super) fn purge(draft: &mut Draft<'_>, id: ArchiveId) -> Outcome {
 pub(crate) fn purge_now(draft: &mut Draft<'_>, id: ArchiveId) -> Outcome {
     let state = draft.state();
     let archive = existing(state, id)?.clone();
+    let is_gone = matches!(archive.status, Status::Lost { .. }) || archive.damage == Some(Damage::Missing);
     match archive.status {
         Status::Deleting => return Ok(Reply::unchanged(id)),
+        // The purge of what is gone must not take the copy that remains with it.
+        _ if is_gone && mirror::all_of(state, &archive).next().is_some() => return Err(Rejection::MirrorRemains { archive: id }),
+        Status::Active if archive.is_mirror() && mirror::partner(state, &archive).is_none() => {}
         Status::Lost { .. } => {
             remove(draft, &archive);
             return Ok(Reply::removed(id));
         }
         Status::Cold { .. } | Status::Expired { .. } => {}
-        Status::Active if archive.damage == Some(Damage::Missing) => {}
+        Status::Active if is_gone => {}
+        // Its source gets a new one.
+        Status::Active if archive.is_mirror() && archive.damage.is_some() && !mirror::may_be_last_copy(state, &archive) => {}
+        Status::Active if mirror::source_of(state, &archive).is_some_and(|source| source.damage == Some(Damage::Missing)) => {}
         Status::Active => return Err(Rejection::ArchiveInUse { archive: id }),
         Status::Creating => return Err(Rejection::ArchiveUnavailable { archive: id }),
     }
@@ -175,6 +185,11 @@ pub(crate) fn give_up(draft: &mut Draft<'_>, id: ArchiveId) {
     }
     let until = now.plus_ms(Policy::of(draft.state(), archive.destination).expired_ms());
     end_move(draft, &archive);
+    // Its source gets a new one.
+    if archive.is_mirror() {
+        unknown_copy::keep_leftovers(draft, &archive);
+        return forget(draft, &archive);
+    }
     draft.emit(Event::StatusChanged { archive: id, status: Status::Lost { until } }.into());
     alert::archive_changed(draft, id);
 }
@@ -189,8 +204,9 @@ pub(crate) fn forget(draft: &mut Draft<'_>, archive: &Archive) {
 /// Raises the alert that names the devices whose backups are on a store point that is being abandoned.
 pub(crate) fn store_point_abandoned(draft: &mut Draft<'_>, store_point: StorePointId) {
     let state = draft.state();
-    let stored = on_store_point(state, store_point).filter(|archive| archive.status.is_stored());
-    let needed = archive_move::with_needed_leftover(state, store_point).filter_map(|row| state.archives().get(row.archive));
+    let stored = mirror::losses(state, Scope::StorePoint(store_point)).map(|loss| loss.archive);
+    let needed = archive_move::with_needed_leftover(state, store_point)
+        .filter_map(|row| state.archives().get(row.archive).filter(|archive| !archive.was_replaced(row.leftover().copy)));
     let names = stored.chain(needed.map(|archive| &**archive)).filter_map(|archive| state.name_of(archive.device.into()));
     let unknown = unknown_copy::on_store_point(state, store_point, None)
         .map(|row| row.contents.label.as_ref().map_or_else(|| row.location.copy.to_string(), |label| label.name.clone()));
@@ -203,10 +219,13 @@ pub(crate) fn store_point_abandoned(draft: &mut Draft<'_>, store_point: StorePoi
     }
 }
 
+/// The mirrors of an archive are deleted with it.
 fn request_deletion(draft: &mut Draft<'_>, archive: &Archive) {
     end_move(draft, archive);
     draft.emit(Event::DeletionRequested { archive: archive.id, home: archive.home }.into());
     alert::archive_changed(draft, archive.id);
+    let mirrors: Vec<_> = mirror::all_of(draft.state(), archive).cloned().collect();
+    mirrors.iter().for_each(|mirror| request_deletion(draft, mirror));
 }
 
 fn end_move(draft: &mut Draft<'_>, archive: &Archive) {

@@ -5,6 +5,7 @@ use crate::{
     actor::{Actor, Duty},
     audience::Audience,
     level::Level,
+    mirror::{self, Event as MirrorEvent},
     noun::{Noun, NounCommand, NounEvent, event_kinds},
     nouns::ObjectRef,
     permission::Permission,
@@ -27,8 +28,10 @@ impl Noun for Archive {
 impl NounCommand for Command {
     fn subject(&self) -> Option<ObjectRef> {
         match self {
-            Self::Purge { archive } | Self::Repository { archive, .. } => Some((*archive).into()),
-            Self::IssueCredential(_) | Self::Review { .. } => None,
+            Self::Purge { archive }
+            | Self::Repository { archive, .. }
+            | Self::Mirror(mirror::Command::Promote { archive, .. }) => Some((*archive).into()),
+            Self::IssueCredential(_) | Self::Review { .. } | Self::Mirror(_) => None,
             Self::Place { .. } | Self::Advance { .. } | Self::Report { .. } => None,
         }
     }
@@ -50,10 +53,12 @@ impl NounCommand for Command {
                 command: repository::Command::RevokeCredential { .. } | repository::Command::SetQuota { .. },
                 ..
             } => Required::permission(Permission::DeviceEdit, Place::FLEET),
-            Self::Purge { archive } | Self::Repository { archive, .. } => {
+            Self::Purge { archive }
+            | Self::Repository { archive, .. }
+            | Self::Mirror(mirror::Command::Promote { archive, .. }) => {
                 Required::permission(Permission::ArchivePurge, state.place_of((*archive).into()))
             }
-            Self::Advance { .. } | Self::Review { .. } => Required::Actor(actor == Actor::Duty(Duty::Archives)),
+            Self::Advance { .. } | Self::Review { .. } | Self::Mirror(_) => Required::Actor(actor == Actor::Duty(Duty::Archives)),
             Self::Report { server, .. } => Required::Actor(actor == Actor::Server(*server)),
         }
     }
@@ -62,7 +67,7 @@ impl NounCommand for Command {
         match self {
             Self::Place { .. } | Self::Purge { .. } | Self::Advance { .. } => Level::FIFTH,
             Self::Report { reports, .. } => reports.iter().map(Report::level).fold(Level::FIFTH, Level::max),
-            Self::IssueCredential(_) | Self::Repository { .. } | Self::Review { .. } => Level::SIXTH,
+            Self::IssueCredential(_) | Self::Repository { .. } | Self::Review { .. } | Self::Mirror(_) => Level::SIXTH,
         }
     }
 }
@@ -96,6 +101,18 @@ impl NounEvent for Event {
         Repository(RepositoryEvent::DelayOverridden) => "archive.delay_overridden",
         Repository(RepositoryEvent::RollbackRequested) => "archive.rollback_requested",
         Repository(RepositoryEvent::RolledBack) => "archive.rolled_back",
+        Mirror(MirrorEvent::Placed) => "archive.mirror_placed",
+        Mirror(MirrorEvent::LinkIssued) => "archive.link_issued",
+        Mirror(MirrorEvent::LinkStored) => "archive.link_stored",
+        Mirror(MirrorEvent::Progressed) => "archive.mirror_progressed",
+        Mirror(MirrorEvent::RepairAwaited) => "archive.repair_awaited",
+        Mirror(MirrorEvent::Repaired) => "archive.repaired",
+        Mirror(MirrorEvent::RepairFailed) => "archive.repair_failed",
+        Mirror(MirrorEvent::Promoted) => "archive.promoted",
+        Mirror(MirrorEvent::Rebuilt) => "archive.rebuilt",
+        Mirror(MirrorEvent::TookOver) => "archive.took_over",
+        Mirror(MirrorEvent::Superseded) => "archive.superseded",
+        Mirror(MirrorEvent::Returned) => "archive.returned",
     }
 
     fn subject(&self) -> ObjectRef {
@@ -111,6 +128,7 @@ impl NounEvent for Event {
             | Self::JobFailed { archive, .. }
             | Self::Accessed { archive, .. }
             | Self::Repository { archive, .. }
+            | Self::Mirror { archive, .. }
             | Self::Checked { archive, .. } => (*archive).into(),
             Self::Measured { sizes } => sizes.first().map_or(ObjectRef::Cluster, |(archive, _)| (*archive).into()),
         }
@@ -124,10 +142,19 @@ impl NounEvent for Event {
                 Audience::Server(*server)
             }
             // The server of the former home can have a task for it.
-            Self::Adopted { destination, .. } => Audience::Destination(*destination),
+            Self::Adopted { destination, .. } | Self::Mirror { event: MirrorEvent::Promoted { destination, .. }, .. } => {
+                Audience::Destination(*destination)
+            }
+            Self::Mirror { event: MirrorEvent::Placed { home, .. } | MirrorEvent::Rebuilt { home }, .. } => {
+                Audience::Server(home.server)
+            }
+            Self::Mirror { event: MirrorEvent::LinkIssued { link }, .. } => Audience::Server(link.own.server),
+            Self::Mirror { event: MirrorEvent::LinkStored { server }, .. } => Audience::Server(*server),
             Self::Repository { event: RepositoryEvent::TermsIssued { terms }, .. } => Audience::Server(terms.home.server),
             Self::Repository { event: RepositoryEvent::TermsStored { server, .. }, .. } => Audience::Server(*server),
-            Self::JobFailed { .. } | Self::Accessed { .. } | Self::Repository { .. } => Audience::Administrators,
+            Self::JobFailed { .. } | Self::Accessed { .. } | Self::Repository { .. } | Self::Mirror { .. } => {
+                Audience::Administrators
+            }
             Self::StatusChanged { .. } | Self::Measured { .. } | Self::Checked { .. } => Audience::Administrators,
         }
     }

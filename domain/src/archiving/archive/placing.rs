@@ -8,13 +8,14 @@ use crate::{
     destination, device,
     draft::Draft,
     ids::ArchiveGuid,
+    mirror,
     nouns::{ArchiveId, DestinationId, DeviceId, StorePointId},
     rejection::{Rejection, check_count},
     state::State,
     store_point,
 };
 
-use super::{Archive, CopyId, Event, Location, Status, TicketKey, next_generation, of_device, with_guid};
+use super::{Archive, CopyId, Event, Location, Status, TicketKey, mirrors_of_device, next_generation, of_device, with_guid};
 
 /// The maximum number of destinations in which a device has an archive.
 pub const ARCHIVES_PER_DEVICE_MAX: u32 = 16;
@@ -60,6 +61,11 @@ pub(crate) fn place(
     let is_offered = destination::existing(state, destination)?.offered;
     if let Some(archive) = placed(state, device, destination) {
         return Ok(Reply::unchanged(archive.id));
+    }
+    // An empty archive would take the place of the backups that the mirror still has.
+    let is_lost = |source: &&Archive| source.destination == destination && mirror::awaits_promotion(state, source);
+    if let Some(lost) = mirrors_of_device(state, device).filter_map(|row| mirror::source_of(state, row)).find(is_lost) {
+        return Err(Rejection::MirrorRemains { archive: lost.id });
     }
     if !is_offered {
         return Err(Rejection::DestinationNotOffered { destination });

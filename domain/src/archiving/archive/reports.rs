@@ -10,12 +10,14 @@ use crate::{
     decision::{Outcome, Reply},
     draft::Draft,
     ids::ArchiveGuid,
+    mirror,
     nouns::{ArchiveId, ServerId},
     rejection::check_count,
     repository, server,
     state::State,
     store_point,
     text::{Address, Text},
+    unknown_copy,
 };
 
 use super::{AccessSummary, Archive, CopyId, Damage, Event, Report, Status, device_changed, lifecycle, with_guid};
@@ -39,7 +41,7 @@ pub(super) fn record(draft: &mut Draft<'_>, server: ServerId, reports: &[Report]
                 }
             }
             Report::Size { copy, size } => {
-                if let Some(archive) = at_home(draft.state(), server, *copy).filter(|row| row.status.is_stored()) {
+                if let Some(archive) = at_home(draft.state(), server, *copy).filter(|row| is_filled(row)) {
                     sizes.insert(archive.id, (*copy, *size));
                 }
             }
@@ -91,6 +93,11 @@ pub(super) fn record(draft: &mut Draft<'_>, server: ServerId, reports: &[Report]
                     repositories.insert(archive);
                 }
             }
+            Report::Mirror { copy, report } => {
+                if let Some(archive) = at_home(draft.state(), server, *copy).filter(|row| row.status.is_stored()).cloned() {
+                    mirror::record(draft, &archive, report);
+                }
+            }
         }
     }
     // A later report of the same command can have switched the home.
@@ -104,6 +111,11 @@ pub(super) fn record(draft: &mut Draft<'_>, server: ServerId, reports: &[Report]
     Ok(Reply::of(draft, server))
 }
 
+/// The size and the damage of a home mean nothing while it is being rebuilt. An audit reports both afterwards.
+fn is_filled(archive: &Archive) -> bool {
+    archive.status.is_stored() && archive.rebuilds_from().is_none()
+}
+
 fn repository_at_home(state: &State, server: ServerId, copy: CopyId) -> Option<ArchiveId> {
     at_home(state, server, copy).filter(|row| row.status.is_stored() && row.repository.is_some()).map(|row| row.id)
 }
@@ -115,8 +127,12 @@ fn at_home(state: &State, server: ServerId, copy: CopyId) -> Option<&Archive> {
 
 fn created(draft: &mut Draft<'_>, server: ServerId, copy: CopyId) {
     let Some(archive) = at_home(draft.state(), server, copy).filter(|archive| archive.status == Status::Creating) else { return };
-    let (archive, device) = (archive.id, archive.device);
+    let (archive, device, is_mirror) = (archive.id, archive.device, archive.is_mirror());
     draft.emit(Event::Created { archive, server }.into());
+    if is_mirror {
+        // An earlier mirror of the same source has the same GUID.
+        unknown_copy::reconcile_siblings(draft, archive, copy);
+    }
     device_changed(draft, device);
 }
 
@@ -138,9 +154,12 @@ fn accessed(draft: &mut Draft<'_>, server: ServerId, guid: ArchiveGuid, summary:
 }
 
 fn checked(draft: &mut Draft<'_>, server: ServerId, copy: CopyId, damage: Option<Damage>) {
-    let changed = at_home(draft.state(), server, copy).filter(|archive| archive.status.is_stored() && archive.damage != damage);
-    if let Some(archive) = changed.map(|archive| archive.id) {
+    let changed = at_home(draft.state(), server, copy).filter(|archive| is_filled(archive) && archive.damage != damage);
+    if let Some((archive, was_intact)) = changed.map(|archive| (archive.id, archive.damage.is_none())) {
         draft.emit(Event::Checked { archive, damage }.into());
+        if was_intact {
+            mirror::damage_found(draft, archive);
+        }
         alert::archive_changed(draft, archive);
     }
 }

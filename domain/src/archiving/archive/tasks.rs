@@ -10,6 +10,7 @@ use serde::{Deserialize, Serialize};
 use crate::{
     archive_move::{self, Route, Stage},
     hash::Hash,
+    mirror::{self, Link, Schedule, Settings},
     nouns::{ArchiveId, MoveId, ServerId},
     repository::{self, DestinationSettings, Terms},
     server::Server,
@@ -17,7 +18,7 @@ use crate::{
     text::Address,
 };
 
-use super::{Event, Generation, Location, Status, TicketKey, awaiting_receipt, of_key};
+use super::{Event, Generation, Location, Status, TicketKey, awaiting_link, awaiting_receipt, of_key};
 
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
@@ -34,12 +35,17 @@ pub struct Tasks {
     pub moves: BTreeMap<MoveId, MoveTask>,
     /// Copies that moves have left behind, and that the server must delete.
     pub cleanups: BTreeMap<MoveId, CleanupTask>,
-    /// The terms of repositories that the server must store. From feature level 6 on, like the field below.
+    /// The terms of repositories that the server must store. From feature level 6 on, like the fields below.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub terms: BTreeMap<ArchiveId, Terms>,
     /// See [`DestinationSettings::address`]. The certificate of the server needs its host.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub destination_address: Option<Address>,
+    /// The links of sources and mirrors that the server must store.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub links: BTreeMap<ArchiveId, Link>,
+    #[serde(default, skip_serializing_if = "Schedule::is_default")]
+    pub mirror_schedule: Schedule,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -104,6 +110,10 @@ impl Tasks {
                 .filter_map(|archive| Some((archive.id, archive.repository.as_ref()?.terms.clone()?)))
                 .collect(),
             destination_address: DestinationSettings::of(state, server.destination).address.clone(),
+            links: awaiting_link(state, server.id)
+                .filter_map(|archive| Some((archive.id, archive.link.as_ref()?.link.clone())))
+                .collect(),
+            mirror_schedule: Schedule::of(Settings::of(state, server.destination)),
         }
     }
 
@@ -116,33 +126,51 @@ impl Tasks {
             Event::Repository { archive, event: repository::Event::TermsIssued { ref terms } } if terms.home.server == server => {
                 self.terms.insert(archive, Terms::clone(terms));
             }
-            Event::Repository { archive, event: repository::Event::TermsStored { .. } }
-            | Event::DeletionRequested { archive, .. }
-            | Event::Removed { archive, .. }
-            | Event::Adopted { archive, .. } => {
+            Event::Repository { archive, event: repository::Event::TermsStored { .. } } => {
                 self.terms.remove(&archive);
             }
+            Event::Mirror { archive, event: mirror::Event::LinkIssued { ref link } } if link.own.server == server => {
+                self.links.insert(archive, Link::clone(link));
+            }
+            Event::Mirror { archive, event: mirror::Event::LinkStored { .. } } => {
+                self.links.remove(&archive);
+            }
+            Event::DeletionRequested { archive, .. }
+            | Event::Removed { archive, .. }
+            | Event::Adopted { archive, .. }
+            | Event::Mirror { archive, event: mirror::Event::Promoted { .. } } => self.forget_terms(archive),
             _ => {}
         }
         match *event {
             Event::TicketKeySet { key, ref former } => (self.ticket_key, self.former_ticket_keys) = (Some(key), former.clone()),
-            Event::Placed { archive, home, .. } if home.server == server => {
+            Event::Placed { archive, home, .. } | Event::Mirror { archive, event: mirror::Event::Placed { home, .. } }
+                if home.server == server =>
+            {
                 self.archives.insert(archive, ArchiveTask { action: Action::Create, home });
             }
             Event::DeletionRequested { archive, home } if home.server == server => {
                 self.archives.insert(archive, ArchiveTask { action: Action::Delete, home });
             }
-            Event::Adopted { archive, home, .. } if home.server == server => {
+            Event::Adopted { archive, home, .. } | Event::Mirror { archive, event: mirror::Event::Rebuilt { home } }
+                if home.server == server =>
+            {
                 self.archives.insert(archive, ArchiveTask { action: Action::Audit, home });
             }
             Event::Created { archive, .. }
             | Event::Removed { archive, .. }
             | Event::Adopted { archive, .. }
+            | Event::Mirror { archive, event: mirror::Event::Promoted { .. } }
             | Event::Audited { archive, .. } => {
                 self.archives.remove(&archive);
             }
             _ => {}
         }
+    }
+
+    /// See [`Archive::forget_terms`](super::Archive::forget_terms).
+    fn forget_terms(&mut self, archive: ArchiveId) {
+        self.terms.remove(&archive);
+        self.links.remove(&archive);
     }
 
     pub(crate) fn apply_move(&mut self, server: ServerId, event: &archive_move::Event) {
@@ -158,7 +186,7 @@ impl Tasks {
             }
             Switched { id, archive, .. } => {
                 self.moves.remove(&id);
-                self.terms.remove(&archive);
+                self.forget_terms(archive);
             }
             Ended { id, .. } => {
                 self.moves.remove(&id);

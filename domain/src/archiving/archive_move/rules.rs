@@ -80,6 +80,7 @@ fn start(draft: &mut Draft<'_>, id: ArchiveId, to: StorePointId, reason: Reason)
     }
     let is_movable = archive.status.is_stored()
         && !archive.awaits_audit
+        && archive.rebuilds_from().is_none()
         && if reason == Reason::Drain { can_drain(state, archive) } else { archive.damage.is_none() };
     if !is_movable || !store_point::can_be_source(state, archive.home.store_point) {
         return Err(Rejection::ArchiveUnavailable { archive: id });
@@ -125,6 +126,7 @@ pub(crate) fn end(draft: &mut Draft<'_>, id: MoveId, end: End) {
         draft.emit(event.into());
         // The move may have sealed the home.
         crate::repository::reissue_terms(draft, archive);
+        crate::mirror::reissue_link(draft, archive);
     }
 }
 
@@ -142,7 +144,7 @@ pub fn can_clean(state: &State, row: &Move, now: Timestamp) -> bool {
         Status::Deleting => true,
         Status::Lost { .. } => false,
         // Until the audit, the server of an adopted leftover may not have stopped its cleanup.
-        _ if archive.awaits_audit => false,
+        _ if archive.awaits_audit || archive.rebuilds_from().is_some() => false,
         _ => (archive.damage.is_none() || row.awaits_merge) && store_point::is_readable(state, archive.home.store_point),
     });
     matches!(cleanup, Cleanup::Scheduled { at } if at <= now)

@@ -27,7 +27,8 @@ pub(crate) fn quota_status(state: &State, id: ArchiveId) -> AlertStatus {
         return AlertStatus::Undetermined;
     }
     status(state, id, |archive, repository| {
-        let (usage, terms) = (repository.usage, repository.terms.as_ref().filter(|_| archive.status == Status::Active)?);
+        let (usage, terms) =
+            (repository.usage, repository.terms.as_ref().filter(|_| archive.status == Status::Active && !archive.is_mirror())?);
         let is_near = |used: u64, limit: u64| u128::from(used) * 100 >= u128::from(limit) * WARNING_PERCENT;
         match terms.quota {
             Quota::Bytes(quota) if usage.bytes >= quota || usage.needed_quota > Some(quota) => Some(Reason::ArchiveFull),

@@ -86,6 +86,8 @@ pub enum Holder {
         name: String,
         group: Option<DeviceGroupId>,
     },
+    /// The device of this mirror, which must be in the destination. The credential can only restore.
+    Mirror(ArchiveId),
 }
 
 /// See [`archive::Command::Place`].
@@ -106,11 +108,26 @@ pub(crate) fn issue(draft: &mut Draft<'_>, issuance: &Issuance) -> Outcome {
     let device = match holder {
         Holder::Device(device) => *device,
         Holder::NewDevice { guid, name, group } => device::add(draft, guid, name, *group)?,
+        Holder::Mirror(mirror) => {
+            let found =
+                archive::existing(draft.state(), *mirror).ok().filter(|row| row.is_mirror() && row.destination == destination);
+            let found = found.ok_or(Rejection::NotFound { object: (*mirror).into() })?;
+            if access.can_add() {
+                return Err(Rejection::IsMirror { archive: *mirror });
+            }
+            if !found.status.is_stored() {
+                return Err(Rejection::ArchiveUnavailable { archive: *mirror });
+            }
+            found.device
+        }
     };
     if device::existing(draft.state(), device)?.deactivated && access.can_add() {
         return Err(Rejection::DeviceDeactivated { device });
     }
-    let placed = archive::placed(draft.state(), device, destination).map(|archive| archive.id);
+    let placed = match holder {
+        Holder::Mirror(mirror) => Some(*mirror),
+        _ => archive::placed(draft.state(), device, destination).map(|archive| archive.id),
+    };
     let id = match (placed, new_archive) {
         (Some(id), _) => id,
         // An empty repository must not be taken for the backups of the device.
@@ -155,11 +172,22 @@ pub(super) fn revoke(draft: &mut Draft<'_>, id: ArchiveId, is_revoked: impl Fn(&
     }
 }
 
+/// Revokes the credentials that can add objects, before a repository returns to an earlier state. A backup that continued would
+/// store an index for packs that are gone.
+pub(crate) fn end_backups(draft: &mut Draft<'_>, id: ArchiveId) {
+    revoke(draft, id, |credential| credential.access.can_add());
+}
+
+pub(crate) fn revoke_credentials(draft: &mut Draft<'_>, id: ArchiveId) {
+    revoke(draft, id, |_| true);
+}
+
 /// Revokes the credentials of a device in all destinations.
 pub(crate) fn revoke_all(draft: &mut Draft<'_>, device: DeviceId) {
-    let archives: Vec<_> = archive::of_device(draft.state(), device).map(|archive| archive.id).collect();
-    for id in archives {
-        revoke(draft, id, |_| true);
+    let state = draft.state();
+    let archives = archive::of_device(state, device).chain(archive::mirrors_of_device(state, device));
+    for id in archives.map(|archive| archive.id).collect::<Vec<_>>() {
+        revoke_credentials(draft, id);
         refresh_terms(draft, id);
     }
 }

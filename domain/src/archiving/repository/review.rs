@@ -7,6 +7,7 @@ use crate::{
     archive::{self, ADVANCED_MAX, Archive, Status},
     decision::{Outcome, Reply},
     draft::Draft,
+    mirror,
     nouns::{ArchiveId, ObjectRef},
     rejection::check_count,
     server::Condition,
@@ -24,7 +25,7 @@ pub fn due_for_review(state: &State, now: Timestamp) -> impl Iterator<Item = Arc
         let mut can_issue =
             || repository.awaits_receipt || *has_room.entry(server).or_insert_with(|| terms::has_room(state, server));
         overdue(state, archive, repository, now) != repository.overdue
-            || due_horizon(archive, repository, now).is_some()
+            || due_horizon(state, archive, repository, now).is_some()
             || (terms::are_outdated(state, archive, repository) && can_issue())
     };
     archive::repositories(state).filter(is_due).map(|archive| archive.id)
@@ -35,7 +36,8 @@ pub(crate) fn review(draft: &mut Draft<'_>, archives: &[ArchiveId], at: Timestam
     check_count("archives", archives.len(), ADVANCED_MAX)?;
     let now = draft.now().min(at);
     for &id in archives {
-        if let Some(horizon) = find(draft.state(), id).and_then(|(archive, repository)| due_horizon(archive, repository, now)) {
+        let state = draft.state();
+        if let Some(horizon) = find(state, id).and_then(|(archive, repository)| due_horizon(state, archive, repository, now)) {
             emit(draft, id, Event::TrashExpired { horizon });
         }
         update_overdue(draft, id, now, Some(Severity::Critical));
@@ -45,8 +47,15 @@ pub(crate) fn review(draft: &mut Draft<'_>, archives: &[ArchiveId], at: Timestam
     Ok(Reply::of(draft, ObjectRef::Cluster))
 }
 
-fn due_horizon(archive: &Archive, repository: &Repository, now: Timestamp) -> Option<Timestamp> {
-    repository.trash.due_horizon(now).filter(|_| archive.status.is_stored() && repository.rollback.is_none())
+fn due_horizon(state: &State, archive: &Archive, repository: &Repository, now: Timestamp) -> Option<Timestamp> {
+    let is_needed_by_source = || {
+        let source = mirror::source_of(state, archive).and_then(|source| source.repository.as_deref());
+        mirror::may_be_last_copy(state, archive) || source.is_some_and(|source| source.trash.is_held || source.rollback.is_some())
+    };
+    repository
+        .trash
+        .due_horizon(now)
+        .filter(|_| archive.status.is_stored() && repository.rollback.is_none() && !is_needed_by_source())
 }
 
 pub(super) fn update_overdue(draft: &mut Draft<'_>, id: ArchiveId, now: Timestamp, severity_max: Option<Severity>) {
@@ -60,7 +69,7 @@ pub(super) fn update_overdue(draft: &mut Draft<'_>, id: ArchiveId, now: Timestam
 
 /// The alert of an offline server covers the devices whose backups it would have reported.
 fn overdue(state: &State, archive: &Archive, repository: &Repository, now: Timestamp) -> Option<Severity> {
-    if !matches!(archive.status, Status::Creating | Status::Active) {
+    if !matches!(archive.status, Status::Creating | Status::Active) || archive.is_mirror() {
         return None;
     }
     let age_ms = now.since_ms(repository.last_backup_at.unwrap_or(archive.created.at));

@@ -7,7 +7,6 @@ use serde::{Deserialize, Serialize};
 use crate::{
     alert,
     archive::{self, Archive, CopyId, Generation, Location, Status, TASKS_MAX},
-    archive_move,
     cursor::Cursor,
     draft::Draft,
     ids::RepositoryName,
@@ -29,7 +28,7 @@ pub struct Terms {
     pub issued: Cursor,
     /// See [`Archive::fence`].
     pub fence: Generation,
-    /// `false` while the device is deactivated.
+    /// `false` while the device is deactivated, and for a mirror.
     pub accepts_backups: bool,
     /// `true` while another copy may have snapshots that the home lacks. A prune would take their packs for garbage.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
@@ -84,8 +83,8 @@ impl Terms {
             home: archive.home,
             issued: next_cursor(state),
             fence: archive.fence(state),
-            accepts_backups: archive.status == Status::Active,
-            refuses_deletions: may_have_unmerged_copy(state, archive),
+            accepts_backups: archive.status == Status::Active && !archive.is_mirror(),
+            refuses_deletions: unknown_copy::may_have_unmerged(state, archive),
             credentials: repository.credentials.clone(),
             quota: repository.effective_quota(state, archive),
             reserve_percent: state.destinations().get(archive.destination).map_or(0, |row| row.free_space.critical_percent),
@@ -97,10 +96,9 @@ impl Terms {
     }
 }
 
-fn may_have_unmerged_copy(state: &State, archive: &Archive) -> bool {
-    state.tables.server_index.totals(archive.destination).unsurveyed_store_points > 0
-        || unknown_copy::with_guid(state, archive.guid).next().is_some()
-        || archive_move::with_leftover(state, archive.id).any(|row| row.awaits_merge)
+/// A home that is being rebuilt gets no terms, so it serves no client.
+fn can_have_terms(archive: &Archive) -> bool {
+    archive.status.is_stored() && archive.rebuilds_from().is_none()
 }
 
 /// Whether the archive needs other terms than those that were issued last.
@@ -109,12 +107,15 @@ pub(super) fn are_outdated(state: &State, archive: &Archive, repository: &Reposi
         let Terms { issued, fence, last_deletion, .. } = *terms;
         issued.epoch == state.epoch() && *terms == Terms { issued, fence, last_deletion, ..Terms::of(state, archive, repository) }
     };
-    archive.status.is_stored() && !repository.terms.as_ref().is_some_and(is_current)
+    can_have_terms(archive) && !repository.terms.as_ref().is_some_and(is_current)
 }
 
 /// Whether a change has not reached the home yet.
 pub fn is_pending(state: &State, archive: &Archive, repository: &Repository) -> bool {
-    archive.status == Status::Creating || repository.awaits_receipt || are_outdated(state, archive, repository)
+    archive.status == Status::Creating
+        || archive.rebuilds_from().is_some()
+        || repository.awaits_receipt
+        || are_outdated(state, archive, repository)
 }
 
 /// Terms are part of the home's projection, whose size is bounded. The leader's review issues those that had to wait.
@@ -136,7 +137,7 @@ pub(crate) fn refresh_terms(draft: &mut Draft<'_>, id: ArchiveId) {
 /// Issues new terms even if only their fencing token changes.
 pub(crate) fn reissue_terms(draft: &mut Draft<'_>, id: ArchiveId) {
     let state = draft.state();
-    if let Some((archive, repository)) = find(state, id).filter(|(archive, _)| archive.status.is_stored()) {
+    if let Some((archive, repository)) = find(state, id).filter(|(archive, _)| can_have_terms(archive)) {
         let terms = Box::new(Terms::of(state, archive, repository));
         let changes_quota = repository.terms.as_ref().is_none_or(|former| former.quota != terms.quota);
         emit(draft, id, Event::TermsIssued { terms });

@@ -11,6 +11,7 @@ use crate::{
     cursor::Cursor,
     decision::Outcome,
     draft::Draft,
+    mirror,
     nouns::ArchiveId,
     rejection::Rejection,
     state::State,
@@ -138,8 +139,7 @@ pub(super) fn roll_back(draft: &mut Draft<'_>, id: ArchiveId, to: Timestamp) -> 
         None => check_time(id, repository, to, now)?,
     }
     let moving = archive.moving;
-    // A backup that continued would store an index for packs that the rollback has taken away.
-    credentials::revoke(draft, id, |credential| credential.access.can_add());
+    credentials::end_backups(draft, id);
     let rollback = Rollback { to, requested: next_cursor(draft.state()) };
     emit(draft, id, Event::RollbackRequested { rollback });
     // The move would copy most objects again, under their new names.
@@ -164,6 +164,9 @@ pub(crate) fn protected_until(state: &State, archive: &Archive, now: Timestamp) 
     // A purge also deletes the leftover of a move, which is then the only copy.
     let has_leftover = archive_move::with_leftover(state, archive.id).next().is_some();
     match archive.status {
+        status if status.is_stored() && archive.damage != Some(Damage::Missing) && mirror::may_be_last_copy(state, archive) => {
+            Some(trash.protection_end(state, archive, now))
+        }
         Status::Cold { .. } | Status::Expired { .. } => trash.protected_until.filter(|until| *until > now),
         Status::Lost { until } if has_leftover => Some(until),
         Status::Active if has_leftover && archive.damage == Some(Damage::Missing) => {

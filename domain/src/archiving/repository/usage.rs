@@ -57,7 +57,8 @@ pub(crate) fn record_usage(draft: &mut Draft<'_>, id: ArchiveId, mut usage: Usag
     let batch = new_deletion.map(|time| Batch::new(state, archive, time, now));
     // One during a hold is recorded, too, so that an acceptance with the former revision of the archive fails.
     let is_new = !trash.is_held || usage.mass_deletion > former.mass_deletion;
-    let must_hold = is_new && usage.mass_deletion > Some(trash.accepted_until);
+    // The hold of its source covers a mirror.
+    let must_hold = is_new && !archive.is_mirror() && usage.mass_deletion > Some(trash.accepted_until);
     if usage != former || batch.is_some() {
         emit(draft, id, Event::Measured { usage, batch });
         // Only the leader says that a backup is late: the ledger time can be ahead of all clocks.

@@ -99,7 +99,7 @@ fn reconcile(draft: &mut Draft<'_>, destination: DestinationId, location: Locati
         // With an older copy, the loss of the newer objects would go unnoticed.
         let is_current = contents.is_complete && copy.generation >= archive.home.copy.generation;
         let device = archive.device;
-        return (is_current && can_have_archive(state, device, destination))
+        return (is_current && !archive.is_mirror() && can_have_archive(state, device, destination))
             .then(|| give_to_device(draft, device, destination, location, contents));
     }
     // If this history has planned the copy and nothing was lost since, the copy is the remainder of a failed move.
@@ -116,7 +116,7 @@ fn reconcile(draft: &mut Draft<'_>, destination: DestinationId, location: Locati
 }
 
 /// Gives the other unknown copies with the GUID of `copy` to the archive that has taken it.
-pub(super) fn reconcile_siblings(draft: &mut Draft<'_>, archive: ArchiveId, copy: CopyId) {
+pub(crate) fn reconcile_siblings(draft: &mut Draft<'_>, archive: ArchiveId, copy: CopyId) {
     let siblings: Vec<_> = with_guid(draft.state(), copy.guid).take(SIBLINGS_MAX).cloned().collect();
     for sibling in siblings {
         let state = draft.state();
@@ -133,7 +133,7 @@ pub(super) fn reconcile_siblings(draft: &mut Draft<'_>, archive: ArchiveId, copy
 }
 
 /// Whether a device exists, and can have an archive in a destination.
-pub(super) fn can_have_archive(state: &State, device: DeviceId, destination: DestinationId) -> bool {
+pub(crate) fn can_have_archive(state: &State, device: DeviceId, destination: DestinationId) -> bool {
     let others = archive::of_device(state, device).filter(|other| other.destination != destination).count();
     state.devices().get(device).is_some() && others < archive::ARCHIVES_PER_DEVICE_MAX as usize
 }
@@ -196,7 +196,7 @@ pub(super) fn make_home(draft: &mut Draft<'_>, archive: &Archive, home: Location
 }
 
 /// Makes a copy a leftover of an archive, whose objects the home must take over before it is deleted.
-pub(super) fn merge(draft: &mut Draft<'_>, archive: ArchiveId, from: Location, bytes: u64) {
+pub(crate) fn merge(draft: &mut Draft<'_>, archive: ArchiveId, from: Location, bytes: u64) {
     claim(draft, from);
     let state = draft.state();
     let Some((to, destination)) = state.archives().get(archive).map(|row| (row.home, row.destination)) else { return };

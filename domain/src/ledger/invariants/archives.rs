@@ -6,6 +6,7 @@ use crate::{
     archive::{self, Archive, Location, Status},
     archive_move::{Move, Reason, Stage},
     drain::{self, Storage},
+    mirror,
     nouns::{DestinationId, ObjectRef},
     server,
     state::State,
@@ -52,10 +53,12 @@ pub(super) fn check(state: &State, found: &mut Vec<Violation>) {
 }
 
 /// The destination itself can have been removed after its store points were abandoned.
-fn of_archive(state: &State, archive: &Archive) -> Checks<7> {
+fn of_archive(state: &State, archive: &Archive) -> Checks<10> {
     let is_deactivated = state.devices().get(archive.device).map(|device| device.deactivated);
     let fits_device = match archive.status {
         Status::Creating => is_deactivated.is_some(),
+        // The status of a mirror says whether it is wanted.
+        Status::Active | Status::Expired { .. } if archive.is_mirror() => is_deactivated.is_some(),
         Status::Active => is_deactivated == Some(false),
         Status::Cold { .. } | Status::Expired { .. } => is_deactivated == Some(true),
         Status::Deleting | Status::Lost { .. } => true,
@@ -70,6 +73,9 @@ fn of_archive(state: &State, archive: &Archive) -> Checks<7> {
         (archive.moving.is_none_or(is_own_move), "refers to a move that does not move it"),
         (!is_lost || store_point::is_retired(state, archive.home.store_point), "is lost, but its store point exists"),
         (state.cluster().is_some_and(|cluster| cluster.ticket_key.is_some()), "has no key for its tickets"),
+        (!mirror::source_of(state, archive).is_some_and(Archive::is_mirror), "is the mirror of a mirror"),
+        (archive.link.as_ref().is_none_or(|issued| issued.link.own == archive.home), "has the link of another copy"),
+        (archive.repair_until.is_none() || archive.damage.is_some(), "awaits a repair without damage"),
     ]
 }
 

@@ -89,6 +89,9 @@ impl Rejection {
         "wrong_format",
         "no_repository",
         "rollback_running",
+        "is_mirror",
+        "mirror_remains",
+        "cannot_promote",
         "outside_trash",
         "trash_delay",
         "move_switched",
@@ -166,6 +169,9 @@ impl Rejection {
             Self::WrongFormat { .. } => "wrong_format",
             Self::NoRepository { .. } => "no_repository",
             Self::RollbackRunning { .. } => "rollback_running",
+            Self::IsMirror { .. } => "is_mirror",
+            Self::MirrorRemains { .. } => "mirror_remains",
+            Self::CannotPromote { .. } => "cannot_promote",
             Self::OutsideTrash { .. } => "outside_trash",
             Self::TrashDelay { .. } => "trash_delay",
             Self::MoveSwitched { .. } => "move_switched",
@@ -241,6 +247,9 @@ impl Rejection {
             | Self::WrongFormat { .. }
             | Self::NoRepository { .. }
             | Self::RollbackRunning { .. }
+            | Self::IsMirror { .. }
+            | Self::MirrorRemains { .. }
+            | Self::CannotPromote { .. }
             | Self::OutsideTrash { .. }
             | Self::TrashDelay { .. }
             | Self::MoveSwitched { .. }

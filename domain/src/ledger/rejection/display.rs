@@ -105,6 +105,9 @@ impl fmt::Display for Rejection {
             Self::WrongFormat { archive } => write!(f, "the format of {archive} does not allow this request"),
             Self::NoRepository { device, destination } => write!(f, "{device} has no repository to restore in {destination}"),
             Self::RollbackRunning { archive } => write!(f, "{archive} is being rolled back"),
+            Self::IsMirror { archive } => write!(f, "{archive} is a mirror, which can only be restored"),
+            Self::MirrorRemains { archive } => write!(f, "the home of {archive} is lost, but its mirror still has the backups"),
+            Self::CannotPromote { archive, obstacle } => write!(f, "cannot promote {archive}: {obstacle}"),
             Self::OutsideTrash { archive, time, latest, .. } if time > latest => {
                 write!(f, "{archive} has no state at {time}: it is only {latest}")
             }
@@ -176,6 +179,7 @@ impl fmt::Display for FieldFault {
             }
             Self::NotHttps => f.write_str("must be an https URL, because a secret is sent to it"),
             Self::OtherDestination => f.write_str("must belong to the same destination"),
+            Self::SameDestination => f.write_str("must be another destination"),
             Self::NotAStorePoint => {
                 f.write_str("must be the directory of a former store point, whose name begins with CrashPlanArchive_")
             }

@@ -142,7 +142,7 @@ impl<'s> Model<'s> {
         let obstacle = match archive.status {
             _ if archive.moving.is_some() => Obstacle::Moving,
             archive::Status::Creating | archive::Status::Deleting | archive::Status::Lost { .. } => Obstacle::NotStored,
-            _ if archive.awaits_audit => Obstacle::NotStored,
+            _ if archive.awaits_audit || archive.rebuilds_from().is_some() => Obstacle::NotStored,
             _ if archive.damage.is_some() && !self.is_drained_with_damage(archive) => Obstacle::Damaged,
             _ if self.is_paused(archive.move_failed_at) => Obstacle::RecentFailure,
             _ => return true,

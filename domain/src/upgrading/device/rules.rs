@@ -51,7 +51,9 @@ pub(crate) fn decide(draft: &mut Draft<'_>, command: &Command) -> Outcome {
         Command::Reactivate { device } => set_deactivated(draft, *device, false),
         Command::Remove { device } => {
             existing(draft.state(), *device)?;
-            let blockers: Excerpt<_> = archive::of_device(draft.state(), *device).map(archive::Archive::as_blocker).collect();
+            let state = draft.state();
+            let archives = archive::of_device(state, *device).chain(archive::mirrors_of_device(state, *device));
+            let blockers: Excerpt<_> = archives.map(archive::Archive::as_blocker).collect();
             if !blockers.is_empty() {
                 return Err(Rejection::InUse { object: (*device).into(), blockers });
             }

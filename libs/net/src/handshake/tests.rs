@@ -77,6 +77,7 @@ fn only_join_and_archive_lanes_need_no_certificate() {
         Lane::Instance,
         Lane::Copy,
         Lane::Repository,
+        Lane::Mirror,
     ];
     for lane in others {
         let refused = code(&Hello { lane, ..anonymous.clone() }, None);

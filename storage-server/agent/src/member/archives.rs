@@ -3,7 +3,8 @@
 //! ```text
 //! projection ── tasks ──> jobs: create, audit, delete, copy, confirm, clean ──┐
 //!            ├─ terms of repositories: store, roll back, expire ──────────────┤
-//!            └─ store points ──> survey, accounting, scrub, repair ───────────┼──> reporter ──> authority node
+//!            ├─ links of sources and mirrors: store ──────────────────────────┤
+//!            └─ store points ──> survey, accounting, scrub, repair, mirrors ──┼──> reporter ──> authority node
 //! requests of clients ──> access log ─────────────────────────────────────────┘
 //! ```
 
@@ -12,6 +13,9 @@ mod accounting;
 mod cleanup;
 mod jobs;
 mod keyed_tasks;
+mod links;
+mod mirror_round;
+mod mirrors;
 mod repair;
 mod reporter;
 mod scrub;
@@ -25,9 +29,10 @@ mod write_obstacle;
 
 use std::{convert::Infallible, future::pending, sync::Arc};
 
+use bursar_archives::Mirrors;
 use bursar_domain::{Epoch, Level, Projection, StorePointId, archive::Report, text};
 use bursar_net::{Entropy, WallClock};
-use tokio::sync::Notify;
+use tokio::sync::{Notify, watch};
 use tracing::warn;
 
 use crate::{member::AgreedLevel, settings::Settings};
@@ -46,6 +51,7 @@ pub(super) struct Archives {
     pub entropy: Arc<dyn Entropy>,
     pub level: Arc<AgreedLevel>,
     pub stores: Arc<Stores>,
+    pub mirrors: Mirrors,
     pub reports: Arc<Reports>,
     pub scrub_positions: Arc<ScrubPositions>,
 }
@@ -64,7 +70,7 @@ impl Archives {
     async fn follow_projection(self: Arc<Self>) -> Infallible {
         let mut updates = self.stores.fleet_projection.clone();
         let (mut jobs, mut store_points, mut terms) = (KeyedTasks::default(), KeyedTasks::default(), KeyedTasks::default());
-        let mut recorded_address = None;
+        let (mut links, mut recorded_address) = (KeyedTasks::default(), None);
         loop {
             let current = updates.borrow_and_update().clone();
             if let Some((fleet, position)) = &current.projection {
@@ -79,6 +85,8 @@ impl Archives {
                 jobs.reconcile(required, |_, job| job.run(Arc::clone(&self)));
                 let required = fleet.tasks.terms.iter().map(|(id, terms)| (*id, (terms.issued, current.is_confirmed))).collect();
                 terms.reconcile(required, |id, (issued, may_delete)| terms::run(Arc::clone(&self), id, issued, may_delete));
+                let required = fleet.tasks.links.iter().map(|(id, link)| (*id, link.issued)).collect();
+                links.reconcile(required, |id, issued| links::run(Arc::clone(&self), id, issued));
                 // A restored ledger can lack reports, so each epoch starts anew.
                 let required = fleet.store_points.keys().map(|id| (*id, (position.epoch, has_archives))).collect();
                 store_points
@@ -89,6 +97,7 @@ impl Archives {
                 biased;
                 () = jobs.wait_for_stopped() => {}
                 () = terms.wait_for_stopped() => {}
+                () = links.wait_for_stopped() => {}
                 () = store_points.wait_for_stopped() => {}
                 changed = updates.changed() => if changed.is_err() {
                     // The sender is gone: the server is shutting down.
@@ -136,7 +145,7 @@ impl Archives {
         let Some(local) = self.stores.get(id) else { return pending().await };
         loop {
             self.stores.disk_usage.wait_for_readable(id, true).await;
-            let (round_started, damage_found) = (Notify::new(), Notify::new());
+            let (round_started, damage_found) = (Notify::new(), watch::Sender::new(()));
             tokio::select! {
                 biased;
                 () = self.stores.disk_usage.wait_for_readable(id, false) => local.store.forget_audits(),
@@ -145,7 +154,8 @@ impl Archives {
                 never = accounting::run(&self, id, &local.store, &round_started, &damage_found), if has_archives => return never,
                 never = usage::run(&self, &local.store), if has_archives => return never,
                 never = scrub::run(&self, id, &local.store, &round_started), if has_archives => return never,
-                never = repair::run(&self, &local.store, &damage_found), if has_archives => return never,
+                never = repair::run(&self, &local.store, damage_found.subscribe()), if has_archives => return never,
+                never = mirrors::run(&self, id, &local.store, damage_found.subscribe()), if has_archives => return never,
             }
         }
     }

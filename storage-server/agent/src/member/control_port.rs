@@ -63,7 +63,7 @@ impl Admission for Lanes {
             Lane::Probe => true,
             Lane::Control | Lane::Instance => matches!(self, Self::Requests(_)) && is_authority,
             Lane::Append | Lane::Vote | Lane::Snapshot | Lane::Forward | Lane::Join | Lane::Follow | Lane::Files => false,
-            Lane::Archive | Lane::Copy | Lane::Repository | Lane::Farewell => false,
+            Lane::Archive | Lane::Copy | Lane::Repository | Lane::Mirror | Lane::Farewell => false,
         };
         if is_admitted {
             return Ok(());

@@ -1,12 +1,12 @@
-//! Writes objects into an incoming copy and syncs them together. All functions block, and need the lock of the copy.
+//! Writes objects into an incoming copy or a mirror, and syncs them together. All functions block, and need the lock of the copy.
 
 use std::{collections::BTreeMap, io};
 
 use bursar_domain::archive::CopyId;
 use bursar_net::Folder;
-use bursar_protocol::{ObjectInfo, ObjectName};
+use bursar_protocol::{ObjectInfo, ObjectName, PAGE_OBJECTS_MAX};
 
-use super::Piece;
+use super::{BATCH_BYTES, Piece};
 use crate::{
     ArchiveStore,
     layout::{self, DELETED, OBJECT, PART, file_name, incoming_name},
@@ -18,19 +18,25 @@ use crate::{
 const SINGLE_SYNCS_MAX: usize = 8;
 
 /// Why the data of the source is not accepted.
-pub(super) enum Rejected {
+pub(crate) enum Rejected {
     /// It is not what was requested.
     Unexpected,
     Mismatch(ObjectName),
 }
 
-pub(super) struct Batch {
+pub(crate) struct Batch {
     copy: CopyId,
-    /// Opened before the first write, so that its sync reports every failed one.
-    folder: Box<dyn Folder>,
     reservation: Reservation,
     wanted: BTreeMap<ObjectName, Checksum>,
     current: Option<Part>,
+    parts: Parts,
+}
+
+/// Complete objects that are not durable yet.
+pub(crate) struct Parts {
+    /// Opened before the first write, so that its sync reports every failed one.
+    folder: Box<dyn Folder>,
+    /// With whether an earlier batch has written a part of it.
     complete: Vec<(ObjectInfo, bool)>,
 }
 
@@ -40,12 +46,12 @@ struct Part {
 }
 
 impl Batch {
-    pub(super) fn new(copy: CopyId, folder: Box<dyn Folder>, reservation: Reservation, wanted: Vec<Checksum>) -> Self {
+    pub(crate) fn new(copy: CopyId, folder: Box<dyn Folder>, reservation: Reservation, wanted: Vec<Checksum>) -> Self {
         let wanted = wanted.into_iter().map(|checksum| (checksum.info.name.clone(), checksum)).collect();
-        Self { copy, folder, reservation, wanted, current: None, complete: Vec::new() }
+        Self { copy, reservation, wanted, current: None, parts: Parts { folder, complete: Vec::new() } }
     }
 
-    pub(super) fn write(&mut self, pieces: Vec<Piece>) -> io::Result<Result<(), Rejected>> {
+    pub(crate) fn write(&mut self, pieces: Vec<Piece>) -> io::Result<Result<(), Rejected>> {
         for piece in pieces {
             let part = match (piece, self.current.take()) {
                 (Piece::Object(object), None) => {
@@ -53,7 +59,10 @@ impl Batch {
                         return Ok(Err(Rejected::Unexpected));
                     };
                     let is_resumed = checksum.bytes() > 0;
-                    Part { writer: ObjectWriter::open(&*self.folder, &file_name(PART, &object.name), checksum)?, is_resumed }
+                    Part {
+                        writer: ObjectWriter::open(&*self.parts.folder, &file_name(PART, &object.name), checksum)?,
+                        is_resumed,
+                    }
                 }
                 (Piece::Data(bytes), Some(mut part)) if bytes.len() as u64 <= part.writer.checksum.remaining() => {
                     part.writer.write(&bytes)?;
@@ -65,10 +74,10 @@ impl Batch {
             if part.writer.checksum.remaining() > 0 {
                 self.current = Some(part);
             } else if part.writer.checksum.matches() {
-                self.complete.push((part.writer.checksum.info, part.is_resumed));
+                self.parts.complete.push((part.writer.checksum.info, part.is_resumed));
             } else {
                 let name = part.writer.checksum.info.name;
-                self.folder.remove(&file_name(PART, &name))?;
+                self.parts.folder.remove(&file_name(PART, &name))?;
                 // A power failure can have damaged the beginning of a resumed object. The next pass copies all of it.
                 if !part.is_resumed {
                     return Ok(Err(Rejected::Mismatch(name)));
@@ -79,21 +88,47 @@ impl Batch {
         Ok(Ok(()))
     }
 
+    /// Whether enough objects are complete for a sync.
+    pub(crate) fn is_full(&self) -> bool {
+        let bytes: u64 = self.parts.objects().map(|object| object.size).sum();
+        self.parts.complete.len() >= PAGE_OBJECTS_MAX || bytes >= BATCH_BYTES
+    }
+
+    /// Takes the complete objects, so that their sync overlaps with further writes. `folder` is opened anew.
+    pub(crate) fn split_off(&mut self, folder: Box<dyn Folder>) -> Parts {
+        self.current.iter_mut().for_each(|part| part.is_resumed = true);
+        std::mem::replace(&mut self.parts, Parts { folder, complete: Vec::new() })
+    }
+
     /// Returns the objects that are durable now.
     pub(super) fn commit(self, store: &ArchiveStore, root: &dyn Folder) -> io::Result<(Vec<ObjectInfo>, Reservation)> {
         self.sync_and_rename().inspect_err(|_| discard(store, root, self.copy))?;
-        Ok((self.complete.into_iter().map(|(object, _)| object).collect(), self.reservation))
+        Ok((self.parts.complete.into_iter().map(|(object, _)| object).collect(), self.reservation))
     }
 
     fn sync_and_rename(&self) -> io::Result<()> {
+        self.parts.sync()?;
+        bursar_net::point!("archive.copy.synced");
+        let rename = |name| self.parts.folder.rename(&file_name(PART, name), &file_name(OBJECT, name));
+        self.parts.objects().try_for_each(|object| rename(&object.name))
+    }
+}
+
+impl Parts {
+    pub(crate) fn objects(&self) -> impl Iterator<Item = &ObjectInfo> {
+        self.complete.iter().map(|(object, _)| object)
+    }
+
+    /// After a failed sync, a file can look complete although the disk does not have it. It must not be resumed.
+    pub(crate) fn sync_or_remove(&self) -> io::Result<()> {
+        self.sync().inspect_err(|_| self.objects().for_each(|object| drop(self.folder.remove(&file_name(PART, &object.name)))))
+    }
+
+    fn sync(&self) -> io::Result<()> {
         let is_synced = self.complete.len() > SINGLE_SYNCS_MAX && self.try_sync_file_system()?;
         // Only the file itself remembers a write that failed before this batch.
         for (object, _) in self.complete.iter().filter(|(_, is_resumed)| !is_synced || *is_resumed) {
             self.folder.open_file(&file_name(PART, &object.name))?.sync()?;
-        }
-        bursar_net::point!("archive.copy.synced");
-        for (object, _) in &self.complete {
-            self.folder.rename(&file_name(PART, &object.name), &file_name(OBJECT, &object.name))?;
         }
         Ok(())
     }

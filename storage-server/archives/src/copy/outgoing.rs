@@ -1,4 +1,4 @@
-//! Reads objects for a move, at its rate. The target checks their hashes, so the source does not.
+//! Reads objects for a move or a mirror. The target checks their hashes, so the source does not.
 
 use std::{collections::VecDeque, io};
 
@@ -25,8 +25,12 @@ impl Piece {
         if let Self::Data(bytes) = self { Some(bytes) } else { None }
     }
 
+    pub(crate) fn data_bytes(&self) -> usize {
+        if let Self::Data(bytes) = self { bytes.len() } else { 0 }
+    }
+
     /// How much of a chunk it takes.
-    pub(super) fn weight(&self) -> usize {
+    pub(crate) fn weight(&self) -> usize {
         match self {
             Self::Object(_) => BLOCK_BYTES,
             Self::Data(bytes) => bytes.len().max(BLOCK_BYTES),
@@ -51,8 +55,11 @@ struct Queue {
 
 impl Outgoing {
     pub(crate) fn new(store: ArchiveStore, route: &Route, wanted: Vec<(ObjectInfo, u64)>) -> Self {
-        let queue = Queue { wanted: wanted.into(), ..Queue::default() };
-        Self { store, copy: route.from.copy, pacer: Pacer::new(route.rate_bytes_per_second), queue }
+        Self { pacer: Pacer::new(route.rate_bytes_per_second), ..Self::unpaced(store, route.from.copy, wanted) }
+    }
+
+    pub(crate) fn unpaced(store: ArchiveStore, copy: CopyId, wanted: Vec<(ObjectInfo, u64)>) -> Self {
+        Self { store, copy, pacer: Pacer::new(None), queue: Queue { wanted: wanted.into(), ..Queue::default() } }
     }
 
     /// Sends one object of a leftover, at full speed.
@@ -63,7 +70,11 @@ impl Outgoing {
 
     /// The next chunk, which can hold many small objects.
     pub(crate) async fn next(&mut self) -> Result<Option<Vec<Piece>>, ArchiveRefusal> {
-        let (mut queue, bytes_max) = (std::mem::take(&mut self.queue), self.pacer.chunk_bytes());
+        self.next_up_to(self.pacer.chunk_bytes()).await
+    }
+
+    pub(crate) async fn next_up_to(&mut self, bytes_max: usize) -> Result<Option<Vec<Piece>>, ArchiveRefusal> {
+        let mut queue = std::mem::take(&mut self.queue);
         if queue.current.is_none() && queue.wanted.is_empty() {
             return Ok(None);
         }
@@ -79,7 +90,7 @@ impl Outgoing {
             Ok(read) => read,
             Err((name, error)) => return Err(self.store.diagnose(self.copy, &name, error).await),
         };
-        self.pacer.pace(pieces.iter().map(|piece| if let Piece::Data(bytes) = piece { bytes.len() } else { 0 }).sum()).await;
+        self.pacer.pace(pieces.iter().map(Piece::data_bytes).sum()).await;
         Ok(Some(pieces))
     }
 }

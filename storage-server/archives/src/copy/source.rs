@@ -7,8 +7,9 @@ use bursar_protocol::{ArchiveResponse, CopyOperation, CopyRequest, Listing, Merg
 use super::{Outgoing, Piece};
 use crate::{
     ArchiveStore, ClientError, Pair,
-    channel::{Channel, DIAL_TIMEOUT, Frame, IdleChannel, malformed},
+    channel::{Channel, DIAL_TIMEOUT, IdleChannel, malformed},
     pacer::Pacer,
+    store::Removals,
 };
 
 pub enum Source {
@@ -56,6 +57,16 @@ impl SourceClient {
         match self.call(CopyOperation::ListDamaged).await? {
             Call::Local(store) => Ok(store.list_damaged(self.route.from.copy).await?),
             Call::Remote(channel) => self.receive_listing(channel).await,
+        }
+    }
+
+    pub(super) async fn list_removals(&mut self) -> Result<Removals, ClientError> {
+        match self.call(CopyOperation::ListRemovals).await? {
+            Call::Local(store) => Ok(store.removals(self.route.from.copy).await?),
+            Call::Remote(mut channel) => {
+                let removals = channel.receiver.removals().await?;
+                self.receive_done(channel).await.map(|()| removals)
+            }
         }
     }
 
@@ -152,26 +163,17 @@ enum Call {
 
 impl Download<'_> {
     pub(crate) async fn next(&mut self) -> Result<Option<Vec<Piece>>, ClientError> {
-        let (slot, idle, mut room) = match self {
+        let (slot, idle, room) = match self {
             Self::Local(outgoing) => return Ok(outgoing.next().await?),
             Self::Remote { channel, idle, chunk_bytes } => (channel, idle, *chunk_bytes),
         };
         let Some(mut channel) = slot.take() else { return Ok(None) };
-        let mut pieces = Vec::new();
-        while room > 0 {
-            let piece = match channel.receiver.response().await? {
-                Frame::Message(ArchiveResponse::Object(object)) => Piece::Object(object),
-                Frame::Data(bytes) => Piece::Data(bytes),
-                Frame::Message(ArchiveResponse::Done) => {
-                    idle.put(*channel);
-                    return Ok(Some(pieces));
-                }
-                Frame::Message(_) => return Err(malformed("expected an object or data").into()),
-            };
-            room = room.saturating_sub(piece.weight());
-            pieces.push(piece);
+        let (pieces, is_done) = channel.receiver.pieces(room).await?;
+        if is_done {
+            idle.put(*channel);
+        } else {
+            *slot = Some(channel);
         }
-        *slot = Some(channel);
         Ok(Some(pieces))
     }
 }

@@ -91,12 +91,12 @@ impl Catalogue {
     }
 
     /// The time for the next change. It follows all earlier ones and `last_deletion`, even if the clock was set back.
-    pub(super) fn next_time(&self, now: Timestamp, last_deletion: Timestamp) -> Timestamp {
+    pub(crate) fn next_time(&self, now: Timestamp, last_deletion: Timestamp) -> Timestamp {
         if now >= self.latest && now > last_deletion { now } else { self.latest.max(last_deletion).plus_ms(1) }
     }
 
     /// The name of an object in the trash. An object can be added and deleted twice within one millisecond.
-    pub(super) fn in_trash(&self, stored: Stored, deleted: Timestamp) -> Stored {
+    pub(crate) fn in_trash(&self, stored: Stored, deleted: Timestamp) -> Stored {
         let mut names = (0..).map(|later_ms| Stored { deleted: Some(deleted.plus_ms(later_ms)), ..stored });
         names.find(|name| !self.objects.contains_key(name)).expect("the catalogue is finite")
     }

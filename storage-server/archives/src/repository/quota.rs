@@ -26,6 +26,8 @@ pub(crate) struct Session {
     pub(super) has_deleted: bool,
     /// Whether a merge has ended since a client last locked the unlocked repository.
     pub(crate) has_merged: bool,
+    /// Whether the home is taking objects back from its mirror.
+    pub(crate) is_merging: bool,
     /// See [`Usage::needed_quota`](bursar_domain::repository::Usage::needed_quota).
     pub(crate) needed_quota: Option<u64>,
     pub(super) recent_puts: RecentPuts,

@@ -46,6 +46,11 @@ impl Stored {
         self.key.kind
     }
 
+    /// Whether a name is neither that of a lock nor in the trash. A mirror must follow the changes of these objects.
+    pub(crate) fn is_lasting(name: &ObjectName) -> bool {
+        Self::parse(name).is_none_or(|stored| stored.deleted.is_none() && stored.kind() != ObjectKind::Locks)
+    }
+
     /// Whether the repository has it at a time in the past, or else now.
     pub(crate) fn is_visible(self, at: Option<Timestamp>) -> bool {
         match at {

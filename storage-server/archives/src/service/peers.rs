@@ -11,7 +11,7 @@ use super::{ArchiveService, End};
 use crate::{
     ArchiveStore, ClientError, Pair,
     channel::{Channel, Sender},
-    copy::{Outgoing, Piece},
+    copy::Outgoing,
     merge::take_over,
 };
 
@@ -41,6 +41,10 @@ impl ArchiveService {
             CopyOperation::ListDamaged => {
                 let listing = sender.during(store.list_damaged(copy)).await??;
                 sender.send_pages(listing).await?;
+            }
+            CopyOperation::ListRemovals => {
+                let removals = sender.during(store.removals(copy)).await??;
+                sender.feed_removals(&removals)?;
             }
             CopyOperation::Seal => sender.during(store.seal(copy, generation)).await??,
             CopyOperation::Read(wanted) => send(Outgoing::new(store, &self.route(peer, id, generation)?, wanted), sender).await?,
@@ -92,6 +96,7 @@ impl ArchiveService {
         let (own, other) = match operation {
             CopyOperation::List
             | CopyOperation::ListDamaged
+            | CopyOperation::ListRemovals
             | CopyOperation::Seal
             | CopyOperation::Read(_)
             | CopyOperation::Verify(_) => self.route(peer, id, generation).map(|route| (route.from, route.to))?,
@@ -128,12 +133,7 @@ impl ArchiveService {
 
 async fn send(mut outgoing: Outgoing, sender: &mut Sender) -> Result<(), End> {
     while let Some(pieces) = sender.during(outgoing.next()).await?? {
-        for piece in pieces {
-            match piece {
-                Piece::Object(object) => sender.feed(&ArchiveResponse::Object(object))?,
-                Piece::Data(bytes) => sender.feed_data(bytes)?,
-            }
-        }
+        sender.feed_pieces(pieces)?;
     }
     Ok(())
 }

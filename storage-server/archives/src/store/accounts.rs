@@ -12,7 +12,7 @@ use bursar_domain::{
 use bursar_net::Space;
 use bursar_protocol::{ArchiveRefusal, ArchiveRefusalCode as Code, ObjectName};
 
-use super::{ArchiveStore, indexes::Indexes, inventories::Tails};
+use super::{ArchiveStore, ChangedCopies, indexes::Indexes, inventories::Tails};
 use crate::{
     inventory::Entry,
     repository::{Catalogue, Catalogues, Session},
@@ -55,6 +55,7 @@ pub(crate) struct Accounts {
     pub(super) catalogues: Catalogues,
     /// The repositories whose usage is to be reported.
     pub(super) changed_usage: BTreeSet<CopyId>,
+    pub(super) changed_copies: ChangedCopies,
     /// The size of the last object that was checked against the quota, if it did not fit.
     pub(super) refused_bytes: Option<u64>,
     copies: BTreeMap<CopyId, Account>,
@@ -102,6 +103,11 @@ impl Accounts {
         damaged
             .chain(self.missing.iter().filter(|(_, has_mirror)| **has_mirror).map(|(copy, _)| (*copy, Damage::Missing)))
             .collect()
+    }
+
+    /// Like [`damage`](Self::damage), for one copy.
+    pub(super) fn has_damage(&self, copy: CopyId) -> bool {
+        self.get(copy).is_some_and(|account| !account.damaged.is_empty()) || self.missing.get(&copy) == Some(&true)
     }
 
     pub(super) fn forget_audits(&mut self) {

@@ -124,7 +124,12 @@ impl ArchiveStore {
     }
 
     /// The entry that the file of an object has, and that of the inventory if the file is damaged or has vanished.
-    fn entries_of(&self, copy: CopyId, folder: &dyn Folder, name: &ObjectName) -> io::Result<(Option<Entry>, Option<Entry>)> {
+    pub(super) fn entries_of(
+        &self,
+        copy: CopyId,
+        folder: &dyn Folder,
+        name: &ObjectName,
+    ) -> io::Result<(Option<Entry>, Option<Entry>)> {
         let found = read_entry(folder, name)?;
         Ok((found, if found.is_none() || self.is_damaged(copy, name) { self.vanished(copy, folder, name)? } else { None }))
     }
@@ -138,7 +143,7 @@ impl ArchiveStore {
     }
 
     /// A change has failed halfway, so the copy is audited before its next use.
-    fn distrust(&self, copy: CopyId) {
+    pub(super) fn distrust(&self, copy: CopyId) {
         self.account(|accounts| accounts.change(copy, |account| account.is_audited = false));
     }
 
@@ -166,7 +171,7 @@ impl ArchiveStore {
 }
 
 /// Renames files durably. After an error, it undoes the renames as far as it can.
-fn rename_files(folder: &dyn Folder, files: &[(String, String)]) -> io::Result<()> {
+pub(super) fn rename_files(folder: &dyn Folder, files: &[(String, String)]) -> io::Result<()> {
     let mut renamed = 0;
     let all = files.iter().try_for_each(|(from, to)| folder.rename_new(from, to).map(|()| renamed += 1));
     bursar_net::point!("repository.objects.renamed");

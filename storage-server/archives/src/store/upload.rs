@@ -22,6 +22,7 @@ use crate::{
     inventory::{Change, Entry},
     layout::{self, OBJECT, UPLOAD, file_name, if_found},
     object::{Checksum, ObjectReader, ObjectWriter, is_damage, read_entry},
+    repository::Stored,
 };
 
 /// Who puts an object.
@@ -277,6 +278,9 @@ impl ArchiveStore {
         });
         if was_damaged {
             remove_damage_record(folder, name);
+        }
+        if before != after && Stored::is_lasting(name) {
+            self.note_change(copy);
         }
     }
 }

@@ -11,11 +11,12 @@ use bursar_archives::ArchiveStore;
 use bursar_domain::{
     StorePointId,
     archive::{CopyId, Report, Size},
+    mirror,
     store_point::Space,
 };
 use bursar_protocol::{ArchiveRefusalCode, ListedArchive};
 use tokio::{
-    sync::Notify,
+    sync::{Notify, watch},
     time::{Instant, sleep, timeout},
 };
 use tracing::warn;
@@ -38,7 +39,7 @@ pub(super) async fn run(
     id: StorePointId,
     store: &ArchiveStore,
     round_started: &Notify,
-    damage_found: &Notify,
+    damage_found: &watch::Sender<()>,
 ) -> Infallible {
     let accounting = Accounting { archives, id, store, sizes: Mutex::default() };
     tokio::select! {
@@ -86,13 +87,13 @@ fn is_small_change(before: Space, now: Space) -> bool {
 }
 
 impl Accounting<'_> {
-    async fn report_changes(&self, damage_found: &Notify) -> Infallible {
+    async fn report_changes(&self, damage_found: &watch::Sender<()>) -> Infallible {
         let (reports, disk_usage) = (&self.archives.reports, &self.archives.stores.disk_usage);
         let (mut reported_space, mut period_start) = (None, Instant::now());
         loop {
             for change in self.store.take_changes() {
                 if matches!(change, Report::Integrity { damage: Some(_), .. }) {
-                    damage_found.notify_one();
+                    damage_found.send_replace(());
                 }
                 if !matches!(change, Report::Size { copy, size } if !self.sizes().update(copy, size)) {
                     reports.queue(change);
@@ -149,6 +150,7 @@ impl Accounting<'_> {
             }
         }
         self.compare_repositories(&listed).await?;
+        self.compare_links(&listed).await?;
         for ListedArchive { copy, damage: recorded, .. } in listed {
             match self.store.damage(copy).await {
                 Ok(damage) if damage == recorded => {}
@@ -170,6 +172,17 @@ impl Accounting<'_> {
                 self.archives.reports.queue(Report::TermsLost { copy });
             }
             self.store.note_usage(copy);
+        }
+        Ok(())
+    }
+
+    async fn compare_links(&self, listed: &[ListedArchive]) -> Result<(), String> {
+        let files = &self.archives.stores.links;
+        for (copy, confirmed) in listed.iter().filter_map(|archive| Some((archive.copy, archive.link?))) {
+            files.load().await.map_err(|error| error.to_string())?;
+            if files.of_copy(copy).is_none_or(|link| link.issued < confirmed) {
+                self.archives.reports.queue(Report::Mirror { copy, report: mirror::Report::LinkLost });
+            }
         }
         Ok(())
     }

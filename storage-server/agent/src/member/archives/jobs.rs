@@ -112,13 +112,13 @@ impl Job {
             }
             Self::Delete(_) => {
                 let _permit = local.deletions.acquire().await;
-                archives.stores.terms.remove(copy).await?;
+                archives.stores.forget_issued(copy).await?;
                 local.store.delete(copy).await?;
                 Ok(Report::Deleted { copy })
             }
             Self::Clean(id, task @ CleanupTask { generation, .. }) => {
                 cleanup::run(archives, local, id, task, backoff).await?;
-                archives.stores.terms.remove(copy).await?;
+                archives.stores.forget_issued(copy).await?;
                 bursar_net::point!("move.cleaned");
                 Ok(Report::Move { id, generation, progress: Progress::Cleaned })
             }

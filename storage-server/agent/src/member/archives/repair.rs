@@ -8,7 +8,7 @@ use bursar_domain::{
     archive::{CopyId, Damage},
 };
 use bursar_protocol::{ARCHIVES_PER_PAGE, Leftover, LeftoverQuery};
-use tokio::{sync::Notify, time::timeout};
+use tokio::{sync::watch, time::timeout};
 use tracing::{info, warn};
 
 use super::{Archives, jobs::JobError};
@@ -18,14 +18,14 @@ const RETRY_INTERVAL: Duration = Duration::from_secs(60);
 /// Damage that was unrepairable is tried again after this many rounds, because an operator may have removed a file in the way.
 const ROUNDS_TO_FORGET: usize = 10;
 
-pub(super) async fn run(archives: &Archives, store: &ArchiveStore, damage_found: &Notify) -> Infallible {
+pub(super) async fn run(archives: &Archives, store: &ArchiveStore, mut damage_found: watch::Receiver<()>) -> Infallible {
     let mut repairer = Repairer { archives, store, rounds: 0, unrepairable: BTreeMap::new() };
     loop {
         repairer.round().await;
         if store.known_damage().is_empty() {
-            damage_found.notified().await;
+            let _outlives_this_task = damage_found.changed().await;
         } else {
-            let _elapsed = timeout(RETRY_INTERVAL, damage_found.notified()).await;
+            let _elapsed = timeout(RETRY_INTERVAL, damage_found.changed()).await;
         }
     }
 }

@@ -16,6 +16,7 @@ use bursar_domain::{
     Actor, ArchiveGuid, ArchiveId, MoveId, RepositoryName, ServerId, StorePointId,
     archive::{CopyId, Generation, REPORTS_MAX, Report},
     hash::hex,
+    mirror,
     repository::Receipt,
     unknown_copy::{Label, Survey},
 };
@@ -60,6 +61,11 @@ enum Subject {
     // Before the moves, because damage keeps a leftover copy from being deleted.
     Integrity(CopyId),
     Move(MoveId, Generation),
+    Link(CopyId),
+    Repair(CopyId),
+    Rebuild(CopyId),
+    // Before the usage, so that no new backup is shown as mirrored.
+    MirrorProgress(CopyId),
     Size(CopyId),
     // After its findings.
     Audit(CopyId),
@@ -74,7 +80,7 @@ impl Reports {
         (Arc::new(Self { unsent: Mutex::default(), queued: Notify::new(), queries }), Queries(receiver))
     }
 
-    /// Replaces an unsent report of the same subject. Summaries of access are added up instead.
+    /// Replaces an unsent report of the same subject. Summaries of access and of repairs are added up instead.
     pub(super) fn queue(&self, mut report: Report) {
         let subject = match report {
             Report::DeviceAddress(_) => Subject::DeviceAddress,
@@ -88,15 +94,29 @@ impl Reports {
             Report::Accessed { guid, ref summary } => Subject::Access(guid, summary.by, summary.credential),
             Report::TermsStored(Receipt { copy, .. }) | Report::TermsLost { copy } => Subject::Terms(copy),
             Report::Usage { copy, .. } => Subject::Usage(copy),
+            Report::Mirror { copy, ref report } => match report {
+                mirror::Report::LinkStored { .. } | mirror::Report::LinkLost => Subject::Link(copy),
+                mirror::Report::Progress(_) => Subject::MirrorProgress(copy),
+                mirror::Report::Repair { .. } => Subject::Repair(copy),
+                mirror::Report::Rebuilt => Subject::Rebuild(copy),
+            },
             Report::WriteObstacle { store_point, .. } => Subject::WriteObstacle(store_point),
             Report::DroppedStorePoints(_) => Subject::DroppedStorePoints,
         };
         let mut unsent = self.unsent();
-        if let (Some(Report::Accessed { summary: earlier, .. }), Report::Accessed { summary, .. }) =
-            (unsent.remove(&subject), &mut report)
-        {
-            let later = std::mem::replace(summary, earlier);
-            summary.add(later);
+        match (unsent.remove(&subject), &mut report) {
+            (Some(Report::Accessed { summary: earlier, .. }), Report::Accessed { summary, .. }) => {
+                let later = std::mem::replace(summary, earlier);
+                summary.add(later);
+            }
+            (
+                Some(Report::Mirror { report: mirror::Report::Repair { repaired: Some(mut earlier), .. }, .. }),
+                Report::Mirror { report: mirror::Report::Repair { repaired, .. }, .. },
+            ) => {
+                earlier.count += repaired.as_ref().map_or(0, |later| later.count);
+                *repaired = Some(earlier);
+            }
+            _ => {}
         }
         unsent.insert(subject, report);
         self.queued.notify_one();

@@ -9,11 +9,12 @@ use std::{
 };
 
 use async_trait::async_trait;
-use bursar_archives::{ArchiveStore, Host, HostedStorePoint, Pair, RepositoryHost, Source, TermsFiles};
+use bursar_archives::{ArchiveStore, Host, HostedStorePoint, LinkFiles, MirrorHost, Pair, RepositoryHost, Source, TermsFiles};
 use bursar_domain::{
     ArchiveGuid, DestinationId, Epoch, MoveId, Projection, RepositoryName, ServerId, StorePointId,
-    archive::{AccessSummary, Location, TicketKey},
+    archive::{AccessSummary, CopyId, Location, TicketKey},
     archive_move::Route,
+    server::Addresses,
 };
 use bursar_net::{Address, Dialer, Files, Folder, Volumes};
 use bursar_protocol::LeftoverQuery;
@@ -62,6 +63,7 @@ pub(in crate::member) struct Stores {
     dialer: Dialer,
     reports: Arc<Reports>,
     pub(in crate::member) terms: Arc<TermsFiles>,
+    pub(in crate::member) links: Arc<LinkFiles>,
     pub(super) access_log: AccessLog,
     pub(super) fleet_projection: watch::Receiver<FleetProjection>,
     pub(super) disk_usage: Arc<DiskUsage>,
@@ -91,8 +93,10 @@ impl Stores {
         disk_usage: Arc<DiskUsage>,
     ) -> Self {
         let (terms, volumes) = (directory.repository_terms(), Arc::clone(&environment.volumes));
+        let (links, link_volumes) = (directory.mirror_links(), Arc::clone(&volumes));
         Self {
             owner,
+            links: LinkFiles::new(Arc::clone(&environment.blocking), move || links.open(&*link_volumes)),
             terms: TermsFiles::new(Arc::clone(&environment.blocking), move || terms.open(&*volumes)),
             environment,
             mirrors: directory.inventory_mirrors(),
@@ -126,6 +130,12 @@ impl Stores {
             })
         };
         Some(Arc::clone(self.stores().entry(id).or_insert_with(create)))
+    }
+
+    /// Removes the terms and the link of a copy that is deleted.
+    pub(super) async fn forget_issued(&self, copy: CopyId) -> io::Result<()> {
+        self.terms.remove(copy).await?;
+        self.links.remove(copy).await
     }
 
     pub(super) fn forget_removed(&self) {
@@ -198,13 +208,23 @@ impl RepositoryHost for Stores {
     }
 
     fn transfer_port(&self, peer: ServerId, attempt: usize) -> Option<(Dialer, Address)> {
-        let fleet = self.fleet()?;
-        let known = &fleet.peers.get(&peer)?.addresses;
-        let control = [&known.primary].into_iter().chain(&known.secondary).filter_map(dial_address).cycle().nth(attempt)?;
-        Some((self.dialer.clone(), Address::new(control.host(), known.ports.transfer).ok()?))
+        let (dialer, ports) = self.transfer_ports(&self.fleet()?.peers.get(&peer)?.addresses);
+        Some((dialer, ports.into_iter().cycle().nth(attempt)?))
     }
 
     async fn find_home(&self, repository: RepositoryName) -> Result<Option<ServerId>, String> {
         self.reports.repository_home(repository).await
+    }
+}
+
+impl MirrorHost for Stores {
+    fn transfer_ports(&self, addresses: &Addresses) -> (Dialer, Vec<Address>) {
+        let hosts = [&addresses.primary].into_iter().chain(&addresses.secondary).filter_map(dial_address);
+        (self.dialer.clone(), hosts.filter_map(|control| Address::new(control.host(), addresses.ports.transfer).ok()).collect())
+    }
+
+    fn mirror_rate(&self) -> Option<u64> {
+        let fleet = self.fleet()?;
+        Some(fleet.tasks.mirror_schedule.rate_bytes_per_second? / (fleet.peers.len() as u64 + 1))
     }
 }

@@ -156,7 +156,9 @@ impl Gate {
 
     /// A prune lists the snapshots once, just after it has taken its lock, and deletes the packs that they do not need.
     fn check_knows_all_snapshots(&self, folder: &dyn Folder, pass: &Pass) -> Result<(), StoreError> {
-        let began_before_merge = |catalogue: &mut Catalogue, session: &mut Session| session.has_merged && catalogue.has_locks();
+        let began_before_merge = |catalogue: &mut Catalogue, session: &mut Session| {
+            session.is_merging || (session.has_merged && catalogue.has_locks())
+        };
         let cause = if pass.terms.refuses_deletions {
             "the repository refuses deletions until its other copies are found and merged. Try again later"
         } else if self.store().with_catalogue(self.copy, folder, began_before_merge)? {

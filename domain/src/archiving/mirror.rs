@@ -1,0 +1,245 @@
+//! A mirror: the second copy of an [archive](crate::archive), in another destination. From feature level 6 on.
+//!
+//! A mirror is an archive of its own, so it is placed, moved, drained and scrubbed like any other. It differs in who writes it:
+//! not a device, but the server of its *source*. Both servers store a [`Link`] that names the other copy, and need no authority
+//! after that. The ledger records how far the mirror is behind.
+//!
+//! ```text
+//! settings ──> mirror is placed ──> links ──> servers copy and repair ──> progress ──> health, exposure, alerts
+//!                                     ^
+//! home is lost ──> operator promotes ─┘
+//! ```
+
+mod display;
+mod exposure;
+mod health;
+mod link;
+mod promotion;
+mod reports;
+mod review;
+mod settings;
+
+use serde::{Deserialize, Serialize};
+
+use crate::{
+    archive::{self, Archive, CopyId, Location, ObjectSummary, Status},
+    decision::Outcome,
+    draft::Draft,
+    ids::{ArchiveGuid, RepositoryName},
+    nouns::{ArchiveId, DestinationId, DeviceId, ServerId, StorePointId},
+    state::{Stamp, State},
+    store_point,
+    text::Text,
+    time::Timestamp,
+};
+
+pub use exposure::{Extent, Loss, Scope, loss_of_home, losses};
+pub use health::{Health, Phase, health};
+pub(crate) use link::reissue_link;
+pub use link::{IssuedLink, Link, Pairing, Role};
+pub use promotion::{Obstacle, Promotion, Target, awaits_promotion, default_target, promotable};
+pub use reports::{Progress, Report};
+pub(crate) use reports::{damage_found, record};
+pub use review::{is_due_for_review, needs_mirror};
+pub use settings::{Findings, Mirroring, Schedule, Settings};
+pub(crate) use settings::{alert_status, configure};
+
+/// What an archive has in addition if it is a mirror.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct Mirror {
+    /// Unlike the ID, the GUID stays if a lost source is found again.
+    pub source: ArchiveGuid,
+    /// Whether the first copy has finished.
+    pub is_complete: bool,
+    /// The time of the earliest change of the source that the mirror may lack.
+    pub behind_since: Option<Timestamp>,
+    /// Why the copying keeps failing.
+    pub error: Option<Text>,
+}
+
+/// The lists of the leader's commands have at most [`archive::ADVANCED_MAX`] entries. Entries that no longer fit the state are
+/// skipped.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case", deny_unknown_fields)]
+pub enum Command {
+    /// The leader places the mirrors of these sources.
+    Place { mirrors: Vec<(ArchiveId, StorePointId)> },
+    /// The leader reviews the archives that are [due](is_due_for_review) `at` its time.
+    Review { archives: Vec<ArchiveId>, at: Timestamp },
+    /// The leader records what it has found in all archives of a destination.
+    Record { destination: DestinationId, findings: Findings },
+    /// An operator replaces the home of an archive with the contents of its mirror. `archive` can also be a mirror, which then
+    /// takes over in place.
+    Promote { archive: ArchiveId, target: Target },
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case", deny_unknown_fields)]
+pub enum Event {
+    /// The archive is a new mirror. Its server has yet to create the directory.
+    Placed {
+        source: ArchiveGuid,
+        device: DeviceId,
+        destination: DestinationId,
+        home: Location,
+    },
+    /// The server must store it.
+    LinkIssued {
+        link: Box<Link>,
+    },
+    LinkStored {
+        server: ServerId,
+    },
+    Progressed {
+        is_complete: bool,
+        behind_since: Option<Timestamp>,
+        error: Option<Text>,
+    },
+    /// See [`Archive::repair_until`].
+    RepairAwaited {
+        until: Timestamp,
+    },
+    Repaired {
+        objects: ObjectSummary,
+        from: StorePointId,
+    },
+    /// The other copy lacks the damaged objects too, or has not delivered them in time.
+    RepairFailed,
+    /// The archive has a new and empty home, which its server fills from `mirror`.
+    Promoted {
+        destination: DestinationId,
+        home: Location,
+        mirror: ArchiveId,
+    },
+    /// The new home has all that remains. Its server has yet to audit it.
+    Rebuilt {
+        home: Location,
+    },
+    /// The mirror is an archive of its device from now on. A repository gets the `name` of its source.
+    TookOver {
+        name: Option<RepositoryName>,
+    },
+    /// The mirror of this archive has taken over in place.
+    Superseded,
+    /// The home of a superseded archive is readable again.
+    Returned,
+}
+
+impl Archive {
+    pub const fn is_mirror(&self) -> bool {
+        self.as_mirror.is_some()
+    }
+
+    /// The mirror from which its home is being rebuilt. The archive serves no client meanwhile.
+    pub fn rebuilds_from(&self) -> Option<ArchiveId> {
+        self.promotion.as_ref()?.rebuilds_from
+    }
+
+    /// Whether an operator has accepted the loss of this copy, by promoting the mirror.
+    pub fn was_replaced(&self, copy: CopyId) -> bool {
+        self.promotion.as_ref().is_some_and(|promotion| promotion.former == copy)
+    }
+}
+
+/// `None` if the archive is no mirror, or if the record of its source is gone.
+pub fn source_of<'s>(state: &'s State, mirror: &Archive) -> Option<&'s Archive> {
+    archive::with_guid(state, mirror.as_mirror.as_ref()?.source)
+}
+
+/// All mirrors of an archive, including those in a former target.
+pub fn all_of<'s>(state: &'s State, source: &Archive) -> impl Iterator<Item = &'s Archive> + use<'s> {
+    let guid = source.guid;
+    archive::mirrors_of_device(state, source.device).filter(move |row| row.as_mirror.as_ref().is_some_and(|it| it.source == guid))
+}
+
+/// The mirror that follows an archive.
+pub fn current<'s>(state: &'s State, source: &Archive) -> Option<&'s Archive> {
+    let target = Settings::of(state, source.destination).map(|settings| settings.target);
+    all_of(state, source).find(|row| source.rebuilds_from().map_or(Some(row.destination) == target, |id| id == row.id))
+}
+
+/// The other copy of a source or a mirror, while the two follow each other.
+pub fn partner<'s>(state: &'s State, archive: &Archive) -> Option<&'s Archive> {
+    let follows = |source: &&Archive| current(state, source).is_some_and(|mirror| mirror.id == archive.id);
+    let partner = if archive.is_mirror() { source_of(state, archive).filter(follows) } else { current(state, archive) };
+    partner.filter(|partner| archive.status.is_stored() && partner.status.is_stored())
+}
+
+/// Whether an archive can be restored, with all its objects.
+fn is_intact(state: &State, archive: &Archive) -> bool {
+    archive.status.is_stored()
+        && archive.damage.is_none()
+        && !archive.awaits_audit
+        && archive.rebuilds_from().is_none()
+        && store_point::is_readable(state, archive.home.store_point)
+}
+
+/// Whether the archive is a mirror that may have objects which its source cannot deliver.
+pub(crate) fn may_be_last_copy(state: &State, archive: &Archive) -> bool {
+    archive.is_mirror() && !source_of(state, archive).is_some_and(|source| is_intact(state, source))
+}
+
+fn emit(draft: &mut Draft<'_>, archive: ArchiveId, event: Event) {
+    draft.emit(archive::Event::Mirror { archive, event }.into());
+}
+
+pub(crate) fn decide(draft: &mut Draft<'_>, command: &Command) -> Outcome {
+    match command {
+        Command::Place { mirrors } => review::place(draft, mirrors),
+        Command::Review { archives, at } => review::review(draft, archives, *at),
+        Command::Record { destination, findings } => settings::record_findings(draft, *destination, *findings),
+        Command::Promote { archive, target } => promotion::promote(draft, *archive, *target),
+    }
+}
+
+pub(crate) fn evolve(state: &mut State, id: ArchiveId, event: &Event, stamp: Stamp) {
+    match *event {
+        Event::Placed { source, device, destination, home } => {
+            let mirror = Mirror { source, is_complete: false, behind_since: Some(stamp.at), error: None };
+            archive::insert(
+                state,
+                Archive { as_mirror: Some(Box::new(mirror)), ..Archive::new(id, device, destination, home, stamp) },
+            );
+        }
+        // The routine work of servers and of the leader must not make `If-Match` fail.
+        Event::LinkIssued { ref link } => state.tables.change_archive(id, |row| {
+            row.link = Some(Box::new(IssuedLink { link: Link::clone(link), awaits_receipt: true }));
+        }),
+        Event::LinkStored { .. } => state.tables.change_archive(id, |row| {
+            row.link.take_if(|issued| issued.link.pairing.is_none());
+            row.link.iter_mut().for_each(|issued| issued.awaits_receipt = false);
+        }),
+        Event::Progressed { is_complete, behind_since, ref error } => state.tables.change_archive(id, |row| {
+            if let Some(mirror) = &mut row.as_mirror {
+                (mirror.is_complete, mirror.behind_since, mirror.error) = (is_complete, behind_since, error.clone());
+            }
+        }),
+        Event::RepairAwaited { until } => state.tables.change_archive(id, |row| row.repair_until = Some(until)),
+        Event::Repaired { .. } => {}
+        Event::RepairFailed => state.tables.change_archive(id, |row| row.repair_until = None),
+        Event::Promoted { home, mirror, .. } => {
+            archive::change(state, id, stamp, |row| {
+                row.promotion = Some(Box::new(Promotion { former: row.home.copy, rebuilds_from: Some(mirror) }));
+                (row.home, row.damage, row.awaits_audit, row.job_error) = (home, None, false, None);
+                row.forget_terms();
+                if matches!(row.status, Status::Lost { .. }) {
+                    row.status = Status::Active;
+                }
+            });
+            crate::archive_move::home_adopted(state, id, stamp);
+        }
+        Event::Rebuilt { .. } => archive::change(state, id, stamp, |row| {
+            row.promotion.iter_mut().for_each(|promotion| promotion.rebuilds_from = None);
+            (row.awaits_audit, row.job_error) = (true, None);
+        }),
+        Event::TookOver { name } => archive::change(state, id, stamp, |row| {
+            (row.as_mirror, row.status) = (None, Status::Active);
+            row.repository.iter_mut().zip(name).for_each(|(repository, name)| repository.name = name);
+        }),
+        Event::Superseded => archive::change(state, id, stamp, |row| {
+            row.promotion = Some(Box::new(Promotion { former: row.home.copy, rebuilds_from: None }));
+        }),
+        Event::Returned => archive::change(state, id, stamp, |row| row.promotion = None),
+    }
+}

@@ -1,0 +1,263 @@
+//! Schedules the rounds of the sources and mirrors on one store point, and reports how far each mirror is behind.
+//!
+//! The store says which copies have changed, so an idle copy costs nothing. That knowledge is not stored: each copy is compared with
+//! its other one when the store point comes online, and when its link changes. None of this needs the authority.
+
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    convert::Infallible,
+    time::Duration,
+};
+
+use bursar_archives::{ArchiveStore, ChangedCopies, ClientError};
+use bursar_domain::{
+    StorePointId, Timestamp,
+    archive::{CopyId, Location, Report},
+    mirror::{self, Progress, Role},
+};
+use futures_util::{StreamExt, stream::FuturesUnordered};
+use tokio::{
+    sync::watch,
+    time::{Instant, sleep, sleep_until},
+};
+use tracing::{debug, warn};
+
+use super::{
+    Archives,
+    mirror_round::{Needs, Outcome, Round, WINDOW_INTERVAL},
+};
+
+/// Concurrent rounds on a store point.
+const ROUNDS_MAX: usize = 8;
+/// A pass lists the whole copy, so those of a copy that keeps changing get rarer. The delay between a change and its pass is this
+/// fraction of the time for which the copy has been changing.
+const DELAY_FRACTION: u32 = 10;
+const DELAY_MIN: Duration = Duration::from_secs(1);
+const DELAY_MAX: Duration = Duration::from_secs(60);
+const BACKOFF_MIN: Duration = Duration::from_millis(100);
+const BACKOFF_MAX: Duration = Duration::from_secs(30);
+/// Damage that both copies have can stay for months.
+const REPAIR_BACKOFF_MAX: Duration = Duration::from_secs(10 * 60);
+/// An error is reported after this many failed rounds in a row. The two servers get a new link at slightly different times.
+const FAILURES_TO_REPORT: u32 = 5;
+
+pub(super) async fn run(
+    archives: &Archives,
+    id: StorePointId,
+    store: &ArchiveStore,
+    mut damage_found: watch::Receiver<()>,
+) -> Infallible {
+    while let Err(error) = archives.stores.links.load().await {
+        warn!(%error, "cannot read the links of mirrored archives, retrying");
+        sleep(BACKOFF_MAX).await;
+    }
+    let mut scheduler = Scheduler { archives, store, active: BTreeMap::new(), queue: BTreeSet::new() };
+    let links = archives.stores.links.all().into_iter().filter(|link| link.own.store_point == id);
+    scheduler.note(ChangedCopies { unchecked: links.map(|link| link.own.copy).collect(), written: BTreeSet::new() });
+    let mut rounds = FuturesUnordered::new();
+    loop {
+        let next = scheduler.queue.first().map(|(due, _)| *due).filter(|_| rounds.len() < ROUNDS_MAX);
+        tokio::select! {
+            biased;
+            // First, so that the end of a round sees the changes during it.
+            changed = store.changed_copies() => scheduler.note(changed),
+            Some((started, outcome)) = rounds.next() => scheduler.finish(started, outcome),
+            Ok(()) = damage_found.changed() => store.known_damage().into_keys().for_each(|copy| scheduler.note_damage(copy)),
+            () = sleep_until(next.unwrap_or_else(Instant::now)), if next.is_some() => {
+                rounds.extend(scheduler.start().map(|started| async move {
+                    (started, Round { archives, store, copy: started.copy }.run(started.role, started.needs).await)
+                }));
+            }
+        }
+    }
+}
+
+struct Scheduler<'s> {
+    archives: &'s Archives,
+    store: &'s ArchiveStore,
+    active: BTreeMap<CopyId, Activity>,
+    /// The active copies without a running round.
+    queue: BTreeSet<(Instant, CopyId)>,
+}
+
+/// A copy that needs work, or did a moment ago.
+struct Activity {
+    since: Instant,
+    /// Its entry in the queue. `None` during a round.
+    due: Option<Instant>,
+    needs_check: bool,
+    /// When damage is repaired next. `None` for damage that is new.
+    repair_at: Option<Instant>,
+    has_deferred_deletions: bool,
+    /// The first change since the start of the last pass.
+    changed_at: Option<Timestamp>,
+    failures: u32,
+    /// Since the copy was last intact.
+    repairs: u32,
+    progress: Progress,
+}
+
+#[derive(Clone, Copy)]
+struct Started {
+    copy: CopyId,
+    role: Role,
+    partner: Location,
+    needs: Needs,
+}
+
+impl Activity {
+    fn delay(&self) -> Duration {
+        (self.since.elapsed() / DELAY_FRACTION).clamp(DELAY_MIN, DELAY_MAX)
+    }
+
+    fn needs(&self, has_damage: bool) -> Needs {
+        let repair = has_damage && self.repair_at.is_none_or(|at| at <= Instant::now());
+        Needs { repair, check: self.needs_check, pass: self.progress.behind_since.is_some() || self.has_deferred_deletions }
+    }
+}
+
+fn backoff(failures: u32, max: Duration) -> Duration {
+    BACKOFF_MIN.saturating_mul(2_u32.saturating_pow(failures)).min(max)
+}
+
+impl Scheduler<'_> {
+    fn now(&self) -> Timestamp {
+        Timestamp(self.archives.clock.now_unix_ms())
+    }
+
+    fn pairing(&self, copy: CopyId) -> Option<(Role, Location)> {
+        self.archives.mirrors.link(copy)?.pairing.as_ref().map(|pairing| (pairing.role, pairing.partner))
+    }
+
+    fn note(&mut self, ChangedCopies { written, unchecked }: ChangedCopies) {
+        for copy in unchecked {
+            if let Some(activity) = self.activate(copy, |_| Duration::ZERO) {
+                (activity.needs_check, activity.failures, activity.repair_at) = (true, 0, None);
+            }
+        }
+        let now = self.now();
+        for copy in written {
+            if self.pairing(copy).is_none_or(|(role, _)| role != Role::Source) {
+                continue;
+            }
+            // A failing mirror keeps its backoff.
+            let delay = |activity: &Activity| if activity.failures > 0 { BACKOFF_MAX } else { activity.delay() };
+            let Some(activity) = self.activate(copy, delay) else { continue };
+            activity.changed_at.get_or_insert(now);
+            if activity.progress.behind_since.is_none() {
+                activity.progress.behind_since = Some(now);
+                self.report(copy);
+            }
+        }
+    }
+
+    fn note_damage(&mut self, copy: CopyId) {
+        if let Some(activity) = self.activate(copy, |_| Duration::ZERO) {
+            activity.repair_at = None;
+        }
+    }
+
+    /// Has a round start within the delay, unless one is running. `None` if the copy has no partner.
+    fn activate(&mut self, copy: CopyId, delay: impl FnOnce(&Activity) -> Duration) -> Option<&mut Activity> {
+        self.pairing(copy)?;
+        let now = Instant::now();
+        let activity = self.active.entry(copy).or_insert_with(|| Activity {
+            since: now,
+            due: Some(now + DELAY_MAX),
+            needs_check: false,
+            repair_at: None,
+            has_deferred_deletions: false,
+            changed_at: None,
+            failures: 0,
+            repairs: 0,
+            progress: Progress { caught_up: None, behind_since: None, error: None },
+        });
+        if let Some(former) = activity.due {
+            let due = former.min(now + delay(activity));
+            self.queue.remove(&(former, copy));
+            self.queue.insert((due, copy));
+            activity.due = Some(due);
+        }
+        Some(activity)
+    }
+
+    /// Takes the first copy from the queue. One that needs nothing is forgotten.
+    fn start(&mut self) -> Option<Started> {
+        let (_, copy) = self.queue.pop_first()?;
+        let (pairing, has_damage) = (self.pairing(copy), self.store.has_damage(copy));
+        let activity = self.active.get_mut(&copy)?;
+        let needs = activity.needs(has_damage);
+        let has_work = |(role, _): &(Role, Location)| needs.repair || needs.check || needs.pass || *role == Role::Rebuilding;
+        let Some((role, partner)) = pairing.filter(has_work) else {
+            activity.due = activity.repair_at.filter(|_| has_damage && pairing.is_some());
+            match activity.due {
+                Some(due) => _ = self.queue.insert((due, copy)),
+                None => _ = self.active.remove(&copy),
+            }
+            return None;
+        };
+        (activity.due, activity.needs_check, activity.changed_at) = (None, false, None);
+        if needs.repair {
+            activity.repair_at = Some(Instant::now() + backoff(activity.repairs, REPAIR_BACKOFF_MAX));
+            activity.repairs += 1;
+        }
+        Some(Started { copy, role, partner, needs })
+    }
+
+    fn finish(&mut self, Started { copy, role, partner, needs }: Started, outcome: Result<Outcome, ClientError>) {
+        let (now, has_damage) = (self.now(), self.store.has_damage(copy));
+        let Some(activity) = self.active.get_mut(&copy) else { return };
+        let before = activity.progress.clone();
+        activity.failures = if outcome.is_ok() { 0 } else { activity.failures + 1 };
+        if !has_damage {
+            activity.repairs = 0;
+        }
+        let mut delay = match &outcome {
+            Ok(outcome @ (Outcome::CaughtUp | Outcome::DeletionsDeferred)) => {
+                activity.progress = Progress { caught_up: Some(partner.copy), behind_since: activity.changed_at, error: None };
+                activity.has_deferred_deletions = *outcome == Outcome::DeletionsDeferred;
+                if activity.has_deferred_deletions && activity.changed_at.is_none() {
+                    activity.delay().max(WINDOW_INTERVAL)
+                } else {
+                    activity.delay()
+                }
+            }
+            Ok(Outcome::Behind) => {
+                activity.progress.behind_since.get_or_insert(now);
+                Duration::ZERO
+            }
+            Ok(Outcome::WindowClosed) => WINDOW_INTERVAL,
+            Ok(Outcome::Rebuilt) => BACKOFF_MAX,
+            Ok(Outcome::Done) => activity.delay(),
+            Err(error) => {
+                debug!(%copy, %error, "round of a mirrored archive failed, retrying");
+                if activity.failures == FAILURES_TO_REPORT {
+                    warn!(%copy, partner = %partner.store_point, %error, "round of a mirrored archive keeps failing, retrying");
+                    activity.progress.error = Some(error.to_string());
+                }
+                // A mirror that cannot be checked may lack anything.
+                if role == Role::Source {
+                    activity.progress.behind_since.get_or_insert(now);
+                }
+                backoff(activity.failures, BACKOFF_MAX)
+            }
+        };
+        if activity.needs_check || (has_damage && activity.repair_at.is_none()) {
+            delay = Duration::ZERO;
+        }
+        activity.needs_check |= needs.check && outcome.is_err();
+        let due = Instant::now() + delay;
+        activity.due = Some(due);
+        self.queue.insert((due, copy));
+        // A restored ledger can lack the last report, and each epoch begins with a check.
+        if role != Role::Mirror && (activity.progress != before || (needs.check && outcome.is_ok() && role == Role::Source)) {
+            self.report(copy);
+        }
+    }
+
+    fn report(&self, copy: CopyId) {
+        if let Some(activity) = self.active.get(&copy) {
+            self.archives.reports.queue(Report::Mirror { copy, report: mirror::Report::Progress(activity.progress.clone()) });
+        }
+    }
+}

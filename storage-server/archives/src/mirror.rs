@@ -1,0 +1,218 @@
+//! Keeps the two copies of a [mirrored archive](bursar_domain::mirror) equal, and repairs each from the other.
+//!
+//! All transfers are *pulls*: a server lists the other copy, compares it with its own, and reads what it needs.
+//!
+//! ```text
+//! listing ──> plan ──> stages: add packs, indexes, snapshots ──> delete snapshots, indexes, packs
+//! ```
+//!
+//! A mirror deletes an object only if the source has it in its trash, or has recorded its removal. Any other object that only the
+//! mirror has was lost at the source, which takes it back.
+
+mod download;
+mod partner;
+mod plan;
+mod pull;
+mod serving;
+
+use std::sync::{Arc, Mutex};
+
+use bursar_domain::{
+    ArchiveGuid, Cursor, ServerId,
+    archive::{CopyId, ObjectSummary},
+    mirror::{Link, Pairing},
+    server::Addresses,
+};
+use bursar_net::{Address, Dialer, WallClock};
+use bursar_protocol::{ArchiveRefusal, ArchiveRefusalCode as Code, Comparison, MirrorOperation};
+use tokio::sync::Semaphore;
+
+use crate::{
+    ArchiveStore, ClientError, HostedStorePoint, RepositoryHost, TermsFiles,
+    own_files::{Issued, OwnFiles},
+    pacer::Pacer,
+    store::{CopyLocks, CopyState},
+};
+use partner::Partner;
+use pull::Pull;
+
+/// Concurrent passes into the mirrors of one server. Each holds the listings of two copies.
+const PASSES_MAX: usize = 16;
+
+/// The links of the sources and mirrors on this server.
+pub type LinkFiles = OwnFiles<Link>;
+
+impl Issued for Link {
+    type Name = ArchiveGuid;
+
+    const FORMAT: &[u8] = b"bursar link 1\n";
+
+    fn name(&self) -> ArchiveGuid {
+        self.own.copy.guid
+    }
+
+    fn copy(&self) -> CopyId {
+        self.own.copy
+    }
+
+    fn issued(&self) -> Cursor {
+        self.issued
+    }
+}
+
+/// What mirrors need from their server, in addition to what repositories need.
+pub trait MirrorHost: RepositoryHost {
+    /// The transfer port of a server in another destination, at each of its hosts.
+    fn transfer_ports(&self, addresses: &Addresses) -> (Dialer, Vec<Address>);
+
+    /// The bytes per second that this server may send to all mirrors together.
+    fn mirror_rate(&self) -> Option<u64>;
+}
+
+/// The sources and mirrors of one server. Clones share their state.
+#[derive(Clone)]
+pub struct Mirrors(Arc<Shared>);
+
+struct Shared {
+    server: ServerId,
+    host: Arc<dyn MirrorHost>,
+    clock: Arc<dyn WallClock>,
+    links: Arc<LinkFiles>,
+    terms: Arc<TermsFiles>,
+    pacer: Mutex<Pacer>,
+    /// Only one pull at a time writes into a copy.
+    pulls: CopyLocks,
+    passes: Semaphore,
+}
+
+/// The result of a repair.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Repaired {
+    pub objects: Option<ObjectSummary>,
+    /// Whether damage remains that the other copy cannot repair.
+    pub is_stuck: bool,
+}
+
+/// A copy on this server, with the link that is in force for it.
+#[derive(Clone)]
+struct Linked {
+    mirrors: Mirrors,
+    link: Arc<Link>,
+    pairing: Pairing,
+    hosted: HostedStorePoint,
+}
+
+impl Mirrors {
+    pub fn new(
+        server: ServerId,
+        host: Arc<dyn MirrorHost>,
+        clock: Arc<dyn WallClock>,
+        links: Arc<LinkFiles>,
+        terms: Arc<TermsFiles>,
+    ) -> Self {
+        let (pacer, passes) = (Mutex::new(Pacer::new(None)), Semaphore::new(PASSES_MAX));
+        Self(Arc::new(Shared { server, host, clock, links, terms, pacer, pulls: CopyLocks::default(), passes }))
+    }
+
+    /// The link of a copy that has a partner. After a restore of the authority, the ledger may have other copies.
+    pub fn link(&self, copy: CopyId) -> Option<Arc<Link>> {
+        let (_, epoch) = self.0.host.membership()?;
+        let is_current = |link: &Arc<Link>| link.issued.epoch == epoch && link.own.server == self.0.server;
+        self.0.links.of_copy(copy).filter(|link| is_current(link) && link.pairing.is_some())
+    }
+
+    /// For a source: compares the two copies by their digests, and has the inventory record removals from now on.
+    pub async fn compare(&self, copy: CopyId) -> Result<Comparison, ClientError> {
+        let own = self.linked(copy).await?;
+        own.store().record_removals(copy, true).await?;
+        let state = own.state().await?;
+        own.check_may_write()?;
+        match Partner::connect(&own).await?.compare(MirrorOperation::Compare(plan::digest(&state))).await? {
+            Comparison::Equal { .. } => own.acknowledge(Comparison::Equal { removals_until: state.removals.until() }).await,
+            different => Ok(different),
+        }
+    }
+
+    /// For a source: has the mirror make a pass. Call [`compare`](Self::compare) once before.
+    pub async fn send(&self, copy: CopyId) -> Result<Comparison, ClientError> {
+        let own = self.linked(copy).await?;
+        // A move has sealed the copy, so another one may be the home.
+        own.check_may_write()?;
+        own.acknowledge(Partner::connect(&own).await?.compare(MirrorOperation::Pull).await?).await
+    }
+
+    /// For a source: adds the objects that only the mirror has. That also rebuilds a new home.
+    pub async fn take_back(&self, copy: CopyId) -> Result<(), ClientError> {
+        let own = self.linked(copy).await?;
+        own.store().record_removals(copy, true).await?;
+        Pull::begin(own).await?.merge().await
+    }
+
+    /// Replaces the damaged and missing objects of a copy that the other one has intact. An object is accepted only with the hash
+    /// that the own inventory has for it.
+    pub async fn repair(&self, copy: CopyId) -> Result<Repaired, ClientError> {
+        let own = self.linked(copy).await?;
+        own.store().prepare_merge(copy).await?;
+        Pull::begin(own).await?.repair().await
+    }
+
+    /// For a mirror: has the source compare the two copies.
+    pub async fn announce(&self, copy: CopyId) -> Result<(), ClientError> {
+        Partner::connect(&self.linked(copy).await?).await?.call(MirrorOperation::Announce).await
+    }
+
+    async fn linked(&self, copy: CopyId) -> Result<Linked, ArchiveRefusal> {
+        let server = self.0.server;
+        let unreadable = |error| Code::ServerBusy.because(format!("{server} cannot read its links and terms: {error}"));
+        self.0.links.load().await.map_err(unreadable)?;
+        self.0.terms.load().await.map_err(unreadable)?;
+        let found =
+            self.link(copy).and_then(|link| Some((link.pairing.clone()?, self.0.host.store_point(link.own.store_point)?, link)));
+        let (pairing, hosted, link) =
+            found.ok_or_else(|| Code::ServerBusy.because(format!("{server} has no link for {copy}")))?;
+        if !hosted.is_online {
+            return Err(Code::StorePointOffline.because(format!("{} is offline", link.own.store_point)));
+        }
+        Ok(Linked { mirrors: self.clone(), link, pairing, hosted })
+    }
+}
+
+impl Linked {
+    fn copy(&self) -> CopyId {
+        self.link.own.copy
+    }
+
+    fn store(&self) -> &ArchiveStore {
+        &self.hosted.store
+    }
+
+    /// Each change repeats this with the lock of the copy. So none takes effect after a move or a promotion, however long it has
+    /// waited.
+    fn check_may_write(&self) -> Result<(), ArchiveRefusal> {
+        let is_same_pair = |link: Arc<Link>| link.pairing.as_ref() == Some(&self.pairing);
+        if !self.mirrors.link(self.copy()).is_some_and(is_same_pair) {
+            return Err(Code::ServerBusy.because(format!("the link of {} has changed", self.copy())));
+        }
+        self.store().check_seal(self.copy(), self.link.fence)
+    }
+
+    async fn state(&self) -> Result<CopyState, ArchiveRefusal> {
+        let own = self.clone();
+        self.store()
+            .in_copy(self.copy(), move |store, folder| {
+                // A repository is not valid until its rollback has ended.
+                if own.mirrors.0.terms.of_copy(own.copy()).is_some_and(|terms| terms.rollback.is_some()) {
+                    return Err(Code::ServerBusy.because("the repository is being rolled back").into());
+                }
+                Ok(store.state_of(own.copy(), &*folder, own.pairing.is_repository)?)
+            })
+            .await
+    }
+
+    async fn acknowledge(&self, comparison: Comparison) -> Result<Comparison, ClientError> {
+        if let Comparison::Equal { removals_until: Some(version) } = comparison {
+            self.store().forget_removals(self.copy(), version).await?;
+        }
+        Ok(comparison)
+    }
+}
