@@ -9,13 +9,14 @@ use bursar_domain::{
     archive_move::{Cleanup, End, Failure, Move, Progress, Proposed, Reason, Route, Stage},
     drain::{self, Drain, Options, Storage},
     encoding::{DecodeError, decode, encode},
+    mirror::{self, Role},
     rejection::RejectedStorePoint,
     store_point::{Inventory, Sample, Space, Unsuitable, WriteObstacle},
 };
 
 use super::{
     Command, DESTINATION, DEVICE, Hash, LATER, NOW, Reading, Rejection, SERVER, STAMP, STORE_POINT, Specimen, StoredRequest,
-    Submission, address, cursor, fleet, refusal, refused, repositories, submission,
+    Submission, address, cursor, fleet, mirrors, refusal, refused, repositories, submission,
 };
 
 pub(super) const ARCHIVE: ArchiveId = ArchiveId(70_000);
@@ -49,6 +50,14 @@ pub(super) fn archives() -> Vec<Specimen> {
         "moving": Archive { moving: Some(_), .. } => Archive { moving: Some(MOVE), move_failed_at: Some(NOW), ..archive() },
         "repository": Archive { repository: Some(_), .. } =>
             Archive { repository: Some(Box::new(repositories::repository())), ..archive() },
+        "mirror": Archive { as_mirror: Some(_), .. } => Archive {
+            as_mirror: Some(mirrors::mirror()),
+            link: Some(mirrors::issued_link(Role::Mirror)),
+            damage: Some(Damage::Missing),
+            repair_until: Some(LATER),
+            ..archive()
+        },
+        "promoted": Archive { promotion: Some(_), .. } => Archive { promotion: Some(Box::new(mirrors::PROMOTION)), ..archive() },
         "plain": Archive { .. } => archive(),
     };
     let statuses = family! { "archive_status": Status => Archive, |status| Archive { status, ..archive() }, |row| &row.status;
@@ -88,6 +97,7 @@ pub(super) fn archives() -> Vec<Specimen> {
         "terms_stored": Report::TermsStored(_) => Report::TermsStored(repositories::receipt()),
         "terms_lost": Report::TermsLost { .. } => Report::TermsLost { copy: COPY },
         "usage": Report::Usage { .. } => Report::Usage { copy: COPY, usage: repositories::USAGE },
+        "mirror": Report::Mirror { .. } => Report::Mirror { copy: COPY, report: mirror::Report::LinkLost },
         "move": Report::Move { .. } => Report::Move { id: MOVE, generation: cursor(300), progress: Progress::Cleaned },
     };
     fn with_action(action: Action) -> Projection {
@@ -214,11 +224,11 @@ pub(super) fn tasks() -> Tasks {
     }
 }
 
-fn reporting(report: Report) -> Submission {
+pub(super) fn reporting(report: Report) -> Submission {
     submission(archive::Command::Report { server: SERVER, reports: vec![report] }.into())
 }
 
-fn report(submission: &Submission) -> &Report {
+pub(super) fn report(submission: &Submission) -> &Report {
     let Command::Archive(archive::Command::Report { reports, .. }) = &submission.command else { panic!("expected a report") };
     &reports[0]
 }
@@ -239,6 +249,10 @@ fn archive() -> Archive {
         awaits_audit: false,
         repository: None,
         job_error: None,
+        as_mirror: None,
+        link: None,
+        repair_until: None,
+        promotion: None,
         created: STAMP,
         changed: STAMP,
     }

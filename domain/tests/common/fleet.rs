@@ -227,6 +227,8 @@ pub(super) fn alerts() -> Vec<Specimen> {
         "device_backup_overdue": Kind::DeviceBackupOverdue => Kind::DeviceBackupOverdue,
         "archive_quota": Kind::ArchiveQuota => Kind::ArchiveQuota,
         "mass_deletion": Kind::MassDeletion => Kind::MassDeletion,
+        "mirror_behind": Kind::MirrorBehind => Kind::MirrorBehind,
+        "promotion_needed": Kind::PromotionNeeded => Kind::PromotionNeeded,
     };
     fn with_severity(severity: Severity) -> Alert {
         Alert { severity, ..alert() }
@@ -280,6 +282,7 @@ pub(super) fn alerts() -> Vec<Specimen> {
         "cluster_split": Reason::ClusterSplit => Reason::ClusterSplit,
         "new_secret": Reason::NewSecret => Reason::NewSecret,
         "nodes_differ": Reason::NodesDiffer => Reason::NodesDiffer,
+        "lag_above_limit": Reason::LagAboveLimit => Reason::LagAboveLimit,
         "leader_lost": Reason::LeaderLost => Reason::LeaderLost,
         "backup_late": Reason::BackupLate => Reason::BackupLate,
         "backup_long_overdue": Reason::BackupLongOverdue => Reason::BackupLongOverdue,

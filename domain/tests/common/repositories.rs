@@ -73,6 +73,7 @@ pub(super) fn variants() -> Vec<Specimen> {
     }
     let holders = family! { "credential_holder": Holder => Submission, |holder| submission(issue(holder)), holder;
         "device": Holder::Device(_) => Holder::Device(DEVICE),
+        "mirror": Holder::Mirror(_) => Holder::Mirror(ARCHIVE),
         "new_device": Holder::NewDevice { .. } =>
             Holder::NewDevice { guid: "5f0c".into(), name: "ann".into(), group: Some(DEVICE_GROUP) },
     };

@@ -15,7 +15,7 @@ use bursar_domain::{
     device, device_group, drain,
     encoding::{DecodeError, decode, encode},
     join_token::{self, JoinToken},
-    notification,
+    mirror, notification,
     nouns::Counters,
     operation::{self, End, Operation, Reached, Status, Step, Task, Wait, WaitCode},
     release, release_key, repository,
@@ -87,6 +87,8 @@ mod certificates;
 mod devices;
 #[path = "fleet.rs"]
 mod fleet;
+#[path = "mirrors.rs"]
+mod mirrors;
 #[path = "notifications.rs"]
 mod notifications;
 #[path = "releases.rs"]
@@ -150,6 +152,7 @@ pub fn all() -> Vec<Specimen> {
         archives::drains(),
         unknown_copies::rows(),
         repositories::variants(),
+        mirrors::variants(),
     ]
     .into_iter()
     .flatten()
@@ -572,6 +575,10 @@ pub fn commands() -> Vec<Specimen> {
             }),
         "device_group.set_backup_policy": Command::DeviceGroup(device_group::Command::SetBackupPolicy { .. }) =>
             Command::DeviceGroup(device_group::Command::SetBackupPolicy { group: DEVICE_GROUP, policy: repositories::POLICY }),
+        "archive.mirror": Command::Archive(archive::Command::Mirror(_)) =>
+            Command::Archive(archive::Command::Mirror(mirror::Command::Review { archives: vec![ARCHIVE], at: NOW })),
+        "destination.set_mirroring": Command::Destination(destination::Command::SetMirroring { .. }) =>
+            Command::Destination(destination::Command::SetMirroring { destination: DESTINATION, settings: Some(mirrors::SETTINGS) }),
         "archive.purge": Command::Archive(archive::Command::Purge { .. }) =>
             Command::Archive(archive::Command::Purge { archive: ARCHIVE }),
         "archive.advance": Command::Archive(archive::Command::Advance { .. }) =>
@@ -1094,6 +1101,34 @@ pub fn events() -> Vec<Specimen> {
             repositories::event(repository::Event::RollbackRequested { rollback: repositories::ROLLBACK }),
         "archive.rolled_back": Event::Archive(archive::Event::Repository { event: repository::Event::RolledBack { .. }, .. }) =>
             repositories::event(repository::Event::RolledBack { to: NOW, batch: repositories::BATCH }),
+        "archive.mirror_placed": Event::Archive(archive::Event::Mirror { event: mirror::Event::Placed { .. }, .. }) =>
+            mirrors::event(mirror::Event::Placed { source: mirrors::PARTNER.copy.guid, device: DEVICE, destination: DESTINATION, home: archives::HOME }),
+        "archive.link_issued": Event::Archive(archive::Event::Mirror { event: mirror::Event::LinkIssued { .. }, .. }) =>
+            mirrors::event(mirror::Event::LinkIssued { link: Box::new(mirror::Link { pairing: None, ..mirrors::link(mirror::Role::Source) }) }),
+        "archive.link_stored": Event::Archive(archive::Event::Mirror { event: mirror::Event::LinkStored { .. }, .. }) =>
+            mirrors::event(mirror::Event::LinkStored { server: SERVER }),
+        "archive.mirror_progressed": Event::Archive(archive::Event::Mirror { event: mirror::Event::Progressed { .. }, .. }) =>
+            mirrors::event(mirror::Event::Progressed { is_complete: true, behind_since: Some(NOW), error: Some(text("timeout")) }),
+        "archive.repair_awaited": Event::Archive(archive::Event::Mirror { event: mirror::Event::RepairAwaited { .. }, .. }) =>
+            mirrors::event(mirror::Event::RepairAwaited { until: LATER }),
+        "archive.repaired": Event::Archive(archive::Event::Mirror { event: mirror::Event::Repaired { .. }, .. }) =>
+            mirrors::event(mirror::Event::Repaired { objects: mirrors::objects(), from: STORE_POINT }),
+        "archive.repair_failed": Event::Archive(archive::Event::Mirror { event: mirror::Event::RepairFailed, .. }) =>
+            mirrors::event(mirror::Event::RepairFailed),
+        "archive.promoted": Event::Archive(archive::Event::Mirror { event: mirror::Event::Promoted { .. }, .. }) =>
+            mirrors::event(mirror::Event::Promoted { destination: DESTINATION, home: archives::HOME, mirror: mirrors::MIRROR }),
+        "archive.rebuilt": Event::Archive(archive::Event::Mirror { event: mirror::Event::Rebuilt { .. }, .. }) =>
+            mirrors::event(mirror::Event::Rebuilt { home: archives::HOME }),
+        "archive.took_over": Event::Archive(archive::Event::Mirror { event: mirror::Event::TookOver { .. }, .. }) =>
+            mirrors::event(mirror::Event::TookOver { name: Some(repositories::NAME) }),
+        "archive.superseded": Event::Archive(archive::Event::Mirror { event: mirror::Event::Superseded, .. }) =>
+            mirrors::event(mirror::Event::Superseded),
+        "archive.returned": Event::Archive(archive::Event::Mirror { event: mirror::Event::Returned, .. }) =>
+            mirrors::event(mirror::Event::Returned),
+        "destination.mirroring_set": Event::Destination(destination::Event::MirroringSet { .. }) =>
+            Event::Destination(destination::Event::MirroringSet { destination: DESTINATION, settings: Some(mirrors::SETTINGS) }),
+        "destination.mirrors_checked": Event::Destination(destination::Event::MirrorsChecked { .. }) =>
+            Event::Destination(destination::Event::MirrorsChecked { destination: DESTINATION, findings: mirrors::FINDINGS }),
         "destination.restic_settings_set": Event::Destination(destination::Event::ResticSettingsSet { .. }) =>
             Event::Destination(destination::Event::ResticSettingsSet {
                 destination: DESTINATION,
@@ -1286,6 +1321,10 @@ pub fn rejections() -> Vec<Specimen> {
         "wrong_format": Rejection::WrongFormat { .. } => Rejection::WrongFormat { archive: ARCHIVE },
         "no_repository": Rejection::NoRepository { .. } => Rejection::NoRepository { device: DEVICE, destination: DESTINATION },
         "rollback_running": Rejection::RollbackRunning { .. } => Rejection::RollbackRunning { archive: ARCHIVE },
+        "is_mirror": Rejection::IsMirror { .. } => Rejection::IsMirror { archive: ARCHIVE },
+        "mirror_remains": Rejection::MirrorRemains { .. } => Rejection::MirrorRemains { archive: ARCHIVE },
+        "cannot_promote": Rejection::CannotPromote { .. } =>
+            Rejection::CannotPromote { archive: ARCHIVE, obstacle: mirror::Obstacle::NoMirror },
         "outside_trash": Rejection::OutsideTrash { .. } =>
             Rejection::OutsideTrash { archive: ARCHIVE, time: Timestamp(1), earliest: NOW, latest: LATER },
         "trash_delay": Rejection::TrashDelay { .. } => Rejection::TrashDelay { archive: ARCHIVE, until: LATER },
@@ -1343,6 +1382,7 @@ fn field_faults() -> Vec<Specimen> {
         "unencrypted": FieldFault::Unencrypted => FieldFault::Unencrypted,
         "no_recipient": FieldFault::NoRecipient => FieldFault::NoRecipient,
         "other_destination": FieldFault::OtherDestination => FieldFault::OtherDestination,
+        "same_destination": FieldFault::SameDestination => FieldFault::SameDestination,
         "not_a_store_point": FieldFault::NotAStorePoint => FieldFault::NotAStorePoint,
         "not_https": FieldFault::NotHttps => FieldFault::NotHttps,
         "unknown_migration": FieldFault::UnknownMigration { .. } => FieldFault::UnknownMigration { name: "cpd.restore".into() },
@@ -1608,6 +1648,8 @@ fn rows() -> Vec<Specimen> {
             Site { id: SITE, name: name("Dublin"), expected_latency_ms: 2, leader_rank: None, created: STAMP, changed: STAMP },
     };
     let destinations = family! { "destination": Destination => Destination, |destination| destination, |destination| destination;
+        "mirrored": Destination { mirroring: mirrors::MIRRORING, .. } =>
+            Destination { mirroring: mirrors::MIRRORING, ..destination(balancing()) },
         "with_archive_policy": Destination { archive_policy: archives::POLICY, .. } =>
             Destination { archive_policy: archives::POLICY, ..destination(balancing()) },
         "limited": Destination { balancing: Balancing { window: Some(_), .. }, .. } => destination(balancing()),
@@ -1838,6 +1880,7 @@ fn destination(balancing: Balancing) -> Destination {
         free_space: FreeSpaceThresholds::default(),
         archive_policy: archive::Policy::default(),
         restic: repository::DestinationSettings::default(),
+        mirroring: mirror::Mirroring::default(),
         created: STAMP,
         changed: STAMP,
     }

@@ -86,7 +86,7 @@ fn sealed() -> Sample {
 fn samples() -> BTreeMap<String, Sample> {
     let lanes = every! { Lane: Append => "append", Vote => "vote", Snapshot => "snapshot", Forward => "forward", Join => "join",
     Follow => "follow", Control => "control", Probe => "probe", Files => "files", Instance => "instance",
-    Archive => "archive", Copy => "copy", Farewell => "farewell", Repository => "repository", };
+    Archive => "archive", Copy => "copy", Farewell => "farewell", Repository => "repository", Mirror => "mirror", };
     let codes = every! { RefusalCode:
         MalformedHello => "malformed_hello", UnsupportedProtocol => "unsupported_protocol", ForeignCluster => "foreign_cluster",
         CertificateRequired => "certificate_required", IdentityMismatch => "identity_mismatch", WrongNode => "wrong_node",

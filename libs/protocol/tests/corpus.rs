@@ -24,11 +24,11 @@ use bursar_net::{Address, CertificateRequest, ClusterKey, Fingerprint, frame};
 use bursar_protocol::{
     Access, ArchiveFate, ArchiveOperation, ArchivePage, ArchiveRefusalCode, ArchiveResponse, AssignedStep, Assignment,
     AuthorityRequest, AuthorityResponse, ByteRange, Capacity, CertificateCheck, CertificateFiles, CertificateResponse,
-    CopyOperation, CopyRequest, DeviceRequest, Examined, FeedItem, FileRequest, FileResponse, Follow, Heartbeat,
+    Comparison, CopyOperation, CopyRequest, DeviceRequest, Examined, FeedItem, FileRequest, FileResponse, Follow, Heartbeat,
     InstalledCertificate, Introduced, JoinRequest, JoinResponse, Leftover, LeftoverQuery, ListedArchive, Listing, MemberId,
-    Membership, MergeTerms, ObjectInfo, ObjectKey, ObjectKind, ObjectName, PathWarning, PortRole, ProbeOutcome, ProbeReport,
-    Probed, RepositoryOperation, RepositoryRequest, RepositorySecret, ServerRequest, ServerResponse, SignedRelease, StatusUpdate,
-    SurveyRecord, Ticket, TicketSigner,
+    Membership, MergeTerms, MirrorOperation, MirrorRequest, ObjectInfo, ObjectKey, ObjectKind, ObjectName, PathWarning, PortRole,
+    ProbeOutcome, ProbeReport, Probed, RepositoryOperation, RepositoryRequest, RepositorySecret, ServerRequest, ServerResponse,
+    SignedRelease, StatusUpdate, SurveyRecord, Ticket, TicketSigner,
 };
 use serde::{Serialize, de::DeserializeOwned};
 use serde_bytes::ByteBuf;
@@ -275,6 +275,7 @@ fn samples() -> BTreeMap<&'static str, Sample> {
                 size: Size { bytes: 3, objects: 1 },
                 damage: Some(Damage::Missing),
                 terms: None,
+                link: None,
             }],
             next: Some(ArchiveId(9)),
         }),
@@ -323,6 +324,7 @@ fn samples() -> BTreeMap<&'static str, Sample> {
     }
     add_data_path(&mut samples);
     add_repositories(&mut samples);
+    add_mirrors(&mut samples);
     samples
 }
 
@@ -379,6 +381,7 @@ fn add_data_path(samples: &mut BTreeMap<&'static str, Sample>) {
     every! { samples, CopyOperation:
         "copy_operation.list": CopyOperation::List => CopyOperation::List,
         "copy_operation.list_damaged": CopyOperation::ListDamaged => CopyOperation::ListDamaged,
+        "copy_operation.list_removals": CopyOperation::ListRemovals => CopyOperation::ListRemovals,
         "copy_operation.merge": CopyOperation::Merge(_) => CopyOperation::Merge(terms()),
         "copy_operation.seal": CopyOperation::Seal => CopyOperation::Seal,
         "copy_operation.read": CopyOperation::Read(_) => CopyOperation::Read(vec![(object(), 1)]),
@@ -397,6 +400,8 @@ fn add_data_path(samples: &mut BTreeMap<&'static str, Sample>) {
         "archive_response.refused": ArchiveResponse::Refused(_) =>
             ArchiveResponse::Refused(ArchiveRefusalCode::ArchiveMoving.because("sealed")),
         "archive_response.contents": ArchiveResponse::Contents { .. } => ArchiveResponse::Contents { size: 3, length: 2 },
+        "archive_response.removals": ArchiveResponse::Removals { .. } => ArchiveResponse::Removals { version: 7, are_recorded: true },
+        "archive_response.compared": ArchiveResponse::Compared(_) => ArchiveResponse::Compared(Comparison::Different),
     }
 }
 
@@ -414,6 +419,28 @@ fn add_repositories(samples: &mut BTreeMap<&'static str, Sample>) {
         "repository_operation.get": RepositoryOperation::Get { .. } => RepositoryOperation::Get { key, range: ByteRange::ALL },
         "repository_operation.put": RepositoryOperation::Put { .. } => RepositoryOperation::Put { key, size: Some(3) },
         "repository_operation.delete": RepositoryOperation::Delete(_) => RepositoryOperation::Delete(key),
+    }
+}
+
+fn add_mirrors(samples: &mut BTreeMap<&'static str, Sample>) {
+    let to = CopyId { guid: ArchiveGuid([8; 16]), generation: cursor(6) };
+    samples.insert("mirror_request", sample(&MirrorRequest { from: copy(), to, operation: MirrorOperation::Pull }));
+    let size = Size { bytes: 3, objects: 1 };
+    let linked = ListedArchive { copy: copy(), status: Status::Active, size, damage: None, terms: None, link: Some(cursor(6)) };
+    samples.insert("listed_archive.linked", sample(&linked));
+    every! { samples, MirrorOperation:
+        "mirror_operation.list": MirrorOperation::List => MirrorOperation::List,
+        "mirror_operation.read": MirrorOperation::Read(_) => MirrorOperation::Read(vec![(2, 1)]),
+        "mirror_operation.verify": MirrorOperation::Verify(_) => MirrorOperation::Verify(ObjectName::parse("a.tar").unwrap()),
+        "mirror_operation.compare": MirrorOperation::Compare(_) => MirrorOperation::Compare(Hash([6; 32])),
+        "mirror_operation.pull": MirrorOperation::Pull => MirrorOperation::Pull,
+        "mirror_operation.announce": MirrorOperation::Announce => MirrorOperation::Announce,
+    }
+    every! { samples, Comparison:
+        "comparison.equal": Comparison::Equal { .. } => Comparison::Equal { removals_until: Some(7) },
+        "comparison.different": Comparison::Different => Comparison::Different,
+        "comparison.deletions_deferred": Comparison::DeletionsDeferred => Comparison::DeletionsDeferred,
+        "comparison.source_lacks_objects": Comparison::SourceLacksObjects => Comparison::SourceLacksObjects,
     }
 }
 

@@ -208,7 +208,7 @@ async fn comparison_corrects_the_ledger() {
     let mut server = ArchiveServer::start(identity).await;
     let present = fill(&mut server, 9).await.copy;
     let [creating, deleting, missing] = [1, 2, 3].map(|number| location(FIRST, number, 1).copy);
-    let listed = |copy, status, damage| ListedArchive { copy, status, size: Size::default(), damage, terms: None };
+    let listed = |copy, status, damage| ListedArchive { copy, status, size: Size::default(), damage, terms: None, link: None };
     *server.listed.lock().unwrap() = vec![
         listed(creating, Status::Creating, None),
         listed(deleting, Status::Deleting, None),
