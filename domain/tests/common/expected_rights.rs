@@ -4,6 +4,7 @@ use bursar_domain::{
     Actor, Command, DestinationId, Grant, ObjectRef, Scope, SiteId, State, alert, archive, archive_move, authority_node, cluster,
     destination, device, device_group,
     drain::{self, Storage},
+    mirror,
     operation::{self, Task},
     release, release_key, repository, role, server, site, store_point, token, upgrade, user,
 };
@@ -20,6 +21,9 @@ pub fn may_send(state: &State, client: Actor, command: &Command) -> Option<bool>
         Required::AllOf(permissions, place) => {
             return Some(permissions.into_iter().all(|permission| has(state, client, permission, place)));
         }
+        Required::Each(rights) => {
+            return Some(rights.into_iter().all(|(permission, place)| has(state, client, permission, place)));
+        }
         Required::Permission(permission, places) => (permission, places),
     };
     Some(places.into_iter().all(|place| has(state, client, permission, place)))
@@ -31,6 +35,8 @@ enum Required {
     Permission(&'static str, Vec<Place>),
     /// Several permissions at one place.
     AllOf(Vec<&'static str>, Place),
+    /// Several permissions, each at its own place.
+    Each(Vec<(&'static str, Place)>),
 }
 
 fn required(state: &State, client: Actor, command: &Command) -> Option<Required> {
@@ -69,6 +75,22 @@ fn required(state: &State, client: Actor, command: &Command) -> Option<Required>
             | destination::Command::SetResticSettings { destination, .. },
         ) => {
             return Some(Required::AllOf(vec!["destination.edit", "storage.archive.purge"], of_destination(state, *destination)));
+        }
+        Command::Destination(destination::Command::SetMirroring { destination, settings }) => {
+            let former = state.destinations().get(*destination).and_then(|row| row.mirroring.settings);
+            let [former, new] = [former, *settings].map(|settings| Some(of_destination(state, settings?.target)));
+            let own = of_destination(state, *destination);
+            let mut rights = vec![("destination.edit", own)];
+            if former != new {
+                rights.extend(new.into_iter().flat_map(|new| [("destination.edit", new), ("cpd.restore", own)]));
+                rights.extend(former.map(|former| ("storage.archive.purge", former)));
+            }
+            return Some(Required::Each(rights));
+        }
+        Command::Archive(archive::Command::Mirror(mirror::Command::Promote { archive, target })) => {
+            let row = state.archives().get(*archive).filter(|_| *target == mirror::Target::InPlace);
+            let successor = row.and_then(|row| mirror::promotable(state, row)).map(|row| of_destination(state, row.destination));
+            ("storage.archive.purge", at((*archive).into()).into_iter().chain(successor).collect())
         }
         Command::Archive(archive::Command::Place { destination, .. }) => {
             return Some(Required::AllOf(vec!["cpd.login", "storage.store_point.read"], of_destination(state, *destination)));
