@@ -196,7 +196,9 @@ pub(crate) fn decide(draft: &mut Draft<'_>, command: &Command) -> Outcome {
 pub(crate) fn evolve(state: &mut State, id: ArchiveId, event: &Event, stamp: Stamp) {
     match *event {
         Event::Placed { source, device, destination, home } => {
-            let mirror = Mirror { source, is_complete: false, behind_since: Some(stamp.at), error: None };
+            // The placement copies nothing, so it must not end the alert about the lag.
+            let unprotected_since = archive::with_guid(state, source).and_then(|source| health(state, source)?.behind_since);
+            let mirror = Mirror { source, is_complete: false, behind_since: unprotected_since.or(Some(stamp.at)), error: None };
             archive::insert(
                 state,
                 Archive { as_mirror: Some(Box::new(mirror)), ..Archive::new(id, device, destination, home, stamp) },

@@ -1,7 +1,7 @@
 //! How well its mirror protects an archive.
 
 use crate::{
-    archive::{Archive, Status},
+    archive::{Archive, Damage, Status},
     state::State,
     store_point,
     time::Timestamp,
@@ -51,7 +51,8 @@ pub fn health<'s>(state: &'s State, source: &Archive) -> Option<Health<'s>> {
         return None;
     }
     let Some((row, mirror)) = current(state, source).and_then(|row| Some((row, row.as_mirror.as_deref()?))) else {
-        Settings::of(state, source.destination).filter(|_| !matches!(source.status, Status::Lost { .. }))?;
+        let is_gone = matches!(source.status, Status::Lost { .. }) || source.damage == Some(Damage::Missing);
+        Settings::of(state, source.destination).filter(|_| !is_gone)?;
         let since = state.destinations().get(source.destination)?.mirroring.since.max(source.created.at);
         return Some(Health { phase: Phase::Copying, mirror: None, behind_since: Some(since) });
     };

@@ -70,7 +70,7 @@ pub fn promotable<'s>(state: &'s State, archive: &'s Archive) -> Option<&'s Arch
     stored.max_by_key(|mirror| (is_complete(mirror), Some(mirror.id) == following))
 }
 
-fn is_complete(mirror: &Archive) -> bool {
+pub(super) fn is_complete(mirror: &Archive) -> bool {
     mirror.as_mirror.as_ref().is_some_and(|mirror| mirror.is_complete)
 }
 
@@ -92,7 +92,7 @@ pub fn default_target(state: &State, archive: &Archive) -> Result<Target, Reject
     placement::choose_for(state, archive.destination, mirror.size.bytes).map(|chosen| Target::StorePoint(chosen.store_point))
 }
 
-fn is_available(state: &State, archive: &Archive) -> bool {
+pub(super) fn is_available(state: &State, archive: &Archive) -> bool {
     archive.status.is_stored()
         && archive.damage != Some(Damage::Missing)
         && store_point::is_readable(state, archive.home.store_point)

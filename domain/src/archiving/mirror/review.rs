@@ -14,12 +14,14 @@ use crate::{
     time::Timestamp,
 };
 
-use super::{Event, Settings, current, emit, link, may_be_last_copy, partner, promotion, reports};
+use super::{Event, Settings, current, emit, link, may_be_last_copy, partner, promotion, reports, source_of};
 
 /// What an archive needs next.
 enum Step {
     /// The store point of a new mirror cannot create it.
     GiveUp,
+    /// It no longer follows its source, and must not count as in sync if it follows again.
+    FallBehind,
     /// Its destination is no longer the target.
     Expire,
     Reactivate,
@@ -33,9 +35,7 @@ enum Step {
 /// The destination in which an archive needs a mirror now.
 pub fn needs_mirror(state: &State, archive: &Archive) -> Option<DestinationId> {
     let target = Settings::of(state, archive.destination)?.target;
-    let can_be_copied = archive.status.is_stored()
-        && archive.rebuilds_from().is_none()
-        && store_point::is_readable(state, archive.home.store_point);
+    let can_be_copied = promotion::is_available(state, archive) && archive.rebuilds_from().is_none();
     (!archive.is_mirror() && can_be_copied && current(state, archive).is_none()).then_some(target)
 }
 
@@ -47,7 +47,7 @@ pub(super) fn place(draft: &mut Draft<'_>, mirrors: &[(ArchiveId, StorePointId)]
         let Some(destination) = needs_mirror(state, source) else { continue };
         // The next plan takes a rejection into account.
         let Ok(target) = store_point::existing_target(state, store_point, destination, source.size.bytes) else { continue };
-        let copy = CopyId { guid: new_guid(state, source.guid, destination), generation: archive::next_generation(state) };
+        let copy = CopyId { guid: new_guid(state, source, destination), generation: archive::next_generation(state) };
         let home = Location { server: target.server, store_point, copy };
         let (id, is_repository) = (ArchiveId(state.next().archive), source.repository.is_some());
         let placed = Event::Placed { source: source.guid, device: source.device, destination, home };
@@ -60,10 +60,15 @@ pub(super) fn place(draft: &mut Draft<'_>, mirrors: &[(ArchiveId, StorePointId)]
 }
 
 /// It depends only on the source and the target. So a mirror that the ledger has lost is merged into its successor.
-fn new_guid(state: &State, source: ArchiveGuid, target: DestinationId) -> ArchiveGuid {
+fn new_guid(state: &State, source: &Archive, target: DestinationId) -> ArchiveGuid {
+    // An earlier mirror can have taken over, and its own mirror can outlive it.
+    let is_mirrored = |guid| {
+        archive::mirrors_of_device(state, source.device).any(|row| row.as_mirror.as_ref().is_some_and(|it| it.source == guid))
+    };
+    let source = source.guid;
     let hashes = (0_u64..).map(|attempt| Hash::of(format!("bursar mirror 1 {source} {} {attempt}", target.0).as_bytes()));
     let mut guids = hashes.map(|hash| ArchiveGuid(*hash.0.first_chunk().expect("32 bytes")));
-    guids.find(|guid| archive::with_guid(state, *guid).is_none()).expect("the ledger is finite")
+    guids.find(|guid| archive::with_guid(state, *guid).is_none() && !is_mirrored(*guid)).expect("the ledger is finite")
 }
 
 /// Whether [`Command::Review`](super::Command::Review) would change an archive at `now`.
@@ -78,14 +83,22 @@ fn next_step(state: &State, archive: &Archive, now: Timestamp) -> Option<Step> {
         || store_point::is_online(state, home) && state.store_points().get(home).is_some_and(|row| row.is_writable());
     match archive.status {
         Status::Creating if archive.is_mirror() && !can_create() => Some(Step::GiveUp),
+        _ if is_falling_behind(state, archive) => Some(Step::FallBehind),
         Status::Active if archive.is_mirror() && is_spare() => Some(Step::Expire),
         Status::Expired { .. } if archive.is_mirror() && !is_spare() => Some(Step::Reactivate),
         status if !status.is_stored() => None,
         _ if archive.rebuilds_from().is_some() && current(state, archive).is_none() => Some(Step::EndRebuild),
         _ if archive.repair_until.is_some_and(|until| until <= now) => Some(Step::EndRepair),
-        _ if archive.was_replaced(archive.home.copy) && store_point::is_readable(state, home) => Some(Step::NoteReturn),
+        _ if archive.was_replaced(archive.home.copy) && promotion::is_available(state, archive) => Some(Step::NoteReturn),
         _ => link::is_due(state, archive).then_some(Step::IssueLink),
     }
+}
+
+fn is_falling_behind(state: &State, archive: &Archive) -> bool {
+    archive.status.is_stored()
+        && archive.as_mirror.as_ref().is_some_and(|mirror| mirror.behind_since.is_none())
+        && source_of(state, archive).is_some_and(|source| source.status.is_stored())
+        && partner(state, archive).is_none()
 }
 
 pub(super) fn review(draft: &mut Draft<'_>, archives: &[ArchiveId], at: Timestamp) -> Outcome {
@@ -100,6 +113,10 @@ pub(super) fn review(draft: &mut Draft<'_>, archives: &[ArchiveId], at: Timestam
         let Some(archive) = state.archives().get(id).cloned() else { continue };
         match next_step(state, &archive, now.min(at)) {
             Some(Step::GiveUp) => archive::give_up(draft, id),
+            Some(Step::FallBehind) => {
+                let is_complete = promotion::is_complete(&archive);
+                emit(draft, id, Event::Progressed { is_complete, behind_since: Some(now), error: None });
+            }
             Some(Step::Expire) => {
                 let until = now.plus_ms(Policy::of(state, archive.destination).expired_ms());
                 draft.emit(archive::Event::StatusChanged { archive: id, status: Status::Expired { until } }.into());
