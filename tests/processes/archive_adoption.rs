@@ -23,12 +23,6 @@ use crate::support::{
 };
 
 impl Vault {
-    fn run(&self, command: &str) -> String {
-        let output = self.fleet.run_command(command.split(' '));
-        assert!(output.status.success(), "{command}: {output:?}");
-        String::from_utf8_lossy(&output.stdout).into_owned() + &stderr_of(&output)
-    }
-
     fn attach(&self, directory: &Path) {
         self.run(&format!("store-point attach attached --server store-1 --directory {}", directory.display()));
     }

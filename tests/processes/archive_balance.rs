@@ -98,11 +98,7 @@ async fn stored_bytes(vault: &Vault) -> Vec<u64> {
 
 /// Two servers with a store point each, and an archive of 64 KiB on the first.
 async fn vault_with_archive() -> (Vault, u64, Objects) {
-    let mut fleet = Fleet::single_node_never_started();
-    fleet.set_detection_window(1, 5_000);
-    fleet.restart(1);
-    fleet.create_administrator().await;
-    let vault = Vault::new(fleet, 2, 1).await;
+    let vault = Vault::new(Fleet::single_node_with_window(5_000).await, 2, 1).await;
     let archive = create_archive(&vault.client, 1).await;
     assert_eq!(archive.home.store_point, 1);
     let objects = fill(&vault.client, archive.id, &[32 * KIB, 32 * KIB]).await;

@@ -16,7 +16,7 @@ use crate::support::{
     free_addresses,
     manual::Manual,
     stderr_of,
-    storage::{StorageServer, alerts},
+    storage::alerts,
     until,
 };
 
@@ -38,18 +38,11 @@ async fn pages_work_as_written() {
     assert_eq!(manual.shell.output_of("bursar archive get ann notes.txt --out -"), manual.shell.output_of("cat notes.txt"));
 }
 
-fn restart_with_settings(server: &mut StorageServer, change: impl FnOnce(String) -> String) {
-    server.kill();
-    let file = server.dir.join("bursar.toml");
-    fs::write(&file, change(fs::read_to_string(&file).expect("the settings"))).expect("the settings");
-    server.start();
-}
-
 #[tokio::test]
 async fn ticket_works_on_the_device_port_without_an_authority() {
     let mut vault = Vault::new(Fleet::single_node().await, 1, 1).await;
     let [port, ..] = free_addresses(vault.fleet.folder());
-    restart_with_settings(&mut vault.servers[0], |text| text.replace("[listen]\n", &format!("[listen]\ndevices = \"{port}\"\n")));
+    vault.servers[0].restart_with_settings(|text| text.replace("[listen]\n", &format!("[listen]\ndevices = \"{port}\"\n")));
     create_archive(&vault.client, 1).await;
     let shell = Manual::of(&vault.fleet, &[]).shell;
     shell.output_of("bursar archive ticket laptop-1 --access backup --out backup.ticket");
@@ -57,7 +50,7 @@ async fn ticket_works_on_the_device_port_without_an_authority() {
     assert!(shell.output_of("cat backup.ticket").contains(&port), "the ticket names the device port");
 
     vault.fleet.kill(1);
-    restart_with_settings(&mut vault.servers[0], |text| text);
+    vault.servers[0].restart_with_settings(|text| text);
     shell.output_of("echo 0123456789 > digits");
     until("the server accepts the ticket", async || {
         shell.run("bursar archive put --ticket-file backup.ticket digits").status.success().then_some(())
@@ -118,7 +111,7 @@ async fn scrub_finds_a_flipped_bit_and_a_put_repairs_it() {
     let mut bytes = fs::read(&file).expect("the file of the object");
     bytes[3_000] ^= 1;
     fs::write(&file, bytes).expect("the object is damaged");
-    restart_with_settings(&mut vault.servers[0], |text| text + "\n[scrub]\ninterval_seconds = 1\n");
+    vault.servers[0].restart_with_settings(|text| text + "\n[scrub]\ninterval_seconds = 1\n");
 
     let damage_alert = async || alerts(&vault.fleet, Some("kind=archive_damaged")).await.pop();
     let alert = until("the alert fires", damage_alert).await;

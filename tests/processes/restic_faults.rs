@@ -7,24 +7,12 @@ use bursar_wire::{
     upgrades::{StartOptions, UpgradePhase},
 };
 
-use crate::support::{program::Background, restic::Laptop, until, upgrades::NEXT};
-
-/// Each line of `done` is a command that has succeeded. restic 0.14 gives up if its first request finds no server, so only such
-/// a command is repeated.
-const LOOP: &str = r#"
-. "$1/restic.env"
-run() {
-    until restic --no-cache --cacert "$RESTIC_CACERT" "$@" 2>errors; do
-        grep -q 'unable to open config file.*\(connection re\|EOF\)' errors || { cat errors; exit 1; }
-    done
-    echo "$1" >>done
-}
-while [ ! -e stop ]; do
-    head -c 300000 /dev/urandom >files/changing
-    run backup files
-    run forget --keep-last 1 --prune
-done
-"#;
+use crate::support::{
+    program::Background,
+    restic::{BACK_UP_AND_PRUNE, Laptop},
+    until,
+    upgrades::NEXT,
+};
 
 struct BusyLaptop {
     laptop: Laptop,
@@ -37,8 +25,7 @@ struct BusyLaptop {
 impl BusyLaptop {
     async fn start(laptop: Laptop) -> Self {
         let (home, entry) = laptop.servers().await;
-        fs::write(laptop.path("loop.sh"), LOOP).expect("the script");
-        let process = laptop.shell.start(&format!("sh loop.sh {}", laptop.through(entry, "laptop")), "loop.log");
+        let process = laptop.repeat(&laptop.through(entry, "laptop"), BACK_UP_AND_PRUNE);
         Self { laptop, process, home, entry }
     }
 

@@ -159,11 +159,7 @@ async fn restored_authority_keeps_one_home_and_all_revocations() {
 
     // Only the new home knows of the revocation.
     laptop.vault.servers[new].kill();
-    laptop.vault.restore_authority().await;
-    laptop.until_repository("the former home revokes all credentials", |repository| repository.credentials.is_empty()).await;
-    let out = laptop.path("renewed").display().to_string();
-    assert!(laptop.vault.fleet.run_command(["credential", "add", "laptop", "--out", &out]).status.success());
-    laptop.until_in_force().await;
+    laptop.restore_authority_and_renew().await;
     let [at_former, at_new] = [former, new].map(|server| laptop.raw(&laptop.through(server, "renewed")));
     let (second, status) = at_former.put("snapshots", "after the restore").await;
     assert_eq!(status, 200);
@@ -207,11 +203,7 @@ async fn prune_that_has_missed_a_snapshot_deletes_nothing() {
 
     // The prune starts in the former home, which lacks the snapshot.
     laptop.vault.servers[new].kill();
-    laptop.vault.restore_authority().await;
-    laptop.until_repository("the former home revokes all credentials", |repository| repository.credentials.is_empty()).await;
-    let out = laptop.path("renewed").display().to_string();
-    assert!(laptop.vault.fleet.run_command(["credential", "add", "laptop", "--out", &out]).status.success());
-    laptop.until_in_force().await;
+    laptop.restore_authority_and_renew().await;
     let client = laptop.raw(&laptop.through(former, "renewed"));
     let (lock, _) = client.put("locks", "of the prune").await;
     let is_refused = async |cause: &str| {

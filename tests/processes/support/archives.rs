@@ -21,7 +21,7 @@ use bursar_wire::{
 use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
 
-use super::{Fleet, storage::StorageServer, until};
+use super::{Fleet, stderr_of, storage::StorageServer, until};
 
 const ENROLLMENT_KEY: &str = "the enrollment key of the laptops in this test";
 
@@ -41,25 +41,41 @@ impl Vault {
     pub async fn new(fleet: Fleet, servers: usize, store_points_each: usize) -> Self {
         fleet.create_destination().await;
         let mut vault = Self { servers: Vec::new(), client: fleet.client(), fleet, directories: BTreeMap::new() };
-        // The disk of the machine may be nearly full.
-        let free_space = json!({ "warning_percent": 1, "critical_percent": 0 });
-        vault.patch("destinations/1", json!({ "balancing": { "enabled": false }, "free_space": free_space })).await;
-        vault.set_policy(365, 900).await;
+        vault.prepare_destination(1).await;
         vault.client.post("device-groups", &json!({ "name": "laptops" }), Change::default()).await.expect("a group");
         let key = json!({ "key": ENROLLMENT_KEY });
         vault.client.put("device-groups/1/enrollment-key", &key, Change::default()).await.expect("an enrollment key");
         for number in 1..=servers {
             let server = StorageServer::join(&vault.fleet, &format!("store-{number}")).await;
-            for _ in 0..store_points_each {
-                let name = format!("disk-{}", vault.directories.len() + 1);
-                let path = server.disk().join(&name);
-                fs::create_dir(&path).expect("a directory");
-                let id = server.create_store_point(&vault.fleet, &name, &path).await;
-                vault.directories.insert(id, path.join(format!("CrashPlanArchive_m{}x{id}", server.id)));
-            }
-            vault.servers.push(server);
+            vault.add_server(server, store_points_each).await;
         }
         vault
+    }
+
+    pub(super) async fn prepare_destination(&self, id: u64) {
+        // The disk of the machine may be nearly full.
+        let free_space = json!({ "warning_percent": 1, "critical_percent": 0 });
+        self.patch(&format!("destinations/{id}"), json!({ "balancing": { "enabled": false }, "free_space": free_space })).await;
+        self.set_policy_of(id, 365, 900).await;
+    }
+
+    /// Creates the store points of a server that has joined.
+    pub async fn add_server(&mut self, server: StorageServer, store_points: usize) {
+        for _ in 0..store_points {
+            let name = format!("disk-{}", self.directories.len() + 1);
+            let path = server.disk().join(&name);
+            fs::create_dir(&path).expect("a directory");
+            let id = server.create_store_point(&self.fleet, &name, &path).await;
+            self.directories.insert(id, path.join(format!("CrashPlanArchive_m{}x{id}", server.id)));
+        }
+        self.servers.push(server);
+    }
+
+    /// Both outputs of an operator command, which must succeed.
+    pub fn run(&self, command: &str) -> String {
+        let output = self.fleet.run_command(command.split(' '));
+        assert!(output.status.success(), "{command}: {output:?}");
+        String::from_utf8_lossy(&output.stdout).into_owned() + &stderr_of(&output)
     }
 
     pub async fn patch(&self, path: &str, change: Value) {
@@ -68,10 +84,15 @@ impl Vault {
 
     /// Archives are cold for `days`, and expired for as many.
     pub async fn set_policy(&self, days: u32, move_timeout_seconds: u32) {
+        self.set_policy_of(1, days, move_timeout_seconds).await;
+    }
+
+    async fn set_policy_of(&self, destination: u64, days: u32, move_timeout_seconds: u32) {
         let policy = json!({
             "cold_days": days, "expired_days": days, "cleanup_delay_seconds": 0, "move_timeout_seconds": move_timeout_seconds,
         });
-        self.client.put("destinations/1/archive-policy", &policy, Change::default()).await.expect("the policy is set");
+        let path = format!("destinations/{destination}/archive-policy");
+        self.client.put(&path, &policy, Change::default()).await.expect("the policy is set");
     }
 
     /// Limits each move to a rate.

@@ -22,6 +22,12 @@ pub struct Distances {
 }
 
 impl Network {
+    /// Limits the bandwidth towards a node. Packets queue for up to 200 ms, as in a router.
+    pub fn limit_bandwidth(&self, node: u64, megabits_per_second: u64) {
+        let tc = format!("tc qdisc add dev node-{node} root tbf rate {megabits_per_second}mbit burst 256kb latency 200ms");
+        ip(&format!("netns exec {} {tc}", self.router()).split(' ').collect::<Vec<_>>());
+    }
+
     /// Must be called within [`Network::run`].
     pub async fn with_round_trips(&self, round_trip: impl Fn(u64, u64) -> Duration) -> Distances {
         let (router, folder) = (self.router(), tempfile::tempdir().expect("a temporary directory"));

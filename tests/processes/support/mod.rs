@@ -11,6 +11,7 @@ pub mod leftovers;
 pub mod manual;
 pub mod measurement;
 pub mod members;
+pub mod mirrors;
 pub mod mounts;
 pub mod namespaces;
 pub mod network;

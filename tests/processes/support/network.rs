@@ -96,7 +96,7 @@ impl Network {
         }
     }
 
-    pub(super) fn addresses(&self, node: u64) -> NodeAddresses {
+    pub fn addresses(&self, node: u64) -> NodeAddresses {
         let address = address(node);
         let [peer, api, control] = [4283, 4285, 4288].map(|port| format!("{address}:{port}"));
         NodeAddresses { peer, api, control, namespace: Some(self.namespace(node)) }

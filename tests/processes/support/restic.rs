@@ -12,10 +12,35 @@ use super::{
     archives::{Vault, read},
     installed,
     manual::Manual,
+    program::Background,
     shell::Shell,
     storage::{StorageServer, alerts},
     until,
 };
+
+/// Each line of `done` is a command that has succeeded. restic 0.14 gives up if its first request finds no server, so only such
+/// a command is repeated.
+const LOOP: &str = r#"
+. "$1/restic.env"
+run() {
+    until restic --no-cache --cacert "$RESTIC_CACERT" "$@" 2>errors; do
+        grep -q 'unable to open config file.*\(connection re\|EOF\)' errors || { cat errors; exit 1; }
+    done
+    echo "$1" >>done
+}
+round=0
+while [ ! -e stop ]; do
+    round=$((round + 1))
+    . ./round.sh
+done
+"#;
+
+/// A round for [`Laptop::repeat`].
+pub const BACK_UP_AND_PRUNE: &str = "
+head -c 300000 /dev/urandom >files/changing
+run backup files
+run forget --keep-last 1 --prune
+";
 
 /// The device `laptop`. A *credential* is a directory with `restic.env`; the first one is `laptop`.
 pub struct Laptop {
@@ -36,7 +61,10 @@ pub fn restic(credential: &str, arguments: &str) -> String {
 impl Laptop {
     /// Its repository is empty.
     pub async fn new() -> Self {
-        let vault = Vault::new(Fleet::single_node().await, 2, 1).await;
+        Self::in_vault(Vault::new(Fleet::single_node().await, 2, 1).await).await
+    }
+
+    pub async fn in_vault(vault: Vault) -> Self {
         let mut shell = Manual::of(&vault.fleet, &[]).shell;
         shell.export(&restic_in_path());
         shell.output_of("bursar device add laptop --destination 1 --out laptop");
@@ -48,10 +76,29 @@ impl Laptop {
     /// Its repository has one snapshot of the directory `files`.
     pub async fn with_backup() -> Self {
         let laptop = Self::new().await;
-        laptop.shell.output_of("mkdir files && head -c 300000 /dev/urandom >files/first");
-        laptop.restic("laptop", "init");
-        laptop.restic("laptop", "backup files");
+        laptop.make_first_backup();
         laptop
+    }
+
+    pub fn make_first_backup(&self) {
+        self.shell.output_of("mkdir files && head -c 300000 /dev/urandom >files/first");
+        self.restic("laptop", "init");
+        self.restic("laptop", "backup files");
+    }
+
+    /// Repeats shell commands until the file `stop` exists. They have the number `$round`, and call restic as `run`.
+    pub fn repeat(&self, credential: &str, round: &str) -> Background {
+        fs::write(self.path("loop.sh"), LOOP).expect("the script");
+        fs::write(self.path("round.sh"), round).expect("the script");
+        self.shell.start(&format!("sh loop.sh {credential}"), "loop.log")
+    }
+
+    /// Restores a backup of the authority from before a move, and adds the credential `renewed`.
+    pub async fn restore_authority_and_renew(&mut self) {
+        self.vault.restore_authority().await;
+        self.until_repository("the former home revokes all credentials", |repository| repository.credentials.is_empty()).await;
+        self.vault.run(&format!("credential add laptop --out {}", self.path("renewed").display()));
+        self.until_in_force().await;
     }
 
     pub fn path(&self, name: &str) -> PathBuf {

@@ -134,6 +134,17 @@ impl StorageServer {
         self.process = None;
     }
 
+    pub fn restart_with_settings(&mut self, change: impl FnOnce(String) -> String) {
+        self.kill();
+        let file = self.dir.join("bursar.toml");
+        fs::write(&file, change(fs::read_to_string(&file).expect("the settings"))).expect("the settings");
+        self.start();
+    }
+
+    pub fn pid(&self) -> i32 {
+        self.process.as_ref().expect("its process was started").pid()
+    }
+
     /// Waits until the server is ready to be added.
     pub async fn wait_until_joinable(&self) {
         until("the server waits for the authority", async || self.messages().contains("waiting to be added").then_some(())).await;
@@ -185,6 +196,15 @@ impl Fleet {
     pub async fn for_storage() -> Self {
         let fleet = Self::single_node().await;
         fleet.create_destination().await;
+        fleet
+    }
+
+    /// Like [`Fleet::single_node`], with another detection window.
+    pub async fn single_node_with_window(window_ms: u64) -> Self {
+        let mut fleet = Self::single_node_never_started();
+        fleet.set_detection_window(1, window_ms);
+        fleet.restart(1);
+        fleet.create_administrator().await;
         fleet
     }
 
