@@ -235,7 +235,7 @@ impl Archive {
     }
 
     /// Forgets what was issued to a home that the archive no longer has.
-    pub(crate) fn forget_terms(&mut self) {
+    pub(crate) fn forget_issued(&mut self) {
         (self.link, self.repair_until) = (None, None);
         self.repository.iter_mut().for_each(|repository| repository.forget_terms());
     }
@@ -506,7 +506,7 @@ pub(crate) fn evolve(state: &mut State, event: &Event, stamp: Stamp) {
                 (row.home, row.size, row.damage, row.awaits_audit, row.job_error) = (*home, *size, None, true, None);
                 // The rest of a rebuild reaches an adopted home like any object that only the mirror has.
                 row.promotion = None;
-                row.forget_terms();
+                row.forget_issued();
                 if row.status == Status::Creating {
                     row.status = Status::Active;
                 }
@@ -525,7 +525,7 @@ pub(crate) fn evolve(state: &mut State, event: &Event, stamp: Stamp) {
         Event::DeletionRequested { archive, .. } => {
             change(state, *archive, stamp, |row| {
                 (row.status, row.job_error) = (Status::Deleting, None);
-                row.forget_terms();
+                row.forget_issued();
             });
         }
         Event::Removed { archive, .. } => state.tables.remove_archive(*archive),

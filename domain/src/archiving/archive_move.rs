@@ -388,7 +388,7 @@ pub(crate) fn evolve(state: &mut State, event: &Event, stamp: Stamp) {
             // The target has verified every object that it has. If it lacks any, the next event says so.
             archive::change(state, archive, stamp, |archive| {
                 (archive.home, archive.moving, archive.move_failed_at, archive.damage) = (home, None, None, None);
-                archive.forget_terms();
+                archive.forget_issued();
             });
             if let Some(route) = row(state, id).map(|row| row.route) {
                 drain::count_move(state, &route);

@@ -27,6 +27,7 @@ use crate::{
     draft::Draft,
     ids::{ArchiveGuid, RepositoryName},
     nouns::{ArchiveId, DestinationId, DeviceId, ServerId, StorePointId},
+    repository::mirrored,
     state::{Stamp, State},
     store_point,
     text::Text,
@@ -131,6 +132,11 @@ impl Archive {
         self.as_mirror.is_some()
     }
 
+    /// See [`Mirror::is_complete`].
+    pub fn is_complete_mirror(&self) -> bool {
+        self.as_mirror.as_ref().is_some_and(|mirror| mirror.is_complete)
+    }
+
     /// The mirror from which its home is being rebuilt. The archive serves no client meanwhile.
     pub fn rebuilds_from(&self) -> Option<ArchiveId> {
         self.promotion.as_ref()?.rebuilds_from
@@ -180,6 +186,14 @@ pub(crate) fn may_be_last_copy(state: &State, archive: &Archive) -> bool {
     archive.is_mirror() && !source_of(state, archive).is_some_and(|source| is_intact(state, source))
 }
 
+/// Whether a mirror can expire: its source is intact, and has a complete mirror elsewhere or needs none.
+pub(crate) fn is_spare(state: &State, mirror: &Archive) -> bool {
+    source_of(state, mirror).filter(|source| is_intact(state, source)).is_some_and(|source| match current(state, source) {
+        Some(successor) => successor.id != mirror.id && successor.is_complete_mirror(),
+        None => Settings::of(state, source.destination).is_none(),
+    })
+}
+
 fn emit(draft: &mut Draft<'_>, archive: ArchiveId, event: Event) {
     draft.emit(archive::Event::Mirror { archive, event }.into());
 }
@@ -212,11 +226,14 @@ pub(crate) fn evolve(state: &mut State, id: ArchiveId, event: &Event, stamp: Sta
             row.link.take_if(|issued| issued.link.pairing.is_none());
             row.link.iter_mut().for_each(|issued| issued.awaits_receipt = false);
         }),
-        Event::Progressed { is_complete, behind_since, ref error } => state.tables.change_archive(id, |row| {
-            if let Some(mirror) = &mut row.as_mirror {
-                (mirror.is_complete, mirror.behind_since, mirror.error) = (is_complete, behind_since, error.clone());
-            }
-        }),
+        Event::Progressed { is_complete, behind_since, ref error } => {
+            mirrored::note_gap(state, id);
+            state.tables.change_archive(id, |row| {
+                if let Some(mirror) = &mut row.as_mirror {
+                    (mirror.is_complete, mirror.behind_since, mirror.error) = (is_complete, behind_since, error.clone());
+                }
+            });
+        }
         Event::RepairAwaited { until } => state.tables.change_archive(id, |row| row.repair_until = Some(until)),
         Event::Repaired { .. } => {}
         Event::RepairFailed => state.tables.change_archive(id, |row| row.repair_until = None),
@@ -224,21 +241,25 @@ pub(crate) fn evolve(state: &mut State, id: ArchiveId, event: &Event, stamp: Sta
             archive::change(state, id, stamp, |row| {
                 row.promotion = Some(Box::new(Promotion { former: row.home.copy, rebuilds_from: Some(mirror) }));
                 (row.home, row.damage, row.awaits_audit, row.job_error) = (home, None, false, None);
-                row.forget_terms();
+                row.forget_issued();
                 if matches!(row.status, Status::Lost { .. }) {
                     row.status = Status::Active;
                 }
             });
             crate::archive_move::home_adopted(state, id, stamp);
+            mirrored::rebuild_from(state, id, mirror);
         }
         Event::Rebuilt { .. } => archive::change(state, id, stamp, |row| {
             row.promotion.iter_mut().for_each(|promotion| promotion.rebuilds_from = None);
             (row.awaits_audit, row.job_error) = (true, None);
         }),
-        Event::TookOver { name } => archive::change(state, id, stamp, |row| {
-            (row.as_mirror, row.status) = (None, Status::Active);
-            row.repository.iter_mut().zip(name).for_each(|(repository, name)| repository.name = name);
-        }),
+        Event::TookOver { name } => {
+            mirrored::take_over(state, id, stamp.at);
+            archive::change(state, id, stamp, |row| {
+                (row.as_mirror, row.status) = (None, Status::Active);
+                row.repository.iter_mut().zip(name).for_each(|(repository, name)| repository.name = name);
+            });
+        }
         Event::Superseded => archive::change(state, id, stamp, |row| {
             row.promotion = Some(Box::new(Promotion { former: row.home.copy, rebuilds_from: None }));
         }),

@@ -10,6 +10,7 @@
 mod alerts;
 mod credentials;
 mod display;
+pub(crate) mod mirrored;
 mod review;
 mod settings;
 mod terms;
@@ -192,7 +193,7 @@ impl Repository {
 
     /// The earliest time for a rollback.
     pub fn earliest_time(&self) -> Timestamp {
-        self.trash.horizon.max(self.usage.initialized.unwrap_or_default())
+        self.trash.earliest_time().max(self.usage.initialized.unwrap_or_default())
     }
 
     /// The archive has another home, or is deleted.
@@ -223,13 +224,6 @@ pub(crate) fn open(draft: &mut Draft<'_>, id: ArchiveId) {
     if let Some(Device { guid, .. }) = state.devices().get(archive.device).map(|device| &**device) {
         let name = if archive.is_mirror() { RepositoryName::of_mirror(archive.guid) } else { RepositoryName::of(guid) };
         emit(draft, id, Event::Opened { name });
-    }
-}
-
-/// Gives a mirror that takes over what operators have set for its source.
-pub(crate) fn inherit(draft: &mut Draft<'_>, id: ArchiveId, source: &Archive) {
-    if let Some(quota) = source.repository.as_ref().and_then(|repository| repository.quota) {
-        emit(draft, id, Event::QuotaSet { quota: Some(quota) });
     }
 }
 

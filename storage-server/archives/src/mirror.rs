@@ -124,10 +124,12 @@ impl Mirrors {
     /// For a source: compares the two copies by their digests, and has the inventory record removals from now on.
     pub async fn compare(&self, copy: CopyId) -> Result<Comparison, ClientError> {
         let own = self.linked(copy).await?;
+        // Before the audits, so that retries cause no work on the disk.
+        own.check_may_write()?;
+        let mut partner = Partner::connect(&own).await?;
         own.store().record_removals(copy, true).await?;
         let state = own.state().await?;
-        own.check_may_write()?;
-        match Partner::connect(&own).await?.compare(MirrorOperation::Compare(plan::digest(&state))).await? {
+        match partner.compare(MirrorOperation::Compare(plan::digest(&state))).await? {
             Comparison::Equal { .. } => own.acknowledge(Comparison::Equal { removals_until: state.removals.until() }).await,
             different => Ok(different),
         }
@@ -149,7 +151,7 @@ impl Mirrors {
     }
 
     /// Replaces the damaged and missing objects of a copy that the other one has intact. An object is accepted only with the hash
-    /// that the own inventory has for it.
+    /// that the own inventory has for it, unless that is unknown.
     pub async fn repair(&self, copy: CopyId) -> Result<Repaired, ClientError> {
         let own = self.linked(copy).await?;
         own.store().prepare_merge(copy).await?;

@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 
 use crate::{
+    access::{Required, check_required},
     alert,
     archive_move::{self, End},
     decision::{EVENTS_MAX, Outcome, Reply},
@@ -10,7 +11,8 @@ use crate::{
     excerpt::Excerpt,
     level::Level,
     mirror::{self, Scope},
-    nouns::{ArchiveId, DeviceId, ObjectRef, StorePointId},
+    nouns::{ArchiveId, DeviceId, ObjectRef, ServerId, StorePointId},
+    permission::Permission,
     rejection::{Rejection, check_count},
     repository,
     state::{Stamp, State},
@@ -33,16 +35,17 @@ pub fn can_advance(state: &State, archive: &Archive, now: Timestamp) -> bool {
         Status::Lost { .. } => is_due && !mirror::awaits_promotion(state, archive),
         _ if store_point::is_retired(state, archive.home.store_point) => true,
         Status::Expired { .. } => {
-            let is_wanted =
-                archive.is_mirror() && (mirror::partner(state, archive).is_some() || mirror::may_be_last_copy(state, archive));
-            is_due && !is_wanted && store_point::is_online(state, archive.home.store_point) && has_room_for_task(state, archive)
+            let is_wanted = archive.is_mirror() && !mirror::is_spare(state, archive);
+            is_due && !is_wanted && store_point::is_online(state, archive.home.store_point) && busy_server(state, archive).is_none()
         }
         _ => is_due,
     }
 }
 
-fn has_room_for_task(state: &State, archive: &Archive) -> bool {
-    pending_tasks(state, archive.home.server) < TASKS_MAX
+/// A server that cannot take the deletion of the archive, or of one of its mirrors.
+fn busy_server(state: &State, archive: &Archive) -> Option<ServerId> {
+    let mut servers = [archive.home.server].into_iter().chain(mirror::all_of(state, archive).map(|mirror| mirror.home.server));
+    servers.find(|server| pending_tasks(state, *server) >= TASKS_MAX)
 }
 
 pub(super) fn advance(draft: &mut Draft<'_>, archives: &[ArchiveId]) -> Outcome {
@@ -88,6 +91,7 @@ pub(super) fn purge(draft: &mut Draft<'_>, id: ArchiveId) -> Outcome {
 
 /// Ignores the delay of a repository's trash.
 pub(crate) fn purge_now(draft: &mut Draft<'_>, id: ArchiveId) -> Outcome {
+    let actor = draft.actor();
     let state = draft.state();
     let archive = existing(state, id)?.clone();
     let is_gone = matches!(archive.status, Status::Lost { .. }) || archive.damage == Some(Damage::Missing);
@@ -108,8 +112,11 @@ pub(crate) fn purge_now(draft: &mut Draft<'_>, id: ArchiveId) -> Outcome {
         Status::Active => return Err(Rejection::ArchiveInUse { archive: id }),
         Status::Creating => return Err(Rejection::ArchiveUnavailable { archive: id }),
     }
-    if !has_room_for_task(state, &archive) {
-        return Err(Rejection::ServerBusy { server: archive.home.server });
+    for mirror in mirror::all_of(state, &archive) {
+        check_required(state, actor, &Required::permission(Permission::ArchivePurge, state.place_of(mirror.id.into())))?;
+    }
+    if let Some(server) = busy_server(state, &archive) {
+        return Err(Rejection::ServerBusy { server });
     }
     request_deletion(draft, &archive);
     Ok(Reply::changed(id))

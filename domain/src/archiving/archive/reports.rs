@@ -17,7 +17,6 @@ use crate::{
     state::State,
     store_point,
     text::{Address, Text},
-    unknown_copy,
 };
 
 use super::{AccessSummary, Archive, CopyId, Damage, Event, Report, Status, device_changed, lifecycle, with_guid};
@@ -127,12 +126,8 @@ fn at_home(state: &State, server: ServerId, copy: CopyId) -> Option<&Archive> {
 
 fn created(draft: &mut Draft<'_>, server: ServerId, copy: CopyId) {
     let Some(archive) = at_home(draft.state(), server, copy).filter(|archive| archive.status == Status::Creating) else { return };
-    let (archive, device, is_mirror) = (archive.id, archive.device, archive.is_mirror());
+    let (archive, device) = (archive.id, archive.device);
     draft.emit(Event::Created { archive, server }.into());
-    if is_mirror {
-        // An earlier mirror of the same source has the same GUID.
-        unknown_copy::reconcile_siblings(draft, archive, copy);
-    }
     device_changed(draft, device);
 }
 

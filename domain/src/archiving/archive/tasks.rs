@@ -138,7 +138,7 @@ impl Tasks {
             Event::DeletionRequested { archive, .. }
             | Event::Removed { archive, .. }
             | Event::Adopted { archive, .. }
-            | Event::Mirror { archive, event: mirror::Event::Promoted { .. } } => self.forget_terms(archive),
+            | Event::Mirror { archive, event: mirror::Event::Promoted { .. } } => self.forget_issued(archive),
             _ => {}
         }
         match *event {
@@ -167,8 +167,8 @@ impl Tasks {
         }
     }
 
-    /// See [`Archive::forget_terms`](super::Archive::forget_terms).
-    fn forget_terms(&mut self, archive: ArchiveId) {
+    /// See [`Archive::forget_issued`](super::Archive::forget_issued).
+    fn forget_issued(&mut self, archive: ArchiveId) {
         self.terms.remove(&archive);
         self.links.remove(&archive);
     }
@@ -186,7 +186,7 @@ impl Tasks {
             }
             Switched { id, archive, .. } => {
                 self.moves.remove(&id);
-                self.forget_terms(archive);
+                self.forget_issued(archive);
             }
             Ended { id, .. } => {
                 self.moves.remove(&id);

@@ -94,10 +94,7 @@ fn loss_of_source<'s>(state: &'s State, source: &'s Archive, scope: Scope) -> Op
     let Some((row, mirror)) = remaining.and_then(|row| Some((row, row.as_mirror.as_deref().filter(|it| it.is_complete)?))) else {
         return Some(all_of(source));
     };
-    // A mirror in a former target has not followed the source since it began to expire.
-    let is_following = super::current(state, source).is_some_and(|current| current.id == row.id);
-    let left_at = state.destinations().get(source.destination).filter(|_| !is_following).map(|it| it.mirroring.since);
-    match mirror.behind_since.or(left_at) {
+    match mirror.behind_since {
         Some(since) => Some(Loss {
             archive: source,
             extent: Extent::Since(since),

@@ -67,19 +67,15 @@ pub fn promotable<'s>(state: &'s State, archive: &'s Archive) -> Option<&'s Arch
     }
     let following = current(state, archive).map(|mirror| mirror.id);
     let stored = all_of(state, archive).filter(|mirror| mirror.status.is_stored());
-    stored.max_by_key(|mirror| (is_complete(mirror), Some(mirror.id) == following))
+    stored.max_by_key(|mirror| (mirror.is_complete_mirror(), Some(mirror.id) == following))
 }
 
-pub(super) fn is_complete(mirror: &Archive) -> bool {
-    mirror.as_mirror.as_ref().is_some_and(|mirror| mirror.is_complete)
-}
-
-/// Whether the store point of an archive was abandoned, and a complete mirror remains. Its device gets no new archive meanwhile,
+pub(super) /// Whether the store point of an archive was abandoned, and a complete mirror remains. Its device gets no new archive meanwhile,
 /// and its record does not expire.
 pub fn awaits_promotion(state: &State, archive: &Archive) -> bool {
     store_point::is_retired(state, archive.home.store_point)
         && archive.status != Status::Deleting
-        && all_of(state, archive).any(is_complete)
+        && all_of(state, archive).any(Archive::is_complete_mirror)
 }
 
 /// The best store point of the archive's destination. In place if that has no server online, as after the loss of its site.
@@ -92,7 +88,7 @@ pub fn default_target(state: &State, archive: &Archive) -> Result<Target, Reject
     placement::choose_for(state, archive.destination, mirror.size.bytes).map(|chosen| Target::StorePoint(chosen.store_point))
 }
 
-pub(super) fn is_available(state: &State, archive: &Archive) -> bool {
+pub(super) pub(super) fn is_available(state: &State, archive: &Archive) -> bool {
     archive.status.is_stored()
         && archive.damage != Some(Damage::Missing)
         && store_point::is_readable(state, archive.home.store_point)
@@ -132,8 +128,8 @@ fn rebuild(draft: &mut Draft<'_>, archive: &Archive, mirror: &Archive, store_poi
         return Err(Rejection::CannotPromote { archive: id, obstacle: Obstacle::OtherArchive });
     }
     let server = store_point::existing_target(state, store_point, destination, mirror.size.bytes)?.server;
-    // If the directory returns to an abandoned or a readable store point, a survey finds it.
-    let may_return = !store_point::is_retired(state, former.store_point) && !store_point::is_readable(state, former.store_point);
+    // If an abandoned disk is attached again, a survey finds the former home.
+    let may_return = !store_point::is_retired(state, former.store_point);
     let moving = archive.moving.and_then(|moving| state.moves().get(moving));
     let end =
         moving.map(|row| (row.id, if row.is_from_former_epoch(state) { End::Failed(Failure::Restored) } else { End::Obsolete }));
@@ -167,7 +163,6 @@ fn take_over(draft: &mut Draft<'_>, named: ArchiveId, mirror: &Archive) -> Outco
     emit(draft, *id, Event::TookOver { name });
     if let Some(source) = &source {
         repository::end_backups(draft, source.id);
-        repository::inherit(draft, *id, source);
         if source.rebuilds_from().is_some() {
             emit(draft, source.id, Event::Rebuilt { home: source.home });
         }
@@ -181,6 +176,8 @@ fn take_over(draft: &mut Draft<'_>, named: ArchiveId, mirror: &Archive) -> Outco
 
 pub(super) fn end_rebuild(draft: &mut Draft<'_>, archive: &Archive) {
     emit(draft, archive.id, Event::Rebuilt { home: archive.home });
+    // Before the terms, so that the server mirrors the first backup.
+    link::issue(draft, archive.id);
     repository::refresh_terms(draft, archive.id);
 }
 

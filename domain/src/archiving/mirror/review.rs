@@ -12,9 +12,10 @@ use crate::{
     state::State,
     store_point,
     time::Timestamp,
+    unknown_copy,
 };
 
-use super::{Event, Settings, current, emit, link, may_be_last_copy, partner, promotion, reports, source_of};
+use super::{Event, Settings, current, emit, is_spare, link, promotion, reports, source_of};
 
 /// What an archive needs next.
 enum Step {
@@ -78,14 +79,13 @@ pub fn is_due_for_review(state: &State, archive: &Archive, now: Timestamp) -> bo
 
 fn next_step(state: &State, archive: &Archive, now: Timestamp) -> Option<Step> {
     let home = archive.home.store_point;
-    let is_spare = || partner(state, archive).is_none() && !may_be_last_copy(state, archive);
     let can_create =
         || store_point::is_online(state, home) && state.store_points().get(home).is_some_and(|row| row.is_writable());
     match archive.status {
         Status::Creating if archive.is_mirror() && !can_create() => Some(Step::GiveUp),
         _ if is_falling_behind(state, archive) => Some(Step::FallBehind),
-        Status::Active if archive.is_mirror() && is_spare() => Some(Step::Expire),
-        Status::Expired { .. } if archive.is_mirror() && !is_spare() => Some(Step::Reactivate),
+        Status::Active if archive.is_mirror() && is_spare(state, archive) => Some(Step::Expire),
+        Status::Expired { .. } if archive.is_mirror() && !is_spare(state, archive) => Some(Step::Reactivate),
         status if !status.is_stored() => None,
         _ if archive.rebuilds_from().is_some() && current(state, archive).is_none() => Some(Step::EndRebuild),
         _ if archive.repair_until.is_some_and(|until| until <= now) => Some(Step::EndRepair),
@@ -118,14 +118,21 @@ pub(super) fn review(draft: &mut Draft<'_>, archives: &[ArchiveId], at: Timestam
                 emit(draft, id, Event::Progressed { is_complete, behind_since: Some(now), error: None });
             }
             Some(Step::Expire) => {
-                let until = now.plus_ms(Policy::of(state, archive.destination).expired_ms());
+                let protected_until = archive.repository.as_ref().map(|it| it.trash.protection_end(state, &archive, now));
+                let until = now.plus_ms(Policy::of(state, archive.destination).expired_ms()).max(protected_until.unwrap_or(now));
                 draft.emit(archive::Event::StatusChanged { archive: id, status: Status::Expired { until } }.into());
             }
             Some(Step::Reactivate) => draft.emit(archive::Event::StatusChanged { archive: id, status: Status::Active }.into()),
             Some(Step::EndRebuild) => promotion::end_rebuild(draft, &archive),
             Some(Step::EndRepair) => reports::end_repair(draft, id),
             Some(Step::NoteReturn) => emit(draft, id, Event::Returned),
-            Some(Step::IssueLink) => link::issue(draft, id),
+            Some(Step::IssueLink) => {
+                // An earlier mirror of the same source has the same GUID.
+                if archive.is_mirror() && archive.link.is_none() {
+                    unknown_copy::reconcile_siblings(draft, id, archive.home.copy);
+                }
+                link::issue(draft, id);
+            }
             None => {}
         }
     }

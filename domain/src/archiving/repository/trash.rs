@@ -38,6 +38,10 @@ pub struct Trash {
     pub accepted_until: Timestamp,
     /// While the device is deactivated: the earliest time at which the whole archive may be deleted.
     pub protected_until: Option<Timestamp>,
+    /// A mirror lacks what has left the trash of its source before it was copied, and so does a home that was rebuilt from it.
+    /// Earlier states can therefore be incomplete.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub complete_from: Option<Timestamp>,
 }
 
 /// Deletions that expire together.
@@ -73,11 +77,16 @@ impl Batch {
 
 impl Trash {
     pub(super) const EMPTY: Self =
-        Self { horizon: Timestamp(0), batches: Vec::new(), is_held: false, accepted_until: Timestamp(0), protected_until: None };
+        Self { horizon: Timestamp(0), batches: Vec::new(), is_held: false, accepted_until: Timestamp(0), protected_until: None, complete_from: None };
 
     /// The time of the latest deletion that the home has reported.
     pub fn last_deletion(&self) -> Timestamp {
         self.batches.last().map_or(self.horizon, |batch| batch.last_deletion)
+    }
+
+    /// The earliest time whose state it can bring back.
+    pub fn earliest_time(&self) -> Timestamp {
+        self.horizon.max(self.complete_from.unwrap_or_default())
     }
 
     /// The horizon that is due, if it is a new one.

@@ -47,6 +47,8 @@ pub(super) struct Plan {
     pub(super) deletions: [Vec<Deletion>; KINDS.len()],
     /// Whether the own copy has objects that the other one has neither kept nor deleted.
     pub(super) has_surplus: bool,
+    /// Whether a deletion frees the name for a lost object, which only the next pass can record.
+    pub(super) is_partial: bool,
 }
 
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -102,7 +104,15 @@ impl Plan {
         let mut planner = Planner { own: own_side, other: other_side, direction, horizon, plan: Self::default() };
         other.intact.iter().enumerate().for_each(|(index, object)| planner.add(object, Some(index)));
         other.damaged.iter().for_each(|object| planner.add(object, None));
+        for name in other.unreadable.iter().filter(|name| Stored::is_lasting(name) && !planner.own.by_name.contains_key(name)) {
+            planner.plan.additions[stage_of(horizon.and(Stored::parse(name)))]
+                .lost
+                .push((name.clone(), Entry { size: 0, hash: None }));
+        }
         if direction == Direction::Follow {
+            // No removal can name an object whose hash is unknown.
+            let given_up = own.unreadable.iter().filter(|name| !planner.other.by_name.contains_key(name));
+            planner.plan.deletions[KINDS.len() - 1].extend(given_up.cloned().map(Deletion::Remove));
             own.intact.iter().chain(&own.damaged).for_each(|object| planner.delete(object));
         }
         planner.plan
@@ -161,6 +171,7 @@ impl Planner<'_> {
             self.plan.additions[KINDS.len()].fetches.push((index, Arrival::Replacement(Some(own.hash))));
         } else {
             self.plan.deletions[0].push(Deletion::Remove(own.name.clone()));
+            self.plan.is_partial = true;
         }
     }
 

@@ -78,7 +78,11 @@ impl Pull {
         for stage in plan.deletions {
             self.delete(stage).await?;
         }
-        Ok(Comparison::Equal { removals_until: self.other.removals.until() })
+        Ok(if plan.is_partial {
+            Comparison::Different
+        } else {
+            Comparison::Equal { removals_until: self.other.removals.until() }
+        })
     }
 
     /// The source takes back what only the mirror has.
@@ -158,10 +162,13 @@ impl Pull {
         if !self.own.pairing.is_repository {
             return Ok(false);
         }
+        let own_damage = self.state.damaged.iter().map(|object| &object.name).chain(&self.state.unreadable);
+        let is_damaged_at_source = |name| {
+            self.other.unreadable.binary_search(name).is_ok()
+                || self.other.damaged.binary_search_by(|it| it.name.cmp(name)).is_ok()
+        };
         let lacks_objects = plan.additions.iter().any(|stage| !stage.lost.is_empty())
-            || self.state.damaged.iter().any(|own| {
-                Stored::is_lasting(&own.name) && self.other.damaged.binary_search_by(|other| other.name.cmp(&own.name)).is_ok()
-            });
+            || own_damage.filter(|name| Stored::is_lasting(name)).any(is_damaged_at_source);
         let (copy, now) = (self.own.copy(), self.own.now());
         let is_locked = move |catalogue: &Catalogue| {
             catalogue.of_kind(ObjectKind::Locks).any(|(lock, _)| now.since_ms(lock.arrived) < LOCK_MS)

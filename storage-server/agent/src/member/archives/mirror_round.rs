@@ -24,6 +24,7 @@ const REPAIR_ATTEMPTS_MAX: usize = 10;
 pub(super) struct Needs {
     pub repair: bool,
     pub check: bool,
+    /// Or the rebuild.
     pub pass: bool,
 }
 
@@ -56,8 +57,7 @@ impl Round<'_> {
         }
         match role {
             Role::Mirror if needs.check => mirrors.announce(copy).await.map(|()| Outcome::Done),
-            Role::Mirror => Ok(Outcome::Done),
-            Role::Rebuilding => {
+            Role::Rebuilding if needs.pass => {
                 self.store.create(copy).await?;
                 mirrors.take_back(copy).await?;
                 bursar_net::point!("mirror.rebuilt");
@@ -73,7 +73,7 @@ impl Round<'_> {
                 () = self.window_closed() => Ok(Outcome::WindowClosed),
                 outcome = self.pass() => outcome,
             },
-            Role::Source => Ok(Outcome::Done),
+            Role::Source | Role::Rebuilding | Role::Mirror => Ok(Outcome::Done),
         }
     }
 
@@ -89,7 +89,7 @@ impl Round<'_> {
             Comparison::Equal { .. } => Ok(Outcome::CaughtUp),
             Comparison::DeletionsDeferred => Ok(Outcome::DeletionsDeferred),
             Comparison::Different | Comparison::SourceLacksObjects => {
-                Err(Code::ServerBusy.because("the mirror has objects that its source could not take back").into())
+                Err(Code::ServerBusy.because("the two copies still differ after the pass").into())
             }
         }
     }

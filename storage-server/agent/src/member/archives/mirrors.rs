@@ -27,8 +27,9 @@ use super::{
     mirror_round::{Needs, Outcome, Round, WINDOW_INTERVAL},
 };
 
-/// Concurrent rounds on a store point.
-const ROUNDS_MAX: usize = 8;
+/// Concurrent rounds on a store point. Passes and rebuilds can take days, so they leave room for repairs and checks.
+const ROUNDS_MAX: usize = 16;
+const TRANSFERS_MAX: usize = 8;
 /// A pass lists the whole copy, so those of a copy that keeps changing get rarer. The delay between a change and its pass is this
 /// fraction of the time for which the copy has been changing.
 const DELAY_FRACTION: u32 = 10;
@@ -36,7 +37,7 @@ const DELAY_MIN: Duration = Duration::from_secs(1);
 const DELAY_MAX: Duration = Duration::from_secs(60);
 const BACKOFF_MIN: Duration = Duration::from_millis(100);
 const BACKOFF_MAX: Duration = Duration::from_secs(30);
-/// Damage that both copies have can stay for months.
+/// For repairs and deferred deletions. Damage that both copies have can stay for months.
 const REPAIR_BACKOFF_MAX: Duration = Duration::from_secs(10 * 60);
 /// An error is reported after this many failed rounds in a row. The two servers get a new link at slightly different times.
 const FAILURES_TO_REPORT: u32 = 5;
@@ -51,11 +52,15 @@ pub(super) async fn run(
         warn!(%error, "cannot read the links of mirrored archives, retrying");
         sleep(BACKOFF_MAX).await;
     }
-    let mut scheduler = Scheduler { archives, store, active: BTreeMap::new(), queue: BTreeSet::new() };
+    let mut scheduler =
+        Scheduler { archives, store, active: BTreeMap::new(), queue: BTreeSet::new(), parked: BTreeSet::new(), transfers: 0 };
     let links = archives.stores.links.all().into_iter().filter(|link| link.own.store_point == id);
     scheduler.note(ChangedCopies { unchecked: links.map(|link| link.own.copy).collect(), written: BTreeSet::new() });
     let mut rounds = FuturesUnordered::new();
     loop {
+        if scheduler.transfers < TRANSFERS_MAX {
+            scheduler.queue.extend(scheduler.parked.pop_first());
+        }
         let next = scheduler.queue.first().map(|(due, _)| *due).filter(|_| rounds.len() < ROUNDS_MAX);
         tokio::select! {
             biased;
@@ -78,6 +83,9 @@ struct Scheduler<'s> {
     active: BTreeMap<CopyId, Activity>,
     /// The active copies without a running round.
     queue: BTreeSet<(Instant, CopyId)>,
+    /// Those that are due, and wait for the end of another transfer.
+    parked: BTreeSet<(Instant, CopyId)>,
+    transfers: usize,
 }
 
 /// A copy that needs work, or did a moment ago.
@@ -88,7 +96,8 @@ struct Activity {
     needs_check: bool,
     /// When damage is repaired next. `None` for damage that is new.
     repair_at: Option<Instant>,
-    has_deferred_deletions: bool,
+    /// The number of passes in a row that have deferred deletions.
+    deferrals: u32,
     /// The first change since the start of the last pass.
     changed_at: Option<Timestamp>,
     failures: u32,
@@ -105,6 +114,12 @@ struct Started {
     needs: Needs,
 }
 
+impl Started {
+    fn is_transfer(self) -> bool {
+        self.needs.pass && !self.needs.check
+    }
+}
+
 impl Activity {
     fn delay(&self) -> Duration {
         (self.since.elapsed() / DELAY_FRACTION).clamp(DELAY_MIN, DELAY_MAX)
@@ -112,7 +127,7 @@ impl Activity {
 
     fn needs(&self, has_damage: bool) -> Needs {
         let repair = has_damage && self.repair_at.is_none_or(|at| at <= Instant::now());
-        Needs { repair, check: self.needs_check, pass: self.progress.behind_since.is_some() || self.has_deferred_deletions }
+        Needs { repair, check: self.needs_check, pass: self.progress.behind_since.is_some() || self.deferrals > 0 }
     }
 }
 
@@ -166,7 +181,7 @@ impl Scheduler<'_> {
             due: Some(now + DELAY_MAX),
             needs_check: false,
             repair_at: None,
-            has_deferred_deletions: false,
+            deferrals: 0,
             changed_at: None,
             failures: 0,
             repairs: 0,
@@ -175,6 +190,7 @@ impl Scheduler<'_> {
         if let Some(former) = activity.due {
             let due = former.min(now + delay(activity));
             self.queue.remove(&(former, copy));
+            self.parked.remove(&(former, copy));
             self.queue.insert((due, copy));
             activity.due = Some(due);
         }
@@ -183,12 +199,23 @@ impl Scheduler<'_> {
 
     /// Takes the first copy from the queue. One that needs nothing is forgotten.
     fn start(&mut self) -> Option<Started> {
-        let (_, copy) = self.queue.pop_first()?;
+        let (was_due, copy) = self.queue.pop_first()?;
         let (pairing, has_damage) = (self.pairing(copy), self.store.has_damage(copy));
         let activity = self.active.get_mut(&copy)?;
-        let needs = activity.needs(has_damage);
-        let has_work = |(role, _): &(Role, Location)| needs.repair || needs.check || needs.pass || *role == Role::Rebuilding;
-        let Some((role, partner)) = pairing.filter(has_work) else {
+        let mut needs = activity.needs(has_damage);
+        match pairing {
+            Some((Role::Rebuilding, _)) => (needs.check, needs.pass) = (false, true),
+            Some((Role::Mirror, _)) | None => needs.pass = false,
+            Some((Role::Source, _)) => {}
+        }
+        if needs.pass && !needs.check && self.transfers >= TRANSFERS_MAX {
+            if !needs.repair {
+                self.parked.insert((was_due, copy));
+                return None;
+            }
+            needs.pass = false;
+        }
+        let Some((role, partner)) = pairing.filter(|_| needs.repair || needs.check || needs.pass) else {
             activity.due = activity.repair_at.filter(|_| has_damage && pairing.is_some());
             match activity.due {
                 Some(due) => _ = self.queue.insert((due, copy)),
@@ -201,10 +228,14 @@ impl Scheduler<'_> {
             activity.repair_at = Some(Instant::now() + backoff(activity.repairs, REPAIR_BACKOFF_MAX));
             activity.repairs += 1;
         }
-        Some(Started { copy, role, partner, needs })
+        let started = Started { copy, role, partner, needs };
+        self.transfers += usize::from(started.is_transfer());
+        Some(started)
     }
 
-    fn finish(&mut self, Started { copy, role, partner, needs }: Started, outcome: Result<Outcome, ClientError>) {
+    fn finish(&mut self, started: Started, outcome: Result<Outcome, ClientError>) {
+        let Started { copy, role, partner, needs } = started;
+        self.transfers -= usize::from(started.is_transfer());
         let (now, has_damage) = (self.now(), self.store.has_damage(copy));
         let Some(activity) = self.active.get_mut(&copy) else { return };
         let before = activity.progress.clone();
@@ -215,9 +246,9 @@ impl Scheduler<'_> {
         let mut delay = match &outcome {
             Ok(outcome @ (Outcome::CaughtUp | Outcome::DeletionsDeferred)) => {
                 activity.progress = Progress { caught_up: Some(partner.copy), behind_since: activity.changed_at, error: None };
-                activity.has_deferred_deletions = *outcome == Outcome::DeletionsDeferred;
-                if activity.has_deferred_deletions && activity.changed_at.is_none() {
-                    activity.delay().max(WINDOW_INTERVAL)
+                activity.deferrals = if *outcome == Outcome::DeletionsDeferred { activity.deferrals + 1 } else { 0 };
+                if activity.deferrals > 0 && activity.changed_at.is_none() {
+                    activity.delay().max(backoff(activity.deferrals, REPAIR_BACKOFF_MAX))
                 } else {
                     activity.delay()
                 }

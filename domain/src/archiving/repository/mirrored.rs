@@ -1,0 +1,55 @@
+//! What the trash of a repository and that of its [mirror](crate::mirror) take over from each other.
+
+use crate::{archive::Archive, mirror, nouns::ArchiveId, state::State, time::Timestamp};
+
+use super::{Batch, Repository, find};
+
+fn change(state: &mut State, id: ArchiveId, change: impl FnOnce(&mut Repository)) {
+    state.tables.change_archive(id, |row| {
+        if let Some(repository) = &mut row.repository {
+            change(repository);
+        }
+    });
+}
+
+fn of_source<'s>(state: &'s State, mirror: &Archive) -> Option<&'s Repository> {
+    mirror::source_of(state, mirror)?.repository.as_deref()
+}
+
+/// Notes what has left the source's trash while the mirror was behind. Call it before the mirror counts as caught up.
+pub(crate) fn note_gap(state: &mut State, id: ArchiveId) {
+    let Some((row, own)) = find(state, id) else { return };
+    let Some((mirror, source)) = row.as_mirror.as_deref().zip(of_source(state, row)) else { return };
+    let earliest = source.trash.earliest_time();
+    let has_gap = !mirror.is_complete || mirror.behind_since.is_some_and(|since| since <= earliest);
+    if has_gap && earliest > own.trash.earliest_time() {
+        change(state, id, |own| own.trash.complete_from = Some(earliest));
+    }
+}
+
+/// A rebuilt home has only the history that its mirror has.
+pub(crate) fn rebuild_from(state: &mut State, id: ArchiveId, mirror: ArchiveId) {
+    note_gap(state, mirror);
+    let Some(earliest) = find(state, mirror).map(|(_, repository)| repository.trash.earliest_time()) else { return };
+    change(state, id, |own| {
+        if earliest > own.trash.earliest_time() {
+            own.trash.complete_from = Some(earliest);
+        }
+        own.rollback = own.rollback.filter(|rollback| rollback.to >= earliest);
+    });
+}
+
+/// A mirror that takes over gets the quota and the decisions about deletions from its source. Only the source has kept its trash
+/// from expiring until now, so the delay starts again.
+pub(crate) fn take_over(state: &mut State, id: ArchiveId, now: Timestamp) {
+    note_gap(state, id);
+    let Some((row, own)) = find(state, id) else { return };
+    let batch = Batch::new(state, row, own.trash.last_deletion(), now);
+    let inherited = of_source(state, row).map(|source| (source.quota, source.trash.is_held, source.trash.accepted_until));
+    change(state, id, |own| {
+        own.trash.restart(batch);
+        if let Some(inherited) = inherited {
+            (own.quota, own.trash.is_held, own.trash.accepted_until) = inherited;
+        }
+    });
+}
