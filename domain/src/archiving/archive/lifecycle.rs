@@ -36,7 +36,10 @@ pub fn can_advance(state: &State, archive: &Archive, now: Timestamp) -> bool {
         _ if store_point::is_retired(state, archive.home.store_point) => true,
         Status::Expired { .. } => {
             let is_wanted = archive.is_mirror() && !mirror::is_spare(state, archive);
-            is_due && !is_wanted && store_point::is_online(state, archive.home.store_point) && busy_server(state, archive).is_none()
+            is_due
+                && !is_wanted
+                && store_point::is_online(state, archive.home.store_point)
+                && busy_server(state, archive).is_none()
         }
         _ => is_due,
     }

@@ -15,7 +15,7 @@ use crate::{
     store_point, unknown_copy,
 };
 
-use super::{Event, Mirror, emit, partner, source_of};
+use super::{Event, Mirror, emit, partner};
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
@@ -102,18 +102,11 @@ pub(super) fn issue(draft: &mut Draft<'_>, id: ArchiveId) {
     let Some(archive) = state.archives().get(id).filter(|archive| archive.status.is_stored()) else { return };
     let (issued, fence) = (archive::next_generation(state), archive.fence(state));
     let link = Box::new(Link { own: archive.home, issued, fence, pairing: Pairing::of(state, archive) });
-    let unfed = unfed_mirror(state, archive).and_then(|row| Some((row.id, row.as_mirror.as_deref()?.clone())));
+    // The server of a source reports no lag until it has stored the link, and has compared the copies.
+    let unfed = partner(state, archive).and_then(|row| Some((row.id, row.as_mirror.as_deref()?.clone())));
     emit(draft, id, Event::LinkIssued { link });
     if let Some((mirror, Mirror { is_complete, behind_since: None, error, .. })) = unfed {
         emit(draft, mirror, Event::Progressed { is_complete, behind_since: Some(now), error });
-    }
-}
-
-/// The mirror whose lag no server reports when an archive gets a new link: until the source has stored its own, or for good.
-fn unfed_mirror<'s>(state: &'s State, archive: &'s Archive) -> Option<&'s Archive> {
-    match source_of(state, archive) {
-        Some(source) => (source.status.is_stored() && partner(state, archive).is_none()).then_some(archive),
-        None => partner(state, archive),
     }
 }
 

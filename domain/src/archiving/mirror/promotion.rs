@@ -70,7 +70,7 @@ pub fn promotable<'s>(state: &'s State, archive: &'s Archive) -> Option<&'s Arch
     stored.max_by_key(|mirror| (mirror.is_complete_mirror(), Some(mirror.id) == following))
 }
 
-pub(super) /// Whether the store point of an archive was abandoned, and a complete mirror remains. Its device gets no new archive meanwhile,
+/// Whether the store point of an archive was abandoned, and a complete mirror remains. Its device gets no new archive meanwhile,
 /// and its record does not expire.
 pub fn awaits_promotion(state: &State, archive: &Archive) -> bool {
     store_point::is_retired(state, archive.home.store_point)
@@ -88,7 +88,7 @@ pub fn default_target(state: &State, archive: &Archive) -> Result<Target, Reject
     placement::choose_for(state, archive.destination, mirror.size.bytes).map(|chosen| Target::StorePoint(chosen.store_point))
 }
 
-pub(super) pub(super) fn is_available(state: &State, archive: &Archive) -> bool {
+pub(super) fn is_available(state: &State, archive: &Archive) -> bool {
     archive.status.is_stored()
         && archive.damage != Some(Damage::Missing)
         && store_point::is_readable(state, archive.home.store_point)

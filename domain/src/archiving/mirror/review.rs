@@ -15,7 +15,7 @@ use crate::{
     unknown_copy,
 };
 
-use super::{Event, Settings, current, emit, is_spare, link, promotion, reports, source_of};
+use super::{Event, Settings, current, emit, is_spare, link, partner, promotion, reports, source_of};
 
 /// What an archive needs next.
 enum Step {
@@ -114,7 +114,7 @@ pub(super) fn review(draft: &mut Draft<'_>, archives: &[ArchiveId], at: Timestam
         match next_step(state, &archive, now.min(at)) {
             Some(Step::GiveUp) => archive::give_up(draft, id),
             Some(Step::FallBehind) => {
-                let is_complete = promotion::is_complete(&archive);
+                let is_complete = archive.is_complete_mirror();
                 emit(draft, id, Event::Progressed { is_complete, behind_since: Some(now), error: None });
             }
             Some(Step::Expire) => {

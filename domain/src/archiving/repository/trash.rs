@@ -76,8 +76,14 @@ impl Batch {
 }
 
 impl Trash {
-    pub(super) const EMPTY: Self =
-        Self { horizon: Timestamp(0), batches: Vec::new(), is_held: false, accepted_until: Timestamp(0), protected_until: None, complete_from: None };
+    pub(super) const EMPTY: Self = Self {
+        horizon: Timestamp(0),
+        batches: Vec::new(),
+        is_held: false,
+        accepted_until: Timestamp(0),
+        protected_until: None,
+        complete_from: None,
+    };
 
     /// The time of the latest deletion that the home has reported.
     pub fn last_deletion(&self) -> Timestamp {
