@@ -78,6 +78,8 @@ pub const INJECTED_BUGS: &[InjectedBug] = &[
     bug("emergency-recovery-drops-log-tail", "a survivor keeps all entries of its log"),
     bug("site-leader-returns-at-once", "a preferred node gets the leadership only after it was healthy for 15 s"),
     bug("upgrade-confirms-node-on-trial", "an authority node has switched only when its version is permanent"),
+    bug("mirror-follows-loss", "a mirror keeps what its source has lost"),
+    bug("mirror-wrong-order", "a mirror adds packs before indexes and snapshots, and deletes them last"),
 ];
 
 const fn bug(name: &'static str, breaks: &'static str) -> InjectedBug {
@@ -93,11 +95,12 @@ impl InjectedBug {
 
     /// The feature that a plan needs to detect it, if the beginning of its name says so.
     pub fn feature(self) -> Option<Feature> {
-        const PREFIXES: [(&str, Feature); 9] = [
+        const PREFIXES: [(&str, Feature); 10] = [
             ("archive-restic-", Feature::Repositories),
             ("archive-", Feature::Archives),
             ("certificate-", Feature::Certificates),
             ("emergency-", Feature::Emergencies),
+            ("mirror-", Feature::Mirrors),
             ("notification-", Feature::Notifications),
             ("retention-", Feature::Retention),
             ("site-", Feature::Sites),

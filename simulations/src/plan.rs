@@ -22,7 +22,7 @@ pub use self::clients::UPGRADE_OPERATOR;
 pub use self::emergencies::{Emergency, EmergencyKind};
 pub use self::error::PlanError;
 use self::fault::Named;
-pub use self::fault::{Accident, Fault, FaultKind, Loss, ProgramFailure};
+pub use self::fault::{Accident, Fault, FaultKind, Loss, ProgramFailure, Side};
 pub use self::feature::{Feature, FeatureFilter};
 pub use self::operation::{Action, Operation};
 pub use self::sequel::Sequel;
@@ -104,6 +104,9 @@ pub struct HostPlan {
     pub clock_offset_ms: i64,
     /// How much too fast its clock runs, in parts per million.
     pub clock_drift_ppm: i32,
+    /// Whether its storage servers are in the destination that holds the mirrors.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_offsite: bool,
     /// The mount points of its disks, without the system disk.
     pub disks: Vec<String>,
     pub processes: Vec<ProcessPlan>,
@@ -273,6 +276,11 @@ impl Plan {
     /// Reports whether clients use restic.
     pub fn has_repositories(&self) -> bool {
         self.operations.iter().any(|operation| operation.action.needs_repositories())
+    }
+
+    /// Reports whether archives are mirrored, at the latest after all faults have ended.
+    pub fn has_mirrors(&self) -> bool {
+        self.topology.hosts.iter().any(|host| host.is_offsite) && self.has_archives()
     }
 
     /// Reports whether old events are deleted.

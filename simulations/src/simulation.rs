@@ -23,7 +23,7 @@ use crate::faults::nemesis::{self, DueFault};
 use crate::machine::clock::HostClock;
 use crate::machine::host::Host;
 use crate::machine::network::{HostId, Internet};
-use crate::plan::{Accident, CLIENT_HOST, FaultKind, HostPlan, Operation, Plan, TimeStep};
+use crate::plan::{Accident, CLIENT_HOST, FaultKind, HostPlan, Operation, Plan, Side, TimeStep};
 use crate::runtime::random::RandomStreams;
 use crate::runtime::simulate;
 use crate::trace::{Digest, Trace};
@@ -100,6 +100,11 @@ pub trait SystemUnderTest: Send + Sync + 'static {
 
     /// Injects [`FaultKind::DamagedHome`]. Returns `None` if it has no target.
     fn damage_home(&self, _accident: Accident, _choice: u64) -> Option<()> {
+        None
+    }
+
+    /// Injects [`FaultKind::DamagedCopy`]. Returns `None` if it has no target.
+    fn damage_copy(&self, _side: Side, _accident: Accident, _choice: u64) -> Option<()> {
         None
     }
 

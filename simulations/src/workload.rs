@@ -12,6 +12,7 @@ mod dispatch;
 mod dry_runs;
 pub mod followers;
 mod housekeeping;
+mod mirrors;
 mod moves;
 mod notifications;
 mod observations;
@@ -45,6 +46,8 @@ use permissions::{Account, Service, Session};
 pub(crate) use authority_backups::AuthorityBackup;
 pub use backups::{Acknowledged, Backups};
 pub(crate) use devices::{ENROLLMENT_KEY, GROUP};
+pub(crate) use mirrors::OFFSITE;
+pub(crate) use moves::DESTINATION;
 pub use outcome::OperationOutcome;
 
 /// The problem code for removing an object that others need.

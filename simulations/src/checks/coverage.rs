@@ -249,6 +249,7 @@ const fn evidence_of(feature: Feature) -> &'static str {
         Feature::Notifications => "event.notification.attempted",
         Feature::Archives => "operation.put_object.done",
         Feature::Repositories => "operation.back_up.done",
+        Feature::Mirrors => "event.archive.mirror_placed",
         Feature::Retention => "event.cluster.floor_raised",
         Feature::Certificates => "event.cluster.ca_rotated",
         Feature::Backups => "operation.download_backup.done",

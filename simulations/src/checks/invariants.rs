@@ -17,6 +17,7 @@ mod leaders;
 mod leadership;
 mod leaks;
 mod maintenance;
+mod mirrors;
 mod mount_points;
 mod notifications;
 mod open_alerts;
@@ -57,6 +58,7 @@ pub use epochs::Epochs;
 pub use journals::Journals;
 pub use leaders::Leaders;
 pub use maintenance::Maintenance;
+pub(crate) use mirrors::{lasting_files, sources};
 pub use notifications::Notifications;
 pub use open_alerts::OpenAlerts;
 pub use permissions::Permissions;
@@ -64,6 +66,7 @@ pub use preconditions::Preconditions;
 pub use projections::Projections;
 pub use promotions::Promotions;
 pub use refusals::Refusals;
+pub(crate) use repositories::StoredFile;
 pub use reused_ids::ReusedIds;
 pub use streams::Streams;
 pub use terms::Terms;
@@ -133,6 +136,7 @@ pub struct Invariants {
     retired_cas: certificates::RetiredCas,
     repository_terms: repository_terms::RepositoryTerms,
     cleanups: cleanups::Cleanups,
+    mirrored_objects: mirrors::MirroredObjects,
     leadership: leadership::Leadership,
     /// The number of the last CA whose key was registered as a secret.
     ca: Option<u32>,
@@ -176,7 +180,10 @@ impl Invariants {
         if let Some(backups) = observers.backups {
             self.checks += 1;
             let reads_disks = self.checks.is_multiple_of(DISKS_EVERY);
+            // A pass soon ends what is wrong in a mirror.
+            mirrors::check_validity(self.journals.state(), fleet, backups)?;
             if reads_disks {
+                self.mirrored_objects.check_new(self.journals.state(), fleet, backups)?;
                 archives::check_new(self.journals.state(), fleet, backups)?;
                 repositories::check_new(self.journals.state(), fleet, &backups.repositories)?;
             }
@@ -245,14 +252,16 @@ impl Invariants {
             .with_attempts(|attempts| self.notifications.check_final(self.journals.state(), attempts, simulation.now()))
     }
 
-    /// Checks that no move is active, no copy is left over and all damage is repaired, after a time without faults.
+    /// Checks that no move is active, no copy is left over, all damage is repaired and all mirrors have caught up, after a time
+    /// without faults.
     pub fn check_moves(
         &self,
         fleet: &Fleet,
         backups: &Backups,
         fault_context: &dyn FaultContext,
     ) -> Result<(), InvariantViolation> {
-        archives::check_final(self.journals.state(), fleet, backups, fault_context)
+        archives::check_final(self.journals.state(), fleet, backups, fault_context)?;
+        if backups.mirrors.exist { mirrors::check_final(self.journals.state(), fleet) } else { Ok(()) }
     }
 
     /// Verifies everything stored on the nodes of the given processes.

@@ -100,6 +100,7 @@ impl FaultContext for InjectedFaults<'_> {
             FaultKind::ClockJump { .. } | FaultKind::ClockDrift { .. } => false,
             FaultKind::RefusedLeader { host: affected } => affected == host,
             FaultKind::FaultyChannel { .. } | FaultKind::DamagedHome { .. } | FaultKind::DamagedRelease { .. } => false,
+            FaultKind::DamagedCopy { .. } => false,
             // A new leader waits for a whole detection window.
             FaultKind::KillLeader | FaultKind::KillTolerated => false,
             // A single voter stays leader while it is isolated. Otherwise a reachable node takes over.

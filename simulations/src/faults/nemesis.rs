@@ -258,6 +258,9 @@ fn inject<'w>(
             undo_with(move || disks.revert_swap(&swapped))
         }
         FaultKind::DamagedHome { accident, choice } => system.damage_home(*accident, *choice).and_then(|()| undo_with(|| ())),
+        FaultKind::DamagedCopy { side, accident, choice } => {
+            system.damage_copy(*side, *accident, *choice).and_then(|()| undo_with(|| ()))
+        }
         FaultKind::DamagedRelease { process } => system.damage_releases(process).and_then(|()| undo_with(|| ())),
         // The programs of the machine, and the receivers, look it up in the fault log.
         FaultKind::BrokenProgram { .. } | FaultKind::FaultyChannel { .. } => undo_with(|| ()),

@@ -10,7 +10,9 @@ use crate::plan::Role;
 /// Passed before each file that a process writes. Counted separately for each process, and not traced.
 pub const FILE_WRITE: &str = "file.write";
 /// The number of [`POINTS`] that storage servers pass, at the end of the list.
-const OF_STORAGE_SERVERS: usize = 7 + WITH_ARCHIVES;
+const OF_STORAGE_SERVERS: usize = 7 + WITH_MIRRORS + WITH_ARCHIVES;
+/// The number of points that storage servers pass only if there are mirrors. They precede those of archives.
+const WITH_MIRRORS: usize = 4;
 /// The number of points that storage servers pass only if there are archives. They are the last ones.
 const WITH_ARCHIVES: usize = 17 + WITH_REPOSITORIES;
 /// The number of those that only restic repositories cause.
@@ -23,11 +25,13 @@ const WITH_CHANNELS: usize = 1;
 const LEADING_ARCHIVES: usize = 2;
 /// The point between an attempt to send a notification and its record.
 pub const NOTIFICATION_SENT: &str = "notification.sent";
+/// The point between the rebuild of a home from its mirror and the report.
+pub(crate) const REBUILT: &str = "mirror.rebuilt";
 /// The points of a storage server that creates a store point.
 pub(crate) const CREATING_STORE_POINT: [&str; 3] = ["store-point.prepared", "store-point.recorded", "store-point.renamed"];
 
 /// All points: first those of authority nodes, then those of storage servers. No process passes both.
-pub const POINTS: [&str; 27 + LEADING_ARCHIVES + WITH_ARCHIVES] = [
+pub const POINTS: [&str; 27 + LEADING_ARCHIVES + WITH_MIRRORS + WITH_ARCHIVES] = [
     NOTIFICATION_SENT,
     "archives.planned",
     "archives.submitted",
@@ -58,6 +62,10 @@ pub const POINTS: [&str; 27 + LEADING_ARCHIVES + WITH_ARCHIVES] = [
     "store-point.prepared",
     "store-point.recorded",
     "store-point.renamed",
+    "mirror.objects.synced",
+    "mirror.objects.installed",
+    "mirror.objects.deleted",
+    REBUILT,
     "archive.create.created",
     "archive.delete.renamed",
     "archive.put.synced",
@@ -101,7 +109,7 @@ pub fn divided_by_upgrades(role: Role) -> (&'static [&'static str], &'static [&'
             points.split_at(points.len() - IN_UPGRADES)
         }
         Role::StorageServer => {
-            let (in_upgrades, others) = points[..points.len() - WITH_ARCHIVES].split_at(IN_UPGRADES);
+            let (in_upgrades, others) = points[..points.len() - WITH_MIRRORS - WITH_ARCHIVES].split_at(IN_UPGRADES);
             (others, in_upgrades)
         }
     }
@@ -113,6 +121,11 @@ pub fn with_archives(role: Role) -> &'static [&'static str] {
         Role::Authority => &POINTS[WITH_CHANNELS..][..LEADING_ARCHIVES],
         Role::StorageServer => &POINTS[POINTS.len() - WITH_ARCHIVES..],
     }
+}
+
+/// The points that storage servers pass only if there are mirrors.
+pub fn with_mirrors() -> &'static [&'static str] {
+    &POINTS[POINTS.len() - WITH_ARCHIVES - WITH_MIRRORS..][..WITH_MIRRORS]
 }
 
 /// What stops at a crash point.
@@ -204,6 +217,12 @@ mod tests {
             assert_eq!(with_archives(role), passed_by(role).iter().copied().filter(is_of_archives).collect::<Vec<_>>());
             assert!(!divided_by_upgrades(role).0.iter().any(is_of_archives));
         }
+    }
+
+    #[test]
+    fn points_of_mirrors_are_separate() {
+        assert_eq!(with_mirrors(), POINTS.into_iter().filter(|point| point.starts_with("mirror.")).collect::<Vec<_>>());
+        assert!(!divided_by_upgrades(Role::StorageServer).0.iter().any(|point| with_mirrors().contains(point)));
     }
 
     #[test]

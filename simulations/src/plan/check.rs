@@ -276,6 +276,7 @@ impl Plan {
                 FaultKind::Reset { .. }
                 | FaultKind::ClockJump { .. }
                 | FaultKind::DamagedHome { .. }
+                | FaultKind::DamagedCopy { .. }
                 | FaultKind::DamagedRelease { .. } => {
                     return refused("it has no duration");
                 }

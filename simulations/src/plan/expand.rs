@@ -13,6 +13,7 @@ mod emergencies;
 mod faults;
 pub(super) mod features;
 mod housekeeping;
+mod mirrors;
 mod notifications;
 mod operations;
 mod repositories;
@@ -48,6 +49,7 @@ pub fn expand(seed: u64, overrides: FleetOverrides, filter: &FeatureFilter) -> P
             Feature::Notifications => notifications::add_to,
             Feature::Archives => archives::add_to,
             Feature::Repositories => repositories::add_to,
+            Feature::Mirrors => mirrors::add_to,
             Feature::Retention => retention::add_to,
             Feature::Certificates => certificates::add_to,
             Feature::Backups => backups::add_to,

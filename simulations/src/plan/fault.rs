@@ -128,6 +128,17 @@ pub enum FaultKind {
     RefusedLeader { host: String },
     /// A bit flips in each release file of an authority node. Nothing happens unless two other nodes have the file.
     DamagedRelease { process: String },
+    /// One copy of a mirrored archive loses an object that the other one has. `choice` selects the object and the bit, and wraps
+    /// around. Nothing happens if there is no such object.
+    DamagedCopy { side: Side, accident: Accident, choice: u64 },
+}
+
+/// One of the two copies of a mirrored archive.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum Side {
+    Source,
+    Mirror,
 }
 
 /// How a disk loses an object.
@@ -205,6 +216,7 @@ impl FaultKind {
             | FaultKind::KillLeader
             | FaultKind::KillTolerated
             | FaultKind::DamagedHome { .. }
+            | FaultKind::DamagedCopy { .. }
             | FaultKind::FaultyChannel { .. } => Named::default(),
             FaultKind::Kill { process }
             | FaultKind::KillAtWrite { process, .. }

@@ -21,6 +21,8 @@ pub enum Feature {
     Archives,
     /// restic clients with repositories that move
     Repositories,
+    /// Mirrors of these archives and repositories in another destination
+    Mirrors,
     /// A retention policy of a few seconds
     Retention,
     /// Rotations of the certificate authority and of the cluster key
@@ -42,12 +44,12 @@ impl Feature {
 
     /// Reports whether the cluster must start at the highest feature level.
     pub(super) const fn needs_highest_level(self) -> bool {
-        matches!(self, Self::Archives | Self::Repositories | Self::Sites | Self::Emergencies | Self::Sequels)
+        matches!(self, Self::Archives | Self::Repositories | Self::Mirrors | Self::Sites | Self::Emergencies | Self::Sequels)
     }
 
     /// Reports whether storage servers get objects.
     pub(super) const fn stores_objects(self) -> bool {
-        matches!(self, Self::Archives | Self::Repositories | Self::Emergencies)
+        matches!(self, Self::Archives | Self::Repositories | Self::Mirrors | Self::Emergencies)
     }
 }
 

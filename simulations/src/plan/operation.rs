@@ -179,11 +179,17 @@ pub enum Action {
     TryDryRun,
     /// Drain this store point to the next one. If it drains already, this changes its drain.
     NameSuccessor,
+    /// Have all archives mirrored, with this many KiB per second, or without a limit if the number is 0.
+    StartMirroring,
+    /// End the mirroring.
+    StopMirroring,
 }
 
 impl Action {
     pub fn needs_archives(self) -> bool {
-        (Self::PutObject..=Self::PurgeArchive).contains(&self) || self == Self::NameSuccessor || self.needs_repositories()
+        (Self::PutObject..=Self::PurgeArchive).contains(&self)
+            || (Self::NameSuccessor..=Self::StopMirroring).contains(&self)
+            || self.needs_repositories()
     }
 
     /// Reports whether the client must be enrolled as a device.

@@ -2,6 +2,7 @@
 
 use serde::{Deserialize, Serialize};
 
+use super::Side;
 use crate::faults::points::Crash;
 
 /// A situation whose outcome can be judged only in a working fleet, or that no request in progress would survive. It meets the state
@@ -9,6 +10,14 @@ use crate::faults::points::Crash;
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case", deny_unknown_fields)]
 pub enum Sequel {
+    /// A disk with sources or with mirrors returns in an older state. Its server may lose its own inventories of them, too.
+    OlderDisk { side: Side, choice: u64, with_inventories: bool },
+    /// A disk with mirrors is destroyed, and replaced.
+    LostMirror { choice: u64 },
+    /// A disk with mirrored archives vanishes, and operators have them rebuilt. It returns afterwards, or is abandoned before.
+    LostHome { choice: u64, returns: bool },
+    /// All servers with mirrored archives lose power. Operators promote the mirrors in place, and then the servers return.
+    LostSite,
     /// A storage server gets another disk, and crashes at a code point while it creates the store point.
     NewDisk { choice: u64, point: String, crash: Crash },
     /// A disk vanishes, and operators abandon its store point. Then it returns, and they attach it.

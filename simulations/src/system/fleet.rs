@@ -12,12 +12,13 @@ mod servers;
 mod sites;
 mod spare_machines;
 
+use std::num::NonZeroU32;
 use std::path::{Path, PathBuf};
 use std::sync::atomic::Ordering;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
-use bursar_agent::{ProjectionFile, Saved};
+use bursar_agent::{ProjectionFile, Saved, ScrubSettings};
 use bursar_archives::{ArchiveClient, ClientError as ArchiveError, Endpoint};
 use bursar_domain::server::Server;
 use bursar_domain::upgrade::Machine;
@@ -48,6 +49,7 @@ use crate::plan::{Plan, Role};
 use crate::runtime::random::RandomStreams;
 use crate::simulation::Simulation;
 use crate::system::receivers::Receivers;
+use crate::workload::OFFSITE;
 use programs::{MachinePrograms, NewMachines};
 use servers::{ConnectionDetails, STOP_DELAY};
 
@@ -65,6 +67,8 @@ const PORT_STEP: u16 = 10;
 const STEP_TIMEOUT: Duration = Duration::from_secs(120);
 /// The polling interval.
 const POLL_INTERVAL: Duration = Duration::from_millis(200);
+/// The interval of the scrub in a plan with mirrors. Nothing else finds a flipped bit in a mirror.
+const SCRUB_SECONDS: NonZeroU32 = NonZeroU32::new(20).expect("it is not 0");
 const SECRET_BYTES_MAX: usize = 1 << 10;
 const CERTIFICATE_BYTES_MAX: usize = 1 << 16;
 /// The code of the error for a new machine whose version differs from that of the authority.
@@ -124,8 +128,9 @@ pub struct ClientFactory {
     parts: ClientParts,
     /// For connections to storage servers.
     transport: Arc<dyn Transport>,
-    /// The ports at which all storage servers serve devices.
+    /// The ports at which the storage servers serve devices, apart from those for mirrors.
     servers: Vec<Address>,
+    offsite_servers: Vec<Address>,
     clock: HostClock,
 }
 
@@ -154,8 +159,17 @@ impl ClientFactory {
 
     /// Connects like a client whose URL has a name for all storage servers: it tries one after the other.
     pub async fn connect_to_any_server(&self, first: usize, authorities_pem: &str) -> Option<BoxedStream> {
+        self.connect_to_one_of(&self.servers, first, authorities_pem).await
+    }
+
+    /// The same in the destination that holds the mirrors.
+    pub(crate) async fn connect_to_offsite_server(&self, first: usize, authorities_pem: &str) -> Option<BoxedStream> {
+        self.connect_to_one_of(&self.offsite_servers, first, authorities_pem).await
+    }
+
+    async fn connect_to_one_of(&self, servers: &[Address], first: usize, authorities_pem: &str) -> Option<BoxedStream> {
         let connector = self.transport.connect_as_device(authorities_pem).ok()?;
-        for address in self.servers.iter().cycle().skip(first).take(self.servers.len()) {
+        for address in servers.iter().cycle().skip(first).take(servers.len()) {
             if let Ok(stream) = self.parts.network.connect(address).await {
                 return connector.connect_to_any(stream).await.ok().map(|(stream, _)| stream);
             }
@@ -187,7 +201,11 @@ impl Fleet {
         let checkpoints = Checkpoints { every: simulation.plan.knobs.checkpoint_every, log_kept: simulation.plan.knobs.log_kept };
         let fleet = FleetTiming { detection_window_ms: simulation.plan.knobs.detection_window_ms };
         let (tls, device_port) = (simulation.plan.knobs.tls, simulation.plan.knobs.device_port);
-        let shared = SharedSettings { raft, checkpoints, fleet, tls, device_port, restart_after };
+        let mut scrub = ScrubSettings::default();
+        if simulation.plan.has_mirrors() {
+            scrub.interval_seconds = SCRUB_SECONDS;
+        }
+        let shared = SharedSettings { raft, checkpoints, fleet, tls, device_port, scrub, restart_after };
         let secrets = Secrets::default();
         secrets.text("the master license key", license_key.as_str(), &[]);
         let receivers = Receivers::new(simulation.random.stream("receivers"), &simulation.fault_log, &simulation.trace, &secrets);
@@ -206,7 +224,14 @@ impl Fleet {
                     Role::StorageServer => {
                         let own = |path: &&String| path.contains(&format!("/{}/", process.name));
                         let disks = planned.disks.iter().filter(own).cloned().collect();
-                        storage_servers.push(StorageServer::install(location, disks, shared, license_key, &secrets));
+                        storage_servers.push(StorageServer::install(
+                            location,
+                            disks,
+                            planned.is_offsite,
+                            shared,
+                            license_key,
+                            &secrets,
+                        ));
                     }
                 }
             }
@@ -239,6 +264,9 @@ impl Fleet {
         let destination = self.create_site(&client, "Home", "Main").await?;
         // For the services, whose changes then do not concern storage servers.
         self.create_site(&client, "Branch", "Second").await?;
+        if self.storage_servers.iter().any(|server| server.is_offsite) {
+            self.create_site(&client, "Remote", "Offsite").await?;
+        }
         for server in &self.storage_servers {
             server.location.start();
         }
@@ -246,6 +274,7 @@ impl Fleet {
         for server in &self.storage_servers {
             let ConnectionDetails { connection_string, .. } = server.wait_until_initialised().await?;
             // One after the other, because servers are numbered in the order in which they are added.
+            let destination = if server.is_offsite { OFFSITE } else { destination };
             let operation = self.add_server(&client, destination, connection_string).await?;
             joining.push(self.complete_join(&client, server, operation));
         }
@@ -346,8 +375,18 @@ impl Fleet {
         let token = (!credentials.token.expose().is_empty()).then(|| credentials.token.clone());
         let transport = environment::transport(self.shared.tls, Arc::new(self.clock.clone()));
         let port = if self.shared.device_port { DEVICE_PORT } else { TRANSFER_PORT };
-        let servers = self.storage_servers.iter().map(|server| server.location.address(port)).collect();
-        ClientFactory { config: ClientConfig::new(nodes, token), parts, transport, servers, clock: self.clock.clone() }
+        let [servers, offsite_servers] = [false, true].map(|is_offsite| {
+            let servers = self.storage_servers.iter().filter(|server| server.is_offsite == is_offsite);
+            servers.map(|server| server.location.address(port)).collect()
+        });
+        ClientFactory {
+            config: ClientConfig::new(nodes, token),
+            parts,
+            transport,
+            servers,
+            offsite_servers,
+            clock: self.clock.clone(),
+        }
     }
 
     /// All processes, each with its machine.
@@ -454,6 +493,7 @@ struct SharedSettings {
     fleet: FleetTiming,
     tls: bool,
     device_port: bool,
+    scrub: ScrubSettings,
     /// The delay before a process is restarted after it ended.
     restart_after: Duration,
 }

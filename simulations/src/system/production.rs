@@ -3,6 +3,7 @@
 mod archives;
 mod attempts;
 mod emergencies;
+mod mirrors;
 mod notifications;
 mod sequels;
 mod tolerance;
@@ -29,7 +30,7 @@ use crate::faults::injected_faults::InjectedFaults;
 use crate::faults::nemesis::DueFault;
 use crate::machine::network::HostId;
 use crate::plan::clients::{BACKUP_OPERATOR, PROBE};
-use crate::plan::{Accident, Action, Fault, FaultKind, Operation};
+use crate::plan::{Accident, Action, Fault, FaultKind, Operation, Side};
 use crate::simulation::{CHECK_INTERVAL, Simulation, SystemUnderTest};
 use crate::system::fleet::{AuthorityNode, ClientCredentials, Fleet};
 use crate::trace::journal_tracer::JournalTracer;
@@ -361,6 +362,10 @@ impl SystemUnderTest for Production {
         self.damage_repairable_object(accident, choice)
     }
 
+    fn damage_copy(&self, side: Side, accident: Accident, choice: u64) -> Option<()> {
+        self.damage_mirrored_object(side, accident, choice)
+    }
+
     fn damage_releases(&self, process: &str) -> Option<()> {
         self.damage_release_files(process)
     }
@@ -378,6 +383,7 @@ impl SystemUnderTest for Production {
         if is_complete {
             self.finish_upgrades(simulation).await?;
             self.try_early_upgrade(simulation).await?;
+            self.checking(simulation, self.unblock_mirrors(simulation)).await?;
             self.recover_archives(simulation).await?;
             self.wait_for_moves(simulation).await?;
             self.check_repositories(simulation).await?;

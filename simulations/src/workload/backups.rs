@@ -13,6 +13,7 @@ use bursar_wire::client::{Answer, Change, Client, ClientError};
 use bursar_wire::query::Consistency;
 use bytes::Bytes;
 
+use super::mirrors::Mirrors;
 use super::moves::DESTINATION;
 use super::restic::Repository;
 use super::{OperationOutcome, Worker, cursor_of};
@@ -33,6 +34,7 @@ pub struct Backups {
     /// Whether emergencies have begun, or a disk was abandoned. The ledger may then name a home that lacks objects, until operators
     /// have adopted all copies.
     pub(crate) has_emergencies: bool,
+    pub(crate) mirrors: Mirrors,
 }
 
 /// The last acknowledged change of an object.

@@ -94,6 +94,8 @@ impl Worker {
             (Action::WithdrawRelease, _) => self.withdraw_release(subject).await,
             (Action::TryDryRun, _) => self.try_dry_run(subject).await,
             (Action::NameSuccessor, _) => self.name_successor(subject.into()).await,
+            (Action::StartMirroring, _) => OperationOutcome::of_result(self.start_mirroring(subject).await),
+            (Action::StopMirroring, _) => self.stop_mirroring().await,
             // The object does not exist yet.
             (
                 Action::Change

@@ -18,6 +18,7 @@ mod former_paths;
 mod hooks;
 mod hosts;
 mod injected_bugs;
+mod mirrors;
 mod notifications;
 mod plans;
 mod points;

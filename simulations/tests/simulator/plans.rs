@@ -219,6 +219,7 @@ fn each_fault_takes_effect_and_ends() {
     // These have no duration or need the production fleet, and have tests of their own.
     let instant = [
         "reset",
+        "damaged_copy",
         "damaged_home",
         "damaged_log_tail",
         "damaged_release",

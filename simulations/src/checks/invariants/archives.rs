@@ -22,11 +22,11 @@ use crate::workload::{Acknowledged, Backups};
 const INTACT: &str = "archives-intact";
 const FINISH: &str = "moves-finish";
 /// The file of an object has this prefix, and a header with the hash before the contents.
-const OBJECT_PREFIX: &str = "object.";
+pub(super) const OBJECT_PREFIX: &str = "object.";
 pub(crate) const HEADER_BYTES: u64 = 56;
 
 /// The entries of a directory, each file with its contents.
-type Files = BTreeMap<String, Option<Bytes>>;
+pub(super) type Files = BTreeMap<String, Option<Bytes>>;
 
 pub(super) fn check_new(state: &State, fleet: &Fleet, backups: &Backups) -> Result<(), InvariantViolation> {
     if let Some(detail) = &backups.wrong_read {
@@ -49,6 +49,9 @@ pub(super) fn check_new(state: &State, fleet: &Fleet, backups: &Backups) -> Resu
     }
     // A node can issue a ticket and stop before its newest records are compared.
     for ((archive, name), acknowledged) in backups.objects.iter().filter(|(_, acknowledged)| acknowledged.since <= revision) {
+        if acknowledged.stored.is_none() && backups.mirrors.were_stopped {
+            continue;
+        }
         let homeless = || broken(INTACT, format!("at revision {revision}, {archive} with the object {name} has no home"));
         let (path, files, is_reported) = homes.get(archive).ok_or_else(homeless)?;
         let file = files.get(&file_of_object(name)).and_then(Option::as_ref);
@@ -72,7 +75,7 @@ fn is_on_any_disk(state: &State, fleet: &Fleet, name: &ObjectName, stored: &(Has
 }
 
 /// The files of each directory on a store point.
-fn copies_on<'f>(fleet: &'f Fleet, store_point: &StorePoint) -> impl Iterator<Item = Files> + use<'f> {
+pub(super) fn copies_on<'f>(fleet: &'f Fleet, store_point: &StorePoint) -> impl Iterator<Item = Files> + use<'f> {
     let (disks, directory) = (fleet.disks_of(store_point.server), directory_of(store_point));
     let copies = disks.durable_entries(&directory).unwrap_or_default().into_keys();
     copies.filter_map(move |copy| disks.durable_entries(&directory.join(copy)))
@@ -97,7 +100,7 @@ fn check_stored<'b>(
     missing.keys().next().map_or(Ok(()), |name| Err(broken(INTACT, format!("{name} was acknowledged, but is not on {place}"))))
 }
 
-fn is_intact(files: &Files, name: &ObjectName, stored: &(Hash, Bytes)) -> bool {
+pub(super) fn is_intact(files: &Files, name: &ObjectName, stored: &(Hash, Bytes)) -> bool {
     check_object(Some(stored), files.get(&file_of_object(name)).and_then(Option::as_ref)).is_ok()
 }
 
@@ -136,7 +139,11 @@ pub(super) fn check_final(
     if backups.has_emergencies {
         let objects =
             backups.objects.iter().filter(|((id, _), _)| !state.archives().get(*id).is_some_and(|row| keeps_copies(row)));
-        let homes = state.archives().iter().filter(|archive| archive.status.is_stored()).map(|archive| archive.home);
+        let homes = state
+            .archives()
+            .iter()
+            .filter(|archive| archive.status.is_stored() && !archive.is_mirror())
+            .map(|archive| archive.home);
         let homes = homes.filter_map(|home| fleet.disks_of(home.server).durable_entries(&directory_of_copy(state, home)));
         check_stored(objects, "the disk of a home", homes)?;
     }

@@ -13,7 +13,8 @@ use crate::workload::Backups;
 
 pub(super) fn check_new(state: &State, fleet: &Fleet, backups: &Backups) -> Result<(), InvariantViolation> {
     // A repair may exceed the quota by its object.
-    let repaired = backups.damaged.len() as u64 * OBJECT_BYTES_MAX;
+    let of_restic = backups.repositories.iter().flat_map(|it| it.damaged.iter().map(|key| it.objects[key].contents.len() as u64));
+    let repaired = (backups.damaged.len() + backups.mirrors.damaged.len()) as u64 * OBJECT_BYTES_MAX + of_restic.sum::<u64>();
     for row in state.store_points().iter() {
         let Quota::Bytes(quota) = row.quota else { continue };
         let (disks, directory) = (fleet.disks_of(row.server), directory_of(row));

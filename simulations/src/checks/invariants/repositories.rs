@@ -7,11 +7,11 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 
-use bursar_domain::{State, Timestamp};
+use bursar_domain::{State, Timestamp, mirror};
 use bursar_protocol::{ObjectKey, ObjectKind};
 use bytes::Bytes;
 
-use super::archives::{directory_of, directory_of_copy};
+use super::archives::{OBJECT_PREFIX, directory_of, directory_of_copy};
 use super::{InvariantViolation, broken};
 use crate::system::fleet::Fleet;
 use crate::workload::restic::{Repository, Snapshot};
@@ -23,14 +23,18 @@ pub(super) fn check_new(state: &State, fleet: &Fleet, repositories: &[Repository
     for repository in repositories {
         let Some(archive) = state.archives().get(repository.archive) else { continue };
         let mut files = Files::default();
-        files.add(fleet.disks_of(archive.home.server).durable_entries(&directory_of_copy(state, archive.home)));
+        files.add(repository, fleet.disks_of(archive.home.server).durable_entries(&directory_of_copy(state, archive.home)));
         // The journal that is compared here can lag behind a move, and a drain leaves unreadable objects in its source.
         if files.check(repository).is_err() {
             for store_point in state.store_points().iter() {
                 let (disks, directory) = (fleet.disks_of(store_point.server), directory_of(store_point));
                 let copies = disks.durable_entries(&directory).unwrap_or_default().into_keys();
-                for copy in copies.filter(|copy| copy.starts_with(&archive.guid.to_string())) {
-                    files.add(disks.durable_entries(&directory.join(copy)));
+                for copy in copies {
+                    if copy.starts_with(&archive.guid.to_string()) {
+                        files.add(repository, disks.durable_entries(&directory.join(copy)));
+                    } else if mirror::all_of(state, archive).any(|row| copy.starts_with(&row.guid.to_string())) {
+                        files.add_repairs(repository, disks.durable_entries(&directory.join(copy)));
+                    }
                 }
             }
             files.check(repository).map_err(|detail| broken(INTACT, format!("in {}, {detail}", archive.id)))?;
@@ -42,32 +46,56 @@ pub(super) fn check_new(state: &State, fleet: &Fleet, repositories: &[Repository
     Ok(())
 }
 
+/// What the name of a file in a repository says. It is `object.TYPE.ID.ARRIVED`, with a further time in the trash.
+#[derive(Clone, Copy)]
+pub(crate) struct StoredFile {
+    pub key: ObjectKey,
+    arrived: u64,
+    pub(super) deleted: Option<u64>,
+}
+
+impl StoredFile {
+    pub(crate) fn parse(file: &str) -> Option<Self> {
+        Self::of_object(file.strip_prefix(OBJECT_PREFIX)?)
+    }
+
+    pub(super) fn of_object(name: &str) -> Option<Self> {
+        let [kind, id, arrived, ref deleted @ ..] = name.split('.').collect::<Vec<_>>()[..] else { return None };
+        let deleted = deleted.first().map(|deleted| deleted.parse()).transpose().ok()?;
+        Some(Self { key: ObjectKey::parse(kind, id)?, arrived: arrived.parse().ok()?, deleted })
+    }
+}
+
 /// The objects in the directories of an archive.
 #[derive(Default)]
 struct Files {
-    /// Without the trash.
-    present: BTreeMap<ObjectKey, Bytes>,
+    /// The intact ones, without the trash.
+    present: BTreeSet<ObjectKey>,
     last_arrivals: BTreeMap<ObjectKey, Timestamp>,
     /// With the times from the arrival to the deletion.
     trash: Vec<(ObjectKey, Range<u64>)>,
 }
 
 impl Files {
-    /// The name of a file is `object.TYPE.ID.ARRIVED`, with a further time in the trash.
-    fn add(&mut self, directory: Option<BTreeMap<String, Option<Bytes>>>) {
+    fn add(&mut self, repository: &Repository, directory: Option<BTreeMap<String, Option<Bytes>>>) {
         for (name, file) in directory.into_iter().flatten() {
-            let ["object", kind, id, arrived, ref deleted @ ..] = name.split('.').collect::<Vec<_>>()[..] else { continue };
-            let (Some(key), Ok(arrived), Some(file)) = (ObjectKey::parse(kind, id), arrived.parse(), file) else { continue };
+            let (Some(StoredFile { key, arrived, deleted }), Some(file)) = (StoredFile::parse(&name), file) else { continue };
             let last = self.last_arrivals.entry(key).or_insert(Timestamp(0));
             *last = Timestamp(arrived).max(*last);
-            self.trash.extend(deleted.first().and_then(|deleted| deleted.parse().ok()).map(|deleted| (key, arrived..deleted)));
-            self.present.extend(deleted.is_empty().then_some((key, file)));
+            self.trash.extend(deleted.map(|deleted| (key, arrived..deleted)));
+            self.present.extend((deleted.is_none() && repository.is_intact(&key, &file)).then_some(key));
         }
     }
 
+    /// A mirror counts only for what the home may have lost. It can have that in its trash.
+    fn add_repairs(&mut self, repository: &Repository, mirror: Option<BTreeMap<String, Option<Bytes>>>) {
+        let files = mirror.into_iter().flatten().filter_map(|(name, file)| Some((StoredFile::parse(&name)?.key, file?)));
+        let intact = files.filter(|(key, file)| repository.is_intact(key, file)).map(|(key, _)| key);
+        self.present.extend(intact.filter(|key| repository.is_scattered || repository.damaged.contains(key)));
+    }
+
     fn check(&self, repository: &Repository) -> Result<(), String> {
-        let has = |key: &ObjectKey| self.present.get(key).is_some_and(|file| file.ends_with(&repository.objects[key].contents));
-        let indexes = self.present.keys().filter(|key| key.kind == ObjectKind::Index && has(key));
+        let indexes = self.present.iter().filter(|key| key.kind == ObjectKind::Index);
         let indexed: BTreeSet<_> = indexes.flat_map(|index| &repository.objects[index].packs).collect();
         for (key, Snapshot { era, forgotten }) in &repository.snapshots {
             let is_rolled_back = |to: &Timestamp| self.last_arrivals.get(key).is_none_or(|arrived| arrived > to);
@@ -79,7 +107,7 @@ impl Files {
                 continue;
             }
             let packs = &repository.objects[key].packs;
-            if let Some(lost) = [key].into_iter().chain(packs).find(|needed| !has(needed)) {
+            if let Some(lost) = [key].into_iter().chain(packs).find(|needed| !self.present.contains(needed)) {
                 return Err(format!("{key} was acknowledged, but {lost} is not durable"));
             }
             // A rollback replaces the indexes in several steps.

@@ -55,6 +55,8 @@ fn accompanies_emergencies(kind: &FaultKind) -> bool {
         FaultKind::ClockJump { .. } | FaultKind::ClockDrift { .. } => false,
         // It needs the leftover of a move that the ledger knows.
         FaultKind::DamagedHome { .. } => false,
+        // The mirror can belong to an archive that is merged into another one.
+        FaultKind::DamagedCopy { .. } => false,
         _ => true,
     }
 }

@@ -17,6 +17,14 @@ pub(in crate::plan) fn draw(seed: u64, filter: &FeatureFilter) -> Selection {
     let is_selected =
         |feature: &Feature| filter.with.contains(feature) || (!filter.without.contains(feature) && is_drawn(*feature));
     let mut features: BTreeSet<_> = Feature::all().filter(is_selected).collect();
+    let sources = BTreeSet::from([Feature::Archives, Feature::Repositories]);
+    if features.is_disjoint(&sources) {
+        if filter.with.contains(&Feature::Mirrors) {
+            features.extend(sources.difference(&filter.without));
+        } else {
+            features.remove(&Feature::Mirrors);
+        }
+    }
 
     let below_highest = if features.contains(&Feature::Upgrades) { CERTAIN / 3 } else { CERTAIN / 16 };
     let starts_below = random.stream("plan/level").happens(below_highest);
@@ -31,7 +39,7 @@ pub(in crate::plan) fn draw(seed: u64, filter: &FeatureFilter) -> Selection {
 const fn probability(feature: Feature) -> u32 {
     match feature {
         Feature::Users | Feature::Housekeeping | Feature::Notifications => CERTAIN / 2,
-        Feature::Upgrades | Feature::Archives | Feature::Repositories => CERTAIN / 5 * 2,
+        Feature::Upgrades | Feature::Archives | Feature::Repositories | Feature::Mirrors => CERTAIN / 5 * 2,
         Feature::Retention | Feature::Certificates | Feature::Backups | Feature::Sequels => CERTAIN / 3,
         Feature::Sites | Feature::Emergencies => CERTAIN / 4,
     }

@@ -15,7 +15,7 @@ pub(super) fn add_to(plan: &mut Plan, rng: &mut RandomStream) {
     let (point, crash) = ((*rng.one_of(&CREATING_STORE_POINT)).to_owned(), *rng.one_of(&[Crash::Exit, Crash::PowerLoss]));
     let days = if plan.knobs.tls { MONTH } else { *rng.one_of(&[MONTH, DECADE]) };
     let choice = rng.below(1_000);
-    plan.sequels = vec![
+    let mut sequels = vec![
         Sequel::NewDisk { choice, point, crash },
         Sequel::AbandonedDisk { choice },
         Sequel::PurgedRepository,
@@ -28,7 +28,8 @@ pub(super) fn add_to(plan: &mut Plan, rng: &mut RandomStream) {
         Sequel::OlderCopies,
         Sequel::LastAdministrator,
     ];
-    plan.sequels.retain(|_| rng.happens(CERTAIN / 2));
+    sequels.retain(|_| rng.happens(CERTAIN / 2));
+    plan.sequels.extend(sequels);
     plan.sequels.push(Sequel::DaysPass { days: FEW_DAYS });
     plan.sequels.sort();
     if plan.sequels.contains(&Sequel::DaysPass { days: DECADE }) {

@@ -61,6 +61,7 @@ fn add_non_voting_node(plan: &mut Plan, rng: &mut RandomStream, number: usize) {
         site: rng.index(SITES),
         clock_offset_ms: 0,
         clock_drift_ppm: 0,
+        is_offsite: false,
         disks: Vec::new(),
         processes: vec![ProcessPlan { name: process.clone(), role: Role::Authority }],
     };

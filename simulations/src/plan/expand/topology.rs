@@ -16,7 +16,9 @@ const HEARTBEAT_MS: u64 = 100;
 const STORAGE_SERVERS_DRAWN: u64 = 30;
 /// The same if they store objects. With more, few faults would affect a move.
 const SERVERS_WITH_OBJECTS: u64 = 4;
-/// The same with TLS, whose handshakes take most of the time.
+/// The maximum number of further servers for mirrors.
+const OFFSITE_SERVERS: u64 = 2;
+/// The maximum number with TLS, whose handshakes take most of the time.
 const SERVERS_WITH_TLS: u64 = 5;
 /// Servers that store objects have a machine each.
 const SERVERS_PER_HOST: usize = 10;
@@ -46,7 +48,9 @@ pub(super) fn draw(random: &RandomStreams, overrides: FleetOverrides, features: 
         (if tls { servers % (SERVERS_WITH_TLS + 1) } else { servers }, SERVERS_PER_HOST)
     };
     let authorities = overrides.authority_nodes.unwrap_or(authorities.max(authorities_min));
-    let servers = overrides.storage_servers.unwrap_or(servers);
+    let has_mirrors = features.contains(&Feature::Mirrors);
+    let offsite = if has_mirrors { random.stream("plan/mirrors/servers").within(1..=OFFSITE_SERVERS) } else { 0 };
+    let servers = overrides.storage_servers.unwrap_or(servers + offsite);
     let mut hosts: Vec<HostPlan> = (1..=authorities)
         .map(|number| {
             let process = ProcessPlan { name: format!("authority-{number}"), role: Role::Authority };
@@ -58,6 +62,7 @@ pub(super) fn draw(random: &RandomStreams, overrides: FleetOverrides, features: 
         let process = |number| ProcessPlan { name: format!("storage-{number}"), role: Role::StorageServer };
         hosts.push(host(rng, format!("s{}", index + 1), sites, chunk.iter().map(process).collect()));
     }
+    hosts.iter_mut().rev().take(offsite.min(servers / 2) as usize).for_each(|host| host.is_offsite = true);
     Topology { distances, hosts }
 }
 
@@ -76,6 +81,7 @@ fn host(rng: &mut RandomStream, name: String, sites: usize, processes: Vec<Proce
         site: rng.index(sites),
         clock_offset_ms: if is_wrong { offset_ms } else { 0 },
         clock_drift_ppm: if is_wrong { i32::try_from(drift_ppm).expect("small") } else { 0 },
+        is_offsite: false,
         disks,
         processes,
     }

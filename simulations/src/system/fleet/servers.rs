@@ -36,6 +36,8 @@ pub struct StorageServer {
     pub location: ProcessLocation,
     /// The paths of its store points, each on its own disk.
     pub disks: Vec<String>,
+    /// Whether it is in the destination that holds the mirrors.
+    pub(super) is_offsite: bool,
     /// How it introduces itself, after its data directory was initialised.
     connection_details: Arc<Mutex<Option<ConnectionDetails>>>,
     /// Whether it was removed from the fleet, and has stopped for that reason. It is not restarted then.
@@ -56,6 +58,7 @@ impl StorageServer {
     pub(super) fn install(
         location: ProcessLocation,
         disks: Vec<String>,
+        is_offsite: bool,
         shared: SharedSettings,
         license_key: &Arc<MasterLicenseKey>,
         secrets: &Secrets,
@@ -63,6 +66,7 @@ impl StorageServer {
         let server = Self {
             location,
             disks,
+            is_offsite,
             connection_details: Arc::default(),
             is_removed: Arc::default(),
             replacing: AsyncMutex::default(),
@@ -85,7 +89,7 @@ impl StorageServer {
             },
             advertised: bursar_agent::Advertised { primary: location.address(CONTROL_PORT), secondary: None, devices: None },
             authority: Default::default(),
-            scrub: Default::default(),
+            scrub: shared.scrub,
         };
         let (license_key, connection_details, root) =
             (Arc::clone(license_key), Arc::clone(&self.connection_details), location.root());

@@ -42,7 +42,7 @@ impl Fleet {
         version: Option<Version>,
     ) -> Result<ProcessLocation, String> {
         let location = self.new_location(simulation, "spare-server", Role::StorageServer);
-        let server = StorageServer::install(location, Vec::new(), self.shared, license_key, &self.secrets);
+        let server = StorageServer::install(location, Vec::new(), false, self.shared, license_key, &self.secrets);
         server.location.start();
         server.wait_until_initialised().await.map_err(error_text)?;
         let ProcessLocation { process, host, programs, .. } = &server.location;

@@ -1,8 +1,11 @@
 //! Archives before the first fault of a plan, damage to their objects, and the time after the last fault: all moves must finish.
 
 use std::collections::BTreeSet;
+use std::io;
 use std::time::Duration;
 
+use bursar_domain::State;
+use bursar_domain::archive::Location;
 use bursar_domain::archive_move::{Cleanup, Stage};
 use bursar_net::Volumes;
 use tokio::time::Instant;
@@ -13,10 +16,11 @@ use crate::faults::injected_faults::InjectedFaults;
 use crate::plan::clients::{ARCHIVE_OPERATOR, REPOSITORY_OPERATOR};
 use crate::plan::{Accident, Action, Operation};
 use crate::simulation::Simulation;
+use crate::system::fleet::Fleet;
 use crate::workload::OperationOutcome;
 
 /// The time limit for moves and their cleanup. After clocks have jumped forward, the time of the ledger stands still for minutes.
-const FINISHED_WITHIN: Duration = Duration::from_secs(900);
+pub(super) const FINISHED_WITHIN: Duration = Duration::from_secs(900);
 
 impl Production {
     /// Sets quotas and short periods, and enrolls the devices.
@@ -24,6 +28,7 @@ impl Production {
         let plan = &simulation.plan;
         let store_points = plan.topology.hosts.iter().map(|host| host.disks.len() as u64).sum();
         let failed = |error: String| InvariantViolation::new("setup", format_args!("cannot prepare archives: {error}"));
+        self.workload().backups().mirrors.exist = plan.has_mirrors();
         let operator = self.special_worker(simulation, ARCHIVE_OPERATOR);
         let mut operator = operator.lock().await;
         operator.configure_archives_with(store_points, plan.knobs.quota_bytes).await.map_err(failed)?;
@@ -93,15 +98,11 @@ impl Production {
             candidates.extend(repairable.map(|(key, _)| (key.clone(), home)));
         }
         let (key, home) = candidates.swap_remove(usize::try_from(choice.checked_rem(candidates.len() as u64)?).expect("few"));
-        let (disks, directory, file) = (fleet.disks_of(home.server), directory_of_copy(&state, home), file_of_object(&key.1));
-        let damaged = match accident {
-            Accident::FlippedBit => disks.flip_bit(&directory.join(file), choice),
-            Accident::VanishedFile => disks.volumes().open(&directory).and_then(|folder| folder.remove(&file)),
-        };
+        let damaged = damage_file(&state, fleet, home, &file_of_object(&key.1), accident, choice);
         damaged.ok().map(|()| _ = backups.damaged.insert(key))
     }
 
-    /// Waits until no move is active, and no copy is left over.
+    /// Waits until no move is active, no copy is left over, and all mirrors have caught up.
     pub(super) async fn wait_for_moves(&self, simulation: &Simulation) -> Result<(), InvariantViolation> {
         // In other plans, accidents can have destroyed objects, whose leftovers then stay.
         if !simulation.plan.has_archives() {
@@ -109,6 +110,7 @@ impl Production {
         }
         let deadline = Instant::now() + FINISHED_WITHIN;
         loop {
+            self.checking(simulation, self.unblock_mirrors(simulation)).await?;
             let found = {
                 let backups = self.workload().backups();
                 self.invariants().check_moves(self.fleet(), &backups, &InjectedFaults::of(simulation))
@@ -120,5 +122,20 @@ impl Production {
             }
             self.check_during(simulation, POLL_INTERVAL).await?;
         }
+    }
+}
+
+pub(super) fn damage_file(
+    state: &State,
+    fleet: &Fleet,
+    copy: Location,
+    file: &str,
+    accident: Accident,
+    bit: u64,
+) -> io::Result<()> {
+    let (disks, directory) = (fleet.disks_of(copy.server), directory_of_copy(state, copy));
+    match accident {
+        Accident::FlippedBit => disks.flip_bit(&directory.join(file), bit),
+        Accident::VanishedFile => disks.volumes().open(&directory)?.remove(file),
     }
 }

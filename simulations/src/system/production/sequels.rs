@@ -6,6 +6,7 @@
 mod credentials;
 mod disks;
 mod machines;
+mod mirrors;
 mod time;
 
 use std::collections::BTreeSet;
@@ -23,7 +24,7 @@ use tokio::time::{Instant, sleep};
 use super::attempts::{Attempt, list};
 use super::{CONVERGENCE, POLL_INTERVAL, Production};
 use crate::checks::invariants::InvariantViolation;
-use crate::plan::Sequel;
+use crate::plan::{Sequel, Side};
 use crate::simulation::Simulation;
 use crate::system::fleet::{ClientFactory, Fleet};
 
@@ -67,6 +68,9 @@ struct Operator<'o> {
 impl Operator<'_> {
     fn has_target(&self, sequel: &Sequel) -> bool {
         match sequel {
+            Sequel::OlderDisk { .. } | Sequel::LostMirror { .. } | Sequel::LostHome { .. } | Sequel::LostSite => {
+                self.disk_with(Side::Source, 0).is_some()
+            }
             Sequel::NewDisk { .. } | Sequel::NewPackage { .. } | Sequel::OlderCopies => self.server(0).is_some(),
             Sequel::AbandonedDisk { .. } => self.state().store_points().iter().any(|row| row.is_present()),
             Sequel::PurgedRepository => !self.system.workload().backups().repositories.is_empty(),
@@ -77,6 +81,10 @@ impl Operator<'_> {
 
     async fn carry_out(&self, sequel: &Sequel) -> Attempt {
         match sequel {
+            Sequel::OlderDisk { side, choice, with_inventories } => self.roll_disk_back(*side, *choice, *with_inventories).await,
+            Sequel::LostMirror { choice } => self.lose_mirrors(*choice).await,
+            Sequel::LostHome { choice, returns } => self.lose_homes(*choice, *returns).await,
+            Sequel::LostSite => self.lose_site().await,
             Sequel::NewDisk { choice, point, crash } => self.add_disk_with_crash(*choice, point, *crash).await,
             Sequel::AbandonedDisk { choice } => self.abandon_disk(*choice).await,
             Sequel::PurgedRepository => self.purge_repository().await,

@@ -8,10 +8,13 @@ use bursar_domain::{ArchiveId, Timestamp};
 use bursar_protocol::{ObjectKey, ObjectKind};
 use bytes::Bytes;
 
+use crate::workload::DESTINATION;
+
 #[derive(Debug)]
 pub struct Repository {
     pub archive: ArchiveId,
     pub(crate) device: u64,
+    pub(crate) destination: u64,
     pub(super) quota_bytes: Option<u64>,
     /// `None` from the request for a rollback until its end.
     pub(super) credential: Option<Credential>,
@@ -22,6 +25,10 @@ pub struct Repository {
     /// Those that were acknowledged in the present era, unless a client has begun to delete them.
     pub(super) stored: BTreeSet<ObjectKey>,
     /// Those that were ever acknowledged.
+    pub(crate) acknowledged: BTreeSet<ObjectKey>,
+    /// Those that a fault has damaged in the home or in the mirror, while the other copy had them.
+    pub(crate) damaged: BTreeSet<ObjectKey>,
+    /// The snapshots that were ever acknowledged, unless an operator has accepted their loss.
     pub snapshots: BTreeMap<ObjectKey, Snapshot>,
     /// Those of the running commands.
     locks: BTreeMap<ObjectKey, Lock>,
@@ -66,11 +73,14 @@ impl Repository {
         Self {
             archive,
             device,
+            destination: DESTINATION,
             quota_bytes: None,
             credential: Some(credential),
             rollbacks: Vec::new(),
             objects: BTreeMap::new(),
             stored: BTreeSet::new(),
+            acknowledged: BTreeSet::new(),
+            damaged: BTreeSet::new(),
             snapshots: BTreeMap::new(),
             locks: BTreeMap::new(),
             is_scattered: false,
@@ -82,6 +92,23 @@ impl Repository {
         self.credential.is_none()
     }
 
+    /// Whether a file ends with the contents of an object.
+    pub(crate) fn is_intact(&self, key: &ObjectKey, file: &Bytes) -> bool {
+        self.objects.get(key).is_some_and(|object| file.ends_with(&object.contents))
+    }
+
+    /// The snapshots that neither a client nor a rollback can have deleted.
+    pub(crate) fn lasting_snapshots(&self) -> impl Iterator<Item = ObjectKey> {
+        let is_lasting = |snapshot: &Snapshot| snapshot.forgotten.is_none() && snapshot.era == self.rollbacks.len();
+        self.snapshots.iter().filter(move |(_, snapshot)| is_lasting(snapshot)).map(|(key, _)| *key)
+    }
+
+    /// An operator accepts the loss of all other objects.
+    pub(crate) fn keep_only(&mut self, kept: &BTreeSet<ObjectKey>) {
+        self.stored.retain(|key| kept.contains(key));
+        self.snapshots.retain(|key, _| kept.contains(key));
+    }
+
     pub(super) fn begin_rollback(&mut self, to: Timestamp) {
         self.credential = None;
         self.rollbacks.push(to);
@@ -89,6 +116,7 @@ impl Repository {
     }
 
     pub(super) fn acknowledge(&mut self, key: ObjectKey, era: usize) {
+        self.acknowledged.insert(key);
         if era == self.rollbacks.len() {
             self.stored.insert(key);
         }

@@ -19,7 +19,7 @@ use super::acknowledged::{Credential, Object, Repository};
 use super::{Attempt, REPOSITORIES};
 use crate::runtime::random::RandomStream;
 use crate::system::fleet::ClientFactory;
-use crate::workload::{OperationOutcome, Shared, Worker};
+use crate::workload::{OFFSITE, OperationOutcome, Shared, Worker};
 
 const ATTEMPTS: u32 = 5;
 const FIRST_RETRY_DELAY: Duration = Duration::from_millis(100);
@@ -180,8 +180,12 @@ impl<'w> Backend<'w> {
         let request = Request::builder().method(method).uri(format!("{}{path}", self.credential.path));
         let request = request.header(HOST, "backup").header(AUTHORIZATION, &self.credential.authorization);
         let request = request.body(Full::new(body)).expect("a valid request");
+        let (is_offsite, authorities) = (self.model(|model| model.destination == OFFSITE), &self.credential.ca_certificates);
         let exchange = async {
-            let stream = self.clients.connect_to_any_server(first_server, &self.credential.ca_certificates).await?;
+            let stream = match is_offsite {
+                true => self.clients.connect_to_offsite_server(first_server, authorities).await?,
+                false => self.clients.connect_to_any_server(first_server, authorities).await?,
+            };
             let (mut sender, connection) = http1::handshake(TokioIo::new(stream)).await.ok()?;
             let mut response = pin!(async {
                 let (head, body) = sender.send_request(request).await.ok()?.into_parts();

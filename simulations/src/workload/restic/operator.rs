@@ -16,7 +16,7 @@ use tokio::time::sleep;
 use super::acknowledged::{Credential, Repository};
 use super::{Attempt, REPOSITORIES};
 use crate::workload::moves::DESTINATION;
-use crate::workload::{OperationOutcome, Worker, path_of};
+use crate::workload::{OFFSITE, OperationOutcome, Worker};
 
 /// The trash expires during a plan.
 const TRASH_SECONDS: u32 = 15;
@@ -27,8 +27,10 @@ const RETRY_DELAY: Duration = Duration::from_millis(500);
 impl Worker {
     pub async fn add_repositories(&mut self) -> Result<(), ClientError> {
         let settings = SetResticSettings { address: None, ca_certificate: None, trash_seconds: TRASH_SECONDS };
-        let change = self.next_change();
-        self.client.put(&format!("{}/restic", path_of(DESTINATION)), &settings, change).await?;
+        for path in self.destination_paths() {
+            let change = self.next_change();
+            self.client.put(&format!("{path}/restic"), &settings, change).await?;
+        }
         for number in 0..REPOSITORIES {
             let device = AddDevice { name: format!("restic-{number}"), destination: DESTINATION, group: None, access: None };
             let change = self.next_change();
@@ -65,28 +67,32 @@ impl Worker {
         self.issue_credentials(|_| true).await;
     }
 
+    /// For the repositories whose mirror has taken over.
+    pub(crate) async fn replace_offsite_credentials(&mut self) {
+        self.issue_credentials(|repository| repository.destination == OFFSITE).await;
+    }
+
     /// A client has no credential if a rollback has lasted longer than the operator has waited.
     pub(crate) async fn issue_missing_credentials(&mut self) {
         self.issue_credentials(|repository| repository.credential.is_none()).await;
     }
 
     async fn issue_credentials(&mut self, needs_one: impl Fn(&Repository) -> bool) {
-        let device = |(number, repository): (usize, &Repository)| needs_one(repository).then_some((number, repository.device));
-        let devices: Vec<_> = self.shared.backups().repositories.iter().enumerate().filter_map(device).collect();
-        for (number, device) in devices {
-            let credential = self.issue_credential(device).await;
-            self.shared.backups().repositories[number].credential = credential;
+        let number = |(number, repository): (usize, &Repository)| needs_one(repository).then_some(number);
+        let numbers: Vec<_> = self.shared.backups().repositories.iter().enumerate().filter_map(number).collect();
+        for number in numbers {
+            self.replace_credential(number, None).await;
         }
     }
 
     /// Rolls a repository back by this many milliseconds, and gives its clients a new credential.
     pub(in crate::workload) async fn roll_back(&mut self, by_ms: u32) -> Attempt {
         let (number, to) = ((by_ms % REPOSITORIES) as usize, Timestamp(self.clients.now().0 - u64::from(by_ms)));
-        let (archive, device, era) = {
+        let (archive, era) = {
             let mut backups = self.shared.backups();
             let repository = backups.repositories.get_mut(number).ok_or(OperationOutcome::Skipped)?;
             repository.begin_rollback(to);
-            (repository.archive, repository.device, repository.rollbacks.len() - 1)
+            (repository.archive, repository.rollbacks.len() - 1)
         };
         // A rollback that took effect after the new credential would take its backups away, so its outcome must be known.
         let (path, body, change) = (format!("archives/{}/rollback", archive.0), RollBack { to: rfc3339(to) }, self.next_change());
@@ -98,8 +104,7 @@ impl Worker {
                 if !matches!(outcome, OperationOutcome::Done) {
                     self.shared.backups().repositories[number].rollbacks[era] = Timestamp(u64::MAX);
                 }
-                let credential = self.issue_credential(device).await;
-                self.shared.backups().repositories[number].credential = credential;
+                self.replace_credential(number, None).await;
                 break;
             }
             sleep(RETRY_DELAY).await;
@@ -107,10 +112,18 @@ impl Worker {
         outcome.into_result()
     }
 
+    pub(crate) async fn replace_credential(&mut self, number: usize, access: Option<CredentialAccess>) {
+        let (device, destination) = {
+            let repository = &self.shared.backups().repositories[number];
+            (repository.device, repository.destination)
+        };
+        let credential = self.issue_credential(device, IssueCredential { destination, access, at: None }).await;
+        self.shared.backups().repositories[number].credential = credential;
+    }
+
     /// The request is refused until the rollback has ended.
-    async fn issue_credential(&mut self, device: u64) -> Option<Credential> {
-        let (path, body) =
-            (format!("devices/{device}/credentials"), IssueCredential { destination: DESTINATION, access: None, at: None });
+    async fn issue_credential(&mut self, device: u64, body: IssueCredential) -> Option<Credential> {
+        let path = format!("devices/{device}/credentials");
         for _ in 0..ATTEMPTS {
             let change = self.next_change();
             match self.client.post(&path, &body, change).await {

@@ -34,7 +34,7 @@ use crate::simulation::Simulation;
 use crate::system::fleet::{ClientFactory, Fleet};
 use crate::system::production::POLL_INTERVAL;
 use crate::system::production::attempts::{Attempt, list};
-use crate::workload::{ENROLLMENT_KEY, GROUP};
+use crate::workload::{DESTINATION, ENROLLMENT_KEY, GROUP};
 
 const RECOVERED: &str = "archives-recovered";
 const REPORTED: &str = "losses-reported";
@@ -127,7 +127,9 @@ impl Devices {
 
     /// The outer error is one of `archives-recovered`.
     async fn adopt_and_restore(&self, fleet: &Fleet) -> Attempt<Result<Recovered, InvariantViolation>> {
-        for copy in list::<UnknownCopy>(&self.operator, "unknown-copies", None).await?.into_iter().filter(|copy| copy.complete) {
+        // A mirror that the ledger has lost is merged into the next mirror of its source.
+        let unknown = list::<UnknownCopy>(&self.operator, "unknown-copies", None).await?;
+        for copy in unknown.into_iter().filter(|copy| copy.complete && copy.destination == DESTINATION) {
             let request = AdoptCopy { directory: copy.location.directory, device: None, device_group: Some(GROUP) };
             let path = format!("store-points/{}/adopt", copy.location.store_point);
             // An earlier adoption can have taken it in, and a copy without objects can lack its label.
@@ -194,7 +196,7 @@ impl Devices {
         let enrolled: EnrolledDevice = self.operator.post("devices/enroll", &enroll, Change::default()).await?.json()?;
         Ok(self
             .operator
-            .post("archives", &PlaceArchive { device: enrolled.id, destination: 1 }, Change::default())
+            .post("archives", &PlaceArchive { device: enrolled.id, destination: DESTINATION }, Change::default())
             .await?
             .json()?)
     }

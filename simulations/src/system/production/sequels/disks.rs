@@ -5,8 +5,8 @@ use std::path::Path;
 use std::pin::pin;
 
 use bursar_domain::archive::{self, Status};
-use bursar_domain::store_point::Condition;
-use bursar_domain::{ArchiveId, ServerId, State};
+use bursar_domain::store_point::{self, Condition};
+use bursar_domain::{ArchiveId, ServerId, State, mirror};
 use bursar_net::{Files, Volumes};
 use bursar_wire::client::Change;
 use bursar_wire::store_points::{StorePoint, StorePointCondition};
@@ -18,6 +18,7 @@ use super::{Attempt, NO_TARGET, Operator, id_in, one_of};
 use crate::checks::invariants::has_objects;
 use crate::faults::nemesis::run_fault;
 use crate::faults::points::Crash;
+use crate::machine::disk::Pulled;
 use crate::plan::clients::REPOSITORY_OPERATOR;
 use crate::plan::{Fault, FaultKind};
 use crate::system::fleet::ProcessLocation;
@@ -48,7 +49,7 @@ impl Operator<'_> {
     }
 
     /// Returns the directory of the new store point.
-    async fn add_disk(&self, server: ServerId, name: &str) -> Attempt<String> {
+    pub(super) async fn add_disk(&self, server: ServerId, name: &str) -> Attempt<String> {
         let (location, knobs) = (self.fleet.location_of(server), &self.simulation.plan.knobs);
         let path = mount_point(location, name);
         location.host.disks().mount(Path::new(&path), knobs.disk_bytes);
@@ -71,6 +72,17 @@ impl Operator<'_> {
         self.until(&format!("store point {store_point} is online"), is_online).await
     }
 
+    /// Returns when the store point is offline.
+    pub(super) async fn pull_disk(&self, row: &store_point::StorePoint) -> Attempt<Pulled> {
+        let (host, path) = (&self.fleet.location_of(row.server).host, row.path.as_str());
+        let _active_fault =
+            self.simulation.fault_log.begin(&FaultKind::PulledDisk { host: host.name().into(), path: path.into() });
+        let pulled = host.disks().pull(Path::new(path)).ok_or("the disk is not mounted")?;
+        let is_offline =
+            async || Ok(self.state().store_points().get(row.id).is_some_and(|row| row.condition != Condition::Online));
+        self.until("the store point is offline", is_offline).await.map(|()| pulled)
+    }
+
     /// Only the archives on the disk are lost, an alert says so, and they come back with the disk. `archives-intact` checks that no
     /// object is deleted on the way.
     pub(super) async fn abandon_disk(&self, choice: u64) -> Attempt {
@@ -81,22 +93,18 @@ impl Operator<'_> {
         let abandon = format!("store-points/{}/abandon", row.id.0);
         self.refused(self.act(&abandon).await, &["store_point_readable"])?;
 
-        let _active_fault =
-            self.simulation.fault_log.begin(&FaultKind::PulledDisk { host: host.name().into(), path: path.into() });
-        let pulled = host.disks().pull(Path::new(path)).ok_or("the disk is not mounted")?;
         self.system.workload().backups().has_emergencies = true;
-        let is_offline =
-            async || Ok(self.state().store_points().get(row.id).is_some_and(|row| row.condition != Condition::Online));
-        self.until("the store point is offline", is_offline).await?;
+        let pulled = self.pull_disk(row).await?;
         let before = self.state();
-        let held: Vec<_> = archive::on_store_point(&before, row.id).filter(|row| row.status.is_stored()).collect();
+        let held: Vec<_> =
+            archive::on_store_point(&before, row.id).filter(|row| row.status.is_stored() && !row.is_mirror()).collect();
         let with_objects: Vec<_> = held.iter().filter(|row| has_objects(&before, self.fleet, row.home)).collect();
         self.act(&abandon).await?;
         let expected: BTreeSet<_> = held.iter().map(|row| row.id).collect();
         let are_lost = async || Ok(lost_archives(&self.state()) == expected);
         self.until(&format!("exactly the archives {expected:?} are lost"), are_lost).await?;
-        if !expected.is_empty() {
-            self.until_alert("backups_lost").await?;
+        for lost in &held {
+            self.until_alert(if mirror::partner(&before, lost).is_some() { "promotion_needed" } else { "backups_lost" }).await?;
         }
 
         host.disks().reinsert(&pulled);

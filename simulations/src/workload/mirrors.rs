@@ -1,0 +1,64 @@
+//! The operator who has the archives mirrored, and what the checks must know about the mirrors.
+
+use std::collections::BTreeSet;
+
+use bursar_domain::{DestinationId, State, mirror, server, store_point};
+use bursar_protocol::ObjectName;
+use serde_json::json;
+
+use super::moves::DESTINATION;
+use super::{OperationOutcome, Worker, path_of};
+
+/// The destination that holds the mirrors.
+pub(crate) const OFFSITE: u64 = 3;
+/// Some faults outlast it, and others do not.
+const LAG_LIMIT_SECONDS: u32 = 10;
+
+#[derive(Debug, Default)]
+pub(crate) struct Mirrors {
+    /// Whether the fleet has the destination [`OFFSITE`].
+    pub exist: bool,
+    /// The objects of devices that a fault has damaged in their mirror, while the source had them.
+    pub damaged: BTreeSet<ObjectName>,
+    /// From the loss of a disk with mirrors until they have caught up.
+    pub are_harmed: bool,
+    /// A source does not record its deletions without a mirror. It takes these objects back if the mirror follows it again.
+    pub were_stopped: bool,
+}
+
+impl Worker {
+    pub(super) async fn start_mirroring(&mut self, rate_kib: u32) -> Result<(), OperationOutcome> {
+        let rate = (rate_kib > 0).then_some(u64::from(rate_kib) << 10);
+        let settings = json!({ "target": OFFSITE, "rate_bytes_per_second": rate, "lag_limit_seconds": LAG_LIMIT_SECONDS });
+        self.put(&settings_path(), settings).await
+    }
+
+    pub(super) async fn stop_mirroring(&mut self) -> OperationOutcome {
+        self.shared.backups().mirrors.were_stopped = true;
+        self.delete(&settings_path()).await
+    }
+
+    /// Ends all settings that may keep a mirror from catching up. The caller repeats this until they have.
+    pub(crate) async fn unblock_mirrors(&mut self, state: &State) -> Result<(), OperationOutcome> {
+        if mirror::Settings::of(state, DestinationId(DESTINATION)).is_none() {
+            self.start_mirroring(0).await?;
+        }
+        for row in state.servers().iter().filter(|row| row.intent == server::Intent::Draining) {
+            self.act(&format!("servers/{}/activate", row.id.0)).await?;
+        }
+        for row in state.store_points().iter().filter(|row| row.is_present()) {
+            let path = format!("store-points/{}", row.id.0);
+            if row.intent == store_point::Intent::Draining {
+                self.act(&format!("{path}/activate")).await?;
+            }
+            if !row.flags.accepting_data || row.quota != store_point::Quota::Unlimited {
+                self.patch(&path, json!({ "accepting_data": true, "quota_bytes": null })).await?;
+            }
+        }
+        Ok(())
+    }
+}
+
+fn settings_path() -> String {
+    format!("{}/mirror", path_of(DESTINATION))
+}
