@@ -23,6 +23,8 @@ mod finalization_history;
 mod free_space;
 #[path = "../tests/common/integration_history.rs"]
 mod integration_history;
+#[path = "../tests/common/mirror_history.rs"]
+mod mirror_history;
 #[path = "../tests/common/notification_history.rs"]
 mod notification_history;
 #[path = "../tests/common/release_history.rs"]
@@ -46,7 +48,7 @@ use std::{fs, io, path::Path};
 use bursar_domain::{Actor, Command, Hash, Proposal, RequestId, Submission, Timestamp};
 use bursar_testing::Ledger;
 use corpus::{
-    ADOPTION, ARCHIVES, BACKUPS, DEVICES, FINALIZATION, FREE_SPACE, INTEGRATIONS, NOTIFICATIONS, RELEASES, REPOSITORIES,
+    ADOPTION, ARCHIVES, BACKUPS, DEVICES, FINALIZATION, FREE_SPACE, INTEGRATIONS, MIRRORS, NOTIFICATIONS, RELEASES, REPOSITORIES,
     RETENTION, SITES, UPGRADES, USERS, folder, joined, summary,
 };
 
@@ -76,6 +78,7 @@ fn main() -> io::Result<()> {
         (SITES, SECOND_MS, site_history::commands()),
         (REPOSITORIES, SECOND_MS, repository_history::commands()),
         (INTEGRATIONS, SECOND_MS, integration_history::commands()),
+        (MIRRORS, SECOND_MS, mirror_history::commands()),
     ];
     for ([proposed, journal, led_to], step_ms, commands) in histories {
         if [proposed, journal, led_to].iter().all(|file| !folder.join(file).exists()) {

@@ -48,8 +48,10 @@ pub const REPOSITORIES: [&str; 3] =
 /// A history of key rotations, installed programs and integrations, from [`Level::SIXTH`](bursar_domain::Level::SIXTH) on.
 pub const INTEGRATIONS: [&str; 3] =
     ["integrations.proposals.v1.bin", "integrations.journal.v1.bin", "integrations.journal.v1.txt"];
+/// A history of mirrors, which exist from [`Level::SIXTH`](bursar_domain::Level::SIXTH) on.
+pub const MIRRORS: [&str; 3] = ["mirrors.proposals.v1.bin", "mirrors.journal.v1.bin", "mirrors.journal.v1.txt"];
 /// All histories, as (proposals, journal, summary).
-pub const HISTORIES: [[&str; 3]; 16] = [
+pub const HISTORIES: [[&str; 3]; 17] = [
     MIXED,
     FIRST_LEVEL,
     FREE_SPACE,
@@ -66,6 +68,7 @@ pub const HISTORIES: [[&str; 3]; 16] = [
     SITES,
     REPOSITORIES,
     INTEGRATIONS,
+    MIRRORS,
 ];
 
 /// The directory of the corpus.

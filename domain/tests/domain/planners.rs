@@ -6,6 +6,7 @@ mod balance;
 mod capacity;
 mod drains;
 mod leader;
+mod mirrors;
 mod properties;
 mod scale;
 

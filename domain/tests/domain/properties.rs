@@ -20,11 +20,12 @@ fn config() -> ProptestConfig {
     ProptestConfig { cases: scaled(6, 48), failure_persistence: None, ..ProptestConfig::default() }
 }
 
-/// A third of the histories are about archives or repositories.
+/// Half of the histories are about archives, repositories or mirrors.
 fn history_of(seed: u64) -> History {
     match seed % 6 {
         0 => History::with_archives(seed),
         3 => History::with_repositories(seed),
+        5 => History::with_mirrors(seed),
         _ => History::new(seed),
     }
 }

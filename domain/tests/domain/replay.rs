@@ -22,7 +22,7 @@ use crate::specimens;
 
 /// The number of histories.
 const HISTORIES: u64 = 80;
-/// The number of further histories that are about archives, and of those about repositories.
+/// The number of further histories that are about archives, of those about repositories, and of those about mirrors.
 const ARCHIVE_HISTORIES: u64 = 20;
 /// The number of further histories that are about sites, and of those about upgrades.
 const FOCUSED_HISTORIES: u64 = 10;
@@ -56,6 +56,7 @@ fn run_histories(step: usize) -> Tally {
         for seed in (0..ARCHIVE_HISTORIES).step_by(step) {
             Node::run(seed, History::with_archives(seed), &mut tally);
             Node::run(seed, History::with_repositories(seed), &mut tally);
+            Node::run(seed, History::with_mirrors(seed), &mut tally);
         }
         for seed in (0..FOCUSED_HISTORIES).step_by(step) {
             Node::run(seed, History::with_sites(seed), &mut tally);

@@ -15,6 +15,8 @@
 //!
 //! - `at +61m`: change the leader's clock, also backwards (`at -5s`);
 //! - `fleet servers=2 archives=1`: start with a [`Fleet`] that has a store point on each server, and archives on the first;
+//!   `offsite=1` adds a second destination with that many servers;
+//! - `lead`: apply the commands that the leader plans for archives and mirrors;
 //! - `state`: print the revision and the digest;
 //! - `repeat 100 <line>`: repeat a line, with the count in place of each `{n}`.
 //!
@@ -30,6 +32,8 @@ mod archive_syntax;
 mod device_syntax;
 #[path = "../common/fleet_syntax.rs"]
 mod fleet_syntax;
+#[path = "../common/mirror_syntax.rs"]
+mod mirror_syntax;
 #[path = "../common/notification_syntax.rs"]
 mod notification_syntax;
 #[path = "../common/release_syntax.rs"]
@@ -116,6 +120,9 @@ impl ScriptRunner {
         if let Some(arguments) = line.strip_prefix("fleet ") {
             return self.start_with_fleet(&Arguments::read(arguments));
         }
+        if line == "lead" {
+            return self.lead();
+        }
         if line == "state" {
             let state = &self.ledger.state;
             return vec![format!("revision {}, sound, digest {}", state.revision(), state.digest())];
@@ -131,11 +138,29 @@ impl ScriptRunner {
 
     fn start_with_fleet(&mut self, arguments: &Arguments) -> Vec<String> {
         let mut fleet = Fleet::new(arguments.number("servers").expect("servers=<number>"), 1);
+        if let Some(servers) = arguments.number("offsite") {
+            fleet.add_offsite(servers);
+        }
         for _ in 0..arguments.number("archives").unwrap_or(0_u64) {
             fleet.add_archive(StorePointId(1), 100);
         }
         *self = Self { requests: fleet.proposals.len() as u64, ledger: fleet.ledger, now: fleet.now };
         vec![format!("the clock says {}", self.now)]
+    }
+
+    fn lead(&mut self) -> Vec<String> {
+        let plan = Fleet { ledger: self.ledger.clone(), proposals: Vec::new(), now: self.now }.archive_plan();
+        let mut lines = Vec::new();
+        for command in plan {
+            self.requests += 1;
+            lines.push(format!("{command}:"));
+            let request = RequestId::minted(&format!("request-{}", self.requests)).expect("a request id");
+            let (fingerprint, planned_on) = (fingerprint(&command), Some(self.ledger.state.revision()));
+            let decision =
+                self.put(Submission { actor: Fleet::LEADER, request, fingerprint, expected: None, planned_on, command });
+            lines.extend(self.describe(&decision));
+        }
+        lines
     }
 
     fn repeat(&mut self, times: u64, line: &str) -> Vec<String> {
@@ -296,6 +321,7 @@ impl ScriptRunner {
                 .or_else(|| upgrade_syntax::command(&verb, arguments))
                 .or_else(|| device_syntax::command(&verb, arguments))
                 .or_else(|| notification_syntax::command(&verb, arguments))
+                .or_else(|| mirror_syntax::command(&verb, arguments, actor, &self.ledger.state, self.now))
                 .or_else(|| archive_syntax::command(&verb, arguments, actor, &self.ledger.state))
                 .unwrap_or_else(|| panic!("no such command: {}", verb.join(" "))),
         }

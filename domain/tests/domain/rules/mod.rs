@@ -18,6 +18,7 @@ mod epochs;
 mod fleet;
 mod health;
 mod license_key;
+mod mirrors;
 mod moves;
 mod node_profiles;
 mod nodes;
@@ -61,6 +62,8 @@ fn every_event_and_rejection_has_a_case() {
         epochs::CASES,
         health::CASES,
         license_key::CASES,
+        mirrors::CASES,
+        mirrors::promotions::CASES,
         moves::CASES,
         node_profiles::CASES,
         nodes::CASES,
