@@ -7,6 +7,7 @@ mod faults;
 mod inventory;
 mod leftovers;
 mod merges;
+mod mirrors;
 mod moves;
 mod store;
 mod support;

@@ -9,17 +9,18 @@ use std::{
 
 use async_trait::async_trait;
 use bursar_archives::{
-    ArchiveClient, ArchiveService, ArchiveStore, ClientError, Copied, CopyError, Endpoint, Host, HostedStorePoint, Pair, Source,
-    copy,
+    ArchiveClient, ArchiveService, ArchiveStore, ClientError, Copied, CopyError, Endpoint, Host, HostedStorePoint, LinkFiles,
+    MirrorHost, Mirrors, Pair, Repositories, RepositoryHost, Source, TermsFiles, copy,
 };
 use bursar_domain::{
-    ArchiveGuid, ArchiveId, Cursor, Epoch, MoveId, Revision, ServerId, StorePointId,
+    ArchiveGuid, ArchiveId, Cursor, DestinationId, Epoch, MoveId, RepositoryName, Revision, ServerId, StorePointId,
     archive::{CopyId, Damage, Generation, Location, TicketKey},
     archive_move::Route,
+    server::Addresses,
     store_point::Quota,
 };
 use bursar_net::{
-    Address, Blocking, ClusterKey, DiskVolumes, Folder, Member, Network, NodeKey, ShutdownTrigger, TlsTransport, Volumes,
+    Address, Blocking, ClusterKey, Dialer, DiskVolumes, Folder, Member, Network, NodeKey, ShutdownTrigger, TlsTransport, Volumes,
 };
 use bursar_protocol::{
     Access, ArchiveRefusalCode, ByteRange, ObjectInfo, SignedTicket, TICKET_LIFETIME_MS, Ticket, TicketSigner,
@@ -45,6 +46,11 @@ pub const fn generation(revision: u64) -> Generation {
 pub const fn location(number: u64, revision: u64) -> Location {
     let copy = CopyId { guid: ArchiveGuid([7; 16]), generation: generation(revision) };
     Location { server: ServerId(number), store_point: StorePointId(number), copy }
+}
+
+/// The transfer port of a server in the in-memory network.
+pub fn address(server: ServerId) -> Address {
+    format!("127.0.0.{}:4286", server.0).parse().unwrap()
 }
 
 pub fn signer(seed: u8) -> TicketSigner {
@@ -136,6 +142,9 @@ pub struct Projection {
     pub hosted: Mutex<HostedStorePoint>,
     pub route: Mutex<Option<Route>>,
     pub pair: Mutex<Option<Pair>>,
+    pub mirror_rate: Mutex<Option<u64>>,
+    home: Location,
+    dialer: Dialer,
 }
 
 #[async_trait]
@@ -145,7 +154,7 @@ impl Host for Projection {
     }
 
     fn store_point(&self, id: StorePointId) -> Option<HostedStorePoint> {
-        (id == HOME.store_point).then(|| self.hosted.lock().unwrap().clone())
+        (id == self.home.store_point).then(|| self.hosted.lock().unwrap().clone())
     }
 
     fn active_move(&self, id: MoveId) -> Option<Route> {
@@ -157,14 +166,49 @@ impl Host for Projection {
     }
 }
 
+/// The server is alone in its destination.
+#[async_trait]
+impl RepositoryHost for Projection {
+    fn membership(&self) -> Option<(DestinationId, Epoch)> {
+        Some((DestinationId(1), self.home.copy.generation.epoch))
+    }
+
+    fn peers(&self) -> Vec<ServerId> {
+        Vec::new()
+    }
+
+    fn transfer_port(&self, peer: ServerId, _attempt: usize) -> Option<(Dialer, Address)> {
+        Some((self.dialer.clone(), address(peer)))
+    }
+
+    async fn find_home(&self, _repository: RepositoryName) -> Result<Option<ServerId>, String> {
+        Ok(Some(self.home.server))
+    }
+}
+
+impl MirrorHost for Projection {
+    fn transfer_ports(&self, addresses: &Addresses) -> (Dialer, Vec<Address>) {
+        (self.dialer.clone(), vec![addresses.primary.to_string().parse().unwrap()])
+    }
+
+    fn mirror_rate(&self) -> Option<u64> {
+        *self.mirror_rate.lock().unwrap()
+    }
+}
+
 pub struct Server {
     pub disk: Disk,
     pub target: Disk,
     pub projection: Arc<Projection>,
     pub clock: Arc<TestClock>,
     pub endpoint: Endpoint,
+    pub repositories: Repositories,
+    pub mirrors: Mirrors,
+    pub links: Arc<LinkFiles>,
+    pub terms: Arc<TermsFiles>,
     network: Arc<dyn Network>,
-    ca: ClusterCa,
+    ca: Arc<ClusterCa>,
+    _own_files: [TempDir; 2],
     _shutdown: ShutdownTrigger,
 }
 
@@ -184,26 +228,67 @@ impl PendingPut {
 
 impl Server {
     pub async fn start() -> Self {
-        let (network, blocking) = (Arc::new(MemoryNetwork::default()), Arc::new(TaskBlocking));
-        let (disk, target) = (Disk::new(blocking.clone()), Disk::new(blocking));
-        disk.store.create(HOME.copy).await.unwrap();
+        let clock = Arc::new(TestClock::paused());
+        let ca = Arc::new(ClusterCa::new(clock.clone()));
+        let server = Self::serve(HOME, Arc::new(MemoryNetwork::default()), ca, clock).await;
+        server.disk.store.create(HOME.copy).await.unwrap();
+        server
+    }
+
+    /// Another server of the same cluster, whose store point is empty.
+    pub async fn start_other(&self, home: Location) -> Self {
+        Self::serve(home, Arc::clone(&self.network), Arc::clone(&self.ca), Arc::clone(&self.clock)).await
+    }
+
+    async fn serve(home: Location, network: Arc<dyn Network>, ca: Arc<ClusterCa>, clock: Arc<TestClock>) -> Self {
+        let blocking = Arc::new(TaskBlocking);
+        let (disk, target) = (Disk::new(blocking.clone()), Disk::new(blocking.clone()));
         let hosted =
             HostedStorePoint { store: disk.store.clone(), is_online: true, accepts_backups: true, quota: Quota::Unlimited };
-        let projection = Arc::new(Projection { hosted: Mutex::new(hosted), route: Mutex::default(), pair: Mutex::default() });
-        let clock = Arc::new(TestClock::paused());
-        let (ca, me) = (ClusterCa::new(clock.clone()), Member::server(HOME.server.0));
-        let address: Address = "127.0.0.1:4286".parse().unwrap();
-        let listener = network.bind(&address).await.unwrap();
-        let service = Arc::new(ArchiveService::new(HOME.server, projection.clone(), clock.clone()));
+        let (me, address) = (Member::server(home.server.0), address(home.server));
         let credentials = ca.credentials(me, &NodeKey::generate().unwrap());
+        let projection = Arc::new(Projection {
+            hosted: Mutex::new(hosted),
+            route: Mutex::default(),
+            pair: Mutex::default(),
+            mirror_rate: Mutex::default(),
+            home,
+            dialer: ca.dialer(Arc::clone(&network), &credentials, ca.local_node(me, [1; 16])),
+        });
+        let _own_files = [TempDir::new().unwrap(), TempDir::new().unwrap()];
+        let links = LinkFiles::new(blocking.clone(), opener(&_own_files[0], &Faults::default()));
+        let terms = TermsFiles::new(blocking, opener(&_own_files[1], &Faults::default()));
+        let mirrors = Mirrors::new(home.server, projection.clone(), clock.clone(), links.clone(), terms.clone());
+        let (service, repositories) =
+            ArchiveService::with_repositories(home.server, projection.clone(), clock.clone(), terms.clone());
+        let service = Arc::new(service.with_mirrors(mirrors.clone()));
+        let listener = network.bind(&address).await.unwrap();
         let (_shutdown, _) = ca.serve(listener, &credentials, ca.local_node(me, [1; 16]), service.clone(), service);
         let endpoint = Endpoint {
             addresses: vec![address],
             cluster: ca.authority.cluster().clone(),
-            server: HOME.server,
+            server: home.server,
             authorities_pem: ca.authority.certificate_pem().to_owned(),
         };
-        Self { disk, target, projection, clock, endpoint, network, ca, _shutdown }
+        Self {
+            disk,
+            target,
+            projection,
+            clock,
+            endpoint,
+            repositories,
+            mirrors,
+            links,
+            terms,
+            network,
+            ca,
+            _own_files,
+            _shutdown,
+        }
+    }
+
+    pub fn home(&self) -> CopyId {
+        self.projection.home.copy
     }
 
     pub fn configure(&self, change: impl FnOnce(&mut HostedStorePoint)) {
@@ -213,7 +298,14 @@ impl Server {
     /// As the authority issues it during the move.
     pub fn ticket(&self, access: Access) -> Ticket {
         let expires_at = self.clock.now().plus_ms(TICKET_LIFETIME_MS);
-        Ticket { archive: ArchiveId(1), home: HOME, access, fence: ROUTE.to.copy.generation, reserve_percent: 0, expires_at }
+        Ticket {
+            archive: ArchiveId(1),
+            home: self.projection.home,
+            access,
+            fence: ROUTE.to.copy.generation,
+            reserve_percent: 0,
+            expires_at,
+        }
     }
 
     pub async fn connect(&self, endpoint: Endpoint, ticket: SignedTicket) -> Result<ArchiveClient, ClientError> {
@@ -258,7 +350,7 @@ impl Server {
     }
 
     pub async fn damage(&self) -> Option<Damage> {
-        self.disk.store.damage(HOME.copy).await.unwrap()
+        self.disk.store.damage(self.home()).await.unwrap()
     }
 
     /// This server as the source for another one.

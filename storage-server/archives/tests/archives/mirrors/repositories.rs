@@ -1,0 +1,186 @@
+//! The mirror of a restic repository.
+
+use std::os::unix::fs::MetadataExt;
+
+use async_trait::async_trait;
+use bursar_archives::Chunks;
+use bursar_domain::{
+    DestinationId, Hash, RepositoryName, Timestamp,
+    repository::{Access, Credential, Terms},
+};
+use bursar_protocol::{
+    ArchiveRefusal, ObjectKey,
+    ObjectKind::{self, Data, Index, Locks, Snapshots},
+    RepositoryOperation, RepositoryRequest, RepositorySecret,
+};
+use bytes::Bytes;
+use ring::digest::{SHA256, digest};
+
+use super::*;
+use crate::support::signer;
+
+const NAME: RepositoryName = RepositoryName([1; 16]);
+
+struct Body(Option<Bytes>);
+
+#[async_trait]
+impl Chunks for Body {
+    async fn next(&mut self) -> Result<Option<Bytes>, ArchiveRefusal> {
+        Ok(self.0.take())
+    }
+}
+
+fn secret() -> RepositorySecret {
+    RepositorySecret::issue(&signer(1), NAME, DestinationId(1), [7; 32])
+}
+
+fn terms(home: Location, access: Access) -> Terms {
+    let (issued, never) = (generation(6), Timestamp(0));
+    Terms {
+        repository: NAME,
+        home,
+        issued,
+        fence: ROUTE.to.copy.generation,
+        accepts_backups: access.can_add(),
+        refuses_deletions: false,
+        credentials: vec![Credential { id: 1, access, secret: secret().hash(), issued, issued_at: never }],
+        quota: Quota::Unlimited,
+        reserve_percent: 0,
+        trash_horizon: never,
+        last_deletion: never,
+        accepted_until: never,
+        rollback: None,
+    }
+}
+
+async fn repositories() -> Sites {
+    let sites = Sites::start(true).await;
+    sites.source.terms.store(terms(HOME, Access::Backup)).await.unwrap();
+    sites.mirror.terms.store(terms(MIRROR, Access::Restore)).await.unwrap();
+    sites
+}
+
+/// Each request has its own time, because the names of the files contain it.
+async fn execute(server: &Server, operation: RepositoryOperation, body: Option<Bytes>) {
+    tokio::time::advance(Duration::from_secs(1)).await;
+    let request = RepositoryRequest { repository: NAME, secret: secret(), operation };
+    server.repositories.execute(&request, &mut Body(body)).await.map(drop).unwrap();
+}
+
+async fn put(server: &Server, kind: ObjectKind, name: &str, size: usize) -> ObjectKey {
+    let (_, contents) = object(name, size);
+    let key = ObjectKey { kind, id: Hash(digest(&SHA256, &contents).as_ref().try_into().unwrap()) };
+    execute(server, RepositoryOperation::Put { key, size: Some(size as u64) }, Some(contents.into())).await;
+    key
+}
+
+async fn delete(server: &Server, key: ObjectKey) {
+    execute(server, RepositoryOperation::Delete(key), None).await;
+}
+
+/// The kinds of the objects outside the trash.
+fn visible(server: &Server) -> Vec<String> {
+    let lasting = objects(server).into_iter().filter(|name| name.split('.').count() == 3);
+    lasting.map(|name| name.split('.').next().unwrap().to_owned()).collect()
+}
+
+#[tokio::test(start_paused = true)]
+async fn packs_arrive_before_indexes_and_snapshots_and_no_locks() {
+    let sites = repositories().await;
+    for kind in [Snapshots, Locks, Index, Data] {
+        put(&sites.source, kind, kind.name(), if kind == Locks { 10 } else { 20_000 }).await;
+    }
+    put(&sites.source, ObjectKind::Keys, "key", 10).await;
+    sites.set_rate(10_000);
+    let (mut pass, mut states) = (Box::pin(sites.send()), Vec::new());
+    while timeout(Duration::from_millis(100), &mut pass).await.is_err() {
+        states.push(visible(&sites.mirror).join(" "));
+    }
+    states.push(visible(&sites.mirror).join(" "));
+    states.retain(|state| !state.is_empty());
+    states.dedup();
+    assert_eq!(states, ["keys", "data keys", "data index keys", "data index keys snapshots"]);
+}
+
+#[tokio::test(start_paused = true)]
+async fn rollback_takes_objects_from_the_trash_of_the_mirror() {
+    let sites = repositories().await;
+    let pack = put(&sites.source, Data, "pack", 1_000).await;
+    sites.sync().await;
+    let (name, before) = (objects(&sites.mirror).remove(0), sites.source.clock.now());
+    let inode = || fs::metadata(sites.mirror.disk.path(&path(&sites.mirror, &name))).unwrap().ino();
+    let first_inode = inode();
+    delete(&sites.source, pack).await;
+    put(&sites.source, Index, "index", 10).await;
+    sites.sync().await;
+    assert_eq!((visible(&sites.mirror), objects(&sites.mirror).len()), (vec!["index".to_owned()], 2));
+
+    sites.source.disk.store.roll_back(&terms(HOME, Access::Backup), before, sites.source.clock.now()).await.unwrap();
+    sites.set_rate(1);
+    let began = Instant::now();
+    sites.sync().await;
+    assert_eq!((visible(&sites.mirror), inode(), began.elapsed().as_secs()), (vec!["data".to_owned()], first_inode, 0));
+}
+
+#[tokio::test(start_paused = true)]
+async fn deletions_wait_for_a_lock_on_the_mirror() {
+    for is_stale in [false, true] {
+        let sites = repositories().await;
+        let pack = put(&sites.source, Data, "pack", 10).await;
+        sites.sync().await;
+        let lock = put(&sites.mirror, Locks, "lock", 10).await;
+        delete(&sites.source, pack).await;
+        put(&sites.source, Index, "index", 10).await;
+        assert_eq!(sites.send().await.unwrap(), Comparison::DeletionsDeferred);
+        assert_eq!(visible(&sites.mirror), ["data", "index", "locks"]);
+        if is_stale {
+            sites.mirror.clock.advance_ms(30 * 60 * 1_000);
+        } else {
+            delete(&sites.mirror, lock).await;
+        }
+        assert!(is_equal(sites.send().await.unwrap()));
+        assert_eq!(visible(&sites.mirror)[0], "index");
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn deletion_that_has_left_the_trash_still_follows() {
+    let sites = repositories().await;
+    let pack = put(&sites.source, Data, "pack", 10).await;
+    sites.sync().await;
+    delete(&sites.source, pack).await;
+    let emptied = Terms { trash_horizon: sites.source.clock.now(), ..terms(HOME, Access::Backup) };
+    assert_eq!(sites.source.disk.store.expire_trash(&emptied).await.unwrap(), 1);
+    assert!(is_equal(sites.send().await.unwrap()));
+    assert_eq!((visible(&sites.mirror).len(), objects(&sites.mirror).len()), (0, 1), "the mirror has its own delay");
+}
+
+#[tokio::test(start_paused = true)]
+async fn deletions_wait_while_both_copies_lack_an_object() {
+    let sites = repositories().await;
+    let pack = put(&sites.source, Data, "pack", 10).await;
+    sites.sync().await;
+    let repacked = put(&sites.source, Data, "repacked", 10).await;
+    delete(&sites.source, pack).await;
+    let name = objects(&sites.source).into_iter().find(|name| name.contains(&repacked.id.to_string())).unwrap();
+    sites.source.disk.remove(&file(&name));
+    for _ in 0..2 {
+        assert_eq!(sites.send().await.unwrap(), Comparison::DeletionsDeferred);
+    }
+    assert_eq!(visible(&sites.mirror), ["data"]);
+}
+
+#[tokio::test(start_paused = true)]
+async fn rebuilt_home_has_the_objects_and_the_trash() {
+    let sites = repositories().await;
+    let pack = put(&sites.source, Data, "pack", 10).await;
+    put(&sites.source, Snapshots, "snapshot", 10).await;
+    delete(&sites.source, pack).await;
+    sites.sync().await;
+    let sites = Sites { source: sites.source.start_other(ROUTE.to).await, mirror: sites.mirror };
+    sites.source.disk.store.create(ROUTE.to.copy).await.unwrap();
+    sites.source.links.store(link(ROUTE.to, Role::Rebuilding, MIRROR, true)).await.unwrap();
+    sites.mirror.links.store(link(MIRROR, Role::Mirror, ROUTE.to, true)).await.unwrap();
+    sites.source.mirrors.take_back(ROUTE.to.copy).await.unwrap();
+    assert_eq!((objects(&sites.source), objects(&sites.source).len()), (objects(&sites.mirror), 2));
+}
