@@ -45,10 +45,10 @@ use crate::{
         failure::Failure,
         parameters::{self, Moment},
     },
-    limits::transfers::Transfers,
+    limits::{computations::Computations, transfers::Transfers},
     metrics::Metrics,
     read::{listing::NameIndexes, past_versions::PastVersions, resource::View},
-    routes::{BALANCE_PLANS_MAX, devices::Contacts, support_bundle::Diagnostics, test_messages::CHANNEL_TESTS_MAX},
+    routes::{devices::Contacts, support_bundle::Diagnostics, test_messages::CHANNEL_TESTS_MAX},
     write::request_ids::RequestIds,
 };
 
@@ -100,7 +100,9 @@ pub(crate) struct Shared {
     /// Permits for test messages of channels.
     pub(crate) channel_tests: Semaphore,
     /// Permits for computing the balance plan of a destination.
-    pub(crate) balance_plans: Arc<Semaphore>,
+    pub(crate) balance_plans: Computations,
+    /// Permits for finding what devices would lose.
+    pub(crate) protection_scans: Computations,
     /// Open event streams.
     pub(crate) streams: Arc<Quota<ObjectRef>>,
     pub(crate) recent_events: RecentEvents,
@@ -153,7 +155,8 @@ impl Service {
             unauthenticated_permits: Semaphore::new(api.config.unauthenticated_requests_max),
             device_permits: Semaphore::new(api.config.device_requests_max),
             channel_tests: Semaphore::new(CHANNEL_TESTS_MAX),
-            balance_plans: Arc::new(Semaphore::new(BALANCE_PLANS_MAX)),
+            balance_plans: Computations::new("concurrent balance plans"),
+            protection_scans: Computations::new("concurrent reads of the protection"),
             streams: Quota::new(QuotaLimits {
                 node: api.config.streams_max,
                 caller: api.config.streams_per_caller_max,

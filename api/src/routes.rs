@@ -18,10 +18,12 @@ pub(crate) mod devices;
 mod drains;
 pub(crate) mod health;
 mod license;
+mod mirror_settings;
 mod moves;
 mod node_disks;
 mod operations;
 mod outbox;
+mod protection;
 mod release_keys;
 pub(crate) mod releases;
 mod retention;
@@ -48,8 +50,6 @@ use crate::{
     http::response::encode,
     read::resource::{Resource, View},
 };
-
-pub(crate) use balance::BALANCE_PLANS_MAX;
 
 /// Registers the object kinds by their types in the domain. A kind of [`ObjectRef`] that is not registered does not compile.
 macro_rules! nouns {
@@ -133,7 +133,7 @@ pub(crate) fn routes() -> OpenApiRouter<Service> {
     let of_cluster = [cluster::routes(), backups::routes(), certificates::routes(), license::routes(), retention::routes()];
     of_cluster
         .into_iter()
-        .chain([alert_settings::routes(), balance::routes(), capacity::routes()])
+        .chain([alert_settings::routes(), balance::routes(), capacity::routes(), mirror_settings::routes(), protection::routes()])
         .chain(NOUNS.iter().map(|noun| (noun.routes)()))
         .fold(OpenApiRouter::new(), OpenApiRouter::merge)
 }

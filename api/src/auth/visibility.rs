@@ -63,6 +63,11 @@ impl Visible<'_> {
         permissions.iter().all(|permission| rights.allows(*permission, Place::FLEET))
     }
 
+    /// Whether the caller has a permission at the place of an object.
+    pub(crate) fn has_at(&self, permission: Permission, object: ObjectRef) -> bool {
+        self.limits.as_ref().is_none_or(|(_, rights)| rights.allows(permission, self.shown.place_of(object)))
+    }
+
     pub(crate) fn includes_object(&self, object: ObjectRef) -> bool {
         self.limits.is_none() || routes::is_visible(self, object)
     }
@@ -108,7 +113,7 @@ impl Attempt {
 
 /// Whether a device has archives only at places that a client may not see. A new archive would show the client its name.
 pub(crate) fn is_foreign_device(actor: Actor, device: DeviceId, state: &Arc<State>) -> bool {
-    let mut archives = archive::of_device(state, device).peekable();
+    let mut archives = archive::of_device(state, device).chain(archive::mirrors_of_device(state, device)).peekable();
     archives.peek().is_some()
         && !can_see(actor, device.into(), state)
         && !archives.any(|row| can_see(actor, row.id.into(), state))

@@ -7,7 +7,6 @@ use axum::{
 };
 use bursar_domain::{Cursor, Effect, Level, ObjectRef, Record, Reply, State};
 use bursar_wire::{
-    events::EventLine,
     header::REVISION,
     page::{DryRun, Warning},
 };
@@ -40,8 +39,7 @@ pub(crate) fn json(state: &State, body: &impl Serialize) -> Response {
 
 /// The response to a dry run.
 pub(crate) fn dry_run_response(state: &State, reply: Reply, records: &[Record], warnings: Vec<Warning>) -> Response {
-    let events = records.iter().map(|record| EventLine::of(state, record)).collect();
-    json(state, &DryRun { events, outcome: reply.into(), warnings })
+    json(state, &DryRun::of(state, reply, records, warnings))
 }
 
 /// The response that contains a new secret, which is shown only once.

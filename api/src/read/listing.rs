@@ -30,6 +30,8 @@ use crate::{
 /// The filter, sort order and page of a list request.
 pub(crate) struct Selection<R: Resource> {
     filter: Option<(&'static Field<R>, Filter)>,
+    /// The condition on [`Resource::OMITTED`].
+    subset: Option<(&'static Field<R>, Filter)>,
     /// Whether the request has no filter.
     is_overview: bool,
     sort: Sort,
@@ -76,10 +78,17 @@ impl<R: Resource> Selection<R> {
         let is_overview = query.filter.is_none();
         query.filter = query.filter.take().or(R::DEFAULT_FILTER.map(str::to_owned));
         let sort = query.sort().map(Sort::parse::<R>).transpose()?.unwrap_or_default();
-        let filter = query.filter.as_deref().map(parse_condition).transpose().map_err(Failure::malformed_part)?;
+        let (subset, filter) = match query.filter.as_deref() {
+            Some(text) if R::OMITTED.is_some_and(|flag| text.starts_with(flag)) => {
+                text.split_once(',').map_or((Some(text.to_owned()), None), |(subset, rest)| (Some(subset.to_owned()), Some(rest)))
+            }
+            text => (R::OMITTED.map(|flag| format!("{flag}=false")), text),
+        };
+        let parse = |text: Option<&str>| text.map(parse_condition::<R>).transpose().map_err(Failure::malformed_part);
+        let (subset, filter) = (parse(subset.as_deref())?, parse(filter)?);
         let limit = query.limit().map_err(Failure::malformed_part)?;
         let binding = format!("{sort} {}", query.filter.unwrap_or_default());
-        Ok(Self { filter, is_overview, sort, limit, page_token: query.page_token, binding })
+        Ok(Self { filter, subset, is_overview, sort, limit, page_token: query.page_token, binding })
     }
 
     /// The index of the names in `view`, if the list is filtered or sorted by name. A past version is scanned instead: it can
@@ -110,7 +119,7 @@ impl<R: Resource> Selection<R> {
 
     fn matches(&self, state: &State, row: &R) -> bool {
         let includes_removed = self.filter.as_ref().is_some_and(|(field, _)| field.name == PRESENT);
-        let meets_filter = self.filter.as_ref().is_none_or(|(field, filter)| filter.matches(&field.value(row, state)));
+        let meets_filter = self.filter.iter().chain(&self.subset).all(|(field, filter)| filter.matches(&field.value(row, state)));
         meets_filter && (includes_removed || row.is_current()) && (!self.is_overview || row.is_in_overview(state))
     }
 

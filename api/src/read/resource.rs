@@ -81,6 +81,10 @@ pub(crate) trait Resource:
         true
     }
 
+    /// The flag of objects that lists omit, unless the filter begins with a condition on it. Another condition can follow after a
+    /// comma.
+    const OMITTED: Option<&'static str> = None;
+
     /// The id of the object that a path names.
     fn id_in_path(name: &str, _: &State) -> Option<Self::Id> {
         name.parse::<u64>().ok().map(Self::Id::from)
@@ -139,6 +143,15 @@ impl<R> Field<R> {
     /// A field with a fixed set of values.
     pub(crate) const fn one_of(name: &'static str, values: &'static [&'static str], value: fn(&R) -> String) -> Self {
         Self { name, source: Source::Row(value), values: Values::Fixed(values) }
+    }
+
+    /// Like [`one_of`](Self::one_of), for a value that also depends on the rest of the state.
+    pub(crate) const fn one_of_in_state(
+        name: &'static str,
+        values: &'static [&'static str],
+        value: fn(&R, &State) -> String,
+    ) -> Self {
+        Self { name, source: Source::TextInState(value), values: Values::Fixed(values) }
     }
 
     pub(crate) const fn flag(name: &'static str, value: fn(&R) -> String) -> Self {

@@ -2,17 +2,21 @@
 
 mod credentials;
 mod placing;
+mod promotion;
 mod reference;
 mod repositories;
 mod tickets;
 
 use axum::extract::State;
-use bursar_domain::{self as domain, ArchiveId, DestinationId, DeviceId, Permission, archive::Archive, table::Table};
+use bursar_domain::{self as domain, ArchiveId, DestinationId, DeviceId, Permission, archive::Archive, mirror, table::Table};
 use bursar_wire::{
     archives::{self, PlaceArchive},
-    page::Page,
+    mirrors::ArchiveMirror,
+    objects::NamedObject,
+    page::{Page, Warning},
     query::{ListQuery, ReadQuery},
     repositories::ArchiveFormat,
+    sizes,
     times::rfc3339,
 };
 use utoipa_axum::{router::OpenApiRouter, routes};
@@ -55,7 +59,14 @@ impl Resource for Archive {
         Field::flag("overdue", |archive| {
             archive.repository.as_ref().is_some_and(|repository| repository.overdue.is_some()).to_string()
         }),
+        Field::flag("is_mirror", |archive| archive.is_mirror().to_string()),
+        Field::one_of_in_state("mirror", &["none", "copying", "in_sync", "behind", "damaged"], |archive, state| {
+            mirror::health(state, archive).map_or("none", |health| health.phase.code()).to_owned()
+        }),
+        Field::flag("rebuilding", |archive| archive.rebuilds_from().is_some().to_string()),
     ];
+
+    const OMITTED: Option<&'static str> = Some("is_mirror");
 
     fn id_in_path(name: &str, state: &domain::State) -> Option<ArchiveId> {
         ArchiveRef::parse(name)?.look_up(state).map(|archive| archive.id)
@@ -69,6 +80,7 @@ impl Resource for Archive {
             .merge(tickets::routes())
             .merge(credentials::routes())
             .merge(repositories::routes())
+            .merge(promotion::routes())
     }
 
     fn table(state: &domain::State) -> &Table<Self> {
@@ -76,7 +88,12 @@ impl Resource for Archive {
     }
 
     fn show(&self, view: &View) -> Self::Representation {
-        archives::Archive::of(view, self, view.ledger_time())
+        let shown = archives::Archive::of(view, self, view.ledger_time());
+        let limited = |mirror: ArchiveMirror| {
+            let is_visible = view.visible().includes_object(DestinationId(mirror.destination).into());
+            if is_visible { mirror } else { ArchiveMirror { destination_name: None, home: None, ..mirror } }
+        };
+        archives::Archive { mirror: shown.mirror.map(limited), ..shown }
     }
 }
 
@@ -85,8 +102,11 @@ impl Resource for Archive {
 /// Supported `filter` fields: `id`, `guid`, `device`, `destination`, `server` and `store_point` (their IDs), `device_name`,
 /// `state`
 /// (`creating`, `active`, `cold`, `expired`, `deleting` or `lost`), `damaged` and `moving` (`true` or `false`), `bytes`,
-/// `deletes_at` (for example `deletes_at~2031-05` for a month), `format` (`objects` or `restic`), and `overdue` (`true` or
-/// `false`). Supported `sort` fields: `id`.
+/// `deletes_at` (for example `deletes_at~2031-05` for a month), `format` (`objects` or `restic`), `overdue` and `rebuilding`
+/// (`true` or `false`), and `mirror` (`none`, `copying`, `in_sync`, `behind` or `damaged`). Supported `sort` fields: `id`.
+///
+/// Mirrors are listed only if the filter begins with a condition on `is_mirror`. Another condition can follow after a comma, as in
+/// `is_mirror=true,store_point=3`.
 #[utoipa::path(get, path = "/api/v1/archives", tag = "archives", operation_id = "list_archives", params(ListQuery),
     security(("token" = ["storage.store_point.read"])),
     responses((status = 200, description = "A page of archives.", body = Page<archives::Archive>)))]
@@ -120,7 +140,8 @@ async fn read(archive: ArchiveRef, read_request: ReadRequest<ReadQuery>) -> Hand
 /// Delete an archive now that is cold, expired, missing or lost.
 ///
 /// This cannot be undone, and also deletes the leftover copies of its moves. A dry run names each other copy in a warning with the
-/// code `other_copy`. A restic repository is refused with `trash_delay` until the delay of the trash has passed since its device
+/// code `other_copy`, and each mirror, which is deleted too, with `mirror_deleted`. The code `last_copy` marks a mirror whose source
+/// cannot be read. A restic repository is refused with `trash_delay` until the delay of the trash has passed since its device
 /// was deactivated.
 #[utoipa::path(post, path = "/api/v1/archives/{id}/purge", tag = "archives", operation_id = "purge_archive",
     params(("id" = String, Path, description = "The ID or the GUID of the archive.")),
@@ -129,6 +150,21 @@ async fn read(archive: ArchiveRef, read_request: ReadRequest<ReadQuery>) -> Hand
         (status = 204, description = "The archive was lost, and its record was removed.")))]
 async fn purge(State(service): State<Service>, archive: ArchiveRef, caller: Caller, Bodiless(call): Bodiless) -> HandlerResult {
     let id = archive.for_change(&service, caller, &call).await?;
-    let preview = |state: &domain::State, _: &[_]| other_copies(state, id, "is deleted, too");
+    let preview = |state: &domain::State, _: &[_]| purge_warnings(state, id);
     service.change_with_preview(call, archives::purge(id), preview).await
+}
+
+fn purge_warnings(state: &domain::State, id: ArchiveId) -> Vec<Warning> {
+    let Some(archive) = state.archives().get(id) else { return Vec::new() };
+    let mirrors = mirror::all_of(state, archive).map(|row| {
+        let (destination, size) = (NamedObject::of(state, row.destination.into()), sizes::display(row.size.bytes));
+        let detail = format!("Its mirror in {destination} is deleted, too: {} ({size}).", row.id);
+        Warning { code: "mirror_deleted".to_owned(), detail }
+    });
+    let has_source = mirror::source_of(state, archive).is_some_and(|source| archives::is_home_readable(state, source));
+    let last_copy = (archive.is_mirror() && !has_source).then(|| Warning {
+        code: "last_copy".to_owned(),
+        detail: "The source of this mirror cannot be read, so the mirror may be the last copy of the backups.".to_owned(),
+    });
+    other_copies(state, id, "is deleted, too").into_iter().chain(mirrors).chain(last_copy).collect()
 }

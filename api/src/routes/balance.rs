@@ -4,13 +4,11 @@ use std::sync::Arc;
 
 use axum::extract::State;
 use bursar_domain::{
-    DestinationId, Rejection,
+    DestinationId,
     destination::Destination,
     plan::balance::{self, MOVES_MAX},
 };
-use bursar_net::JobLost;
 use bursar_wire::{balance::BalancePlan, query::ReadQuery};
-use tokio::time::timeout_at;
 use utoipa_axum::{router::OpenApiRouter, routes};
 
 use crate::{
@@ -22,9 +20,6 @@ use crate::{
         response::{self, HandlerResult},
     },
 };
-
-/// Plans that a node computes at the same time. Each can occupy a core for a second.
-pub(crate) const BALANCE_PLANS_MAX: usize = 2;
 
 pub(super) fn routes() -> OpenApiRouter<Service> {
     OpenApiRouter::new().routes(routes!(read))
@@ -45,14 +40,10 @@ async fn read(
 ) -> HandlerResult {
     let view = service.read(caller, &query).await?;
     let destination = Arc::clone(view.existing::<Destination>(DestinationId(id))?);
-    let permit = timeout_at(caller.deadline, Arc::clone(&service.balance_plans).acquire_owned()).await;
-    let permit = permit.map_err(|_elapsed| Failure::at_limit(BALANCE_PLANS_MAX, "concurrent balance plans"))?;
     let work = move || {
-        // The work continues if the client disconnects, so it keeps the permit itself.
-        let _permit = permit;
         let plan = balance::plan(&view, destination.id, view.ledger_time().ledger, MOVES_MAX);
         let plan = plan.map_err(|rejection| Failure::refused(&rejection, &view))?;
         Ok(response::json(&view, &BalancePlan::of(&view, &destination, &plan)))
     };
-    service.blocking.run(work).await.map_err(|JobLost| Failure::refused(&Rejection::Internal, &service.authority.latest()))?
+    service.compute(&service.balance_plans, caller.deadline, work).await
 }

@@ -308,7 +308,7 @@ async fn transfer_leadership(
     }
     if call.dry_run {
         let outcome = domain::Reply::unchanged(ObjectRef::Cluster);
-        return Ok(response::json(&state, &DryRun { events: Vec::new(), outcome: outcome.into(), warnings: Vec::new() }));
+        return Ok(response::json(&state, &DryRun::of(&state, outcome, &[], Vec::new())));
     }
     let leader = service.authority.transfer_leadership(to, call.deadline).await?;
     Ok(response::json(&state, &Leadership { leader: leader.0 }))

@@ -17,6 +17,7 @@ use bursar_wire::{
 };
 use utoipa_axum::{router::OpenApiRouter, routes};
 
+use super::mirror_settings::visible_settings;
 use crate::{
     api::Service,
     http::{
@@ -60,7 +61,7 @@ impl Resource for Destination {
     }
 
     fn show(&self, view: &View) -> Self::Representation {
-        destinations::Destination::of(view, self)
+        destinations::Destination { mirror: visible_settings(view, self.id), ..destinations::Destination::of(view, self) }
     }
 }
 

@@ -3,7 +3,7 @@
 use axum::extract::State;
 use bursar_domain::{
     self as domain, DrainId, Permission, Rejection,
-    drain::{Drain, Storage},
+    drain::{self, Drain, Storage},
     table::Table,
 };
 use bursar_wire::{
@@ -13,11 +13,15 @@ use bursar_wire::{
 };
 use utoipa_axum::{router::OpenApiRouter, routes};
 
+use super::protection::retirement_warning;
 use crate::{
     api::Service,
     http::{parameters::Id, response::HandlerResult},
     read::resource::{Field, ReadRequest, Resource, View},
-    write::mutation::{Bodiless, Mutation},
+    write::{
+        mutation::{Bodiless, Mutation},
+        mutation_handler::OutcomeSource,
+    },
 };
 
 impl Resource for Drain {
@@ -68,14 +72,23 @@ async fn list(read_request: ReadRequest<ListQuery>) -> HandlerResult {
 /// Drain a store point or a server, or replace the options of its running drain.
 ///
 /// A store point also requires `storage.store_point.drain`, and a server `storage.server.drain`. `retire` requires
-/// `storage.store_point.remove`, and for a server `storage.server.remove` as well.
+/// `storage.store_point.remove`, and for a server `storage.server.remove` as well. Its dry run names the devices that would lose
+/// data with the source in a warning with the code `data_at_risk`.
 #[utoipa::path(post, path = "/api/v1/drains", tag = "drains", operation_id = "start_drain", request_body = StartDrain,
     security(("token" = ["storage.store_point.read"])),
     responses((status = 201, description = "The new drain.", body = drains::Drain),
         (status = 200, description = "The running drain.", body = drains::Drain)))]
 async fn start(State(service): State<Service>, mutation: Mutation<StartDrain>) -> HandlerResult {
     let Mutation { call, body } = mutation;
-    let mut mutation_result = service.submit_or_dry_run(call, body.command()?).await?;
+    let command = body.command()?;
+    let mut mutation_result = service.submit_or_dry_run(call, command.clone()).await?;
+    if let domain::Command::Drain(drain::Command::Start { source, .. }) = command
+        && let OutcomeSource::Predicted { warnings, .. } = &mut mutation_result.source
+        && body.retire
+        && mutation_result.outcome.is_ok()
+    {
+        warnings.extend(retirement_warning(&mutation_result.state, source));
+    }
     // The command has one field for both kinds of successors.
     if let Err(Rejection::InvalidField { field, .. }) = &mut mutation_result.outcome
         && field == "successor"

@@ -5,11 +5,14 @@ mod joining;
 use axum::extract::State;
 use bursar_domain::{
     self as domain, Permission, ServerId,
+    archive::Archive,
+    mirror::Scope,
     server::{Intent, Server},
     table::Table,
 };
 use bursar_wire::{
     page::Page,
+    protection::Exposure,
     query::{ListQuery, ObservedQuery, ReadQuery},
     servers::{self, EditServer, MaintainServer, OkToStop, Reachability, ServerCondition, ServerDetails, ServerIntent},
     store_points::OfflineStorePoint,
@@ -18,6 +21,7 @@ use utoipa_axum::{router::OpenApiRouter, routes};
 
 use crate::{
     api::Service,
+    auth::{authentication::Caller, visibility::Visibility},
     http::{
         parameters::Id,
         response::{self, HandlerResult},
@@ -170,9 +174,24 @@ async fn activate(State(service): State<Service>, Id(id): Id, Bodiless(call): Bo
     params(("id" = u64, Path), ReadQuery),
     security(("token" = ["storage.server.maintain"])),
     responses((status = 200, description = "The result of the check.", body = OkToStop)))]
-async fn ok_to_stop(Id(id): Id, read_request: ReadRequest<ReadQuery>) -> HandlerResult {
-    let view = read_request.view().await?;
-    Ok(response::json(&view, &OkToStop::of(&view, view.existing::<Server>(ServerId(id))?)))
+async fn ok_to_stop(
+    State(service): State<Service>,
+    Id(id): Id,
+    caller: Caller,
+    read_request: ReadRequest<ReadQuery>,
+) -> HandlerResult {
+    let (view, server) = (read_request.view().await?, ServerId(id));
+    let check = OkToStop::of(&view, view.existing::<Server>(server)?);
+    // The permission of the route does not show archives.
+    let visibility = Visibility::of(Caller { permission: None, ..caller }, service.authority.latest());
+    let work = move || {
+        let visible = visibility.within(&view);
+        let exposure = visible.has_at(Permission::StorePointRead, server.into()).then(|| {
+            Exposure::of(&view, Scope::Server(server), view.ledger_time(), &|row: &Archive| visible.includes::<Archive>(row))
+        });
+        Ok(response::json(&view, &OkToStop { exposure, ..check }))
+    };
+    service.compute(&service.protection_scans, caller.deadline, work).await
 }
 
 /// Get the reachability matrix of a storage server: which ports it can reach on its neighbours, and they on it.

@@ -4,9 +4,8 @@ use std::{sync::Arc, time::Duration};
 
 use axum::{body::Body, extract::State};
 use bursar_domain::{
-    self as domain, FieldFault, Permission, Rejection, ServerId, StorePointId,
-    archive::{self, Amount},
-    excerpt::{Excerpt, LISTED_MAX},
+    self as domain, FieldFault, Permission, Rejection, ServerId, StorePointId, archive,
+    excerpt::LISTED_MAX,
     store_point::{Condition, Findings, Found, StorePoint},
     table::Table,
 };
@@ -24,7 +23,7 @@ use bursar_wire::{
 use tokio::time::Instant;
 use utoipa_axum::{router::OpenApiRouter, routes};
 
-use super::unknown_copies::other_copies;
+use super::{protection::abandonment_warnings, unknown_copies::other_copies};
 use crate::{
     api::Service,
     http::{
@@ -274,9 +273,11 @@ async fn activate(State(service): State<Service>, Id(id): Id, Bodiless(call): Bo
 
 /// Abandon a store point whose disk is lost: retire it although it holds archives.
 ///
-/// Its archives become lost, and their devices get new ones. It is refused while the store point can be read, or
-/// its server is in maintenance. If the disk returns, attaching it brings the archives back. A dry run counts the archives in a
-/// warning with the code `archives_lost`, and names other copies of them in warnings with the code `other_copy`.
+/// Its archives become lost. Those with a mirror must be promoted, and the devices of the others get new ones. It is refused while
+/// the store point can be read, or its server is in maintenance. If the disk returns, attaching it brings the archives back.
+///
+/// A dry run names the devices in warnings: `archives_lost` if no complete copy remains, `changes_lost` if the copy that remains
+/// lacks something, `promotion_needed`, and `mirrors_lost`. It names other copies of the archives with the code `other_copy`.
 #[utoipa::path(post, path = "/api/v1/store-points/{id}/abandon", tag = "store points", operation_id = "abandon_store_point",
     params(("id" = u64, Path)),
     security(("token" = ["storage.store_point.remove"])),
@@ -285,13 +286,8 @@ async fn activate(State(service): State<Service>, Id(id): Id, Bodiless(call): Bo
 async fn abandon(State(service): State<Service>, Id(id): Id, Bodiless(call): Bodiless) -> HandlerResult {
     let store_point = StorePointId(id);
     let preview = |state: &domain::State, _: &[_]| {
-        let Amount { archives, bytes } = archive::holdings(state, store_point).stored;
-        let lost = || archive::on_store_point(state, store_point);
-        let devices: Excerpt<_> = lost().filter_map(|archive| state.name_of(archive.device.into())).collect();
-        let detail =
-            format!("The archives on the store point will be lost: {archives} with {bytes} bytes in total. Devices: {devices}.");
-        let copies = lost().flat_map(|archive| other_copies(state, archive.id, "is kept")).take(LISTED_MAX);
-        (archives > 0).then(|| Warning { code: "archives_lost".to_owned(), detail }).into_iter().chain(copies).collect()
+        let copies = archive::on_store_point(state, store_point).flat_map(|archive| other_copies(state, archive.id, "is kept"));
+        abandonment_warnings(state, store_point, service.authority.time()).into_iter().chain(copies.take(LISTED_MAX)).collect()
     };
     service.change_with_preview(call, store_points::abandon(store_point), preview).await
 }

@@ -1,8 +1,10 @@
-//! Archives, and their moves between store points.
+//! Archives, their mirrors, and their moves between store points.
 
 pub mod archives;
 pub mod balance;
 pub mod drains;
+pub mod mirrors;
 pub mod moves;
+pub mod protection;
 pub mod repositories;
 pub mod unknown_copies;

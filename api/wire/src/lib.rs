@@ -24,7 +24,7 @@ mod upgrading;
 mod values;
 
 pub use alerting::{alert_settings, alerts, channels, notifications, test_messages};
-pub use archiving::{archives, balance, drains, moves, repositories, unknown_copies};
+pub use archiving::{archives, balance, drains, mirrors, moves, protection, repositories, unknown_copies};
 pub use authority::{backups, certificates, cluster, invitation, license, operations, retention, status, support_bundle};
 pub use format::{csv, durations, numbers, sizes, times, wording};
 pub use http::{cookie, limits, page, problem, query};

@@ -19,8 +19,17 @@ impl Session<'_> {
         condition: Option<String>,
     ) -> Result<Option<String>, Failure> {
         let Some(condition) = condition else { return Ok(None) };
+        // Only a condition on mirrors can be followed by another one.
+        let Some((first, second)) = condition.split_once(',').filter(|(first, _)| first.starts_with("is_mirror")) else {
+            return self.single_condition::<N>(version, condition).await.map(Some);
+        };
+        let first = self.single_condition::<N>(version, first.to_owned()).await?;
+        Ok(Some(format!("{first},{}", self.single_condition::<N>(version, second.to_owned()).await?)))
+    }
+
+    async fn single_condition<N: ApiObject>(&self, version: &VersionOptions, condition: String) -> Result<String, Failure> {
         let equals = condition.split_once('=').filter(|(field, _)| !field.contains('~'));
-        let Some((field, value)) = equals else { return Ok(Some(condition)) };
+        let Some((field, value)) = equals else { return Ok(condition) };
         let value = match values_of(N::FIELDS, field) {
             Some(Values::Reference) => self.number_of(version, field, value).await?,
             Some(Values::Switch) => parse_switch(value).map_or_else(|| value.to_owned(), |is_on| is_on.to_string()),
@@ -28,9 +37,9 @@ impl Session<'_> {
                 check_alert_subject(value)?;
                 self.subject(version, value).await?
             }
-            _ => return Ok(Some(condition)),
+            _ => return Ok(condition),
         };
-        Ok(Some(format!("{field}={value}")))
+        Ok(format!("{field}={value}"))
     }
 
     /// Converts the subject of an alert, for instance `server:ark` to `server:3`.

@@ -23,6 +23,7 @@ mod options;
 mod out_file;
 mod output;
 mod password;
+mod protection;
 mod secret_output;
 mod session;
 mod settings;
@@ -47,6 +48,7 @@ use failure::{Cause, Failure, Invocation, TokenFault};
 use login::{ContextCommand, Login, Logout};
 pub use options::{Format, LeadingOptions};
 use options::{Options, WithOptions};
+use protection::ProtectionCommand;
 use session::{NeededNodes, Session};
 use settings::{Settings, TokenSource};
 use status::StatusCommand;
@@ -59,6 +61,8 @@ pub enum Command {
     Status(StatusCommand),
     /// Check cluster health: exit code 10 if the cluster is unhealthy or an unacknowledged critical alert is firing
     Health(Options),
+    /// Show how well mirrors protect the archives, and what devices would lose with a disk, a server or a site
+    Protection(ProtectionCommand),
     /// Collect status, settings, logs and recent events of all reachable nodes in an archive for support, without secrets
     SupportBundle(SupportBundle),
     /// Log in and save credentials
@@ -103,7 +107,8 @@ pub async fn run_in(command: Command, program: clap::Command, matches: &ArgMatch
     let invoked = command_path(program.get_name(), matches);
     let is_login = matches!(command, Command::Login(_));
     let executed = execute(command, program, needed, environment).await;
-    let executed = executed.and_then(|()| given_window(matches).map_or(Ok(()), |window| window.warn(&mut environment.console)));
+    let mut windows = ["window", "mirror_window"].into_iter().filter_map(|option| given_window(option, matches));
+    let executed = executed.and_then(|()| windows.try_for_each(|window| window.warn(&mut environment.console)));
     let Err(failure) = executed else { return 0 };
     // `bursar login` has already added the token source, which is not always part of the settings.
     let is_about_token = failure.token_fault.is_some() && !is_login;
@@ -122,8 +127,8 @@ pub async fn run_in(command: Command, program: clap::Command, matches: &ArgMatch
     failure.exit as u8
 }
 
-fn given_window(matches: &ArgMatches) -> Option<&window::TypedWindow> {
-    matches.subcommand().map_or_else(|| matches.try_get_one("window").ok().flatten(), |(_, inner)| given_window(inner))
+fn given_window<'m>(option: &str, matches: &'m ArgMatches) -> Option<&'m window::TypedWindow> {
+    matches.subcommand().map_or_else(|| matches.try_get_one(option).ok().flatten(), |(_, inner)| given_window(option, inner))
 }
 
 /// The given options that select the cluster, as text for another command.
@@ -241,6 +246,7 @@ async fn execute(
             status::watch(&mut Session::open(&options, environment)?, interval).await
         }
         Command::Health(options) => status::health(&mut Session::open(&options, environment)?).await,
+        Command::Protection(command) => command.run(&mut Session::open_for(needed, &command.options, environment).await?).await,
         Command::SupportBundle(bundle) => bundle.run(environment).await,
         Command::Login(login) => login::login(login, environment).await,
         Command::Logout(logout) => login::logout(logout, environment).await,

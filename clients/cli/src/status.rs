@@ -44,7 +44,7 @@ pub(crate) async fn watch(session: &mut Session<'_>, interval: Duration) -> Resu
     let mut is_first = true;
     loop {
         ticks.tick().await;
-        let text = match StatusReport::take_with_upgrade(session).await {
+        let text = match StatusReport::take_in_full(session).await {
             Ok(report) => match session.format {
                 Format::Json => output::json_line(&report),
                 Format::Table => screen::render(&report, session.console, session.width),
@@ -66,7 +66,7 @@ pub(crate) async fn watch(session: &mut Session<'_>, interval: Duration) -> Resu
 
 /// Shows the status.
 pub(crate) async fn status(session: &mut Session<'_>) -> Result<(), Failure> {
-    let report = StatusReport::take_with_upgrade(session).await?;
+    let report = StatusReport::take_in_full(session).await?;
     let screen = screen::render(&report, session.console, session.width);
     session.show_styled(&report, &screen)?;
     save_member_urls(session, &report)

@@ -27,6 +27,11 @@ impl TypedWindow {
         Ok(Self { in_utc: format!("{span} {}", offset_after(0)).parse()?, changing_zone: is_changing.then_some(*zone) })
     }
 
+    /// `None` if it covers the whole day.
+    pub fn restriction(&self) -> Option<Window> {
+        Some(self.in_utc.clone()).filter(|window| window.to_string() != Window::ALWAYS)
+    }
+
     pub fn warn(&self, console: &mut Console) -> Result<(), Failure> {
         self.changing_zone.map_or(Ok(()), |zone| {
             let window = &self.in_utc;

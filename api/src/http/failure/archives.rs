@@ -1,7 +1,7 @@
 //! Error responses for archives.
 
 use axum::http::StatusCode;
-use bursar_domain::{ArchiveGuid, State, archive::Archive};
+use bursar_domain::{ArchiveGuid, DestinationId, State, archive::Archive};
 use bursar_wire::{Fate, problem::code};
 
 use super::{DEFAULT_RETRY_AFTER_MS, Failure};
@@ -10,6 +10,13 @@ impl Failure {
     pub(crate) fn no_such_archive(guid: ArchiveGuid, state: &State) -> Self {
         Self::new(StatusCode::NOT_FOUND, code::NOT_FOUND, "Not found", format!("Archive {guid} does not exist."))
             .hint("Check the GUID with `bursar archive list`.")
+            .at_revision(state.cursor())
+    }
+
+    pub(crate) fn not_mirrored(destination: DestinationId, state: &State) -> Self {
+        Self::new(StatusCode::NOT_FOUND, code::NOT_FOUND, "Not found", format!("The {destination} is not mirrored."))
+            .about(destination.into())
+            .hint("Set a target with `bursar destination edit DESTINATION --mirror-to OTHER`.")
             .at_revision(state.cursor())
     }
 

@@ -5,14 +5,15 @@ use bursar_domain::{
     self as domain, ArchiveGuid, ArchiveId, Command, DestinationId, DeviceGroupId, DeviceId, Name, Rejection, RepositoryName,
     archive::{self, Archive},
     hash::hex,
+    mirror,
     plan::placement::Placement,
     repository::{self, Access, DestinationSettings, Holder, Issuance, NewArchive},
     text::Address,
 };
 use bursar_protocol::RepositorySecret;
 use bursar_wire::{
-    Secret, archives,
-    repositories::{AddDevice, Credential, IssueCredential, IssuedCredential},
+    FieldError, Secret, archives,
+    repositories::{AddDevice, Credential, IssuedCredential, RequestCredential},
 };
 use utoipa_axum::{router::OpenApiRouter, routes};
 
@@ -49,19 +50,59 @@ async fn add_device(State(service): State<Service>, mutation: Mutation<AddDevice
 
 /// Issue a credential for the restic repository of a device.
 ///
-/// If the device has no archive in the destination, one is placed first. The response is like that of `add_device`.
+/// If the device has no archive in the destination, one is placed first. A credential that only restores can also be for a
+/// mirror. The response is like that of `add_device`.
 #[utoipa::path(post, path = "/api/v1/devices/{id}/credentials", tag = "devices", operation_id = "issue_credential",
-    params(("id" = u64, Path)), request_body = IssueCredential, security(("token" = ["device.edit"])),
+    params(("id" = u64, Path)), request_body = RequestCredential, security(("token" = ["device.edit"])),
     responses((status = 201, description = "The credential with its secret, and the archive.", body = IssuedCredential),
         (status = 403, description = "The caller lacks the permission, `cpd.restore` or `storage.store_point.read`.")))]
-async fn issue(State(service): State<Service>, Id(id): Id, mutation: Mutation<IssueCredential>) -> HandlerResult {
+async fn issue(State(service): State<Service>, Id(id): Id, mutation: Mutation<RequestCredential>) -> HandlerResult {
     let (Mutation { call, body }, device) = (mutation, DeviceId(id));
-    let name = {
-        let state = service.read_for_change(call.deadline).await?;
-        RepositoryName::of(&state.devices().get(device).ok_or_else(|| Failure::not_found(device.into(), &state))?.guid)
-    };
+    let state = service.read_for_change(call.deadline).await?;
+    let own_name =
+        RepositoryName::of(&state.devices().get(device).ok_or_else(|| Failure::not_found(device.into(), &state))?.guid);
     service.refuse_foreign_device(&call, device).await?;
-    service.issue_credential(call, Holder::Device(device), name, DestinationId(body.destination), body.access()?).await
+    let (holder, name, destination) = match requested_mirror(&state, device, &body)? {
+        // The ledger refuses a mirror that is no repository.
+        Some(row) => (Holder::Mirror(row.id), row.repository.as_ref().map_or(own_name, |it| it.name), row.destination),
+        None => {
+            let destination = body.destination.ok_or_else(|| FieldError::new("/destination", "is required"))?;
+            (Holder::Device(device), own_name, DestinationId(destination))
+        }
+    };
+    drop(state);
+    service.issue_credential(call, holder, name, destination, body.access()?).await
+}
+
+/// `None` if the request is for the device's own archive.
+fn requested_mirror<'s>(
+    state: &'s domain::State,
+    device: DeviceId,
+    request: &RequestCredential,
+) -> Result<Option<&'s Archive>, FieldError> {
+    let destination = request.destination.map(DestinationId);
+    let lacks_archive = destination.is_some_and(|destination| archive::placed(state, device, destination).is_none());
+    if !request.mirror && (request.access()?.can_add() || !lacks_archive) {
+        return Ok(None);
+    }
+    let is_named = |row: &Archive| destination.is_none_or(|destination| row.destination == destination);
+    let mut found: Vec<_> = archive::mirrors_of_device(state, device).filter(|row| is_named(row)).collect();
+    if found.is_empty() && request.mirror {
+        found.extend(archive::mirrors_of_device(state, device).filter(|row| mirror::source_of(state, row).is_some_and(is_named)));
+    }
+    // Of the mirrors of one archive, that which a promotion would use.
+    let rank = |row: &Archive| {
+        let best = mirror::source_of(state, row).and_then(|source| mirror::promotable(state, source));
+        (row.repository.is_some(), best.is_none_or(|best| best.id == row.id))
+    };
+    let highest = found.iter().map(|row| rank(row)).max();
+    found.retain(|row| Some(rank(row)) == highest);
+    match found[..] {
+        [] if request.mirror => Err(FieldError::new("/mirror", "requires a mirror, but the device has none there")),
+        [] => Ok(None),
+        [only] => Ok(Some(only)),
+        _ => Err(FieldError::new("/destination", "must be that of the mirrored archive, with `mirror`: several mirrors match")),
+    }
 }
 
 impl Service {

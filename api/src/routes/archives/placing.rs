@@ -20,7 +20,7 @@ use crate::{
 };
 
 /// How often a store point is chosen, if each one becomes unsuitable before the decision.
-const PLACEMENT_ATTEMPTS: usize = 4;
+pub(super) const PLACEMENT_ATTEMPTS: usize = 4;
 /// How long a request waits for the storage server.
 const SERVER_TIMEOUT: Duration = Duration::from_secs(5);
 
@@ -107,6 +107,6 @@ impl Service {
     }
 }
 
-const fn rejects_store_point(outcome: &Outcome) -> bool {
+pub(super) const fn rejects_store_point(outcome: &Outcome) -> bool {
     matches!(outcome, Err(Rejection::StorePointUnsuitable { .. } | Rejection::NotFound { object: ObjectRef::StorePoint(_) }))
 }

@@ -14,7 +14,7 @@ use bursar_wire::{
 };
 use utoipa_axum::{router::OpenApiRouter, routes};
 
-use super::{ArchiveRef, other_copies};
+use super::{ArchiveRef, purge_warnings};
 use crate::{
     api::Service,
     auth::authentication::Caller,
@@ -129,7 +129,7 @@ async fn purge_without_delay(
     Bodiless(call): Bodiless,
 ) -> HandlerResult {
     let id = archive.for_change(&service, caller, &call).await?;
-    let preview = |state: &_, _: &[_]| other_copies(state, id, "is deleted, too");
+    let preview = |state: &_, _: &[_]| purge_warnings(state, id);
     service.change_with_preview(call, command(id, Command::PurgeWithoutDelay), preview).await
 }
 

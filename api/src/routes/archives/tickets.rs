@@ -46,7 +46,8 @@ pub(in crate::routes) fn device_routes() -> OpenApiRouter<Service> {
 ///
 /// With it, a client uses the archive on its storage server for 15 minutes, even while no authority node is reachable. A ticket
 /// cannot be revoked. The archive must be active, or for a restore also cold or expired. This changes nothing, so a retry issues
-/// another ticket. A backup ticket from a stale read allows no deletion.
+/// another ticket. A backup ticket from a stale read allows no deletion. A mirror gets no backup ticket, and an archive that is being
+/// rebuilt gets no ticket at all.
 #[utoipa::path(post, path = "/api/v1/archives/{id}/tickets", tag = "archives", operation_id = "issue_archive_ticket",
     params(("id" = String, Path, description = "The ID or the GUID of the archive.")), request_body = RequestTicket,
     security(("token" = ["storage.store_point.read"])),
@@ -139,8 +140,11 @@ impl Service {
     ) -> Result<ArchiveTicket, Rejection> {
         let Archive { id, guid, device, destination, home, status, .. } = *archive;
         let unavailable = || Rejection::ArchiveUnavailable { archive: id };
-        if !status.is_stored() || store_point::is_retired(state, home.store_point) {
+        if !status.is_stored() || store_point::is_retired(state, home.store_point) || archive.rebuilds_from().is_some() {
             return Err(unavailable());
+        }
+        if matches!(access, Access::Backup | Access::Append) && archive.is_mirror() {
+            return Err(Rejection::IsMirror { archive: id });
         }
         // A deletion would bypass the trash.
         if matches!(access, Access::Backup | Access::Append) && archive.repository.is_some() {

@@ -60,7 +60,7 @@ async fn inspect(State(service): State<Service>, caller: Caller, mutation: Mutat
     caller.check(&state, service.now())?;
     if call.dry_run {
         let outcome = domain::Reply::unchanged(ObjectRef::Cluster);
-        return Ok(response::json(&state, &DryRun { events: Vec::new(), outcome: outcome.into(), warnings: Vec::new() }));
+        return Ok(response::json(&state, &DryRun::of(&state, outcome, &[], Vec::new())));
     }
     let destination = body.destination.map(DestinationId);
     // The servers of the destination contact the machine.

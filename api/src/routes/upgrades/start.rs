@@ -50,7 +50,7 @@ async fn plan(State(service): State<Service>, caller: Caller, mutation: Mutation
     caller.check_for_fleet(&state)?;
     if call.dry_run {
         let outcome = domain::Reply::unchanged(ObjectRef::Cluster);
-        return Ok(response::json(&state, &DryRun { events: Vec::new(), outcome: outcome.into(), warnings: Vec::new() }));
+        return Ok(response::json(&state, &DryRun::of(&state, outcome, &[], Vec::new())));
     }
     let release = find_release(&body.release, &state)?;
     let excluded: Vec<_> = body.exclude.into_iter().map(ServerId).collect();

@@ -4,12 +4,13 @@ mod holdings;
 mod policy;
 mod tickets;
 
-use bursar_domain::{ArchiveId, Command, LedgerTime, State, archive};
+use bursar_domain::{ArchiveId, Command, LedgerTime, State, archive, mirror, store_point};
 use bursar_wire_macros::AsStr;
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
 use crate::{
+    mirrors::{ArchiveMirror, MirrorSource},
     objects::{Stamp, etag},
     repositories::{ArchiveFormat, Repository},
     times::rfc3339,
@@ -59,6 +60,30 @@ pub struct Archive {
     /// Null unless the format is `restic`. Changes of its sizes and of `pending` do not change `etag`.
     #[serde(default)]
     pub repository: Option<Repository>,
+    /// The state of its mirror; null if it is not mirrored, or is a mirror. Changes of it do not change `etag`.
+    #[serde(default)]
+    pub mirror: Option<ArchiveMirror>,
+    /// The archive that it is a copy of; null unless it is a mirror.
+    #[serde(default)]
+    pub mirror_of: Option<MirrorSource>,
+    /// Whether its store point cannot be read, or its directory is missing. Changes of it do not change `etag`.
+    #[serde(default)]
+    pub home_unreadable: bool,
+    /// Whether its store point was abandoned, and a complete mirror remains.
+    #[serde(default)]
+    pub awaits_promotion: bool,
+    /// Whether its home is being rebuilt from the mirror. It serves no client meanwhile.
+    #[serde(default)]
+    pub rebuilding: bool,
+    /// Whether its server has yet to check a home that was rebuilt or adopted.
+    #[serde(default)]
+    pub awaits_audit: bool,
+    /// Whether its mirror has taken over in place, and its home has not returned.
+    #[serde(default)]
+    pub superseded: bool,
+    /// Why its server keeps failing to create, rebuild, check or delete the directory; null if it does not.
+    #[serde(default)]
+    pub job_error: Option<String>,
     /// Why the archive's first store point was chosen.
     pub placement: Vec<CodedReason>,
     /// When and by whom the archive was placed.
@@ -164,6 +189,17 @@ impl ArchiveLocation {
 }
 
 impl Archive {
+    /// Where it is in a promotion or an adoption, in a few words.
+    pub fn promotion_state(&self) -> Option<&'static str> {
+        let states = [
+            (self.awaits_promotion, "awaits promotion"),
+            (self.rebuilding, "rebuilding"),
+            (self.superseded, "superseded"),
+            (self.awaits_audit, "awaits audit"),
+        ];
+        states.into_iter().find_map(|(is_set, words)| is_set.then_some(words))
+    }
+
     pub fn of(state: &State, archive: &archive::Archive, now: LedgerTime) -> Self {
         let time = |time| rfc3339(now.to_clock_time(time));
         Self {
@@ -184,12 +220,24 @@ impl Archive {
             format: ArchiveFormat::of(archive),
             last_backup_at: archive.repository.as_ref().and_then(|repository| repository.last_backup_at).map(rfc3339),
             repository: Repository::of(state, archive, now),
+            mirror: ArchiveMirror::of(state, archive, now),
+            mirror_of: MirrorSource::of(state, archive),
+            home_unreadable: !is_home_readable(state, archive),
+            awaits_promotion: mirror::awaits_promotion(state, archive),
+            rebuilding: archive.rebuilds_from().is_some(),
+            awaits_audit: archive.awaits_audit,
+            superseded: archive.was_replaced(archive.home.copy),
+            job_error: archive.job_error.as_ref().map(|error| error.as_str().to_owned()),
             placement: archive.placement.iter().map(|reason| CodedReason::new(reason.code(), reason)).collect(),
             created: Stamp::of(state, archive.created),
             changed: Stamp::of(state, archive.changed),
             etag: etag(state, archive.changed),
         }
     }
+}
+
+pub fn is_home_readable(state: &State, archive: &archive::Archive) -> bool {
+    archive.damage != Some(archive::Damage::Missing) && store_point::is_readable(state, archive.home.store_point)
 }
 
 /// The request for the archive of a device in a destination.

@@ -1,9 +1,10 @@
 //! Pages of lists, and results of dry runs.
 
+use bursar_domain::{Record, Reply, State};
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
-use crate::{events::EventLine, objects::Done};
+use crate::{events::EventLine, mirrors::PromotionPlan, objects::Done};
 
 /// The default number of items on a page.
 pub const PAGE_ITEMS: u32 = 100;
@@ -31,6 +32,17 @@ pub struct DryRun {
     /// Warnings that do not prevent the change.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub warnings: Vec<Warning>,
+    /// The effects of the promotion of a mirror; absent for other changes.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schema(nullable = false)]
+    pub promotion: Option<PromotionPlan>,
+}
+
+impl DryRun {
+    pub fn of(state: &State, reply: Reply, records: &[Record], warnings: Vec<Warning>) -> Self {
+        let events = records.iter().map(|record| EventLine::of(state, record)).collect();
+        Self { events, outcome: reply.into(), warnings, promotion: None }
+    }
 }
 
 /// A warning that does not prevent a change.

@@ -15,6 +15,7 @@ use utoipa::ToSchema;
 use crate::{
     FieldError,
     archives::ArchiveTotals,
+    mirrors::MirrorSettings,
     objects::{Stamp, etag},
     times::{minute_of_day, parse_minute_of_day},
 };
@@ -38,9 +39,12 @@ pub struct Destination {
     pub free_space: FreeSpace,
     /// Summary of the servers and store points. Changes of it do not change `etag`.
     pub roll_up: RollUp,
-    /// Archives in the destination. Changes of it do not change `etag`.
+    /// Archives in the destination, including mirrors. Changes of it do not change `etag`.
     #[serde(default)]
     pub archives: ArchiveTotals,
+    /// Where and when its archives are mirrored; null if they are not.
+    #[serde(default)]
+    pub mirror: Option<MirrorSettings>,
     /// When and by whom the destination was created.
     pub created: Stamp,
     /// When and by whom the destination was last changed.
@@ -169,6 +173,7 @@ impl Destination {
             },
             roll_up: destination::RollUp::of(state, destination.id).into(),
             archives: archive_totals(state, destination.id),
+            mirror: MirrorSettings::of(state, destination.id),
             created: Stamp::of(state, destination.created),
             changed: Stamp::of(state, destination.changed),
             etag: etag(state, destination.changed),
@@ -203,7 +208,7 @@ impl Window {
 }
 
 /// Deserializes a window that is present: an object or null.
-fn window_or_null<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Option<Option<Window>>, D::Error> {
+pub(crate) fn window_or_null<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Option<Option<Window>>, D::Error> {
     #[derive(Deserialize)]
     #[serde(transparent)]
     struct Given(#[serde(deserialize_with = "crate::object")] Window);

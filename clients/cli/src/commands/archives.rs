@@ -6,6 +6,7 @@ mod export;
 mod get;
 pub(super) mod lookup;
 mod objects;
+pub(super) mod promotion;
 mod put;
 pub(super) mod repositories;
 mod tickets;
@@ -36,8 +37,9 @@ use connection::ArchiveAccess;
 use copies::{Adopt, Copies};
 use export::Export;
 use get::Get;
-use lookup::ArchiveReference;
+use lookup::{ArchiveReference, mirror_filter};
 use objects::Delete;
+use promotion::PromoteArchive;
 use put::Put;
 use repositories::RepositoryCommand;
 use tickets::SaveTicket;
@@ -50,7 +52,13 @@ pub enum ArchiveCommand {
         "{}\n\nExample: bursar archive list --filter damaged=on",
         list_help(Archive::FIELDS)
     ))]
-    List(ListOptions),
+    List {
+        /// List the mirrors instead of the archives that devices back up to
+        #[arg(long)]
+        mirrors: bool,
+        #[command(flatten)]
+        options: ListOptions,
+    },
     /// Show an archive
     Show {
         #[command(flatten)]
@@ -93,6 +101,8 @@ pub enum ArchiveCommand {
     Copies(Copies),
     /// Make an unknown copy, or one that a move has left behind, the home of its archive
     Adopt(Adopt),
+    /// Replace the lost home of an archive with its mirror
+    Promote(PromoteArchive),
     /// Permanently delete an archive that is cold, expired, missing or lost
     Purge {
         #[command(flatten)]
@@ -130,7 +140,10 @@ struct CommandContext<'c> {
 impl ArchiveCommand {
     pub(crate) async fn run(self, session: &mut Session<'_>) -> Result<(), Failure> {
         match self {
-            Self::List(options) => session.show_list::<Archive>(&options).await.map(drop),
+            Self::List { mirrors, options } => {
+                let filter = if mirrors { Some(mirror_filter(options.filter.as_deref())) } else { options.filter.clone() };
+                session.show_list::<Archive>(&ListOptions { filter, ..options }).await.map(drop)
+            }
             Self::Show { archive, version } => {
                 let archive = archive.find(session, &version).await?;
                 session.show_one(&archive)?;
@@ -146,6 +159,7 @@ impl ArchiveCommand {
             Self::Object(_) | Self::Export(_) => unreachable!("it opens its own session, if it needs one"),
             Self::Repository(command) => command.run(session).await,
             Self::Copies(copies) => copies.run(session).await,
+            Self::Promote(promote) => promote.run(session).await,
             Self::Adopt(adopt) => adopt.run(session).await,
             Self::Ticket(save) => save.run(session).await,
             Self::Move { archive, target_store_point, wait, options } => {

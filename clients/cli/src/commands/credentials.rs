@@ -13,7 +13,7 @@ use bursar_wire::{
     destinations::Destination,
     device_groups::DeviceGroup,
     devices::Device,
-    repositories::{AddDevice, Credential, CredentialAccess, IssueCredential, IssuedCredential},
+    repositories::{AddDevice, Credential, CredentialAccess, IssuedCredential, RequestCredential},
 };
 use clap::{
     Args, Subcommand,
@@ -23,7 +23,7 @@ use serde::Serialize;
 use serde_json::json;
 
 use super::archives::{
-    lookup::ArchiveReference,
+    lookup::{ArchiveReference, mirrors_of},
     repositories::{parse_time, repository_of, warn_if_pending},
 };
 use crate::{
@@ -38,10 +38,13 @@ use crate::{
 /// Commands for the credentials of restic repositories.
 #[derive(Subcommand, Clone, Debug)]
 pub enum CredentialCommand {
-    /// List the credentials of a repository
+    /// List the credentials of a repository and of its mirror
     List {
         #[command(flatten)]
         archive: ArchiveReference,
+        /// Only the credentials of the mirror
+        #[arg(long)]
+        mirror: bool,
         #[command(flatten)]
         version: VersionOptions,
     },
@@ -52,6 +55,9 @@ pub enum CredentialCommand {
         /// ID or name of the destination [default: that of the device's only archive]
         #[arg(long)]
         destination: Option<String>,
+        /// Credential for the mirror of the archive, which can only restore
+        #[arg(long)]
+        mirror: bool,
         /// Read-only view of the repository at an earlier time: RFC 3339, or an age such as 2h
         #[arg(long, value_name = "TIME", value_parser = parse_time)]
         at: Option<String>,
@@ -65,6 +71,9 @@ pub enum CredentialCommand {
         /// ID of the credential, as `bursar credential list` shows it
         #[arg(value_name = "CREDENTIAL")]
         id: u32,
+        /// Revoke a credential of the mirror of the archive
+        #[arg(long)]
+        mirror: bool,
         #[command(flatten)]
         options: ConfirmedOptions,
     },
@@ -118,26 +127,28 @@ impl Add {
 impl CredentialCommand {
     pub(crate) async fn run(self, session: &mut Session<'_>) -> Result<(), Failure> {
         match self {
-            Self::List { archive, version } => {
-                let archive = archive.find(session, &version).await?;
-                show_credentials(session, &archive)?;
+            Self::List { archive, mirror, version } => {
+                let archive = find(session, &archive, mirror, &version).await?;
+                let mirrors = mirrors_of(session, &version, &archive).await?;
+                show_credentials(session, &archive, &mirrors)?;
                 session.show_version(&version)
             }
-            Self::Add { device, destination, at, options } => {
+            Self::Add { device, destination, mirror, at, options } => {
                 let device: Device = session.find(&device).await?;
                 let destination = match destination {
-                    Some(destination) => session.find::<Destination>(&destination).await?.id,
+                    Some(destination) => Some(session.find::<Destination>(&destination).await?.id),
+                    None if mirror => None,
                     None => {
                         let only = ArchiveReference { archive: format!("device:id:{}", device.id), destination: None };
                         let name_it = |failure: Failure| failure.with_hint("Name the destination with --destination.");
-                        only.find(session, &VersionOptions::default()).await.map_err(name_it)?.destination
+                        Some(only.find(session, &VersionOptions::default()).await.map_err(name_it)?.destination)
                     }
                 };
-                let request = IssueCredential { destination, access: options.access, at };
+                let request = RequestCredential { destination, access: options.access, at, mirror };
                 options.issue(session, &format!("{}/credentials", device.api_path()), &request).await
             }
-            Self::Revoke { archive, id, options } => {
-                let archive = archive.find(session, &VersionOptions::default()).await?;
+            Self::Revoke { archive, id, mirror, options } => {
+                let archive = find(session, &archive, mirror, &VersionOptions::default()).await?;
                 let what = format!("credential {id} of {}", archive.described());
                 let was_valid = repository_of(&archive)?.credentials.iter().any(|credential| credential.id == id);
                 let question =
@@ -153,19 +164,48 @@ impl CredentialCommand {
                 } else {
                     format!("{what} was already revoked")
                 })?;
-                show_credentials(session, &answer.json()?)
+                show_credentials(session, &answer.json()?, &[])
             }
         }
     }
 }
 
-fn show_credentials(session: &mut Session<'_>, archive: &Archive) -> Result<(), Failure> {
-    let credentials = &repository_of(archive)?.credentials;
-    warn_if_pending(session, archive)?;
-    let row = |Credential { id, access, at, issued_at }: &Credential| {
-        vec![id.to_string(), access.as_str().to_owned(), or_dash(at.as_ref()), issued_at.clone()]
+async fn find(
+    session: &Session<'_>,
+    reference: &ArchiveReference,
+    wants_mirror: bool,
+    version: &VersionOptions,
+) -> Result<Archive, Failure> {
+    if wants_mirror { reference.find_mirror(session, version).await } else { reference.find(session, version).await }
+}
+
+/// An archive and its mirror number their credentials separately.
+#[derive(Serialize)]
+struct Listed<'a> {
+    #[serde(flatten)]
+    credential: &'a Credential,
+    /// The ID of the mirror that it opens.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    mirror: Option<u64>,
+}
+
+fn show_credentials(session: &mut Session<'_>, archive: &Archive, mirrors: &[Archive]) -> Result<(), Failure> {
+    let mut listed = Vec::new();
+    for row in [archive].into_iter().chain(mirrors) {
+        let mirror = row.mirror_of.as_ref().map(|_| row.id);
+        listed.extend(repository_of(row)?.credentials.iter().map(|credential| Listed { credential, mirror }));
+        if row.id == archive.id || listed.iter().any(|it| it.mirror == mirror) {
+            warn_if_pending(session, row)?;
+        }
+    }
+    let heading = ["id", "access", "as of", "issued", "opens"];
+    let columns = heading.len() - usize::from(listed.iter().all(|it| it.mirror.is_none()));
+    let row = |listed: &Listed<'_>| {
+        let Credential { id, access, at, issued_at } = listed.credential;
+        let opens = listed.mirror.map_or_else(|| "archive".to_owned(), |mirror| format!("mirror {mirror}"));
+        [id.to_string(), access.as_str().to_owned(), or_dash(at.as_ref()), issued_at.clone(), opens][..columns].to_vec()
     };
-    session.show(credentials, || output::table(&["id", "access", "as of", "issued"], credentials.iter().map(row)))
+    session.show(&listed, || output::table(&heading[..columns], listed.iter().map(row)))
 }
 
 impl CredentialOptions {

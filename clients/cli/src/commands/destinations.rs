@@ -2,6 +2,7 @@
 
 mod archive_policy;
 mod balance;
+mod mirror;
 mod restic;
 
 use bursar_wire::{
@@ -11,7 +12,10 @@ use bursar_wire::{
 };
 use clap::{Args, Subcommand};
 
-use super::{archives::views::totals, on_or_off, parse_in_range, stamped, switch_parser};
+use super::{
+    archives::{promotion::PromoteAll, views::totals},
+    on_or_off, parse_in_range, stamped, switch_parser,
+};
 use crate::{
     failure::Failure,
     fields::{Fields, list_help},
@@ -22,6 +26,7 @@ use crate::{
 };
 use archive_policy::ArchivePolicyCommand;
 use balance::Balance;
+use mirror::MirrorOptions;
 use restic::ResticCommand;
 
 /// Commands for destinations.
@@ -63,6 +68,15 @@ pub enum DestinationCommand {
         settings: DestinationSettings,
         #[command(flatten)]
         options: EditOptions,
+        #[command(flatten)]
+        mirror: Box<MirrorOptions>,
+    },
+    /// Replace the lost homes of the archives of a destination with their mirrors
+    Promote {
+        /// ID or name of the destination
+        destination: String,
+        #[command(flatten)]
+        options: PromoteAll,
     },
     /// Balance the archives of a destination across its store points, and show the progress until nothing more can move
     Balance(Balance),
@@ -132,6 +146,14 @@ fn parse_rate(text: &str) -> Result<SizeLimit, SizeError> {
     text.strip_suffix("/s").unwrap_or(text).parse()
 }
 
+fn window_text(window: Option<&Window>) -> String {
+    window.map_or("always".to_owned(), |window| format!("{}-{} UTC", window.from, window.to))
+}
+
+fn rate_text(bytes_per_second: Option<u64>) -> String {
+    bytes_per_second.map_or("unlimited".to_owned(), |rate| format!("{}/s", sizes::display(rate)))
+}
+
 impl DestinationSettings {
     fn into_creation(self, name: String, site: Option<u64>) -> CreateDestination {
         CreateDestination {
@@ -159,7 +181,7 @@ impl DestinationSettings {
         EditBalancing {
             enabled: self.balancing,
             allowed_variance_percent: self.allowed_variance,
-            window: self.window.clone().map(|typed| Some(typed.in_utc).filter(|window| window.to_string() != Window::ALWAYS)),
+            window: self.window.as_ref().map(TypedWindow::restriction),
             rate_bytes_per_second: self.rate.map(|SizeLimit(rate)| rate),
             concurrency: self.concurrency,
         }
@@ -179,9 +201,13 @@ impl DestinationCommand {
                 let site = session.find_optional::<Site>(site.as_deref()).await?;
                 session.create::<Destination>(Destination::PATH, &settings.into_creation(name, site), &options).await
             }
-            Self::Edit { destination, name, site, settings, options } => {
+            Self::Edit { destination, name, site, settings, options, mirror } => {
                 let site = session.find_optional::<Site>(site.as_deref()).await?;
-                session.edit::<Destination>(&destination, &settings.into_edit(name, site), &options).await
+                mirror.edit(session, &destination, &settings.into_edit(name, site), options).await
+            }
+            Self::Promote { destination, options } => {
+                let destination: Destination = session.find(&destination).await?;
+                options.run(session, &destination).await
             }
             Self::Balance(balance) => balance.run(session).await,
             Self::ArchivePolicy(policy) => policy.run(session).await,
@@ -199,11 +225,12 @@ impl ApiObject for Destination {
     const LIST: &'static str = "bursar destination list";
     const SHOW: Option<&'static str> = Some("bursar destination show");
     const HEADING: &'static [&'static str] =
-        &["id", "name", "site", "offered", "servers", "offline", "store points", "accepting", "balancing", "changed"];
+        &["id", "name", "site", "offered", "servers", "offline", "store points", "accepting", "balancing", "mirror", "changed"];
     const NAME_FIELD: Option<&'static str> = Some("name");
     const FIELDS: &'static [Fields] = &[Fields::ID, Fields::NAME, Fields::reference(&["site"]), Fields::switch(&["offered"])];
-    const OPTIONAL_COLUMNS: &'static [&'static str] = &["changed", "balancing", "store points", "offered", "accepting"];
+    const OPTIONAL_COLUMNS: &'static [&'static str] = &["changed", "balancing", "mirror", "store points", "offered", "accepting"];
     const SITE_COLUMN: Option<usize> = Some(2);
+    const ARGUMENTS: &'static [&'static str] = &["destination", "mirror_to"];
 
     fn id(&self) -> u64 {
         self.id
@@ -228,15 +255,14 @@ impl ApiObject for Destination {
             self.roll_up.store_points.to_string(),
             self.roll_up.accepting.as_str().into(),
             on_or_off(self.balancing.enabled).into(),
+            self.mirror.as_ref().map_or_else(|| "none".to_owned(), mirror::target),
             self.changed.at.clone(),
         ]
     }
 
     fn details(&self) -> Vec<(&'static str, String)> {
         let balancing = &self.balancing;
-        let window = balancing.window.as_ref().map_or("always".to_owned(), |window| format!("{}-{} UTC", window.from, window.to));
-        let rate = balancing.rate_bytes_per_second.map_or("unlimited".to_owned(), |rate| format!("{}/s", sizes::display(rate)));
-        vec![
+        let mut details = vec![
             ("id", self.id.to_string()),
             ("name", self.name.clone()),
             ("description", self.description.clone()),
@@ -247,14 +273,18 @@ impl ApiObject for Destination {
             ("archives", totals(self.archives)),
             ("balancing", on_or_off(balancing.enabled).into()),
             ("  allowed variance", format!("{} %", balancing.allowed_variance_percent)),
-            ("  window", window),
-            ("  rate", rate),
+            ("  window", window_text(balancing.window.as_ref())),
+            ("  rate", rate_text(balancing.rate_bytes_per_second)),
             ("  concurrency", balancing.concurrency.to_string()),
+        ];
+        details.extend(mirror::details(self.mirror.as_ref()));
+        details.extend([
             ("free space, warning", format!("below {} %", self.free_space.warning_percent)),
             ("free space, critical", format!("below {} %", self.free_space.critical_percent)),
             ("created", stamped(&self.created)),
             ("changed", stamped(&self.changed)),
             ("etag", self.etag.clone()),
-        ]
+        ]);
+        details
     }
 }

@@ -13,7 +13,7 @@ use bursar_wire::{
 use clap::{ArgGroup, Subcommand};
 
 use super::{
-    archives::views::totals,
+    archives::{promotion::PromoteAll, views::totals},
     drains::{self, RetireOptions},
     stamped,
 };
@@ -142,6 +142,13 @@ pub enum ServerCommand {
         #[command(flatten)]
         options: ConfirmedOptions,
     },
+    /// Replace the lost homes of the archives on a storage server with their mirrors
+    Promote {
+        /// ID or name of the server, which may have been removed
+        server: String,
+        #[command(flatten)]
+        options: PromoteAll,
+    },
     /// Remove a storage server without store points
     Remove {
         /// ID or name of the server
@@ -191,6 +198,10 @@ impl ServerCommand {
                 let connection_string = string.read(session.console)?;
                 let server: Server = session.find(&server).await?;
                 joining::replace(session, connection_string, &server, wait, &options).await
+            }
+            Self::Promote { server, options } => {
+                let server: Server = session.find_even_removed(&server).await?;
+                options.run(session, &server).await
             }
             Self::Remove { server, options } => remove(session, &server, &options).await,
             Self::OkToStop { server } => ok_to_stop(session, &server).await,

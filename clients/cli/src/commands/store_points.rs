@@ -16,7 +16,7 @@ use bursar_wire::{
 use clap::{Args, Subcommand};
 
 use super::{
-    archives::views::totals,
+    archives::{promotion::PromoteAll, views::totals},
     drains::{self, RetireOptions},
     on_or_off, stamped, switch_parser,
 };
@@ -128,7 +128,14 @@ pub enum StorePointCommand {
         #[command(flatten)]
         options: RetireOptions,
     },
-    /// Permanently remove a store point that cannot be read; its archives are lost
+    /// Replace the lost homes of the archives on a store point with their mirrors
+    Promote {
+        /// ID or name of the store point, which may have been abandoned
+        store_point: String,
+        #[command(flatten)]
+        options: PromoteAll,
+    },
+    /// Permanently remove a store point that cannot be read; its archives are lost unless they have a mirror
     Abandon {
         /// ID or name of the store point
         store_point: String,
@@ -206,6 +213,10 @@ impl StorePointCommand {
                     StartDrain { store_point: Some(source.id), successor_store_point: Some(target.id), ..StartDrain::default() };
                 let command = format!("bursar store-point replace {} --with {}", source.id, target.id);
                 options.retire(session, (&source, Some(&target)), request, command).await
+            }
+            Self::Promote { store_point, options } => {
+                let store_point: StorePoint = session.find_even_removed(&store_point).await?;
+                options.run(session, &store_point).await
             }
             Self::Abandon { store_point, options } => abandon(session, &store_point, &options).await,
             Self::Remove { store_point, options } => {

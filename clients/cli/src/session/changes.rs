@@ -158,7 +158,7 @@ impl Session<'_> {
         output::warnings(warnings).iter().try_for_each(|warning| self.console.eprintln(warning))
     }
 
-    fn confirm(&mut self, mut question: Confirmation, warnings: &[Warning]) -> Result<(), Failure> {
+    pub fn confirm(&mut self, mut question: Confirmation, warnings: &[Warning]) -> Result<(), Failure> {
         if question.is_permanent {
             question.what.push_str(&format!(" ({})", self.described_cluster()));
         }

@@ -72,6 +72,18 @@ impl Session<'_> {
         found.pop().ok_or_else(missing)
     }
 
+    /// Like [`find`](Self::find), and falls back to the last name of a removed object.
+    pub async fn find_even_removed<N: ApiObject>(&self, reference: &str) -> Result<N, Failure> {
+        let version = VersionOptions::default();
+        match self.find(reference).await {
+            Err(failure) if failure.exit == Exit::NotFound => match self.find_removed::<N>(&version, reference).await? {
+                Some(id) => self.find_by_id(&version, id).await?.ok_or(failure),
+                None => Err(failure),
+            },
+            found => found,
+        }
+    }
+
     /// Finds a removed object by its last name and returns its ID. Lists contain removed objects only with this filter.
     pub async fn find_removed<N: ApiObject>(&self, version: &VersionOptions, name: &str) -> Result<Option<u64>, Failure> {
         let filter = Some("present=false".to_owned());

@@ -10,6 +10,7 @@ use bursar_wire::{
     Client, ClientError,
     client::{Failure as NodeFailure, NodeUrl},
     problem::code::{NO_LEADER, NO_QUORUM},
+    protection::Protection,
     query::ReadQuery,
     status::{Check, Grade, MemberStatus, NodeRole, Status},
     upgrades::UpgradeSummary,
@@ -39,6 +40,9 @@ pub(super) struct StatusReport {
     /// The upgrade that is not finished, if there is one and the caller may see it.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub upgrade: Option<UpgradeSummary>,
+    /// How well mirrors protect the archives, if there are any that the caller may see.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub protection: Option<Protection>,
 }
 
 /// The probe result of a member.
@@ -57,16 +61,22 @@ pub(super) struct MemberProbe {
 }
 
 impl StatusReport {
-    /// Like [`take`](Self::take), with the upgrade that is not finished.
-    pub async fn take_with_upgrade(session: &Session<'_>) -> Result<Self, Failure> {
+    /// Like [`take`](Self::take), with the upgrade that is not finished and the protection.
+    pub async fn take_in_full(session: &Session<'_>) -> Result<Self, Failure> {
         let report = Self::take(session).await?;
         if report.status.level < Level::THIRD.0 {
             return Ok(report);
         }
-        // The status is shown without the upgrade if the node does not answer in time, or refuses the request.
+        // The status is shown without them if the node does not answer in time, or refuses the request.
         let version = VersionOptions { stale: true, ..VersionOptions::default() };
-        let upgrade = tokio::time::timeout(MEMBER_TIMEOUT, unfinished(&session.client, &version)).await;
-        Ok(Self { upgrade: upgrade.ok().and_then(Result::ok).flatten(), ..report })
+        let query = version.query();
+        let (upgrade, protection) = tokio::join!(
+            tokio::time::timeout(MEMBER_TIMEOUT, unfinished(&session.client, &version)),
+            tokio::time::timeout(MEMBER_TIMEOUT, session.client.get("protection", &query))
+        );
+        let protection = protection.ok().and_then(|answer| answer.ok()?.json::<Protection>().ok());
+        let protection = protection.filter(|protection| protection.archives.total() > 0);
+        Ok(Self { upgrade: upgrade.ok().and_then(Result::ok).flatten(), protection, ..report })
     }
 
     pub async fn take(session: &Session<'_>) -> Result<Self, Failure> {
@@ -93,7 +103,7 @@ impl StatusReport {
 
     /// The status of a leader with a quorum.
     pub fn confirmed(status: Status) -> Self {
-        Self { status, probes: Vec::new(), upgrade: None }
+        Self { status, probes: Vec::new(), upgrade: None, protection: None }
     }
 
     /// Combines the status of one node with the probe results of the other members.
@@ -107,7 +117,7 @@ impl StatusReport {
             return Self::confirmed(status);
         }
         add_leader_check(&mut status, &probes);
-        Self { status, probes, upgrade: None }
+        Self { status, probes, upgrade: None, protection: None }
     }
 
     /// The leader according to the status, if it is unreachable from this machine.

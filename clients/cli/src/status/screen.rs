@@ -18,6 +18,8 @@ use crate::{
     output::{Fitted, ago, fitted_table, or_dash},
 };
 
+const SITES_AT_RISK_MAX: usize = 3;
+
 /// Formats the status.
 pub(super) fn render(report: &StatusReport, console: &Console, width: Option<usize>) -> String {
     let status = &report.status;
@@ -51,6 +53,17 @@ pub(super) fn render(report: &StatusReport, console: &Console, width: Option<usi
     );
     let limited = if status.partial_counts { " (only those visible to you)" } else { "" };
     line("Storage", storage(status) + limited + &as_of);
+    if let Some(protection) = &report.protection {
+        line("Mirrors", protection.archives.to_string() + limited + &as_of);
+        let sites = protection.places.iter().filter(|at_risk| at_risk.place.kind == "site" && at_risk.totals.devices > 0);
+        for (index, at_risk) in sites.enumerate().take(SITES_AT_RISK_MAX + 1) {
+            let text = match index {
+                SITES_AT_RISK_MAX => "more sites: bursar protection".to_owned(),
+                _ => format!("with {}, {}", at_risk.place, at_risk.totals),
+            };
+            line(if index == 0 { "At risk" } else { "" }, text);
+        }
+    }
     line("Alerts", alerts(&status.counts) + &as_of);
     if let Some(upgrade) = &report.upgrade {
         line("Upgrade", self::upgrade(upgrade));

@@ -81,9 +81,26 @@ pub struct AddDevice {
     pub access: Option<CredentialAccess>,
 }
 
-/// The request for another credential of a device.
+/// The request for another credential of a device, for its archive or for a mirror.
 #[omit_none(refuse_null)]
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[serde(deny_unknown_fields)]
+pub struct RequestCredential {
+    /// ID of the destination. With `mirror`, it is that of the mirror or of its source, and optional if there is only one mirror.
+    pub destination: Option<u64>,
+    /// What the credential allows; by default `backup`, or `restore` with `at` or `mirror`.
+    pub access: Option<CredentialAccess>,
+    /// A time in the past, RFC 3339. The credential shows the repository as it was then.
+    pub at: Option<String>,
+    /// Whether the credential is for the mirror, which can only be restored. Without it, a credential that restores is for the
+    /// mirror in the destination if the device has no archive of its own there.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub mirror: bool,
+}
+
+/// The form of [`RequestCredential`] that names a destination, and no mirror.
+#[omit_none(refuse_null)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct IssueCredential {
     /// ID of the destination.
@@ -94,9 +111,9 @@ pub struct IssueCredential {
     pub at: Option<String>,
 }
 
-impl IssueCredential {
+impl RequestCredential {
     pub fn access(&self) -> Result<Access, FieldError> {
-        let default = if self.at.is_some() { CredentialAccess::Restore } else { CredentialAccess::Backup };
+        let default = if self.at.is_some() || self.mirror { CredentialAccess::Restore } else { CredentialAccess::Backup };
         self.access.unwrap_or(default).with_time(self.at.as_deref())
     }
 }

@@ -7,7 +7,7 @@ use bursar_domain::{
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
-use crate::{alerts::AlertSeverity, objects::NamedObject};
+use crate::{alerts::AlertSeverity, objects::NamedObject, protection::Exposure};
 
 /// Result of the check whether a server can be stopped.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
@@ -25,6 +25,9 @@ pub struct OkToStop {
     pub remedy: Option<String>,
     /// Alerts that would fire, each cause before the alerts that it suppresses.
     pub alerts: Vec<ExpectedAlert>,
+    /// What devices would lose if the server never returned; null if the caller may not see its archives. It does not affect `ok`.
+    #[serde(default)]
+    pub exposure: Option<Exposure>,
 }
 
 /// An alert that would fire.
@@ -43,7 +46,7 @@ pub struct ExpectedAlert {
 }
 
 impl OkToStop {
-    /// Checks whether `server` can be stopped, and predicts the consequences.
+    /// Checks whether `server` can be stopped, and predicts the consequences. `exposure` depends on the caller, and is left out.
     pub fn of(state: &State, server: &Server) -> Self {
         let expected = |PredictedAlert { raised, covered_by }| ExpectedAlert {
             kind: raised.kind.code().into(),
@@ -60,6 +63,7 @@ impl OkToStop {
             pauses: check.pauses,
             remedy: check.remedy.map(str::to_owned),
             alerts: check.alerts.into_iter().map(expected).collect(),
+            exposure: None,
         }
     }
 }

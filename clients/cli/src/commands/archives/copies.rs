@@ -15,7 +15,10 @@ use bursar_wire::{
 use clap::Args;
 use serde::Serialize;
 
-use super::{lookup::ArchiveReference, views::short_location};
+use super::{
+    lookup::{ArchiveReference, mirrors_of},
+    views::short_location,
+};
 use crate::{
     failure::{Exit, Failure, Invocation},
     fields::Fields,
@@ -66,11 +69,17 @@ pub struct Adopt {
 /// A copy of an archive.
 #[derive(Serialize)]
 struct Listed {
-    /// `home`, `leftover`, `merging`, `unknown` or `unfinished`.
+    /// `home`, `mirror`, `leftover`, `merging`, `unknown` or `unfinished`.
     kind: &'static str,
     device_name: Option<String>,
     location: ArchiveLocation,
     bytes: u64,
+}
+
+impl From<Archive> for Listed {
+    fn from(Archive { mirror_of, device_name, home, bytes, .. }: Archive) -> Self {
+        Self { kind: if mirror_of.is_some() { "mirror" } else { "home" }, device_name, location: home, bytes }
+    }
 }
 
 impl From<UnknownCopy> for Listed {
@@ -113,9 +122,8 @@ impl Copies {
                 let reference = ArchiveReference { archive, destination: self.destination };
                 let archive = reference.find(session, &VersionOptions::default()).await?;
                 let others = other_copies(session, &archive.guid, Some(archive.id)).await?;
-                let home =
-                    Listed { kind: "home", device_name: archive.device_name, location: archive.home, bytes: archive.bytes };
-                [home].into_iter().chain(others).collect()
+                let mirrors = mirrors_of(session, &VersionOptions::default(), &archive).await?;
+                [archive].into_iter().chain(mirrors).map(Listed::from).chain(others).collect()
             }
         };
         let row = |copy: &Listed| {
@@ -228,7 +236,7 @@ async fn locate(session: &Session<'_>, directory: &str) -> Result<u64, Failure> 
         return Err(Failure::usage(format!("“{directory}” is not the directory of a copy."), format!("{LIST} ARCHIVE")));
     };
     let guid = copy.guid.to_string();
-    let archive = matching::<Archive>(session, Some(format!("guid={guid}"))).await?.pop();
+    let archive = session.find_by_id::<Archive>(&VersionOptions::default(), &guid).await?;
     let others = other_copies(session, &guid, archive.as_ref().map(|archive| archive.id)).await?;
     let is_wanted = |location: &ArchiveLocation| location.directory == directory;
     let found: Vec<_> = others.into_iter().map(|copy| copy.location).filter(is_wanted).collect();

@@ -23,18 +23,34 @@ pub struct ArchiveReference {
 
 impl ArchiveReference {
     pub(crate) async fn find(&self, session: &Session<'_>, version: &VersionOptions) -> Result<Archive, Failure> {
+        self.find_by(session, version, |archive| {
+            (!archive.superseded && !archive.is_removed(), archive.awaits_promotion, !archive.is_removed())
+        })
+        .await
+    }
+
+    /// Of several archives of a device, only those with the highest rank count.
+    pub(crate) async fn find_by<R: Ord>(
+        &self,
+        session: &Session<'_>,
+        version: &VersionOptions,
+        rank: impl Fn(&Archive) -> R,
+    ) -> Result<Archive, Failure> {
         let reference = &self.archive;
         let lookup = |failure: Failure| failure.for_lookup(&format!("look up archive “{reference}”"));
-        let mut found = self.candidates(session, version).await.map_err(lookup)?;
+        let mut found = self.candidates(session, version, false).await.map_err(lookup)?;
         let mut wanted = format!("archive “{reference}”");
         if let Some(destination) = &self.destination {
             let destination: Destination = session.find_in(version, destination).await.map_err(lookup)?;
             found.retain(|archive| archive.destination == destination.id);
+            if found.iter().all(|archive| archive.is_removed() && !archive.awaits_promotion) {
+                let mirrors = self.candidates(session, version, true).await.map_err(lookup)?;
+                found.extend(mirrors.into_iter().filter(|archive| archive.destination == destination.id));
+            }
             wanted.push_str(&format!(" in {}", destination.described()));
         }
-        if found.iter().any(|archive| !archive.is_removed()) {
-            found.retain(|archive| !archive.is_removed());
-        }
+        let highest = found.iter().map(&rank).max();
+        found.retain(|archive| Some(rank(archive)) == highest);
         if found.len() > 1 {
             return Err(ambiguous(reference, &found, false).with_hint("Select one of them with --destination, or by ID."));
         }
@@ -44,20 +60,42 @@ impl ArchiveReference {
         })
     }
 
-    async fn candidates(&self, session: &Session<'_>, version: &VersionOptions) -> Result<Vec<Archive>, Failure> {
+    /// Finds the archive, and then its mirror.
+    pub(crate) async fn find_mirror(&self, session: &Session<'_>, version: &VersionOptions) -> Result<Archive, Failure> {
+        let archive = self.find(session, version).await?;
+        if archive.mirror_of.is_some() {
+            return Ok(archive);
+        }
+        let (mut mirrors, following) = (mirrors_of(session, version, &archive).await?, archive.mirror.as_ref());
+        mirrors.sort_by_key(|row| following.is_some_and(|mirror| mirror.archive == Some(row.id)));
+        let message = format!("The {} has no mirror.", archive.described());
+        mirrors.pop().ok_or_else(|| Failure::new(Exit::NotFound, message, "bursar archive list --mirrors"))
+    }
+
+    /// The archives that the reference names, or with `wants_mirrors` the mirrors of the device that it names.
+    async fn candidates(
+        &self,
+        session: &Session<'_>,
+        version: &VersionOptions,
+        wants_mirrors: bool,
+    ) -> Result<Vec<Archive>, Failure> {
+        let list = async |condition: String| match wants_mirrors {
+            true => matching_mirrors(session, version, &condition).await,
+            false => matching(session, version, condition).await,
+        };
         let key = self.archive.strip_prefix("id:").unwrap_or(&self.archive);
         // A number never falls back to a device, so that a mistyped ID cannot select another archive.
         if key.parse::<ArchiveGuid>().is_ok() || key.parse::<u64>().is_ok() {
-            return Ok(session.find_by_id(version, key).await?.into_iter().collect());
+            return Ok(if wants_mirrors { Vec::new() } else { session.find_by_id(version, key).await?.into_iter().collect() });
         }
         let device = self.archive.strip_prefix("device:").unwrap_or(&self.archive);
         match session.find_in::<Device>(version, device).await {
-            Ok(device) => of_device(session, version, device.id).await,
+            Ok(device) => list(format!("device={}", device.id)).await,
             Err(failure) if failure.exit == Exit::NotFound => Ok(Vec::new()),
             // Devices belong to the whole fleet, but the users of a site see the names on its archives.
-            Err(failure) if failure.token_fault == Some(TokenFault::Insufficient) => match device.parse() {
-                Ok(id) => of_device(session, version, id).await,
-                Err(_) => matching(session, version, format!("device_name={device}")).await,
+            Err(failure) if failure.token_fault == Some(TokenFault::Insufficient) => match device.parse::<u64>() {
+                Ok(id) => list(format!("device={id}")).await,
+                Err(_) => list(format!("device_name={device}")).await,
             },
             Err(mut failure) if failure.exit == Exit::Usage && !failure.details.is_empty() => {
                 failure.details.iter_mut().filter(|line| line.starts_with("id:")).for_each(|line| line.insert_str(0, "device:"));
@@ -72,7 +110,30 @@ pub(crate) async fn of_device(session: &Session<'_>, version: &VersionOptions, d
     matching(session, version, format!("device={device}")).await
 }
 
-async fn matching(session: &Session<'_>, version: &VersionOptions, filter: String) -> Result<Vec<Archive>, Failure> {
+/// All mirrors of an archive, including those in a former target.
+pub(crate) async fn mirrors_of(
+    session: &Session<'_>,
+    version: &VersionOptions,
+    source: &Archive,
+) -> Result<Vec<Archive>, Failure> {
+    let mut mirrors = matching_mirrors(session, version, &format!("device={}", source.device)).await?;
+    mirrors.retain(|row| !row.is_removed() && row.mirror_of.as_ref().is_some_and(|of| of.guid == source.guid));
+    Ok(mirrors)
+}
+
+pub(crate) fn mirror_filter(condition: Option<&str>) -> String {
+    condition.map_or_else(|| "is_mirror=true".to_owned(), |condition| format!("is_mirror=true,{condition}"))
+}
+
+async fn matching_mirrors(session: &Session<'_>, version: &VersionOptions, condition: &str) -> Result<Vec<Archive>, Failure> {
+    match matching(session, version, mirror_filter(Some(condition))).await {
+        // Nodes of older releases have no mirrors, and refuse the filter.
+        Err(failure) if failure.exit == Exit::Usage => Ok(Vec::new()),
+        mirrors => mirrors,
+    }
+}
+
+pub(super) async fn matching(session: &Session<'_>, version: &VersionOptions, filter: String) -> Result<Vec<Archive>, Failure> {
     let options = ListOptions { filter: Some(filter), version: version.clone(), ..ListOptions::default() };
     Ok(session.list(&options).await?.0)
 }

@@ -2,6 +2,7 @@
 
 use bursar_wire::{
     archives::{Archive, ArchiveLocation, ArchiveState, ArchiveTotals},
+    mirrors::ArchiveMirror,
     repositories::{ArchiveFormat, Repository},
     sizes,
     wording::counted,
@@ -38,10 +39,16 @@ pub(crate) fn summary(archive: &Archive) -> String {
     let (size, home) = (sizes::display(archive.bytes), short_location(&archive.home));
     let backup =
         archive.repository.as_ref().map(|_| format!(", last backup {}", archive.last_backup_at.as_deref().unwrap_or("never")));
-    format!("{} in {destination} on {home}: {size}, {}{deletion}{}", archive.id, state(archive), backup.unwrap_or_default())
+    let mirror = archive.mirror.as_ref().map(|mirror| format!(", mirror {mirror}")).unwrap_or_default();
+    format!(
+        "{} in {destination} on {home}: {size}, {}{deletion}{}{mirror}",
+        archive.id,
+        state(archive),
+        backup.unwrap_or_default()
+    )
 }
 
-fn name_or_id(id: u64, name: &Option<String>) -> String {
+pub(crate) fn name_or_id(id: u64, name: &Option<String>) -> String {
     name.clone().unwrap_or_else(|| id.to_string())
 }
 
@@ -56,7 +63,27 @@ fn state(archive: &Archive) -> String {
             [(repository.overdue.is_some(), "overdue"), (repository.trash_held, "trash held"), (repository.pending, "pending")];
         flags.into_iter().filter_map(|(is_set, word)| is_set.then_some(word))
     });
-    [archive.state.as_str()].into_iter().chain(damaged).chain(moving).chain(of_repository).collect::<Vec<_>>().join(", ")
+    let words = [archive.state.as_str()].into_iter().chain(archive.promotion_state()).chain(damaged).chain(moving);
+    words.chain(of_repository).collect::<Vec<_>>().join(", ")
+}
+
+fn mirror_cell(archive: &Archive) -> String {
+    match &archive.mirror_of {
+        Some(source) => format!("of archive {}", source.archive.map_or_else(|| source.guid.clone(), |id| id.to_string())),
+        None => archive.mirror.as_ref().map_or_else(|| "none".to_owned(), ToString::to_string),
+    }
+}
+
+fn mirror_details(mirror: &ArchiveMirror) -> impl Iterator<Item = (&'static str, String)> {
+    let details = [
+        ("  destination", Some(named(mirror.destination, &mirror.destination_name))),
+        ("  archive", mirror.archive.map(|id| id.to_string())),
+        ("  home", mirror.home.as_ref().map(location)),
+        ("  behind since", mirror.behind_since.clone()),
+        ("  damage", mirror.damage.as_ref().map(|damage| damage.detail.clone())),
+        ("  error", mirror.error.clone()),
+    ];
+    details.into_iter().filter_map(|(name, value)| Some((name, value?)))
 }
 
 /// The cells of LAST BACKUP and RECEIVED. Only repositories have `received_bytes`.
@@ -95,8 +122,20 @@ impl ApiObject for Archive {
     const PATH: &'static str = "archives";
     const LIST: &'static str = "bursar archive list";
     const SHOW: Option<&'static str> = Some("bursar archive show");
-    const HEADING: &'static [&'static str] =
-        &["id", "device", "destination", "home", "state", "size", "objects", "deletion", "guid", "last backup", "received"];
+    const HEADING: &'static [&'static str] = &[
+        "id",
+        "device",
+        "destination",
+        "home",
+        "state",
+        "size",
+        "objects",
+        "deletion",
+        "guid",
+        "last backup",
+        "received",
+        "mirror",
+    ];
     const NAME_FIELD: Option<&'static str> = Some("guid");
     const FIELDS: &'static [Fields] = &[
         Fields::ID,
@@ -108,9 +147,11 @@ impl ApiObject for Archive {
         Fields::plain(&["bytes"]),
         Fields::plain(&["deletes_at"]),
         Fields::one_of(&["format"], ArchiveFormat::NAMES),
-        Fields::switch(&["overdue"]),
+        Fields::switch(&["overdue", "is_mirror"]),
+        Fields::one_of(&["mirror"], &["none", "copying", "in_sync", "behind", "damaged"]),
+        Fields::switch(&["rebuilding"]),
     ];
-    const OPTIONAL_COLUMNS: &'static [&'static str] = &["guid", "objects", "deletion", "received", "home"];
+    const OPTIONAL_COLUMNS: &'static [&'static str] = &["guid", "objects", "deletion", "received", "home", "mirror"];
 
     fn id(&self) -> u64 {
         self.id
@@ -140,11 +181,13 @@ impl ApiObject for Archive {
             self.guid.clone(),
             last_backup,
             received,
+            mirror_cell(self),
         ]
     }
 
     fn details(&self) -> Vec<(&'static str, String)> {
         let until = self.state_until.as_ref().map_or_else(String::new, |until| format!(" until {until}"));
+        let promotion = self.promotion_state().map(|state| format!(", {state}")).unwrap_or_default();
         let placement: Vec<_> = self.placement.iter().map(|reason| reason.detail.as_str()).collect();
         let mut details = vec![
             ("id", self.id.to_string()),
@@ -153,7 +196,7 @@ impl ApiObject for Archive {
             ("destination", named(self.destination, &self.destination_name)),
             ("home", location(&self.home)),
             ("directory", self.home.directory.clone()),
-            ("state", format!("{}{until}", self.state.as_str())),
+            ("state", format!("{}{until}{promotion}", self.state.as_str())),
             ("deletion", or_dash(self.deletes_at.as_ref())),
             ("size", format!("{} in {}", sizes::display(self.bytes), counted(self.objects, "object"))),
             ("damage", or_dash(self.damage.as_ref().map(|damage| &damage.detail))),
@@ -161,6 +204,9 @@ impl ApiObject for Archive {
             ("format", self.format.as_str().to_owned()),
         ];
         details.extend(self.repository.iter().flat_map(|repository| repository_details(self, repository)));
+        details.extend(self.job_error.clone().map(|error| ("error", error)));
+        details.push(("mirror", mirror_cell(self)));
+        details.extend(self.mirror.iter().flat_map(mirror_details));
         details.extend([
             ("placement", placement.join("\n")),
             ("created", stamped(&self.created)),
@@ -175,6 +221,7 @@ impl ApiObject for Archive {
     }
 
     fn described(&self) -> String {
-        format!("archive {} of device {}", self.id, named(self.device, &self.device_name))
+        let noun = if self.mirror_of.is_some() { "mirror" } else { "archive" };
+        format!("{noun} {} of device {}", self.id, named(self.device, &self.device_name))
     }
 }

@@ -105,6 +105,9 @@ pub(super) fn ok_to_stop(answer: &OkToStop, server: &Server) -> String {
         });
         section(&mut text, &table(&["severity", "alert that would fire", "covered by"], alerts));
     }
+    if let Some(exposure) = answer.exposure.as_ref().filter(|_| server.archives.count > 0) {
+        section(&mut text, &crate::protection::exposure_text("the server", exposure));
+    }
     if let Some(advice) = maintenance_advice(server) {
         section(&mut text, &advice);
     }
