@@ -133,6 +133,13 @@ pub(super) fn repository() -> Repository {
         usage: USAGE,
         last_backup_at: Some(NOW),
         overdue: Some(Severity::Critical),
-        trash: Trash { horizon: NOW, batches: vec![BATCH], is_held: true, accepted_until: NOW, protected_until: Some(LATER) },
+        trash: Trash {
+            complete_from: None,
+            horizon: NOW,
+            batches: vec![BATCH],
+            is_held: true,
+            accepted_until: NOW,
+            protected_until: Some(LATER),
+        },
     }
 }

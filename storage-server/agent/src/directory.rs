@@ -14,7 +14,7 @@
 //! scrub.toml              how far each store point is scrubbed, once the cluster has archives
 //! repositories/           the credentials and limits of each restic repository whose home is this server
 //! links/                  where the other copy of each mirrored archive is
-//! inventories/            a mirror of the inventory of each archive on the store points
+//! inventories/            a duplicate of the inventory of each archive on the store points
 //! removed                 present if the authority has removed or replaced the server
 //! releases/               during an upgrade: the file of the release that is being installed
 //! program.toml            after a switch to another version: which version runs; see `bursar_installer`
@@ -266,7 +266,7 @@ impl DataDirectory {
         )
     }
 
-    pub(crate) fn inventory_mirrors(&self) -> OwnFolder {
+    pub(crate) fn inventory_duplicates(&self) -> OwnFolder {
         OwnFolder { files: Arc::clone(&self.base.files), path: self.base.path(INVENTORIES_DIRECTORY) }
     }
 

@@ -97,7 +97,7 @@ pub(crate) type OpenFolder = Box<dyn Fn() -> io::Result<Box<dyn Folder>> + Send 
 struct Shared {
     blocking: Arc<dyn Blocking>,
     open: OpenFolder,
-    open_mirrors: Option<OpenFolder>,
+    open_duplicates: Option<OpenFolder>,
     jobs: Arc<Semaphore>,
     locks: CopyLocks,
     accounts: Mutex<Accounts>,
@@ -112,21 +112,21 @@ impl ArchiveStore {
         Self::of(blocking, Box::new(open), None)
     }
 
-    /// Like [`new`](Self::new). The store also keeps its inventories in the directory that `open_mirrors` opens, which should be on
+    /// Like [`new`](Self::new). The store also keeps its inventories in the directory that `open_duplicates` opens, which should be on
     /// another disk. Only then does it notice that the store point has returned in an older state.
-    pub fn with_mirrors(
+    pub fn with_duplicates(
         blocking: Arc<dyn Blocking>,
         open: impl Fn() -> io::Result<Box<dyn Folder>> + Send + Sync + 'static,
-        open_mirrors: impl Fn() -> io::Result<Box<dyn Folder>> + Send + Sync + 'static,
+        open_duplicates: impl Fn() -> io::Result<Box<dyn Folder>> + Send + Sync + 'static,
     ) -> Self {
-        Self::of(blocking, Box::new(open), Some(Box::new(open_mirrors)))
+        Self::of(blocking, Box::new(open), Some(Box::new(open_duplicates)))
     }
 
-    fn of(blocking: Arc<dyn Blocking>, open: OpenFolder, open_mirrors: Option<OpenFolder>) -> Self {
+    fn of(blocking: Arc<dyn Blocking>, open: OpenFolder, open_duplicates: Option<OpenFolder>) -> Self {
         Self(Arc::new(Shared {
             blocking,
             open,
-            open_mirrors,
+            open_duplicates,
             jobs: Arc::new(Semaphore::new(JOBS_MAX)),
             locks: CopyLocks::default(),
             accounts: Mutex::default(),
@@ -149,8 +149,10 @@ impl ArchiveStore {
     pub async fn delete(&self, copy: CopyId) -> Result<(), ArchiveRefusal> {
         self.locked(copy, move |store| {
             let root = store.root()?;
-            // First, because a mirror without its copy says that the objects are lost.
-            store.remove_mirror(copy).inspect_err(|error| warn!(%copy, %error, "cannot remove the mirror of an inventory"))?;
+            // First, because a duplicate without its copy says that the objects are lost.
+            store
+                .remove_duplicate(copy)
+                .inspect_err(|error| warn!(%copy, %error, "cannot remove the duplicate of an inventory"))?;
             layout::retire(&*root, copy, &incoming_name(copy))?;
             layout::retire(&*root, copy, &copy.to_string())?;
             store.account(|accounts| accounts.remove(copy));
@@ -337,8 +339,8 @@ impl ArchiveStore {
     }
 
     fn lose(&self, copy: CopyId) {
-        let has_mirror = Inventories::of(self, copy, None).has_mirror();
-        self.account(|accounts| accounts.lose(copy, has_mirror));
+        let has_duplicate = Inventories::of(self, copy, None).has_duplicate();
+        self.account(|accounts| accounts.lose(copy, has_duplicate));
     }
 
     pub(crate) fn root(&self) -> Result<Box<dyn Folder>, ArchiveRefusal> {

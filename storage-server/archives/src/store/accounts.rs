@@ -59,7 +59,7 @@ pub(crate) struct Accounts {
     /// The size of the last object that was checked against the quota, if it did not fit.
     pub(super) refused_bytes: Option<u64>,
     copies: BTreeMap<CopyId, Account>,
-    /// With whether the mirror of the inventory exists. It does not if the copy was deleted here, or never created.
+    /// With whether the duplicate of the inventory exists. It does not if the copy was deleted here, or never created.
     missing: BTreeMap<CopyId, bool>,
     incoming: BTreeMap<CopyId, u64>,
     /// The sum of `copies`.
@@ -101,7 +101,7 @@ impl Accounts {
     pub(super) fn damage(&self) -> BTreeMap<CopyId, Damage> {
         let damaged = self.copies.iter().filter_map(|(copy, account)| Some((*copy, account.damage()?)));
         damaged
-            .chain(self.missing.iter().filter(|(_, has_mirror)| **has_mirror).map(|(copy, _)| (*copy, Damage::Missing)))
+            .chain(self.missing.iter().filter(|(_, has_duplicate)| **has_duplicate).map(|(copy, _)| (*copy, Damage::Missing)))
             .collect()
     }
 
@@ -150,9 +150,9 @@ impl Accounts {
     }
 
     /// The directory of a copy was expected, but does not exist. The ledger ignores the report unless the copy is the home.
-    pub(super) fn lose(&mut self, copy: CopyId, has_mirror: bool) {
+    pub(super) fn lose(&mut self, copy: CopyId, has_duplicate: bool) {
         self.remove(copy);
-        self.missing.insert(copy, has_mirror);
+        self.missing.insert(copy, has_duplicate);
         self.changed_damage.insert(copy, Some(Damage::Missing));
     }
 

@@ -102,8 +102,8 @@ impl ArchiveStore {
     /// Keeps the inventory files of a copy current and compact. If it fails, the next change retries.
     pub(super) fn audit_if_due(&self, copy: CopyId, folder: &dyn Folder) {
         let is_due = |account: &Account| {
-            let ([own, mirror], objects) = (account.tails, account.size.objects);
-            let is_behind = own.is_none() || (mirror.is_none() && self.0.open_mirrors.is_some());
+            let ([own, duplicate], objects) = (account.tails, account.size.objects);
+            let is_behind = own.is_none() || (duplicate.is_none() && self.0.open_duplicates.is_some());
             let changes_max = if is_behind { objects / OBJECTS_PER_CATCH_UP } else { Inventory::compaction_threshold(objects) };
             account.unaudited_changes > changes_max || !account.unrecorded_deletions.is_empty()
         };

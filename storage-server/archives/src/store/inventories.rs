@@ -1,6 +1,6 @@
-//! Keeps the inventory of each copy twice: in the copy's directory, and as a mirror on another disk.
+//! Keeps the inventory of each copy twice: in the copy's directory, and as a duplicate on another disk.
 //!
-//! A disk that returns in an older state brings an older inventory with it. The mirror is newer then, and names what is lost. It
+//! A disk that returns in an older state brings an older inventory with it. The duplicate is newer then, and names what is lost. It
 //! also takes the changes that a full or read-only disk refuses. Either file may fall behind; the higher version counts.
 //!
 //! All functions block, and need the lock of the copy.
@@ -18,7 +18,7 @@ use crate::{
     object::is_damage,
 };
 
-/// For the file in the copy's directory, and for the mirror. `None` if that file is behind.
+/// For the file in the copy's directory, and for the duplicate. `None` if that file is behind.
 pub(super) type Tails = [Option<Tail>; 2];
 
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -33,25 +33,30 @@ pub(super) struct Inventories<'f> {
     copy: CopyId,
     /// `None` if the copy's directory is missing.
     folder: Option<&'f dyn Folder>,
-    mirrors: Option<Box<dyn Folder>>,
-    mirror_name: String,
+    duplicates: Option<Box<dyn Folder>>,
+    duplicate_name: String,
 }
 
 pub(super) struct Found {
     pub(super) newest: Inventory,
-    /// The inventory in the copy's directory, if the mirror is newer.
+    /// The inventory in the copy's directory, if the duplicate is newer.
     pub(super) outdated: Option<Inventory>,
     pub(super) tails: Tails,
 }
 
 impl<'f> Inventories<'f> {
     pub(super) fn of(store: &ArchiveStore, copy: CopyId, folder: Option<&'f dyn Folder>) -> Self {
-        Self { copy, folder, mirrors: store.0.open_mirrors.as_ref().and_then(|open| open().ok()), mirror_name: copy.to_string() }
+        Self {
+            copy,
+            folder,
+            duplicates: store.0.open_duplicates.as_ref().and_then(|open| open().ok()),
+            duplicate_name: copy.to_string(),
+        }
     }
 
     fn files(&self) -> [Option<InventoryFile<'_>>; 2] {
-        let mirror = self.mirrors.as_deref().map(|folder| InventoryFile { folder, name: &self.mirror_name });
-        [self.folder.map(|folder| InventoryFile { folder, name: INVENTORY }), mirror]
+        let duplicate = self.duplicates.as_deref().map(|folder| InventoryFile { folder, name: &self.duplicate_name });
+        [self.folder.map(|folder| InventoryFile { folder, name: INVENTORY }), duplicate]
     }
 
     /// A damaged file counts as empty, so that it does not keep a device from its objects.
@@ -63,12 +68,12 @@ impl<'f> Inventories<'f> {
             }
             contents => contents,
         };
-        let [own, mirror] = self.files().map(|file| file.map_or(Ok(None), read).map(Option::unwrap_or_default));
-        let (own, mirror): (Contents, Contents) = (own?, mirror?);
-        if mirror.inventory.version > own.inventory.version {
-            return Ok(Found { newest: mirror.inventory, outdated: Some(own.inventory), tails: [None, mirror.tail] });
+        let [own, duplicate] = self.files().map(|file| file.map_or(Ok(None), read).map(Option::unwrap_or_default));
+        let (own, duplicate): (Contents, Contents) = (own?, duplicate?);
+        if duplicate.inventory.version > own.inventory.version {
+            return Ok(Found { newest: duplicate.inventory, outdated: Some(own.inventory), tails: [None, duplicate.tail] });
         }
-        let tails = [own.tail, mirror.tail.filter(|_| mirror.inventory == own.inventory)];
+        let tails = [own.tail, duplicate.tail.filter(|_| duplicate.inventory == own.inventory)];
         Ok(Found { newest: own.inventory, outdated: None, tails })
     }
 
@@ -83,9 +88,9 @@ impl<'f> Inventories<'f> {
         [0, 1].map(|index| tails[index].or_else(|| files[index].and_then(write)))
     }
 
-    pub(super) fn has_mirror(&self) -> bool {
-        let [_, mirror] = self.files();
-        mirror.is_some_and(|file| file.folder.open_file(file.name).is_ok())
+    pub(super) fn has_duplicate(&self) -> bool {
+        let [_, duplicate] = self.files();
+        duplicate.is_some_and(|file| file.folder.open_file(file.name).is_ok())
     }
 
     /// Writes to both files, and succeeds if one has taken the change.
@@ -110,8 +115,8 @@ impl<'f> Inventories<'f> {
 }
 
 impl ArchiveStore {
-    pub(super) fn remove_mirror(&self, copy: CopyId) -> io::Result<()> {
-        let Some(open) = &self.0.open_mirrors else { return Ok(()) };
+    pub(super) fn remove_duplicate(&self, copy: CopyId) -> io::Result<()> {
+        let Some(open) = &self.0.open_duplicates else { return Ok(()) };
         InventoryFile { folder: &*open()?, name: &copy.to_string() }.remove()
     }
 

@@ -17,7 +17,7 @@ use crate::{
 };
 
 impl ArchiveStore {
-    /// Those of the `available` objects that are damaged in this copy. If its directory is missing, and the mirror of its inventory
+    /// Those of the `available` objects that are damaged in this copy. If its directory is missing, and the duplicate of its inventory
     /// has one of these objects, the directory is created again.
     pub(crate) async fn prepare_repair(
         &self,
@@ -27,8 +27,8 @@ impl ArchiveStore {
         self.locked(copy, move |store| {
             let root = store.root()?;
             if if_found(root.open(&copy.to_string()))?.is_none() {
-                let mirrored = Inventories::of(store, copy, None).read()?.newest.objects;
-                if !available.iter().any(|object| mirrored.get(&object.name) == Some(&Entry::from(object))) {
+                let duplicated = Inventories::of(store, copy, None).read()?.newest.objects;
+                if !available.iter().any(|object| duplicated.get(&object.name) == Some(&Entry::from(object))) {
                     return Ok(Vec::new());
                 }
             }
@@ -40,15 +40,15 @@ impl ArchiveStore {
         .await
     }
 
-    /// Creates a missing directory again, so that a merge can fill it. That needs the mirror of its inventory, which names what is lost.
+    /// Creates a missing directory again, so that a merge can fill it. That needs the duplicate of its inventory, which names what is lost.
     pub(crate) async fn prepare_merge(&self, copy: CopyId) -> Result<(), ArchiveRefusal> {
         self.locked(copy, move |store| {
             let root = store.root()?;
             if if_found(root.open(&copy.to_string()))?.is_some() {
                 return Ok(());
             }
-            let Found { newest, tails: [_, mirror], .. } = Inventories::of(store, copy, None).read()?;
-            if mirror.is_some() || !newest.objects.is_empty() {
+            let Found { newest, tails: [_, duplicate], .. } = Inventories::of(store, copy, None).read()?;
+            if duplicate.is_some() || !newest.objects.is_empty() {
                 layout::create_durably(&*root, &copy.to_string())?;
                 store.audit(copy, &*store.open_copy(copy)?)?;
             }
@@ -57,10 +57,10 @@ impl ArchiveStore {
         .await
     }
 
-    /// The objects of a copy without a directory, as the mirror of its inventory has them. A deleted copy has no mirror.
+    /// The objects of a copy without a directory, as the duplicate of its inventory has them. A deleted copy has no duplicate.
     pub(crate) async fn list_vanished(&self, copy: CopyId) -> Result<Listing, ArchiveRefusal> {
-        let mirrored = self.locked(copy, move |store| Ok(Inventories::of(store, copy, None).read()?.newest)).await?;
-        Ok(Listing { objects: Vec::new(), unreadable: mirrored.objects.into_keys().collect() })
+        let duplicated = self.locked(copy, move |store| Ok(Inventories::of(store, copy, None).read()?.newest)).await?;
+        Ok(Listing { objects: Vec::new(), unreadable: duplicated.objects.into_keys().collect() })
     }
 
     /// Whether an object is damaged, and its hash unknown. Any contents are then better than none.

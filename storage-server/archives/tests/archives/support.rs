@@ -87,14 +87,14 @@ impl Disk {
     pub fn new(blocking: Arc<dyn Blocking>) -> Self {
         let (directory, mirrors, [faults, mirror_faults]) =
             (TempDir::new().unwrap(), TempDir::new().unwrap(), Default::default());
-        let store = ArchiveStore::with_mirrors(blocking, opener(&directory, &faults), opener(&mirrors, &mirror_faults));
+        let store = ArchiveStore::with_duplicates(blocking, opener(&directory, &faults), opener(&mirrors, &mirror_faults));
         Self { directory, mirrors, faults, mirror_faults, store }
     }
 
     /// The store of a new process.
     pub fn reopen(&self) -> ArchiveStore {
         let (open, open_mirrors) = (opener(&self.directory, &self.faults), opener(&self.mirrors, &self.mirror_faults));
-        ArchiveStore::with_mirrors(Arc::new(TaskBlocking), open, open_mirrors)
+        ArchiveStore::with_duplicates(Arc::new(TaskBlocking), open, open_mirrors)
     }
 
     pub fn snapshot(&self) -> TempDir {

@@ -58,7 +58,7 @@ impl OwnFolder {
 pub(in crate::member) struct Stores {
     owner: Owner,
     environment: Environment,
-    mirrors: OwnFolder,
+    duplicates: OwnFolder,
     /// Connects to the servers of other copies.
     dialer: Dialer,
     reports: Arc<Reports>,
@@ -99,7 +99,7 @@ impl Stores {
             links: LinkFiles::new(Arc::clone(&environment.blocking), move || links.open(&*link_volumes)),
             terms: TermsFiles::new(Arc::clone(&environment.blocking), move || terms.open(&*volumes)),
             environment,
-            mirrors: directory.inventory_mirrors(),
+            duplicates: directory.inventory_duplicates(),
             dialer,
             reports,
             access_log: AccessLog::default(),
@@ -118,11 +118,11 @@ impl Stores {
         let fleet = self.fleet()?;
         let config = fleet.store_points.get(&id)?;
         let create = || {
-            let (location, mirrors) = (StorePointLocation::of_owner(self.owner, id, config), self.mirrors.clone());
-            let [volumes, mirror_volumes] = [(); 2].map(|()| Arc::clone(&self.environment.volumes));
-            let (open, open_mirrors) = (move || location.open(&*volumes), move || mirrors.open(&*mirror_volumes));
+            let (location, duplicates) = (StorePointLocation::of_owner(self.owner, id, config), self.duplicates.clone());
+            let [volumes, duplicate_volumes] = [(); 2].map(|()| Arc::clone(&self.environment.volumes));
+            let (open, open_duplicates) = (move || location.open(&*volumes), move || duplicates.open(&*duplicate_volumes));
             Arc::new(LocalStore {
-                store: ArchiveStore::with_mirrors(Arc::clone(&self.environment.detached), open, open_mirrors),
+                store: ArchiveStore::with_duplicates(Arc::clone(&self.environment.detached), open, open_duplicates),
                 short_jobs: Semaphore::new(SHORT_JOBS_MAX),
                 deletions: Semaphore::new(DELETIONS_MAX),
                 cleanups: Semaphore::new(CLEANUPS_MAX),
