@@ -370,7 +370,7 @@ pub struct Demo {
     /// Number of storage servers, each with a store point; existing ones are kept
     #[arg(long, value_name = "COUNT", default_value_t = 2, value_parser = value_parser!(u64).range(0..=STORAGE_SERVERS_MAX))]
     pub storage_servers: u64,
-    /// Add three devices, and back them up if restic is installed
+    /// Add three devices and a mirror at a second site; back the devices up if restic is installed
     #[arg(long, conflicts_with_all = ["stop", "rehearse_upgrade"])]
     pub sample: bool,
     /// Stop the processes of the demo in this directory, and keep its data

@@ -13,10 +13,14 @@ use bursar_net::shell::quoted_path;
 use bursar_net::{DiskFiles, Files, SETTINGS_FILE};
 
 use super::{DemoError, holder::LockHolder, program, role::Role};
-use crate::{World, authority};
+use crate::{World, arguments::STORAGE_SERVERS_MAX, authority};
 
 /// Number of authority nodes.
 pub const NODES: u64 = 3;
+
+/// The storage server at the second site of the sample. No count of servers reaches its number.
+const OFFSITE_NUMBER: u64 = STORAGE_SERVERS_MAX + 1;
+const OFFSITE_LABEL: &str = "offsite";
 
 /// The probation period of a new version in seconds. The default would only delay a rehearsal.
 const PROBATION_SECONDS: u64 = 3;
@@ -70,14 +74,35 @@ pub fn stopped(folder: &Path) -> Result<Vec<Instance>, DemoError> {
 /// The directories of storage servers, initialised or not, in no order.
 fn storage_servers_in(folder: &Path) -> Result<Vec<Instance>, DemoError> {
     let names = if DiskFiles.exists(folder)? { DiskFiles.list(folder)? } else { Vec::new() };
-    let number = |name: &str| name.strip_prefix(Role::StorageServer.directory_prefix())?.parse().ok();
+    let number = |name: &str| match name.strip_prefix(Role::StorageServer.directory_prefix())? {
+        OFFSITE_LABEL => Some(OFFSITE_NUMBER),
+        label => label.parse().ok(),
+    };
     let numbers = names.iter().filter_map(|name| number(name.to_str()?));
     Ok(numbers.map(|number| Instance::of(folder, Role::StorageServer, number)).collect())
 }
 
+fn label(number: u64) -> String {
+    if number == OFFSITE_NUMBER { OFFSITE_LABEL.to_owned() } else { number.to_string() }
+}
+
 impl Instance {
     fn of(folder: &Path, role: Role, number: u64) -> Self {
-        Self { role, number, directory: folder.join(format!("{}{number}", role.directory_prefix())) }
+        Self { role, number, directory: folder.join(format!("{}{}", role.directory_prefix(), label(number))) }
+    }
+
+    /// The storage server that holds the mirrors of the sample.
+    pub fn offsite(folder: &Path) -> Self {
+        Self::of(folder, Role::StorageServer, OFFSITE_NUMBER)
+    }
+
+    pub const fn is_offsite(&self) -> bool {
+        self.number == OFFSITE_NUMBER
+    }
+
+    /// The last part of its name, and of the name of its disk.
+    pub fn label(&self) -> String {
+        label(self.number)
     }
 
     /// Whether it is initialised.
@@ -133,7 +158,7 @@ impl Instance {
 
     /// The name of a storage server in the fleet, which is also its directory name.
     pub fn server_name(&self) -> String {
-        format!("{}{}", Role::StorageServer.directory_prefix(), self.number)
+        format!("{}{}", Role::StorageServer.directory_prefix(), self.label())
     }
 }
 

@@ -102,7 +102,8 @@ async fn start(folder: &Path, options: arguments::Demo) -> Result<(), DemoError>
 
 /// Locks the demo's directory and checks its contents. If ports are in use, nothing is created, started or sent.
 fn lock_and_check(folder: &Path, options: &arguments::Demo) -> Result<(FileLock, Survey), DemoError> {
-    let (lock, check) = (folder.join(LOCK_FILE), || survey(folder, options.ports, options.storage_servers));
+    let with_offsite = options.sample && options.storage_servers > 0;
+    let (lock, check) = (folder.join(LOCK_FILE), || survey(folder, options.ports, options.storage_servers, with_offsite));
     // Blocks of free ports are registered for an existing directory, so they cannot be checked before there is one.
     if options.ports == Ports::Customary && !DiskFiles.exists(&lock)? {
         check()?.require_free_ports()?;

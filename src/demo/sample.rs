@@ -32,6 +32,8 @@ pub struct Sample {
     /// It has a directory for each device.
     folder: PathBuf,
     destination: u64,
+    /// The names of that destination and of the one that mirrors it.
+    mirror: Option<[String; 2]>,
     has_restic: bool,
 }
 
@@ -52,9 +54,11 @@ impl Sample {
     /// or revoked its credential, and the demo works without it.
     pub async fn ensure(demo: &Path, client: &Client, verbose: bool) -> Result<Option<Self>, ClientError> {
         let destinations = client.page::<Destination>("destinations", &ListQuery::default()).await?.items;
-        let Some(destination) = destinations.first().map(|destination| destination.id) else { return Ok(None) };
+        let Some(first) = destinations.first() else { return Ok(None) };
+        let target = first.mirror.as_ref().and_then(|mirror| destinations.iter().find(|row| row.id == mirror.target));
+        let mirror = target.map(|target| [first.name.clone(), target.name.clone()]);
         let has_restic = env::split_paths(&env::var_os("PATH").unwrap_or_default()).any(|path| path.join("restic").is_file());
-        let sample = Self { folder: demo.join("devices"), destination, has_restic };
+        let sample = Self { folder: demo.join("devices"), destination: first.id, mirror, has_restic };
         if verbose {
             eprintln!("{} the sample devices …", if has_restic { "backing up" } else { "adding" });
         }
@@ -106,8 +110,14 @@ impl Sample {
             "The sample devices have no backups, because restic is missing. Install it (apt-get install restic), and then back \
              up and restore a device of your own"
         };
+        let mirror = self.mirror.as_ref().map_or_else(String::new, |[source, target]| {
+            format!(
+                "{source} is mirrored to {target}. `{} protection` shows what the loss of a disk or site would cost.\n\n",
+                program()
+            )
+        });
         format!(
-            "{introduction}:
+            "{mirror}{introduction}:
 
   {program} device add {OWN_DEVICE} --destination {destination} --out {own}
   . {environment}

@@ -62,15 +62,20 @@ impl Node {
     }
 }
 
-/// Checks a demo with at least `storage_servers` storage servers. New processes get ports according to `ports`.
+/// Checks a demo with at least `storage_servers` storage servers, and one more at a second site if `with_offsite`. New processes get
+/// ports according to `ports`.
 ///
 /// # Errors
 /// A process of the demo is running, belongs to another cluster, or has an unusable data directory.
-pub fn survey(folder: &Path, ports: Ports, storage_servers: u64) -> Result<Survey, DemoError> {
+pub fn survey(folder: &Path, ports: Ports, storage_servers: u64, with_offsite: bool) -> Result<Survey, DemoError> {
     let mut new_ports = NewPorts::new(folder, ports);
     let mut survey = Survey { nodes: Vec::new(), servers: Vec::new() };
     let (mut pids, mut is_running) = (Vec::new(), false);
-    for instance in instances::all(folder, storage_servers)? {
+    let mut instances = instances::all(folder, storage_servers)?;
+    if with_offsite && !instances.iter().any(Instance::is_offsite) {
+        instances.push(Instance::offsite(folder));
+    }
+    for instance in instances {
         let checked = match instance.role {
             Role::Authority => node(instance, &mut new_ports).map(|node| survey.nodes.push(node)),
             Role::StorageServer => server(instance, &mut new_ports).map(|server| survey.servers.push(server)),
@@ -217,7 +222,7 @@ mod tests {
     #[test]
     fn server_of_another_cluster_is_rejected() {
         let folder = tempfile::tempdir().expect("a temporary folder");
-        let mut survey = survey(folder.path(), Ports::Customary, 2).expect("a new demo");
+        let mut survey = survey(folder.path(), Ports::Customary, 2, false).expect("a new demo");
         survey.require_one_cluster().expect("no member has a cluster yet");
         survey.nodes[0].cluster = Some(ClusterId([1; 16]));
         survey.servers[1].cluster = Some(ClusterId([1; 16]));

@@ -5,7 +5,7 @@ use std::{fs, io::Write};
 use bursar_wire::repositories::Repository;
 
 use crate::support::{
-    Fleet,
+    DemoOutput, Fleet,
     archives::Vault,
     leftovers,
     manual::Manual,
@@ -231,6 +231,10 @@ async fn sample_demo_has_backups_and_shows_how_to_add_one() {
     leftovers::register_folder(folder.path());
     let mut shell = Shell::in_folder(folder.path());
     shell.export(&restic_in_path());
+    // The mirror is added to the data of a demo that had none.
+    let plain: DemoOutput = serde_json::from_str(&shell.output_of("bursar demo --json --ports auto --dir demo")).expect("JSON");
+    assert_eq!(plain.of_role("storage-server").count(), 2);
+    shell.output_of("bursar demo --stop --dir demo");
     let mut demo = shell.start("bursar demo --sample --ports auto --dir demo", "demo.log");
     until("the demo is ready", async || {
         demo.expect_running();
@@ -238,7 +242,7 @@ async fn sample_demo_has_backups_and_shows_how_to_add_one() {
     })
     .await;
     let welcome = demo.messages();
-    assert!(!welcome.contains("warning"), "{welcome}");
+    assert!(!welcome.contains("warning") && welcome.contains("Main is mirrored to Offsite"), "{welcome}");
 
     let lines = || welcome.lines().map(str::trim);
     lines().filter(|line| line.starts_with("export BURSAR_")).for_each(|line| shell.export(line));
@@ -246,7 +250,14 @@ async fn sample_demo_has_backups_and_shows_how_to_add_one() {
         lines().skip_while(|line| !line.contains(" device add ")).take_while(|line| !line.is_empty()).collect();
     shell.output_of(&format!("set -e\n{}", commands.join("\n")));
     shell.output_of("cd demo/devices && diff -r design-laptop/files my-laptop/restored/$PWD/design-laptop/files");
-    let snapshots = || shell.output_of("bursar archive list -o json").matches("\"snapshots\": 1").count();
-    until("each device has a snapshot", async || (snapshots() == 4).then_some(())).await;
+    let count = |text| shell.output_of("bursar archive list -o json").matches(text).count();
+    until("each device has a snapshot", async || (count("\"snapshots\": 1") == 4).then_some(())).await;
+    let mirrored = || shell.output_of("find demo/disk-offsite -name 'object.snapshots.*'").lines().count();
+    until("each snapshot is mirrored", async || (mirrored() == 4).then_some(())).await;
+    shell.output_of("bursar demo --stop --dir demo");
+    demo.ended().await;
+
+    shell.output_of("bursar demo --sample --json --ports auto --dir demo");
+    until("the backups of a restart are mirrored", async || (mirrored() == 7).then_some(())).await;
     shell.output_of("bursar demo --stop --dir demo");
 }

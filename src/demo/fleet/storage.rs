@@ -1,4 +1,5 @@
-//! The demo's storage servers: created, added to one destination by their connection strings, and given a store point each.
+//! The demo's storage servers: created, added to one destination by their connection strings, and given a store point each. The
+//! sample has one more server, in a destination that mirrors the first one.
 
 use std::sync::Arc;
 
@@ -16,6 +17,7 @@ use bursar_wire::{
     store_points::{CreateStorePoint, StorePoint, StorePointCondition},
 };
 use serde::de::DeserializeOwned;
+use serde_json::json;
 
 use super::Fleet;
 use crate::{
@@ -26,6 +28,8 @@ use crate::{
 
 /// The master license key in the first node's data directory.
 const LICENSE_FILE: &str = "license.key";
+/// The destination of the mirrors.
+const OFFSITE: &str = "Offsite";
 
 /// A running storage server.
 struct Started {
@@ -50,7 +54,8 @@ impl Fleet {
             if let Some(connection_string) = server.connection_string.clone() {
                 self.report_progress(&format!("adding {} to the fleet", server.instance));
                 let request = AddServer { connection_string, name: None };
-                client.post(&format!("destinations/{destination}/servers"), &request, Change::default()).await?;
+                let own = if server.instance.is_offsite() { ensure_mirror(client, &destination).await? } else { destination.id };
+                client.post(&format!("destinations/{own}/servers"), &request, Change::default()).await?;
             }
         }
         let known: Vec<servers::Server> = list(client, "servers", None).await?;
@@ -138,9 +143,9 @@ impl Fleet {
             if existing.iter().any(|store_point| store_point.server == id) {
                 continue;
             }
-            let disk = self.folder.join(format!("disk-{}", server.instance.number));
+            let disk = self.folder.join(format!("disk-{}", server.instance.label()));
             DiskFiles.create_directory(&disk)?;
-            let name = format!("Disk {}", server.instance.number);
+            let name = format!("Disk {}", server.instance.label());
             self.report_progress(&format!("creating store point {name} on {}", server.instance));
             let request = CreateStorePoint { name, path: disk.display().to_string(), ..CreateStorePoint::default() };
             client.post(&format!("servers/{id}/store-points"), &request, Change::default()).await?;
@@ -159,15 +164,38 @@ impl Fleet {
 }
 
 /// The destination of the storage servers: the first existing one, else a new one, with two sites.
-async fn ensure_destination(client: &Client) -> Result<u64, ClientError> {
-    let destinations: Vec<Destination> = list(client, "destinations", None).await?;
-    if let Some(first) = destinations.first() {
-        return Ok(first.id);
+async fn ensure_destination(client: &Client) -> Result<Destination, ClientError> {
+    if let Some(first) = list(client, "destinations", None).await?.into_iter().next() {
+        return Ok(first);
     }
     let dublin = site(client, "Dublin", 2).await?;
-    site(client, "Frankfurt", 12).await?;
-    let request = CreateDestination { name: "Main".into(), site: Some(dublin), ..CreateDestination::default() };
-    Ok(client.post("destinations", &request, Change::default()).await?.json::<Destination>()?.id)
+    second_site(client).await?;
+    create_destination(client, "Main", dublin).await
+}
+
+/// Returns the destination of the offsite server, and mirrors `source` to it. That happens only before the server joins, so later
+/// changes of an operator stay. The demo works without the mirror, which an older feature level refuses.
+async fn ensure_mirror(client: &Client, source: &Destination) -> Result<u64, ClientError> {
+    let target = match list::<Destination>(client, "destinations", None).await?.into_iter().find(|row| row.name == OFFSITE) {
+        Some(target) => target.id,
+        None => create_destination(client, OFFSITE, second_site(client).await?).await?.id,
+    };
+    let (path, settings) = (format!("destinations/{}/mirror", source.id), json!({ "target": target }));
+    if source.mirror.is_none()
+        && let Err(error) = client.put(&path, &settings, Change::default()).await
+    {
+        eprintln!("warning: cannot mirror {} to {OFFSITE}: {error}", source.name);
+    }
+    Ok(target)
+}
+
+async fn create_destination(client: &Client, name: &str, site: u64) -> Result<Destination, ClientError> {
+    let request = CreateDestination { name: name.into(), site: Some(site), ..CreateDestination::default() };
+    client.post("destinations", &request, Change::default()).await?.json()
+}
+
+async fn second_site(client: &Client) -> Result<u64, ClientError> {
+    site(client, "Frankfurt", 12).await
 }
 
 /// The site with this name, which is created if it is missing.
