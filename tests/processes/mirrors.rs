@@ -3,7 +3,7 @@
 use std::{collections::BTreeSet, time::Duration};
 
 use bursar_testing::{Dice, scaled};
-use bursar_wire::{alerts::AlertCondition, archives::TicketAccess, moves::MoveStage};
+use bursar_wire::{alerts::AlertCondition, archives::TicketAccess, mirrors::MirrorState, moves::MoveStage};
 use tokio::time::sleep;
 
 use crate::support::{
@@ -89,7 +89,7 @@ async fn closed_window_holds_copying_back_until_the_alert() {
     let alert = async || alerts(&vault.fleet, Some("kind=mirror_behind")).await.pop();
     assert!(until("the alert fires", alert).await.text.contains("vault"));
     let (status, mirror) = (vault.mirror_status(archive).await, vault.mirror_of(archive).await.expect("it is placed"));
-    assert!(status["state"] == "copying" && status["lag_seconds"].as_u64() >= Some(6) && status["error"].is_null(), "{status}");
+    assert!(status.state == MirrorState::Copying && status.lag_seconds >= 6 && status.error.is_none(), "{status:?}");
     assert!(vault.directory_of(&mirror).exists() && object_files(&vault.directory_of(&mirror)).is_empty());
 
     vault.mirror("--mirror-window always");

@@ -3,10 +3,12 @@
 use std::{fs, mem::MaybeUninit, os::fd::OwnedFd, time::Duration};
 
 use bursar_testing::{scaled, until_with_backoff};
-use bursar_wire::archives::TicketAccess;
+use bursar_wire::{
+    archives::{Archive, TicketAccess},
+    mirrors::MirrorState,
+};
 use futures_util::{StreamExt, stream};
 use rustix::fs::inotify::{self, CreateFlags, ReadFlags, WatchFlags};
-use serde_json::Value;
 use tokio::time::Instant;
 
 use crate::support::{
@@ -63,7 +65,7 @@ fn first_copy(sizes: &[usize], megabits: u64) -> Option<Duration> {
         let mirror = vault.directory_of(&until("the mirror is placed", async || vault.mirror_of(archive.id).await).await);
         until("the mirror is created", async || mirror.exists().then_some(())).await;
         let began = Instant::now();
-        let is_in_sync = async || (vault.mirror_status(archive.id).await["state"] == "in_sync").then_some(());
+        let is_in_sync = async || vault.is_in_sync(archive.id).await.then_some(());
         until_with_backoff(5 * TIMEOUT, "the mirror is in sync", is_in_sync).await;
         let took = began.elapsed();
         assert!(have_same_objects(&[vault.directory_of(&archive), mirror]));
@@ -137,12 +139,12 @@ async fn idle_mirrors_cause_no_log_entries_and_no_scans() {
     // Reading the whole list again and again would slow the authority down.
     let timeout = TIMEOUT + Duration::from_secs(count / 25);
     for archive in [1, count / 2, count] {
-        let is_in_sync = async || (vault.mirror_status(archive).await["state"] == "in_sync").then_some(());
+        let is_in_sync = async || vault.is_in_sync(archive).await.then_some(());
         until_with_backoff(timeout, "a mirror is in sync", is_in_sync).await;
     }
     until_with_backoff(timeout, "all mirrors are in sync", async || {
-        let archives: Vec<Value> = list(&vault.client, "archives", None).await;
-        (archives.iter().filter(|archive| archive["mirror"]["state"] == "in_sync").count() as u64 == count).then_some(())
+        let mirrors = list::<Archive>(&vault.client, "archives", None).await.into_iter().filter_map(|archive| archive.mirror);
+        (mirrors.filter(|mirror| mirror.state == MirrorState::InSync).count() as u64 == count).then_some(())
     })
     .await;
     let took = began.elapsed();

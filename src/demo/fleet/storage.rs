@@ -10,6 +10,7 @@ use bursar_wire::{
     Secret,
     client::{Change, Client, ClientError},
     destinations::{CreateDestination, Destination},
+    mirrors::SetMirror,
     page::PAGE_ITEMS_MAX,
     query::{ListQuery, ReadQuery},
     servers::{self, AddServer, ServerCondition, ServerDetails},
@@ -17,7 +18,6 @@ use bursar_wire::{
     store_points::{CreateStorePoint, StorePoint, StorePointCondition},
 };
 use serde::de::DeserializeOwned;
-use serde_json::json;
 
 use super::Fleet;
 use crate::{
@@ -180,7 +180,7 @@ async fn ensure_mirror(client: &Client, source: &Destination) -> Result<u64, Cli
         Some(target) => target.id,
         None => create_destination(client, OFFSITE, second_site(client).await?).await?.id,
     };
-    let (path, settings) = (format!("destinations/{}/mirror", source.id), json!({ "target": target }));
+    let (path, settings) = (format!("destinations/{}/mirror", source.id), SetMirror { target, ..SetMirror::default() });
     if source.mirror.is_none()
         && let Err(error) = client.put(&path, &settings, Change::default()).await
     {

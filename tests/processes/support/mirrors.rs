@@ -6,8 +6,12 @@ use std::{
     path::{Path, PathBuf},
 };
 
-use bursar_wire::{archives::Archive, client::Change};
-use serde_json::{Value, json};
+use bursar_wire::{
+    archives::Archive,
+    client::Change,
+    mirrors::{ArchiveMirror, MirrorState},
+};
+use serde_json::json;
 
 use super::{
     Fleet,
@@ -50,14 +54,17 @@ impl Vault {
         self.run(format!("destination edit vault --mirror-to offsite {options}").trim_end());
     }
 
-    /// The field `mirror` of an archive.
-    pub async fn mirror_status(&self, archive: u64) -> Value {
-        read::<Value>(&self.client, &format!("archives/{archive}")).await["mirror"].take()
+    pub async fn mirror_status(&self, archive: u64) -> ArchiveMirror {
+        read::<Archive>(&self.client, &format!("archives/{archive}")).await.mirror.expect("the archive is mirrored")
+    }
+
+    pub async fn is_in_sync(&self, archive: u64) -> bool {
+        self.mirror_status(archive).await.state == MirrorState::InSync
     }
 
     /// `None` until it is placed.
     pub async fn mirror_of(&self, archive: u64) -> Option<Archive> {
-        let id = self.mirror_status(archive).await["archive"].as_u64()?;
+        let id = self.mirror_status(archive).await.archive?;
         Some(read(&self.client, &format!("archives/{id}")).await)
     }
 
@@ -66,7 +73,7 @@ impl Vault {
         until("the mirror is in sync", async || {
             let copies = [read(&self.client, &format!("archives/{archive}")).await, self.mirror_of(archive).await?];
             let directories = copies.map(|copy| self.directory_of(&copy));
-            (have_same_objects(&directories) && self.mirror_status(archive).await["state"] == "in_sync").then_some(directories)
+            (have_same_objects(&directories) && self.is_in_sync(archive).await).then_some(directories)
         })
         .await
     }
