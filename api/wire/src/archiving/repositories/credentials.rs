@@ -99,7 +99,7 @@ pub struct RequestCredential {
 }
 
 /// The form of [`RequestCredential`] that names a destination, and no mirror.
-#[omit_none(refuse_null)]
+#[omit_none]
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct IssueCredential {
