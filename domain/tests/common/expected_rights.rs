@@ -95,7 +95,14 @@ fn required(state: &State, client: Actor, command: &Command) -> Option<Required>
         Command::Archive(archive::Command::Place { destination, .. }) => {
             return Some(Required::AllOf(vec!["cpd.login", "storage.store_point.read"], of_destination(state, *destination)));
         }
-        Command::Archive(archive::Command::Purge { archive }) => ("storage.archive.purge", at((*archive).into())),
+        Command::Archive(
+            archive::Command::Purge { archive }
+            | archive::Command::Repository { archive, command: repository::Command::PurgeWithoutDelay },
+        ) => {
+            let mirrors = state.archives().get(*archive).into_iter().flat_map(|row| mirror::all_of(state, row));
+            let places = mirrors.map(|row| of_destination(state, row.destination));
+            ("storage.archive.purge", at((*archive).into()).into_iter().chain(places).collect())
+        }
         Command::Archive(archive::Command::IssueCredential(_)) if !has(state, client, "device.edit", FLEET) => {
             ("device.edit", vec![FLEET])
         }

@@ -216,7 +216,7 @@ rules! {
             fleet.settle();
             let home = fleet.archive(moved).home;
             assert_eq!((home.store_point, link(&fleet, moved).own, pairing(&fleet, other).partner), (to, home, home));
-            assert_eq!(health(&fleet), (Phase::InSync, None));
+            assert_eq!(health(&fleet).0, Phase::Behind, "until the source has compared the copies");
         }
     }
 
@@ -234,7 +234,7 @@ rules! {
         let mut fleet = a_mirrored_archive();
         let change = server::Change { name: None, primary_address: Some("new.example:4288".into()), secondary_address: None };
         fleet.run(ADMINISTRATOR, server::Command::Edit { server: ServerId(3), change });
-        when_planned(&fleet).then_kinds(&["archive.link_issued"]);
+        when_planned(&fleet).then_kinds(&["archive.link_issued", "archive.mirror_progressed"]);
         fleet.settle();
         assert_eq!(pairing(&fleet, ARCHIVE).addresses.primary.to_string(), "new.example:4288");
     }
@@ -357,6 +357,19 @@ rules! {
         assert!(exists(&fleet, MIRROR), "the period starts again");
         after_days(&mut fleet, 21);
         assert!(!exists(&fleet, MIRROR));
+    }
+
+    fn former_mirror_is_kept_until_its_successor_is_complete() {
+        let mut fleet = a_mirrored_archive();
+        let third = fleet.add_destination();
+        let server = fleet.add_server(third);
+        fleet.add_store_point(server);
+        set_target(&mut fleet, Some(third));
+        after_days(&mut fleet, 400);
+        assert_eq!(fleet.archive(MIRROR).status, Status::Active);
+        fleet.catch_up(ARCHIVE, None);
+        fleet.settle();
+        assert!(matches!(fleet.archive(MIRROR).status, Status::Expired { .. }));
     }
 
     fn mirror_that_is_wanted_again_is_behind() {

@@ -103,8 +103,8 @@ fn repaired(count: u64, first: &str, is_stuck: bool) -> Repaired {
     Repaired { objects: Some(ObjectSummary { count, first: first.into() }), is_stuck }
 }
 
-/// Removes the second copies of the inventories, and restarts the server.
-fn lose_spare_inventories(server: &mut Server) {
+/// Removes the duplicates of the inventories, and restarts the server.
+fn lose_duplicate_inventories(server: &mut Server) {
     fs::remove_dir_all(server.disk.mirrors.path()).unwrap();
     fs::create_dir(server.disk.mirrors.path()).unwrap();
     server.restart();
@@ -171,7 +171,7 @@ async fn source_in_an_older_state_takes_its_objects_back() {
     sites.source.put("b", 10).await.unwrap();
     sites.sync().await;
     sites.source.disk.roll_back(&older);
-    lose_spare_inventories(&mut sites.source);
+    lose_duplicate_inventories(&mut sites.source);
     assert_eq!(sites.source.damage().await, None);
     assert_eq!(sites.send().await.unwrap(), Comparison::SourceLacksObjects);
     sites.source.mirrors.take_back(HOME.copy).await.unwrap();
@@ -187,11 +187,11 @@ async fn removals_survive_a_restart_and_a_new_inventory() {
     sites.sync().await;
 
     sites.source.delete("b").await.unwrap();
-    // The audit writes it again from its second copy.
+    // The audit writes it again from its duplicate.
     sites.source.disk.remove(&format!("{}/inventory", HOME.copy));
     sites.source.restart();
     assert_eq!(sites.source.damage().await, None);
-    lose_spare_inventories(&mut sites.source);
+    lose_duplicate_inventories(&mut sites.source);
     sites.sync().await;
     assert_eq!(objects(&sites.mirror), ["c"]);
 }

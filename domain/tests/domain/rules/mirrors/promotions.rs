@@ -44,13 +44,14 @@ rules! {
         let mut fleet = a_mirrored_repository();
         let former_name = name(&fleet, ARCHIVE);
         fleet.set_damage(ARCHIVE, Some(Damage::Missing));
-        when_promoted(&fleet, ARCHIVE, REBUILD).then_kinds(&["archive.credentials_revoked", "archive.promoted"]);
+        when_promoted(&fleet, ARCHIVE, REBUILD).then_kinds(&["archive.credentials_revoked", "archive.promoted", "move.recovered"]);
         promote(&mut fleet, REBUILD);
         assert_eq!((pairing(&fleet, ARCHIVE).role, pairing(&fleet, MIRROR).partner.store_point), (Role::Rebuilding, TARGET));
         assert_eq!(fleet.repository(ARCHIVE).terms, None, "it serves no client yet");
         when(&fleet, ADMINISTRATOR, archive_move::Command::Create { archive: ARCHIVE, to: SOURCE }).refused("archive_unavailable");
 
-        when_copy_reports(&fleet, ARCHIVE, Report::Rebuilt).then_kinds(&["archive.rebuilt", "archive.terms_issued"]);
+        when_copy_reports(&fleet, ARCHIVE, Report::Rebuilt)
+            .then_kinds(&["archive.rebuilt", "archive.link_issued", "archive.terms_issued"]);
         fleet.report_on_mirror(ARCHIVE, Report::Rebuilt);
         when_copy_reports(&fleet, ARCHIVE, Report::Rebuilt).then([]);
         fleet.settle();
@@ -111,7 +112,6 @@ rules! {
             "archive.credentials_revoked",
             "archive.took_over",
             "archive.credentials_revoked",
-            "archive.quota_set",
             "archive.superseded",
             "archive.link_issued",
             "archive.terms_issued",
@@ -120,6 +120,31 @@ rules! {
         let terms = fleet.repository(MIRROR).terms.as_ref().expect("terms");
         assert_eq!((terms.repository, terms.accepts_backups, Some(terms.quota)), (name(&fleet, ARCHIVE), true, quota));
         assert!(!fleet.archive(MIRROR).is_mirror() && fleet.archive(MIRROR).link.is_none());
+    }
+
+    fn no_rollback_precedes_what_the_mirror_has_of_the_trash() {
+        for (target, successor) in [(REBUILD, ARCHIVE), (Target::InPlace, MIRROR)] {
+            let mut fleet = two_sites();
+            fleet.add_repository(SOURCE);
+            let deleted = fleet.now;
+            fleet.report_usage(ARCHIVE, Usage { last_deletion: Some(deleted), ..Usage::EMPTY });
+            after_days(&mut fleet, 40);
+            let mut fleet = in_sync(fleet);
+            fleet.set_condition(SOURCE, MISSING);
+            promote(&mut fleet, target);
+            assert_eq!(fleet.repository(successor).earliest_time(), deleted);
+        }
+    }
+
+    fn mirror_that_takes_over_keeps_the_hold_of_the_trash() {
+        let mut fleet = a_mirrored_repository();
+        let usage = Usage { last_deletion: Some(fleet.now), mass_deletion: Some(fleet.now), ..Usage::EMPTY };
+        [ARCHIVE, MIRROR].into_iter().for_each(|id| fleet.report_usage(id, usage));
+        fleet.set_condition(SOURCE, MISSING);
+        promote(&mut fleet, Target::InPlace);
+        after_days(&mut fleet, 400);
+        assert_eq!(fleet.repository(MIRROR).trash.horizon, Timestamp(0));
+        assert!(fires(&fleet, Kind::MassDeletion, MIRROR));
     }
 
     fn superseded_home_that_returns_is_kept_and_mirrored() {
