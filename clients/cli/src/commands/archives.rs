@@ -10,7 +10,7 @@ pub(super) mod promotion;
 mod put;
 pub(super) mod repositories;
 mod tickets;
-pub(super) mod views;
+pub(crate) mod views;
 
 use bursar_wire::{
     Client,
