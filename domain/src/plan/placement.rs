@@ -1,8 +1,8 @@
 //! Chooses the store point for a new archive.
 
 use crate::{
-    archive::PlacementReason,
-    destination,
+    archive::{self, PlacementReason},
+    destination, mirror,
     nouns::{DestinationId, StorePointId},
     rejection::{RejectedStorePoint, Rejection},
     state::State,
@@ -46,17 +46,34 @@ impl<'s> Candidates<'s> {
     pub(super) fn of(state: &'s State, destination: DestinationId) -> Self {
         let reserve_percent = state.destinations().get(destination).map_or(0, |row| row.free_space.critical_percent);
         let suitable = capacity::store_points(state, destination).filter(|row| check_target(state, row, destination, 0).is_ok());
-        Self(suitable.map(|row| (row, capacity::of(state, row), Room::of(state, row, reserve_percent))).collect())
+        let candidate = |row| {
+            let (mut usage, mut room) = (capacity::of(state, row), Room::of(state, row, reserve_percent));
+            reserve(&mut usage, &mut room, awaited_bytes(state, row));
+            (row, usage, room)
+        };
+        Self(suitable.map(candidate).collect())
     }
 
     /// Counts an archive for the best store point that has room for it.
     pub(super) fn take(&mut self, bytes: u64) -> Option<StorePointId> {
         let with_room = self.0.iter_mut().filter(|(_, _, room)| room.check(bytes).is_ok());
         let (row, usage, room) = with_room.min_by_key(|(row, usage, _)| Score::of(row, *usage))?;
-        (usage.archives, usage.bytes) = (usage.archives + 1, usage.bytes.saturating_add(bytes));
-        [&mut room.quota, &mut room.disk].into_iter().flatten().for_each(|left| *left -= bytes);
+        usage.archives += 1;
+        reserve(usage, room, bytes);
         Some(row.id)
     }
+}
+
+fn reserve(usage: &mut Usage, room: &mut Room, bytes: u64) {
+    usage.bytes = usage.bytes.saturating_add(bytes);
+    [&mut room.quota, &mut room.disk].into_iter().flatten().for_each(|left| *left = left.saturating_sub(bytes));
+}
+
+/// What the first copies of the mirrors on a store point have yet to bring.
+fn awaited_bytes(state: &State, store_point: &StorePoint) -> u64 {
+    let copying = archive::on_store_point(state, store_point.id).filter(|row| row.is_mirror() && !row.is_complete_mirror());
+    let awaited = copying.filter_map(|row| Some(mirror::source_of(state, row)?.size.bytes.saturating_sub(row.size.bytes)));
+    awaited.fold(0, u64::saturating_add)
 }
 
 /// The best store point of a destination for a new archive.
