@@ -112,6 +112,7 @@ pub(crate) fn purge_now(draft: &mut Draft<'_>, id: ArchiveId) -> Outcome {
         // Its source gets a new one.
         Status::Active if archive.is_mirror() && archive.damage.is_some() && !mirror::may_be_last_copy(state, &archive) => {}
         Status::Active if mirror::source_of(state, &archive).is_some_and(|source| source.damage == Some(Damage::Missing)) => {}
+        Status::Active if archive.is_mirror() => return Err(Rejection::IsMirror { archive: id }),
         Status::Active => return Err(Rejection::ArchiveInUse { archive: id }),
         Status::Creating => return Err(Rejection::ArchiveUnavailable { archive: id }),
     }

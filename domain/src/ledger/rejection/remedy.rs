@@ -122,7 +122,9 @@ impl Rejection {
                 "Use credentials for the format `restic`, and tickets for `objects`. A device can have the other format in another destination."
             }
             Self::NoRepository { .. } => "Choose the destination of its archive, or the access `backup` for a new one.",
-            Self::IsMirror { .. } => "Use the archive that it mirrors. If that is lost, run `bursar archive promote`.",
+            Self::IsMirror { .. } => {
+                "Use the archive that it mirrors, or promote the mirror if that is lost. `bursar destination edit --no-mirror` ends the mirroring."
+            }
             Self::MirrorRemains { .. } => {
                 "Rebuild the home with `bursar archive promote`. To give up the backups, purge the mirror first."
             }
