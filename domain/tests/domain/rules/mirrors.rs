@@ -187,6 +187,18 @@ rules! {
         assert!(!fires(&fleet, Kind::MirrorBehind, Fleet::DESTINATION));
     }
 
+    fn first_copies_that_are_running_take_room() {
+        let mut fleet = two_sites();
+        let sources = [600; 3].map(|bytes| fleet.add_archive(SOURCE, bytes));
+        for store_point in REMOTE {
+            let change = store_point::Change { quota: Some(Quota::Bytes(1_000)), ..Default::default() };
+            fleet.run(ADMINISTRATOR, store_point::Command::Edit { store_point, change });
+        }
+        set_target(&mut fleet, Some(Fleet::OFFSITE));
+        fleet.settle();
+        assert_eq!(fleet.state().archives().len(), sources.len() + REMOTE.len(), "each store point has room for one");
+    }
+
     fn destinations_mirror_each_other_but_no_mirrors() {
         let mut fleet = a_mirrored_archive();
         let own = fleet.place(DEVICE, REMOTE[0]);
