@@ -148,6 +148,27 @@ def wait_for_archive(fleet, id):
     return wait_for(f"archive {id} to be active", settled)
 
 
+def add_offsite(fleet):
+    """Adds a destination at the second site, with a server and a store point, and returns its ID."""
+    prepare_for_archives(fleet)
+    offsite = fleet.post("destinations", name="Offsite", site=FRANKFURT, free_space={"critical_percent": 0})["id"]
+    fleet.post("servers", connection_string=fleet.start_server("offsite"), destination=offsite, name="offsite")
+    server = max(each["id"] for each in fleet.items("servers"))
+    fleet.wait_for_state(f"servers/{server}", "online")
+    fleet.wait_for_state(f"store-points/{add_store_point(fleet, server, 'Far disk')}", "online")
+    return offsite
+
+
+def wait_for_mirror(fleet, id):
+    wait_for(f"the mirror of archive {id}", lambda: fleet.get(f"archives/{id}")["mirror"]["state"] == "in_sync")
+
+
+def lose_disk(fleet, store_point):
+    disk = pathlib.Path(fleet.get(f"store-points/{store_point}")["path"])
+    disk.rename(disk.with_suffix(".unmounted"))
+    fleet.wait_for_state(f"store-points/{store_point}", "offline")
+
+
 def delete_all_backups(fleet, device):
     """Stores a snapshot in the repository of a device and deletes it, which holds the trash."""
     issued = fleet.post(f"devices/{device}/credentials", destination=MAIN)

@@ -349,6 +349,28 @@ def repository_cases(fleet):
     yield Case("purge-archive-without-delay?id=1")
 
 
+def mirror_cases(fleet):
+    offsite = contents.add_offsite(fleet)
+    fleet.post("destinations", name="Other", site=DUBLIN)
+    settings = {"rate_bytes_per_second": "1.5 MiB", "window": "22:00-06:00", "lag_limit_seconds": "6h"}
+    yield Case(f"edit-mirror?id={MAIN}", {"target": offsite, **settings})
+    yield Case(f"edit-mirror?id={MAIN}", {"rate_bytes_per_second": "", "window": ""})
+
+    archives = [fleet.post("devices", name=name, destination=MAIN)["archive"] for name in ("first", "second")]
+    for archive in archives:
+        contents.wait_for_mirror(fleet, archive["id"])
+    issued = {"clock": ["issued_at"], "random": ["guid", "copy", "secret", "issued", "terms", "link"]}
+    yield Case("issue-credential?id=1", {"destination": MAIN, "access": "restore", "mirror": True}, **issued)
+
+    spare = contents.add_store_point(fleet, 1, "Spare")
+    fleet.wait_for_state(f"store-points/{spare}", "online")
+    for store_point in {archive["home"]["store_point"] for archive in archives}:
+        contents.lose_disk(fleet, store_point)
+    yield Case(f"promote-archive?id={archives[0]['id']}", {"store_point": spare}, **issued)
+    yield Case(f"promote-archive?id={archives[1]['id']}", {"in_place": True}, **issued)
+    yield Case(f"stop-mirroring?id={MAIN}")
+
+
 def all_cases(fleet, receivers):
     """Later cases use the objects of earlier ones. Servers go offline and certificates are renewed while other cases run."""
     yield from alert_cases(fleet, receivers)
@@ -543,7 +565,7 @@ def test_each_dialog_equals_its_command(tmp_path, tmp_path_factory, receivers, s
         contents.fill_ordinary(fleet, receivers)
         comparison.run(fleet, all_cases(fleet, receivers))
     # Archives need their own fleets: the cases above stop and remove servers, store points and devices.
-    for cases in (archive_cases, adoption_cases, repository_cases):
+    for cases in (archive_cases, adoption_cases, repository_cases, mirror_cases):
         with fleets.demo(tmp_path_factory.mktemp(cases.__name__)) as fleet:
             comparison.run(fleet, cases(fleet))
 

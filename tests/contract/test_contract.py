@@ -112,12 +112,30 @@ def archive(fleet):
     return placed
 
 
+@pytest.fixture(scope="session")
+def mirrored(fleet, archive):
+    """Two destinations that mirror each other, so that each has settings to show. The second has no room for the mirror."""
+    first = archive["destination"]
+    site = get(fleet, "/api/v1/destinations/{id}", id=first).json()["site"]
+    second = change(fleet, "POST", "/api/v1/destinations", {"name": "contract mirror", "site": site})["id"]
+    for each in get(fleet, "/api/v1/destinations").json()["items"]:
+        settings = {"target": first if each["id"] == second else second, "window": {"from": "22:00", "to": "06:00"}}
+        change(fleet, "PUT", "/api/v1/destinations/{id}/mirror", settings, id=each["id"])
+
+
+@pytest.mark.usefixtures("mirrored")
+def test_protection_gets_the_declared_response(fleet, archive):
+    protection = get(fleet, "/api/v1/protection", query={"destination": archive["destination"]}).json()
+    assert protection["archives"]["copying"] == 1
+    assert [loss["cause"]["code"] for loss in protection["exposure"]["losses"]] == ["no_room"]
+
+
 def test_ticket_gets_the_declared_response(fleet, archive):
     ticket = change(fleet, "POST", "/api/v1/archives/{id}/tickets", {"access": "restore"}, id=archive["guid"])
     assert ticket["archive"] == archive["id"]
 
 
-@pytest.mark.usefixtures("archive")
+@pytest.mark.usefixtures("mirrored")
 @pytest.mark.parametrize("query", [{}, {"consistency": "stale"}, {"observed": "true"}], ids=str)
 def test_reads_of_a_fleet_get_declared_responses(fleet, query):
     shown = 0

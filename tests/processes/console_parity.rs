@@ -57,6 +57,10 @@ const COMMANDS_WITHOUT_PAGE: Exceptions = &[
             "event verify",
         ],
     ),
+    (
+        "these repeat `archive promote` for each archive of the console's list “Home unreadable”",
+        &["store-point promote", "server promote", "destination promote"],
+    ),
     ("these assemble a file from many requests, and change nothing", &["event export", "upgrade report"]),
     (LICENSE_KEY, &["cluster replace-license-key"]),
 ];

@@ -63,6 +63,7 @@ impl Resource for Archive {
         Field::one_of_in_state("mirror", &["none", "copying", "in_sync", "behind", "damaged"], |archive, state| {
             mirror::health(state, archive).map_or("none", |health| health.phase.code()).to_owned()
         }),
+        Field::flag_in_state("home_unreadable", |archive, state| !archives::is_home_readable(state, archive)),
         Field::flag("rebuilding", |archive| archive.rebuilds_from().is_some().to_string()),
     ];
 
@@ -102,8 +103,8 @@ impl Resource for Archive {
 /// Supported `filter` fields: `id`, `guid`, `device`, `destination`, `server` and `store_point` (their IDs), `device_name`,
 /// `state`
 /// (`creating`, `active`, `cold`, `expired`, `deleting` or `lost`), `damaged` and `moving` (`true` or `false`), `bytes`,
-/// `deletes_at` (for example `deletes_at~2031-05` for a month), `format` (`objects` or `restic`), `overdue` and `rebuilding`
-/// (`true` or `false`), and `mirror` (`none`, `copying`, `in_sync`, `behind` or `damaged`). Supported `sort` fields: `id`.
+/// `deletes_at` (for example `deletes_at~2031-05` for a month), `format` (`objects` or `restic`), `overdue`, `home_unreadable` and
+/// `rebuilding` (`true` or `false`), and `mirror` (`none`, `copying`, `in_sync`, `behind` or `damaged`). Supported `sort` fields: `id`.
 ///
 /// Mirrors are listed only if the filter begins with a condition on `is_mirror`. Another condition can follow after a comma, as in
 /// `is_mirror=true,store_point=3`.

@@ -1,6 +1,7 @@
 //! `bursar protection`
 
 use bursar_wire::{
+    archives::ArchiveAmount,
     destinations::Destination,
     protection::{DeviceLoss, Exposure, PlaceAtRisk, Protection, ProtectionQuery},
     query::ReadQuery,
@@ -67,7 +68,10 @@ impl ProtectionCommand {
 }
 
 fn text(protection: &Protection) -> String {
-    let mut sections = vec![format!("Mirrors: {}.", protection.archives)];
+    let mut summary = vec![("archives", protection.archives.to_string())];
+    let ArchiveAmount { archives, bytes } = protection.mirrors;
+    summary.extend((archives > 0).then(|| ("mirrors stored", format!("{archives} ({})", sizes::display(bytes)))));
+    let mut sections = vec![output::details(summary)];
     if let Some((scope, exposure)) = protection.scope.as_ref().zip(protection.exposure.as_ref()) {
         sections.push(exposure_text(&scope.to_string(), exposure));
     }

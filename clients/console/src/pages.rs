@@ -15,10 +15,12 @@ mod drains;
 mod grants;
 pub(crate) mod history;
 mod invitations;
+mod mirrors;
 mod moves;
 mod notifications;
 mod operations;
 mod overview;
+mod protection;
 mod release_keys;
 mod releases;
 mod repositories;
@@ -52,6 +54,7 @@ pub(crate) const AREAS: &[Area] = &[
     unknown_copies::AREA,
     history::AREA,
     invitations::AREA,
+    mirrors::AREA,
     moves::AREA,
     notifications::AREA,
     operations::AREA,

@@ -5,6 +5,7 @@ pub mod authority;
 pub mod devices;
 mod diagnostics;
 pub mod fleet;
+pub mod mirrors;
 pub mod releases;
 mod sender;
 pub mod stream;

@@ -17,7 +17,7 @@ use utoipa::{IntoParams, ToSchema};
 
 use crate::{
     FieldError,
-    archives::is_home_readable,
+    archives::{ArchiveAmount, is_home_readable},
     durations,
     objects::NamedObject,
     query::{Consistency, ReadQuery},
@@ -88,6 +88,8 @@ pub struct Protection {
     pub scope: Option<NamedObject>,
     /// The archives whose home is in the scope, without mirrors.
     pub archives: MirrorCounts,
+    /// The mirrors that are stored in the scope.
+    pub mirrors: ArchiveAmount,
     /// What the loss of the scope would cost; null without a scope.
     pub exposure: Option<Exposure>,
     /// Without a scope: the sites, and then the destinations, that hold archives or mirrors. Of each kind, the 100 with the
@@ -130,9 +132,11 @@ impl Protection {
     pub fn of(state: &State, scope: Option<Scope>, now: LedgerTime, is_visible: impl Fn(&Archive) -> bool) -> Self {
         let Some(scope) = scope else { return Self::summary(state, now, &is_visible) };
         let held = scope.store_points(state).into_iter().flat_map(|id| archive::on_store_point(state, id));
+        let held: Vec<_> = held.filter(|row| is_visible(row)).collect();
         Self {
             scope: Some(NamedObject::of(state, object_of(scope))),
-            archives: MirrorCounts::of(state, held.filter(|row| is_visible(row)), now),
+            archives: MirrorCounts::of(state, &held, now),
+            mirrors: mirrors_among(&held),
             exposure: Some(Exposure::of(state, scope, now, &is_visible)),
             places: Vec::new(),
             unlisted_places: 0,
@@ -140,8 +144,8 @@ impl Protection {
     }
 
     fn summary(state: &State, now: LedgerTime, is_visible: &impl Fn(&Archive) -> bool) -> Self {
-        let visible = || state.archives().iter().map(|row| &**row).filter(|row| is_visible(row));
-        let destinations: BTreeSet<_> = visible().filter(|row| row.status.is_stored()).map(|row| row.destination).collect();
+        let visible: Vec<_> = state.archives().iter().map(|row| &**row).filter(|row| is_visible(row)).collect();
+        let destinations: BTreeSet<_> = visible.iter().filter(|row| row.status.is_stored()).map(|row| row.destination).collect();
         let sites: BTreeSet<_> = destinations.iter().filter_map(|id| Some(state.destinations().get(*id)?.site)).collect();
         let kinds: [Vec<_>; 2] =
             [sites.into_iter().map(Scope::Site).collect(), destinations.into_iter().map(Scope::Destination).collect()];
@@ -156,19 +160,27 @@ impl Protection {
             unlisted_places += of_kind.len().saturating_sub(LISTED_MAX) as u64;
             places.extend(of_kind.into_iter().take(LISTED_MAX));
         }
-        Self { scope: None, archives: MirrorCounts::of(state, visible(), now), exposure: None, places, unlisted_places }
+        let (archives, mirrors) = (MirrorCounts::of(state, &visible, now), mirrors_among(&visible));
+        Self { scope: None, archives, mirrors, exposure: None, places, unlisted_places }
     }
 }
 
+fn mirrors_among(archives: &[&Archive]) -> ArchiveAmount {
+    archives.iter().filter(|row| row.is_mirror()).fold(ArchiveAmount::default(), |sum, row| ArchiveAmount {
+        archives: sum.archives + 1,
+        bytes: sum.bytes.saturating_add(row.size.bytes),
+    })
+}
+
 impl MirrorCounts {
-    fn of<'s>(state: &State, archives: impl Iterator<Item = &'s Archive>, now: LedgerTime) -> Self {
+    fn of(state: &State, archives: &[&Archive], now: LedgerTime) -> Self {
         let has_backups = |row: &&Archive| match row.status {
             Status::Deleting => false,
             Status::Lost { .. } => mirror::awaits_promotion(state, row),
             _ => !row.is_mirror() && !row.was_replaced(row.home.copy),
         };
         let mut counts = Self::default();
-        for row in archives.filter(has_backups) {
+        for row in archives.iter().copied().filter(has_backups) {
             let health = mirror::health(state, row);
             *match health.map(|health| health.phase) {
                 Some(Phase::InSync) => &mut counts.in_sync,

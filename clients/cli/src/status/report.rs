@@ -69,13 +69,8 @@ impl StatusReport {
         }
         // The status is shown without them if the node does not answer in time, or refuses the request.
         let version = VersionOptions { stale: true, ..VersionOptions::default() };
-        let query = version.query();
-        let (upgrade, protection) = tokio::join!(
-            tokio::time::timeout(MEMBER_TIMEOUT, unfinished(&session.client, &version)),
-            tokio::time::timeout(MEMBER_TIMEOUT, session.client.get("protection", &query))
-        );
-        let protection = protection.ok().and_then(|answer| answer.ok()?.json::<Protection>().ok());
-        let protection = protection.filter(|protection| protection.archives.total() > 0);
+        let protection = if report.status.level >= Level::FIFTH.0 { protection(&session.client, &version).await } else { None };
+        let upgrade = tokio::time::timeout(MEMBER_TIMEOUT, unfinished(&session.client, &version)).await;
         Ok(Self { upgrade: upgrade.ok().and_then(Result::ok).flatten(), protection, ..report })
     }
 
@@ -129,6 +124,12 @@ impl StatusReport {
     pub fn reachable_voters(&self) -> Option<u32> {
         (!self.probes.is_empty()).then(|| reachable_voters(&self.status, &self.probes))
     }
+}
+
+/// `None` if the caller sees no archives.
+async fn protection(client: &Client, version: &VersionOptions) -> Option<Protection> {
+    let answer = tokio::time::timeout(MEMBER_TIMEOUT_MAX, client.get("protection", &version.query())).await.ok()?.ok()?;
+    answer.json::<Protection>().ok().filter(|protection| protection.archives.total() > 0)
 }
 
 impl MemberProbe {

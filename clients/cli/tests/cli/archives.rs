@@ -6,18 +6,18 @@ use crate::harness::{
     GUID, Harness, archive, destination, dry_run_response, location, page, problem, server, stamp, store_point, with,
 };
 
-const LAPTOP: &str = "GET /api/v1/devices?filter=name%3Dlaptop&limit=10";
-const OF_LAPTOP: &str = "GET /api/v1/archives?filter=device%3D5&limit=1000";
-const SHELF: &str = "GET /api/v1/store-points?filter=name%3Dshelf&limit=10";
-const VAULT: &str = "GET /api/v1/destinations?filter=name%3Dvault&limit=10";
+pub const LAPTOP: &str = "GET /api/v1/devices?filter=name%3Dlaptop&limit=10";
+pub const OF_LAPTOP: &str = "GET /api/v1/archives?filter=device%3D5&limit=1000";
+pub const SHELF: &str = "GET /api/v1/store-points?filter=name%3Dshelf&limit=10";
+pub const VAULT: &str = "GET /api/v1/destinations?filter=name%3Dvault&limit=10";
 const PLAN: &str = "GET /api/v1/destinations/3/balance";
 const ACTIVE_MOVES: &str = "GET /api/v1/moves?filter=active%3Dtrue&limit=1000";
 
-fn named(kind: &str, id: u64, name: &str) -> Value {
+pub fn named(kind: &str, id: u64, name: &str) -> Value {
     json!({ "kind": kind, "id": id, "name": name })
 }
 
-fn laptop() -> Value {
+pub fn laptop() -> Value {
     page(vec![json!({
         "id": 5, "name": "laptop", "guid": "05", "group": 1, "platform": "x86_64-linux", "apps": [], "upgrade": null,
         "last_seen": "2031-05-17T08:30:00.000Z", "created": stamp(5), "changed": stamp(7), "etag": "1-7",

@@ -10,6 +10,7 @@ mod export;
 mod fleet;
 mod harness;
 mod levels;
+mod mirrors;
 mod releases;
 mod upgrades;
 mod users;

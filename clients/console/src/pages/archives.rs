@@ -11,7 +11,7 @@ use bursar_wire::{
 
 use dialogs::{MOVE, PLACE, PURGE};
 
-use super::{moves, repositories, storage::with_reason};
+use super::{mirrors, moves, repositories, storage::with_reason};
 use crate::{
     context::Context,
     error::Result,
@@ -38,6 +38,8 @@ pub(super) const AREA: Area = Area {
     actions: &[&PLACE, &MOVE, &PURGE],
 };
 
+const MIRRORS: &str = "is_mirror=true";
+
 const VIEWS: &[(&str, &str)] = &[
     ("All", ""),
     ("Cold", "state=cold"),
@@ -46,11 +48,23 @@ const VIEWS: &[(&str, &str)] = &[
     ("Overdue", "overdue=true"),
     ("Moving", "moving=true"),
     ("Lost", "state=lost"),
+    ("Home unreadable", "home_unreadable=true"),
+    ("Mirror behind", "mirror=behind"),
+    ("Mirrors", MIRRORS),
 ];
 
 async fn list(context: &Context) -> Result<Page> {
     let (archives, controls) = context.list(List::of("archives").search("guid").views(VIEWS)).await?;
-    Ok(Page::new("Archives").section(Section::untitled("archives").table(table(&archives, controls, ("Device", device)))))
+    let is_place = |filter: &&str| ["store_point=", "server=", "destination="].iter().any(|field| filter.starts_with(field));
+    let mirrors =
+        context.parameter("filter").filter(is_place).map(|filter| Cell::link(mirrors_url(filter), "Show the mirrors there"));
+    let section = Section::untitled("archives").table(table(&archives, controls, ("Device", device))).text(mirrors);
+    Ok(Page::new("Archives").section(section))
+}
+
+/// The list of the mirrors that meet a condition.
+pub(super) fn mirrors_url(condition: &str) -> Url {
+    Url::new(LIST).with("filter", format!("{MIRRORS},{condition}"))
 }
 
 /// The archives of a device, for its page.
@@ -73,6 +87,8 @@ fn table(archives: &[Archive], controls: Controls, owner: (&str, fn(&Archive) ->
         .column(owner.0, owner.1)
         .column("State", state)
         .column("Last backup", repositories::last_backup)
+        .column("Mirror", mirrors::state)
+        .minor()
         .column("Home", |archive| location(&archive.home))
         .minor()
         .column("Size", |archive| Cell::size(archive.bytes))
@@ -91,17 +107,45 @@ async fn show(context: &Context) -> Result<Page> {
     let damage = archive.damage.as_ref().map(|damage| with_reason("The archive is damaged", &damage.detail));
     let moving =
         archive.moving.map(|id| Cell::text("The archive is being moved.").and(Cell::object("move", id, "Show progress")));
-    let section =
-        Section::untitled("archive").notice(Tone::Bad, damage).notice(Tone::Busy, moving).facts(facts(context, &archive).await?);
+    let section = Section::untitled("archive")
+        .notice(Tone::Bad, damage)
+        .notice(Tone::Busy, moving)
+        .notice(Tone::Warning, promotion_notice(&archive))
+        .notice(Tone::Bad, archive.job_error.as_ref().map(|error| with_reason("The server keeps failing", error)))
+        .facts(facts(context, &archive).await?);
+    let is_last_copy = is_last_copy(context, &archive).await;
+    let has_mirror = archive.awaits_promotion || archive.mirror.as_ref().is_some_and(|mirror| mirror.archive.is_some());
     Ok(Page::new(title(id))
         .state(state(&archive))
+        .button_if(is_last_copy || (has_mirror && archive.home_unreadable), mirrors::PROMOTE.on(id))
         .button_if(is_stored && archive.moving.is_none(), MOVE.on(id))
-        .button_if(can_purge(&archive), PURGE.on(id))
+        .button_if(can_purge(&archive) || is_last_copy, PURGE.on(id))
         .button_if(can_purge(&archive) && archive.repository.is_some(), repositories::PURGE_WITHOUT_DELAY.on(id))
         .section(section)
+        .optional_section(mirrors::of_archive(&archive))
         .optional_section(repositories::section(&archive))
         .optional_section(repositories::credentials::section(&archive))
         .optional_section(moves::of_archive(context, id).await?))
+}
+
+fn promotion_notice(archive: &Archive) -> Option<&'static str> {
+    let notices = [
+        (archive.awaits_promotion, "Only the mirror has the backups. The device cannot back up until it is promoted."),
+        (archive.rebuilding, "The home is being rebuilt from the mirror. The archive serves no client meanwhile."),
+        (archive.superseded, "Its mirror has taken over. If this home returns, it is kept as an archive of its own."),
+    ];
+    notices.into_iter().find_map(|(applies, text)| applies.then_some(text))
+}
+
+/// Whether the archive is a mirror whose source is gone or cannot be read.
+async fn is_last_copy(context: &Context, archive: &Archive) -> bool {
+    match archive.mirror_of.as_ref().filter(|_| archive.state != ArchiveState::Deleting).map(|source| source.archive) {
+        Some(Some(source)) => {
+            context.read::<Archive>(format!("archives/{source}")).await.is_ok_and(|source| source.home_unreadable)
+        }
+        Some(None) => true,
+        None => false,
+    }
 }
 
 async fn facts(context: &Context, archive: &Archive) -> Result<Facts> {
@@ -111,6 +155,7 @@ async fn facts(context: &Context, archive: &Archive) -> Result<Facts> {
         .fact("GUID", Cell::code(&archive.guid))
         .fact("Device", device(archive))
         .fact("Destination", destination(archive))
+        .fact("Mirror", archive.mirror.is_none().then(|| mirrors::state(archive)))
         .fact("Home", location(&archive.home))
         .fact("Directory", Cell::code(&archive.home.directory))
         .fact("Size", Cell::size(archive.bytes).and(Cell::muted(format!("in {}", count(archive.objects, "object")))))
@@ -123,7 +168,9 @@ async fn facts(context: &Context, archive: &Archive) -> Result<Facts> {
 fn can_purge(archive: &Archive) -> bool {
     match archive.state {
         ArchiveState::Cold | ArchiveState::Expired | ArchiveState::Lost => true,
-        ArchiveState::Active => archive.damage.as_ref().is_some_and(|damage| damage.code == "missing"),
+        ArchiveState::Active => {
+            archive.damage.as_ref().is_some_and(|damage| damage.code == "missing" || archive.mirror_of.is_some())
+        }
         ArchiveState::Creating | ArchiveState::Deleting => false,
     }
 }
@@ -139,6 +186,7 @@ fn state(archive: &Archive) -> Cell {
     Cell::status(tone, capitalized(archive.state.as_str()))
         .and(archive.damage.as_ref().map(|_| Cell::status(Tone::Bad, "Damaged")))
         .and(archive.moving.map(|_| Cell::muted("moving")))
+        .and(archive.promotion_state().map(Cell::muted))
 }
 
 pub(super) fn title(archive: u64) -> String {
@@ -181,7 +229,7 @@ fn destination(archive: &Archive) -> Cell {
 }
 
 /// An object without a name was removed, and has no page.
-fn named(kind: &str, id: u64, name: Option<&String>) -> Cell {
+pub(super) fn named(kind: &str, id: u64, name: Option<&String>) -> Cell {
     name.map_or_else(|| Cell::muted(format!("{} {id}, removed", kind.replace('_', " "))), |name| Cell::object(kind, id, name))
 }
 

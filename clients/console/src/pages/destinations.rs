@@ -12,11 +12,11 @@ use bursar_wire::{
     sizes,
 };
 
-pub(super) use dialogs::ADD;
+pub(super) use dialogs::{ADD, split_window};
 use dialogs::{EDIT, REMOVE};
 
 use super::{
-    archives, servers,
+    archives, mirrors, protection, servers,
     storage::{self, Space},
 };
 use crate::{
@@ -39,7 +39,12 @@ pub(super) const AREA: Area = Area {
             .needs(Permission::DestinationRead)
             .with_past()
             .shows("destination")
-            .covers(&[("read_destination", "destination show"), ("read_archive_policy", ""), ("read_restic_settings", "")]),
+            .covers(&[
+                ("read_destination", "destination show"),
+                ("read_archive_policy", ""),
+                ("read_restic_settings", ""),
+                ("read_mirror_settings", ""),
+            ]),
         Route::new("/storage/destinations/{id}/balance", |context| Box::pin(balance::show(context)))
             .needs(Permission::StorePointRead)
             .with_past()
@@ -105,6 +110,8 @@ async fn show(context: &Context) -> Result<Page> {
         .button(EDIT.on(id))
         .button_if(destination.roll_up.servers == 0, REMOVE.on(id))
         .section(Section::untitled("destination").facts(facts(context, &destination, space).await?))
+        .section(mirrors::of_destination(&destination))
+        .optional_section(protection::of_object(context, "destination", id).await?)
         .section(policy::section(context, id).await?)
         .section(super::repositories::settings::of_destination(context, id).await?);
     if !context.can(Permission::ServerRead) {
@@ -186,6 +193,6 @@ fn space(capacity: &Capacity, destination: u64) -> Option<Space> {
     Space::of_sum(capacity.destinations.iter().find(|found| found.id == destination)?.space)
 }
 
-async fn read(context: &Context) -> Result<Destination> {
+pub(super) async fn read(context: &Context) -> Result<Destination> {
     context.read(format!("destinations/{}", context.id()?)).await
 }

@@ -11,7 +11,7 @@ use bursar_wire::{
     page,
 };
 
-use super::{alerts, history, operations};
+use super::{alerts, history, operations, protection};
 use crate::{
     context::Context,
     error::Result,
@@ -31,6 +31,7 @@ pub(super) const AREA: Area = Area {
         ("status", "status"),
         ("status", "health"),
         ("read_capacity", ""),
+        ("read_protection", "protection"),
         // The frame of every page provides these.
         ("whoami", ""),
         ("sign_in", "login"),
@@ -44,6 +45,7 @@ async fn show(context: &Context) -> Result<Page> {
         context.status.as_ref().map(|status| health::section(context, status)),
         critical_alerts(context).await?,
         setup::section(context).await?,
+        protection::summary(context).await?,
         capacity::section(context).await?,
         running_operations(context).await?,
         history::latest(context).await?,

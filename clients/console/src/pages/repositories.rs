@@ -68,9 +68,9 @@ pub(super) fn section(archive: &Archive) -> Option<Section> {
         Section::new("repository", "restic repository")
             .notice(Tone::Bad, repository.trash_held.then(|| Cell::text(held)))
             .notice(Tone::Busy, progress(repository))
-            .button(ROLL_BACK.on(id))
+            .button_if(archive.mirror_of.is_none(), ROLL_BACK.on(id))
             .button_if(repository.trash_held, ACCEPT_DELETIONS.on(id))
-            .button(SET_QUOTA.on(id))
+            .button_if(archive.mirror_of.is_none(), SET_QUOTA.on(id))
             .button_if(repository.trash_bytes > 0, EMPTY_TRASH.on(id))
             .facts(facts),
     )

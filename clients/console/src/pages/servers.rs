@@ -114,6 +114,7 @@ async fn show(context: &Context) -> Result<Page> {
     }
     Ok(with_buttons(page, server)
         .optional_section(store_points::of_server(context, server.id).await?)
+        .optional_section(super::protection::of_object(context, "server", server.id).await?)
         .optional_section(drains::of_source(context, "server", server.id).await?)
         .optional_section(stopping::section(context, server).await?)
         .optional_section(reachability::section(context, server.id).await?))

@@ -4,7 +4,7 @@ use bursar_domain::Permission;
 use bursar_wire::sites::Site;
 use hyper::Method;
 
-use super::destinations;
+use super::{destinations, protection};
 use crate::{
     context::Context,
     dialog::{Choice, Dialog, Field},
@@ -63,7 +63,8 @@ async fn show(context: &Context) -> Result<Page> {
         .button(EDIT.on(site.id))
         .button(REMOVE.on(site.id))
         .section(Section::untitled("site").facts(facts))
-        .optional_section(destinations::of_site(context, site.id).await?))
+        .optional_section(destinations::of_site(context, site.id).await?)
+        .optional_section(protection::of_object(context, "site", site.id).await?))
 }
 
 async fn add(_: &Context) -> Result<Dialog> {

@@ -17,7 +17,7 @@ pub(super) use dialogs::ADD;
 use dialogs::{ABANDON, ACTIVATE, ATTACH, DRAIN, EDIT, REMOVE, REPLACE, RETIRE};
 
 use super::{
-    archives, drains,
+    archives, drains, protection,
     storage::{self, Space, with_reason},
 };
 use crate::{
@@ -55,6 +55,9 @@ const VIEWS: &[(&str, &str)] = &[
     ("Draining", "intent=draining"),
     ("Retired", "present=false"),
 ];
+
+const AWAITS_SURVEY: &str = "The server has yet to compare the store point with the ledger. Until then, the restic repositories of \
+    its destination refuse deletions.";
 
 async fn list(context: &Context) -> Result<Page> {
     let (store_points, controls) = context.list(store_points().search("name").views(VIEWS)).await?;
@@ -131,6 +134,7 @@ async fn show(context: &Context) -> Result<Page> {
     let is_in_use = capacity.as_ref().is_some_and(|capacity| !capacity::is_empty(&capacity.holdings));
     let section = Section::untitled("store-point")
         .notice(tone(store_point), problem(store_point).filter(|_| is_present))
+        .notice(Tone::Busy, (is_present && store_point.awaits_survey).then_some(AWAITS_SURVEY))
         .facts(facts(context, &details).await?);
     Ok(Page::new(&store_point.name)
         .state(state(store_point))
@@ -142,6 +146,7 @@ async fn show(context: &Context) -> Result<Page> {
         .button_if(is_in_use && store_point.condition != StorePointCondition::Online, ABANDON.on(id))
         .button_if(is_present && !is_in_use, REMOVE.on(id))
         .section(section)
+        .optional_section(protection::of_object(context, "store_point", id).await?)
         .optional_section(drains::of_source(context, "store_point", id).await?)
         .optional_section(capacity.and_then(|capacity| capacity::section(context, &capacity))))
 }
@@ -182,6 +187,7 @@ fn state(store_point: &StorePoint) -> Cell {
     }
     Cell::status(tone(store_point), capitalized(condition.as_str()))
         .and((!server_online).then(|| Cell::muted("server not online")))
+        .and(store_point.awaits_survey.then(|| Cell::muted("not surveyed")))
         .and((*intent == StorePointIntent::Draining).then(|| Cell::muted("draining")))
 }
 

@@ -37,7 +37,7 @@ async fn add(context: &Context) -> Result<Dialog> {
         .field(Field::text("/name", "Name").required().positional())
         .fields(site_field(context).await?.map(|field| field.initial(site).required()))
         .fields(settings(None).map(Field::advanced))
-        .adjust(split_window)
+        .adjust(|change| split_window(change, WINDOW))
         .submit("Create")
         .then_open("destination"))
 }
@@ -48,7 +48,7 @@ async fn edit(context: &Context) -> Result<Dialog> {
         .field(Field::text("/name", "Name").required().option("--name"))
         .fields(site_field(context).await?)
         .fields(settings(Some(&destination)))
-        .adjust(split_window)
+        .adjust(|change| split_window(change, WINDOW))
         .edits(&destination))
 }
 
@@ -105,9 +105,9 @@ fn settings(current: Option<&Destination>) -> impl Iterator<Item = Field> {
 }
 
 /// The form and the command have the window as one text, the API as two times.
-fn split_window(change: &mut Change) -> Result<()> {
-    let Some(text) = change.body.pointer(WINDOW).and_then(Value::as_str) else { return Ok(()) };
-    let window: bursar_wire::destinations::Window = text.parse().map_err(|fault| FieldError::new(WINDOW, fault))?;
-    change.set(WINDOW, json!(window));
+pub(in crate::pages) fn split_window(change: &mut Change, pointer: &str) -> Result<()> {
+    let Some(text) = change.body.pointer(pointer).and_then(Value::as_str) else { return Ok(()) };
+    let window: bursar_wire::destinations::Window = text.parse().map_err(|fault| FieldError::new(pointer, fault))?;
+    change.set(pointer, json!(window));
     Ok(())
 }

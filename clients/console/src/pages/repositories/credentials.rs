@@ -42,7 +42,7 @@ pub(in crate::pages) fn section(archive: &Archive) -> Option<Section> {
         .column("Access", |credential| capitalized(credential.access.as_str()))
         .column("As of", |credential| credential.at.as_deref().map(Cell::time))
         .column("Issued", |credential| Cell::time(&credential.issued_at))
-        .when_empty("No credentials. The device cannot back up.");
+        .when_empty(if archive.mirror_of.is_some() { "No credentials." } else { "No credentials. The device cannot back up." });
     let section = Section::new("credentials", "Credentials").button(ISSUE.on(archive.device));
     Some(section.button_if(!credentials.is_empty(), REVOKE.on(archive.id)).table(table))
 }
@@ -61,6 +61,7 @@ async fn add_device(context: &Context) -> Result<Dialog> {
 
 async fn issue(context: &Context) -> Result<Dialog> {
     let Device { id, name, .. } = context.read(format!("devices/{}", context.id()?)).await?;
+    let mirror = Field::switch("/mirror", "For the mirror of the archive").help("It needs the access Restore.");
     let at = Field::time("/at", "As of").help("Shows the repository as it was at this time. It needs the access Restore.");
     Ok(Dialog::new(
         format!("Add a credential for device “{name}”"),
@@ -72,6 +73,7 @@ async fn issue(context: &Context) -> Result<Dialog> {
     .argument(id)
     .field(destination_field(context).await?)
     .field(access_field())
+    .field(mirror.fixed_arguments(&["--mirror"]).advanced())
     .field(at.refused_as(&["outside_trash"]).option("--at"))
     .options(&["--out", "DIRECTORY"])
     .then_show(show_files))

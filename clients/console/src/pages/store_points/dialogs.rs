@@ -139,7 +139,8 @@ async fn abandon(context: &Context) -> Result<Dialog> {
     Ok(dialog("Abandon", Method::POST, "/abandon", &read(context).await?)
         .description(
             "Only for a disk that is not expected to return. The store point is retired permanently, and its archives are lost \
-             unless the disk is attached again. Their devices get new, empty archives.",
+             unless the disk is attached again. Those with a mirror must be promoted. The other devices get new, empty \
+             archives.",
         )
         .destructive()
         .then_go(LIST))

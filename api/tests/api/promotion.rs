@@ -1,0 +1,108 @@
+//! The promotion of mirrors.
+
+use axum::http::{Method, StatusCode};
+use bursar_domain::{ServerId, archive::Damage, mirror, store_point};
+use bursar_testing::{ADMINISTRATOR, submission};
+use serde_json::{Value, json};
+
+use crate::support::{
+    TestRequest, World,
+    mirrors::{MIRROR, SPARE, codes},
+};
+
+const PATH: &str = "/api/v1/archives/1/promote";
+
+fn preview(world: &World, body: &Value) -> TestRequest {
+    world.post(&format!("{PATH}?dry_run=true"), body)
+}
+
+#[tokio::test(start_paused = true)]
+async fn dry_run_says_what_the_device_loses() {
+    let (world, _) = World::mirrored(true).await;
+    world.report_size(1, 1_300);
+    world.report_lag(Some(600));
+    world.mark_offline(ServerId(1));
+    let digest = world.digest();
+    let plan = preview(&world, &json!({})).send().await.json()["promotion"].clone();
+    assert_eq!((&plan["loss"]["extent"], &plan["loss"]["bytes"]), (&json!("changes"), &json!(300)), "{plan}");
+    assert_eq!((&plan["home"]["store_point"], &plan["revoked_credentials"]), (&json!(SPARE.0), &json!(1)));
+
+    let warnings = world.warnings(preview(&world, &json!({}))).await;
+    assert_eq!(codes(&warnings), ["data_lost", "new_home", "credentials_revoked"]);
+    assert!(
+        warnings[0].1.contains("“laptop” loses the last 10 min") && warnings[0].1.contains("“ark” is offline"),
+        "{warnings:?}"
+    );
+    assert!(warnings[1].1.contains("cod / spare") && warnings[1].1.ends_with("stays."), "{warnings:?}");
+    let in_place = world.warnings(preview(&world, &json!({ "in_place": true }))).await;
+    assert!(in_place[1].1.contains("“vault 2”") && in_place[1].1.ends_with("changes."), "{in_place:?}");
+    assert_eq!(world.digest(), digest);
+}
+
+#[tokio::test]
+async fn rebuilding_archive_gets_no_ticket() {
+    let (world, _) = World::mirrored(false).await;
+    world.report_damage(1, Damage::Missing);
+    assert_eq!(world.warnings(preview(&world, &json!({}))).await[0].1, "Device “laptop” loses nothing.");
+    let promoted = world.post(PATH, &json!({ "store_point": SPARE.0 })).send().await.json();
+    assert_eq!((&promoted["rebuilding"], &promoted["home"]["store_point"]), (&json!(true), &json!(SPARE.0)));
+    let ticket = || world.post("/api/v1/archives/1/tickets", &json!({ "access": "restore" })).send();
+    ticket().await.refuses(409, "archive_unavailable");
+    let of_device = world.by_device(1, Method::POST, "/api/v1/devices/archive-tickets").body(&json!({ "destination": 1 }));
+    of_device.send().await.refuses(409, "archive_unavailable");
+
+    world.report_on_mirror(1, mirror::Report::Rebuilt);
+    assert_eq!(world.read("archives/1").await["awaits_audit"], true);
+    assert_eq!(ticket().await.status, StatusCode::OK);
+}
+
+#[tokio::test]
+async fn retry_returns_the_first_outcome() {
+    for (offline, promoted) in [(&[1][..], 1), (&[1, 3], MIRROR)] {
+        let (world, _) = World::mirrored(false).await;
+        offline.iter().for_each(|server| world.mark_offline(ServerId(*server)));
+        let path = format!("/api/v1/archives/{}/promote", world.home(1).copy.guid);
+        let send = || world.post(&path, &json!({})).header("idempotency-key", "k1").send();
+        let first = send().await;
+        assert_eq!((first.status, &first.json()["id"]), (StatusCode::OK, &json!(promoted)), "{first:?}");
+        let revision = world.authority.state().revision();
+        assert_eq!(send().await.json(), first.json());
+        assert_eq!(world.authority.state().revision(), revision);
+        world.post(&path, &json!({})).send().await.refuses(409, "cannot_promote");
+    }
+}
+
+#[tokio::test]
+async fn lost_site_is_taken_over_unless_that_is_ruled_out() {
+    let (world, _) = World::mirrored(false).await;
+    [1, 3].into_iter().for_each(|server| world.mark_offline(ServerId(server)));
+    world.post(PATH, &json!({ "in_place": false })).send().await.refuses(409, "no_store_point");
+    let promoted = world.post(PATH, &json!({})).send().await.json();
+    assert_eq!((&promoted["destination"], &promoted["mirror_of"]), (&json!(2), &Value::Null));
+    assert_eq!(world.read("archives/1").await["superseded"], true);
+    assert_eq!(world.listed("archives").await, [1, MIRROR]);
+}
+
+#[tokio::test]
+async fn target_is_chosen_again_if_it_became_unsuitable() {
+    let (world, _) = World::mirrored(false).await;
+    let other = world.store_point(ServerId(3), "other");
+    world.mark_offline(ServerId(1));
+    world.authority.submit_before_next(submission(ADMINISTRATOR, store_point::Command::Drain { store_point: SPARE }.into()));
+    let promoted = world.post(PATH, &json!({})).header("idempotency-key", "k1").send().await;
+    assert_eq!(promoted.json()["home"]["store_point"], other.0, "{promoted:?}");
+}
+
+#[tokio::test]
+async fn wrong_requests_are_refused() {
+    let (world, operator) = World::mirrored(false).await;
+    world.post(PATH, &json!({})).send().await.refuses(409, "cannot_promote");
+    world.mark_offline(ServerId(1));
+    world.post(PATH, &json!({ "store_point": 3, "in_place": true })).send().await.pointing_at("/in_place");
+    world.post(PATH, &json!({ "store_point": 2 })).send().await.refuses(409, "store_point_unsuitable");
+    world.post(PATH, &json!({})).header("if-match", "\"1-1\"").send().await.refuses(412, "revision_mismatch");
+    world.post("/api/v1/archives/9/promote", &json!({})).send().await.refuses(404, "not_found");
+    let abroad = world.request(Method::POST, PATH).bearer(&operator).body(&json!({ "in_place": true })).send().await;
+    abroad.refuses(403, "permission_missing");
+    assert_eq!(world.read("archives/1").await["home"]["store_point"], 1);
+}
