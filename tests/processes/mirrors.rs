@@ -9,7 +9,7 @@ use tokio::time::sleep;
 use crate::support::{
     archives::{Vault, connect, create_archive, fill, put},
     mirrors::{file_names, have_same_objects, is_in_trash, object_files, snapshots_in},
-    restic::{BACK_UP_AND_PRUNE, Laptop},
+    restic::{Laptop, back_up_and_prune},
     shell::Shell,
     storage::alerts,
     until,
@@ -18,15 +18,15 @@ use crate::support::{
 #[tokio::test(flavor = "multi_thread")]
 async fn mirror_is_valid_wherever_its_server_is_killed() {
     let (mut laptop, [_, mirror]) = Laptop::mirrored(1).await;
-    // A new pack then takes most of a second.
-    laptop.vault.mirror("--mirror-rate 400KB");
-    let mut busy = laptop.repeat("laptop", BACK_UP_AND_PRUNE);
+    // Even an index and a snapshot then take a while.
+    laptop.vault.mirror("--mirror-rate 8KB");
+    let mut busy = laptop.repeat("laptop", &back_up_and_prune(2_000));
     let (mut dice, mut kills, mut interrupted, mut seen) = (Dice::of("kills of a mirror"), 0, 0, BTreeSet::new());
     let has_pruned = || file_names(&mirror).iter().any(|file| file.starts_with("object.data.") && is_in_trash(file));
 
-    while kills < scaled(5, 40) || !has_pruned() {
+    while kills < scaled(5, 40) || interrupted == 0 || !has_pruned() {
         // The moment of a kill is within a pass: after some changes of the directory, and a random time.
-        for _ in 0..dice.within(1..4) {
+        for _ in 0..dice.within(1..5) {
             let before = file_names(&mirror);
             until("the mirror changes", async || {
                 busy.expect_running();
@@ -34,17 +34,18 @@ async fn mirror_is_valid_wherever_its_server_is_killed() {
             })
             .await;
         }
-        sleep(Duration::from_millis(dice.below(100))).await;
+        sleep(Duration::from_millis(dice.below(30))).await;
         laptop.vault.offsite_server().kill();
         kills += 1;
-        interrupted += usize::from(file_names(&mirror).iter().any(|file| file.starts_with("part.")));
+        let newest = object_files(&mirror).into_iter().max_by_key(|file| file.rsplit('.').next().map(str::to_owned));
+        interrupted += usize::from(newest.is_some_and(|file| file.starts_with("object.data.")));
         seen.extend(snapshots_in(&mirror));
         assert!(!snapshots_in(&mirror).is_empty(), "the source always has a snapshot");
         laptop.shell.output_of(&format!("bursar archive export {} --out exported", mirror.display()));
         laptop.vault.offsite_server().start();
         laptop.shell.output_of("restic --no-cache -r exported check --read-data && rm -r exported");
     }
-    println!("{kills} kills, {interrupted} of them during a transfer; the mirror had {} snapshots", seen.len());
+    println!("{kills} kills, {interrupted} of them between a pack and its index; the mirror had {} snapshots", seen.len());
 
     laptop.shell.output_of("touch stop");
     assert!(busy.ended().await.success(), "{}", busy.messages());

@@ -126,7 +126,8 @@ async fn lost_disk_is_rebuilt_under_the_same_url() {
     until("the directory is deleted", async || fs::remove_dir_all(&laptop.vault.directories[&lost]).ok()).await;
     until_disk_is_missed(&laptop, lost).await;
     let reached = snapshots_in(&mirror);
-    println!("{}", laptop.shell.output_of("bursar archive promote laptop --yes --wait 2>&1"));
+    let printed = laptop.vault.run("archive promote laptop --yes --wait");
+    assert!(printed.contains("loses the last"), "{printed}");
 
     assert_refused(running.resume()).await;
     renew(&laptop, 1, "--out renewed").await;
@@ -179,7 +180,8 @@ async fn mirror_restores_and_takes_over_after_a_lost_site() {
     assert_restores_all(&laptop, "reader", &reached);
 
     laptop.vault.servers[0].wait_for_condition(&laptop.vault.fleet, ServerCondition::Offline).await;
-    println!("{}", laptop.shell.output_of("bursar destination promote vault --yes --wait 2>&1"));
+    let printed = laptop.vault.run("destination promote vault --yes --wait");
+    assert!(printed.contains("the last") && printed.contains("1 archive promoted"), "{printed}");
     renew(&laptop, mirror_id, "--destination offsite --out renewed").await;
     assert_restores_all(&laptop, "renewed", &reached);
     laptop.restic("renewed", "backup files");

@@ -9,7 +9,7 @@ use bursar_wire::{
 
 use crate::support::{
     program::Background,
-    restic::{BACK_UP_AND_PRUNE, Laptop},
+    restic::{Laptop, back_up_and_prune},
     until,
     upgrades::NEXT,
 };
@@ -25,7 +25,7 @@ struct BusyLaptop {
 impl BusyLaptop {
     async fn start(laptop: Laptop) -> Self {
         let (home, entry) = laptop.servers().await;
-        let process = laptop.repeat(&laptop.through(entry, "laptop"), BACK_UP_AND_PRUNE);
+        let process = laptop.repeat(&laptop.through(entry, "laptop"), &back_up_and_prune(300_000));
         Self { laptop, process, home, entry }
     }
 

@@ -36,11 +36,9 @@ done
 "#;
 
 /// A round for [`Laptop::repeat`].
-pub const BACK_UP_AND_PRUNE: &str = "
-head -c 300000 /dev/urandom >files/changing
-run backup files
-run forget --keep-last 1 --prune
-";
+pub fn back_up_and_prune(new_bytes: usize) -> String {
+    format!("head -c {new_bytes} /dev/urandom >files/changing; run backup files; run forget --keep-last 1 --prune")
+}
 
 /// The device `laptop`. A *credential* is a directory with `restic.env`; the first one is `laptop`.
 pub struct Laptop {
