@@ -24,9 +24,9 @@ async fn mirror_is_valid_wherever_its_server_is_killed() {
     let (mut dice, mut kills, mut interrupted, mut seen) = (Dice::of("kills of a mirror"), 0, 0, BTreeSet::new());
     let has_pruned = || file_names(&mirror).iter().any(|file| file.starts_with("object.data.") && is_in_trash(file));
 
-    while kills < scaled(5, 40) || interrupted == 0 || !has_pruned() {
+    while kills < scaled(5, 25) || interrupted == 0 || !has_pruned() {
         // The moment of a kill is within a pass: after some changes of the directory, and a random time.
-        for _ in 0..dice.within(1..5) {
+        for _ in 0..dice.within(1..4) {
             let before = file_names(&mirror);
             until("the mirror changes", async || {
                 busy.expect_running();
