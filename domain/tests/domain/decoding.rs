@@ -156,8 +156,13 @@ fn truncated_or_extended_bytes_are_rejected() {
 fn unknown_field_is_rejected() {
     for specimen in specimens::all() {
         let mut bytes = specimen.bytes.clone();
-        assert!(matches!(bytes[2], 0x80..=0x8e), "{} begins with a small map", specimen.path());
-        bytes[2] += 1;
+        // MessagePack has a short header for maps with up to 15 entries.
+        match bytes[2] {
+            0x80..=0x8e => bytes[2] += 1,
+            0x8f => drop(bytes.splice(2..3, [0xde, 0, 16])),
+            0xde => bytes[4] += 1,
+            _ => panic!("{} does not begin with a map", specimen.path()),
+        }
         bytes.extend_from_slice(b"\xa7unknown\xc0");
         let Err(DecodeError::Malformed { detail, .. }) = (specimen.read)(&bytes) else {
             panic!("{} with an unknown field was accepted", specimen.path());

@@ -26,6 +26,8 @@ fn servers_read_only_events_that_concern_them() {
         "archive.audited" | "move.released" | "store_point.attached" => Audience::Server(SERVER),
         "archive.terms_issued" | "archive.terms_stored" => Audience::Server(SERVER),
         "archive.adopted" | "destination.restic_settings_set" => Audience::Destination(DESTINATION),
+        "archive.mirror_placed" | "archive.link_issued" | "archive.link_stored" | "archive.rebuilt" => Audience::Server(SERVER),
+        "archive.promoted" | "destination.mirroring_set" => Audience::Destination(DESTINATION),
         _ => Audience::Administrators,
     };
     for specimen in specimens::events() {

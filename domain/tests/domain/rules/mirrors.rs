@@ -161,9 +161,9 @@ rules! {
         fleet.lead();
         assert_eq!((pairing(&fleet, ARCHIVE).role, pairing(&fleet, ARCHIVE).partner), (Role::Source, home));
         assert_eq!((pairing(&fleet, MIRROR).role, pairing(&fleet, MIRROR).partner), (Role::Mirror, fleet.archive(ARCHIVE).home));
-        let stored = |id| Report::LinkStored { issued: link(&fleet, id).issued };
-        when_copy_reports(&fleet, ARCHIVE, stored(MIRROR)).then([]);
-        when_copy_reports(&fleet, ARCHIVE, stored(ARCHIVE)).then_kinds(&["archive.link_stored"]);
+        let stored = |issued| Report::LinkStored { issued };
+        when_copy_reports(&fleet, ARCHIVE, stored(home.copy.generation)).then([]);
+        when_copy_reports(&fleet, ARCHIVE, stored(link(&fleet, ARCHIVE).issued)).then_kinds(&["archive.link_stored"]);
     }
 
     fn archive_without_room_in_the_target_raises_the_alert() {

@@ -220,7 +220,7 @@ fn permissions_are_enforced_for_every_command() {
         "authority_node.report_left_behind" => vec!["node", "another node"],
         "authority_node.report_stall" => vec!["detection duty"],
         "archive.report" => vec!["server"],
-        "archive.advance" | "archive.review" | "drain.finish" | "store_point.sample" => vec!["archives duty"],
+        "archive.advance" | "archive.review" | "archive.mirror" | "drain.finish" | "store_point.sample" => vec!["archives duty"],
         "move.plan" | "move.end" | "move.clean" | "move.forget" => vec!["archives duty"],
         "server.announce" | "server.report_projection" => vec!["server"],
         // The rules of store points check that the store point belongs to the server.

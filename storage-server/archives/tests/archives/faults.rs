@@ -89,6 +89,10 @@ impl Folder for FaultyFolder {
         Ok(Box::new(WatchedFile { file: self.folder.append_file(name)?, name: name.to_owned(), faults: self.faults.clone() }))
     }
 
+    fn overwrite(&self, name: &str, bytes: &[u8]) -> io::Result<()> {
+        self.faults.check_write().and_then(|()| self.folder.overwrite(name, bytes))
+    }
+
     fn remove(&self, name: &str) -> io::Result<()> {
         self.folder.remove(name)
     }

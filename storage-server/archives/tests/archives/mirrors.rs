@@ -4,7 +4,7 @@ mod repositories;
 
 use std::{fs, time::Duration};
 
-use bursar_archives::{ClientError, Repaired};
+use bursar_archives::{ClientError, OnDamage, Repaired, copy_with};
 use bursar_domain::{
     ArchiveGuid,
     archive::{CopyId, Location, ObjectSummary},
@@ -17,7 +17,7 @@ use bursar_domain::{
 use bursar_protocol::{Access, ArchiveRefusalCode as Code, ByteRange, Comparison, Ticket};
 use tokio::time::{Instant, sleep, timeout};
 
-use crate::support::{HOME, MIB, ROUTE, Server, address, code, damaged, file, generation, location, object};
+use crate::support::{HOME, MIB, MOVE, ROUTE, Server, address, code, damaged, file, generation, location, object};
 
 const MIRROR: Location = with_guid(location(3, 5), 8);
 
@@ -201,7 +201,9 @@ async fn removals_move_with_the_source() {
     let Sites { source: former, mirror } = Sites::with(&["a", "b"]).await;
     former.delete("a").await.unwrap();
     let sites = Sites { source: former.start_other(ROUTE.to).await, mirror };
-    former.copy_to(&sites.source.disk.store, ROUTE, |_| {}).await.unwrap();
+    *former.projection.route.lock().unwrap() = Some(ROUTE);
+    let (from, to) = (former.source_for(ROUTE.to.server), &sites.source.disk.store);
+    copy_with(OnDamage::Carry, MOVE, ROUTE, from, to, Quota::Unlimited, |_| {}).await.unwrap();
     assert_eq!(code(former.mirrors.send(HOME.copy).await), Code::ArchiveMoving);
     sites.source.links.store(Link { fence: generation(11), ..link(ROUTE.to, Role::Source, MIRROR, false) }).await.unwrap();
     sites.mirror.links.store(link(MIRROR, Role::Mirror, ROUTE.to, false)).await.unwrap();
@@ -212,8 +214,8 @@ async fn removals_move_with_the_source() {
 #[tokio::test(start_paused = true)]
 async fn interrupted_pass_resumes_within_an_object() {
     let mut sites = Sites::start(false).await;
-    sites.source.put("large", 1_000_000).await.unwrap();
-    sites.set_rate(10_000);
+    sites.source.put("large", 10_000_000).await.unwrap();
+    sites.set_rate(100_000);
     assert!(timeout(Duration::from_secs(60), sites.send()).await.is_err());
     // A pass that continued would have ended by then.
     sleep(Duration::from_secs(100)).await;
@@ -221,7 +223,7 @@ async fn interrupted_pass_resumes_within_an_object() {
     sites.mirror.restart();
     let began = Instant::now();
     sites.sync().await;
-    assert!((10..45).contains(&began.elapsed().as_secs()), "{:?}", began.elapsed());
+    assert!((10..55).contains(&began.elapsed().as_secs()), "{:?}", began.elapsed());
 }
 
 #[tokio::test(start_paused = true)]

@@ -115,6 +115,7 @@ rules! {
             "archive.superseded",
             "archive.link_issued",
             "archive.terms_issued",
+            "archive.terms_issued",
         ]);
         promote(&mut fleet, Target::InPlace);
         let terms = fleet.repository(MIRROR).terms.as_ref().expect("terms");
