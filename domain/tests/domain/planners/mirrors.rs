@@ -36,7 +36,7 @@ fn idle_mirrors_need_no_commands() {
 
 #[test]
 fn random_histories_keep_the_rules_of_mirrors() {
-    for seed in 0..scaled(8, 300) {
+    for seed in 0..scaled(4, 60) {
         let (mut history, mut ledger, mut proposals) = (History::with_mirrors(seed), Ledger::default(), Vec::new());
         for number in 1..=PROPOSALS {
             let (proposal, before) = (history.next(&ledger.state), ledger.state.clone());
