@@ -99,6 +99,7 @@ impl Pull {
     }
 
     pub(super) async fn repair(mut self) -> Result<Repaired, ClientError> {
+        self.own.remove_stale_damaged_locks().await?;
         let (fetches, is_stuck) = plan::repairs(&self.state, &self.other);
         // The other parts belong to a pass that will continue.
         let wanted: BTreeSet<_> = fetches.iter().map(|(index, _)| &self.other.intact[*index].name).collect();
@@ -218,6 +219,18 @@ impl Pull {
 impl Linked {
     fn now(&self) -> Timestamp {
         Timestamp(self.mirrors.0.clock.now_unix_ms())
+    }
+
+    /// Locks are not mirrored, so nothing can repair one. A newer one can still protect a prune, whose client then deletes it.
+    async fn remove_stale_damaged_locks(&self) -> Result<(), ArchiveRefusal> {
+        let (copy, now) = (self.copy(), self.now());
+        let is_stale_lock = |stored: Stored| stored.kind() == ObjectKind::Locks && now.since_ms(stored.arrived) >= LOCK_MS;
+        let mut locks = Vec::from_iter(self.store().damaged_names(copy));
+        locks.retain(|name| self.pairing.is_repository && Stored::parse(name).is_some_and(is_stale_lock));
+        if locks.is_empty() {
+            return Ok(());
+        }
+        self.change(move |store, folder| Ok(store.remove_objects(copy, folder, &locks)?)).await
     }
 
     /// Runs a job with the lock of the copy, if its link still allows changes.

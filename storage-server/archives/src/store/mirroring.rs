@@ -98,6 +98,10 @@ impl ArchiveStore {
         self.account(|accounts| accounts.has_damage(copy))
     }
 
+    pub(crate) fn damaged_names(&self, copy: CopyId) -> BTreeSet<ObjectName> {
+        self.account(|accounts| accounts.get(copy).into_iter().flat_map(|account| account.damaged.keys().cloned()).collect())
+    }
+
     /// Has the inventory of a copy record its removals, or forget them.
     pub async fn record_removals(&self, copy: CopyId, is_on: bool) -> Result<(), ArchiveRefusal> {
         self.in_copy(copy, move |store, folder| {
@@ -122,8 +126,7 @@ impl ArchiveStore {
 
     pub(crate) fn state_of(&self, copy: CopyId, folder: &dyn Folder, is_repository: bool) -> io::Result<CopyState> {
         let inventory = self.audit(copy, folder)?;
-        let damaged: BTreeSet<ObjectName> =
-            self.account(|accounts| accounts.get(copy).into_iter().flat_map(|account| account.damaged.keys().cloned()).collect());
+        let damaged = self.damaged_names(copy);
         let is_lock =
             |name: &ObjectName| is_repository && Stored::parse(name).is_some_and(|stored| stored.kind() == ObjectKind::Locks);
         let mut state = CopyState { removals: Removals::of(&inventory), ..CopyState::default() };
