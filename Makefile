@@ -20,7 +20,7 @@ package: build ## Build the Debian package in target/package
 	scripts/package $${CARGO_TARGET_DIR:-target}/release/bursar $(PACKAGE_DIR)
 
 # A development build takes a third of the time of a release build, and `make test` reuses it.
-run: setup ## Start the demo: three authority nodes, two storage servers and sample devices on this machine; Ctrl-C stops it
+run: setup ## Start the demo: three authority nodes, three storage servers and sample devices on this machine; Ctrl-C stops it
 	cargo build --locked -p bursar -p bursar-test-features --bin bursar
 	$${CARGO_TARGET_DIR:-target}/debug/bursar demo --sample --dir $(DEMO_DIR)
 

@@ -84,8 +84,10 @@ fn text(protection: &Protection) -> String {
                 sizes::display(totals.bytes),
             ]
         };
-        let table =
-            output::table(&["if lost", "devices that lose data", "that lose all", "size"], protection.places.iter().map(row));
+        let table = output::table(
+            &["if lost", "devices that lose data", "devices that lose all", "size"],
+            protection.places.iter().map(row),
+        );
         sections.push(table + &more(protection.unlisted_places, "more place"));
     }
     sections.join("\n\n")

@@ -189,13 +189,14 @@ impl ArchiveLocation {
 }
 
 impl Archive {
-    /// Where it is in a promotion or an adoption, in a few words.
+    /// Where it is in a promotion or an adoption, or that it may need one, in a few words.
     pub fn promotion_state(&self) -> Option<&'static str> {
         let states = [
             (self.awaits_promotion, "awaits promotion"),
             (self.rebuilding, "rebuilding"),
             (self.superseded, "superseded"),
             (self.awaits_audit, "awaits audit"),
+            (self.home_unreadable && self.mirror.is_some(), "home unreadable"),
         ];
         states.into_iter().find_map(|(is_set, words)| is_set.then_some(words))
     }

@@ -216,7 +216,7 @@ impl fmt::Display for MirrorCounts {
             counts.iter().filter(|(count, _)| *count > 0).map(|(count, what)| format!("{count} {what}")).collect();
         f.write_str(&if parts.is_empty() { "no archives".to_owned() } else { parts.join(", ") })?;
         if self.home_unreadable > 0 {
-            write!(f, "; {} without a readable home", self.home_unreadable)?;
+            write!(f, "; {} of them without a readable home", self.home_unreadable)?;
         }
         if self.greatest_lag_seconds > 0 {
             write!(f, "; greatest lag {}", durations::estimate(self.greatest_lag_seconds))?;

@@ -147,8 +147,11 @@ impl CredentialCommand {
                 let request = RequestCredential { destination, access: options.access, at, mirror };
                 options.issue(session, &format!("{}/credentials", device.api_path()), &request).await
             }
-            Self::Revoke { archive, id, mirror, options } => {
-                let archive = find(session, &archive, mirror, &VersionOptions::default()).await?;
+            Self::Revoke { archive: reference, id, mirror, options } => {
+                let archive = find(session, &reference, mirror, &VersionOptions::default()).await?;
+                if !reference.archive.eq_ignore_ascii_case(&archive.guid) {
+                    refuse_id_of_mirror(session, &archive, id).await?;
+                }
                 let what = format!("credential {id} of {}", archive.described());
                 let was_valid = repository_of(&archive)?.credentials.iter().any(|credential| credential.id == id);
                 let question =
@@ -177,6 +180,18 @@ async fn find(
     version: &VersionOptions,
 ) -> Result<Archive, Failure> {
     if wants_mirror { reference.find_mirror(session, version).await } else { reference.find(session, version).await }
+}
+
+/// The operator may mean the credential of the mirror. Revoking the other one would stop the backups, and leave this one valid.
+async fn refuse_id_of_mirror(session: &Session<'_>, archive: &Archive, id: u32) -> Result<(), Failure> {
+    let mirrors = mirrors_of(session, &VersionOptions::default(), archive).await?;
+    if !mirrors.iter().flat_map(|mirror| &mirror.repository).flat_map(|it| &it.credentials).any(|it| it.id == id) {
+        return Ok(());
+    }
+    let message = format!("The mirror of {} has a credential {id}.", archive.described());
+    let failure = Failure::new(Exit::Usage, message, format!("bursar credential list {}", archive.guid));
+    Err(failure
+        .with_hint(format!("Add --mirror to revoke that one. For that of the archive, name it by its GUID {}.", archive.guid)))
 }
 
 /// An archive and its mirror number their credentials separately.

@@ -59,7 +59,7 @@ pub(super) fn render(report: &StatusReport, console: &Console, width: Option<usi
         for (index, at_risk) in sites.enumerate().take(SITES_AT_RISK_MAX + 1) {
             let text = match index {
                 SITES_AT_RISK_MAX => "more sites: bursar protection".to_owned(),
-                _ => format!("with {}, {}", at_risk.place, at_risk.totals),
+                _ => format!("if {} were lost, {}", at_risk.place, at_risk.totals),
             };
             line(if index == 0 { "At risk" } else { "" }, text);
         }

@@ -198,5 +198,8 @@ async fn status_shows_what_is_at_risk() {
         .expect("GET /api/v1/protection?consistency=stale", 200, protection());
     let result = harness.run("status").await;
     assert!(result.out.starts_with("Health      OK\n") && result.out.contains("Mirrors     7 in sync, 1 behind"), "{result:?}");
-    assert!(result.out.contains("At risk     with site 1 “West”, 3 devices would lose about 8.3 kB, 2 of them"), "{result:?}");
+    assert!(
+        result.out.contains("At risk     if site 1 “West” were lost, 3 devices would lose about 8.3 kB, 2 of them"),
+        "{result:?}"
+    );
 }

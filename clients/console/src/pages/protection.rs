@@ -27,7 +27,7 @@ pub(super) async fn summary(context: &Context) -> Result<Option<Section>> {
         .column("If lost", |row| Cell::from(&row.place).and(Cell::muted(&row.place.kind)))
         .column("Devices that lose data", |row| Cell::number(row.totals.devices))
         .numeric()
-        .column("That lose all", |row| Cell::number(row.totals.devices_losing_all))
+        .column("Devices that lose all", |row| Cell::number(row.totals.devices_losing_all))
         .numeric()
         .minor()
         .column("Size", |row| Cell::size(row.totals.bytes))

@@ -398,7 +398,7 @@ rules! {
 
     fn mirror_is_purged_only_with_its_source_or_if_damaged() {
         let mut fleet = a_mirrored_archive();
-        when_purged(&fleet, MIRROR).refused("archive_in_use");
+        when_purged(&fleet, MIRROR).refused("is_mirror");
         fleet.set_damage(MIRROR, damage(1));
         when_purged(&fleet, MIRROR).then_kinds(&["archive.deletion_requested"]);
         fleet.set_condition(SOURCE, MISSING);

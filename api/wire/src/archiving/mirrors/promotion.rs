@@ -12,6 +12,9 @@ use utoipa::ToSchema;
 
 use crate::{FieldError, archives::ArchiveLocation, page::Warning, protection::Loss, wording::counted};
 
+const URL_STAYS: &str =
+    " The URL of the repository stays. Unless the destination has an address, a new credential names the new server.";
+
 /// The request for a promotion. By default, the home is rebuilt on the best store point of its destination. If that has no
 /// server online, the mirror takes over in place.
 #[omit_none(refuse_null)]
@@ -115,7 +118,7 @@ impl PromotionPlan {
             let url = if is_repository { " The URL of the repository changes." } else { "" };
             format!("The mirror on {at} becomes the home. The device must back up to destination “{destination}”.{url}")
         } else {
-            let url = if is_repository { " The URL of the repository stays." } else { "" };
+            let url = if is_repository { URL_STAYS } else { "" };
             format!("The home is rebuilt from the mirror on {at} in destination “{destination}”.{url}")
         };
         let revoked = self.revoked_credentials.map(|count| {

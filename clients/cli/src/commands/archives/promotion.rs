@@ -145,6 +145,9 @@ fn next_steps(session: &mut Session<'_>, promoted: &[Archive]) -> Result<(), Fai
     if repositories.is_empty() {
         return Ok(());
     }
+    if repositories.iter().any(|archive| archive.mirror.is_some()) {
+        session.console.eprintln("Prunes are refused until the former store point is online again, or is abandoned.")?;
+    }
     session.console.eprintln("Issue a new credential to each device, and run `restic check` with it before the next backup.")?;
     repositories.iter().try_for_each(|Archive { device, destination, .. }| {
         let options = &session.connection;
@@ -169,7 +172,8 @@ impl Progress for Promoting {
     fn progress(&self) -> String {
         let Self(archive) = self;
         let Some(step) = self.step().filter(|_| !self.has_ended()) else {
-            return format!("the promotion of {} has ended", archive.described());
+            let outcome = if archive.is_removed() || archive.superseded { "was given up" } else { "is complete" };
+            return format!("the promotion of {} {outcome}", archive.described());
         };
         let error = archive.job_error.as_ref().map(|error| format!(": {error}")).unwrap_or_default();
         let server = archive.home.server_name.as_deref().unwrap_or_default();

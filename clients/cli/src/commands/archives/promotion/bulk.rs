@@ -127,7 +127,7 @@ async fn plan(
 
 fn plan_text(plans: &[&PromotionPlan], request: Promote) -> String {
     if plans.is_empty() {
-        return "There is no archive to promote.".to_owned();
+        return "There is no archive to promote: no home is reported as lost. A lost disk or server is noticed after some seconds.".to_owned();
     }
     let row = |plan: &&PromotionPlan| {
         let url = match (plan.revoked_credentials, plan.in_place) {
