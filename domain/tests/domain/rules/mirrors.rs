@@ -402,7 +402,7 @@ rules! {
         fleet.set_damage(MIRROR, damage(1));
         when_purged(&fleet, MIRROR).then_kinds(&["archive.deletion_requested"]);
         fleet.set_condition(SOURCE, MISSING);
-        when_purged(&fleet, MIRROR).refused("archive_in_use");
+        when_purged(&fleet, MIRROR).refused("is_mirror");
         fleet.run(ADMINISTRATOR, device::Command::Deactivate { device: DEVICE });
         when_purged(&fleet, ARCHIVE).then_kinds(&["archive.deletion_requested"; 2]);
     }
