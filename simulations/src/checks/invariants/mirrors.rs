@@ -76,9 +76,10 @@ pub(super) fn check_validity(state: &State, fleet: &Fleet, backups: &Backups) ->
 
 /// An upload that was not acknowledged can have arrived after a prune had deleted its packs. Its source is not valid either.
 fn check_repository(repository: &Repository, files: &Files) -> Result<(), String> {
-    let is_sound = |(key, file): &(ObjectKey, &Bytes)| repository.is_intact(key, file) || repository.damaged.contains(key);
-    let present: BTreeSet<_> = visible_objects(files).filter(is_sound).map(|(key, _)| key).collect();
-    let known: BTreeSet<_> = present.iter().copied().chain(recorded_losses(files)).collect();
+    let present: BTreeSet<_> =
+        visible_objects(files).filter(|(key, file)| repository.is_intact(key, file)).map(|(key, _)| key).collect();
+    let known: BTreeSet<_> =
+        present.iter().copied().chain(repository.damaged.iter().copied()).chain(recorded_losses(files)).collect();
     let indexes = known.iter().filter(|key| key.kind == ObjectKind::Index);
     let indexed: BTreeSet<_> = indexes.flat_map(|index| &repository.objects[index].packs).collect();
     for key in present.intersection(&repository.acknowledged) {

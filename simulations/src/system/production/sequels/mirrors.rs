@@ -8,6 +8,7 @@ use std::time::Duration;
 use bursar_domain::archive::{self, Archive};
 use bursar_domain::store_point::StorePoint;
 use bursar_domain::{ArchiveId, DestinationId, mirror, server};
+use bursar_net::Volumes;
 use bursar_wire::repositories::CredentialAccess;
 use bursar_wire::times::rfc3339;
 use bytes::Bytes;
@@ -52,6 +53,8 @@ impl Operator<'_> {
 
         self.expect_loss(side);
         let _active_fault = self.simulation.fault_log.begin(&FaultKind::PowerLoss { host: server.host.name().to_owned() });
+        // The operating system's writeback. Otherwise the server's own inventories would lose their last changes, too.
+        disks.volumes().open(Path::new("/"))?.sync_file_system()?;
         server.host.power_off();
         disks.roll_back(path, snapshot);
         if with_inventories {
@@ -73,7 +76,12 @@ impl Operator<'_> {
         self.destroy_disk(&row).await?;
         self.add_spare_disk(&row).await?;
         self.until_caught_up().await?;
-        if self.is_firing("backups_lost").await? { Err("backups_lost fires for mirrors".into()) } else { Ok(()) }
+        // An emergency can leave mirrors without a source, and nothing says that another archive has their objects.
+        if self.simulation.plan.emergencies.is_empty() && self.is_firing("backups_lost").await? {
+            Err("backups_lost fires for mirrors".into())
+        } else {
+            Ok(())
+        }
     }
 
     /// Each new home gets all that its mirror has. A former home that returns is merged, so nothing is lost then.
@@ -81,19 +89,31 @@ impl Operator<'_> {
         let row = self.disk_with(Side::Source, choice).ok_or(NO_TARGET)?;
         let first = archive::on_store_point(&self.state(), row.id).find(|row| row.status.is_stored()).ok_or(NO_TARGET)?.id;
         self.refused(self.post(&format!("archives/{}/promote", first.0), json!({})).await, &["cannot_promote"])?;
-        let (pulled, ()) = tokio::join!(biased; self.pull_during_work(&row), self.let_clients_work());
-        let pulled = pulled?;
+        let (promoted, ()) = tokio::join!(biased; self.lose_and_promote(&row, choice, returns), self.let_clients_work());
+        let (pulled, lost) = promoted?;
+        self.renew_credentials(&lost).await?;
+        self.let_clients_work().await;
+        if returns {
+            self.fleet.disks_of(row.server).reinsert(&pulled);
+        }
+        self.until_caught_up().await
+    }
+
+    /// Returns when the homes are rebuilt. The backups that the loss has interrupted keep retrying meanwhile.
+    async fn lose_and_promote(&self, row: &StorePoint, choice: u64, returns: bool) -> Attempt<(Pulled, Vec<Remainder>)> {
+        let pulled = self.pull_during_work(row).await?;
         self.expect_loss(Side::Source);
-        let spare = self.add_spare_disk(&row).await?;
+        let spare = self.add_spare_disk(row).await?;
         let lost = self.remainders(|source| source.home.store_point == row.id);
         if !returns {
-            self.accept_loss_of_objects(&row, &lost);
+            self.accept_loss_of_objects(row, &lost);
             lost.iter().for_each(|remainder| self.accept_loss_of_snapshots(remainder));
-            self.destroy_disk(&row).await?;
+            self.destroy_disk(row).await?;
             if let Some(Remainder { source, .. }) = lost.first() {
                 self.until_alert("promotion_needed").await?;
                 self.until_field(&format!("archives/{}", source.id.0), "/state", "lost").await?;
-                self.refused(self.act(&format!("archives/{}/purge-without-delay", source.id.0)).await, &["mirror_remains"])?;
+                let purge = if source.repository.is_some() { "purge-without-delay" } else { "purge" };
+                self.refused(self.act(&format!("archives/{}/{purge}", source.id.0)).await, &["mirror_remains"])?;
             }
         }
         let promoted = async {
@@ -106,7 +126,7 @@ impl Operator<'_> {
         let has_objects = lost.iter().any(|remainder| !remainder.files.is_empty());
         let crashed = async {
             if has_objects {
-                timeout(CONVERGENCE, self.crash_during_rebuild(&row, choice)).await.map_err(|_| "no rebuild has begun")?;
+                timeout(CONVERGENCE, self.crash_during_rebuild(row, choice)).await.map_err(|_| "no rebuild has begun")?;
             }
             Attempt::Ok(())
         };
@@ -116,12 +136,7 @@ impl Operator<'_> {
             self.until(&format!("{} is rebuilt", source.id), is_rebuilt).await?;
             self.check_files(source.id, files)?;
         }
-        self.renew_credentials(&lost).await?;
-        self.let_clients_work().await;
-        if returns {
-            self.fleet.disks_of(row.server).reinsert(&pulled);
-        }
-        self.until_caught_up().await
+        Ok((pulled, lost))
     }
 
     /// The mirrors serve restores, and then take over. The former homes return, and stay archives of their own.
@@ -129,13 +144,10 @@ impl Operator<'_> {
         let state = self.state();
         let servers = || self.fleet.planned_servers(&state).filter(|row| row.destination == DestinationId(DESTINATION));
         let hosts: Vec<_> = servers().map(|row| &self.fleet.location_of(row.id).host).collect();
-        let power_off = async {
-            sleep(WORK / 2).await;
-            hosts.iter().for_each(|host| host.power_off());
-            let begin = |name: &str| self.simulation.fault_log.begin(&FaultKind::PowerLoss { host: name.to_owned() });
-            hosts.iter().map(|host| begin(host.name())).collect::<Vec<_>>()
-        };
-        let (_active_faults, ()) = tokio::join!(biased; power_off, self.let_clients_work());
+        self.let_clients_work().await;
+        hosts.iter().for_each(|host| host.power_off());
+        let begin = |name: &str| self.simulation.fault_log.begin(&FaultKind::PowerLoss { host: name.to_owned() });
+        let _active_faults: Vec<_> = hosts.iter().map(|host| begin(host.name())).collect();
         let is_online = |id| self.state().servers().get(id).is_some_and(|row| row.condition == server::Condition::Online);
         self.until("the site is offline", async || Ok(!servers().any(|row| is_online(row.id)))).await?;
 
@@ -211,6 +223,9 @@ impl Operator<'_> {
         let work = async |operations: Vec<Operation>| {
             for operation in operations {
                 sleep_until(begun + Duration::from_millis(operation.at_ms)).await;
+                if begun.elapsed() >= WORK {
+                    break;
+                }
                 carry_out(&self.system.worker(operation.client), self.simulation, operation).await;
             }
         };
