@@ -122,14 +122,7 @@ pub(super) fn check_final(
     backups: &Backups,
     fault_context: &dyn FaultContext,
 ) -> Result<(), InvariantViolation> {
-    // An object that could not be read counts as damaged until the next scrub, and so long its leftover copies are kept.
-    let keeps_copies = |archive: &Archive| {
-        let home = store_point_of(state, archive.home);
-        let (process, path) = (fleet.process_of(home.server), home.path.as_str());
-        archive.damage.is_some()
-            && (fault_context.archive_disk_ever_failed(process, path)
-                || fault_context.both_inventories_ever_failed(process, path))
-    };
+    let keeps_copies = |archive: &Archive| may_stay_damaged(state, fleet, fault_context, archive);
     for row in state.moves().iter() {
         let is_kept = state.archives().get(row.archive).is_some_and(|archive| keeps_copies(archive));
         if row.stage.is_active() || (row.cleanup.is_some() && !is_kept) {
@@ -175,6 +168,13 @@ pub(super) fn check_final(
         }
     }
     Ok(())
+}
+
+/// An object that could not be read counts as damaged until the next scrub, and so long its leftover copies are kept.
+pub(super) fn may_stay_damaged(state: &State, fleet: &Fleet, fault_context: &dyn FaultContext, archive: &Archive) -> bool {
+    let (process, path) = (fleet.process_of(archive.home.server), store_point_of(state, archive.home).path.as_str());
+    archive.damage.is_some()
+        && (fault_context.archive_disk_ever_failed(process, path) || fault_context.both_inventories_ever_failed(process, path))
 }
 
 pub(crate) fn has_objects(state: &State, fleet: &Fleet, copy: Location) -> bool {

@@ -12,9 +12,9 @@ use bursar_domain::{DestinationId, State};
 use bursar_protocol::{ObjectKey, ObjectKind};
 use bytes::Bytes;
 
-use super::archives::{Files, copies_on, directory_of_copy, file_of_object, is_intact, object_of_file};
+use super::archives::{Files, copies_on, directory_of_copy, file_of_object, is_intact, may_stay_damaged, object_of_file};
 use super::repositories::StoredFile;
-use super::{InvariantViolation, broken};
+use super::{FaultContext, InvariantViolation, broken};
 use crate::system::fleet::Fleet;
 use crate::workload::restic::Repository;
 use crate::workload::{Backups, DESTINATION, OFFSITE};
@@ -110,12 +110,16 @@ fn recorded_losses(files: &Files) -> Vec<ObjectKey> {
     recorded.map(|stored| stored.key).filter(|key| !with_file.contains(key)).collect()
 }
 
-pub(super) fn check_final(state: &State, fleet: &Fleet) -> Result<(), InvariantViolation> {
+pub(super) fn check_final(state: &State, fleet: &Fleet, fault_context: &dyn FaultContext) -> Result<(), InvariantViolation> {
     for source in sources(state) {
         let health = mirror::health(state, source);
         let Some((row, phase)) = health.and_then(|health| Some((health.mirror?, health.phase))) else {
             return Err(broken(CATCH_UP, format!("{} has no mirror", source.id)));
         };
+        // A mirror cannot repair what was damaged before it was copied.
+        if phase == Phase::Damaged && may_stay_damaged(state, fleet, fault_context, source) {
+            continue;
+        }
         let [own, mirrored] = [source, row].map(|archive| lasting_files(state, fleet, archive));
         if let Some(name) = own.keys().chain(mirrored.keys()).find(|name| own.get(*name) != mirrored.get(*name)) {
             let (in_source, in_mirror) = (own.contains_key(name), mirrored.contains_key(name));

@@ -69,7 +69,7 @@ impl Operator<'_> {
     fn has_target(&self, sequel: &Sequel) -> bool {
         match sequel {
             Sequel::OlderDisk { .. } | Sequel::LostMirror { .. } | Sequel::LostHome { .. } | Sequel::LostSite => {
-                self.disk_with(Side::Source, 0).is_some()
+                self.disk_with(Side::Source, 0).is_some() && self.state().archives().iter().all(|row| row.damage.is_none())
             }
             Sequel::NewDisk { .. } | Sequel::NewPackage { .. } | Sequel::OlderCopies => self.server(0).is_some(),
             Sequel::AbandonedDisk { .. } => self.state().store_points().iter().any(|row| row.is_present()),
