@@ -74,8 +74,7 @@ pub(super) fn abandonment_warnings(state: &domain::State, store_point: StorePoin
     let described = |loss: &mirror::Loss<'_>| format!("{} loses {}", device_name(state, loss.archive), Loss::of(*loss, now));
     let partial: Excerpt<_> = partial.iter().map(described).collect();
     let held = || archive::on_store_point(state, store_point).filter(|row| row.status.is_stored());
-    let is_complete = |row: &Archive| row.as_mirror.as_ref().is_some_and(|mirror| mirror.is_complete);
-    let to_promote = devices(state, held().filter(|row| mirror::all_of(state, row).any(is_complete)));
+    let to_promote = devices(state, held().filter(|row| mirror::all_of(state, row).any(Archive::is_complete_mirror)));
     let mirrors = devices(state, held().filter(|row| row.is_mirror()));
     let unless_empty = |list: Excerpt<String>, text: String| (!list.is_empty()).then(|| format!("{text}: {list}."));
     let promotion = format!(

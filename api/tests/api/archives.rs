@@ -47,8 +47,9 @@ async fn retry_succeeds_although_no_store_point_is_left() {
     let placed = send().await;
     world.mark_offline(ServerId(1));
     world.mark_offline(ServerId(2));
-    let again = send().await;
-    assert_eq!((again.status, again.json()), (StatusCode::CREATED, placed.json()));
+    let (again, mut expected) = (send().await, placed.json());
+    expected["home_unreadable"] = true.into();
+    assert_eq!((again.status, again.json()), (StatusCode::CREATED, expected));
     assert_eq!(world.placement(1, 1).send().await.status, StatusCode::OK);
     let refused = world.placement(world.enroll("tablet").await, 1).send().await;
     let detail = refused.refuses(409, "no_store_point").json()["detail"].to_string();

@@ -1,7 +1,7 @@
 //! Mirrors: their settings, how they are listed, and their tickets and credentials.
 
 use axum::http::{Method, StatusCode};
-use bursar_domain::{ArchiveId, ServerId, archive::Damage};
+use bursar_domain::{ArchiveId, archive::Damage};
 use serde_json::{Value, json};
 
 use crate::support::{
@@ -155,7 +155,6 @@ async fn purge_names_the_mirror_and_a_last_copy() {
     assert!(codes(&warnings) == ["mirror_deleted"] && warnings[0].1.contains("“vault 2”"), "{warnings:?}");
 
     let (world, _) = World::mirrored(false).await;
-    world.mark_offline(ServerId(1));
-    world.post_without_body("/api/v1/store-points/1/abandon").send().await;
+    world.report_damage(1, Damage::Missing);
     assert_eq!(codes(&purge(&world, MIRROR).await), ["last_copy"]);
 }

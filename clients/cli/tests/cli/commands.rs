@@ -213,6 +213,7 @@ balancing             on
   window              22:00-06:00 UTC
   rate                unlimited
   concurrency         2
+mirror                none
 free space, warning   below 12 %
 free space, critical  below 5 %
 created               2031-05-17T08:30:00.000Z by token 1, at 1-8

@@ -49,7 +49,7 @@ fn protection() -> Value {
         "in_sync": 7, "copying": 0, "behind": 1, "damaged": 0, "not_mirrored": 2, "home_unreadable": 0, "greatest_lag_seconds": 600,
     });
     let places =
-        json!([{ "place": named("site", 1, "West"), "totals": { "devices": 3, "devices_losing_all": 2, "bytes": 8_300 } }]);
+        json!([{ "place": named("site", 1, "West"), "totals": { "devices": 3, "devices_losing_all": 2, "bytes": 8_000 } }]);
     json!({ "archives": archives, "mirrors": { "archives": 0, "bytes": 0 }, "places": places, "unlisted_places": 0 })
 }
 
@@ -199,7 +199,7 @@ async fn status_shows_what_is_at_risk() {
     let result = harness.run("status").await;
     assert!(result.out.starts_with("Health      OK\n") && result.out.contains("Mirrors     7 in sync, 1 behind"), "{result:?}");
     assert!(
-        result.out.contains("At risk     if site 1 “West” were lost, 3 devices would lose about 8.3 kB, 2 of them"),
+        result.out.contains("At risk     if site 1 “West” were lost, 3 devices would lose about 8 kB, 2 of them"),
         "{result:?}"
     );
 }
