@@ -152,7 +152,7 @@ def add_offsite(fleet):
     """Adds a destination at the second site, with a server and a store point, and returns its ID."""
     prepare_for_archives(fleet)
     offsite = fleet.post("destinations", name="Offsite", site=FRANKFURT, free_space={"critical_percent": 0})["id"]
-    fleet.post("servers", connection_string=fleet.start_server("offsite"), destination=offsite, name="offsite")
+    fleet.post(f"destinations/{offsite}/servers", connection_string=fleet.start_server("offsite"), name="offsite")
     server = max(each["id"] for each in fleet.items("servers"))
     fleet.wait_for_state(f"servers/{server}", "online")
     fleet.wait_for_state(f"store-points/{add_store_point(fleet, server, 'Far disk')}", "online")
