@@ -33,7 +33,7 @@ async fn dry_run_says_what_the_device_loses() {
         warnings[0].1.contains("“laptop” loses the last 10 min") && warnings[0].1.contains("“ark” is offline"),
         "{warnings:?}"
     );
-    assert!(warnings[1].1.contains("cod / spare") && warnings[1].1.ends_with("stays."), "{warnings:?}");
+    assert!(warnings[1].1.contains("cod / spare") && warnings[1].1.contains("repository stays."), "{warnings:?}");
     let in_place = world.warnings(preview(&world, &json!({ "in_place": true }))).await;
     assert!(in_place[1].1.contains("“vault 2”") && in_place[1].1.ends_with("changes."), "{in_place:?}");
     assert_eq!(world.digest(), digest);

@@ -149,7 +149,7 @@ impl CredentialCommand {
             }
             Self::Revoke { archive: reference, id, mirror, options } => {
                 let archive = find(session, &reference, mirror, &VersionOptions::default()).await?;
-                if !reference.archive.eq_ignore_ascii_case(&archive.guid) {
+                if archive.mirror_of.is_none() && !reference.archive.eq_ignore_ascii_case(&archive.guid) {
                     refuse_id_of_mirror(session, &archive, id).await?;
                 }
                 let what = format!("credential {id} of {}", archive.described());
