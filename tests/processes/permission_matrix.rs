@@ -90,6 +90,8 @@ struct Caller<'r> {
 struct Objects {
     /// The number of an object of each collection. Events are numbered by their revision.
     numbers: BTreeMap<&'static str, u64>,
+    /// The destination to which the one in `numbers` is mirrored.
+    mirror_target: u64,
     connection_string: String,
     /// The key that has signed the release.
     public_key: String,
@@ -242,7 +244,7 @@ impl Route {
         match self.to_string().as_str() {
             "POST archives" => Some("storage.store_point.read"),
             "POST archives/{id}/tickets" | "POST devices" | "POST devices/{id}/credentials" => Some("cpd.restore"),
-            "PUT destinations/{id}/restic" => Some("storage.archive.purge"),
+            "PUT destinations/{id}/restic" | "DELETE destinations/{id}/mirror" => Some("storage.archive.purge"),
             "POST drains" => Some("storage.store_point.drain"),
             "POST drains/{id}/cancel" => Some("storage.store_point.activate"),
             "POST store-points/{id}/adopt" | "POST servers/{id}/store-points/attach" => Some("storage.archive.purge"),
@@ -282,6 +284,7 @@ impl Route {
             "PUT archives/{id}/quota" => json!({ "quota_inherited": true, "quota_bytes": null }),
             "PUT device-groups/{id}/backup-policy" => json!({ "quota_bytes": null, "warning_seconds": 0, "critical_seconds": 0 }),
             "PUT destinations/{id}/restic" => json!({ "trash_seconds": 1 }),
+            "PUT destinations/{id}/mirror" => json!({ "target": objects.mirror_target, "lag_limit_seconds": 60 }),
             "POST cluster/backups" => json!({ "revision": "1-1", "location": "a file" }),
             "POST cluster/certificates/renew" => json!({ "all": true }),
             "PUT cluster/leader-sites" => json!({ "sites": [] }),
@@ -358,6 +361,9 @@ impl Objects {
         let (channel, message) = disabled_channel_with_message(fleet).await;
         let device = enroll_device(fleet, device_group).await;
         let (archive, archive_move, drain) = archive_with_move_and_drain(fleet, &server, device, destination).await;
+        let mirror_target = create(fleet, "destinations", &json!({ "name": "offsite", "site": own_site.id })).await;
+        let (path, settings) = (format!("destinations/{destination}/mirror"), json!({ "target": mirror_target }));
+        client.put(&path, &settings, Change::default()).await.expect("the destination is mirrored");
         let numbers = BTreeMap::from([
             ("alerts", alert),
             ("archives", archive),
@@ -385,6 +391,7 @@ impl Objects {
         ]);
         let objects = Self {
             numbers,
+            mirror_target,
             connection_string: server.string.clone(),
             public_key: key.public_key,
             manifest: manifest.json().expect("a signed manifest"),

@@ -17,7 +17,7 @@ use crate::support::{
 };
 
 /// Commands that need a situation which this fleet is not in, and how they say so. The tests of upgrades, replaced
-/// servers, adoption and restic run them in that situation.
+/// servers, adoption, restic and mirrors run them in that situation.
 const NOT_APPLICABLE: &[(&str, &str)] = &[
     ("bursar upgrade exclude", "No upgrade is in progress"),
     ("bursar upgrade", "Not found: upgrade"),
@@ -27,6 +27,7 @@ const NOT_APPLICABLE: &[(&str, &str)] = &[
     ("bursar archive rollback", "not a restic repository"),
     ("bursar archive accept-deletions", "not a restic repository"),
     ("bursar archive empty-trash", "not a restic repository"),
+    ("bursar destination edit id:1 --mirror-rate", "is not mirrored"),
     ("bursar select-version", "Stop it"),
     ("bursar server replace", "connection string"),
 ];
@@ -71,7 +72,7 @@ async fn commands_of_all_remedies_run() {
             "KEY" => "backup.key".into(),
             "DIRECTORY" => server.dir.display().to_string(),
             "PATH" => "$PWD/path".into(),
-            "SIZE" => "1GB".into(),
+            "SIZE" | "RATE" => "1GB".into(),
             "TIME" => "1s".into(),
             "PERCENT" => "7".into(),
             "NAME" | "TEXT" => "new".into(),
