@@ -173,7 +173,7 @@ impl Mirrors {
         let (pairing, hosted, link) =
             found.ok_or_else(|| Code::ServerBusy.because(format!("{server} has no link for {copy}")))?;
         if !hosted.is_online {
-            return Err(Code::StorePointOffline.because(format!("{} is offline", link.own.store_point)));
+            return Err(self.0.host.offline_refusal(link.own.store_point));
         }
         Ok(Linked { mirrors: self.clone(), link, pairing, hosted })
     }

@@ -40,6 +40,11 @@ pub trait Host: Send + Sync + 'static {
 
     fn store_point(&self, id: StorePointId) -> Option<HostedStorePoint>;
 
+    /// The refusal of a request for a store point that is not online.
+    fn offline_refusal(&self, id: StorePointId) -> ArchiveRefusal {
+        Code::StorePointOffline.because(format!("{id} is offline"))
+    }
+
     /// `None` also for a move of another epoch.
     fn active_move(&self, id: MoveId) -> Option<Route>;
 
@@ -146,7 +151,7 @@ impl ArchiveService {
     fn store_point(&self, Location { server, store_point, copy }: Location) -> Result<HostedStorePoint, ArchiveRefusal> {
         match self.host.store_point(store_point).filter(|_| server == self.server) {
             None => Err(Code::ArchiveNotHere.because(format!("archive {} is not on {}", copy.guid, self.server))),
-            Some(hosted) if !hosted.is_online => Err(Code::StorePointOffline.because(format!("{store_point} is offline"))),
+            Some(hosted) if !hosted.is_online => Err(self.host.offline_refusal(store_point)),
             Some(hosted) => Ok(hosted),
         }
     }

@@ -1,7 +1,7 @@
 //! The last known capacity, usage and readability of the store points.
 
 use std::{
-    collections::{BTreeMap, BTreeSet},
+    collections::BTreeMap,
     sync::{Mutex, MutexGuard, PoisonError},
 };
 
@@ -10,14 +10,14 @@ use bursar_domain::{
     store_point::{self, WriteObstacle},
 };
 use bursar_net::Space;
-use bursar_protocol::Capacity;
+use bursar_protocol::{ArchiveRefusal, ArchiveRefusalCode, Capacity};
 use tokio::sync::watch;
 
 #[derive(Debug, Default)]
 pub(crate) struct DiskUsage {
     store_points: Mutex<BTreeMap<StorePointId, Usage>>,
-    /// The store points whose last check could read their directory.
-    readable: watch::Sender<BTreeSet<StorePointId>>,
+    /// Whether the last check of a store point could read its directory. It has no entry before its first check.
+    readable: watch::Sender<BTreeMap<StorePointId, bool>>,
 }
 
 #[derive(Clone, Copy, Debug, Default)]
@@ -68,22 +68,31 @@ impl DiskUsage {
     }
 
     pub(crate) fn set_readable(&self, store_point: StorePointId, is_readable: bool) {
-        self.readable.send_if_modified(|ids| if is_readable { ids.insert(store_point) } else { ids.remove(&store_point) });
+        self.readable.send_if_modified(|checked| checked.insert(store_point, is_readable) != Some(is_readable));
     }
 
     pub(super) fn is_readable(&self, store_point: StorePointId) -> bool {
-        self.readable.borrow().contains(&store_point)
+        self.readable.borrow().get(&store_point) == Some(&true)
+    }
+
+    /// A server that has just started serves requests before its first check. Clients retry only while it is busy.
+    pub(super) fn offline_refusal(&self, store_point: StorePointId) -> ArchiveRefusal {
+        if self.readable.borrow().get(&store_point) == Some(&false) {
+            ArchiveRefusalCode::StorePointOffline.because(format!("{store_point} is offline"))
+        } else {
+            ArchiveRefusalCode::ServerBusy.because(format!("the server has not checked {store_point} yet"))
+        }
     }
 
     pub(super) async fn wait_for_readable(&self, store_point: StorePointId, expected: bool) {
         // `self` holds the sender, so waiting cannot fail.
-        let _ = self.readable.subscribe().wait_for(|ids| ids.contains(&store_point) == expected).await;
+        let _ = self.readable.subscribe().wait_for(|checked| (checked.get(&store_point) == Some(&true)) == expected).await;
     }
 
     /// Removes a store point.
     pub(crate) fn remove_store_point(&self, store_point: StorePointId) {
         self.store_points().remove(&store_point);
-        self.set_readable(store_point, false);
+        self.readable.send_if_modified(|checked| checked.remove(&store_point).is_some());
     }
 
     /// The capacities that are completely known, in the form for a cluster at `level`.
@@ -99,5 +108,21 @@ impl DiskUsage {
     fn store_points(&self) -> MutexGuard<'_, BTreeMap<StorePointId, Usage>> {
         // Every statement leaves the entries consistent, so a poisoned lock can be used.
         self.store_points.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn store_point_is_offline_only_after_a_failed_check() {
+        let (usage, id) = (DiskUsage::default(), StorePointId(1));
+        assert_eq!((usage.is_readable(id), usage.offline_refusal(id).code), (false, ArchiveRefusalCode::ServerBusy));
+        usage.set_readable(id, false);
+        assert_eq!((usage.is_readable(id), usage.offline_refusal(id).code), (false, ArchiveRefusalCode::StorePointOffline));
+        // The check can end between the two calls of a request.
+        usage.set_readable(id, true);
+        assert_eq!((usage.is_readable(id), usage.offline_refusal(id).code), (true, ArchiveRefusalCode::ServerBusy));
     }
 }

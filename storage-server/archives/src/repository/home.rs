@@ -64,7 +64,7 @@ impl Repositories {
         let home = self.current_terms(request.repository)?.home;
         let hosted = self.0.host.store_point(home.store_point)?;
         if !hosted.is_online {
-            return Some(Err(Code::StorePointOffline.because(format!("{} is offline", home.store_point))));
+            return Some(Err(self.0.host.offline_refusal(home.store_point)));
         }
         let (repository, secret) = (request.repository, request.secret.hash());
         Some(Ok(Gate { repositories: self.clone(), repository, secret, hosted, copy: home.copy }))

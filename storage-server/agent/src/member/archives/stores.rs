@@ -17,7 +17,7 @@ use bursar_domain::{
     server::Addresses,
 };
 use bursar_net::{Address, Dialer, Files, Folder, Volumes};
-use bursar_protocol::LeftoverQuery;
+use bursar_protocol::{ArchiveRefusal, LeftoverQuery};
 use tokio::{
     sync::{Semaphore, watch},
     time::timeout,
@@ -170,6 +170,10 @@ impl Host for Stores {
             accepts_backups: config.flags.accepting_data,
             quota: config.quota,
         })
+    }
+
+    fn offline_refusal(&self, id: StorePointId) -> ArchiveRefusal {
+        self.disk_usage.offline_refusal(id)
     }
 
     fn active_move(&self, id: MoveId) -> Option<Route> {
