@@ -31,8 +31,9 @@ use crate::{
 const STEP_TIMEOUT: Duration = Duration::from_secs(60);
 /// Connection timeout.
 const DIAL_TIMEOUT: Duration = Duration::from_secs(5);
-/// Bytes of records that are read at a time and sent as one message.
-const RECORDS_BYTES: usize = 1 << 20;
+/// Bytes of records that are read at a time and sent as one message. Like a chunk, it must arrive within a step, also over a slow
+/// link. Otherwise each attempt fails in the same way.
+const RECORDS_BYTES: usize = 256 << 10;
 
 type Failure = StreamingError<TypeConfig>;
 

@@ -42,13 +42,14 @@ impl Fleet {
         node.location.host.enable(&node.location.process);
         let id = until("a node has joined", async || Some(node.id()).filter(|id| *id != former)).await?;
         let votes = async || (member(client, id).await?.intent == MemberIntent::Voting).then_some(());
-        let revision = || node.running().map(|(_, running)| running.latest().revision());
+        let progress =
+            || node.running().map(|(_, running)| (running.latest().revision(), running.counters().snapshot_records_received));
         // Over a slow link, a long history takes more than one step.
         let mut steps = 1;
         loop {
-            let before = revision();
+            let before = progress();
             match until("a node is a voter", votes).await {
-                Err(_) if revision() > before && steps < CATCH_UP_STEPS_MAX => steps += 1,
+                Err(_) if progress() > before && steps < CATCH_UP_STEPS_MAX => steps += 1,
                 joined => return joined,
             }
         }
