@@ -37,6 +37,8 @@ pub(super) enum Deletion {
     /// With the time at which the source has deleted it, if the own trash can use that.
     Trash(Stored, Option<Timestamp>),
     Remove(ObjectName),
+    /// The record of an object without a hash, unless it has a file. That file can be the last copy.
+    Forget(ObjectName),
 }
 
 #[derive(Debug, Default)]
@@ -110,9 +112,7 @@ impl Plan {
                 .push((name.clone(), Entry { size: 0, hash: None }));
         }
         if direction == Direction::Follow {
-            // No removal can name an object whose hash is unknown.
-            let given_up = own.unreadable.iter().filter(|name| !planner.other.by_name.contains_key(name));
-            planner.plan.deletions[KINDS.len() - 1].extend(given_up.cloned().map(Deletion::Remove));
+            own.unreadable.iter().for_each(|name| planner.delete_unreadable(name));
             own.intact.iter().chain(&own.damaged).for_each(|object| planner.delete(object));
         }
         planner.plan
@@ -197,6 +197,16 @@ impl Planner<'_> {
         let time = in_trash.and_then(|twin| twin.deleted).filter(|time| Some(*time) > self.horizon);
         let deletion = stored.map_or_else(|| Deletion::Remove(object.name.clone()), |stored| Deletion::Trash(stored, time));
         self.plan.deletions[KINDS.len() - 1 - stage_of(stored)].push(deletion);
+    }
+
+    /// No removal can name an object whose hash is unknown, so only a trash proves that a client has deleted it.
+    fn delete_unreadable(&mut self, name: &ObjectName) {
+        if self.other.by_name.contains_key(name) {
+            return;
+        }
+        let is_deleted = self.stored(name).is_some_and(|stored| self.other.in_trash(stored).is_some());
+        let deletion = if is_deleted { Deletion::Remove } else { Deletion::Forget };
+        self.plan.deletions[KINDS.len() - 1].push(deletion(name.clone()));
     }
 }
 

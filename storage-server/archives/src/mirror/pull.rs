@@ -17,7 +17,7 @@ use super::{
 use crate::{
     ArchiveStore, ClientError,
     copy::open_part,
-    layout::{PART, file_name, if_found, object_names},
+    layout::{OBJECT, PART, file_name, if_found, object_names},
     merge::check_same_repository,
     object::Checksum,
     repository::{Catalogue, Stored},
@@ -183,16 +183,22 @@ impl Pull {
     async fn delete(&mut self, stage: Vec<Deletion>) -> Result<(), ArchiveRefusal> {
         let (copy, mut stage) = (self.own.copy(), stage.into_iter().peekable());
         while stage.peek().is_some() {
-            let (mut removed, mut trashed) = (Vec::new(), Vec::new());
+            let (mut removed, mut forgotten, mut trashed) = (Vec::new(), Vec::new(), Vec::new());
             for deletion in stage.by_ref().take(PAGE_OBJECTS_MAX) {
                 match deletion {
                     Deletion::Remove(name) => removed.push(name),
+                    Deletion::Forget(name) => forgotten.push(name),
                     Deletion::Trash(stored, time) => trashed.push((stored, time)),
                 }
             }
             let (now, terms) = (self.own.now(), self.own.mirrors.0.terms.of_copy(copy));
             let last_deletion = terms.map(|terms| terms.last_deletion).unwrap_or_default();
             let delete = move |store: &ArchiveStore, folder: &dyn Folder| {
+                for name in forgotten {
+                    if if_found(folder.open_file(&file_name(OBJECT, &name)))?.is_none() {
+                        removed.push(name);
+                    }
+                }
                 if !removed.is_empty() {
                     store.remove_objects(copy, folder, &removed)?;
                 }

@@ -165,6 +165,24 @@ async fn damage_at_the_source_never_reaches_the_mirror_as_data() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn object_without_a_hash_stays_while_it_has_a_file() {
+    let mut sites = Sites::with(&["a", "b"]).await;
+    sites.mirror.disk.damage(&path(&sites.mirror, "a"), 0);
+    sites.mirror.disk.remove(&format!("{}/inventory", MIRROR.copy));
+    lose_duplicate_inventories(&mut sites.mirror);
+    assert_eq!(sites.mirror.damage().await, damaged(1, "a"));
+    sites.source.disk.remove(&file("a"));
+    sites.source.disk.remove(&format!("{}/inventory", HOME.copy));
+    lose_duplicate_inventories(&mut sites.source);
+
+    sites.send().await.unwrap();
+    assert_eq!((objects(&sites.mirror).len(), sites.mirror.damage().await), (2, damaged(1, "a")));
+    sites.mirror.disk.remove(&path(&sites.mirror, "a"));
+    sites.sync().await;
+    assert_eq!(sites.mirror.damage().await, None);
+}
+
+#[tokio::test(start_paused = true)]
 async fn source_in_an_older_state_takes_its_objects_back() {
     let mut sites = Sites::with(&["a"]).await;
     let older = sites.source.disk.snapshot();

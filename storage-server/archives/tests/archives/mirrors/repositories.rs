@@ -144,6 +144,20 @@ async fn deletions_wait_for_a_lock_on_the_mirror() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn damaged_lock_is_removed_once_it_is_stale() {
+    let sites = repositories().await;
+    put(&sites.source, Locks, "lock", 10).await;
+    sites.source.disk.damage(&file(&objects(&sites.source)[0]), 60);
+    assert!(sites.source.disk.store.scrub(HOME.copy, None).await.unwrap().is_some());
+    sites.source.mirrors.repair(HOME.copy).await.unwrap();
+    assert_eq!(visible(&sites.source), ["locks"]);
+
+    sites.source.clock.advance_ms(30 * 60 * 1_000);
+    sites.source.mirrors.repair(HOME.copy).await.unwrap();
+    assert_eq!((objects(&sites.source).len(), sites.source.damage().await), (0, None));
+}
+
+#[tokio::test(start_paused = true)]
 async fn deletion_that_has_left_the_trash_still_follows() {
     let sites = repositories().await;
     let pack = put(&sites.source, Data, "pack", 10).await;
