@@ -9,7 +9,7 @@
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 
-use bursar_domain::archive::{Archive, Location, Status};
+use bursar_domain::archive::{Archive, CopyId, Location, Status};
 use bursar_domain::store_point::StorePoint;
 use bursar_domain::{ArchiveId, Hash, State};
 use bursar_protocol::ObjectName;
@@ -162,7 +162,14 @@ pub(super) fn check_final(
             entries.retain(|name, _| !disks.has_lost_removal(&path.join(name)));
             // An attached store point has the directory of a retired one.
             let is_home = |name: &str| store_point.server == archive.home.server && path.join(name) == home;
-            if let Some(name) = entries.keys().find(|name| name.starts_with(&guid) && !is_home(name)) {
+            // The ledger records no empty copy without an archive. Its successor has its GUID, and gets it with the daily survey.
+            let is_former_mirror = |name: &str| {
+                let files = || disks.durable_entries(&path.join(name)).unwrap_or_default();
+                archive.is_mirror()
+                    && CopyId::parse(name).is_some_and(|copy| copy.generation.revision < archive.created.revision)
+                    && files().keys().all(|file| object_of_file(file).is_none())
+            };
+            if let Some(name) = entries.keys().find(|name| name.starts_with(&guid) && !is_home(name) && !is_former_mirror(name)) {
                 return Err(broken(FINISH, format!("{} has the copy {name} in {} besides its home", archive.id, path.display())));
             }
         }

@@ -22,13 +22,23 @@ pub(super) fn add_to(plan: &mut Plan, rng: &mut RandomStream) {
         plan.faults.push(Fault { at_ms, for_ms: 0, kind });
     }
     let mut sequels = vec![
-        Sequel::OlderDisk { side: *rng.one_of(&SIDES), choice: rng.below(1_000), with_inventories: rng.happens(CERTAIN / 2) },
+        older_disk(rng),
         Sequel::LostMirror { choice: rng.below(1_000) },
         Sequel::LostHome { choice: rng.below(1_000), returns: rng.happens(CERTAIN / 2) },
         Sequel::LostSite,
     ];
     sequels.retain(|_| rng.happens(CERTAIN / 2));
     plan.sequels.extend(sequels);
+}
+
+/// Only a source without its inventories does not know what it has lost, so that case is the most frequent.
+fn older_disk(rng: &mut RandomStream) -> Sequel {
+    let choice = rng.below(1_000);
+    if rng.happens(CERTAIN / 2) {
+        Sequel::OlderDisk { side: Side::Source, choice, with_inventories: true }
+    } else {
+        Sequel::OlderDisk { side: *rng.one_of(&SIDES), choice, with_inventories: rng.happens(CERTAIN / 2) }
+    }
 }
 
 /// The mirroring starts with the plan or later. In a quarter of the plans it is interrupted.
