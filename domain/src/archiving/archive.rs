@@ -234,6 +234,16 @@ impl Archive {
         moving.map_or_else(|| next_generation(state), |moving| moving.route.to.copy.generation)
     }
 
+    /// Whether its store point is readable, and has its directory.
+    pub fn is_home_readable(&self, state: &State) -> bool {
+        self.damage != Some(Damage::Missing) && crate::store_point::is_readable(state, self.home.store_point)
+    }
+
+    /// Whether its objects can be read now, except for damaged ones.
+    pub(crate) fn is_available(&self, state: &State) -> bool {
+        self.status.is_stored() && self.is_home_readable(state)
+    }
+
     /// Forgets what was issued to a home that the archive no longer has.
     pub(crate) fn forget_issued(&mut self) {
         (self.link, self.repair_until) = (None, None);

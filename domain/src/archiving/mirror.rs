@@ -29,7 +29,6 @@ use crate::{
     nouns::{ArchiveId, DestinationId, DeviceId, ServerId, StorePointId},
     repository::mirrored,
     state::{Stamp, State},
-    store_point,
     text::Text,
     time::Timestamp,
 };
@@ -174,11 +173,7 @@ pub fn partner<'s>(state: &'s State, archive: &Archive) -> Option<&'s Archive> {
 
 /// Whether an archive can be restored, with all its objects.
 fn is_intact(state: &State, archive: &Archive) -> bool {
-    archive.status.is_stored()
-        && archive.damage.is_none()
-        && !archive.awaits_audit
-        && archive.rebuilds_from().is_none()
-        && store_point::is_readable(state, archive.home.store_point)
+    archive.is_available(state) && archive.damage.is_none() && !archive.awaits_audit && archive.rebuilds_from().is_none()
 }
 
 /// Whether the archive is a mirror that may have objects which its source cannot deliver.

@@ -33,7 +33,7 @@ use crate::{
 
 pub use adoption::Obstacle;
 pub use reconciliation::{SURVEYED_MAX, is_known};
-pub(crate) use reconciliation::{can_have_archive, keep_leftovers, merge, reconcile_siblings};
+pub(crate) use reconciliation::{can_have_archive, end_move_of_former_home, keep_leftovers, merge, reconcile_siblings};
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]

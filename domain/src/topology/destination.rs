@@ -1,6 +1,6 @@
 //! A destination: the set of storage servers at one site, which users choose for their backups.
 
-use std::fmt;
+mod display;
 
 use serde::{Deserialize, Serialize};
 
@@ -87,6 +87,11 @@ impl DailyWindow {
         let minute = time.0 / 60_000 % MINUTES_PER_DAY as u64;
         let (from, to) = (self.from_minute as u64, self.to_minute as u64);
         if from < to { from <= minute && minute < to } else { from <= minute || minute < to }
+    }
+
+    /// The minutes of each day for which it is closed.
+    pub const fn closed_minutes(&self) -> u16 {
+        (self.from_minute + MINUTES_PER_DAY - self.to_minute) % MINUTES_PER_DAY
     }
 
     pub(crate) fn check(self, from_field: &'static str, to_field: &'static str) -> Result<(), Rejection> {
@@ -561,69 +566,6 @@ impl NounEvent for Event {
         match self {
             Self::Edited { destination, site: Some(site), .. } => Place { site: Some(*site), destination: Some(*destination) },
             _ => state.place_of(self.subject()),
-        }
-    }
-}
-
-impl fmt::Display for Command {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            Self::Create { name, site: Some(site), .. } => write!(f, "create destination “{name}” at {site}"),
-            Self::Create { name, site: None, .. } => write!(f, "create destination “{name}”"),
-            Self::Edit { destination, .. } => write!(f, "edit {destination}"),
-            Self::Remove { destination } => write!(f, "remove {destination}"),
-            Self::SetArchivePolicy { destination, .. } => write!(f, "set the archive policy of {destination}"),
-            Self::SetResticSettings { destination, .. } => write!(f, "set the restic settings of {destination}"),
-            Self::SetMirroring { destination, settings: Some(settings) } => {
-                write!(f, "mirror {destination} to {}", settings.target)
-            }
-            Self::SetMirroring { destination, settings: None } => write!(f, "stop mirroring {destination}"),
-        }
-    }
-}
-
-impl fmt::Display for Event {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            Self::Created { destination, name, site, offered, .. } => {
-                write!(f, "{destination} “{name}” created at {site}")?;
-                if *offered { Ok(()) } else { f.write_str(", not offered") }
-            }
-            Self::Edited { destination, name, description, site, offered, balancing, free_space } => {
-                write!(f, "{destination} edited")?;
-                if let Some(name) = name {
-                    write!(f, ", name “{name}”")?;
-                }
-                if description.is_some() {
-                    f.write_str(", description")?;
-                }
-                if let Some(site) = site {
-                    write!(f, ", moved to {site}")?;
-                }
-                if let Some(offered) = offered {
-                    f.write_str(if *offered { ", offered" } else { ", not offered" })?;
-                }
-                if balancing.is_some() {
-                    f.write_str(", balancing")?;
-                }
-                if free_space.is_some() {
-                    f.write_str(", free space thresholds")?;
-                }
-                Ok(())
-            }
-            Self::Removed { destination } => write!(f, "{destination} removed"),
-            Self::MirroringSet { destination, settings: Some(settings) } => {
-                write!(f, "{destination} is mirrored to {}", settings.target)
-            }
-            Self::MirroringSet { destination, settings: None } => write!(f, "{destination} is no longer mirrored"),
-            Self::MirrorsChecked { destination, findings } => write!(f, "{destination}: {findings}"),
-            Self::ResticSettingsSet { destination, settings } => {
-                write!(f, "restic settings of {destination} set: trash for {} s", settings.trash_seconds)?;
-                settings.address.as_ref().map_or(Ok(()), |address| write!(f, ", address {address}"))
-            }
-            Self::ArchivePolicySet { destination, policy: Policy { cold_days, expired_days, .. } } => {
-                write!(f, "archive policy of {destination} set: cold for {cold_days} days, expired for {expired_days} days")
-            }
         }
     }
 }

@@ -4,7 +4,7 @@ mod holdings;
 mod policy;
 mod tickets;
 
-use bursar_domain::{ArchiveId, Command, LedgerTime, State, archive, mirror, store_point};
+use bursar_domain::{ArchiveId, Command, LedgerTime, State, archive, mirror};
 use bursar_wire_macros::AsStr;
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
@@ -223,7 +223,7 @@ impl Archive {
             repository: Repository::of(state, archive, now),
             mirror: ArchiveMirror::of(state, archive, now),
             mirror_of: MirrorSource::of(state, archive),
-            home_unreadable: !is_home_readable(state, archive),
+            home_unreadable: !archive.is_home_readable(state),
             awaits_promotion: mirror::awaits_promotion(state, archive),
             rebuilding: archive.rebuilds_from().is_some(),
             awaits_audit: archive.awaits_audit,
@@ -235,10 +235,6 @@ impl Archive {
             etag: etag(state, archive.changed),
         }
     }
-}
-
-pub fn is_home_readable(state: &State, archive: &archive::Archive) -> bool {
-    archive.damage != Some(archive::Damage::Missing) && store_point::is_readable(state, archive.home.store_point)
 }
 
 /// The request for the archive of a device in a destination.

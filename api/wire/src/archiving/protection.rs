@@ -17,7 +17,7 @@ use utoipa::{IntoParams, ToSchema};
 
 use crate::{
     FieldError,
-    archives::{ArchiveAmount, is_home_readable},
+    archives::ArchiveAmount,
     durations,
     objects::NamedObject,
     query::{Consistency, ReadQuery},
@@ -189,7 +189,7 @@ impl MirrorCounts {
                 Some(Phase::Damaged) => &mut counts.damaged,
                 None => &mut counts.not_mirrored,
             } += 1;
-            counts.home_unreadable += u64::from(!is_home_readable(state, row) || row.rebuilds_from().is_some());
+            counts.home_unreadable += u64::from(!row.is_home_readable(state) || row.rebuilds_from().is_some());
             let lag_seconds = health.map_or(0, |health| health.lag_ms(now.ledger) / 1_000);
             counts.greatest_lag_seconds = counts.greatest_lag_seconds.max(lag_seconds);
         }

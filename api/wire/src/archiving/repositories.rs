@@ -19,7 +19,7 @@ use crate::{
     times::{rfc3339, timestamp},
 };
 
-pub use credentials::{AddDevice, Credential, CredentialAccess, IssueCredential, IssuedCredential, RequestCredential};
+pub use credentials::{AddDevice, Credential, CredentialAccess, IssuedCredential, RequestCredential};
 pub use settings::{BackupPolicy, ResticSettings, SetBackupPolicy, SetResticSettings};
 
 /// The protocol with which a device writes its archive.

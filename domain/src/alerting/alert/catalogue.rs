@@ -132,6 +132,8 @@ catalogue! {
                 "Check that the volume responds. If not, repair the drive, RAID array or volume.",
             )
             .with(DOCTOR),
+            Step::manual("If the disk is lost and its archives have mirrors, promote these.")
+                .with("bursar store-point promote STORE_POINT"),
             Step::checked(Check::Ended, "Confirm that the store point is online again.")
                 .with("bursar store-point show STORE_POINT"),
         ],
@@ -601,7 +603,9 @@ catalogue! {
         remedy: &[
             Step::manual("Find the archives, and the cause for each.").with("bursar protection --destination DESTINATION"),
             Step::manual("Check that the target has room, and that the servers of both destinations reach each other's transfer ports."),
-            Step::checked(Check::Ended, "If the link is too slow, raise the rate or widen the window.")
+            Step::manual("If the window is closed for longer than the lag limit, widen it.")
+                .with("bursar destination edit DESTINATION --mirror-window always"),
+            Step::checked(Check::Ended, "If the link is too slow, raise the rate.")
                 .with("bursar destination edit DESTINATION --mirror-rate RATE"),
         ],
         ..WARNING

@@ -79,11 +79,7 @@ pub fn loss_of_home<'s>(state: &'s State, archive: &'s Archive) -> Option<Loss<'
 }
 
 fn survives(state: &State, archive: &Archive, scope: Scope) -> bool {
-    archive.status.is_stored()
-        && archive.damage != Some(Damage::Missing)
-        && archive.rebuilds_from().is_none()
-        && store_point::is_readable(state, archive.home.store_point)
-        && !scope.contains(state, archive.home)
+    archive.is_available(state) && archive.rebuilds_from().is_none() && !scope.contains(state, archive.home)
 }
 
 fn loss_of_source<'s>(state: &'s State, source: &'s Archive, scope: Scope) -> Option<Loss<'s>> {

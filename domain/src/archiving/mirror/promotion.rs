@@ -10,8 +10,7 @@ use serde::{Deserialize, Serialize};
 use crate::{
     access::{Place, Required, check_required},
     alert,
-    archive::{self, Archive, CopyId, Damage, Location, Status},
-    archive_move::{self, End, Failure},
+    archive::{self, Archive, CopyId, Location, Status},
     decision::{Outcome, Reply},
     destination,
     draft::Draft,
@@ -88,23 +87,17 @@ pub fn default_target(state: &State, archive: &Archive) -> Result<Target, Reject
     placement::choose_for(state, archive.destination, mirror.size.bytes).map(|chosen| Target::StorePoint(chosen.store_point))
 }
 
-pub(super) fn is_available(state: &State, archive: &Archive) -> bool {
-    archive.status.is_stored()
-        && archive.damage != Some(Damage::Missing)
-        && store_point::is_readable(state, archive.home.store_point)
-}
-
 fn checked_mirror<'s>(state: &'s State, archive: &'s Archive) -> Result<&'s Archive, Rejection> {
     let refusal = |obstacle| Rejection::CannotPromote { archive: archive.id, obstacle };
     if matches!(archive.status, Status::Creating | Status::Deleting) {
         return Err(Rejection::ArchiveUnavailable { archive: archive.id });
     }
     let source = if archive.is_mirror() { source_of(state, archive) } else { Some(archive) };
-    if source.is_some_and(|source| is_available(state, source)) {
+    if source.is_some_and(|source| source.is_available(state)) {
         return Err(refusal(Obstacle::HomeReadable));
     }
     let mirror = promotable(state, archive).ok_or(refusal(Obstacle::NoMirror))?;
-    if is_available(state, mirror) { Ok(mirror) } else { Err(refusal(Obstacle::MirrorUnavailable)) }
+    if mirror.is_available(state) { Ok(mirror) } else { Err(refusal(Obstacle::MirrorUnavailable)) }
 }
 
 pub(super) fn promote(draft: &mut Draft<'_>, id: ArchiveId, target: Target) -> Outcome {
@@ -130,11 +123,8 @@ fn rebuild(draft: &mut Draft<'_>, archive: &Archive, mirror: &Archive, store_poi
     let server = store_point::existing_target(state, store_point, destination, mirror.size.bytes)?.server;
     // If an abandoned disk is attached again, a survey finds the former home.
     let may_return = !store_point::is_retired(state, former.store_point);
-    let moving = archive.moving.and_then(|moving| state.moves().get(moving));
-    let end =
-        moving.map(|row| (row.id, if row.is_from_former_epoch(state) { End::Failed(Failure::Restored) } else { End::Obsolete }));
 
-    end.into_iter().for_each(|(moving, end)| archive_move::end(draft, moving, end));
+    unknown_copy::end_move_of_former_home(draft, archive);
     repository::end_backups(draft, id);
     let copy = CopyId { guid, generation: archive::next_generation(draft.state()) };
     emit(draft, id, Event::Promoted { destination, home: Location { server, store_point, copy }, mirror: mirror.id });

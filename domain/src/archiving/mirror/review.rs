@@ -36,7 +36,7 @@ enum Step {
 /// The destination in which an archive needs a mirror now.
 pub fn needs_mirror(state: &State, archive: &Archive) -> Option<DestinationId> {
     let target = Settings::of(state, archive.destination)?.target;
-    let can_be_copied = promotion::is_available(state, archive) && archive.rebuilds_from().is_none();
+    let can_be_copied = archive.is_available(state) && archive.rebuilds_from().is_none();
     (!archive.is_mirror() && can_be_copied && current(state, archive).is_none()).then_some(target)
 }
 
@@ -89,7 +89,7 @@ fn next_step(state: &State, archive: &Archive, now: Timestamp) -> Option<Step> {
         status if !status.is_stored() => None,
         _ if archive.rebuilds_from().is_some() && current(state, archive).is_none() => Some(Step::EndRebuild),
         _ if archive.repair_until.is_some_and(|until| until <= now) => Some(Step::EndRepair),
-        _ if archive.was_replaced(archive.home.copy) && promotion::is_available(state, archive) => Some(Step::NoteReturn),
+        _ if archive.was_replaced(archive.home.copy) && archive.is_available(state) => Some(Step::NoteReturn),
         _ => link::is_due(state, archive).then_some(Step::IssueLink),
     }
 }

@@ -181,10 +181,7 @@ pub(super) fn give_to_device(
 /// Switches the home of an archive. The former home is merged into the new one.
 pub(super) fn make_home(draft: &mut Draft<'_>, archive: &Archive, home: Location, size: Size) {
     let Archive { id, device, destination, home: former, .. } = *archive;
-    if let Some(moving) = archive.moving {
-        let is_restored = draft.state().moves().get(moving).cloned().is_some_and(|row| row.is_from_former_epoch(draft.state()));
-        archive_move::end(draft, moving, if is_restored { End::Failed(Failure::Restored) } else { End::Obsolete });
-    }
+    end_move_of_former_home(draft, archive);
     claim(draft, home);
     draft.emit(archive::Event::Adopted { archive: id, device, destination, home, size }.into());
     archive::device_changed(draft, device);
@@ -193,6 +190,14 @@ pub(super) fn make_home(draft: &mut Draft<'_>, archive: &Archive, home: Location
     if former.copy != home.copy {
         merge(draft, id, former, archive.size.bytes);
     }
+}
+
+/// Call it before an archive gets another home in another way than by its move.
+pub(crate) fn end_move_of_former_home(draft: &mut Draft<'_>, archive: &Archive) {
+    let state = draft.state();
+    let Some(row) = archive.moving.and_then(|moving| state.moves().get(moving)) else { return };
+    let (id, end) = (row.id, if row.is_from_former_epoch(state) { End::Failed(Failure::Restored) } else { End::Obsolete });
+    archive_move::end(draft, id, end);
 }
 
 /// Makes a copy a leftover of an archive, whose objects the home must take over before it is deleted.

@@ -8,7 +8,7 @@ use bursar_domain::{ArchiveId, Timestamp};
 use bursar_wire::certificates::Certificates;
 use bursar_wire::client::{Answer, ClientError};
 use bursar_wire::query::ReadQuery;
-use bursar_wire::repositories::{AddDevice, CredentialAccess, IssueCredential, IssuedCredential, RollBack, SetResticSettings};
+use bursar_wire::repositories::{AddDevice, CredentialAccess, IssuedCredential, RequestCredential, RollBack, SetResticSettings};
 use bursar_wire::times::rfc3339;
 use serde_json::json;
 use tokio::time::sleep;
@@ -117,12 +117,12 @@ impl Worker {
             let repository = &self.shared.backups().repositories[number];
             (repository.device, repository.destination)
         };
-        let credential = self.issue_credential(device, IssueCredential { destination, access, at: None }).await;
+        let credential = self.issue_credential(device, request_for(destination, access)).await;
         self.shared.backups().repositories[number].credential = credential;
     }
 
     /// The request is refused until the rollback has ended.
-    async fn issue_credential(&mut self, device: u64, body: IssueCredential) -> Option<Credential> {
+    async fn issue_credential(&mut self, device: u64, body: RequestCredential) -> Option<Credential> {
         let path = format!("devices/{device}/credentials");
         for _ in 0..ATTEMPTS {
             let change = self.next_change();
@@ -138,7 +138,7 @@ impl Worker {
     pub(in crate::workload) async fn delete_without_access(&mut self, choice: u32) -> Attempt {
         let (archive, device) = self.restic(choice)?.model(|model| (model.archive, model.device));
         let access = if choice.is_multiple_of(2) { CredentialAccess::Append } else { CredentialAccess::Restore };
-        let (body, change) = (IssueCredential { destination: DESTINATION, access: Some(access), at: None }, self.next_change());
+        let (body, change) = (request_for(DESTINATION, Some(access)), self.next_change());
         let answer = self.client.post(&format!("devices/{device}/credentials"), &body, change).await;
         let (issued, credential) = self.credential_in(&answer.map_err(OperationOutcome::of)?);
         // The home needs a moment to learn of it.
@@ -169,4 +169,8 @@ impl Worker {
         };
         (issued, credential)
     }
+}
+
+fn request_for(destination: u64, access: Option<CredentialAccess>) -> RequestCredential {
+    RequestCredential { destination: Some(destination), access, ..RequestCredential::default() }
 }

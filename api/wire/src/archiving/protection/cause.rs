@@ -8,17 +8,13 @@ use bursar_domain::{
     store_point,
 };
 
-use crate::{
-    archives::{CodedReason, is_home_readable},
-    destinations::Window,
-    mirrors::copy_error,
-};
+use crate::{archives::CodedReason, destinations::Window, mirrors::copy_error};
 
 pub(super) fn cause(state: &State, archive: &Archive, scope: Scope, now: Timestamp) -> CodedReason {
     let is_home_lost = archive.status.is_stored() && scope.contains(state, archive.home);
     match mirror::health(state, archive) {
         _ if archive.is_mirror() => CodedReason::new("home_unreadable", "only the mirror remains"),
-        _ if !is_home_lost && is_home_readable(state, archive) && archive.damage.is_some() => {
+        _ if !is_home_lost && archive.is_home_readable(state) && archive.damage.is_some() => {
             CodedReason::new("home_damaged", "the home is damaged")
         }
         _ if !is_home_lost => CodedReason::new("home_unreadable", "the home cannot be read, or is being rebuilt"),
@@ -38,7 +34,7 @@ fn obstacle(state: &State, source: &Archive, health: Health<'_>, now: Timestamp)
             let mut candidates = destination::servers(state, target).flat_map(|server| store_point::of_server(state, server.id));
             candidates.any(|candidate| store_point::check_target(state, candidate, target, source.size.bytes).is_ok())
         });
-        return match (has_room, is_home_readable(state, source)) {
+        return match (has_room, source.is_home_readable(state)) {
             (_, false) => CodedReason::new("home_unreadable", "the home cannot be read"),
             (false, true) => CodedReason::new("no_room", "no store point of the target is online and has room for the mirror"),
             (true, true) => CodedReason::new("copying", "the mirror is being placed"),
@@ -53,7 +49,7 @@ fn obstacle(state: &State, source: &Archive, health: Health<'_>, now: Timestamp)
         CodedReason::new("copy_failing", format!("the copying keeps failing: {error}"))
     } else if state.store_points().get(row.home.store_point).is_some_and(|holder| holder.is_full()) {
         CodedReason::new("no_room", "the store point of the mirror is full, or cannot be written")
-    } else if !is_home_readable(state, source) {
+    } else if !source.is_home_readable(state) {
         CodedReason::new("home_unreadable", "the home cannot be read")
     } else if let Some(window) = closed {
         CodedReason::new("outside_window", format!("the copying waits for the window {} UTC", Window::from(window)))

@@ -98,19 +98,6 @@ pub struct RequestCredential {
     pub mirror: bool,
 }
 
-/// The form of [`RequestCredential`] that names a destination, and no mirror.
-#[omit_none]
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(deny_unknown_fields)]
-pub struct IssueCredential {
-    /// ID of the destination.
-    pub destination: u64,
-    /// What the credential allows; by default `backup`, or `restore` with `at`.
-    pub access: Option<CredentialAccess>,
-    /// A time in the past, RFC 3339. The credential shows the repository as it was then.
-    pub at: Option<String>,
-}
-
 impl RequestCredential {
     pub fn access(&self) -> Result<Access, FieldError> {
         let default = if self.at.is_some() || self.mirror { CredentialAccess::Restore } else { CredentialAccess::Backup };
