@@ -110,11 +110,11 @@ async fn sign_in(State(service): State<Service>, request: Request) -> HandlerRes
     };
     // The request gets its own id and fingerprint: its secret cannot be repeated, and its body contains a password.
     let call = Call { actor: Actor::SignIn(user), request: service.request_ids.next(), fingerprint: secret.hash(), ..call };
-    let MutationResult { outcome, source, state } = service.submit_or_dry_run(call, command.into()).await?;
+    let MutationResult { outcome, source, state, actor } = service.submit_or_dry_run(call, command.into()).await?;
     let reply = match (outcome, source) {
         // The node itself repeats a submission if it did not receive the outcome.
         (Ok(reply), OutcomeSource::Decided | OutcomeSource::Repeated) => reply,
-        (outcome, source) => return service.respond(MutationResult { outcome, source, state }),
+        (outcome, source) => return service.respond(MutationResult { outcome, source, state, actor }),
     };
     let token = state.tokens().get(TokenId(reply.object.number()));
     let token = token.ok_or_else(|| Failure::removed_since(reply.object, &state))?;

@@ -9,7 +9,7 @@ use axum::{
     http::{HeaderMap, request::Parts},
 };
 use bursar_domain::{
-    Cursor, LedgerTime, ObjectRef, Permission, ServerId, State, Timestamp,
+    Actor, Cursor, LedgerTime, ObjectRef, Permission, ServerId, State, Timestamp,
     table::{Row, Table},
     text::Name,
 };
@@ -27,7 +27,7 @@ use crate::{
     api::{OBSERVATION_TIMEOUT, Service},
     auth::{
         authentication::Caller,
-        visibility::{Visibility, Visible},
+        visibility::{Visibility, Visible, can_see},
     },
     backends::authority::{Authority, NodeStatus},
     http::{
@@ -207,20 +207,31 @@ pub(crate) struct View {
     /// The source of the nodes' current status. `None` for a past version: past status is not recorded.
     observer: Option<Arc<dyn Authority>>,
     visibility: Visibility,
+    /// Who has made the change that the response is for.
+    changed_by: Option<Actor>,
 }
 
 impl View {
     /// Shows everything, for the response to a change: the caller may see the result.
     pub(crate) fn current(state: Arc<State>, service: &Service) -> Self {
-        Self { state, observer: Some(Arc::clone(&service.authority)), visibility: Visibility::EVERYTHING }
+        Self { observer: Some(Arc::clone(&service.authority)), ..Self::past(state) }
     }
 
     pub(crate) fn past(state: Arc<State>) -> Self {
-        Self { state, observer: None, visibility: Visibility::EVERYTHING }
+        Self { state, observer: None, visibility: Visibility::EVERYTHING, changed_by: None }
     }
 
     pub(crate) fn limited_to(self, visibility: Visibility) -> Self {
         Self { visibility, ..self }
+    }
+
+    pub(crate) fn after_change_by(self, actor: Actor) -> Self {
+        Self { changed_by: Some(actor), ..self }
+    }
+
+    /// Whether the representation of an object may have the name of another one, which can be at another site.
+    pub(crate) fn may_name(&self, other: ObjectRef) -> bool {
+        self.changed_by.map_or_else(|| self.visible().includes_object(other), |actor| can_see(actor, other, &self.state))
     }
 
     pub(crate) const fn is_past(&self) -> bool {

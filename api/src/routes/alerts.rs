@@ -146,7 +146,7 @@ async fn acknowledge(State(service): State<Service>, mutation: Mutation<Acknowle
         }
     };
     // Submitted even without any matching alert: it may be a retry, whose outcome the ledger knows.
-    let MutationResult { outcome, source, state } = service.submit_or_dry_run(call, body.command(ids.clone())).await?;
+    let MutationResult { outcome, source, state, actor } = service.submit_or_dry_run(call, body.command(ids.clone())).await?;
     let matches_none = matches!(&outcome, Err(Rejection::InvalidField { field, fault: FieldFault::Empty }) if field == "alerts")
         && matches!(selection, AlertSelection::Filter(_));
     match (outcome, source) {
@@ -178,7 +178,7 @@ async fn acknowledge(State(service): State<Service>, mutation: Mutation<Acknowle
             let failure = Failure::refused(&rejection, &state);
             Err(detail.into_iter().fold(failure, Failure::detail))
         }
-        (outcome, source) => service.respond(MutationResult { outcome, source, state }),
+        (outcome, source) => service.respond(MutationResult { outcome, source, state, actor }),
     }
 }
 

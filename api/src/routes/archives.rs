@@ -63,7 +63,7 @@ impl Resource for Archive {
         Field::one_of_in_state("mirror", &["none", "copying", "in_sync", "behind", "damaged"], |archive, state| {
             mirror::health(state, archive).map_or("none", |health| health.phase.code()).to_owned()
         }),
-        Field::flag_in_state("home_unreadable", |archive, state| !archives::is_home_readable(state, archive)),
+        Field::flag_in_state("home_unreadable", |archive, state| !archive.is_home_readable(state)),
         Field::flag("rebuilding", |archive| archive.rebuilds_from().is_some().to_string()),
     ];
 
@@ -91,7 +91,7 @@ impl Resource for Archive {
     fn show(&self, view: &View) -> Self::Representation {
         let shown = archives::Archive::of(view, self, view.ledger_time());
         let limited = |mirror: ArchiveMirror| {
-            let is_visible = view.visible().includes_object(DestinationId(mirror.destination).into());
+            let is_visible = view.may_name(DestinationId(mirror.destination).into());
             if is_visible { mirror } else { ArchiveMirror { destination_name: None, home: None, ..mirror } }
         };
         archives::Archive { mirror: shown.mirror.map(limited), ..shown }
@@ -162,7 +162,7 @@ fn purge_warnings(state: &domain::State, id: ArchiveId) -> Vec<Warning> {
         let detail = format!("Its mirror in {destination} is deleted, too: {} ({size}).", row.id);
         Warning { code: "mirror_deleted".to_owned(), detail }
     });
-    let has_source = mirror::source_of(state, archive).is_some_and(|source| archives::is_home_readable(state, source));
+    let has_source = mirror::source_of(state, archive).is_some_and(|source| source.is_home_readable(state));
     let last_copy = (archive.is_mirror() && !has_source).then(|| Warning {
         code: "last_copy".to_owned(),
         detail: "The source of this mirror cannot be read, so the mirror may be the last copy of the backups.".to_owned(),

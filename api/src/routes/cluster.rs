@@ -249,7 +249,7 @@ async fn invite(State(service): State<Service>, mutation: Mutation<InviteMember>
     let ca_certificate = &latest.cluster().ok_or_else(|| Failure::not_founded(&latest))?.ca_certificate;
     let certificate_authority = Fingerprint::from_pem(ca_certificate).map_err(|error| Failure::unusable_ca(&error))?;
     let invitation = Invitation { certificate_authority, addresses, secret: secret.expose().to_owned() };
-    let MutationResult { outcome, source, state } = service.submit_or_dry_run(mutation.call, command).await?;
+    let MutationResult { outcome, source, state, actor } = service.submit_or_dry_run(mutation.call, command).await?;
     match (outcome, source) {
         (Ok(reply), OutcomeSource::Repeated) => Err(Failure::already_issued(reply.object, &state)),
         (Ok(reply), OutcomeSource::Decided) => {
@@ -259,7 +259,7 @@ async fn invite(State(service): State<Service>, mutation: Mutation<InviteMember>
             let issued = IssuedInvitation::of(token, Secret::new(invitation.to_string()));
             Ok(response::issued(&state, reply.object, &IssuedInvitation { expires_at, ..issued }))
         }
-        (outcome, source) => service.respond(MutationResult { outcome, source, state }),
+        (outcome, source) => service.respond(MutationResult { outcome, source, state, actor }),
     }
 }
 

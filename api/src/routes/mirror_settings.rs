@@ -41,7 +41,8 @@ async fn read(Id(id): Id, read_request: ReadRequest<ReadQuery>) -> HandlerResult
 /// Mirror a destination to another one, or replace the settings of its mirrors.
 ///
 /// Each archive gets a copy in the target. The mirrors in a former target expire, which a dry run says in a warning with the code
-/// `mirrors_expire`. The warning `same_site` means that both destinations are at one site. Requires feature level 6.
+/// `mirrors_expire`. The warning `same_site` means that both destinations are at one site, and `window_exceeds_lag_limit`
+/// that a change can reach the lag limit before the window opens. Requires feature level 6.
 #[utoipa::path(put, path = "/api/v1/destinations/{id}/mirror", tag = "destinations", operation_id = "set_mirror_settings",
     params(("id" = u64, Path)), request_body = SetMirror,
     security(("token" = ["destination.edit"])),
@@ -69,8 +70,11 @@ impl Service {
         if call.dry_run {
             return self.change_with_preview(call, command, |state, _| warnings(state, id, settings)).await;
         }
+        let actor = call.actor;
         let respond = |state: &Arc<domain::State>| match settings {
-            Some(_) => Ok(response::updated(state, representation(&View::current(Arc::clone(state), self), id)?)),
+            Some(_) => {
+                Ok(response::updated(state, representation(&View::current(Arc::clone(state), self).after_change_by(actor), id)?))
+            }
             None => Ok(response::no_content(state)),
         };
         self.change_with_response(call, command, respond).await
@@ -89,13 +93,20 @@ fn warnings(state: &domain::State, id: DestinationId, settings: Option<Settings>
         code: "same_site".to_owned(),
         detail: "Both destinations are at one site, so the mirrors do not protect against its loss.".to_owned(),
     });
-    expiry.into_iter().chain(same_site).collect()
+    let is_closed_too_long = |settings: &Settings| {
+        settings.schedule.window.is_some_and(|window| u32::from(window.closed_minutes()) * 60 >= settings.lag_limit_seconds)
+    };
+    let late = settings.filter(is_closed_too_long).map(|_| Warning {
+        code: "window_exceeds_lag_limit".to_owned(),
+        detail: "The window is closed for longer than the lag limit, so the alert mirror_behind can fire every day.".to_owned(),
+    });
+    expiry.into_iter().chain(same_site).chain(late).collect()
 }
 
 /// The settings without the name of a target that the caller may not see.
 pub(super) fn visible_settings(view: &View, id: DestinationId) -> Option<MirrorSettings> {
     let mut settings = MirrorSettings::of(view, id)?;
-    settings.target_name.take_if(|_| !view.visible().includes_object(DestinationId(settings.target).into()));
+    settings.target_name.take_if(|_| !view.may_name(DestinationId(settings.target).into()));
     Some(settings)
 }
 

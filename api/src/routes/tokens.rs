@@ -138,7 +138,7 @@ async fn issue(State(service): State<Service>, request: Request) -> HandlerResul
     if actor == Actor::Founder {
         service.check_claim(&call, &command).await?;
     }
-    let MutationResult { outcome, source, state } = service.submit_or_dry_run(call, command).await?;
+    let MutationResult { outcome, source, state, actor } = service.submit_or_dry_run(call, command).await?;
     match (outcome, source) {
         (Ok(reply), source @ (OutcomeSource::Decided | OutcomeSource::Repeated)) => {
             let token = state.tokens().get(TokenId(reply.object.number()));
@@ -150,7 +150,7 @@ async fn issue(State(service): State<Service>, request: Request) -> HandlerResul
             let expires_at = token.expires_at.map(|at| view.deadline(at));
             Ok(response::issued(&state, reply.object, &IssuedToken { expires_at, ..IssuedToken::of(&state, token, secret) }))
         }
-        (outcome, source) => service.respond(MutationResult { outcome, source, state }),
+        (outcome, source) => service.respond(MutationResult { outcome, source, state, actor }),
     }
 }
 

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use axum::response::Response;
 use bursar_domain::{
-    Command, Cursor, Effect, ObjectRef, Outcome, Proposal, Record, Rejection, Reply, State, Submission, decide, seal,
+    Actor, Command, Cursor, Effect, ObjectRef, Outcome, Proposal, Record, Rejection, Reply, State, Submission, decide, seal,
 };
 use bursar_wire::page::Warning;
 use tokio::time::Instant;
@@ -26,6 +26,7 @@ pub(crate) struct MutationResult {
     pub(crate) source: OutcomeSource,
     /// A version of the state that includes the outcome.
     pub(crate) state: Arc<State>,
+    pub(crate) actor: Actor,
 }
 
 /// Where an outcome comes from.
@@ -87,10 +88,10 @@ impl Service {
         command: Command,
         respond: impl FnOnce(&Arc<State>) -> HandlerResult,
     ) -> HandlerResult {
-        let MutationResult { outcome, source, state } = self.submit_or_dry_run(call, command).await?;
+        let MutationResult { outcome, source, state, actor } = self.submit_or_dry_run(call, command).await?;
         match (outcome, source) {
             (Ok(_), OutcomeSource::Decided | OutcomeSource::Repeated) => respond(&state),
-            (outcome, source) => self.respond(MutationResult { outcome, source, state }),
+            (outcome, source) => self.respond(MutationResult { outcome, source, state, actor }),
         }
     }
 
@@ -147,7 +148,7 @@ impl Service {
         let DryRunDecision { outcome, repeated, state, .. } =
             self.decide_dry_run(self.submission(call, best_case)?, call.deadline).await?;
         if repeated && !call.dry_run {
-            return self.respond(MutationResult { outcome, source: OutcomeSource::Repeated, state }).map(Some);
+            return self.respond(MutationResult { outcome, source: OutcomeSource::Repeated, state, actor: call.actor }).map(Some);
         }
         check(&state)?;
         outcome.map(|_| None).map_err(|rejection| Failure::refused(&rejection, &state))
@@ -163,12 +164,17 @@ impl Service {
 
     /// Submits a command, or runs it as a dry run.
     pub(crate) async fn submit_or_dry_run(&self, call: Call, command: Command) -> Result<MutationResult, Failure> {
-        let deadline = call.deadline;
+        let (deadline, actor) = (call.deadline, call.actor);
         let submission = self.submission(&call, command)?;
         self.check_object_limit(&submission, deadline).await?;
         if call.dry_run {
             let DryRunDecision { outcome, records, state, .. } = self.decide_dry_run(submission, deadline).await?;
-            return Ok(MutationResult { outcome, source: OutcomeSource::Predicted { records, warnings: Vec::new() }, state });
+            return Ok(MutationResult {
+                outcome,
+                source: OutcomeSource::Predicted { records, warnings: Vec::new() },
+                state,
+                actor,
+            });
         }
         let attempt = Attempt::new(submission.actor, &submission.command);
         self.check_level(&submission.command, deadline).await?;
@@ -179,7 +185,7 @@ impl Service {
             return Err(Failure::not_applied_yet(applied.revision, &state));
         }
         let outcome = self.visible_outcome(&attempt, applied.outcome, applied.repeated, &state)?;
-        Ok(MutationResult { outcome, source, state })
+        Ok(MutationResult { outcome, source, state, actor })
     }
 
     /// The outcome as the client may see it. Refused changes to hidden objects are recorded like other refusals.
@@ -259,11 +265,13 @@ impl Service {
 
     /// Converts the result of a change request into a response.
     pub(crate) fn respond(&self, mutation_result: MutationResult) -> HandlerResult {
-        let MutationResult { outcome, source, state } = mutation_result;
+        let MutationResult { outcome, source, state, actor } = mutation_result;
         let reply = outcome.map_err(|rejection| Failure::refused(&rejection, &state))?;
         match source {
             OutcomeSource::Predicted { records, warnings } => Ok(response::dry_run_response(&state, reply, &records, warnings)),
-            OutcomeSource::Decided | OutcomeSource::Repeated => response::changed(&View::current(state, self), reply),
+            OutcomeSource::Decided | OutcomeSource::Repeated => {
+                response::changed(&View::current(state, self).after_change_by(actor), reply)
+            }
         }
     }
 }

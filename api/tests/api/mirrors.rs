@@ -49,6 +49,10 @@ async fn invalid_settings_and_dry_runs_change_nothing() {
     }
     let preview = world.warnings(world.set_mirror("?dry_run=true", &json!({ "target": neighbour }))).await;
     assert_eq!(codes(&preview), ["same_site"]);
+    for (to, expected) in [("05:00", &["window_exceeds_lag_limit"][..]), ("21:01", &[])] {
+        let settings = json!({ "target": 2, "window": { "from": "22:00", "to": to }, "lag_limit_seconds": 3_600 });
+        assert_eq!(codes(&world.warnings(world.set_mirror("?dry_run=true", &settings)).await), expected);
+    }
     assert_eq!(world.digest(), digest);
     let foreign = world.request(Method::PUT, SETTINGS).bearer(&operator).body(&json!({ "target": 2 })).send().await;
     foreign.refuses(403, "permission_missing");
@@ -108,6 +112,10 @@ async fn names_at_a_hidden_site_are_left_out() {
     assert_eq!((&mirror["state"], &mirror["home"], &mirror["destination_name"]), (&json!("in_sync"), &Value::Null, &Value::Null));
     assert_eq!(get("destinations/1").await.json()["mirror"]["target_name"], Value::Null);
     get(&format!("archives/{MIRROR}")).await.refuses(404, "not_found");
+
+    let slower = json!({ "target": 2, "rate_bytes_per_second": 500 });
+    let changed = world.request(Method::PUT, SETTINGS).bearer(&operator).body(&slower).send().await.json();
+    assert_eq!((&changed["rate_bytes_per_second"], &changed["target_name"]), (&json!(500), &Value::Null));
 }
 
 #[tokio::test]

@@ -1,5 +1,7 @@
 //! Issues the credentials of repositories. The first one of a device in a destination places its archive.
 
+use std::sync::Arc;
+
 use axum::extract::State;
 use bursar_domain::{
     self as domain, ArchiveGuid, ArchiveId, Command, DestinationId, DeviceGroupId, DeviceId, Name, Rejection, RepositoryName,
@@ -12,7 +14,7 @@ use bursar_domain::{
 };
 use bursar_protocol::RepositorySecret;
 use bursar_wire::{
-    FieldError, Secret, archives,
+    FieldError, Secret,
     repositories::{AddDevice, Credential, IssuedCredential, RequestCredential},
 };
 use utoipa_axum::{router::OpenApiRouter, routes};
@@ -25,6 +27,7 @@ use crate::{
         parameters::Id,
         response::{self, HandlerResult},
     },
+    read::resource::{Resource, View},
     write::mutation::{Call, Mutation},
 };
 
@@ -143,7 +146,7 @@ impl Service {
                 .into_iter()
                 .chain(state.cluster().into_iter().flat_map(|cluster| cluster.trusted_cas()))
                 .collect(),
-            archive: archives::Archive::of(&state, row, now),
+            archive: row.show(&View::current(Arc::clone(&state), self).after_change_by(call.actor)),
         };
         Ok(response::issued(&state, object, &issued))
     }

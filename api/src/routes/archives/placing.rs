@@ -76,7 +76,9 @@ impl Service {
             let state = result.state;
             let placement = match placement::choose(&state, destination) {
                 Ok(placement) => placement,
-                Err(rejection) => return Ok(MutationResult { outcome: Err(rejection), source: result.source, state }),
+                Err(rejection) => {
+                    return Ok(MutationResult { outcome: Err(rejection), source: result.source, state, actor: call.actor });
+                }
             };
             // An old version would keep the memory of all that changes while this request waits.
             drop(state);
@@ -103,7 +105,7 @@ impl Service {
             _ = timeout(wait, done) => {}
             () = self.shutdown.requested() => {}
         }
-        MutationResult { outcome: Ok(reply), source: OutcomeSource::Decided, state: self.authority.latest() }
+        MutationResult { outcome: Ok(reply), source: OutcomeSource::Decided, state: self.authority.latest(), actor: call.actor }
     }
 }
 
