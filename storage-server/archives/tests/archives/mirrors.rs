@@ -170,7 +170,7 @@ async fn object_without_a_hash_stays_while_it_has_a_file() {
     sites.mirror.disk.damage(&path(&sites.mirror, "a"), 0);
     sites.mirror.disk.remove(&format!("{}/inventory", MIRROR.copy));
     lose_duplicate_inventories(&mut sites.mirror);
-    assert_eq!(sites.mirror.damage().await, damaged(1, "a"));
+    assert_eq!(sites.mirror.disk.store.scrub(MIRROR.copy, None).await.unwrap(), damaged(1, "a"));
     sites.source.disk.remove(&file("a"));
     sites.source.disk.remove(&format!("{}/inventory", HOME.copy));
     lose_duplicate_inventories(&mut sites.source);
