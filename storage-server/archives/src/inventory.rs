@@ -114,7 +114,7 @@ impl Inventory {
         if let Some(hash) = self.objects.remove(name).and_then(|entry| entry.hash)
             && let Some(removals) = &mut self.removals
             && (removals.len() as u64) < OBJECTS_MAX
-            && Stored::is_lasting(name)
+            && Stored::may_be_lasting(name)
         {
             removals.insert(removal(name, hash), self.version + 1);
         }

@@ -129,7 +129,7 @@ impl Mirrors {
         let mut partner = Partner::connect(&own).await?;
         own.store().record_removals(copy, true).await?;
         let state = own.state().await?;
-        match partner.compare(MirrorOperation::Compare(plan::digest(&state))).await? {
+        match partner.compare(MirrorOperation::Compare(plan::digest(&state, own.pairing.is_repository))).await? {
             Comparison::Equal { .. } => own.acknowledge(Comparison::Equal { removals_until: state.removals.until() }).await,
             different => Ok(different),
         }

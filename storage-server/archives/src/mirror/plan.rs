@@ -85,6 +85,10 @@ impl<'s> Side<'s> {
         self.by_name.contains_key(&stored.name())
     }
 
+    fn has_intact(&self, name: &ObjectName) -> bool {
+        self.state.intact.binary_search_by(|object| object.name.cmp(name)).is_ok()
+    }
+
     fn in_trash(&self, stored: Stored) -> Option<Stored> {
         self.trash.get(&(stored.key, stored.arrived)).copied()
     }
@@ -106,7 +110,8 @@ impl Plan {
         let mut planner = Planner { own: own_side, other: other_side, direction, horizon, plan: Self::default() };
         other.intact.iter().enumerate().for_each(|(index, object)| planner.add(object, Some(index)));
         other.damaged.iter().for_each(|object| planner.add(object, None));
-        for name in other.unreadable.iter().filter(|name| Stored::is_lasting(name) && !planner.own.by_name.contains_key(name)) {
+        let is_lasting = |name: &ObjectName| horizon.is_none() || Stored::is_lasting(name);
+        for name in other.unreadable.iter().filter(|name| is_lasting(name) && !planner.own.by_name.contains_key(name)) {
             planner.plan.additions[stage_of(horizon.and(Stored::parse(name)))]
                 .lost
                 .push((name.clone(), Entry { size: 0, hash: None }));
@@ -164,7 +169,9 @@ impl Planner<'_> {
 
     /// The source has other contents under the name. Unless it has replaced the own object, it must first keep both.
     fn replace(&mut self, own: &ObjectInfo, index: Option<usize>) {
-        if !self.other.state.removals.contains(own) && !self.other.by_name.contains_key(&conflict_name(own)) {
+        let kept = conflict_name(own);
+        let is_kept = self.other.has_intact(&kept) || (self.other.by_name.contains_key(&kept) && !self.own.has_intact(&own.name));
+        if !self.other.state.removals.contains(own) && !is_kept {
             self.plan.has_surplus = true;
         } else if let Some(index) = index {
             // In the last stage, so that the copy has the former contents under their other name by then.
@@ -228,9 +235,14 @@ pub(super) fn repairs(own: &CopyState, other: &CopyState) -> (Vec<Fetch>, bool) 
 }
 
 /// It is the same for two copies that have the same objects outside their trash, damaged or not.
-pub(super) fn digest(state: &CopyState) -> Hash {
-    let mut lasting: Vec<_> =
-        state.intact.iter().chain(&state.damaged).filter(|object| Stored::is_lasting(&object.name)).cloned().collect();
+pub(super) fn digest(state: &CopyState, is_repository: bool) -> Hash {
+    let mut lasting: Vec<_> = state
+        .intact
+        .iter()
+        .chain(&state.damaged)
+        .filter(|object| !is_repository || Stored::is_lasting(&object.name))
+        .cloned()
+        .collect();
     lasting.sort_unstable_by(|one, other| one.name.cmp(&other.name));
     object::digest(&lasting)
 }

@@ -51,7 +51,7 @@ impl Mirrors {
                 }
                 MirrorOperation::Verify(name) => drop(sender.during(own.store().verify(to, &name)).await??),
                 MirrorOperation::Compare(digest) => {
-                    let is_equal = plan::digest(&sender.during(own.state()).await??) == digest;
+                    let is_equal = plan::digest(&sender.during(own.state()).await??, own.pairing.is_repository) == digest;
                     let comparison = if is_equal { Comparison::Equal { removals_until: None } } else { Comparison::Different };
                     sender.feed(&ArchiveResponse::Compared(comparison))?;
                 }

@@ -51,6 +51,12 @@ impl Stored {
         Self::parse(name).is_none_or(|stored| stored.deleted.is_none() && stored.kind() != ObjectKind::Locks)
     }
 
+    /// Like [`is_lasting`](Self::is_lasting), where the format of the archive is unknown. People also give a name like
+    /// `config.2024.10` to an object, but none with a hash and times.
+    pub(crate) fn may_be_lasting(name: &ObjectName) -> bool {
+        Self::is_lasting(name) || name.as_str().starts_with("config.")
+    }
+
     /// Whether the repository has it at a time in the past, or else now.
     pub(crate) fn is_visible(self, at: Option<Timestamp>) -> bool {
         match at {

@@ -279,7 +279,8 @@ impl ArchiveStore {
         if was_damaged {
             remove_damage_record(folder, name);
         }
-        if before != after && Stored::is_lasting(name) {
+        // The mirror may never have got an object that was damaged.
+        if (before != after || was_damaged) && Stored::may_be_lasting(name) {
             self.note_change(copy);
         }
     }

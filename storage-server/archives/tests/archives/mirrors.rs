@@ -103,6 +103,11 @@ fn repaired(count: u64, first: &str, is_stuck: bool) -> Repaired {
     Repaired { objects: Some(ObjectSummary { count, first: first.into() }), is_stuck }
 }
 
+/// Whether a server has noted a change for its mirror since the last call.
+async fn has_written(server: &Server) -> bool {
+    timeout(Duration::from_secs(1), server.disk.store.changed_copies()).await.is_ok_and(|changed| !changed.written.is_empty())
+}
+
 /// Removes the duplicates of the inventories, and restarts the server.
 fn lose_duplicate_inventories(server: &mut Server) {
     fs::remove_dir_all(server.disk.mirrors.path()).unwrap();
@@ -124,6 +129,28 @@ async fn mirror_follows_additions_deletions_and_replacements() {
     assert_eq!(objects(&sites.mirror), ["empty", "kept", "large", "replaced"]);
     assert_eq!(sites.mirror.get("replaced", ByteRange::ALL).await.unwrap(), object("replaced", 20).1);
     assert_eq!(sites.mirror.disk.store.used_bytes(), sites.source.disk.store.used_bytes());
+}
+
+#[tokio::test(start_paused = true)]
+async fn name_like_one_in_the_trash_of_a_repository_is_mirrored() {
+    let (sites, name) = (Sites::start(false).await, "config.2024.10");
+    sites.source.put(name, 10).await.unwrap();
+    assert!(has_written(&sites.source).await);
+    assert_eq!(sites.source.mirrors.compare(HOME.copy).await.unwrap(), Comparison::Different);
+    sites.sync().await;
+    sites.source.delete(name).await.unwrap();
+    sites.sync().await;
+    assert!(objects(&sites.mirror).is_empty());
+}
+
+#[tokio::test(start_paused = true)]
+async fn put_of_a_damaged_object_starts_a_pass() {
+    let sites = Sites::with(&["a"]).await;
+    sites.source.disk.remove(&file("a"));
+    assert_eq!(sites.source.disk.store.scrub(HOME.copy, None).await.unwrap(), damaged(1, "a"));
+    assert!(has_written(&sites.source).await && !has_written(&sites.source).await);
+    sites.source.put("a", 10).await.unwrap();
+    assert!(has_written(&sites.source).await);
 }
 
 #[tokio::test(start_paused = true)]
