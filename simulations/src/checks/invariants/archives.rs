@@ -11,13 +11,13 @@ use std::path::{Path, PathBuf};
 
 use bursar_domain::archive::{Archive, CopyId, Location, Status};
 use bursar_domain::store_point::StorePoint;
-use bursar_domain::{ArchiveId, Hash, State};
+use bursar_domain::{ArchiveId, Cursor, DestinationId, Hash, State};
 use bursar_protocol::ObjectName;
 use bytes::Bytes;
 
 use super::{FaultContext, InvariantViolation, broken};
 use crate::system::fleet::Fleet;
-use crate::workload::{Acknowledged, Backups};
+use crate::workload::{Acknowledged, Backups, OFFSITE};
 
 const INTACT: &str = "archives-intact";
 const FINISH: &str = "moves-finish";
@@ -165,8 +165,9 @@ pub(super) fn check_final(
             // The ledger records no empty copy without an archive. Its successor has its GUID, and gets it with the daily survey.
             let is_former_mirror = |name: &str| {
                 let files = || disks.durable_entries(&path.join(name)).unwrap_or_default();
-                archive.is_mirror()
-                    && CopyId::parse(name).is_some_and(|copy| copy.generation.revision < archive.created.revision)
+                let is_older = |at: Cursor| at.epoch != state.epoch() || at.revision < archive.created.revision;
+                archive.destination == DestinationId(OFFSITE)
+                    && CopyId::parse(name).is_some_and(|copy| is_older(copy.generation))
                     && files().keys().all(|file| object_of_file(file).is_none())
             };
             if let Some(name) = entries.keys().find(|name| name.starts_with(&guid) && !is_home(name) && !is_former_mirror(name)) {
