@@ -103,6 +103,8 @@ pub(crate) struct Shared {
     pub(crate) balance_plans: Computations,
     /// Permits for finding what devices would lose.
     pub(crate) protection_scans: Computations,
+    /// Permits for the map, the forecast and the last backups.
+    pub(crate) summaries: Computations,
     /// Open event streams.
     pub(crate) streams: Arc<Quota<ObjectRef>>,
     pub(crate) recent_events: RecentEvents,
@@ -157,6 +159,7 @@ impl Service {
             channel_tests: Semaphore::new(CHANNEL_TESTS_MAX),
             balance_plans: Computations::new("concurrent balance plans"),
             protection_scans: Computations::new("concurrent reads of the protection"),
+            summaries: Computations::new("concurrent summaries of the fleet"),
             streams: Quota::new(QuotaLimits {
                 node: api.config.streams_max,
                 caller: api.config.streams_per_caller_max,

@@ -16,7 +16,9 @@ mod destinations;
 mod device_groups;
 pub(crate) mod devices;
 mod drains;
+mod fleet_map;
 pub(crate) mod health;
+mod last_backups;
 mod license;
 mod mirror_settings;
 mod moves;
@@ -134,6 +136,7 @@ pub(crate) fn routes() -> OpenApiRouter<Service> {
     of_cluster
         .into_iter()
         .chain([alert_settings::routes(), balance::routes(), capacity::routes(), mirror_settings::routes(), protection::routes()])
+        .chain([fleet_map::routes(), last_backups::routes()])
         .chain(NOUNS.iter().map(|noun| (noun.routes)()))
         .fold(OpenApiRouter::new(), OpenApiRouter::merge)
 }

@@ -33,6 +33,7 @@ mod releases;
 mod servers;
 mod store_points;
 mod streams;
+mod summaries;
 mod support;
 mod tickets;
 mod upgrades;

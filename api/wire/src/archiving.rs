@@ -3,6 +3,7 @@
 pub mod archives;
 pub mod balance;
 pub mod drains;
+pub mod last_backups;
 pub mod mirrors;
 pub mod moves;
 pub mod protection;

@@ -3,6 +3,8 @@
 pub mod capacity;
 pub mod connection_string;
 pub mod destinations;
+pub mod fleet_map;
+pub mod forecast;
 pub mod servers;
 pub mod sites;
 pub mod store_points;

@@ -48,11 +48,16 @@ impl World {
         self.request(Method::PUT, &format!("/api/v1/destinations/1/mirror{query}")).bearer(&self.token).body(settings)
     }
 
-    pub fn place_mirrors(&self) {
+    /// The leader's next commands for archives.
+    pub fn carry_out_plan(&self) {
         let state = self.authority.state();
         for command in plan::archives::plan(&state, bursar_api::Authority::time(&*self.authority)) {
             self.authority.command(Fleet::LEADER, command);
         }
+    }
+
+    pub fn place_mirrors(&self) {
+        self.carry_out_plan();
         for row in self.authority.state().archives().iter().filter(|row| row.status == Status::Creating) {
             self.report_on_archives(row.home.server, Report::Created { copy: row.home.copy });
         }

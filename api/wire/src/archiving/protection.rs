@@ -173,6 +173,12 @@ fn mirrors_among(archives: &[&Archive]) -> ArchiveAmount {
 }
 
 impl MirrorCounts {
+    /// Visits all archives of the destination.
+    pub fn of_destination(state: &State, id: DestinationId, now: LedgerTime) -> Self {
+        let held = Scope::Destination(id).store_points(state).into_iter().flat_map(|id| archive::on_store_point(state, id));
+        Self::of(state, &held.collect::<Vec<_>>(), now)
+    }
+
     fn of(state: &State, archives: &[&Archive], now: LedgerTime) -> Self {
         let has_backups = |row: &&Archive| match row.status {
             Status::Deleting => false,
