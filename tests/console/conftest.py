@@ -1,7 +1,9 @@
 """The fleets and the browser of the tests. A fleet that a module shares must not be changed."""
 
 import os
+import pathlib
 import shutil
+import subprocess
 
 import contents
 import fleet as fleets
@@ -12,6 +14,7 @@ from receivers import Receivers
 
 pytest_plugins = ["tiers"]
 
+ROOT = pathlib.Path(__file__).parents[2]
 TIMEOUT_MS = 30_000
 
 
@@ -30,6 +33,17 @@ def empty_cluster(tmp_path):
 def fleet(tmp_path):
     """The demo: three authority nodes, and two storage servers with one store point each."""
     with fleets.demo(tmp_path) as fleet:
+        yield fleet
+
+
+@pytest.fixture
+def sample_fleet(tmp_path, monkeypatch):
+    """The demo as `make run` starts it: three devices with backups, and their mirrors at a second site."""
+    restic = subprocess.run([ROOT / "scripts/setup", "restic"], check=True, stdout=subprocess.PIPE, text=True).stdout.strip()
+    monkeypatch.setenv("PATH", restic, prepend=os.pathsep)
+    with fleets.demo(tmp_path, options=["--sample"]) as fleet:
+        for archive in fleet.items("archives"):
+            contents.wait_for_backup(fleet, archive["id"])
         yield fleet
 
 
@@ -78,7 +92,7 @@ def open_console(browser, request):
     The test fails if the browser reports an error that was not declared with `allow_errors`.
     """
     # Fixtures end in reverse order, and an open page reports errors when its fleet stops.
-    for name in {"empty_cluster", "fleet", "any_fleet"}.intersection(request.fixturenames):
+    for name in {"empty_cluster", "fleet", "sample_fleet", "any_fleet"}.intersection(request.fixturenames):
         request.getfixturevalue(name)
     consoles = []
 

@@ -79,14 +79,12 @@ class Console:
         with self.page.expect_event("load"):
             control.click()
 
-    def menu(self, *labels):
-        """Follows a path in the menu, for example "Storage", "Sites"."""
-        item = self.page.locator("#menu")
-        if not item.is_visible():
+    def menu(self, label):
+        """Follows a link in the menu."""
+        menu = self.page.locator("#menu")
+        if not menu.is_visible():
             self.page.locator("#menu-button").click()
-        for label in labels:
-            item = item.locator("> ul > li").filter(has=self.page.locator(f'> :text-is("{label}")'))
-        self.navigate(item.locator("> a"))
+        self.navigate(menu.get_by_role("link", name=label, exact=True))
 
     def follow(self, name):
         """Follows the first link with this name in the content."""

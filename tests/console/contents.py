@@ -163,6 +163,12 @@ def wait_for_mirror(fleet, id):
     wait_for(f"the mirror of archive {id}", lambda: fleet.get(f"archives/{id}")["mirror"]["state"] == "in_sync")
 
 
+def wait_for_backup(fleet, id):
+    """Waits until the ledger has the first backup of an archive, and its mirror has that too."""
+    wait_for(f"a backup in archive {id}", lambda: fleet.get(f"archives/{id}")["last_backup_at"])
+    wait_for_mirror(fleet, id)
+
+
 def lose_disk(fleet, store_point):
     disk = pathlib.Path(fleet.get(f"store-points/{store_point}")["path"])
     disk.rename(disk.with_suffix(".unmounted"))

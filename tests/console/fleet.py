@@ -165,9 +165,9 @@ def single_node(folder):
 
 
 @contextlib.contextmanager
-def demo(folder, storage_servers=2):
+def demo(folder, storage_servers=2, options=()):
     """The demo, with `USER`."""
-    with processes.demo(folder / "demo", storage_servers) as ready:
+    with processes.demo(folder / "demo", storage_servers, options) as ready:
         started = [
             Process(each["role"], each["dir"], each["log"], id=each["id"], pid=each["pid"], url=each.get("api"))
             for each in ready["processes"]

@@ -33,11 +33,14 @@ def test_site_operator_sees_and_changes_only_that_site(two_sites, open_console):
     fleet.add_user("bob", SITE_OPERATOR, site=DUBLIN)
     console = open_console(fleet, user="bob")
 
-    for path in [("Storage", page) for page in ("Destinations", "Servers", "Store points", "Sites")] + [("History",)]:
-        console.menu(*path)
+    for page in ("Overview", "Map"):
+        console.menu(page)
+        assert "Dublin archive" in console.main.inner_text() and "Frankfurt" not in console.main.inner_text(), page
+    for page in ("Destinations", "Servers", "Store points", "Sites", "History"):
+        console.menu(page)
         export = console.context.request.get(console.origin + console.main.get_by_text("Export CSV").get_attribute("href"))
         for text in (console.main.inner_text(), export.text()):
-            assert "Dublin" in text and "Frankfurt" not in text, path
+            assert "Dublin" in text and "Frankfurt" not in text, page
     console.page.get_by_role("searchbox", name="Search", exact=True).fill("archive")
     console.page.keyboard.press("Enter")
     expect(console.main.locator("#results a")).to_have_text(["Dublin archive"])
@@ -45,7 +48,7 @@ def test_site_operator_sees_and_changes_only_that_site(two_sites, open_console):
     menu = console.page.locator("#menu a").all_inner_texts()
     assert not {"Users and roles", "Devices"}.intersection(menu)
     for page in ("Destinations", "Sites"):
-        console.menu("Storage", page)
+        console.menu(page)
         expect(console.main.locator(".actions > *")).to_have_count(0)
     console.goto(f"/storage/destinations/{DUBLIN}")
     console.open_dialog("Edit")
@@ -65,7 +68,7 @@ def test_change_at_a_read_only_site_is_refused_with_the_reason(two_sites, open_c
     grants = [{"role": SITE_OPERATOR, "site": DUBLIN}, {"role": HELP_DESK, "site": FRANKFURT}]
     two_sites.post("users", name="bob", password=PASSWORD, grants=grants)
     console = open_console(two_sites, user="bob")
-    console.menu("Storage", "Destinations")
+    console.menu("Destinations")
     console.follow("Frankfurt archive")
     # Neither role may remove a destination.
     expect(console.main.get_by_role("link", name="Remove")).to_have_count(0)
@@ -114,7 +117,7 @@ def test_expired_session_leads_to_sign_in_and_back(two_sites, open_console, monk
 
 def test_dialog_outlasts_its_session(empty_cluster, open_console):
     console = open_console(empty_cluster)
-    console.menu("Storage", "Sites")
+    console.menu("Sites")
     console.open_dialog("Add site")
     console.fill({"Name": "Lisbon"})
     revoke_session(console)

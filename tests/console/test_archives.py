@@ -27,7 +27,7 @@ def test_archive_outlives_its_store_point_and_becomes_cold(fleet, open_console):
     expect(console.heading).to_have_text("Drain 1")
     expect(state).to_have_text("Finished")
     assert fleet.get(f"store-points/{former['store_point']}")["intent"] == "retired"
-    console.menu("Storage", "Moves")
+    console.menu("Moves")
     expect(console.row("Archive 1")).to_contain_text("Cleaned")
 
     console.follow("Archive 1")
@@ -35,7 +35,7 @@ def test_archive_outlives_its_store_point_and_becomes_cold(fleet, open_console):
     console.open_dialog("Deactivate")
     expect(console.dialog.locator("#preview")).to_contain_text("cold until")
     console.apply()
-    console.menu("Storage", "Archives")
+    console.menu("Archives")
     console.follow("Cold")
     archive = fleet.get("archives/1")
     assert archive["home"]["server"] != former["server"]
@@ -49,6 +49,8 @@ def test_lost_home_is_rebuilt_from_its_mirror(fleet, open_console):
     home = fleet.post("devices", name="laptop", destination=contents.MAIN)["archive"]["home"]
     console = open_console(fleet)
     protection = console.main.locator("#protection")
+    expect(console.main.locator("#backups")).to_contain_text("1 device would lose data")
+    console.menu("Map")
     expect(protection).to_contain_text("Not mirrored")
     console.goto(f"/storage/store-points/{home['store_point']}")
     expect(protection).to_contain_text("1 device would lose a whole archive")

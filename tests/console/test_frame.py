@@ -8,8 +8,8 @@ from playwright.sync_api import expect
 
 def test_change_in_a_dialog_appears_in_another_tab(empty_cluster, open_console):
     console, observer = open_console(empty_cluster), open_console(empty_cluster, viewport={"width": 380, "height": 800})
-    console.menu("Storage", "Sites")
-    observer.menu("Storage", "Sites")
+    console.menu("Sites")
+    observer.menu("Sites")
     console.open_dialog("Add site")
     console.fill({"Name": MARKUP})
     console.apply()
@@ -24,7 +24,7 @@ def test_page_reconnects_after_its_node_restarts(fleet, open_console):
     console.allow_errors(CONNECTION_ERRORS)
     # A node that is starting is not ready.
     console.allow_errors("status of 503")
-    console.menu("Storage", "Sites")
+    console.menu("Sites")
     node.kill()
     expect(console.connection).to_contain_text("Reconnecting")
     fleet.cli("site", "add", "Lisbon")

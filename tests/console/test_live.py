@@ -23,7 +23,7 @@ def test_page_survives_failover_and_loss_of_quorum(fleet, open_console):
     console = open_console(fleet, node=follower)
     # Requests fail while there is no leader.
     console.allow_errors("status of 503")
-    console.menu("Storage", "Sites")
+    console.menu("Sites")
     console.page.evaluate("window.isFirstLoad = true")
 
     leader.kill()
@@ -54,7 +54,7 @@ def test_rows_do_not_move_under_the_mouse(empty_cluster, open_console):
     fleet = empty_cluster
     bern, _, oslo = (fleet.post("sites", name=name)["id"] for name in ("Bern", "Lisbon", "Oslo"))
     console = open_console(fleet)
-    console.menu("Storage", "Sites")
+    console.menu("Sites")
     names, pointed = console.main.locator("tbody td:first-child"), console.row("Lisbon")
     pointed.hover()
     position = pointed.bounding_box()
@@ -122,7 +122,7 @@ def test_past_pages_show_former_names_read_only(empty_cluster, open_console):
     # The control takes whole seconds.
     between = datetime.datetime.fromisoformat(created).replace(microsecond=0) + datetime.timedelta(seconds=1)
     console = open_console(fleet)
-    console.menu("Storage", "Sites")
+    console.menu("Sites")
     wait_for("the next second", lambda: datetime.datetime.now(datetime.UTC) > between + datetime.timedelta(seconds=1))
     fleet.patch("sites/1", name="Porto")
     expect(console.row("Porto")).to_be_visible()
@@ -144,7 +144,7 @@ def test_past_pages_show_former_names_read_only(empty_cluster, open_console):
 
 def test_dialog_works_without_javascript(empty_cluster, open_console):
     console = open_console(empty_cluster, java_script_enabled=False)
-    console.menu("Storage", "Sites")
+    console.menu("Sites")
     console.follow("Add site")
     console.main.get_by_label("Name").fill("Lisbon")
     console.navigate(console.main.get_by_role("button", name="Preview"))
@@ -159,7 +159,7 @@ def test_dialog_works_without_javascript(empty_cluster, open_console):
 def test_dialog_works_with_the_keyboard_alone(empty_cluster, open_console):
     empty_cluster.post("sites", name="Lisbon")
     console = open_console(empty_cluster)
-    console.menu("Storage", "Sites")
+    console.menu("Sites")
     keyboard, edit = console.page.keyboard, console.main.get_by_role("link", name="Edit")
     keyboard.press("j")
     with console.page.expect_event("load"):
@@ -188,7 +188,7 @@ def test_dialog_works_with_the_keyboard_alone(empty_cluster, open_console):
 def test_copied_command_makes_the_change(empty_cluster, open_console):
     name = "O'Neil's $HOME"
     console = open_console(empty_cluster, permissions=["clipboard-read", "clipboard-write"])
-    console.menu("Storage", "Sites")
+    console.menu("Sites")
     console.open_dialog("Add site")
     console.fill({"Name": name, "Expected latency": 25})
     expect(console.dialog.locator("#command")).to_contain_text("--expected-latency-ms 25")

@@ -1,4 +1,4 @@
-"""Saves screenshots of all pages and dialogs, for `scripts/console-tests --screenshots DIRECTORY`."""
+"""Saves screenshots of all pages and dialogs, for `scripts/console-tests --screenshots DIRECTORY`, and the README's picture."""
 
 import html
 import itertools
@@ -10,7 +10,7 @@ import pytest
 from crawl import crawl, pattern_of, samples
 
 DIRECTORY = os.environ.get("BURSAR_TEST_SCREENSHOTS")
-WIDTHS = [1440, 900, 380]
+WIDTHS = [1360, 900, 380]
 THEMES = ["light", "dark"]
 HEIGHT = 900
 # With a window of this height, a dialog does not scroll, and the status line is at the bottom.
@@ -35,7 +35,7 @@ def save_variants(page, folder, name):
         yield file
 
 
-@pytest.mark.parametrize("any_fleet", ["empty_cluster", "ordinary_fleet", "large_fleet"], indirect=True)
+@pytest.mark.parametrize("any_fleet", ["empty_cluster", "sample_fleet", "ordinary_fleet", "large_fleet"], indirect=True)
 def test_save_screenshots(any_fleet, open_console, request):
     folder = pathlib.Path(DIRECTORY) / request.node.callspec.id
     console = open_console(any_fleet)
@@ -46,3 +46,10 @@ def test_save_screenshots(any_fleet, open_console, request):
         sheet.append(f"<h2>{html.escape(link.path)}</h2>")
         sheet += [f'<a href="{file}"><img src="{file}" alt="{file}"></a>' for file in save_variants(console.page, folder, name)]
     (folder / "index.html").write_text("\n".join(sheet))
+
+
+def test_save_picture_of_the_overview(sample_fleet, open_console, receivers):
+    sample_fleet.post("channels", name="Mail", addresses=["operations@example.com"], **receivers.mail_server)
+    console = open_console(sample_fleet, viewport={"width": 1360, "height": 860})
+    console.page.locator("#connection .good").wait_for()
+    console.page.screenshot(path=pathlib.Path(DIRECTORY) / "overview.png", caret="initial")

@@ -7,7 +7,7 @@ from playwright.sync_api import expect
 @pytest.mark.slow
 def test_notifications_are_set_up_and_tested(empty_cluster, open_console, receivers):
     fleet, console = empty_cluster, open_console(empty_cluster)
-    console.menu("Settings", "Notifications")
+    console.menu("Notifications")
     console.open_dialog("Add webhook")
     console.fill({"Name": "Pager", "URL": receivers.webhook["url"], "Secret": receivers.webhook["secret"]})
     expect(console.dialog.locator("#command")).to_contain_text("--secret-file FILE")
@@ -21,7 +21,7 @@ def test_notifications_are_set_up_and_tested(empty_cluster, open_console, receiv
     assert len(receivers.posts) == 1
     console.dialog.get_by_role("link", name="Close").click()
 
-    console.menu("Settings", "Notifications")
+    console.menu("Notifications")
     before, row = fleet.get("alert-settings/store_point_offline"), console.row("Store point offline")
     console.open_dialog("Edit", within=row)
     console.fill({"Send by e-mail": False, "Delay": "5"})

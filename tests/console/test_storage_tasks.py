@@ -12,15 +12,16 @@ from playwright.sync_api import expect
 
 def test_storage_is_added_to_an_empty_cluster(empty_cluster, open_console, receivers):
     fleet, console = empty_cluster, open_console(empty_cluster)
-    checklist = console.main.locator("#setup .status")
-    expect(checklist).to_have_text(["To do"] * 4)
+    checklist = console.main.locator("#setup li")
+    expect(checklist).to_have_count(4)
 
     add_destination(console, "Main")
     add_server(console, "store-1")
     add_store_point(console, "store-1", "Disk 1")
 
     console.menu("Overview")
-    expect(checklist).to_have_text(["Done", "Done", "Done", "To do"])
+    expect(checklist).to_contain_text(["Set up notifications."])
+    expect(checklist).to_have_count(1)
     console.open_dialog("Add mail server")
     mail = receivers.mail_server
     console.fill({"Name": "Mail", "Host": mail["host"], "Port": mail["port"], "Encryption": "None"})
@@ -35,7 +36,7 @@ def test_storage_is_added_to_an_empty_cluster(empty_cluster, open_console, recei
 
 
 def add_destination(console, name):
-    console.menu("Storage", "Destinations")
+    console.menu("Destinations")
     console.open_dialog("Add a new destination")
     console.fill({"Name": name})
     console.apply()
@@ -46,7 +47,7 @@ def add_destination(console, name):
 def add_server(console, name):
     fleet, preview = console.fleet, console.dialog.locator("#preview")
     connection_string = fleet.start_server(name)
-    console.menu("Storage", "Servers")
+    console.menu("Servers")
     console.open_dialog("Add server")
     # As copied from a terminal or an e-mail.
     console.fill({"Connection string": "\n  ".join(textwrap.wrap(connection_string, 60)) + "\n"})
@@ -67,7 +68,7 @@ def add_server(console, name):
 
 def add_store_point(console, server, name):
     fleet = console.fleet
-    console.menu("Storage", "Servers")
+    console.menu("Servers")
     console.follow(server)
     console.open_dialog("Add store point")
     console.fill({"Name": name, "Path": str(fleet.folder / "missing"), "Notes": "Rack 4"})
@@ -95,7 +96,7 @@ def test_offline_store_point_is_repaired_and_acknowledged(empty_cluster, open_co
     disk = pathlib.Path(fleet.get("store-points/1")["path"])
     console, observer = open_console(fleet), open_console(fleet)
     console.menu("Alerts")
-    observer.menu("Storage", "Store points")
+    observer.menu("Store points")
     expect(console.row(text)).to_have_count(0)
 
     unmounted = disk.rename(disk.with_suffix(".unmounted"))

@@ -41,7 +41,7 @@ def test_fleet_is_upgraded_in_the_console(empty_cluster, open_console):
 
 
 def add_release(console, key, manifest):
-    console.menu("Upgrades", "Releases")
+    console.menu("Releases")
     console.open_dialog("Add key")
     console.fill({"Name": "Vendor", "Public key": key.public_key})
     console.apply()

@@ -73,10 +73,10 @@ def claim(url, data, ca_file=None):
 
 
 @contextlib.contextmanager
-def demo(folder, storage_servers=2):
+def demo(folder, storage_servers=2, options=()):
     """Runs three authority nodes, and storage servers with one store point each. Yields the output of `bursar demo --json`."""
     try:
-        start = [BURSAR, "demo", "--json", "--ports", "auto", "--storage-servers", str(storage_servers), "--dir", folder]
+        start = [BURSAR, "demo", "--json", "--ports", "auto", "--storage-servers", str(storage_servers), "--dir", folder, *options]
         yield json.loads(subprocess.run(start, check=True, stdout=subprocess.PIPE).stdout)
     finally:
         subprocess.run([BURSAR, "demo", "--stop", "--dir", folder], check=False, stdout=subprocess.DEVNULL)

@@ -1,5 +1,6 @@
 //! Lists of objects: the page that the address selects, with controls to search, filter, sort and turn pages.
 
+use bursar_domain::Permission;
 use bursar_wire::page::{PAGE_ITEMS_MAX, Page};
 use maud::{Markup, html};
 use serde::de::DeserializeOwned;
@@ -12,6 +13,9 @@ use crate::{
 
 /// The rows on a page. With this many, the first load of the widest list stays below 100 kB.
 pub(crate) const ROWS: u32 = 50;
+
+/// The objects of one kind that a summary looks at.
+pub(crate) const SUMMARIZED_MAX: u32 = 100;
 
 /// The objects or events that an export or a dialog loads. It holds all of them in memory.
 pub const LOADED_MAX: usize = 20_000;
@@ -98,6 +102,20 @@ impl Context {
         let (items, next) = self.rows(list.request(filter, None), None).await?;
         let all = Url::new(page).with_optional("filter", filter).with_optional("as_of", self.parameter("as_of"));
         Ok((items, Controls::more("Show all", next.map(|_| all))))
+    }
+
+    /// The newest objects of a collection that meet a condition, for a summary. There are none without the permission.
+    pub(crate) async fn first<T: DeserializeOwned>(
+        &self,
+        permission: Permission,
+        collection: &str,
+        filter: &str,
+    ) -> Result<Vec<T>> {
+        if !self.can(permission) {
+            return Ok(Vec::new());
+        }
+        let url = List::of(collection).request(Some(filter).filter(|filter| !filter.is_empty()), Some("-id"));
+        Ok(self.read::<Page<T>>(url.with("limit", SUMMARIZED_MAX)).await?.items)
     }
 
     /// All objects of a collection that meet a condition. An empty condition selects the default list.

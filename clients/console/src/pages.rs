@@ -12,9 +12,11 @@ mod destinations;
 mod device_groups;
 mod devices;
 mod drains;
+mod forecast;
 mod grants;
 pub(crate) mod history;
 mod invitations;
+mod map;
 mod mirrors;
 mod moves;
 mod notifications;
@@ -54,6 +56,7 @@ pub(crate) const AREAS: &[Area] = &[
     unknown_copies::AREA,
     history::AREA,
     invitations::AREA,
+    map::AREA,
     mirrors::AREA,
     moves::AREA,
     notifications::AREA,

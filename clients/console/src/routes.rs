@@ -110,7 +110,10 @@ impl Action {
     }
 
     pub(crate) fn find(path: &str) -> Option<&'static Self> {
-        let name = path.strip_prefix("/actions/")?;
+        Self::named(path.strip_prefix("/actions/")?)
+    }
+
+    pub(crate) fn named(name: &str) -> Option<&'static Self> {
         Self::all().find(|action| action.name == name)
     }
 

@@ -6,6 +6,7 @@
 mod cell;
 mod chart;
 pub(crate) mod frame;
+pub(crate) mod map;
 mod navigation;
 mod page;
 mod table;
@@ -16,7 +17,7 @@ pub(crate) use bursar_wire::{
     wording::{counted_with_separators as count, with_capital},
 };
 pub(crate) use cell::{Button, Cell, Tone};
-pub(crate) use chart::Bar;
-pub(crate) use page::{Facts, Page, Section};
+pub(crate) use chart::{Bar, Trend};
+pub(crate) use page::{Facts, Page, Row, Section};
 pub(crate) use table::{Table, TableBuilder};
 pub(crate) use text::{capitalized, copyable, display_time, notice, parse_time, problem, prose, secret, sentence};

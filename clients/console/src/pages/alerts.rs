@@ -165,7 +165,7 @@ fn acknowledged(alert: &Alert) -> Cell {
     alert.acknowledgement.as_ref().map_or_else(|| Cell::yes_or_no(false), |given| Cell::text("By").and(&given.by))
 }
 
-fn since(alert: &Alert) -> &str {
+pub(super) fn since(alert: &Alert) -> &str {
     let (AlertCondition::Firing { since } | AlertCondition::Resolved { since, .. }) = &alert.condition;
     since
 }

@@ -60,7 +60,7 @@ fn members_section(context: &Context, members: &[Member], sites: &Names) -> Sect
         .column("Member", |member| {
             member.name.as_ref().map_or_else(|| link(member.id), |name| Cell::object("authority_node", member.id, name))
         })
-        .column("State", |member| state(context, member))
+        .column("State", |member| state(context, member.id, member.intent))
         .column("Role", role)
         .column("API address", |member| Cell::code(&member.api_address))
         .column("Site", |member| member.site.map(|site| sites.link(site)))
@@ -100,7 +100,7 @@ async fn show(context: &Context) -> Result<Page> {
     let is_follower = member.intent == MemberIntent::Voting && !member.non_voting && context.leader != Some(id);
     let can_lead = is_follower && observed(context, id).is_none_or(|observed| observed.reachable);
     Ok(Page::new(format!("Authority node {id}"))
-        .state(state(context, &member))
+        .state(state(context, id, member.intent))
         .button_if(can_lead, TRANSFER_LEADERSHIP.on(id).labelled("Make leader"))
         .button_if(is_staying, EDIT.on(id))
         .button_if(is_staying, REMOVE.on(id))
@@ -128,12 +128,12 @@ fn role(member: &Member) -> Option<String> {
     member.role.map(|role| if member.non_voting { "Non-voting".to_owned() } else { capitalized(role.as_str()) })
 }
 
-fn state(context: &Context, member: &Member) -> Cell {
+pub(super) fn state(context: &Context, id: u64, intent: MemberIntent) -> Cell {
     let status = current_status(context);
-    let is_this_node = status.is_some_and(|status| status.node.id == member.id);
-    let is_reachable = observed(context, member.id).map(|observed| observed.reachable).or(is_this_node.then_some(true));
-    let is_stalled = status.is_some_and(|status| status.members.iter().any(|row| row.id == member.id && row.stall.is_some()));
-    match (member.intent, is_reachable) {
+    let is_this_node = status.is_some_and(|status| status.node.id == id);
+    let is_reachable = observed(context, id).map(|observed| observed.reachable).or(is_this_node.then_some(true));
+    let is_stalled = status.is_some_and(|status| status.members.iter().any(|row| row.id == id && row.stall.is_some()));
+    match (intent, is_reachable) {
         (MemberIntent::Voting, _) if is_stalled => Cell::status(Tone::Warning, "Stalled"),
         (MemberIntent::Removed, _) => Cell::status(Tone::Neutral, "Removed"),
         (MemberIntent::Leaving, _) => Cell::status(Tone::Busy, "Leaving"),

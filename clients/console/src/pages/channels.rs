@@ -56,7 +56,8 @@ pub(super) async fn section(context: &Context) -> Result<Section> {
         .minor()
         .buttons(|channel| vec![EDIT.on(channel.id)])
         .controls(controls)
-        .when_empty("No channels yet. Add a mail server or a webhook to be notified of alerts.");
+        .when_empty("No channels yet.")
+        .suggests(&ADD_MAIL, "Add a mail server or a webhook to be notified of alerts.");
     Ok(Section::new("channels", "Channels").button(ADD_MAIL.button().primary()).button(ADD_WEBHOOK.button()).table(table))
 }
 

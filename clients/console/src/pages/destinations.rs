@@ -97,7 +97,7 @@ async fn table(context: &Context, destinations: &[Destination], controls: Contro
             .numeric()
             .minor();
     }
-    Ok(table.controls(controls).when_empty("No destinations yet. Add one, then add its servers.").into())
+    Ok(table.controls(controls).when_empty("No destinations yet.").suggests(&ADD, "Add one, then add its servers.").into())
 }
 
 async fn show(context: &Context) -> Result<Page> {
@@ -110,6 +110,7 @@ async fn show(context: &Context) -> Result<Page> {
         .button(EDIT.on(id))
         .button_if(destination.roll_up.servers == 0, REMOVE.on(id))
         .section(Section::untitled("destination").facts(facts(context, &destination, space).await?))
+        .optional_section(super::forecast::of_destination(context, id).await?)
         .section(mirrors::of_destination(&destination))
         .optional_section(protection::of_object(context, "destination", id).await?)
         .section(policy::section(context, id).await?)

@@ -19,7 +19,7 @@ use crate::{
     error::Result,
     list::List,
     routes::{Action, Area, Route},
-    view::{Cell, Facts, Page, Section, Table},
+    view::{Cell, Facts, Page, Row, Section, Table},
 };
 
 const LIST: &str = "/devices/groups";
@@ -62,8 +62,19 @@ async fn list(context: &Context) -> Result<Page> {
         .column("Automatic", |group| Cell::yes_or_no(group.upgrade_rules.automatic))
         .minor()
         .controls(controls)
-        .when_empty("No groups yet. Add one to enroll devices.");
+        .when_empty("No groups yet.")
+        .suggests(&ADD, "Add one to enroll devices.");
     Ok(Page::new("Device groups").button(ADD.button().primary()).section(Section::untitled("groups").table(table)))
+}
+
+/// The unfinished upgrades of devices, for the overview.
+pub(super) async fn upgrading(context: &Context) -> Result<Vec<Row>> {
+    let row = |group: &DeviceGroup| {
+        let running = group.upgrade.as_ref().filter(|upgrade| upgrade.completed_at.is_none())?;
+        let title = Cell::object("device_group", group.id, &group.name).and(Cell::muted(format!("to {}", running.version)));
+        Some((title, upgrade::state(running).and(super::moves::progress(running.upgraded.into(), group.devices.into()))))
+    };
+    Ok(context.first(Permission::DeviceRead, "device-groups", "").await?.iter().filter_map(row).collect())
 }
 
 async fn show(context: &Context) -> Result<Page> {

@@ -88,7 +88,11 @@ fn table(devices: &[Device], groups: Option<&Names>, controls: Controls) -> Tabl
         .minor()
         .column("Last seen", |device| Cell::time(&device.last_seen))
         .controls(controls)
-        .when_empty("No devices yet. Add one that backs up with restic, or enroll one with the enrollment file of a group.")
+        .when_empty("No devices yet.")
+        .suggests(
+            &repositories::credentials::ADD_DEVICE,
+            "Add one that backs up with restic, or enroll one with the enrollment file of a group.",
+        )
         .into()
 }
 

@@ -14,7 +14,7 @@ use crate::{
     error::Result,
     list::{Controls, List},
     routes::{Action, Area, Route},
-    view::{Cell, Facts, Page, Section, Table, Tone, capitalized, count, display_number},
+    view::{Cell, Facts, Page, Row, Section, Table, Tone, capitalized, count, display_number},
 };
 
 const LIST: &str = "/storage/drains";
@@ -53,6 +53,18 @@ pub(super) async fn of_source(context: &Context, kind: &str, id: u64) -> Result<
     }
     let (drains, controls) = context.excerpt(drains(), &format!("{kind}={id}"), LIST).await?;
     Ok((!drains.is_empty()).then(|| Section::new("drains", "Drains").table(table(&drains, controls))))
+}
+
+/// For the overview.
+pub(super) async fn running(context: &Context) -> Result<Vec<Row>> {
+    let row = |drain: &Drain| {
+        let left = drain.remaining_seconds.map(|seconds| format!("{} left", durations::estimate(seconds)));
+        let state = drain.waiting_on.first().map(|_| "Waiting".to_owned()).or(left);
+        let (moved, remaining) = (drain.moved.archives, drain.remaining.archives);
+        let title = Cell::object("drain", drain.id, "Drain").and(Cell::muted("of")).and(&drain.source);
+        (title, Cell::from(state.map(Cell::muted)).and(moves::progress(moved, moved.saturating_add(remaining))))
+    };
+    Ok(context.first(Permission::StorePointRead, "drains", "state=running").await?.iter().map(row).collect())
 }
 
 fn drains() -> List {

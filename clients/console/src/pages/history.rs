@@ -64,16 +64,6 @@ async fn filtered_table(context: &Context) -> Result<Table> {
     Ok(table::with_objects(context, &events, controls, when_empty(next_until.as_deref())).await)
 }
 
-/// The last events of the fleet, or `None` if the user may see none.
-pub(super) async fn latest(context: &Context) -> Result<Option<Section>> {
-    if !context.can(Permission::EventRead) {
-        return Ok(None);
-    }
-    let HistoryPage { events, .. } = read(context, "history".into(), None, EXCERPT_ROWS).await?;
-    let table = table::with_objects(context, &events, Controls::more("Show all", Some(LIST.into())), "").await;
-    Ok((!events.is_empty()).then(|| Section::new("events", "Last events").table(table)))
-}
-
 /// The last events of an object up to `last_change`, or `None` if the user may not read the history.
 pub(crate) async fn of_object(context: &Context, kind: &str, id: u64, last_change: Option<String>) -> Result<Option<Section>> {
     if !context.can(Permission::EventRead) {

@@ -49,7 +49,8 @@ pub(super) async fn section(context: &Context) -> Result<Section> {
         .column("Issued", |invitation| &invitation.created)
         .minor()
         .controls(controls)
-        .when_empty("No invitations. To add an authority node, invite a member.");
+        .when_empty("No invitations.")
+        .suggests(&INVITE, "To add an authority node, invite a member.");
     Ok(Section::new("invitations", "Invitations").table(table))
 }
 

@@ -15,10 +15,11 @@ use crate::{
     list::{Controls, List},
     routes::{Action, Area, Route},
     url::Url,
-    view::{Bar, Cell, Facts, Page, Section, Table, Tone, capitalized, sentence},
+    view::{Bar, Cell, Facts, Page, Row, Section, Table, Tone, capitalized, sentence},
 };
 
 const LIST: &str = "/storage/moves";
+const ACTIVE: &str = "active=true";
 
 pub(super) const AREA: Area = Area {
     routes: &[
@@ -39,8 +40,7 @@ const CANCEL: Action = Action::new("cancel-move", "Cancel move", |context| Box::
     .needs(Permission::ArchiveMove)
     .covers(&[("cancel_move", "move cancel")]);
 
-const VIEWS: &[(&str, &str)] =
-    &[("All", ""), ("Active", "active=true"), ("Failed", "stage=failed"), ("Cancelled", "stage=cancelled")];
+const VIEWS: &[(&str, &str)] = &[("All", ""), ("Active", ACTIVE), ("Failed", "stage=failed"), ("Cancelled", "stage=cancelled")];
 
 async fn list(context: &Context) -> Result<Page> {
     let (moves, controls) = context.list(moves().views(VIEWS)).await?;
@@ -56,6 +56,27 @@ pub(super) async fn of_archive(context: &Context, archive: u64) -> Result<Option
 /// A link to the moves of a destination.
 pub(super) fn of_destination(destination: u64) -> Cell {
     Cell::link(Url::new(LIST).with("filter", format!("destination={destination}")), "Moves in the destination")
+}
+
+pub(super) async fn active(context: &Context) -> Result<Vec<Move>> {
+    context.first(Permission::StorePointRead, "moves", ACTIVE).await
+}
+
+pub(super) fn active_url() -> Url {
+    Url::new(LIST).with("filter", ACTIVE)
+}
+
+/// For the overview.
+pub(super) async fn running(context: &Context) -> Result<Vec<Row>> {
+    let row = |row: &Move| {
+        let state = if row.waiting_on.is_empty() { sizes::display(row.bytes) } else { "Waiting".to_owned() };
+        (link(row), Cell::muted(state).and(progress(row.copied_bytes, row.bytes)))
+    };
+    Ok(active(context).await?.iter().map(row).collect())
+}
+
+pub(super) fn link(row: &Move) -> Cell {
+    Cell::object("move", row.id, row.device_name.as_ref().map_or_else(|| title(row), |device| format!("Move of {device}")))
 }
 
 fn moves() -> List {

@@ -15,7 +15,7 @@ use crate::{
     error::Result,
     list::{Controls, List},
     routes::{Action, Area, Route},
-    view::{Cell, Facts, Page, Section, Table, Tone, capitalized, sentence},
+    view::{Cell, Facts, Page, Row, Section, Table, Tone, capitalized, sentence},
 };
 
 const LIST: &str = "/operations";
@@ -54,15 +54,21 @@ const CANCEL: Action = Action::new("cancel-operation", "Cancel operation", |cont
 async fn list(context: &Context) -> Result<Page> {
     let (operations, controls) = context.list::<Operation>(List::of("operations").views(VIEWS).sorted_by("-id")).await?;
     let servers = server_names(context, &operations).await;
-    Ok(Page::new("Operations").section(Section::untitled("operations").table(named_table(&operations, Some(&servers), controls))))
+    Ok(Page::new("Operations").section(Section::untitled("operations").table(table(&operations, &servers, controls))))
 }
 
-/// The table for other pages. It refers to servers by number.
-pub(super) fn table(operations: &[Operation], controls: Controls) -> Table {
-    named_table(operations, None, controls)
+/// For the overview.
+pub(super) async fn running(context: &Context) -> Result<Vec<Row>> {
+    let operations = context.first::<Operation>(Permission::OperationRead, "operations", "status=running").await?;
+    let servers = server_names(context, &operations).await;
+    let row = |operation: &Operation| {
+        let title = Cell::object("operation", operation.id, task(operation)).and(link(&operation.task.object, &servers));
+        (title, Cell::from(operation.waiting_on.first().map(|_| Cell::muted("Waiting"))).and(steps::bar(operation)))
+    };
+    Ok(operations.iter().map(row).collect())
 }
 
-fn named_table(operations: &[Operation], servers: Option<&Names>, controls: Controls) -> Table {
+fn table(operations: &[Operation], servers: &Names, controls: Controls) -> Table {
     Table::of(operations, |operation| operation.id)
         .column("Operation", |operation| Cell::object("operation", operation.id, task(operation)))
         .column("Object", |operation| link(&operation.task.object, servers))
@@ -83,7 +89,7 @@ async fn show(context: &Context) -> Result<Page> {
     let is_running = operation.status == OperationStatus::Running;
     let facts = Facts::new()
         .fact("ID", operation.id.to_string())
-        .fact(&capitalized(&object.kind), link(object, Some(&servers)))
+        .fact(&capitalized(&object.kind), link(object, &servers))
         .fact("Progress", is_running.then(|| steps::progress(&operation)))
         .fact("Started", &operation.created)
         .fact("Ended", (!is_running).then(|| Cell::time(&operation.changed.at)));
@@ -123,11 +129,11 @@ async fn server_names(context: &Context, operations: &[Operation]) -> Names {
     context.names("server", "servers", joins.map(|operation| operation.task.object.id).collect()).await
 }
 
-fn link(object: &ObjectRef, servers: Option<&Names>) -> Cell {
-    match (object.kind.as_str(), servers) {
-        ("server", Some(servers)) => servers.link(object.id),
-        ("authority_node", _) => super::authority::link(object.id),
-        (kind, _) => Cell::object(kind, object.id, capitalized(&object.to_string())),
+fn link(object: &ObjectRef, servers: &Names) -> Cell {
+    match object.kind.as_str() {
+        "server" => servers.link(object.id),
+        "authority_node" => super::authority::link(object.id),
+        kind => Cell::object(kind, object.id, capitalized(&object.to_string())),
     }
 }
 

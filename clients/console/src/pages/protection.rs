@@ -17,11 +17,13 @@ use crate::{
 /// The most places or devices that a section shows.
 const ROWS: usize = 10;
 
-/// The summary of the fleet, for the overview.
+pub(super) async fn of_fleet(context: &Context) -> Result<Option<Protection>> {
+    read(context, Url::new("protection")).await
+}
+
+/// The summary of the fleet, for the map.
 pub(super) async fn summary(context: &Context) -> Result<Option<Section>> {
-    let Some(Protection { archives, mut places, unlisted_places, .. }) = read(context, Url::new("protection")).await? else {
-        return Ok(None);
-    };
+    let Some(Protection { archives, mut places, unlisted_places, .. }) = of_fleet(context).await? else { return Ok(None) };
     let omitted = truncate(context, &mut places, unlisted_places, "more place");
     let table = Table::of(&places, |PlaceAtRisk { place, .. }| format!("{}-{}", place.kind, place.id))
         .column("If lost", |row| Cell::from(&row.place).and(Cell::muted(&row.place.kind)))
@@ -103,6 +105,22 @@ fn facts(counts: MirrorCounts, has_links: bool) -> Facts {
             facts.fact(label, Cell::status(tone, count(number, "archive")).and(link))
         });
     facts.fact("Greatest lag", (counts.greatest_lag_seconds > 0).then(|| durations::estimate(counts.greatest_lag_seconds)))
+}
+
+/// The tone of the worst mirror.
+pub(super) const fn tone(counts: MirrorCounts) -> Tone {
+    match counts {
+        MirrorCounts { damaged: 1.., .. } => Tone::Bad,
+        MirrorCounts { behind: 1.., .. } => Tone::Warning,
+        MirrorCounts { copying: 1.., .. } => Tone::Busy,
+        MirrorCounts { in_sync: 1.., not_mirrored: 0, home_unreadable: 0, .. } => Tone::Good,
+        _ => Tone::Neutral,
+    }
+}
+
+/// For example `7 in sync, 1 behind`.
+pub(super) fn summary_of_mirrors(counts: MirrorCounts) -> Cell {
+    Cell::status(tone(counts), with_capital(&MirrorCounts { home_unreadable: 0, greatest_lag_seconds: 0, ..counts }.to_string()))
 }
 
 fn verdict(totals: LossTotals) -> Cell {

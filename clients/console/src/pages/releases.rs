@@ -19,7 +19,7 @@ use crate::{
     error::{Error, Result},
     list::{Controls, List},
     routes::{Area, Route},
-    view::{Cell, Facts, Page, Section, Table, Tone},
+    view::{Cell, Facts, Page, Section, Table, TableBuilder, Tone},
 };
 use dialogs::{ADD, WITHDRAW};
 
@@ -48,10 +48,11 @@ pub(super) const AREA: Area = Area {
 
 async fn list(context: &Context) -> Result<Page> {
     let (releases, controls) = context.list::<Release>(List::of("releases").sorted_by("-id")).await?;
-    let when_empty = "No releases yet. Add the key of the publisher, then a release.";
+    let table =
+        table(context, &releases, controls, "No releases yet.").suggests(&ADD, "Add the key of the publisher, then a release.");
     Ok(Page::new("Releases")
         .button(ADD.button().primary())
-        .section(Section::untitled("releases").table(table(context, &releases, controls, when_empty)))
+        .section(Section::untitled("releases").table(table))
         .section(release_keys::section(context).await?))
 }
 
@@ -72,7 +73,12 @@ async fn show(context: &Context) -> Result<Page> {
         .section(manifest::signature(&release, &signed)))
 }
 
-pub(super) fn table(context: &Context, releases: &[Release], controls: Controls, when_empty: &'static str) -> Table {
+pub(super) fn table<'r>(
+    context: &Context,
+    releases: &'r [Release],
+    controls: Controls,
+    when_empty: &'static str,
+) -> TableBuilder<'r, Release> {
     Table::of(releases, |release| release.id)
         .column("Version", |release| Cell::object("release", release.id, &release.version))
         .column("State", |release| state(context, release))
@@ -84,7 +90,6 @@ pub(super) fn table(context: &Context, releases: &[Release], controls: Controls,
         .minor()
         .controls(controls)
         .when_empty(when_empty)
-        .into()
 }
 
 /// The releases that are neither withdrawn nor expired, the highest version first.

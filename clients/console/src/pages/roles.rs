@@ -59,7 +59,8 @@ async fn show(context: &Context) -> Result<Page> {
         .column("Allows", |permission| permission.description())
         .wraps()
         .column("Included by", |permission| set.including(*permission).filter(|name| *name != permission.name()).map(Cell::code))
-        .when_empty("No permissions. Edit the role to add some.");
+        .when_empty("No permissions.")
+        .suggests(&EDIT, "Edit the role to add some.");
     Ok(Page::new(&role.name)
         .button_if(!role.built_in, EDIT.on(role.id))
         .button(COPY.on(role.id))

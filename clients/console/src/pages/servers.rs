@@ -102,7 +102,11 @@ pub(super) fn table(servers: &[ServerDetails], controls: Controls, columns: Colu
             .column("Free", |row| space(row).map(Space::free))
             .numeric();
     }
-    table.controls(controls).when_empty("No servers yet. Add one to a destination, with its connection string.").into()
+    table
+        .controls(controls)
+        .when_empty("No servers yet.")
+        .suggests(&ADD, "Add one to a destination, with its connection string.")
+        .into()
 }
 
 async fn show(context: &Context) -> Result<Page> {

@@ -120,7 +120,8 @@ fn table(context: &Context, rows: &[StorePointDetails], controls: Controls, loca
         .column("Balancing", |row| Cell::yes_or_no(row.store_point.balancing))
         .minor()
         .controls(controls)
-        .when_empty("No store points yet. Add one on a server that is online.")
+        .when_empty("No store points yet.")
+        .suggests(&ADD, "Add one on a server that is online.")
         .into()
 }
 

@@ -18,7 +18,7 @@ use crate::{
     error::Result,
     list::List,
     routes::{Area, Route},
-    view::{Cell, Facts, Page, Section, Table, Tone, capitalized},
+    view::{Cell, Facts, Page, Row, Section, Table, Tone, capitalized},
 };
 use dialogs::{ABORT, ACCEPT, EXCLUDE, FINALIZE, PAUSE, RESUME};
 pub(super) use start::START;
@@ -55,11 +55,23 @@ async fn list(context: &Context) -> Result<Page> {
         .column("Started", |upgrade| &upgrade.created)
         .minor()
         .controls(controls)
-        .when_empty("No upgrades yet. Add a release, then start its upgrade.");
+        .when_empty("No upgrades yet.")
+        .suggests(&START, "Add a release, then start its upgrade.");
     let can_start = upgrades.iter().all(|upgrade| upgrade.phase.is_finished())
         && context.can(Permission::ReleaseRead)
         && !super::releases::installable(context).await?.is_empty();
     Ok(Page::new("Upgrades").button_if(can_start, START.button().primary()).section(Section::untitled("upgrades").table(table)))
+}
+
+/// For the overview.
+pub(super) async fn running(context: &Context) -> Result<Vec<Row>> {
+    let row = |upgrade: &UpgradeSummary| {
+        let (nodes, servers) = (upgrade.progress.authority_nodes, upgrade.progress.servers);
+        let title = Cell::object("upgrade", upgrade.id, format!("Upgrade to {}", upgrade.version));
+        (title, state(upgrade).and(super::moves::progress(nodes.done + servers.done, nodes.total + servers.total)))
+    };
+    let upgrades = context.first::<UpgradeSummary>(Permission::UpgradeRead, "upgrades", "").await?;
+    Ok(upgrades.iter().filter(|upgrade| !upgrade.phase.is_finished()).map(row).collect())
 }
 
 async fn show(context: &Context) -> Result<Page> {

@@ -51,7 +51,8 @@ async fn list(context: &Context) -> Result<Page> {
         .column("E-mail", |user| user.email.as_ref())
         .minor()
         .controls(controls)
-        .when_empty("No users yet. Add one for each person.");
+        .when_empty("No users yet.")
+        .suggests(&ADD, "Add one for each person.");
     Ok(Page::new("Users and roles")
         .section(Section::new("users", "Users").button(ADD.button().primary()).table(table))
         .optional_section(roles::section(context).await?))
@@ -79,7 +80,8 @@ fn granted_roles(context: &Context, user: &User) -> Section {
         .column("Role", |grant| &grant.role)
         .column("Scope", grants::scope)
         .buttons(|grant| vec![REVOKE.on(user.id).with("grant", GrantRef::of(grant))])
-        .when_empty("No roles. Grant one to give the user permissions.");
+        .when_empty("No roles.")
+        .suggests(&GRANT, "Grant one to give the user permissions.");
     Section::new("roles", "Roles")
         .button_if(context.can(Permission::RoleRead), GRANT.on(user.id))
         .table(table)

@@ -9,7 +9,7 @@ use bursar_wire::{
 };
 use maud::{Markup, html};
 
-use super::{Bar, chart, display_number, display_time, prose};
+use super::{Bar, chart, display_number, display_time, parse_time, prose, text::relative};
 use crate::{
     context::Context,
     routes::{Action, Route, object_url},
@@ -61,6 +61,8 @@ enum Part {
     /// The text, and the exact value for exports.
     Number(String, u64),
     Time(String),
+    /// A time that is shown by its distance from the present.
+    Relative(String),
     Bar(Bar),
     Button(Button),
     /// HTML, and the text for exports.
@@ -112,6 +114,11 @@ impl Cell {
     /// A time as the API returns it.
     pub(crate) fn time(rfc3339: &str) -> Self {
         Self::of(Part::Time(rfc3339.to_owned()))
+    }
+
+    /// Like [`time`](Self::time), as in `3 h ago`.
+    pub(crate) fn relative_time(rfc3339: &str) -> Self {
+        Self::of(Part::Relative(rfc3339.to_owned()))
     }
 
     /// A link to a page of the console. It is plain text if the user may not open the page.
@@ -168,7 +175,7 @@ impl Cell {
     pub(super) fn exported(&self) -> String {
         let text = |part: &Part| match part {
             Part::Text(text) | Part::Muted(text) | Part::Code(text) | Part::Prose(text) | Part::Time(text) => Some(text.clone()),
-            Part::Status(_, text) | Part::Link(_, text) | Part::Markup(_, text) => Some(text.clone()),
+            Part::Status(_, text) | Part::Link(_, text) | Part::Markup(_, text) | Part::Relative(text) => Some(text.clone()),
             Part::Number(_, number) => Some(number.to_string()),
             Part::Bar(_) | Part::Button(_) | Part::Break => None,
         };
@@ -203,6 +210,10 @@ impl Part {
             },
             Self::Number(text, _) => html! { span.number { (text) } },
             Self::Time(time) => html! { time { (display_time(time)) } },
+            Self::Relative(time) => match parse_time(time).filter(|_| context.as_of().is_none()) {
+                Some(parsed) => html! { time title={ (display_time(time)) " UTC" } { (relative(parsed, context.now)) } },
+                None => html! { time { (display_time(time)) } },
+            },
             Self::Bar(bar) => chart::bar(bar),
             Self::Button(button) => button.render(context),
             Self::Markup(markup, _) => markup.clone(),
@@ -274,7 +285,7 @@ impl From<Button> for Cell {
 pub(crate) struct Button {
     pub(super) action: &'static Action,
     pub(super) label: &'static str,
-    pub(super) url: Url,
+    pub(crate) url: Url,
     is_primary: bool,
 }
 

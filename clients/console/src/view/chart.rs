@@ -1,5 +1,9 @@
-//! Bar charts. They are SVG, because the Content-Security-Policy forbids the `style` attribute.
+//! Bars, trends and tiles. They are SVG, because the Content-Security-Policy forbids the `style` attribute.
 
+use std::{collections::BTreeMap, fmt::Write};
+
+use bursar_domain::Timestamp;
+use bursar_wire::{sizes, times::rfc3339};
 use maud::{Markup, html};
 
 use super::{Cell, Tone};
@@ -53,6 +57,69 @@ pub(super) fn bars(context: &Context, rows: &[(Cell, Bar, Cell)]) -> Markup {
     }
 }
 
+/// A size that grows towards a limit. Text beside it must say when it gets there.
+pub(crate) struct Trend {
+    pub(crate) subject: String,
+    /// Oldest first, with at least two times.
+    pub(crate) history: Vec<(Timestamp, u64)>,
+    /// Where a dashed line from the last value ends.
+    pub(crate) forecast: (Timestamp, u64),
+    pub(crate) limit: u64,
+}
+
+impl Trend {
+    /// The coordinates of a value in percent, from the top left.
+    fn point(&self, (time, value): (Timestamp, u64)) -> String {
+        let began = self.history.first().map_or(time, |(first, _)| *first);
+        let percent = |part: u64, whole: u64| (part as f64 * 100.0 / whole.max(1) as f64).min(100.0);
+        format!("{:.1} {:.1}", percent(time.since_ms(began), self.forecast.0.since_ms(began)), 100.0 - percent(value, self.limit))
+    }
+
+    pub(super) fn render(&self, context: &Context) -> Markup {
+        let (Some(&first), Some(&last)) = (self.history.first(), self.history.last()) else { return html! {} };
+        let line = self.history.iter().map(|value| self.point(*value)).collect::<Vec<_>>().join(" ");
+        let label = |time| Cell::relative_time(&rfc3339(time)).render(context);
+        html! {
+            figure.trend {
+                span { (Cell::text(&self.subject).render(context)) " is full at " (sizes::display(self.limit)) }
+                svg viewBox="0 0 100 100" preserveAspectRatio="none" aria-hidden="true" {
+                    path.area d={ "M0 100 " (line) " " (self.point((last.0, 0))) } {}
+                    path d={ "M" (line) } {}
+                    path.forecast d={ "M" (self.point(last)) " " (self.point(self.forecast)) } {}
+                }
+                figcaption { (label(first.0)) (label(self.forecast.0)) }
+            }
+        }
+    }
+}
+
+/// One of many things, filled from the bottom to this percentage.
+pub(crate) type Tile = (Tone, u64);
+
+const TILES_PER_ROW: usize = 50;
+const TILE_WIDTH: usize = 12;
+const TILE_HEIGHT: usize = 20;
+const TILE_GAP: usize = 3;
+
+/// Each tile is a thick line in the path of its tone, so that a thousand take 20 kB. Text must name those with a fault.
+pub(super) fn tiles(tiles: &[Tile]) -> Markup {
+    let (across, down) = (TILE_WIDTH + TILE_GAP, TILE_HEIGHT + TILE_GAP);
+    let mut paths = BTreeMap::<_, String>::new();
+    for (index, &(tone, percent)) in tiles.iter().enumerate() {
+        let (x, y) = (index % TILES_PER_ROW * across + TILE_WIDTH / 2, index / TILES_PER_ROW * down + TILE_HEIGHT);
+        // The background has no class, so it comes first.
+        for (class, height) in [("", TILE_HEIGHT), (tone.class(), TILE_HEIGHT * percent.min(100) as usize / 100)] {
+            let _infallible = write!(paths.entry(class).or_default(), "M{x} {y}v-{height}");
+        }
+    }
+    let (width, height) = (tiles.len().min(TILES_PER_ROW) * across, tiles.len().div_ceil(TILES_PER_ROW) * down);
+    html! {
+        svg.tiles width=(width) viewBox={ "0 0 " (width) " " (height) } stroke-width=(TILE_WIDTH) aria-hidden="true" {
+            @for (class, path) in paths { path class=(class) d=(path) {} }
+        }
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -61,5 +128,17 @@ mod tests {
     fn parts_follow_each_other_within_the_total() {
         let bar = Bar::of_total(200).part(Tone::Good, 50).part(Tone::Busy, 0).part(Tone::Bad, 500);
         assert_eq!(bar.spans().collect::<Vec<_>>(), [(Tone::Good, 0.0, 25.0), (Tone::Bad, 25.0, 75.0)]);
+    }
+
+    #[test]
+    fn trend_spans_its_history_and_its_forecast() {
+        let trend = Trend {
+            subject: String::new(),
+            history: vec![(Timestamp(10), 50), (Timestamp(20), 100)],
+            forecast: (Timestamp(50), 250),
+            limit: 200,
+        };
+        let points = [trend.history[0], trend.history[1], trend.forecast].map(|value| trend.point(value));
+        assert_eq!(points, ["0.0 75.0", "25.0 50.0", "100.0 0.0"]);
     }
 }

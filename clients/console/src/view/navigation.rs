@@ -8,11 +8,11 @@ use crate::{context::Context, url::Url};
 /// A label and the path of its page.
 type Item = (&'static str, &'static str);
 
-/// The items of the menu with those below them. A group without a page has no path.
-const MENU: &[(Item, &[Item])] = &[
-    (("Overview", "/"), &[]),
+/// The groups of the menu. Only their items are links. The first group needs no label.
+const MENU: &[(&str, &[Item])] = &[
+    ("", &[("Overview", "/"), ("Map", "/map"), ("Alerts", "/alerts"), ("Operations", "/operations"), ("History", "/history")]),
     (
-        ("Storage", ""),
+        "Storage",
         &[
             ("Destinations", "/storage/destinations"),
             ("Servers", "/storage/servers"),
@@ -24,14 +24,11 @@ const MENU: &[(Item, &[Item])] = &[
             ("Sites", "/storage/sites"),
         ],
     ),
-    (("Alerts", "/alerts"), &[]),
-    (("Upgrades", "/upgrades"), &[("Releases", "/upgrades/releases")]),
-    (("Devices", "/devices"), &[("Groups", "/devices/groups")]),
-    (("Operations", "/operations"), &[]),
-    (("Authority", "/authority"), &[("Certificates", "/authority/certificates"), ("Backups", "/authority/backups")]),
-    (("History", "/history"), &[]),
+    ("Clients", &[("Devices", "/devices"), ("Groups", "/devices/groups")]),
+    ("Software", &[("Upgrades", "/upgrades"), ("Releases", "/upgrades/releases")]),
+    ("Cluster", &[("Authority", "/authority"), ("Certificates", "/authority/certificates"), ("Backups", "/authority/backups")]),
     (
-        ("Settings", ""),
+        "Settings",
         &[
             ("Server", "/settings/server"),
             ("Notifications", "/settings/notifications"),
@@ -41,13 +38,15 @@ const MENU: &[(Item, &[Item])] = &[
     ),
 ];
 
+fn items() -> impl Iterator<Item = Item> {
+    MENU.iter().flat_map(|(_, items)| *items).copied()
+}
+
 /// The item that the current page belongs to: the one with the longest path that leads to it.
 fn current(context: &Context) -> Option<Item> {
-    let leads_here = |(_, path): &Item| {
-        !path.is_empty() && context.url.path.strip_prefix(path).is_some_and(|rest| rest.is_empty() || rest.starts_with('/'))
-    };
-    let items = MENU.iter().flat_map(|(item, below)| std::iter::once(item).chain(*below));
-    items.copied().filter(leads_here).max_by_key(|(_, path)| path.len())
+    let leads_here =
+        |(_, path): &Item| context.url.path.strip_prefix(path).is_some_and(|rest| rest.is_empty() || rest.starts_with('/'));
+    items().filter(leads_here).max_by_key(|(_, path)| path.len())
 }
 
 pub(super) fn menu(context: &Context) -> Markup {
@@ -59,13 +58,10 @@ pub(super) fn menu(context: &Context) -> Markup {
     html! {
         nav #menu popover aria-label="Pages" {
             ul {
-                @for (item, below) in MENU {
-                    @let (own, below) = (link(item), below.iter().filter_map(link).collect::<Vec<_>>());
-                    @if own.is_some() || !below.is_empty() {
-                        li {
-                            (own.unwrap_or_else(|| html! { span { (item.0) } }))
-                            @if !below.is_empty() { ul { @for link in below { li { (link) } } } }
-                        }
+                @for (label, items) in MENU {
+                    @let links = items.iter().filter_map(link).collect::<Vec<_>>();
+                    @if !links.is_empty() {
+                        li { @if !label.is_empty() { span { (label) } } ul { @for link in links { li { (link) } } } }
                     }
                 }
             }
@@ -87,8 +83,7 @@ mod tests {
 
     #[test]
     fn every_item_has_a_page() {
-        let items = MENU.iter().flat_map(|(item, below)| std::iter::once(item).chain(*below));
-        let missing: Vec<_> = items.filter(|(_, path)| !path.is_empty() && Route::find(path).is_none()).collect();
+        let missing: Vec<_> = items().filter(|(_, path)| Route::find(path).is_none()).collect();
         assert!(missing.is_empty(), "{missing:?}");
     }
 }

@@ -3,7 +3,7 @@
 use bursar_wire::{Problem, objects::Stamp};
 use maud::{Markup, html};
 
-use super::{Bar, Button, Cell, Table, Tone, chart, notice, problem};
+use super::{Bar, Button, Cell, Table, Tone, Trend, chart, notice, problem};
 use crate::context::Context;
 
 #[derive(Default)]
@@ -82,12 +82,19 @@ pub(crate) struct Section {
     /// Unique on the page. It is also the name of the exported file.
     id: &'static str,
     title: Option<String>,
+    is_card: bool,
     buttons: Vec<Button>,
     blocks: Vec<Block>,
 }
 
+/// A line of a short list: what it is about, and its value.
+pub(crate) type Row = (Cell, Cell);
+
 enum Block {
     Text(Cell),
+    Verdict(Tone, Cell),
+    Rows(Vec<Row>),
+    Trend(Trend),
     Notice(Tone, Cell),
     Facts(Facts),
     Table(Table),
@@ -105,7 +112,12 @@ impl Section {
 
     /// The first section of a page, which the page's title describes.
     pub(crate) const fn untitled(id: &'static str) -> Self {
-        Self { id, title: None, buttons: Vec::new(), blocks: Vec::new() }
+        Self { id, title: None, is_card: false, buttons: Vec::new(), blocks: Vec::new() }
+    }
+
+    /// A section that answers one question, beside other cards. It begins with the answer.
+    pub(crate) fn card(id: &'static str, title: &str, (tone, verdict): (Tone, Cell)) -> Self {
+        Self { is_card: true, ..Self::new(id, title) }.with(Block::Verdict(tone, verdict))
     }
 
     /// Adds a button beside the title.
@@ -138,7 +150,20 @@ impl Section {
 
     /// Adds a bar chart with rows of a label, a bar and its value in words, and the same data as a table.
     pub(crate) fn chart(self, rows: Vec<(Cell, Bar, Cell)>, table: impl Into<Table>) -> Self {
-        self.with(Block::Bars(rows)).with(Block::TableView(table.into()))
+        self.with(Block::Bars(rows)).table_view(table)
+    }
+
+    pub(crate) fn rows(self, rows: impl IntoIterator<Item = Row>) -> Self {
+        self.with(Block::Rows(rows.into_iter().collect()))
+    }
+
+    pub(crate) fn trend(self, trend: impl Into<Option<Trend>>) -> Self {
+        trend.into().map(Block::Trend).into_iter().fold(self, Self::with)
+    }
+
+    /// Adds the data of a chart, which is shown on request.
+    pub(crate) fn table_view(self, table: impl Into<Table>) -> Self {
+        self.with(Block::TableView(table.into()))
     }
 
     /// Adds numbered steps, each with its state and its text.
@@ -159,7 +184,7 @@ impl Section {
     pub(crate) fn render(&self, context: &Context, page_title: &str) -> Markup {
         let title = self.title.as_deref().unwrap_or(page_title);
         html! {
-            section id=(self.id) {
+            section.card[self.is_card] id=(self.id) {
                 @if self.title.is_some() { div.heading { h2 { (title) } (buttons(context, &self.buttons)) } }
                 @for block in &self.blocks { (block.render(context, self.id, title)) }
             }
@@ -172,6 +197,16 @@ impl Block {
         match self {
             Self::Text(text) | Self::Notice(_, text) if text.is_empty() => html! {},
             Self::Text(text) => html! { p { (text.render(context)) } },
+            Self::Verdict(tone, text) => html! { p.verdict.(tone.class()) { span { (text.render(context)) } } },
+            Self::Rows(rows) if rows.is_empty() => html! {},
+            Self::Rows(rows) => html! {
+                ul.rows {
+                    @for (subject, value) in rows {
+                        li { span { (subject.render(context)) } @if !value.is_empty() { span { (value.render(context)) } } }
+                    }
+                }
+            },
+            Self::Trend(trend) => trend.render(context),
             Self::Notice(tone, text) => notice(*tone, text.render(context)),
             Self::Facts(facts) => facts.render(context),
             Self::TableView(table) if table.has_rows() => {

@@ -6,7 +6,7 @@ use bursar_wire::csv;
 use maud::{Markup, html};
 
 use super::{Button, Cell};
-use crate::{context::Context, list::Controls};
+use crate::{context::Context, list::Controls, routes::Action};
 
 #[derive(Default)]
 pub(crate) struct Table {
@@ -17,6 +17,8 @@ pub(crate) struct Table {
     /// The actions on selected rows. Their dialogs get the keys as parameters `id`.
     bulk_actions: Vec<Button>,
     when_empty: &'static str,
+    /// What to do about an empty table, for users who have the button.
+    suggestion: Option<(Button, &'static str)>,
 }
 
 #[derive(Default)]
@@ -61,6 +63,8 @@ impl Table {
         let bulk_actions: Vec<_> = self.bulk_actions.iter().filter(|button| button.is_available(context)).collect();
         let selection = (self.has_rows() && !bulk_actions.is_empty()).then(|| format!("{id}-selection"));
         let export = context.url.clone().without(&["page"]).with("csv", id);
+        let suggestion = self.suggestion.as_ref().filter(|(button, _)| button.is_available(context));
+        let suggestion = html! { @if let Some((_, text)) = suggestion { " " (text) } };
         html! {
             @if !toolbar.0.is_empty() || selection.is_some() {
                 div.toolbar id={ (id) "-toolbar" } {
@@ -77,7 +81,7 @@ impl Table {
                     table { (self.head(context, selection.is_some())) (self.body(context, id, selection.as_deref())) }
                 }
             } @else {
-                p.empty { @if *is_filtered { "Nothing matches." } @else if context.as_of().is_some() { "None at that time." } @else { (self.when_empty) } }
+                p.empty { @if *is_filtered { "Nothing matches." } @else if context.as_of().is_some() { "None at that time." } @else { (self.when_empty) (suggestion) } }
             }
             @if self.has_rows() || !pager.0.is_empty() {
                 div.pager id={ (id) "-pager" } {
@@ -181,6 +185,12 @@ impl<'r, T> TableBuilder<'r, T> {
     /// Sets the sentence that replaces a table without rows.
     pub(crate) fn when_empty(mut self, text: &'static str) -> Self {
         self.table.when_empty = text;
+        self
+    }
+
+    /// Continues that sentence for users who may carry out the action.
+    pub(crate) fn suggests(mut self, action: &'static Action, text: &'static str) -> Self {
+        self.table.suggestion = Some((action.button(), text));
         self
     }
 

@@ -30,8 +30,11 @@ fn completed(operation: &Operation) -> usize {
 }
 
 pub(super) fn progress(operation: &Operation) -> Cell {
-    let (completed, total) = (completed(operation) as u64, planned(operation).len() as u64);
-    Cell::bar(Bar::of_total(total).part(Tone::Busy, completed)).and(format!("{completed} of {}", count(total, "step")))
+    bar(operation).and(format!("{} of {}", completed(operation), count(planned(operation).len() as u64, "step")))
+}
+
+pub(super) fn bar(operation: &Operation) -> Cell {
+    Cell::bar(Bar::of_total(planned(operation).len() as u64).part(Tone::Busy, completed(operation) as u64))
 }
 
 /// The state and the text of each step. The current one says what it waits for.

@@ -1,52 +1,122 @@
-//! The reasons for the health of the cluster, its quorum, and the size of the fleet.
+//! Is anything wrong?
+
+use std::cmp::Reverse;
 
 use bursar_domain::Permission;
-use bursar_wire::status::{Counts, Grade, Status};
+use bursar_wire::{
+    alerts::{Alert, AlertSeverity},
+    page::Page,
+    status::{Grade, Status},
+};
 
 use crate::{
     context::Context,
-    pages::authority::raft::{fault_tolerance, with_checks},
-    view::{Cell, Facts, Section, Tone, count, display_number},
+    error::Result,
+    pages::{
+        alerts,
+        authority::{self, raft::fault_tolerance},
+    },
+    url::Url,
+    view::{Cell, Row, Section, Tone, count, display_number, frame},
 };
 
-pub(super) fn section(context: &Context, status: &Status) -> Section {
-    let unknown = status.unobserved_reason.as_ref().filter(|_| status.health == Grade::Unknown);
-    let section = with_checks(Section::untitled("health"), status);
-    section.notice(Tone::Neutral, unknown.map(|reason| format!("The health is unknown: {reason}"))).facts(facts(context, status))
+const PROBLEMS_MAX: usize = 4;
+/// A list takes one condition, so the critical alerts are selected from this many that need attention.
+const ALERTS_SEARCHED: u32 = 250;
+
+/// A check of the authority, or an alert.
+struct Problem {
+    tone: Tone,
+    row: Row,
 }
 
-fn facts(context: &Context, status: &Status) -> Facts {
-    let counts = &status.counts;
-    let link = |permission, path: &str, number, noun| {
-        Cell::from((number > 0 && context.can(permission)).then(|| Cell::link(path, count(number, noun))))
+pub(super) async fn card(context: &Context) -> Result<Option<Section>> {
+    let status = context.status.as_ref();
+    if status.is_none() && !context.can(Permission::AlertRead) {
+        return Ok(None);
+    }
+    let checks = status.iter().flat_map(|status| &status.checks).map(|check| {
+        let tone = frame::tone(check.severity);
+        Problem { tone, row: (Cell::link(authority::PAGE, &check.summary), Cell::status(tone, "Authority")) }
+    });
+    let mut problems: Vec<_> = checks.collect();
+    let listed = needing_attention(context).await?;
+    let counted = status.map_or(0, |status| status.counts.alerts_critical + status.counts.alerts_warning);
+    let total = problems.len() as u64 + counted.max(listed.len() as u64);
+    problems.extend(listed);
+    problems.sort_by_key(|problem| Reverse(problem.tone == Tone::Bad));
+    let is_critical = problems.iter().any(|it| it.tone == Tone::Bad) || status.is_some_and(|it| it.counts.alerts_critical > 0);
+
+    problems.truncate(if total > PROBLEMS_MAX as u64 { PROBLEMS_MAX - 1 } else { PROBLEMS_MAX });
+    let omitted = total - problems.len() as u64;
+    let more = (omitted > 0).then(|| (Cell::link(alerts::needing_attention(), format!("{omitted} more")), Cell::default()));
+    let (tone, verdict) = verdict(context, total, is_critical);
+    let card = Section::card("health", "Health", (tone, Cell::text(verdict)));
+    let problems = problems.into_iter().map(|problem| problem.row).chain(more);
+    Ok(Some(card.rows(problems.chain(status.into_iter().flat_map(|status| machines(context, status))))))
+}
+
+async fn needing_attention(context: &Context) -> Result<Vec<Problem>> {
+    if !context.can(Permission::AlertRead) {
+        return Ok(Vec::new());
+    }
+    let url = Url::new("alerts").with("filter", alerts::NEEDS_ATTENTION).with("sort", "-id").with("limit", ALERTS_SEARCHED);
+    let problem = |alert: Alert| Problem {
+        tone: if alert.severity == AlertSeverity::Critical { Tone::Bad } else { Tone::Warning },
+        row: (
+            Cell::object("alert", alert.id, &alert.text).and(Cell::relative_time(alerts::since(&alert))),
+            alerts::severity(&alert),
+        ),
     };
-    let authority = link(Permission::ClusterRead, "/authority", counts.authority_nodes, "node")
-        .and(context.has_quorum.then(|| Cell::muted(fault_tolerance(&status.fault_tolerance))))
-        .and((!context.has_quorum).then(|| Cell::status(Tone::Bad, "No quorum")));
-    let servers = link(Permission::ServerRead, "/storage/servers", counts.servers, "server")
-        .and(some(counts.servers_offline, Tone::Offline, "offline"))
-        .and(some(counts.servers_in_maintenance, Tone::Neutral, "in maintenance"));
-    let store_points = link(Permission::StorePointRead, "/storage/store-points", counts.store_points, "store point").and(some(
-        counts.store_points_offline,
-        Tone::Offline,
-        "offline",
+    Ok(context.read::<Page<Alert>>(url).await?.items.into_iter().map(problem).collect())
+}
+
+/// It is good only if nothing is known to be wrong, and nothing is unknown.
+fn verdict(context: &Context, problems: u64, is_critical: bool) -> (Tone, String) {
+    let status = context.status.as_ref();
+    let counts = status.map(|status| status.counts).unwrap_or_default();
+    let is_partial = status.is_some_and(|status| status.partial_counts);
+    match problems {
+        _ if !context.has_quorum => (Tone::Bad, "No quorum: this page may be out of date".to_owned()),
+        1.. => (if is_critical { Tone::Bad } else { Tone::Warning }, count(problems, "problem")),
+        0 if counts.alerts_acknowledged > 0 => {
+            (Tone::Warning, format!("{} still firing", count(counts.alerts_acknowledged, "acknowledged alert")))
+        }
+        0 if counts.servers_offline + counts.store_points_offline > 0 => (Tone::Warning, "Some storage is offline".to_owned()),
+        0 if status.is_some_and(|status| status.health == Grade::Unknown) => {
+            (Tone::Neutral, "The health of the authority is unknown".to_owned())
+        }
+        0 if status.is_none() => (Tone::Neutral, "No unacknowledged alerts".to_owned()),
+        0 if !context.can(Permission::AlertRead) => (Tone::Neutral, "You may not see the alerts".to_owned()),
+        0 if is_partial => (Tone::Good, "No problems in the part that you can see".to_owned()),
+        0 => (Tone::Good, "No problems".to_owned()),
+    }
+}
+
+fn machines(context: &Context, status: &Status) -> impl Iterator<Item = Row> {
+    let counts = &status.counts;
+    let tolerance = match &status.unobserved_reason {
+        _ if !context.has_quorum => Cell::status(Tone::Bad, "No quorum"),
+        Some(reason) if status.health == Grade::Unknown => Cell::muted(reason),
+        _ => Cell::muted(fault_tolerance(&status.fault_tolerance)),
+    };
+    let some = |number: u64, tone, state| (number > 0).then(|| Cell::status(tone, format!("{} {state}", display_number(number))));
+    let servers = Cell::from(some(counts.servers_offline, Tone::Offline, "offline")).and(some(
+        counts.servers_in_maintenance,
+        Tone::Neutral,
+        "in maintenance",
     ));
-    let destinations = link(Permission::DestinationRead, "/storage/destinations", counts.destinations, "destination");
-    Facts::new()
-        .fact("Authority", authority)
-        .fact("Storage", Cell::lines([destinations, servers, store_points]))
-        .fact("Alerts", link(Permission::AlertRead, "/alerts", counts.alerts_open, "active alert").and(alerts(counts)))
-}
-
-fn alerts(counts: &Counts) -> Cell {
-    some(counts.alerts_critical, Tone::Bad, "critical").and(some(counts.alerts_warning, Tone::Warning, "warning")).and(some(
-        counts.alerts_acknowledged,
-        Tone::Warning,
-        "acknowledged, still firing",
-    ))
-}
-
-/// The number of objects in a state, unless it is 0.
-fn some(number: u64, tone: Tone, state: &str) -> Cell {
-    (number > 0).then(|| Cell::status(tone, format!("{} {state}", display_number(number)))).into()
+    let rows = [
+        (authority::PAGE, counts.authority_nodes, "authority node", tolerance),
+        ("/storage/servers", counts.servers, "storage server", servers),
+        (
+            "/storage/store-points",
+            counts.store_points,
+            "store point",
+            some(counts.store_points_offline, Tone::Offline, "offline").into(),
+        ),
+    ];
+    rows.into_iter().filter(|(_, number, ..)| *number > 0).map(|(path, number, noun, state)| {
+        (Cell::link(path, count(number, noun)), if state.is_empty() { Cell::muted("None offline") } else { state })
+    })
 }

@@ -1,4 +1,4 @@
-//! The checklist for a new fleet.
+//! The steps that a new fleet still needs.
 
 use bursar_domain::Permission;
 use bursar_wire::page::Page;
@@ -10,7 +10,7 @@ use crate::{
     pages::{channels, destinations, servers, store_points},
     routes::Action,
     url::Url,
-    view::{Cell, Section, Tone},
+    view::{Cell, Section},
 };
 
 struct Step {
@@ -20,10 +20,18 @@ struct Step {
 }
 
 const STEPS: [Step; 4] = [
-    Step { name: "Destination", purpose: "The backup target that users choose.", action: &destinations::ADD },
-    Step { name: "Server", purpose: "A machine that stores the archives of a destination.", action: &servers::ADD },
-    Step { name: "Store point", purpose: "A directory for archives on a server.", action: &store_points::ADD },
-    Step { name: "Notification", purpose: "A mail server or webhook that receives alerts.", action: &channels::ADD_MAIL },
+    Step {
+        name: "Add a destination.",
+        purpose: "It is the target that users choose for their backups.",
+        action: &destinations::ADD,
+    },
+    Step { name: "Add a server.", purpose: "It stores the archives of a destination.", action: &servers::ADD },
+    Step { name: "Add a store point.", purpose: "It is a directory for archives on a server.", action: &store_points::ADD },
+    Step {
+        name: "Set up notifications.",
+        purpose: "Without a mail server or a webhook, alerts reach nobody.",
+        action: &channels::ADD_MAIL,
+    },
 ];
 
 /// `None` unless the user may do a step that is missing.
@@ -33,17 +41,12 @@ pub(super) async fn section(context: &Context) -> Result<Option<Section>> {
         return Ok(None);
     };
     let done = [counts.destinations > 0, counts.servers > 0, counts.store_points > 0, has_channel(context).await?];
-    let steps = || STEPS.iter().zip(done);
-    if !steps().any(|(step, is_done)| !is_done && context.require(step.action.permission).is_ok()) {
-        return Ok(None);
-    }
-    let next = done.iter().position(|is_done| !is_done);
-    let rows = steps().enumerate().map(|(index, (step, is_done))| {
-        let button = (next == Some(index)).then(|| step.action.button().primary());
-        let state = if is_done { Cell::status(Tone::Good, "Done") } else { Cell::status(Tone::Neutral, "To do") };
-        (state, Cell::text(step.name).line(Cell::muted(step.purpose)).line(button))
+    let missing = STEPS.iter().zip(done).filter(|(step, is_done)| !is_done && context.require(step.action.permission).is_ok());
+    let rows = missing.enumerate().map(|(index, (step, _))| {
+        (Cell::text(step.name).and(Cell::muted(step.purpose)), (index == 0).then(|| step.action.button()).into())
     });
-    Ok(Some(Section::new("setup", "Set up the fleet").steps(rows.collect())))
+    let rows: Vec<_> = rows.collect();
+    Ok((!rows.is_empty()).then(|| Section::untitled("setup").rows(rows)))
 }
 
 async fn has_channel(context: &Context) -> Result<bool> {
