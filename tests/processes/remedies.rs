@@ -27,7 +27,7 @@ const NOT_APPLICABLE: &[(&str, &str)] = &[
     ("bursar archive rollback", "not a restic repository"),
     ("bursar archive accept-deletions", "not a restic repository"),
     ("bursar archive empty-trash", "not a restic repository"),
-    ("bursar destination edit id:1 --mirror-rate", "is not mirrored"),
+    ("bursar destination edit id:1 --mirror-", "is not mirrored"),
     ("bursar select-version", "Stop it"),
     ("bursar server replace", "connection string"),
 ];
