@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use bursar_domain::{
-    Actor, ArchiveId, Event, State,
+    Actor, ArchiveId, DestinationId, Event, State,
     archive::{Archive, Damage, Status},
     invariants,
     mirror::{self, Role, Scope},
@@ -75,6 +75,15 @@ fn assert_keeps_last_copies(before: &State, after: &State, events: &[Event], con
     }
 }
 
+/// Whether a store point can take so much, besides what the first copies to its mirrors will bring.
+fn has_room(state: &State, target: DestinationId, bytes: u64) -> bool {
+    state.store_points().iter().filter(|row| row.is_present()).any(|row| {
+        let copying = archive::on_store_point(state, row.id).filter(|held| held.is_mirror() && !held.is_complete_mirror());
+        let awaited = copying.filter_map(|held| Some(mirror::source_of(state, held)?.size.bytes.saturating_sub(held.size.bytes)));
+        store_point::check_target(state, row, target, awaited.fold(bytes.max(1), u64::saturating_add)).is_ok()
+    })
+}
+
 fn assert_is_settled(fleet: &Fleet, context: &str) {
     let state = fleet.state();
     assert_eq!(fleet.archive_plan(), [], "{context}");
@@ -93,7 +102,7 @@ fn assert_is_settled(fleet: &Fleet, context: &str) {
         assert_eq!(targets.len(), BTreeSet::from_iter(&targets).len(), "{id} has two mirrors in one place: {context}");
         if let Some(target) = mirror::needs_mirror(state, row) {
             assert_ne!(row.damage, Some(Damage::Missing), "{context}");
-            assert!(plan::placement::choose_for(state, target, row.size.bytes).is_err(), "{id} has no mirror: {context}");
+            assert!(!has_room(state, target, row.size.bytes), "{id} has no mirror: {context}");
         }
     }
     for site in state.sites().iter() {
