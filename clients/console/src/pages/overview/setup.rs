@@ -29,7 +29,7 @@ const STEPS: [Step; 4] = [
     Step { name: "Add a store point.", purpose: "It is a directory for archives on a server.", action: &store_points::ADD },
     Step {
         name: "Set up notifications.",
-        purpose: "Without a mail server or a webhook, alerts reach nobody.",
+        purpose: "Without a mail server or a webhook, no alert is sent.",
         action: &channels::ADD_MAIL,
     },
 ];
