@@ -143,8 +143,10 @@ impl ArchiveServer {
         let (network, transport) = (Arc::new(self.cluster.network.clone()), TlsTransport::new(Arc::new(SystemClock)));
         let mut client = ArchiveClient::connect(network, &transport, endpoint, self.signer.sign(&ticket)).await.unwrap();
         // A real authority places archives only after the server has reported the store point as online.
-        let is_offline = |error: ClientError| error.code() == Some(ArchiveRefusalCode::StorePointOffline);
-        let is_checked = async || (!client.list().await.is_err_and(is_offline)).then_some(());
+        let is_unchecked = |error: ClientError| {
+            matches!(error.code(), Some(ArchiveRefusalCode::ServerBusy | ArchiveRefusalCode::StorePointOffline))
+        };
+        let is_checked = async || (!client.list().await.is_err_and(is_unchecked)).then_some(());
         bursar_testing::until(Duration::from_secs(60), "the store point is checked", is_checked).await;
         client
     }
