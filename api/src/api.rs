@@ -225,7 +225,7 @@ impl Service {
                 let (latest, permission) = (self.authority.latest(), Permission::EventRead);
                 if caller.permission.is_none() && !caller.rights(&latest).allows_somewhere(permission) {
                     let missing = Rejection::PermissionMissing { actor: caller.actor(), permission, place: Place::FLEET };
-                    return Err(Failure::refused(&missing, &latest));
+                    return Err(Failure::refused_for(caller.actor(), &missing, &latest));
                 }
                 View::past(self.read_past(caller, revision).await?)
             }

@@ -3,6 +3,7 @@
 mod filter;
 mod format;
 mod history;
+mod lines;
 mod recent;
 mod records;
 mod stream;
@@ -15,6 +16,7 @@ use axum::{
 };
 use bursar_domain::{Cursor, Record, Revision, encoding::decode};
 use bursar_raft::RecordSource;
+use bursar_storage::StorageError;
 use bursar_wire::{
     FieldError,
     events::{EventLine, ServerSentEvent, StreamItem},
@@ -26,7 +28,7 @@ use utoipa_axum::{router::OpenApiRouter, routes};
 use crate::{
     api::Service,
     auth::authentication::Caller,
-    backends::authority::JournalError,
+    backends::authority::{JournalError, JournalIndex},
     http::{
         failure::Failure,
         parameters::{self, Parameters},
@@ -112,7 +114,7 @@ async fn read(State(service): State<Service>, caller: Caller, Path(name): Path<S
     if !caller.is_allowed_at(&state, record.place) {
         return Err(Failure::no_such_path(&format!("/api/v1/events/{}", cursor.revision)));
     }
-    Ok(response::json(&state, &EventLine::of(&state, record)))
+    Ok(response::json(&state, &service.lines(caller, &state).of(record)))
 }
 
 impl Service {
@@ -126,6 +128,16 @@ impl Service {
             self.read_latest(Some(cursor), caller.deadline).await?;
         }
         Ok(cursor)
+    }
+
+    /// Reads the index of the journal outside the async threads. `None` if the authority has no index.
+    pub(crate) async fn read_index<T: Send + 'static>(
+        &self,
+        read: impl FnOnce(JournalIndex) -> Result<T, StorageError> + Send + 'static,
+    ) -> Result<Option<T>, JournalError> {
+        let Some(index) = self.authority.journal_index() else { return Ok(None) };
+        let read = self.blocking.run(move || read(index)).await.map_err(|lost| JournalError(lost.to_string()))?;
+        read.map(Some).map_err(|error| JournalError(error.to_string()))
     }
 
     /// The records after `after` up to `upto`, decoded. See [`Authority::records`](crate::Authority::records).

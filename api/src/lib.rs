@@ -34,8 +34,8 @@ mod write;
 pub use api::Api;
 pub use backends::{
     authority::{
-        Applied, Authority, BelowFloor, Consistency, JournalError, LeaderStatus, NodeStatus, PeerStatus, RaftRole, ReadError,
-        RequestOutcome, StateAtError, SubmitError, TransferError, Unavailability,
+        Applied, Authority, BelowFloor, Consistency, JournalError, JournalIndex, LeaderStatus, Minute, NodeStatus, PeerStatus,
+        RaftRole, ReadError, RequestOutcome, StateAtError, SubmitError, TransferError, Unavailability,
     },
     fleet::Fleet,
     release_files::{ReleaseFileError, ReleaseFiles},

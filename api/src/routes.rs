@@ -3,9 +3,11 @@
 //! Each kind has a file in `routes/` that implements [`Resource`], and a line in the registry below. The cluster is not in the
 //! registry, because it has no table: [`path`] and [`show`] handle it separately.
 
+mod activity;
 mod alert_settings;
 mod alerts;
 mod archives;
+mod backup_days;
 mod backups;
 mod balance;
 mod capacity;
@@ -136,7 +138,7 @@ pub(crate) fn routes() -> OpenApiRouter<Service> {
     of_cluster
         .into_iter()
         .chain([alert_settings::routes(), balance::routes(), capacity::routes(), mirror_settings::routes(), protection::routes()])
-        .chain([fleet_map::routes(), last_backups::routes()])
+        .chain([fleet_map::routes(), last_backups::routes(), backup_days::routes(), activity::routes()])
         .chain(NOUNS.iter().map(|noun| (noun.routes)()))
         .fold(OpenApiRouter::new(), OpenApiRouter::merge)
 }

@@ -25,6 +25,7 @@
 mod alerting;
 mod archiving;
 mod authority;
+mod history;
 mod identity;
 mod ledger;
 pub mod nouns;
@@ -37,6 +38,7 @@ mod values;
 pub use alerting::{alert, alert_settings, channel, notification};
 pub use archiving::{archive, archive_move, drain, mirror, repository, unknown_copy};
 pub use authority::{authority_node, cluster, join_token, operation};
+pub use history::{index, label, wording};
 pub use identity::{access, actor, permission, role, token, user};
 pub use ledger::{
     audience, cursor, decision, digest, encoding, export, invariants, level, projection, proposal, record, rejection, request_id,
@@ -75,3 +77,4 @@ pub use state::{Stamp, State};
 pub use text::{Name, Text};
 pub use time::{LedgerTime, Timestamp};
 pub use version::Version;
+pub use wording::Wording;

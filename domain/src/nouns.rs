@@ -46,7 +46,7 @@ macro_rules! nouns {
 
             impl fmt::Display for $id {
                 fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-                    write!(f, concat!($name, " {}"), self.0)
+                    crate::wording::mention(f, ObjectRef::$noun(*self))
                 }
             }
 
@@ -94,6 +94,20 @@ macro_rules! nouns {
                 match self {
                     Self::Cluster => "cluster",
                     $(Self::$noun(_) => stringify!($module),)*
+                }
+            }
+
+            /// The reference with this [kind](Self::kind) and [number](Self::number).
+            pub fn of_kind(kind: &str, number: u64) -> Option<Self> {
+                let all = [Self::Cluster, $(Self::$noun($id(number))),*];
+                all.into_iter().find(|object| object.kind() == kind && object.number() == number)
+            }
+
+            /// The name of the kind in texts, for instance `store point`.
+            pub const fn noun(self) -> &'static str {
+                match self {
+                    Self::Cluster => "cluster",
+                    $(Self::$noun(_) => $name,)*
                 }
             }
 

@@ -2,6 +2,8 @@
 
 use std::sync::atomic::{AtomicU64, Ordering};
 
+use crate::activity::Activity;
+
 /// A counter that only increases.
 #[derive(Debug, Default)]
 pub(crate) struct Counter(AtomicU64);
@@ -34,6 +36,7 @@ macro_rules! counters {
         #[derive(Debug, Default)]
         pub(crate) struct Meter {
             $(pub(crate) $name: Counter,)*
+            pub(crate) activity: Activity,
         }
 
         impl Meter {

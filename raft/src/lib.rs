@@ -21,9 +21,10 @@
 //! | `leader` | work of the leader |
 //! | `decisions` | reads the journal in whole decisions, for event streams and feeds |
 //! | `offline` | makes a stopped node the only member, for a restore or a recovery |
-//! | `config`, `timing`, `error`, `stop`, `counters` | configuration, current timeouts, errors, stop reasons, counters |
+//! | `config`, `timing`, `error`, `stop`, `counters`, `activity` | configuration, current timeouts, errors, stop reasons, measurements |
 //! | `types`, `convert`, `runtime` | openraft's types, conversions to our own, and its async runtime |
 
+mod activity;
 mod config;
 mod convert;
 mod counters;
@@ -40,6 +41,7 @@ mod stop;
 mod timing;
 mod types;
 
+pub use activity::{Latency, Minute};
 pub use bursar_storage::log::SyncTimes;
 pub use config::{Limits, NodeConfig, Parts};
 pub use convert::net_store;

@@ -5,6 +5,7 @@ pub(crate) mod backoff;
 mod checkpoints;
 mod elections;
 pub(crate) mod floor;
+mod indexing;
 pub(crate) mod leadership;
 pub(crate) mod lease;
 pub(crate) mod monitor;
@@ -36,6 +37,7 @@ use openraft::error::{InitializeError, RaftError};
 use tokio::{sync::watch, time::Instant};
 
 use crate::{
+    activity::Minute,
     config::{NodeConfig, Parts},
     counters::{Counters, Meter},
     error::StartError,
@@ -298,6 +300,7 @@ impl Node {
         let purging = retention::purge(raft.clone(), config.log_kept);
         spawn("log purge", Box::pin(purging));
         spawn("journal floor", Box::pin(floor::follow(self.clone())));
+        spawn("journal index", Box::pin(indexing::follow(self.clone())));
         spawn("removal watcher", Box::pin(tasks::stop_when_removed(config.id, Arc::clone(published), stop.clone())));
         spawn("announcement", Box::pin(tasks::announce(self.clone(), Arc::clone(published), config.facts.clone())));
         spawn("membership check", Box::pin(tasks::check_membership(self.clone(), config.facts.clone())));
@@ -310,7 +313,7 @@ impl Node {
         let Inner { monitor, leadership, forwarder, published, lanes, meter, .. } = &*self.0;
         tokio::join!(
             monitor.probe_others(leadership, forwarder, published),
-            monitor.watch_progress(leadership, published, &lanes.repair),
+            monitor.watch_progress(leadership, published, &lanes.repair, meter),
             monitor.watch_elections(leadership, meter),
         );
     }
@@ -493,6 +496,11 @@ impl Node {
     pub fn counters(&self) -> Counters {
         let Inner { submission_limiter, proposer, meter, .. } = &*self.0;
         meter.read(submission_limiter.in_use() + proposer.in_flight())
+    }
+
+    /// The measurements of each minute of the last hour, or since the node started. The last one is the current minute.
+    pub fn activity(&self) -> Vec<Minute> {
+        self.0.meter.activity.last_hour()
     }
 
     /// Waits until the node cannot continue and returns the reason. The process must then exit: the state in memory may be wrong.

@@ -82,6 +82,7 @@ impl StateMachine {
             .map_err(|panic| batch.broken(panic_message(panic.as_ref())))?
             .map_err(StopReason::Storage)?;
         bursar_net::point!("ledger.committed");
+        self.ledger.add_to_index(&batch.index).map_err(StopReason::Storage)?;
         // The former state is freed with the batch, after the answers are sent.
         mem::swap(&mut self.state, &mut batch.state);
         mem::swap(&mut self.applied, &mut batch.applied);
@@ -104,6 +105,7 @@ impl StateMachine {
         (self.state, self.applied) = (state, applied);
         self.meter.snapshots_installed.increment();
         self.publish();
+        self.published.installed.notify_one();
         Ok(())
     }
 }

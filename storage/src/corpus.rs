@@ -101,6 +101,7 @@ fn kinds() -> impl Iterator<Item = (&'static str, Sample)> {
         });
         "chunk": Kind::CheckpointChunk => Kind::CheckpointChunk, sample(ledger::chunk(&[b"an item", b"another"]), ledger::reencode_chunk);
         "pointer": Kind::CheckpointPointer => Kind::CheckpointPointer, sample(ledger::pointer(5), ledger::reencode_pointer);
+        "index": Kind::Index => Kind::Index, sample(ledger::index_items(), ledger::reencode_index_items);
     }
     .into_iter()
 }

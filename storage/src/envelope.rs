@@ -45,6 +45,8 @@ pub enum Kind {
     CheckpointChunk = 19,
     /// The generation of a checkpoint in use.
     CheckpointPointer = 20,
+    /// A part of the index of the journal.
+    Index = 21,
 }
 
 /// Why a frame could not be opened. The caller adds where it was read from.

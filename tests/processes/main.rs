@@ -38,6 +38,7 @@ mod joining_refused;
 mod large_state;
 mod leadership_transfer;
 mod limits;
+mod long_history;
 mod many_servers;
 mod mirrors;
 mod mirrors_measured;

@@ -67,7 +67,7 @@ async fn storage_pages_work_as_written() {
         repaired.contains("passed   Confirm that the store point is online") && !repaired.contains("  failed "),
         "{repaired}"
     );
-    for printed in ["its directory is missing", "server 1 “store-1”", &made.display().to_string()] {
+    for printed in ["its directory is missing", "server “store-1”", &made.display().to_string()] {
         assert!(alert.contains(printed), "{printed}: {alert}");
     }
     let examined = operator.last_output_of("bursar doctor");

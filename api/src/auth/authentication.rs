@@ -93,7 +93,7 @@ impl Caller {
     }
 
     fn permission_missing(self, permission: Permission, place: Place, state: &State) -> Failure {
-        Failure::refused(&Rejection::PermissionMissing { actor: self.actor(), permission, place }, state)
+        Failure::refused_for(self.actor(), &Rejection::PermissionMissing { actor: self.actor(), permission, place }, state)
     }
 }
 

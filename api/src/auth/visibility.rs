@@ -3,8 +3,8 @@
 use std::sync::Arc;
 
 use bursar_domain::{
-    Actor, Command, DeviceId, ObjectRef, Outcome, Permission, Place, Rejection, Rights, State, alert, archive, archive_move,
-    drain, server, store_point,
+    Actor, Command, DeviceId, ObjectRef, Outcome, Permission, Place, Rejection, Rights, State, Wording, alert, archive,
+    archive_move, drain, server, store_point,
 };
 use tokio::time::Instant;
 
@@ -45,7 +45,13 @@ pub(crate) struct Visible<'v> {
     limits: Option<(Caller, Rights<'v>)>,
 }
 
-impl Visible<'_> {
+impl<'v> Visible<'v> {
+    /// What an actor may see by the permission to read each object kind.
+    fn to(actor: Actor, shown: &'v State) -> Self {
+        let caller = actor.token().map(|token| Caller { token, user: actor.user(), permission: None, deadline: Instant::now() });
+        Self { shown, limits: caller.map(|caller| (caller, caller.rights(shown))).filter(|(_, rights)| !rights.is_unlimited()) }
+    }
+
     pub(crate) fn includes<R: Resource>(&self, row: &R) -> bool {
         let Some((caller, rights)) = &self.limits else { return true };
         let object: ObjectRef = row.id().into();
@@ -120,8 +126,12 @@ pub(crate) fn is_foreign_device(actor: Actor, device: DeviceId, state: &Arc<Stat
 }
 
 /// Whether a client may see an object, by the permission to read objects of its kind.
-pub(crate) fn can_see(actor: Actor, object: ObjectRef, state: &Arc<State>) -> bool {
-    let Some(token) = actor.token() else { return true };
-    let caller = Caller { token, user: actor.user(), permission: None, deadline: Instant::now() };
-    Visibility::of(caller, Arc::clone(state)).within(state).includes_object(object)
+pub(crate) fn can_see(actor: Actor, object: ObjectRef, state: &State) -> bool {
+    Visible::to(actor, state).includes_object(object)
+}
+
+/// Calls `write` with the names of the objects that a client may see.
+pub(crate) fn with_wording<T>(actor: Actor, state: &State, write: impl FnOnce(Wording<'_>) -> T) -> T {
+    let visible = Visible::to(actor, state);
+    write(Wording::of(state).limited_to(&|object| visible.includes_object(object)))
 }

@@ -7,10 +7,10 @@ use bursar_backup::Source;
 pub use bursar_domain::plan::membership::MissingQuorum;
 use bursar_domain::{AuthorityNodeId, LedgerTime, Revision, State, Submission};
 pub use bursar_raft::{
-    Applied, Consistency, Counters, LeaderStatus, NodeStatus, PeerStatus, RaftRole, ReadError, RequestOutcome, SubmitError,
-    TransferError, Unavailability,
+    Applied, Consistency, Counters, LeaderStatus, Minute, NodeStatus, PeerStatus, RaftRole, ReadError, RequestOutcome,
+    SubmitError, TransferError, Unavailability,
 };
-pub use bursar_storage::ledger::{BelowFloor, StateAtError};
+pub use bursar_storage::ledger::{BelowFloor, JournalIndex, StateAtError};
 use bytes::Bytes;
 use tokio::{sync::watch, time::Instant};
 
@@ -41,6 +41,11 @@ pub trait Authority: Send + Sync + 'static {
     /// most.
     async fn records(&self, after: Revision, upto: Revision, bytes_max: usize) -> Result<Vec<Bytes>, JournalError>;
 
+    /// The index of the local journal. Without one, searches read all events, and events have the current names.
+    fn journal_index(&self) -> Option<JournalIndex> {
+        None
+    }
+
     /// The state at `revision`, if the local journal covers it. This may take a long time.
     async fn state_at(&self, revision: Revision) -> Result<Arc<State>, StateAtError>;
 
@@ -59,6 +64,11 @@ pub trait Authority: Send + Sync + 'static {
 
     /// Counters since the node started.
     fn counters(&self) -> Counters;
+
+    /// The measurements of each minute of the last hour.
+    fn activity(&self) -> Vec<Minute> {
+        Vec::new()
+    }
 
     /// Asks the leader whether an authority node can be removed. Returns the shortage if too few of the remaining voters are
     /// reachable.

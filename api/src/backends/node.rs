@@ -10,8 +10,8 @@ use bytes::Bytes;
 use tokio::{sync::watch, time::Instant};
 
 use crate::backends::authority::{
-    Applied, Authority, Consistency, Counters, JournalError, LeaderStatus, MissingQuorum, NodeStatus, ReadError, StateAtError,
-    SubmitError, TransferError,
+    Applied, Authority, Consistency, Counters, JournalError, JournalIndex, LeaderStatus, Minute, MissingQuorum, NodeStatus,
+    ReadError, StateAtError, SubmitError, TransferError,
 };
 
 #[async_trait]
@@ -46,6 +46,10 @@ impl Authority for Node {
         Ok(records.into_iter().map(|record| record.bytes).collect())
     }
 
+    fn journal_index(&self) -> Option<JournalIndex> {
+        Some(self.journal().index())
+    }
+
     async fn state_at(&self, revision: Revision) -> Result<Arc<State>, StateAtError> {
         Self::state_at(self, revision).await.map(Arc::new)
     }
@@ -72,6 +76,10 @@ impl Authority for Node {
 
     fn counters(&self) -> Counters {
         Self::counters(self)
+    }
+
+    fn activity(&self) -> Vec<Minute> {
+        Self::activity(self)
     }
 
     async fn check_removal(&self, node: AuthorityNodeId, deadline: Instant) -> Result<Option<MissingQuorum>, ReadError> {

@@ -2,7 +2,8 @@
 
 use std::collections::BTreeSet;
 
-use bursar_domain::{Actor, Event, ObjectRef, Place, Record, State, archive, archive_move};
+use bursar_domain::{Actor, Event, ObjectRef, Place, Record, State};
+use bursar_storage::ledger::Selection;
 use bursar_wire::{FieldError, objects, query::EventsQuery};
 
 use crate::{auth::authentication::Caller, http::failure::Failure};
@@ -12,6 +13,7 @@ pub(super) struct EventFilter {
     kind: Option<String>,
     subject: Option<(String, u64)>,
     actor: Option<(String, u64)>,
+    with_routine: bool,
 }
 
 /// The kinds of actors that have a number.
@@ -23,12 +25,22 @@ impl EventFilter {
             kind: query.kind.as_deref().map(kind).transpose()?,
             subject: query.subject.as_deref().map(subject).transpose()?,
             actor: query.actor.as_deref().map(actor).transpose()?,
+            with_routine: true,
         })
     }
 
-    /// The kind and the number of the object that the events must be about.
-    pub(super) fn subject(&self) -> Option<(&str, u64)> {
-        self.subject.as_ref().map(|(kind, number)| (kind.as_str(), *number))
+    pub(super) fn with_routine(self, with_routine: bool) -> Self {
+        Self { with_routine, ..self }
+    }
+
+    /// The part of the index that has all matching events, if there is one.
+    pub(super) fn selection(&self) -> Option<Selection> {
+        match &self.subject {
+            Some((kind, number)) => {
+                Some(Selection::Of { object: ObjectRef::of_kind(kind, *number)?, with_routine: self.with_routine })
+            }
+            None => (!self.with_routine).then_some(Selection::Notable),
+        }
     }
 
     /// Selects the records that a caller gets. Only a caller without the permission for the whole fleet needs a check for each.
@@ -39,7 +51,8 @@ impl EventFilter {
     }
 
     fn matches(&self, record: &Record) -> bool {
-        self.kind.as_deref().is_none_or(|wanted| is_of_kind(record.event.kind(), wanted))
+        (self.with_routine || !record.event.is_routine())
+            && self.kind.as_deref().is_none_or(|wanted| is_of_kind(record.event.kind(), wanted))
             && self.subject.as_ref().is_none_or(|wanted| is_about(&record.event, wanted))
             && self.actor.as_ref().is_none_or(|wanted| is_by(record.actor, wanted))
     }
@@ -49,15 +62,8 @@ fn is_of_kind(kind: &str, wanted: &str) -> bool {
     kind == wanted || kind.split_once('.').is_some_and(|(noun, _)| noun == wanted)
 }
 
-/// An event about several objects has only the first one as its subject.
 fn is_about(event: &Event, (kind, number): &(String, u64)) -> bool {
-    let is_wanted = |object: ObjectRef| object.kind() == kind && object.number() == *number;
-    match event {
-        Event::Alert(event) => event.alerts().any(|alert| is_wanted(alert.into())),
-        Event::Archive(archive::Event::Measured { sizes }) => sizes.iter().any(|(archive, _)| is_wanted((*archive).into())),
-        Event::Move(archive_move::Event::Forgotten { moves }) => moves.iter().any(|id| is_wanted((*id).into())),
-        _ => is_wanted(event.subject()),
-    }
+    event.objects().iter().any(|object| object.kind() == kind && object.number() == *number)
 }
 
 fn is_by(actor: Actor, (kind, number): &(String, u64)) -> bool {

@@ -2,12 +2,12 @@
 
 use std::{collections::VecDeque, sync::Arc, time::Duration};
 
-use bursar_domain::{Cursor, Record, State};
+use bursar_domain::{Cursor, Record};
 use bursar_raft::DecodedRecord;
-use bursar_wire::events::{EventLine, StreamItem};
+use bursar_wire::events::StreamItem;
 use tokio::{sync::Mutex, time::Instant};
 
-use super::Format;
+use super::{Format, lines::Lines};
 
 /// The size of the lines that are kept for each format. A stream that falls further behind reads the journal.
 const KEPT_BYTES: usize = 2 << 20;
@@ -69,13 +69,13 @@ impl Window {
         page
     }
 
-    /// Adds the records after `position`, which the window lacks, and returns them. `latest` provides the names of the actors.
+    /// Adds the records after `position`, which the window lacks, and returns them.
     pub(super) fn extend(
         &mut self,
         position: Cursor,
         records: Vec<DecodedRecord>,
         format: Format,
-        latest: &State,
+        lines: &Lines<'_>,
     ) -> Vec<Arc<RenderedEvent>> {
         if self.index_after(position).is_none() {
             *self = Self { start: Some(position), ..Self::default() };
@@ -83,7 +83,7 @@ impl Window {
         self.extended_at = Some(Instant::now());
         let render = |DecodedRecord { record, .. }| {
             let mut line = Vec::new();
-            format.write(&mut line, &StreamItem::Event(EventLine::of(latest, &record)));
+            format.write(&mut line, &StreamItem::Event(lines.of(&record)));
             Arc::new(RenderedEvent { record, line })
         };
         let added: Vec<_> = records.into_iter().map(render).collect();

@@ -36,5 +36,5 @@ pub(super) fn check_rights(caller: Caller, state: &State) -> Result<(), Failure>
     if caller.rights(state).allows(permission, place) {
         return Ok(());
     }
-    Err(Failure::refused(&Rejection::PermissionMissing { actor: caller.actor(), permission, place }, state))
+    Err(Failure::refused_for(caller.actor(), &Rejection::PermissionMissing { actor: caller.actor(), permission, place }, state))
 }

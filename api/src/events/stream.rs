@@ -17,7 +17,7 @@ use axum::{
 use bursar_domain::{Cursor, ObjectRef, Revision};
 use bursar_raft::{DecisionsError, DecodedRecord, ReadPriority};
 use bursar_wire::{
-    events::{Bookmark, EventLine, Gone, StreamItem},
+    events::{Bookmark, Gone, StreamItem},
     header::REVISION,
     limits::{QuotaPermit, Reached},
 };
@@ -239,16 +239,25 @@ impl Stream {
             return Ok(Some(kept));
         }
         let records = self.read_decisions(head, ReadPriority::Head).await?;
-        Ok(Some(window.extend(self.position, records, self.format, &self.service.authority.latest())))
+        let latest = self.service.authority.latest();
+        Ok(Some(window.extend(self.position, records, self.format, &self.service.unlimited_lines(&latest))))
     }
 
     fn page_of_recent(&self, events: &[Arc<RenderedEvent>]) -> Page {
         let latest = self.service.authority.latest();
         let admits = self.filter.for_caller(self.caller, &latest);
-        let admitted = events.iter().filter(|event| admits(&event.record));
-        let lines: Vec<_> = admitted.map(|event| &event.line[..]).collect();
+        let (lines, mut bytes) = (self.service.lines(self.caller, &latest), Vec::new());
+        let admitted: Vec<_> = events.iter().filter(|event| admits(&event.record)).collect();
+        for event in &admitted {
+            if lines.is_limited() {
+                // The shared line may have names of objects at other sites.
+                self.format.write(&mut bytes, &StreamItem::Event(lines.of(&event.record)));
+            } else {
+                bytes.extend_from_slice(&event.line);
+            }
+        }
         let last = events.last().map_or(self.position.revision, |event| event.record.revision);
-        Page { bytes: lines.concat(), events: lines.len() as u64, last }
+        Page { bytes, events: admitted.len() as u64, last }
     }
 
     /// Nothing waits between the read and the rendering, so the reader's limit also bounds the pages that are held as records.
@@ -261,9 +270,9 @@ impl Stream {
             records::check_rights(self.caller, &latest).map_err(End::Refused)?;
         }
         let admits = self.filter.for_caller(self.caller, &latest);
-        let mut events = 0;
+        let (lines, mut events) = (self.service.lines(self.caller, &latest), 0);
         for read in records.iter().filter(|read| admits(&read.record)) {
-            let line = if self.with_records { records::line(&latest, read) } else { EventLine::of(&latest, &read.record) };
+            let line = if self.with_records { records::line(&latest, read) } else { lines.of(&read.record) };
             self.format.write(&mut bytes, &StreamItem::Event(line));
             events += 1;
         }

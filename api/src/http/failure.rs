@@ -53,7 +53,7 @@ impl Failure {
 
     /// A command that the ledger rejected when it was decided on `state`.
     pub(crate) fn refused(rejection: &Rejection, state: &State) -> Self {
-        let failure = Self::from(named::problem(rejection, state));
+        let failure = Self::from(Problem::of(rejection, state.cursor()));
         if rejection.class() == Class::Unauthenticated { failure.challenge() } else { failure }
     }
 

@@ -159,7 +159,7 @@ fn purge_warnings(state: &domain::State, id: ArchiveId) -> Vec<Warning> {
     let Some(archive) = state.archives().get(id) else { return Vec::new() };
     let mirrors = mirror::all_of(state, archive).map(|row| {
         let (destination, size) = (NamedObject::of(state, row.destination.into()), sizes::display(row.size.bytes));
-        let detail = format!("Its mirror in {destination} is deleted, too: {} ({size}).", row.id);
+        let detail = format!("Its mirror in {destination} is deleted, too ({size}).");
         Warning { code: "mirror_deleted".to_owned(), detail }
     });
     let has_source = mirror::source_of(state, archive).is_some_and(|source| source.is_home_readable(state));

@@ -42,7 +42,7 @@ async fn read(
     let destination = Arc::clone(view.existing::<Destination>(DestinationId(id))?);
     let work = move || {
         let plan = balance::plan(&view, destination.id, view.ledger_time().ledger, MOVES_MAX);
-        let plan = plan.map_err(|rejection| Failure::refused(&rejection, &view))?;
+        let plan = plan.map_err(|rejection| Failure::refused_for(caller.actor(), &rejection, &view))?;
         Ok(response::json(&view, &BalancePlan::of(&view, &destination, &plan)))
     };
     service.compute(&service.balance_plans, caller.deadline, work).await

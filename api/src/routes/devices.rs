@@ -13,7 +13,6 @@ use bursar_domain::{
 };
 use bursar_wire::{
     devices::{self, EditDevice},
-    objects::NamedObject,
     page::{Page, Warning},
     query::{ListQuery, ReadQuery},
 };
@@ -133,13 +132,12 @@ async fn deactivate(State(service): State<Service>, Id(id): Id, Bodiless(call): 
 fn deletion_warning(state: &domain::State, record: &Record, now: LedgerTime) -> Option<Warning> {
     let Event::Archive(archive::Event::StatusChanged { archive, status }) = record.event else { return None };
     let cold = Archive { status, ..Archive::clone(state.archives().get(archive)?) };
-    let detail = format!(
-        "Archive {} in {} will be cold until {}, then expired, and deleted at {} at the earliest.",
-        cold.guid,
-        NamedObject::of(state, cold.destination.into()),
+    let detail = domain::Wording::of(state).describe(format_args!(
+        "Its archive in {} will be cold until {}, then expired, and deleted at {} at the earliest.",
+        cold.destination,
         now.to_clock_time(status.until()?),
         now.to_clock_time(cold.deletion_time(state)?),
-    );
+    ));
     Some(Warning { code: "archive_deletion".to_owned(), detail })
 }
 

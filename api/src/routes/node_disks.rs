@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 
 use bursar_domain::{AuthorityNodeId, State, authority_node::disk_shortage, store_point::Shortage};
+use bursar_wire::sizes;
 use bursar_wire::{
     servers::NodeDisk,
     status::{Check, Grade},
@@ -22,11 +23,11 @@ fn check(node: AuthorityNodeId, disk: NodeDisk) -> Option<Check> {
         Shortage::Warning => (Grade::Warn, "nearly full"),
         Shortage::Critical => (Grade::Err, "full"),
     };
-    let [free, total] = [free_bytes, total_bytes].map(|bytes| bytes / 1_000_000);
+    let [free, total] = [free_bytes, total_bytes].map(sizes::display);
     Some(Check {
         code: DISK_SPACE_LOW.into(),
         severity,
-        summary: format!("The disk with the data directory of {node} is {how}: {free} of {total} MB free."),
+        summary: format!("The disk with the data directory of {node} is {how}: {free} of {total} free."),
         remedy: "Free space on the disk, or enlarge it. A node that cannot write stops; start it again once there is space."
             .into(),
     })

@@ -11,6 +11,7 @@ use bursar_wire::{
     objects::NamedObject,
     page::Warning,
     protection::{Loss, LossTotals, Protection, ProtectionQuery, object_of},
+    sizes,
 };
 use utoipa_axum::{router::OpenApiRouter, routes};
 
@@ -67,9 +68,9 @@ pub(super) fn abandonment_warnings(state: &domain::State, store_point: StorePoin
     let scope = Scope::StorePoint(store_point);
     let (total, partial): (Vec<_>, Vec<_>) = mirror::losses(state, scope).partition(|loss| loss.extent == Extent::All);
     let lost = (!total.is_empty()).then(|| {
-        let (count, bytes) = (total.len(), LossTotals::of(&total).bytes);
+        let (count, size) = (total.len(), sizes::display(LossTotals::of(&total).bytes));
         let devices = devices(state, total.iter().map(|loss| loss.archive));
-        format!("The archives on the store point will be lost: {count} with {bytes} bytes in total. Devices: {devices}.")
+        format!("The archives on the store point will be lost: {count} with {size} in total. Devices: {devices}.")
     });
     let described = |loss: &mirror::Loss<'_>| format!("{} loses {}", device_name(state, loss.archive), Loss::of(*loss, now));
     let partial: Excerpt<_> = partial.iter().map(described).collect();

@@ -127,8 +127,8 @@ pub(super) fn other_copies(state: &domain::State, archive: ArchiveId, fate: &str
     let warning = |(location, bytes, fate)| Warning {
         code: "other_copy".to_owned(),
         detail: format!(
-            "Archive {} has another copy, which {fate}: {}. `bursar archive adopt` makes it the home.",
-            archive.0,
+            "The {} has another copy, which {fate}: {}. `bursar archive adopt` makes it the home.",
+            domain::Wording::of(state).describe(archive),
             described(state, location, bytes)
         ),
     };
@@ -136,7 +136,6 @@ pub(super) fn other_copies(state: &domain::State, archive: ArchiveId, fate: &str
 }
 
 fn described(state: &domain::State, location: domain::archive::Location, bytes: u64) -> String {
-    let name = |object: domain::ObjectRef| state.name_of(object).unwrap_or_else(|| object.to_string());
-    let (server, store_point) = (name(location.server.into()), name(location.store_point.into()));
-    format!("{} on {server} / {store_point} ({})", location.copy, sizes::display(bytes))
+    let store_point = domain::Wording::of(state).describe(location.store_point);
+    format!("{} on {store_point} ({})", location.copy, sizes::display(bytes))
 }

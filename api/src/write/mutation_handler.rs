@@ -4,9 +4,13 @@ use std::sync::Arc;
 
 use axum::response::Response;
 use bursar_domain::{
-    Actor, Command, Cursor, Effect, ObjectRef, Outcome, Proposal, Record, Rejection, Reply, State, Submission, decide, seal,
+    Actor, Command, Cursor, Effect, ObjectRef, Outcome, Proposal, Record, Rejection, Reply, State, Submission, Wording, decide,
+    index, seal,
 };
-use bursar_wire::page::Warning;
+use bursar_wire::{
+    events::EventLine,
+    page::{DryRun, Warning},
+};
 use tokio::time::Instant;
 
 use crate::{
@@ -52,6 +56,17 @@ pub(crate) struct DryRunDecision {
     repeated: bool,
     /// The version of the state that was used.
     pub(crate) state: Arc<State>,
+}
+
+/// The response to a dry run. Its events have the names of the objects that they would create, too.
+pub(crate) fn dry_run(actor: Actor, state: &State, reply: Reply, records: &[Record], warnings: Vec<Warning>) -> DryRun {
+    let (after, former) = index::preview(state, records);
+    let line = |record: &Record| {
+        let is_visible = |object| can_see(actor, object, state) || can_see(actor, object, &after);
+        let wording = Wording::of(&after).at(&former, record.revision).limited_to(&is_visible);
+        EventLine::for_people(state, record, &wording)
+    };
+    DryRun { events: records.iter().map(line).collect(), ..DryRun::of(state, reply, &[], warnings) }
 }
 
 /// A command computed from the current version of its object.
@@ -151,7 +166,7 @@ impl Service {
             return self.respond(MutationResult { outcome, source: OutcomeSource::Repeated, state, actor: call.actor }).map(Some);
         }
         check(&state)?;
-        outcome.map(|_| None).map_err(|rejection| Failure::refused(&rejection, &state))
+        outcome.map(|_| None).map_err(|rejection| Failure::refused_for(call.actor, &rejection, &state))
     }
 
     /// Creates the submission of a command. Converts a deadline given by the client from clock time to ledger time.
@@ -210,12 +225,7 @@ impl Service {
         if is_refused && matches!(&visible, Err(Rejection::NotFound { object }) if state.changed_at(*object).is_some()) {
             self.record_refusal(attempt.actor);
         }
-        match &visible {
-            Err(rejection) if Failure::named_by(rejection).is_some_and(|object| !can_see(attempt.actor, object, state)) => {
-                Err(Failure::refused_without_names(rejection, state))
-            }
-            _ => Ok(visible),
-        }
+        Ok(visible)
     }
 
     /// Rejects a command of a higher feature level before it enters the log: nodes of older releases cannot decode it.
@@ -266,9 +276,11 @@ impl Service {
     /// Converts the result of a change request into a response.
     pub(crate) fn respond(&self, mutation_result: MutationResult) -> HandlerResult {
         let MutationResult { outcome, source, state, actor } = mutation_result;
-        let reply = outcome.map_err(|rejection| Failure::refused(&rejection, &state))?;
+        let reply = outcome.map_err(|rejection| Failure::refused_for(actor, &rejection, &state))?;
         match source {
-            OutcomeSource::Predicted { records, warnings } => Ok(response::dry_run_response(&state, reply, &records, warnings)),
+            OutcomeSource::Predicted { records, warnings } => {
+                Ok(response::json(&state, &dry_run(actor, &state, reply, &records, warnings)))
+            }
             OutcomeSource::Decided | OutcomeSource::Repeated => {
                 response::changed(&View::current(state, self).after_change_by(actor), reply)
             }

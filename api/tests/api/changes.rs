@@ -175,7 +175,7 @@ async fn destination_requires_only_a_name() {
     world.site("Paris").await;
     let refused = create("Lyon").send().await;
     refused.refuses(422, "invalid_field").pointing_at("/site");
-    assert_eq!(refused.json()["errors"][0]["detail"], "is required: choose one of site 1 “Default”, site 2 “Paris”");
+    assert_eq!(refused.json()["errors"][0]["detail"], "is required: choose one of site “Default”, site “Paris”");
 }
 
 #[tokio::test]

@@ -36,5 +36,6 @@ mod streams;
 mod summaries;
 mod support;
 mod tickets;
+mod timeline;
 mod upgrades;
 mod users;

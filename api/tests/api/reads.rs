@@ -309,7 +309,7 @@ async fn event_is_read_by_revision_or_cursor() {
     let event = world.get(&format!("/api/v1/events/{last}")).send().await.json();
     assert_eq!(
         (&event["kind"], &event["summary"]),
-        (&json!("site.created"), &json!("site 1 “Lyon” created, expected latency 5 ms"))
+        (&json!("site.created"), &json!("site “Lyon” created, expected latency 5 ms"))
     );
     assert_eq!(world.get(&format!("/api/v1/events/1-{last}")).send().await.json(), event);
     world.get("/api/v1/events/0").send().await.refuses(400, "malformed_request");

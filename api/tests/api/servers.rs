@@ -157,7 +157,7 @@ async fn last_online_server_is_not_ok_to_stop() {
     let send = || world.get("/api/v1/servers/1/ok-to-stop").send();
     let two = send().await.json();
     assert_eq!((&two["ok"], &two["remedy"]), (&json!(true), &Value::Null));
-    assert_eq!(two["reason"], "destination 1 “vault” has another server online");
+    assert_eq!(two["reason"], "destination “vault” has another server online");
     let pauses = "backups to and restores from store point “shelf” are not possible until ark is running again";
     assert_eq!(two["pauses"], pauses);
     let alerts = two["alerts"].as_array().unwrap();
@@ -172,7 +172,7 @@ async fn last_online_server_is_not_ok_to_stop() {
     assert_eq!(last["alerts"][1]["covered_by"], json!({ "kind": "destination", "id": 1, "name": "vault" }));
     assert!(
         last["remedy"].is_string()
-            && last["reason"].as_str().unwrap().starts_with("ark is the last online server of destination 1 “vault”"),
+            && last["reason"].as_str().unwrap().starts_with("ark is the last online server of destination “vault”"),
         "{last}"
     );
     assert!(last["remedy"].as_str().unwrap().starts_with("Bring another server of the destination online first."), "{last}");
@@ -200,7 +200,7 @@ async fn only_server_accepting_backups_is_not_ok_to_stop() {
     let only = send().await.json();
     assert_eq!(only["ok"], false);
     assert!(only["remedy"].as_str().unwrap().starts_with("Make sure that another server accepts backups first: "), "{only}");
-    let reason = "no other online server of destination 1 “vault” accepts backups: without ark, backups are not possible there";
+    let reason = "no other online server of destination “vault” accepts backups: without ark, backups are not possible there";
     assert_eq!(only["reason"], reason);
     let pauses = only["pauses"].as_str().unwrap();
     assert!(pauses.contains("“shelf-1”") && pauses.contains(" and 2 more are not possible"), "{pauses}");
@@ -220,7 +220,7 @@ async fn server_with_the_only_usable_store_point_is_not_ok_to_stop() {
         let only = send(ark).await;
         assert_eq!((&only["ok"], only["remedy"].is_string()), (&json!(false), true), "accepting data: {accepting}, {only}");
     }
-    let reason = "no other online server of destination 1 “vault” has a usable store point: without ark, backups and restores \
+    let reason = "no other online server of destination “vault” has a usable store point: without ark, backups and restores \
                   are not possible there";
     assert_eq!(send(ark).await["reason"], reason);
     assert_eq!(send(chest).await["ok"], true, "it has no store points");
@@ -243,7 +243,7 @@ async fn ok_to_stop_explains_every_server_state() {
         (answer["ok"].as_bool().unwrap(), text("reason"), text("remedy"))
     };
     let may = |reason: &str| (true, reason.to_owned(), String::new());
-    let last = "ark is the last online server of destination 1 “vault”: without it, backups and restores are not possible there";
+    let last = "ark is the last online server of destination “vault”: without it, backups and restores are not possible there";
     let (ok, reason, remedy) = ok_to_stop(1).await;
     assert_eq!((ok, reason.as_str()), (false, last));
     assert!(remedy.starts_with("Add another server to the destination first: it has only this one. "), "{remedy}");
@@ -267,7 +267,7 @@ async fn ok_to_stop_explains_every_server_state() {
     let chest = world.server(vault, "chest");
     world.store_point(chest, "drawer");
     world.store_point(world.server(vault, "hull"), "hold");
-    assert_eq!(ok_to_stop(chest.0).await, may("destination 1 “vault” has 2 other servers online"));
+    assert_eq!(ok_to_stop(chest.0).await, may("destination “vault” has 2 other servers online"));
     world.mark_offline(ServerId(4));
     world.mark_offline(ark);
     let body = json!({ "connection_string": Machine::new(2, "replacement").string() });
@@ -364,7 +364,7 @@ async fn reachability_covers_all_neighbours_in_both_directions() {
     assert_eq!((&chest["outbound"]["tried_by"]["name"], &chest["inbound"]["tried_by"]["name"]), (&json!("ark"), &json!("chest")));
     let path = |state: &str, detail: Value| json!({ "state": state, "port": 4288, "age_ms": 1_200, "detail": detail });
     assert_eq!(chest["outbound"]["control"], path("reached", Value::Null));
-    let not_reported = "server 1 “ark” has not reported a result yet";
+    let not_reported = "server “ark” has not reported a result yet";
     let not_tried = json!({ "state": "not_tried", "port": null, "age_ms": null, "detail": not_reported });
     assert_eq!(chest["outbound"]["peer"], not_tried);
     assert_eq!(
@@ -398,7 +398,7 @@ async fn results_of_an_offline_server_are_outdated() {
     let send = || world.get("/api/v1/servers/1/reachability").send();
     world.mark_offline(chest);
     let by_chest = send().await.json()["neighbours"][0]["inbound"].clone();
-    assert_eq!(by_chest["outdated"], "server 2 “chest” is offline, so its results are outdated");
+    assert_eq!(by_chest["outdated"], "server “chest” is offline, so its results are outdated");
     assert_eq!((&by_chest["transfer"]["state"], &by_chest["transfer"]["age_ms"]), (&json!("reached"), &json!(1_200)));
 
     world.mark_offline(ark);
@@ -407,7 +407,7 @@ async fn results_of_an_offline_server_are_outdated() {
     assert_eq!(to_node["control"]["state"], "unheard", "an earlier result does not show that the authority is reachable now");
     assert_eq!((&to_node["control"]["port"], &to_node["control"]["age_ms"]), (&json!(4288), &Value::Null));
     assert_eq!((&to_node["peer"]["state"], &to_node["outdated"]), (&json!("not_tried"), &Value::Null));
-    let outdated = "server 1 “ark” is offline, so its results are outdated";
+    let outdated = "server “ark” is offline, so its results are outdated";
     assert_eq!(matrix["neighbours"][0]["outbound"]["outdated"], outdated);
 }
 
@@ -420,12 +420,12 @@ async fn unreported_results_name_the_reason() {
         let matrix = world.get("/api/v1/servers/1/reachability").send().await.json();
         matrix["neighbours"][0]["inbound"]["peer"]["detail"].as_str().unwrap().to_owned()
     };
-    assert_eq!(why().await, "server 2 “chest” has not reported to the current leader yet");
+    assert_eq!(why().await, "server “chest” has not reported to the current leader yet");
     *world.fleet.port_probes.lock().unwrap() = Ok(PortProbes { found: Vec::new(), reporting_servers: [chest].into() });
-    assert_eq!(why().await, "server 2 “chest” has not reported a result yet");
+    assert_eq!(why().await, "server “chest” has not reported a result yet");
     *world.fleet.port_probes.lock().unwrap() = Ok(PortProbes::default());
     world.mark_offline(chest);
-    assert_eq!(why().await, "server 2 “chest” is offline and has not reported to the current leader");
+    assert_eq!(why().await, "server “chest” is offline and has not reported to the current leader");
 }
 
 #[tokio::test]
@@ -441,7 +441,7 @@ async fn results_from_before_joining_are_not_shown() {
     for direction in ["outbound", "inbound"] {
         let control = &matrix["neighbours"][0][direction]["control"];
         assert_eq!((&control["state"], &control["age_ms"]), (&json!("not_tried"), &Value::Null));
-        assert_eq!(control["detail"], "server 2 “chest” has not joined yet");
+        assert_eq!(control["detail"], "server “chest” has not joined yet");
     }
 }
 
@@ -653,7 +653,7 @@ async fn used_string_is_reported_before_a_taken_name() {
     let found = world.post("/api/v1/servers/inspect", &body).send().await.json();
     let codes: Vec<_> = found["obstacles"].as_array().unwrap().iter().map(|obstacle| obstacle["code"].clone()).collect();
     assert_eq!(codes, ["connection_string_used"], "{found}");
-    assert_eq!(found["obstacles"][0]["detail"], "The connection string was used before, for server 1 “ark”.");
+    assert_eq!(found["obstacles"][0]["detail"], "The connection string was used before, for server “ark”.");
     // Adding it again returns the same error.
     let known = world.post("/api/v1/destinations/1/servers", &add).send().await;
     known.refuses(409, "connection_string_used");

@@ -68,7 +68,7 @@ async fn plan_names_failed_checks_with_remedies() {
         ("files_present", "bursar-4.3.5-linux.tar.gz", false),
         ("nodes_respond", "authority node 1", true),
         ("disk_space", "authority node 1", true),
-        ("server_online", "server 1 “ark”: ", true),
+        ("server_online", "server “ark”: ", true),
         ("fault_tolerance", "three authority nodes", true),
         ("backup", "no recent backup", true),
     ] {
@@ -284,7 +284,7 @@ async fn failed_server_is_excluded_before_the_upgrade_is_finalized() {
     let wait = &failed["waiting_on"][0];
     assert_eq!(
         (&wait["code"], &wait["object"], &wait["reason"]),
-        (&json!("machine_failed"), &named, &json!("server 1 “ark” failed: the download failed: no route"))
+        (&json!("machine_failed"), &named, &json!("server “ark” failed: the download failed: no route"))
     );
     let alert = async |kind: &str| {
         let alerts = world.get(&format!("/api/v1/alerts?filter=kind={kind}")).send().await.json();

@@ -243,12 +243,12 @@ async fn explanation_names_the_role_and_where_it_applies() {
         (
             format!("storage.server.add&site={cork}"),
             true,
-            "ann has storage.server.add at site 1 “Cork”: the role “Site operator” includes storage.",
+            "ann has storage.server.add at site “Cork”: the role “Site operator” includes storage.",
         ),
         (
             format!("storage.server.add&site={dublin}"),
             false,
-            "ann lacks storage.server.add at site 2 “Dublin”: the role “Site operator” includes it, but only applies at site 1 \
+            "ann lacks storage.server.add at site “Dublin”: the role “Site operator” includes it, but only applies at site 1 \
              “Cork”.",
         ),
         ("user.add".to_owned(), false, "ann lacks user.add for the whole fleet: no role of the user includes it."),

@@ -1,6 +1,7 @@
 //! Archives, their mirrors, and their moves between store points.
 
 pub mod archives;
+pub mod backup_days;
 pub mod balance;
 pub mod drains;
 pub mod last_backups;

@@ -1,5 +1,6 @@
 //! The cluster of authority nodes: its nodes, status, certificates, backups and operations.
 
+pub mod activity;
 pub mod backups;
 pub mod certificates;
 pub mod cluster;

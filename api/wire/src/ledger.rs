@@ -4,3 +4,4 @@ pub mod events;
 pub mod export;
 pub mod history;
 pub mod objects;
+pub mod timeline;

@@ -24,12 +24,16 @@ mod upgrading;
 mod values;
 
 pub use alerting::{alert_settings, alerts, channels, notifications, test_messages};
-pub use archiving::{archives, balance, drains, last_backups, mirrors, moves, protection, repositories, unknown_copies};
-pub use authority::{backups, certificates, cluster, invitation, license, operations, retention, status, support_bundle};
+pub use archiving::{
+    archives, backup_days, balance, drains, last_backups, mirrors, moves, protection, repositories, unknown_copies,
+};
+pub use authority::{
+    activity, backups, certificates, cluster, invitation, license, operations, retention, status, support_bundle,
+};
 pub use format::{csv, durations, numbers, sizes, times, wording};
 pub use http::{cookie, limits, page, problem, query};
 pub use identity::{access, credentials, roles, session, tokens, users};
-pub use ledger::{events, export, history, objects};
+pub use ledger::{events, export, history, objects, timeline};
 pub use topology::{capacity, connection_string, destinations, fleet_map, forecast, servers, sites, store_points};
 pub use upgrading::{device_groups, devices, release_keys, releases, upgrades};
 pub use values::{password, secret};

@@ -70,11 +70,11 @@ pub(crate) trait ApiObject: Serialize + DeserializeOwned {
         None
     }
 
-    /// The object in a sentence, for instance `site 3 “West”`.
+    /// The object in a sentence, for instance `site “West”`.
     fn described(&self) -> String {
         match self.name() {
             "" => format!("{} {}", Self::NOUN, self.id()),
-            name => format!("{} {} “{name}”", Self::NOUN, self.id()),
+            name => bursar_wire::objects::in_sentence(Self::NOUN, self.id(), name),
         }
     }
 }

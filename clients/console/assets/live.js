@@ -91,7 +91,7 @@ async function refresh() {
     show(page);
     return true;
   } catch {
-    showConnection("warning", `Reconnecting, data as of ${status().time}`);
+    showConnection("warning", `Reconnecting, data as of ${status().time} UTC`);
     byId("other-nodes").hidden = false;
     return false;
   }

@@ -1,7 +1,7 @@
 // Changes a part of the page into a newer version of it. Elements stay where possible, so focus, input and scroll position do too.
 
 const byId = (id) => document.getElementById(id);
-const parse = (html) => new DOMParser().parseFromString(html, "text/html");
+const parse = (html) => localize(new DOMParser().parseFromString(html, "text/html"));
 
 /** Requests a page or a dialog. Fails if the node does not respond. */
 const request = (url, options) =>

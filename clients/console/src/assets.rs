@@ -18,6 +18,7 @@ const ASSETS: [(&str, &str, &str); 3] = [
         "text/javascript; charset=utf-8",
         concat!(
             include_str!("../assets/morph.js"),
+            include_str!("../assets/zone.js"),
             include_str!("../assets/live.js"),
             include_str!("../assets/dialog.js"),
             include_str!("../assets/controls.js"),

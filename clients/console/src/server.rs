@@ -157,7 +157,7 @@ async fn page(context: &Context) -> Result<Response> {
     context.require(route.permission)?;
     let mut page = (route.build)(context).await?;
     if let Some(kind) = route.kind {
-        let history = pages::history::of_object(context, kind, context.id().unwrap_or_default(), page.last_change.take()).await?;
+        let history = pages::history::of_object(context, kind, context.id().unwrap_or_default()).await?;
         page = page.optional_section(history);
     }
     match context.exported_section() {

@@ -17,7 +17,7 @@ pub(crate) use bursar_wire::{
     wording::{counted_with_separators as count, with_capital},
 };
 pub(crate) use cell::{Button, Cell, Tone};
-pub(crate) use chart::{Bar, Trend};
+pub(crate) use chart::{Bar, Columns, Trend, strip};
 pub(crate) use page::{Facts, Page, Row, Section};
 pub(crate) use table::{Table, TableBuilder};
-pub(crate) use text::{capitalized, copyable, display_time, notice, parse_time, problem, prose, secret, sentence};
+pub(crate) use text::{capitalized, copyable, display_time, notice, parse_time, problem, prose, secret, sentence, zone};

@@ -19,6 +19,7 @@ use crate::{
     rejection::{FieldFault, Rejection},
     state::{Stamp, State, advance_past},
     table::Row,
+    wording,
 };
 
 /// The longest delay, reminder interval and threshold, in milliseconds: 30 days.
@@ -303,9 +304,9 @@ impl fmt::Display for Event {
                 let Settings { overview, email, webhook, severity, delay_ms, reminder_ms, threshold_ms } = *settings;
                 write!(f, "alerts of kind {} configured: overview {}", kind.code(), switch(overview))?;
                 write!(f, ", e-mail {}, webhook {}", switch(email), switch(webhook))?;
-                write!(f, ", delay {delay_ms} ms, reminder {reminder_ms} ms")?;
+                write!(f, ", delay {}, reminder {}", wording::milliseconds(delay_ms), wording::milliseconds(reminder_ms))?;
                 severity.iter().try_for_each(|severity| write!(f, ", severity {severity}"))?;
-                threshold_ms.iter().try_for_each(|threshold| write!(f, ", threshold {threshold} ms"))
+                threshold_ms.iter().try_for_each(|threshold| write!(f, ", threshold {}", wording::milliseconds(*threshold)))
             }
         }
     }

@@ -25,6 +25,7 @@ use crate::{
     table::Row,
     text::{Email, Name, Text},
     time::Timestamp,
+    wording,
 };
 
 pub use endpoint::{Endpoint, Medium, SealedSecret, SealedUrl, Security, Url};
@@ -401,6 +402,6 @@ impl fmt::Display for Event {
             Self::Removed { channel } => return write!(f, "{channel} removed"),
         };
         let disabled = if configuration.enabled { "" } else { ", disabled" };
-        write!(f, "{channel} “{}” {verb}, {}{disabled}", configuration.name, configuration.endpoint)
+        write!(f, "{} {verb}, {}{disabled}", wording::named(*channel, &configuration.name), configuration.endpoint)
     }
 }

@@ -21,6 +21,7 @@ use crate::{
     state::{Stamp, State, advance_past},
     table::Row,
     text::{Name, Text},
+    wording,
 };
 
 /// A built-in role.
@@ -399,7 +400,7 @@ impl fmt::Display for Event {
         };
         match self {
             Self::Created { role, name, permissions, .. } => {
-                write!(f, "{role} “{name}” created, permissions {}", listed(permissions))
+                write!(f, "{} created, permissions {}", wording::named(*role, name), listed(permissions))
             }
             Self::Edited { role, name, description, permissions } => {
                 write!(f, "{role} edited")?;

@@ -24,6 +24,7 @@ use crate::{
     text::{ADDRESS_BYTES_MAX, Name},
     time::Timestamp,
     user::{self, PasswordHash},
+    wording,
 };
 
 /// The bearer credential of a user or a service. Its secret is shown once, and only the hash is stored.
@@ -508,7 +509,7 @@ impl fmt::Display for Event {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::Issued { token, name, expires_at, user, grants, .. } => {
-                write!(f, "{token} “{name}” issued")?;
+                write!(f, "{} issued", wording::named(*token, name))?;
                 if let Some(user) = user {
                     write!(f, " to {user}")?;
                 }

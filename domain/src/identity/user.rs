@@ -24,7 +24,7 @@ use crate::{
     table::Row,
     text::{Email, Name},
     time::Timestamp,
-    token,
+    token, wording,
 };
 
 /// A person who signs in with a password, or the tombstone of a removed one.
@@ -480,7 +480,7 @@ impl fmt::Display for Event {
         };
         match self {
             Self::Created { user, name, grants, enabled, .. } => {
-                write!(f, "{user} “{name}” created with {}", listed(grants))?;
+                write!(f, "{} created with {}", wording::named(*user, name), listed(grants))?;
                 if *enabled { Ok(()) } else { f.write_str(", disabled") }
             }
             Self::Edited { user, name, email, grants, enabled } => {

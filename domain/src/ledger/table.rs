@@ -84,6 +84,11 @@ impl<R: Row> Table<R> {
         self.by_key.range(keys).filter_map(|(_, id)| self.get(*id))
     }
 
+    /// The name keys in a range, in order.
+    pub(crate) fn names(&self, keys: impl RangeBounds<R::Key>) -> impl Iterator<Item = &R::Key> {
+        self.by_name.range(keys).map(|(key, _)| key)
+    }
+
     /// All rows, ordered by id.
     pub fn iter(&self) -> impl DoubleEndedIterator<Item = &Arc<R>> {
         self.rows.values().map(|entry| &entry.row)

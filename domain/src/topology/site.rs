@@ -21,6 +21,7 @@ use crate::{
     state::{Stamp, State, advance_past},
     table::Row,
     text::Name,
+    wording,
 };
 
 /// The maximum for [`Site::expected_latency_ms`].
@@ -342,7 +343,7 @@ impl fmt::Display for Event {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::Created { site, name, expected_latency_ms } => {
-                write!(f, "{site} “{name}” created, expected latency {expected_latency_ms} ms")
+                write!(f, "{} created, expected latency {expected_latency_ms} ms", wording::named(*site, name))
             }
             Self::Edited { site, name, expected_latency_ms } => {
                 write!(f, "{site} edited")?;

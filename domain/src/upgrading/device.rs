@@ -27,6 +27,7 @@ use crate::{
     text::{Name, Text, escape_control},
     time::Timestamp,
     version::Version,
+    wording,
 };
 
 pub(crate) use rules::{add, decide};
@@ -144,6 +145,16 @@ impl Row for Device {
     fn key(&self) -> Option<String> {
         Some(self.guid.comparison_key())
     }
+    /// Any number of devices can have the same name, so the key ends with the id.
+    fn name_key(&self) -> Option<String> {
+        Some(format!("{}\0{}", self.name.folded(), self.id.0))
+    }
+}
+
+/// Whether several devices have this name.
+pub(crate) fn is_name_shared(state: &State, name: &Name) -> bool {
+    let name = name.folded();
+    state.devices().names(format!("{name}\0")..format!("{name}\u{1}")).nth(1).is_some()
 }
 
 impl Noun for Device {
@@ -517,7 +528,7 @@ impl fmt::Display for Command {
 impl fmt::Display for Event {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            Self::Enrolled { device, name, group, .. } => write!(f, "{device} “{name}” enrolled in {group}"),
+            Self::Enrolled { device, name, group, .. } => write!(f, "{} enrolled in {group}", wording::named(*device, name)),
             Self::Edited { device, name, group } => {
                 write!(f, "{device} edited")?;
                 if let Some(name) = name {
@@ -537,8 +548,8 @@ impl fmt::Display for Event {
             Self::SecretRevoked { device, revocation: Revocation::UntilEnrollment } => {
                 write!(f, "secret of {device} revoked until it enrolls with a new one")
             }
-            Self::Adopted { device, name, group, .. } => write!(f, "{device} “{name}” adopted into {group}"),
-            Self::Added { device, name, group, .. } => write!(f, "{device} “{name}” added to {group}"),
+            Self::Adopted { device, name, group, .. } => write!(f, "{} adopted into {group}", wording::named(*device, name)),
+            Self::Added { device, name, group, .. } => write!(f, "{} added to {group}", wording::named(*device, name)),
             Self::Upgraded { device } => write!(f, "{device} upgraded"),
             Self::UpgradeFailed { device, detail } => {
                 write!(f, "upgrade of {device} failed: {}", escape_control(detail.as_str()))

@@ -29,6 +29,7 @@ use crate::{
     time::Timestamp,
     upgrade,
     version::Version,
+    wording,
 };
 
 pub use platform::{ALL_OPERATING_SYSTEMS, matching_platform};
@@ -364,7 +365,9 @@ impl fmt::Display for Command {
 impl fmt::Display for Event {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            Self::Added { release, version, key, .. } => write!(f, "{release} added: version {version}, signed with {key}"),
+            Self::Added { release, version, key, .. } => {
+                write!(f, "{release} added{}, signed with {key}", wording::unless_named(format_args!(": version {version}")))
+            }
             Self::UpgradeRefused { release, until } => {
                 write!(f, "upgrade to {release} refused: the waiting period lasts until {until}")
             }

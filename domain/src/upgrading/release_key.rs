@@ -19,6 +19,7 @@ use crate::{
     state::{Stamp, State, advance_past},
     table::Row,
     text::Name,
+    wording,
 };
 
 /// The length of a minisign public key in base64.
@@ -182,7 +183,9 @@ impl fmt::Display for Command {
 impl fmt::Display for Event {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            Self::Added { release_key, name, public_key } => write!(f, "{release_key} “{name}” added: {public_key}"),
+            Self::Added { release_key, name, public_key } => {
+                write!(f, "{} added: {public_key}", wording::named(*release_key, name))
+            }
             Self::Removed { release_key } => write!(f, "{release_key} removed"),
         }
     }

@@ -103,6 +103,10 @@ impl fmt::Display for Timestamp {
         let (year, month, day) = date(at / DAY_MS);
         let (hour, minute) = (at % DAY_MS / HOUR_MS, at % HOUR_MS / MINUTE_MS);
         let (second, millisecond) = (at % MINUTE_MS / SECOND_MS, at % SECOND_MS);
+        // `{:#}` is for a time that the reader may have to enter again.
+        if crate::wording::is_for_people() && !f.alternate() {
+            return write!(f, "{year:04}-{month:02}-{day:02} {hour:02}:{minute:02}:{second:02} UTC");
+        }
         write!(f, "{year:04}-{month:02}-{day:02}T{hour:02}:{minute:02}:{second:02}.{millisecond:03}Z")
     }
 }

@@ -11,3 +11,4 @@ mod scripts;
 #[path = "../common/specimens.rs"]
 mod specimens;
 mod upgrades;
+mod wording;

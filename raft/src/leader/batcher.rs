@@ -101,8 +101,9 @@ impl ProposalBatcher {
     /// A proposal holds its permit until its outcome is known, even if the caller has given up: the limit applies to undecided
     /// proposals in the log, not to waiting callers.
     fn submit(&self, batch: Vec<QueuedProposal>) -> impl Future<Output = ()> + use<> {
-        let (clock, raft) = (Arc::clone(&self.clock), self.raft.clone());
+        let (clock, raft, meter) = (Arc::clone(&self.clock), self.raft.clone(), Arc::clone(&self.meter));
         async move {
+            let began = Instant::now();
             let time = clock.stamp().await;
             let stamp = |proposal: &QueuedProposal| ProposalBytes(Proposal::stamp(time, &proposal.submission).into());
             let stamped: Vec<_> = batch.iter().map(stamp).collect();
@@ -114,6 +115,7 @@ impl ProposalBatcher {
                 // The caller may have given up.
                 let _ = outcome.send(proposal_outcome(written));
             }
+            meter.activity.record(|minute| minute.commits.add(1, began.elapsed()));
         }
     }
 }

@@ -228,10 +228,19 @@ impl Monitor {
         }
     }
 
-    pub(crate) async fn watch_progress(&self, leadership: &Leadership, published: &PublishedState, repair: &LogRepair) {
+    pub(crate) async fn watch_progress(
+        &self,
+        leadership: &Leadership,
+        published: &PublishedState,
+        repair: &LogRepair,
+        meter: &Meter,
+    ) {
         let (mut progress, mut idle_since) = (Progress::default(), (0, Instant::now()));
+        let mut counted = SyncTimes::default();
         loop {
             let syncs = self.log.sync_times();
+            meter.activity.record(|minute| minute.syncs.add(syncs.count - counted.count, syncs.total - counted.total));
+            counted = syncs;
             let stalls = progress.stalls(&leadership.metrics(), published.applied_index(), syncs.pending, repair.is_done());
             let before = std::mem::replace(&mut self.observed().stalls, stalls.clone());
             for (node, stall) in stalls.iter().filter(|(node, stall)| before.get(node) != Some(stall)) {
@@ -248,7 +257,11 @@ impl Monitor {
     }
 
     pub(crate) async fn watch_elections(&self, leadership: &Leadership, meter: &Arc<Meter>) {
-        elections::watch(leadership, meter, || self.observed().elections.record()).await;
+        let replaced = || {
+            self.observed().elections.record();
+            meter.activity.record(|minute| minute.elections += 1);
+        };
+        elections::watch(leadership, meter, replaced).await;
     }
 
     fn observed(&self) -> MutexGuard<'_, Observed> {

@@ -51,7 +51,11 @@ impl Node {
         let stopped_meanwhile = SubmitError::Stopped { fate: RequestOutcome::Unknown };
         // Passed by value, this large future would be stored twice in the caller's.
         let submitting = pin!(self.submit_with_retries(&submission, deadline));
+        let began = Instant::now();
         let applied = self.unless_stopped(submitting).await.ok_or(stopped_meanwhile)??;
+        if self.leader() != Some(self.id()) {
+            self.0.meter.activity.record(|minute| minute.commits.add(1, began.elapsed()));
+        }
         let _in_time = timeout_at(deadline, self.0.published.wait_for_revision(applied.revision)).await;
         Ok(applied)
     }

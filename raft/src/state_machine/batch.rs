@@ -9,7 +9,7 @@
 
 use std::panic::{AssertUnwindSafe, catch_unwind};
 
-use bursar_domain::{Decision, Proposal, Sealed, State, decide, evolve, seal};
+use bursar_domain::{Decision, Proposal, Sealed, State, decide, index, seal};
 use bursar_net::panic_message;
 use bursar_storage::ledger;
 use bytes::Bytes;
@@ -35,6 +35,8 @@ pub(crate) struct Batch<'m> {
     pub(crate) applied: ledger::Applied,
     /// The records that its entries add to the journal.
     pub(crate) records: Vec<Sealed>,
+    /// What the index of the journal keeps about these records.
+    pub(crate) index: Vec<index::Entry>,
     answers: Vec<(ApplyResponder<TypeConfig>, Option<Applied>)>,
     entries: usize,
     record_bytes: usize,
@@ -48,6 +50,7 @@ impl<'m> Batch<'m> {
             state: state.clone(),
             applied: applied.clone(),
             records: Vec::new(),
+            index: Vec::new(),
             answers: Vec::new(),
             entries: 0,
             record_bytes: 0,
@@ -107,9 +110,7 @@ impl<'m> Batch<'m> {
         }
         let folded = catch_unwind(AssertUnwindSafe(|| {
             let records = seal(&self.state, &proposal, &decision);
-            for record in &records {
-                evolve(&mut self.state, record);
-            }
+            self.index.extend(records.iter().map(|record| index::evolve(&mut self.state, record)));
             records
         }));
         let records =
@@ -124,7 +125,7 @@ impl<'m> Batch<'m> {
 #[cfg(test)]
 mod tests {
     use bursar_domain::{
-        Actor, Command, Hash, Level, RequestId, Revision, StoreId, Submission, Timestamp, authority_node::Facts, cluster,
+        Actor, Command, Hash, Level, RequestId, Revision, StoreId, Submission, Timestamp, authority_node::Facts, cluster, evolve,
     };
     use bursar_storage::log::LogPosition;
     use openraft::entry::RaftEntry;

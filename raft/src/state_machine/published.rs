@@ -4,7 +4,10 @@ use std::sync::{Arc, Mutex, PoisonError};
 
 use arc_swap::ArcSwap;
 use bursar_domain::{Level, Revision, State, Timestamp};
-use tokio::{sync::watch, time::Instant};
+use tokio::{
+    sync::{Notify, watch},
+    time::Instant,
+};
 
 /// The newest committed state, behind an atomic pointer, so that readers never block the apply path.
 ///
@@ -20,6 +23,8 @@ pub(crate) struct PublishedState {
     floor: watch::Sender<Revision>,
     /// The timestamp of the last record, and when it was applied here.
     last_record: Mutex<(Timestamp, Instant)>,
+    /// Wakes the one task that indexes the records of an installed snapshot.
+    pub(crate) installed: Notify,
 }
 
 impl PublishedState {
@@ -30,6 +35,7 @@ impl PublishedState {
             nodes_changed: watch::Sender::new(last_change_of_nodes(&state)),
             floor: watch::Sender::new(state.floor()),
             last_record: Mutex::new((state.time(), Instant::now())),
+            installed: Notify::new(),
             state: ArcSwap::from_pointee(state),
         }
     }

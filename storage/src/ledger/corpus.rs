@@ -2,10 +2,11 @@
 
 use std::ops::ControlFlow;
 
-use bursar_domain::Revision;
+use bursar_domain::{ObjectRef, Revision, SiteId, label::Label};
 use bytes::Bytes;
 
 use super::chunk::{self, Chunk};
+use super::index::track::{self, Items};
 use super::layout::{self, Pointer};
 use crate::engine::{Batch, Direction, Engine, MemoryEngine, Operation};
 
@@ -60,4 +61,16 @@ pub(crate) fn pointer(generation: u64) -> Bytes {
 /// Decodes a pointer and encodes it again.
 pub(crate) fn reencode_pointer(frame: &Bytes) -> Bytes {
     Pointer::decode(frame).expect("valid pointer").encode()
+}
+
+/// The encoding of a part of the index, with one former label.
+pub(crate) fn index_items() -> Bytes {
+    let mut items = Items::default();
+    items.push(Revision(7), &track::encode(&(ObjectRef::from(SiteId(1)), Some(Label::Unique("a".into())))));
+    items.seal()
+}
+
+/// Decodes a part of the index and encodes it again.
+pub(crate) fn reencode_index_items(frame: &Bytes) -> Bytes {
+    Items::open(frame).expect("valid items").seal()
 }

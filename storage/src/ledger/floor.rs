@@ -45,6 +45,7 @@ pub(super) fn raise(shared: &Arc<Shared>, floor: Revision) -> Result<(), Storage
         Err(StateAtError::BeyondHead { .. }) => unreachable!("a checkpoint is never beyond the head"),
     }
     shared.delete_unused()?;
+    shared.index.forget_upto(&*shared.engine, floor)?;
     layout::compact(&*shared.engine, floor)
 }
 

@@ -89,6 +89,12 @@ pub(super) fn open(record: &StoredRecord) -> Result<Sealed, StorageError> {
 
 /// Applies a record to the state, after the checks whose failure would make [`evolve`] panic.
 pub(super) fn follow(state: &mut State, sealed: &Sealed) -> Result<(), StorageError> {
+    check_follows(state, sealed)?;
+    evolve(state, sealed);
+    Ok(())
+}
+
+pub(super) fn check_follows(state: &State, sealed: &Sealed) -> Result<(), StorageError> {
     let record = &sealed.record;
     if record.revision != state.revision().next() {
         return Err(missing(state.revision().next()));
@@ -97,7 +103,6 @@ pub(super) fn follow(state: &mut State, sealed: &Sealed) -> Result<(), StorageEr
         let detail = format!("its previous hash is {}, but the previous record has {}", record.previous, state.head());
         return Err(StorageError::damaged(JOURNAL, Location::Revision(record.revision.0), detail));
     }
-    evolve(state, sealed);
     Ok(())
 }
 

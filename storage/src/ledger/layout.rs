@@ -9,6 +9,7 @@
 //! | ledger state | `applied` | the [`Applied`] position |
 //! | ledger state | `checkpoint` | the current generation |
 //! | ledger state | `base` | the generation at the floor; missing if the journal starts with its first record |
+//! | ledger state | `index`… | the [index](super::index) of the journal |
 //!
 //! Numbers are big-endian, so that keys are in numerical order. Every value is in an [`envelope`](crate::envelope).
 

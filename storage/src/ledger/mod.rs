@@ -23,6 +23,7 @@ pub(crate) mod corpus;
 mod floor;
 mod generations;
 mod history;
+mod index;
 mod install;
 mod journal;
 mod layout;
@@ -35,12 +36,13 @@ mod verify;
 use std::fmt;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError, RwLock, RwLockReadGuard, RwLockWriteGuard};
 
-use bursar_domain::{Hash, Revision, Sealed, State, StoreId};
+use bursar_domain::{Hash, Revision, Sealed, State, StoreId, index::Entry};
 
 pub use applied::{Applied, StoredMembership};
 pub use checkpoint::Checkpoint;
 pub use floor::BelowFloor;
 pub use history::History;
+pub use index::{Indexer, JournalIndex, Selected, Selection};
 pub use install::{InstallError, Installer};
 pub use journal::StoredRecord;
 pub use manifest::{BaseManifest, Manifest};
@@ -51,6 +53,7 @@ pub use verify::{Progress, Verified};
 use crate::StorageError;
 use crate::engine::{Batch, Engine};
 use generations::{Generations, UnusedData};
+use index::Index;
 use record_cache::RecordCache;
 use recover::RecoveredMetadata;
 
@@ -69,6 +72,7 @@ struct Shared {
     writer: Mutex<Writer>,
     head: RwLock<Head>,
     generations: Generations,
+    index: Index,
 }
 
 /// State that only writers use.
@@ -103,9 +107,9 @@ impl Ledger {
     /// If the data is inconsistent (the error names the position), the ledger belongs to another data directory, its format is
     /// newer, or the engine fails.
     pub fn open(engine: Arc<dyn Engine>, store: StoreId) -> Result<(Ledger, Recovered), StorageError> {
-        let (recovered, RecoveredMetadata { generations, applied_bytes }) = recover::recover(&*engine, store)?;
+        let (recovered, RecoveredMetadata { generations, applied_bytes, index }) = recover::recover(&*engine, store)?;
         let head = Head { applied: recovered.applied.clone(), record_cache: RecordCache::new(CACHE_BYTES), applied_bytes };
-        let shared = Shared { engine, writer: Mutex::default(), head: RwLock::new(head), generations };
+        let shared = Shared { engine, writer: Mutex::default(), head: RwLock::new(head), generations, index };
         Ok((Ledger { shared: Arc::new(shared) }, recovered))
     }
 
@@ -138,6 +142,14 @@ impl Ledger {
             head.record_cache.push(record);
         }
         Ok(())
+    }
+
+    /// Adds the entries of committed records to the index. Does nothing while the index is behind them.
+    ///
+    /// # Errors
+    /// If the engine fails.
+    pub fn add_to_index(&self, entries: &[Entry]) -> Result<(), StorageError> {
+        self.shared.index.add(&*self.shared.engine, entries)
     }
 
     /// Makes everything durable that was committed before the call.
@@ -235,6 +247,8 @@ impl Ledger {
     /// # Panics
     /// If `applied` does not match `state`, or is after the head.
     pub fn write_checkpoint(&self, state: &State, applied: &Applied) -> Result<Checkpoint, StorageError> {
+        // A start can index only the records after the checkpoint.
+        self.shared.index.flush(&*self.shared.engine)?;
         checkpoint::write(&self.shared, state, applied)
     }
 
@@ -252,8 +266,8 @@ impl Ledger {
     }
 
     /// Verifies all stored data: the checksum, continuity and hash chain of the records, all chunks, that the journal leads to
-    /// the same state as the checkpoint, and the invariants of the state. Calls `progress` after about every mebibyte of
-    /// records.
+    /// the same state as the checkpoint, the invariants of the state, and the checksums of the index. Calls `progress` after
+    /// about every mebibyte of records.
     ///
     /// # Errors
     /// If any data is invalid (the error describes the first problem), or the engine fails.

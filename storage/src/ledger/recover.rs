@@ -2,10 +2,11 @@
 
 use std::sync::Arc;
 
-use bursar_domain::{Revision, State, StoreId};
+use bursar_domain::{Revision, State, StoreId, index};
 
 use super::applied::Applied;
 use super::generations::{DescribedGeneration, Generations};
+use super::index::Index;
 use super::layout::LEDGER;
 use super::manifest::Manifest;
 use super::{checkpoint, journal, layout};
@@ -29,6 +30,7 @@ pub(super) struct RecoveredMetadata {
     pub(super) generations: Generations,
     /// The size of the records after the checkpoint.
     pub(super) applied_bytes: u64,
+    pub(super) index: Index,
 }
 
 /// Reads and verifies the ledger, and only then deletes unused data.
@@ -46,15 +48,17 @@ pub(super) fn recover(engine: &dyn Engine, store: StoreId) -> Result<(Recovered,
         }
     };
     check_base(&state, floor)?;
-    let mut applied_bytes = 0;
+    let (mut applied_bytes, index) = (0, Index::open(engine, floor)?);
     journal::replay(engine, state.revision(), applied.revision, |sealed| {
         applied_bytes += sealed.bytes.len() as u64;
-        journal::follow(&mut state, sealed)
+        journal::check_follows(&state, sealed)?;
+        index.push(&[index::evolve(&mut state, sealed)]);
+        Ok(())
     })?;
     check_head(&state, &applied)?;
     check_beginning(engine, &applied, floor)?;
     remove_leftovers(engine, &applied, floor, [&latest, &base].map(|kept| kept.as_ref().map(|(generation, _)| *generation)))?;
-    Ok((Recovered { state, applied }, RecoveredMetadata { generations: Generations::new(latest, base), applied_bytes }))
+    Ok((Recovered { state, applied }, RecoveredMetadata { generations: Generations::new(latest, base), applied_bytes, index }))
 }
 
 fn with_manifest(engine: &dyn Engine, generation: Option<u64>) -> Result<Option<DescribedGeneration>, StorageError> {

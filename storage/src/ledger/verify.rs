@@ -73,6 +73,7 @@ pub(super) fn verify(shared: &Arc<Shared>, progress: &mut dyn FnMut(Progress)) -
         return Err(StorageError::damaged(JOURNAL, Location::Revision(applied.revision.0), detail));
     }
     check_invariants(&state)?;
+    super::index::track::verify(engine)?;
     let manifest = latest.as_ref().map(|latest| latest.manifest());
     Ok(Verified {
         revision: applied.revision,

@@ -5,6 +5,7 @@ mod engine_conformance;
 mod engines;
 mod ledger;
 mod ledger_floor;
+mod ledger_index;
 mod ledger_install;
 mod ledger_properties;
 mod raft_log;

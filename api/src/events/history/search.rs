@@ -1,11 +1,10 @@
 //! The backward search of the journal for one page.
 
-use bursar_domain::{Cursor, Record, Revision, State, encoding::decode};
-use bursar_wire::{events::EventLine, history::HistoryPage};
+use bursar_domain::{Record, Revision, State, encoding::decode};
+use bursar_storage::ledger::Selected;
 use bytes::Bytes;
 use tokio::time::{Instant, timeout_at};
 
-use super::subject;
 use crate::{
     api::Service, auth::authentication::Caller, backends::authority::JournalError, events::EventFilter, http::failure::Failure,
 };
@@ -28,12 +27,10 @@ pub(super) struct Search<'s> {
     limit: usize,
     /// The newest record that has not been searched.
     next: Revision,
-    /// No record up to this one can match.
-    end: Revision,
     chunk_records: u64,
     records_left: u64,
     searched_bytes: usize,
-    events: Vec<EventLine>,
+    found: Vec<Record>,
     page_bytes: usize,
 }
 
@@ -46,48 +43,65 @@ impl<'s> Search<'s> {
         until: Revision,
         limit: usize,
     ) -> Self {
-        let span = filter.subject().and_then(|(kind, number)| subject::span(state, caller, kind, number));
         Self {
             service,
             caller,
             state,
             filter,
             limit,
-            next: span.and_then(|span| span.last).map_or(until, |last| last.min(until)),
-            end: span.map_or(Revision::ZERO, |span| previous(span.first)),
+            next: until,
             chunk_records: CHUNK_RECORDS_FIRST,
             records_left: service.config.history_records_max,
             searched_bytes: 0,
-            events: Vec::new(),
+            found: Vec::new(),
             page_bytes: 0,
         }
     }
 
-    pub(super) async fn run(mut self) -> Result<HistoryPage, Failure> {
+    /// The matching records, newest first, and where the next page begins.
+    pub(super) async fn run(mut self) -> Result<(Vec<Record>, Option<Revision>), Failure> {
         let (service, started) = (self.service, Instant::now());
         // The rest of the time is for the response.
         let deadline = started + self.caller.deadline.saturating_duration_since(started) * 3 / 4;
         while self.remaining() > 0 && !self.is_page_full() && !self.is_exhausted() && Instant::now() < deadline {
             // One permit for each chunk, so that a long search does not delay event streams.
             let Ok(_permit) = timeout_at(deadline, service.decisions.permit()).await else { break };
-            let chunk = self.read_chunk().await?;
-            self.search_chunk(&chunk)?;
+            if let Some(Selected { records, is_complete }) = self.read_selected().await? {
+                if self.search(records.iter().map(|record| &record.bytes))? && is_complete {
+                    self.next = Revision::ZERO;
+                }
+            } else {
+                let chunk = self.read_chunk().await?;
+                self.search(chunk.iter().rev())?;
+            }
         }
-        let next_until = (self.remaining() > 0).then(|| Cursor { revision: self.next, ..self.state.cursor() }.to_string());
-        Ok(HistoryPage { events: self.events, next_until })
+        let next = (self.remaining() > 0).then_some(self.next);
+        Ok((self.found, next))
     }
 
     /// The number of retained records that may still match. The floor can be raised at any time.
     fn remaining(&self) -> u64 {
-        self.next.0.saturating_sub(self.end.max(self.service.floor(self.state)).0)
+        self.next.0.saturating_sub(self.service.floor(self.state).0)
     }
 
     fn is_page_full(&self) -> bool {
-        self.events.len() >= self.limit || self.page_bytes >= PAGE_BYTES_MAX
+        self.found.len() >= self.limit || self.page_bytes >= PAGE_BYTES_MAX
     }
 
     fn is_exhausted(&self) -> bool {
         self.records_left == 0 || self.searched_bytes >= SEARCHED_BYTES_MAX
+    }
+
+    /// The records up to `next` that may match. `None` if the index cannot tell.
+    async fn read_selected(&mut self) -> Result<Option<Selected>, JournalError> {
+        let Some(selection) = self.filter.selection() else { return Ok(None) };
+        let (next, count) = (self.next, self.chunk_records.min(self.records_left) as usize);
+        let selected =
+            self.service.read_index(move |index| index.select(selection, next, count, CHUNK_BYTES_MAX)).await?.flatten();
+        if selected.is_some() {
+            self.chunk_records = (self.chunk_records * 2).min(CHUNK_RECORDS_MAX);
+        }
+        Ok(selected)
     }
 
     /// Consecutive records that end with `next`. Empty if the read must be repeated with fewer records.
@@ -110,23 +124,24 @@ impl<'s> Search<'s> {
         Ok(Vec::new())
     }
 
-    fn search_chunk(&mut self, chunk: &[Bytes]) -> Result<(), JournalError> {
+    /// Returns whether all records were searched before the page was full.
+    fn search<'r>(&mut self, newest_first: impl Iterator<Item = &'r Bytes>) -> Result<bool, JournalError> {
         let (filter, state) = (self.filter, self.state);
         let admits = filter.for_caller(self.caller, state);
-        for bytes in chunk.iter().rev() {
+        for bytes in newest_first {
             if self.is_page_full() {
-                break;
+                return Ok(false);
             }
             let record: Record = decode(bytes).map_err(|error| JournalError(error.to_string()))?;
             self.next = previous(record.revision);
             self.records_left -= 1;
             self.searched_bytes += bytes.len();
             if admits(&record) {
-                self.events.push(EventLine::of(state, &record));
+                self.found.push(record);
                 self.page_bytes += bytes.len();
             }
         }
-        Ok(())
+        Ok(true)
     }
 }
 

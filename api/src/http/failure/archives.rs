@@ -1,8 +1,8 @@
 //! Error responses for archives.
 
 use axum::http::StatusCode;
-use bursar_domain::{ArchiveGuid, DestinationId, State, archive::Archive};
-use bursar_wire::{Fate, problem::code};
+use bursar_domain::{ArchiveGuid, DestinationId, State, Wording, archive::Archive};
+use bursar_wire::{Fate, problem::code, wording::sentence};
 
 use super::{DEFAULT_RETRY_AFTER_MS, Failure};
 
@@ -14,7 +14,8 @@ impl Failure {
     }
 
     pub(crate) fn not_mirrored(destination: DestinationId, state: &State) -> Self {
-        Self::new(StatusCode::NOT_FOUND, code::NOT_FOUND, "Not found", format!("The {destination} is not mirrored."))
+        let detail = Wording::of(state).describe(format_args!("{destination} is not mirrored"));
+        Self::new(StatusCode::NOT_FOUND, code::NOT_FOUND, "Not found", sentence(&detail))
             .about(destination.into())
             .hint("Set a target with `bursar destination edit DESTINATION --mirror-to OTHER`.")
             .at_revision(state.cursor())

@@ -26,7 +26,7 @@ use crate::{
     },
     write::{
         mutation::{Call, Mutation},
-        mutation_handler::{MutationResult, OutcomeSource},
+        mutation_handler::{MutationResult, OutcomeSource, dry_run},
     },
 };
 
@@ -62,7 +62,7 @@ async fn promote(
     };
     let state = &result.state;
     let plan = state.archives().get(id).and_then(|row| PromotionPlan::of(state, row, records, service.authority.time()));
-    let dry_run = DryRun::of(state, *reply, records, plan.iter().flat_map(PromotionPlan::warnings).collect());
+    let dry_run = dry_run(result.actor, state, *reply, records, plan.iter().flat_map(PromotionPlan::warnings).collect());
     Ok(response::json(state, &DryRun { promotion: plan, ..dry_run }))
 }
 

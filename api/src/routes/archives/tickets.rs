@@ -80,8 +80,9 @@ async fn issue(
         caller.check_permission(*permission, view.place_of(archive.id.into()), &view)?;
     }
     let granted = if is_append_only { Access::Append } else { access.into() };
-    let ticket =
-        service.ticket(&view, archive, granted, Some(call.actor)).map_err(|rejection| Failure::refused(&rejection, &view))?;
+    let ticket = service
+        .ticket(&view, archive, granted, Some(call.actor))
+        .map_err(|rejection| Failure::refused_for(call.actor, &rejection, &view))?;
     if call.dry_run {
         return Ok(response::dry_run_response(&view, Reply::unchanged(archive.id), &[], Vec::new()));
     }

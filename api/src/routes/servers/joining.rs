@@ -131,8 +131,8 @@ fn check(connection_string: &ConnectionString, state: &domain::State, now: Times
 
 /// Why the machine of an inspected connection string cannot be added. If a server has its name, the machine may be meant to
 /// replace that server, which needs no free name.
-fn not_addable(rejection: &Rejection, state: &domain::State) -> Failure {
-    let failure = Failure::refused(rejection, state);
+fn not_addable(caller: Caller, rejection: &Rejection, state: &domain::State) -> Failure {
+    let failure = Failure::refused_for(caller.actor(), rejection, state);
     let holder = match rejection {
         Rejection::NameTaken { holder: ObjectRef::Server(holder), .. } => state.servers().get(*holder),
         _ => None,
@@ -220,7 +220,7 @@ impl Service {
             let supported = self.supported_level(connection_string);
             let command = AddServer { connection_string: text, name }.command(destination, connection_string, supported);
             let DryRunDecision { outcome, state, .. } = self.decide_dry_run(self.submission(&call, command)?, deadline).await?;
-            failures.extend(outcome.err().map(|rejection| not_addable(&rejection, &state)));
+            failures.extend(outcome.err().map(|rejection| not_addable(caller, &rejection, &state)));
         }
         failures.extend(invalid);
         let obstacle = |failure: Failure| {

@@ -10,18 +10,18 @@ use std::{
 };
 
 use async_trait::async_trait;
-use bursar_api::{Authority, BelowFloor, JournalError, StateAtError};
+use bursar_api::{Authority, BelowFloor, JournalError, JournalIndex, StateAtError};
 use bursar_backup::{Source, WriteError};
 use bursar_domain::{
-    Actor, AuthorityNodeId, Command, Duty, Hash, LedgerTime, Level, Proposal, Reply, RequestId, Revision, State, Submission,
-    authority_node, evolve,
+    Actor, AuthorityNodeId, Command, Duty, Hash, LedgerTime, Level, Proposal, Reply, RequestId, Revision, State, StoreId,
+    Submission, authority_node, evolve, index,
     plan::membership::{MissingQuorum, missing_quorum_after_removal},
 };
 use bursar_raft::{
     Applied, Consistency, Counters, LeaderStatus, NodeStatus, RaftRole, ReadError, RequestOutcome, SubmitError, TransferError,
     Unavailability,
 };
-use bursar_storage::log::LogCounters;
+use bursar_storage::{engine::MemoryEngine, ledger, log::LogCounters};
 use bursar_testing::{ADMINISTRATOR, Founding, Ledger, TestClock, admission, create_site, node_facts, submission};
 use bytes::Bytes;
 use tokio::{
@@ -36,6 +36,7 @@ pub const THIS_NODE: AuthorityNodeId = AuthorityNodeId(1);
 pub struct MemoryAuthority {
     clock: Arc<TestClock>,
     ledger: Mutex<Ledger>,
+    indexed: Mutex<Indexed>,
     revisions: watch::Sender<Revision>,
     /// Whether the quorum is lost.
     without_quorum: AtomicBool,
@@ -63,6 +64,20 @@ pub struct MemoryAuthority {
     pub past_versions_built: AtomicUsize,
     /// While this is locked, no past version is built.
     pub past: tokio::sync::Mutex<()>,
+}
+
+/// A stored copy of the journal, for its index.
+struct Indexed {
+    ledger: ledger::Ledger,
+    state: State,
+}
+
+impl Default for Indexed {
+    fn default() -> Self {
+        let (engine, store) = (Arc::new(MemoryEngine::new()), StoreId([1; 16]));
+        ledger::Ledger::create(&*engine, store).unwrap();
+        Self { ledger: ledger::Ledger::open(engine, store).unwrap().0, state: State::default() }
+    }
 }
 
 impl MemoryAuthority {
@@ -262,6 +277,17 @@ impl Authority for MemoryAuthority {
         let records: Vec<_> = wanted.map(|sealed| Bytes::copy_from_slice(&sealed.bytes)).take_while(fits).collect();
         self.bytes_read.fetch_add(records.iter().map(Bytes::len).sum(), Ordering::SeqCst);
         Ok(records)
+    }
+
+    fn journal_index(&self) -> Option<JournalIndex> {
+        let (source, Indexed { ledger, state }) = (self.ledger.lock().unwrap(), &mut *self.indexed.lock().unwrap());
+        let records = &source.journal[state.revision().0 as usize..];
+        let entries: Vec<_> = records.iter().map(|sealed| index::evolve(state, sealed)).collect();
+        ledger
+            .commit(records, &ledger::Applied { revision: state.revision(), head: state.head(), ..Default::default() })
+            .unwrap();
+        ledger.add_to_index(&entries).unwrap();
+        Some(ledger.index())
     }
 
     async fn state_at(&self, revision: Revision) -> Result<Arc<State>, StateAtError> {

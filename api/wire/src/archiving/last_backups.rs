@@ -104,9 +104,7 @@ impl LastBackups {
 
 fn grade(state: &State, archive: &Archive, now: Timestamp) -> (BackupState, Option<Timestamp>) {
     let at = archive.repository.as_ref().filter(|it| it.usage.snapshots > 0).and_then(|it| it.last_backup_at);
-    let BackupPolicy { warning_seconds, critical_seconds, .. } = BackupPolicy::of(state, archive.device);
-    let is_overdue =
-        |age_ms| [warning_seconds, critical_seconds].iter().any(|&limit| limit > 0 && age_ms >= u64::from(limit) * 1_000);
+    let is_overdue = |age_ms| BackupPolicy::of(state, archive.device).severity(age_ms).is_some();
     let grade = match at.map(|at| now.since_ms(at)) {
         _ if archive.damage.is_some() || matches!(archive.status, Status::Lost { .. }) => BackupState::Damaged,
         None if archive.repository.is_none() && archive.size.objects > 0 => BackupState::Undated,

@@ -149,12 +149,12 @@ impl Move {
 
 impl ArchiveWait {
     pub(crate) fn of(state: &State, wait: &Wait, now: LedgerTime) -> Self {
-        let object = NamedObject::of(state, wait.object);
+        let (object, text) = (NamedObject::of(state, wait.object), bursar_domain::Wording::of(state).describe(wait));
         Self {
             code: wait.code().into(),
             reason: match wait.error(state) {
-                Some(error) => format!("{object}: {}: {}", wait.reason, error.as_str()),
-                None => format!("{object}: {}", wait.reason),
+                Some(error) => format!("{text}: {}", error.as_str()),
+                None => text,
             },
             object,
             remedy: wait.remedy().into(),

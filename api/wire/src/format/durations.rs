@@ -36,9 +36,7 @@ pub fn seconds_with_unit(text: &str) -> Option<u64> {
 
 /// Formats a duration in the largest unit that gives a whole number.
 pub fn display(seconds: u64) -> String {
-    let units = [(24 * 3_600, "d"), (3_600, "h"), (60, "min")];
-    let unit = units.into_iter().find(|(unit_seconds, _)| seconds >= *unit_seconds && seconds.is_multiple_of(*unit_seconds));
-    unit.map_or_else(|| format!("{seconds} s"), |(unit_seconds, unit)| format!("{} {unit}", seconds / unit_seconds))
+    bursar_domain::wording::duration(seconds).to_string()
 }
 
 /// Formats an estimated duration, rounded up.

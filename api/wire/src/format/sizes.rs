@@ -64,22 +64,18 @@ pub fn parse(text: &str) -> Result<u64, SizeError> {
 
 const FRACTION_DIGITS_MAX: usize = 18;
 
-/// Formats a size. Uses the unit that gives a whole number, as the size was probably entered in it; else one decimal place,
-/// rounded down.
+/// Formats a size in binary units, so that all sizes can be compared. It is rounded down to one decimal place.
 pub fn display(bytes: u64) -> String {
+    bursar_domain::wording::size(bytes).to_string()
+}
+
+/// Formats a size for an input, without rounding. Uses the unit that gives a short whole number, as the size was probably entered
+/// in it.
+pub fn exact(bytes: u64) -> String {
     const EXACT_MAX: u64 = 9_999;
     let is_exact = |size: u64| bytes.is_multiple_of(size) && (1..=EXACT_MAX).contains(&(bytes / size));
-    if bytes == 0 {
-        return "0 B".to_owned();
-    }
-    let exact = UNITS.iter().rev().find(|(_, size)| is_exact(*size));
-    if let Some((unit, size)) = exact {
-        return format!("{} {unit}", bytes / size);
-    }
-    let binary = UNITS.iter().rev().find(|(unit, size)| unit.ends_with("iB") && bytes >= *size);
-    let (unit, size) = binary.expect("sizes below 1 KiB are whole numbers of bytes");
-    let tenths = u128::from(bytes) * 10 / u128::from(*size);
-    format!("{}.{} {unit}", tenths / 10, tenths % 10)
+    let (unit, size) = UNITS.into_iter().rev().find(|(_, size)| is_exact(*size)).unwrap_or(UNITS[0]);
+    format!("{} {unit}", bytes / size)
 }
 
 /// A size limit. `None` means `unlimited`.
@@ -137,10 +133,15 @@ mod tests {
     }
 
     #[test]
-    fn size_is_shown_as_entered_or_rounded_down() {
-        for text in ["1 B", "999 B", "4 KiB", "500 GB", "1500 GB", "2 TiB", "8191 PiB", "3 EB"] {
-            assert_eq!(display(parse(text).unwrap()), text);
+    fn exact_size_has_the_unit_that_was_entered() {
+        for text in ["1 B", "999 B", "4 KiB", "500 GB", "1500 GB", "2 TiB", "8191 PiB", "3 EB", "12345 B"] {
+            assert_eq!(exact(parse(text).unwrap()), text);
         }
+    }
+
+    #[test]
+    fn size_is_shown_in_binary_units() {
+        assert_eq!([6_000_000, 6 << 20, 1_023].map(display), ["5.7 MiB", "6 MiB", "1023 B"]);
         assert_eq!(display(0), "0 B");
         assert_eq!(display(12_345), "12.0 KiB");
         assert_eq!(display(1_999_999_999_999), "1.8 TiB");

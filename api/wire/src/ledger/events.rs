@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use base64::{Engine, engine::general_purpose::STANDARD};
-use bursar_domain::{Cursor, Epoch, Event, Record, State};
+use bursar_domain::{Cursor, Epoch, Event, Record, State, Wording};
 use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value};
 use utoipa::ToSchema;
@@ -36,7 +36,8 @@ pub struct EventLine {
     pub subject: ObjectRef,
     /// Decision that the event belongs to. All events of a decision take effect together.
     pub decision: DecisionSpan,
-    /// Description of the event in one line.
+    /// Description of the event in one line, for people. It has the names that the objects had then, and its wording can change.
+    /// With `records=true`, it has IDs and exact numbers.
     pub summary: String,
     /// Fields specific to this kind of event, without secrets and their hashes.
     pub data: Value,
@@ -68,6 +69,15 @@ impl EventLine {
         Self { actor: Actor::of(state, record.actor), ..Self::in_epoch(state.epoch(), record) }
     }
 
+    /// Like [`of`](Self::of), with a summary for people. An actor that was removed has its last name.
+    pub fn for_people(state: &State, record: &Record, wording: &Wording<'_>) -> Self {
+        let mut line = Self { summary: wording.describe(&record.event), ..Self::of(state, record) };
+        if line.actor.name.is_none() {
+            line.actor.name = Actor::object(record.actor).and_then(|actor| wording.name(actor));
+        }
+        line
+    }
+
     /// Converts a record of a journal in this epoch. The names of actors are unknown.
     pub fn in_epoch(epoch: Epoch, record: &Record) -> Self {
         Self {
@@ -92,7 +102,7 @@ const WITHHELD: [&str; 4] = ["password", "secret", "setup_secret", "sealed_ca_ke
 const BYTES: [&str; 1] = ["license_key"];
 
 /// The fields of the event itself. Its kind is shown in `kind`.
-fn data(event: &Event) -> Value {
+pub(crate) fn data(event: &Event) -> Value {
     if let Event::Archive(bursar_domain::archive::Event::Repository { archive, event }) = event {
         let mut fields = content(serde_json::to_value(event).expect("events serialize to JSON"));
         withhold_nested(&mut fields);

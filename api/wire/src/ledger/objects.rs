@@ -52,9 +52,18 @@ impl NamedObject {
 
 impl fmt::Display for NamedObject {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        ObjectRef { kind: self.kind.clone(), id: self.id }.fmt(f)?;
-        self.name.as_ref().map_or(Ok(()), |name| write!(f, " “{name}”"))
+        match &self.name {
+            Some(name) => f.write_str(&in_sentence(&self.kind, self.id, name)),
+            None => ObjectRef { kind: self.kind.clone(), id: self.id }.fmt(f),
+        }
     }
+}
+
+/// An object with a name, for instance `site “West”`. It has its ID only if others of its kind can have the same name.
+pub fn in_sentence(kind: &str, id: u64, name: &str) -> String {
+    const UNIQUELY_NAMED: [&str; 8] = ["channel", "destination", "device group", "release key", "role", "server", "site", "user"];
+    let noun = kind.replace('_', " ");
+    if UNIQUELY_NAMED.contains(&noun.as_str()) { format!("{noun} “{name}”") } else { format!("{noun} {id} “{name}”") }
 }
 
 /// The actor that made a change.
@@ -75,15 +84,18 @@ pub struct Actor {
 impl Actor {
     /// The actor of a change, with its name in `state`.
     pub fn of(state: &State, actor: domain::Actor) -> Self {
-        let object = match actor {
+        let anonymous = Self::from(actor);
+        Self { name: Self::object(actor).and_then(|object| state.name_of(object)).or(anonymous.name), ..anonymous }
+    }
+
+    pub(crate) fn object(actor: domain::Actor) -> Option<domain::ObjectRef> {
+        match actor {
             domain::Actor::Token(token) => Some(token.into()),
             domain::Actor::User { user, .. } | domain::Actor::SignIn(user) => Some(user.into()),
             domain::Actor::AuthorityNode(node) => Some(node.into()),
             domain::Actor::Server(server) => Some(server.into()),
             domain::Actor::Founder | domain::Actor::Joiner | domain::Actor::Duty(_) => None,
-        };
-        let anonymous = Self::from(actor);
-        Self { name: object.and_then(|object| state.name_of(object)).or(anonymous.name), ..anonymous }
+        }
     }
 }
 
@@ -111,7 +123,7 @@ impl fmt::Display for Actor {
         let kind = if self.kind == "duty" { "task".to_owned() } else { self.kind.replace('_', " ") };
         match (&self.id, &self.name) {
             (Some(id), None) => write!(f, "{kind} {id}"),
-            (Some(id), Some(name)) => write!(f, "{kind} {id} “{name}”"),
+            (Some(id), Some(name)) => f.write_str(&in_sentence(&kind, *id, name)),
             (None, Some(name)) => write!(f, "{name} {kind}"),
             (None, None) => f.write_str(&kind),
         }

@@ -345,8 +345,8 @@ impl ApiObject for StorePoint {
     }
 
     fn location(&self) -> Option<String> {
-        let server = self.server_name.as_ref().map_or_else(String::new, |name| format!(" “{name}”"));
-        Some(format!("on server {}{server}, at {}", self.server, self.path))
+        let server = self.server_name.as_ref().map_or_else(|| self.server.to_string(), |name| format!("“{name}”"));
+        Some(format!("on server {server}, at {}", self.path))
     }
 }
 

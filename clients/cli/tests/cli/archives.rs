@@ -77,7 +77,7 @@ async fn archive_is_named_by_guid_id_or_device() {
     for reference in [GUID, "7"] {
         let harness = Harness::start().await.expect(&format!("GET /api/v1/archives/{reference}"), 200, archive());
         let result = harness.run(&format!("archive show {reference}")).await;
-        assert!(result.out.contains("home         store point 2 “shelf” of server 1 “ark”\n"), "{result:?}");
+        assert!(result.out.contains("home         store point 2 “shelf” of server “ark”\n"), "{result:?}");
     }
     let lost = with(archive(), json!({ "id": 1, "state": "lost" }));
     let harness = Harness::start().await.expect(LAPTOP, 200, laptop()).expect(OF_LAPTOP, 200, page(vec![lost, archive()]));
@@ -93,7 +93,7 @@ async fn device_with_several_archives_needs_a_destination() {
     let both = page(vec![with(archive(), json!({ "id": 8, "destination": 4, "destination_name": "cloud" })), archive()]);
     let start = async || Harness::start().await.expect(LAPTOP, 200, laptop()).expect(OF_LAPTOP, 200, both.clone());
     let result = start().await.run("archive show laptop").await;
-    assert!(result.code == 2 && result.err.contains("in destination 4 “cloud”, active\n"), "{result:?}");
+    assert!(result.code == 2 && result.err.contains("in destination “cloud”, active\n"), "{result:?}");
     assert!(result.err.contains("hint: Select one of them with --destination"), "{result:?}");
     let result = start().await.expect(VAULT, 200, page(vec![destination()])).run("archive show laptop --destination vault").await;
     assert!(result.out.starts_with("id           7\n"), "{result:?}");
@@ -236,7 +236,7 @@ async fn balance_turns_balancing_on_and_waits_for_the_last_move() {
         harness.expect(PLAN, 200, done.clone()).expect(ACTIVE_MOVES, 200, page(vec![elsewhere])).expect(PLAN, 200, done);
     let result = harness.run("destination balance vault").await;
     let expected = "\
-turned on balancing for destination 3 “vault”
+turned on balancing for destination “vault”
 moving 1 archive (3 kB), planned 0 archives (0 B)
 moving 0 archives (0 B), planned 0 archives (0 B): it is balanced
 ";

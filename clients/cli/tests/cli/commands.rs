@@ -145,7 +145,7 @@ async fn created_object_goes_to_stdout_and_the_message_to_stderr() {
     let harness = Harness::start().await.expect("POST /api/v1/sites", 201, site(3, "West"));
     let result = harness.run("site add West --expected-latency-ms 4 -o json").await;
     assert_eq!(serde_json::from_str::<Value>(&result.out).unwrap(), site(3, "West"));
-    assert_eq!(result.err, "created site 3 “West”\n");
+    assert_eq!(result.err, "created site “West”\n");
     assert_eq!(harness.requests()[0]["body"], json!({ "name": "West", "expected_latency_ms": 4 }));
 }
 
@@ -156,7 +156,7 @@ async fn edit_sends_if_match_and_only_the_changed_fields() {
     changed["etag"] = "1-9".into();
     let harness = harness.expect("PATCH /api/v1/sites/1", 200, changed);
     let result = harness.run("site edit West --name East --if-match 1-7").await;
-    assert_eq!((result.code, result.err.as_str()), (0, "changed site 1 “East”\n"));
+    assert_eq!((result.code, result.err.as_str()), (0, "changed site “East”\n"));
     assert_eq!(harness.requests()[1]["body"], json!({ "name": "East" }));
     assert_eq!(harness.requests()[1]["if-match"], "\"1-7\"");
 
@@ -169,11 +169,11 @@ async fn edit_sends_if_match_and_only_the_changed_fields() {
 
 #[tokio::test]
 async fn destination_requires_only_a_name() {
-    let fault = FieldError::new("/site", "must be given, as one of site 1 “Dublin”, site 2 “Paris”");
+    let fault = FieldError::new("/site", "must be given, as one of site “Dublin”, site “Paris”");
     let harness = Harness::start().await.expect_problem("POST /api/v1/destinations", fault.into());
     let result = harness.run("destination add Berlin").await;
     assert_eq!(harness.requests()[0]["body"], json!({ "name": "Berlin" }));
-    let message = "error: --site must be given, as one of site 1 “Dublin”, site 2 “Paris”. (invalid_field)";
+    let message = "error: --site must be given, as one of site “Dublin”, site “Paris”. (invalid_field)";
     assert!(result.code == 2 && result.err.starts_with(message), "{}", result.err);
 }
 
@@ -229,7 +229,7 @@ async fn removal_requires_confirmation() {
     let dry_run_response = || async { found().await.expect(DRY_RUN_REMOVAL, 200, dry_run_response("removed", "site", 1)) };
     let harness = dry_run_response().await.with_input("y\n").expect("DELETE /api/v1/sites/1", 204, Value::Null);
     let result = harness.run("site remove West").await;
-    let expected = "Remove site 1 “West”? [y/N] removed site 1 “West”\n";
+    let expected = "Remove site “West”? [y/N] removed site “West”\n";
     assert_eq!((result.code, result.err.as_str(), result.out.as_str()), (0, expected, ""));
 
     let result = dry_run_response().await.with_input("\n").run("site remove West").await;
@@ -256,7 +256,7 @@ async fn dry_run_before_the_prompt_shows_errors_and_warnings() {
     let result = harness.with_input("y\n").run("site remove West").await;
     let expected = "\
 error: The request failed. (in_use)
-  in use by destination 3 “Vault”
+  in use by destination “Vault”
 next: bursar destination show 3
 ";
     assert_eq!((result.code, result.err.as_str()), (5, expected));
@@ -265,7 +265,7 @@ next: bursar destination show 3
     warned["warnings"] = json!([{ "code": "last", "detail": "It is the last one." }]);
     let harness = Harness::start().await.expect(BY_NAME, 200, page(vec![site(1, "West")])).expect(DRY_RUN_REMOVAL, 200, warned);
     let result = harness.with_input("\n").run("site remove West").await;
-    assert!(result.err.starts_with("warning: It is the last one. (last)\nRemove site 1 “West”? [y/N] "), "{}", result.err);
+    assert!(result.err.starts_with("warning: It is the last one. (last)\nRemove site “West”? [y/N] "), "{}", result.err);
 }
 
 #[tokio::test]
@@ -336,7 +336,7 @@ async fn unlisted_blockers_are_counted_with_the_list_command() {
     let result = Harness::start().await.expect_problem(LIST, refusal).run("site list").await;
     let expected = "\
 error: The request failed. (in_use)
-  in use by destination 3 “Vault”
+  in use by destination “Vault”
   and by 99900 more
 hint: Move or remove everything that uses it, then remove it again. The next command lists what uses it.
 next: bursar destination list --filter site=7
@@ -440,8 +440,8 @@ async fn events_are_listed_up_to_the_latest_revision() {
     let result = Harness::start().await.expect_text(target, 200, stream).run("event list --since 1-4 --kind site").await;
     let expected = "\
 CURSOR  TIME                      ACTOR            EVENT
-1-5     2031-05-17T08:30:00.000Z  membership task  site 1 “West” created
-1-6     2031-05-17T08:30:00.000Z  membership task  site 1 “West” created
+1-5     2031-05-17T08:30:00.000Z  membership task  site “West” created
+1-6     2031-05-17T08:30:00.000Z  membership task  site “West” created
 ";
     assert_eq!((result.code, result.out.as_str(), result.err.as_str()), (0, expected, ""));
 }
@@ -878,7 +878,7 @@ async fn quoted_etag_is_accepted_and_no_op_edit_is_reported() {
     let harness = Harness::start().await.expect(BY_NAME, 200, page(vec![site(1, "West")]));
     let harness = harness.expect("PATCH /api/v1/sites/1", 200, site(1, "West"));
     let result = harness.run_words(&["site", "edit", "West", "--name", "West", "--if-match", "\"1-7\""]).await;
-    assert_eq!((result.code, result.err.as_str()), (0, "unchanged: nothing to change in site 1 “West”\n"));
+    assert_eq!((result.code, result.err.as_str()), (0, "unchanged: nothing to change in site “West”\n"));
     assert_eq!(harness.requests()[1]["if-match"], "\"1-7\"");
     // A new object has no ETag yet.
     assert!(Program::try_parse_from("bursar site add West --if-match 1-7".split(' ')).is_err());

@@ -182,7 +182,7 @@ async fn connection_string_is_read_from_argument_file_or_stdin() {
     let result = harness.run("server add bursar1.a.b --destination vault --name Ark").await;
     assert_eq!(result.code, 0, "{}", result.err);
     assert_eq!(harness.requests()[1]["body"], json!({ "connection_string": "bursar1.a.b", "name": "Ark" }));
-    assert_eq!(result.err, "adding the server to destination 3 “vault” (operation 4)\n");
+    assert_eq!(result.err, "adding the server to destination “vault” (operation 4)\n");
 
     let harness = Harness::start().await.expect(VAULT, 200, page(vec![destination()])).expect(add, 202, joining("running", 21));
     let file = harness.secret_file("string", "bursar1.c.d\n");
@@ -295,7 +295,7 @@ async fn used_connection_string_is_reported_with_its_server() {
         ],
         "stands": false, "standing": "the machine was added",
         "obstacles": [{
-            "code": "connection_string_used", "detail": "The connection string was used for server 1 “ark”.",
+            "code": "connection_string_used", "detail": "The connection string was used for server “ark”.",
             "remedy": "Check the server that it added.",
         }],
         "warnings": [],
@@ -303,7 +303,7 @@ async fn used_connection_string_is_reported_with_its_server() {
     let harness = Harness::start().await.expect("POST /api/v1/servers/inspect", 200, inspection);
     let result = harness.run("server inspect bursar1.a.b").await;
     let expected = "\
-The connection string was used for server 1 “ark”.
+The connection string was used for server “ark”.
 
 name          ark
 guid          07
@@ -312,7 +312,7 @@ platform      x86_64-linux
 string valid  no: the machine was added
 
 The server cannot be added:
-  The connection string was used for server 1 “ark”. (connection_string_used)
+  The connection string was used for server “ark”. (connection_string_used)
     Check the server that it added.
 ";
     assert_eq!((result.code, result.out.as_str()), (1, expected), "{}", result.err);
@@ -363,7 +363,7 @@ async fn maintenance_requires_either_duration_or_end_time() {
     let harness = Harness::start().await.expect(ARK, 200, page(vec![server("online")])).expect(maintain, 200, changed);
     let result = harness.run("server maintenance ark --for 2h --reason disks").await;
     assert_eq!(harness.requests()[1]["body"], json!({ "for_seconds": 7200, "reason": "disks" }), "{}", result.err);
-    assert_eq!(result.err, "changed server 1 “ark”\nmaintenance until 2031-05-17T10:30:00.000Z (2 h)\n");
+    assert_eq!(result.err, "changed server “ark”\nmaintenance until 2031-05-17T10:30:00.000Z (2 h)\n");
     assert!(result.out.contains("maintenance until 2031-05-17T10:30:00.000Z: disks\n"), "{}", result.out);
     for words in ["bursar server maintenance ark", "bursar server maintenance ark --for 1h --until x"] {
         assert!(Program::try_parse_from(words.split(' ')).is_err(), "{words}");
@@ -398,7 +398,7 @@ To suppress the alerts caused by the stop, put the server into maintenance first
 ";
     assert_eq!((result.code, result.out.as_str()), (5, expected));
     let expected = "\
-error: server 1 “ark” should not be stopped now.
+error: server “ark” should not be stopped now.
 hint: Bring another one online.
 next: bursar server list --filter destination=3
 ";
@@ -458,10 +458,10 @@ async fn reachability_shows_both_directions() {
         json!({ "kind": "server", "id": 3, "name": "boat" }),
     );
     let node = json!({ "kind": "authority_node", "id": 1, "name": "10.0.0.1:4283" });
-    let unobserved = || port("not_tried", None, Some("server 3 “boat” has not reported to the current leader yet"));
+    let unobserved = || port("not_tried", None, Some("server “boat” has not reported to the current leader yet"));
     let open = || port("reached", Some(4_999), None);
     let paths = |by: &Value, outdated: Option<&str>, [peer, transfer, control]: [Value; 3]| json!({ "tried_by": by, "outdated": outdated, "peer": peer, "transfer": transfer, "control": control });
-    let is_offline = Some("server 2 “chest” is offline, so its results are outdated");
+    let is_offline = Some("server “chest” is offline, so its results are outdated");
     let none = || port("no_such_port", None, Some("nodes store no archives"));
     let matrix = json!({
         "server": ark,
@@ -494,11 +494,11 @@ boat              ark               unknown         unknown              unknown
 ark               authority node 1  yes, 4 s ago    -                    refused, 2 s ago
 authority node 1  ark               yes, 4 s ago    yes, 4 s ago         failed, 20 ms ago
 
-( ): server 2 “chest” is offline, so its results are outdated
+( ): server “chest” is offline, so its results are outdated
 -: nodes store no archives
 failed, authority node 1 to ark, control: another certificate
 failed, chest to ark, transfer: no route
-unknown: server 3 “boat” has not reported to the current leader yet
+unknown: server “boat” has not reported to the current leader yet
 ";
     assert_eq!((result.code, result.out.as_str()), (0, expected), "{}", result.err);
     assert!(result.out.lines().take(7).all(|line| line.chars().count() <= 100), "the table fits 100 columns");
@@ -536,7 +536,7 @@ async fn actions_without_parameters_send_no_body() {
     let harness = Harness::start().await.expect(ARK, 200, page(vec![server("online")]));
     let result =
         harness.expect("POST /api/v1/servers/1/drain", 200, server("online")).run("server drain ark --if-match 1-7").await;
-    assert_eq!((result.code, result.err.as_str()), (0, "unchanged: nothing to change in server 1 “ark”\n"));
+    assert_eq!((result.code, result.err.as_str()), (0, "unchanged: nothing to change in server “ark”\n"));
     let harness = Harness::start().await.expect(SHELF, 200, page(vec![store_point(json!({ "state": "online" }))]));
     let harness = harness.expect("POST /api/v1/store-points/2/activate", 200, store_point(json!({ "state": "online" })));
     let result = harness.run("store-point activate shelf").await;
@@ -552,7 +552,7 @@ async fn cancelling_a_join_warns_about_the_machine() {
     };
     let dry_run_response =
         |harness: Harness| harness.expect(&format!("{cancel}?dry_run=true"), 200, dry_run_response("changed", "operation", 4));
-    let warning = "server 1 “ark” is removed permanently, and its machine must be initialised again before it can be added.";
+    let warning = "server “ark” is removed permanently, and its machine must be initialised again before it can be added.";
     let hint = "to add the machine again, run `bursar storage-server init` there with an empty data directory and use the new \
                 connection string\n";
 
@@ -574,13 +574,13 @@ async fn cancelling_a_join_warns_about_the_machine() {
     let replaced = with(joining_server(), json!({ "former_guids": ["06"] }));
     let harness = with_operation("running", replaced).await.expect(cancel, 200, joining("cancelled", 22));
     let result = harness.run("operation cancel 4 --yes").await;
-    assert!(result.err.contains("server 1 “ark” has no machine until it is replaced again, and"), "{}", result.err);
+    assert!(result.err.contains("server “ark” has no machine until it is replaced again, and"), "{}", result.err);
 
     // Removing the server has the same consequence for its machine.
     let harness = Harness::start().await.expect("GET /api/v1/servers/1", 200, joining_server());
     let harness = harness.expect("DELETE /api/v1/servers/1", 204, Value::Null);
     let result = harness.run("server remove id:1 --yes").await;
-    assert_eq!((result.code, result.err), (0, format!("removed server 1 “ark”\n{hint}")));
+    assert_eq!((result.code, result.err), (0, format!("removed server “ark”\n{hint}")));
 
     let already_ended = problem(409, "operation_ended");
     let harness = with_operation("cancelled", Value::Null).await.expect_problem(&format!("{cancel}?dry_run=true"), already_ended);
@@ -631,8 +631,8 @@ async fn ambiguous_store_points_are_listed_with_their_servers() {
     let result = harness.run("store-point show shelf").await;
     let expected = "\
 error: “shelf” matches more than one store point.
-  id:2  “shelf” on server 1 “ark”, at /srv/a
-  id:7  “shelf” on server 4 “chest”, at /srv/b
+  id:2  “shelf” on server “ark”, at /srv/a
+  id:7  “shelf” on server “chest”, at /srv/b
 hint: Select one of them by ID, as in the next command.
 next: bursar store-point show id:2
 ";
@@ -768,13 +768,13 @@ ID  SEVERITY  CONDITION  SINCE                     UNTIL                     ALE
     let maintained = with(alert(8, Value::Null), json!({ "inhibited_by": { "kind": "server", "id": 1, "name": "ark" } }));
     let harness = Harness::start().await.expect("GET /api/v1/alerts?limit=1000", 200, page(vec![maintained.clone()]));
     let result = harness.run("alert list").await;
-    assert!(result.out.ends_with("  maintenance of server 1 “ark”  -\n"), "{}", result.out);
+    assert!(result.out.ends_with("  maintenance of server “ark”  -\n"), "{}", result.out);
     let result = showing(maintained).await.run("alert show 8").await;
-    assert!(result.out.contains("covered by    maintenance of server 1 “ark”\n"), "{}", result.out);
+    assert!(result.out.contains("covered by    maintenance of server “ark”\n"), "{}", result.out);
     let result = showing(alert(6, acknowledgement)).await.run("alert show 6").await;
     let expected = "\
 subject       store point 2 “shelf”
-server        server 1 “ark”
+server        server “ark”
 path          /srv/a/CrashPlanArchive_m1x2
 reason        its directory is missing
 ";

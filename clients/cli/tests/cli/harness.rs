@@ -384,6 +384,6 @@ pub fn event(revision: u64) -> Value {
         "item": "event", "cursor": format!("1-{revision}"), "revision": revision, "time": "2031-05-17T08:30:00.000Z",
         "actor": { "kind": "duty", "name": "membership" }, "request": "r", "kind": "site.created",
         "subject": { "kind": "site", "id": 1 }, "decision": { "first_revision": revision, "count": 1 },
-        "summary": "site 1 “West” created", "data": {},
+        "summary": "site “West” created", "data": {},
     })
 }

@@ -177,7 +177,7 @@ async fn protection_lists_places_or_devices() {
     let harness = Harness::start().await.expect("GET /api/v1/protection", 200, protection());
     let result = harness.run("protection").await;
     assert!(result.out.contains("7 in sync, 1 behind, 2 not mirrored; greatest lag 10 min\n"), "{result:?}");
-    assert!(result.out.lines().last().unwrap().starts_with("site 1 “West”"), "{result:?}");
+    assert!(result.out.lines().last().unwrap().starts_with("site “West”"), "{result:?}");
 
     let cause = json!({ "code": "mirror_offline", "detail": "the store point of the mirror is offline" });
     let exposure = json!({
@@ -188,7 +188,7 @@ async fn protection_lists_places_or_devices() {
     let harness =
         harness.expect(VAULT, 200, page(vec![destination()])).expect("GET /api/v1/protection?destination=3", 200, scoped);
     let result = harness.run("protection --destination vault").await;
-    assert!(result.out.contains("If destination 3 “vault” were lost now, 2 devices would lose about 400 B."), "{result:?}");
+    assert!(result.out.contains("If destination “vault” were lost now, 2 devices would lose about 400 B."), "{result:?}");
     assert!(result.out.ends_with("the store point of the mirror is offline\nand 1 more archive\n"), "{result:?}");
 }
 
@@ -201,7 +201,7 @@ async fn status_shows_what_is_at_risk() {
     let result = harness.run("status").await;
     assert!(result.out.starts_with("Health      OK\n") && result.out.contains("Mirrors     7 in sync, 1 behind"), "{result:?}");
     assert!(
-        result.out.contains("At risk     if site 1 “West” were lost, 3 devices would lose about 8 kB, 2 of them"),
+        result.out.contains("At risk     if site “West” were lost, 3 devices would lose about 8 kB, 2 of them"),
         "{result:?}"
     );
 }

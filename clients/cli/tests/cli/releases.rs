@@ -328,7 +328,7 @@ next: bursar release-key add NAME --public-key FILE
     let file = harness.secret_file("minisign.pub", &format!("untrusted comment: minisign public key\n{public_key}\n"));
     let harness = harness.expect("POST /api/v1/release-keys", 201, key);
     let result = harness.run(&format!("release-key add Publisher --public-key {file}")).await;
-    assert_eq!((result.code, result.err.as_str()), (0, "created release key 2 “Publisher”\n"));
+    assert_eq!((result.code, result.err.as_str()), (0, "created release key “Publisher”\n"));
     let request = harness.requests().pop().unwrap();
     assert_eq!(request["body"], json!({ "name": "Publisher", "public_key": public_key }));
 }

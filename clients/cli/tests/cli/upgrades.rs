@@ -112,7 +112,7 @@ fn failed() -> Value {
         machine(named("server", 3, "boat"), "4.2.0", json!({ "state": "preparing" }), Value::Null),
         machine(named("server", 4, "raft"), "4.1.0", excluded, time()),
     ]);
-    let reason = "server 2 “chest” failed: the download failed: no route";
+    let reason = "server “chest” failed: the download failed: no route";
     let more = json!({
         "paused": { "cause": "machine_failed", "machine": chest() }, "actions": ["resume", "abort"], "machines": machines,
         "progress": {
@@ -136,7 +136,7 @@ async fn with_upgrade(upgrade: Value) -> Harness {
 async fn plan_shows_order_failed_checks_and_consequences() {
     let platform = json!({
         "code": "platform", "object": named("server", 2, "chest"),
-        "reason": "server 2 “chest”: the release has no file for its platform (sparc-solaris)",
+        "reason": "server “chest”: the release has no file for its platform (sparc-solaris)",
         "remedy": "Get a release with a file for this platform, or exclude the storage server.", "acceptable": false,
     });
     let findings = json!([offline(1, "ark"), platform, offline(2, "chest")]);
@@ -148,21 +148,21 @@ Upgrade to version 4.3.5, planned at revision 1-42
 4 machines will switch:
 ORDER  MACHINES                                  COUNT  VERSION       NAMES
 1      authority nodes, one at a time            2      4.2.0         authority node 2, authority node 1
-2      storage servers of destination 3 “vault”  2      4.1.0, 4.2.0  ark, chest
+2      storage servers of destination “vault”  2      4.1.0, 4.2.0  ark, chest
 
 Failed checks:
-  server 2 “chest”: the release has no file for its platform (sparc-solaris) (platform)
+  server “chest”: the release has no file for its platform (sparc-solaris) (platform)
     Get a release with a file for this platform, or exclude the storage server.
     To leave out a storage server, start with --exclude SERVER=REASON.
-  server 1 “ark”: it is not online (server_online)
-  server 2 “chest”: it is not online (server_online)
+  server “ark”: it is not online (server_online)
+  server “chest”: it is not online (server_online)
     Bring the storage server online, or exclude it.
     To upgrade anyway, start with --accept server_online=REASON.
     To leave out a storage server, start with --exclude SERVER=REASON.
 
 Migrations when the upgrade is finalized:
   restore-permission: Custom roles that include cpd.login also get cpd.restore.
-    Changes role 7 “Phone”.
+    Changes role “Phone”.
   later
     Only the release knows what it changes.
 
@@ -274,7 +274,7 @@ id                5
 version           4.3.5
 former version    4.2.0
 phase             installing
-paused            because server 2 “chest” could not switch
+paused            because server “chest” could not switch
 authority nodes   1 of 1 done
 storage servers   1 of 3 done, 1 failed, 1 excluded
 at the same time  2 of each destination, with a pause of 10 min
@@ -286,16 +286,16 @@ changed           2031-05-17T08:30:00.000Z by token 1, at 1-8
 etag              1-8
 
 Waiting on:
-  server 2 “chest” failed: the download failed: no route (machine_failed)
+  server “chest” failed: the download failed: no route (machine_failed)
     Remove the cause, then run `bursar upgrade resume`.
   and 2 more
 
 MACHINE                           STEP       VERSION  SINCE                     DETAIL
-server 2 “chest”                  failed     4.2.0    2031-05-17T08:30:00.000Z  the download failed: no route
-server 3 “boat”                   preparing  4.2.0    -                         -
-server 4 “raft”                   excluded   4.1.0    2031-05-17T08:30:00.000Z  It is replaced next week.
+server “chest”                  failed     4.2.0    2031-05-17T08:30:00.000Z  the download failed: no route
+server “boat”                   preparing  4.2.0    -                         -
+server “raft”                   excluded   4.1.0    2031-05-17T08:30:00.000Z  It is replaced next week.
 authority node 1 “10.0.0.1:4283”  done       4.3.5    2031-05-17T08:30:00.000Z  -
-server 1 “ark”                    done       4.3.5    -                         -
+server “ark”                    done       4.3.5    -                         -
 
 Next commands:
   bursar upgrade resume    continue, and try failed machines again
@@ -349,9 +349,9 @@ async fn watch_prints_a_line_for_each_change() {
     let result = watched(with_upgrade(upgrade("installing", "preparing")).await).run("upgrade show --watch").await;
     let expected = "\
 upgrade 5 “4.3.5”: installing
-server 1 “ark” switching
+server “ark” switching
 upgrade 5 “4.3.5”: installed
-server 1 “ark” done
+server “ark” done
 waiting: all machines run version 4.3.5 (finalization). Check the fleet, then run `bursar upgrade finalize`.
 ";
     assert_eq!((result.code, result.out.as_str(), result.err.as_str()), (0, expected, ""));
@@ -394,7 +394,7 @@ async fn watch_ends_with_an_exit_code_for_the_outcome() {
     let result = with_upgrade(failed()).await.run("upgrade show --watch").await;
     let expected = "\
 error: Upgrade 5 needs a decision.
-  server 2 “chest” failed: the download failed: no route (machine_failed)
+  server “chest” failed: the download failed: no route (machine_failed)
 hint: Remove the cause, then run `bursar upgrade resume`.
 next: bursar upgrade show
 ";

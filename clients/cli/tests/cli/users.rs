@@ -75,7 +75,7 @@ fn expect_login(harness: Harness) -> Harness {
 
 fn assert_logged_in(harness: &Harness, result: &CommandResult) {
     let expected = "\
-logged in as user 3 “ada”
+logged in as user “ada”
 the session ends at 2031-05-17T20:30:00.000Z, or after 30 minutes without use
 ";
     assert_eq!((result.code, result.out.as_str()), (0, expected), "{}", result.err);
@@ -129,9 +129,9 @@ async fn explanation_shows_what_each_grant_contributes() {
     let harness = harness.expect("GET /api/v1/users/4/explain?permission=storage.server.drain&site=2", 200, explanation);
     let result = harness.run("user explain ben storage.server.drain --site Berlin").await;
     let expected = "\
-user        user 4 “ben”
+user        user “ben”
 permission  storage.server.drain
-scope       site 2 “Berlin”
+scope       site “Berlin”
 allowed     yes
 reason      Site operator includes it.
 
@@ -180,7 +180,7 @@ async fn user_is_created_with_grants_by_name() {
     let file = harness.secret_file("password", &format!("{PASSWORD}\n"));
     let words = ["user", "add", "ben", "--grant", "Site operator@Site:Berlin", "--password-file", &file];
     let result = harness.run_words(&words).await;
-    assert_eq!((result.code, result.err.as_str()), (0, "created user 4 “ben”\n"));
+    assert_eq!((result.code, result.err.as_str()), (0, "created user “ben”\n"));
     let request = json!({ "name": "ben", "password": PASSWORD, "grants": [{ "role": 3, "site": 2 }], "enabled": true });
     assert_eq!(harness.requests()[2]["body"], request);
 
@@ -196,7 +196,7 @@ async fn new_password_is_typed_twice() {
     let typed = "correct horse battery\ncorrect horse battery\n";
     let harness = Harness::start().await.with_input(typed).expect("POST /api/v1/users", 201, ada());
     let result = harness.run("user add ada").await;
-    let prompts = "Password (empty: the user cannot log in): Repeat the password: created user 3 “ada”\n";
+    let prompts = "Password (empty: the user cannot log in): Repeat the password: created user “ada”\n";
     assert_eq!((result.code, result.err.as_str()), (0, prompts));
     assert_eq!(harness.requests()[0]["body"]["password"], PASSWORD);
 
@@ -235,7 +235,7 @@ async fn grants_are_revoked_and_added_in_one_request() {
     let result =
         Harness::start().await.expect(BEN, 200, page(vec![ben()])).run("user edit ben --revoke Auditor@site:Berlin").await;
     let expected = "\
-error: Not found: grant “Auditor@site:Berlin” of user 4 “ben”.
+error: Not found: grant “Auditor@site:Berlin” of user “ben”.
   Site operator@site:Berlin
   Auditor
 next: bursar user show 4
@@ -279,7 +279,7 @@ created       2031-05-17T08:30:00.000Z by token 1, at 1-5
 changed       2031-05-17T08:30:00.000Z by token 1, at 1-7
 etag          1-7
 ";
-    assert_eq!((result.code, result.out.as_str(), result.err.as_str()), (0, expected, "created role 7 “Berlin operator”\n"));
+    assert_eq!((result.code, result.out.as_str(), result.err.as_str()), (0, expected, "created role “Berlin operator”\n"));
     let request = json!({ "name": "Berlin operator", "copy_of": 3, "permissions": permissions });
     assert_eq!(harness.requests()[1]["body"], request);
 }

@@ -72,11 +72,12 @@ pub(crate) async fn respond(
             Err(error) => Some(error),
         },
     };
+    let problem = error.filter(|error| !explain_at_field(error, &mut inputs));
+    explain_further_refusals(context, &dialog, &mut inputs, &new_key).await;
     // An input that the user has not reached yet is no error.
     for input in inputs.iter_mut().filter(|input| !applies && input.is_missing() && !input.is_changed()) {
         input.error = None;
     }
-    let problem = error.filter(|error| !explain_at_field(error, &mut inputs));
     let command = Some(action.command()).filter(|name| has_command && !name.is_empty()).map(|name| change.command.text(name));
     let form = Form { context, action, dialog: &dialog, inputs, conflict, problem, preview, command, key };
     Ok(show(&dialog.title, form.render()))
@@ -114,6 +115,24 @@ fn conflict(inputs: &[Input<'_>]) -> Option<String> {
 fn explain_at_field(error: &Error, inputs: &mut [Input<'_>]) -> bool {
     let cause = inputs.iter_mut().find_map(|input| Some((input.field.refusal(error)?, input)));
     cause.map(|(message, input)| input.error = Some(message)).is_some()
+}
+
+/// The API names one refusal at a time. This finds the others with dry runs in which the invalid inputs are reset.
+async fn explain_further_refusals(context: &Context, dialog: &Dialog, inputs: &mut [Input<'_>], unused_name: &str) {
+    let is_unchecked = |input: &Input<'_>| input.error.is_none() && input.is_changed();
+    while !matches!(dialog.preview, Preview::None)
+        && inputs.iter().any(|input| input.error.is_some())
+        && inputs.iter().any(is_unchecked)
+    {
+        let mut rest = inputs.to_vec();
+        rest.iter_mut().filter(|input| input.error.is_some()).for_each(|input| input.reset(unused_name));
+        let mut change = input::change(dialog, &mut rest);
+        let Ok(()) = dialog.adjust.as_ref().map_or(Ok(()), |adjust| adjust(&mut change)) else { return };
+        let Err(error) = build_preview(context, dialog, &change).await else { return };
+        let cause = inputs.iter_mut().find_map(|input| Some((input.field.refusal(&error)?, input)));
+        let Some((message, input)) = cause.filter(|(_, input)| is_unchecked(input)) else { return };
+        input.error = Some(message);
+    }
 }
 
 fn finish(

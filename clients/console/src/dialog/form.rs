@@ -141,7 +141,8 @@ fn field(input: &Input<'_>) -> Markup {
 fn control(input: &Input<'_>, id: &str, described_by: Option<&str>) -> Markup {
     let (field, text) = (input.field, input.text.as_str());
     let (name, invalid, required) = (&field.pointer, input.error.as_ref().map(|_| "true"), field.is_required);
-    let label = html! { label for=(id) { (field.label) } };
+    let is_time = matches!(field.kind, Kind::Time);
+    let label = html! { label for=(id) { (field.label) @if is_time { " (" (view::zone()) ")" } } };
     match &field.kind {
         Kind::Switch => html! {
             label.check {
@@ -196,7 +197,8 @@ fn control(input: &Input<'_>, id: &str, described_by: Option<&str>) -> Markup {
             (label)
             input.short[!matches!(field.kind, Kind::Text)] id=(id) name=(name) value=(text) dir="auto" spellcheck="false"
                 inputmode=[matches!(field.kind, Kind::Number).then_some("numeric")] required[required]
-                placeholder=[field.placeholder] aria-invalid=[invalid] aria-describedby=[described_by];
+                placeholder=[field.placeholder.or(is_time.then_some("YYYY-MM-DD hh:mm"))] data-time[is_time] aria-invalid=[invalid]
+                aria-describedby=[described_by];
         },
     }
 }

@@ -12,6 +12,7 @@ use crate::url::Parameters;
 /// The prefix of the hidden inputs with the values that the dialog started with.
 pub(super) const ORIGINAL: &str = "original";
 
+#[derive(Clone)]
 pub(super) struct Input<'d> {
     pub(super) field: &'d Field,
     pub(super) text: String,
@@ -44,6 +45,12 @@ impl<'d> Input<'d> {
 
     pub(super) fn is_missing(&self) -> bool {
         self.text.is_empty() && self.field.is_required
+    }
+
+    /// Undoes what the user has entered. A new object needs a name, so it gets `unused_name`.
+    pub(super) fn reset(&mut self, unused_name: &str) {
+        let needs_name = self.field.pointer == "/name" && self.original.is_empty();
+        self.text = if needs_name { unused_name.to_owned() } else { self.original.clone() };
     }
 
     /// An unchanged input stands for the current value, so that it cannot undo another user's change.

@@ -38,9 +38,9 @@ impl Kind {
         match (self, value, value.as_u64()) {
             (Self::Switch, value, _) => if *value == true { ON } else { "" }.to_owned(),
             (_, Value::Null, _) | (Self::Password | Self::File, _, _) => String::new(),
-            (Self::Size, _, Some(bytes)) => exact_size(bytes),
+            (Self::Size, _, Some(bytes)) => sizes::exact(bytes),
             (Self::Duration(per_second), _, Some(units)) => exact_duration(units / per_second),
-            (Self::Time, Value::String(time), _) => display_time(time),
+            (Self::Time, Value::String(time), _) => format!("{} UTC", display_time(time)),
             (Self::Choices(choices), Value::Array(items), _) => {
                 let selected = choices.iter().filter(|choice| items.contains(&choice.value));
                 selected.map(|choice| plain(&choice.value)).collect::<Vec<_>>().join("\n")
@@ -85,7 +85,7 @@ impl Kind {
                     .ok_or("must have a unit, as in 30s, 90m, 2h or 1d")?
                     .into()
             }
-            Self::Time => times::rfc3339(parse_time(text).ok_or("must be a time such as 2031-05-17 08:30, in UTC")?).into(),
+            Self::Time => times::rfc3339(parse_time(text).ok_or("must be a time such as 2031-05-17 08:30")?).into(),
             Self::Switch => true.into(),
             Self::List => text.lines().map(str::trim).filter(|line| !line.is_empty()).collect(),
             Self::Choice(choices) => choice(choices, text)?,
@@ -107,11 +107,6 @@ impl Kind {
 /// A value as text, without the quotes of a string.
 pub(crate) fn plain(value: &Value) -> String {
     value.as_str().map_or_else(|| value.to_string(), str::to_owned)
-}
-
-/// A size with a unit, or in bytes if that would round it.
-fn exact_size(bytes: u64) -> String {
-    Some(sizes::display(bytes)).filter(|text| sizes::parse(text) == Ok(bytes)).unwrap_or_else(|| format!("{bytes} B"))
 }
 
 /// A duration as the command line takes it, for example `90m`.

@@ -1,5 +1,6 @@
 //! Authority: the members of the cluster, and their quorum.
 
+mod activity;
 mod dialogs;
 pub(super) mod raft;
 
@@ -24,10 +25,11 @@ pub(super) const MEMBERS: &str = "cluster/members";
 
 pub(super) const AREA: Area = Area {
     routes: &[
-        Route::new(PAGE, |context| Box::pin(list(context)))
-            .needs(Permission::ClusterRead)
-            .with_past()
-            .covers(&[("list_members", "cluster members"), ("list_invitations", "cluster invitations")]),
+        Route::new(PAGE, |context| Box::pin(list(context))).needs(Permission::ClusterRead).with_past().covers(&[
+            ("list_members", "cluster members"),
+            ("list_invitations", "cluster invitations"),
+            ("read_activity", ""),
+        ]),
         Route::new("/authority/members/{id}", |context| Box::pin(show(context)))
             .needs(Permission::ClusterRead)
             .with_past()
@@ -50,6 +52,7 @@ async fn list(context: &Context) -> Result<Page> {
         .optional_section(status.map(|status| raft::quorum(status, context.has_quorum)))
         .section(members_section(context, &members, &sites))
         .optional_section(status.and_then(raft::replication_lag))
+        .optional_section(activity::section(context).await?)
         .optional_section(status.map(raft::this_node))
         .section(invitations::section(context).await?)
         .optional_section((!former.is_empty()).then(|| former_section(&former))))

@@ -1,5 +1,7 @@
 //! Devices.
 
+mod backup_days;
+
 use bursar_domain::Permission;
 use bursar_wire::devices::{Device, DeviceStep, DeviceUpgrade};
 use hyper::Method;
@@ -13,6 +15,7 @@ use crate::{
     routes::{Action, Area, Route},
     view::{Cell, Facts, Page, Section, Table, Tone},
 };
+use backup_days::Strips;
 
 const LIST: &str = "/devices";
 
@@ -24,7 +27,7 @@ pub(super) const AREA: Area = Area {
         Route::new(LIST, |context| Box::pin(list(context)))
             .needs(Permission::DeviceRead)
             .with_past()
-            .covers(&[("list_devices", "device list")]),
+            .covers(&[("list_devices", "device list"), ("read_backup_days", "")]),
         Route::new("/devices/{id}", |context| Box::pin(show(context)))
             .needs(Permission::DeviceRead)
             .with_past()
@@ -56,31 +59,36 @@ const REMOVE: Action = Action::new("remove-device", "Remove", |context| Box::pin
 
 async fn list(context: &Context) -> Result<Page> {
     let (devices, controls) = context.list::<Device>(List::of("devices").search("name").views(VIEWS).sorted_by("name")).await?;
-    let groups = group_names(context, &devices).await;
+    let (groups, strips) = (group_names(context, &devices).await, Strips::of(context, &devices).await?);
     Ok(Page::new("Devices")
         .button(repositories::credentials::ADD_DEVICE.button().primary())
-        .section(Section::untitled("devices").table(table(&devices, Some(&groups), controls))))
+        .section(Section::untitled("devices").table(table(&devices, Some(&groups), &strips, controls))))
 }
 
 pub(super) async fn of_group(context: &Context, group: u64) -> Result<Section> {
     let (devices, controls) = context.excerpt(List::of("devices"), &format!("device_group={group}"), LIST).await?;
-    Ok(Section::new("devices", "Devices").table(table(&devices, None, controls)))
+    let strips = Strips::of(context, &devices).await?;
+    Ok(Section::new("devices", "Devices").table(table(&devices, None, &strips, controls)))
 }
 
 /// Without `groups`, the table has no column for them.
-fn table(devices: &[Device], groups: Option<&Names>, controls: Controls) -> Table {
+fn table(devices: &[Device], groups: Option<&Names>, strips: &Strips, controls: Controls) -> Table {
     let mut table = Table::of(devices, |device| device.id)
         .column("Name", |device| Cell::object("device", device.id, &device.name))
         .sorts("name");
     if let Some(groups) = groups {
         table = table.column("Group", |device| groups.link(device.group));
     }
-    table
+    table = table
         .column("State", |device| if device.deactivated { "Deactivated" } else { "Active" })
         .minor()
         .column("Last backup", |device| {
             device.received_bytes.map(|bytes| repositories::backup(device.last_backup_at.as_deref(), bytes))
-        })
+        });
+    if !strips.is_empty() {
+        table = table.column(backup_days::HEADING, |device| strips.find(device).map(|(strip, _)| strip));
+    }
+    table
         .column("Upgrade", |device| device.upgrade.as_ref().map(|upgrade| step(upgrade).and(Cell::muted(&upgrade.version))))
         .column("Apps", apps)
         .minor()
@@ -99,7 +107,9 @@ fn table(devices: &[Device], groups: Option<&Names>, controls: Controls) -> Tabl
 async fn show(context: &Context) -> Result<Page> {
     let device = read(context).await?;
     let groups = group_names(context, std::slice::from_ref(&device)).await;
+    let strips = Strips::of(context, std::slice::from_ref(&device)).await?;
     let facts = Facts::new()
+        .fact(backup_days::HEADING, strips.find(&device).map(|(strip, text)| strip.and(Cell::muted(text))))
         .fact("ID", device.id.to_string())
         .fact("GUID", Cell::code(&device.guid))
         .fact("Group", groups.link(device.group))
@@ -108,7 +118,6 @@ async fn show(context: &Context) -> Result<Page> {
         .fact("Last seen", Cell::time(&device.last_seen).and(Cell::muted("(recorded every six hours)")))
         .fact("Enrolled", Cell::time(&device.created.at));
     Ok(Page::new(&device.name)
-        .history_until(&device.changed)
         .state(device.deactivated.then(|| Cell::status(Tone::Neutral, "Deactivated")).into())
         .button(EDIT.on(device.id))
         .button(if device.deactivated { REACTIVATE.on(device.id) } else { DEACTIVATE.on(device.id) })

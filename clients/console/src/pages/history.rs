@@ -5,7 +5,7 @@ mod filter;
 mod table;
 
 use bursar_domain::Permission;
-use bursar_wire::{history::HistoryPage, page::PAGE_ITEMS_MAX, problem::code};
+use bursar_wire::{page::PAGE_ITEMS_MAX, problem::code, timeline::TimelinePage};
 use maud::html;
 
 use crate::{
@@ -24,10 +24,11 @@ const EXCERPT_ROWS: u32 = 10;
 
 pub(super) const AREA: Area = Area {
     routes: &[
-        Route::new(LIST, |context| Box::pin(list(context)))
-            .needs(Permission::EventRead)
-            .with_past()
-            .covers(&[("list_history", "event list"), ("follow_events", "event watch")]),
+        Route::new(LIST, |context| Box::pin(list(context))).needs(Permission::EventRead).with_past().covers(&[
+            ("list_history", "event list"),
+            ("list_timeline", ""),
+            ("follow_events", "event watch"),
+        ]),
         Route::new("/history/{id}", |context| Box::pin(event::show(context)))
             .needs(Permission::EventRead)
             .covers(&[("read_event", "event show")]),
@@ -50,10 +51,10 @@ async fn list(context: &Context) -> Result<Page> {
 
 async fn filtered_table(context: &Context) -> Result<Table> {
     let request = filter::request(context).await?;
-    let is_filtered = request.query.iter().next().is_some();
+    let is_filtered = request.query.iter().any(|(name, _)| name != "routine");
     let given = |name| context.parameter(name).map(str::to_owned);
     let until = given("page").or_else(|| context.as_of()).or_else(|| given("until"));
-    let HistoryPage { events, next_until } = read(context, request, until, ROWS).await?;
+    let TimelinePage { entries, next_until } = read(context, request, until, ROWS).await?;
     let newest = context.url.clone().without(&["page"]);
     let pager = html! {
         @if context.parameter("page").is_some() { a href=(newest.href()) { "Newest events" } }
@@ -61,35 +62,37 @@ async fn filtered_table(context: &Context) -> Result<Table> {
     };
     let is_filtered = is_filtered && next_until.is_none();
     let controls = Controls { toolbar: filter::form(context), pager, sort: None, is_filtered };
-    Ok(table::with_objects(context, &events, controls, when_empty(next_until.as_deref())).await)
+    Ok(table::with_objects(&entries, controls, when_empty(next_until.as_deref())))
 }
 
-/// The last events of an object up to `last_change`, or `None` if the user may not read the history.
-pub(crate) async fn of_object(context: &Context, kind: &str, id: u64, last_change: Option<String>) -> Result<Option<Section>> {
+/// The last events of an object, or `None` if the user may not read the history.
+pub(crate) async fn of_object(context: &Context, kind: &str, id: u64) -> Result<Option<Section>> {
     if !context.can(Permission::EventRead) {
         return Ok(None);
     }
     let of_subject = |path: &str| Url::new(path).with("subject", format!("{kind}:{id}"));
-    let has_later = last_change.is_some();
-    let page = match read(context, of_subject("history"), last_change.or(context.as_of()), EXCERPT_ROWS).await {
-        Err(error) if error.code == code::GONE => HistoryPage { events: Vec::new(), next_until: None },
+    let page = match read(context, of_subject("timeline"), context.as_of(), EXCERPT_ROWS).await {
+        Err(error) if error.code == code::GONE => TimelinePage::default(),
         page => page?,
     };
-    let HistoryPage { events, next_until } = page;
+    let TimelinePage { entries, next_until } = page;
     let all = of_subject(LIST).with_optional("as_of", context.as_of().and(context.parameter("as_of")));
-    let controls = Controls::more("Show all", (has_later || next_until.is_some()).then_some(all));
-    Ok(Some(Section::new("history", "History").table(table::of(&events, controls, when_empty(next_until.as_deref())))))
+    let controls = match next_until {
+        Some(_) => Controls::more("Show all", Some(all)),
+        None => Controls::more("Show routine events too", Some(all.with("routine", true))),
+    };
+    Ok(Some(Section::new("history", "History").table(table::of(&entries, controls, when_empty(next_until.as_deref())))))
 }
 
 /// Reads the newest events up to `until`: `rows` of them for a page, and more if they are exported.
-async fn read(context: &Context, request: Url, until: Option<String>, rows: u32) -> Result<HistoryPage> {
+async fn read(context: &Context, request: Url, until: Option<String>, rows: u32) -> Result<TimelinePage> {
     let is_exported = matches!(context.exported_section(), Some("events" | "history"));
     let (limit, pages) = if is_exported { (PAGE_ITEMS_MAX, LOADED_MAX / PAGE_ITEMS_MAX as usize) } else { (rows, 1) };
-    let mut all = HistoryPage { events: Vec::new(), next_until: until };
+    let mut all = TimelinePage { entries: Vec::new(), next_until: until };
     for _ in 0..pages {
         let url = request.clone().with("limit", limit).with_optional("until", all.next_until);
-        let page: HistoryPage = context.read_current(url).await?;
-        all.events.extend(page.events);
+        let page: TimelinePage = context.read_current(url).await?;
+        all.entries.extend(page.entries);
         all.next_until = page.next_until;
         if all.next_until.is_none() {
             return Ok(all);

@@ -93,7 +93,7 @@ fn join_instructions(context: &Context, response: Value) -> Result<Markup> {
         (view::secret("join token", issued.join_token.expose()))
         p {
             "On the new machine, save it in a file that only its owner can read. Then run this command before "
-            (Cell::time(&issued.expires_at).render(context)) " UTC:"
+            (Cell::time(&issued.expires_at).render(context)) ":"
         }
         (view::copyable("command", JOIN_COMMAND))
     })

@@ -62,7 +62,6 @@ async fn show(context: &Context) -> Result<Page> {
     let manifest = Manifest::parse(signed.manifest.as_bytes())
         .map_err(|error| Error::internal(format!("Cannot read the manifest of release {}: {error}.", release.version)))?;
     Ok(Page::new(format!("Release {}", release.version))
-        .history_until(&release.changed)
         .state(state(context, &release))
         .button_if(is_installable(context, &release), START.button().with("release", release.id).primary())
         .button_if(release.withdrawn.is_none(), WITHDRAW.on(release.id))

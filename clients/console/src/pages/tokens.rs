@@ -101,7 +101,6 @@ async fn show(context: &Context) -> Result<Page> {
         .fact("Last used", session.map(|session| Cell::time(&session.used_at)))
         .fact("Idle timeout", session.map(|session| durations::display(session.idle_seconds)));
     Ok(Page::new(&token.name)
-        .history_until(&token.changed)
         .state(remark(context, &token))
         .button_if(can_revoke(context, &token), REVOKE.on(token.id).with(FROM_OWN_PAGE, true))
         .section(Section::untitled("token").facts(facts)))
@@ -111,7 +110,7 @@ async fn issue(context: &Context) -> Result<Dialog> {
     let service = Field::switch("/service", "For a service")
         .help("The token stays valid if your user is removed. It needs a role.")
         .fixed_arguments(&["--service"]);
-    let expiry = Field::time("/expires_at", "Expires").placeholder("Never").help("In UTC, for example 2031-05-17 08:30.");
+    let expiry = Field::time("/expires_at", "Expires").placeholder("Never");
     let choices = GrantChoices::read(context).await?;
     let [role, scope] = choices.fields(1);
     Ok(Dialog::new("Issue token", Method::POST, "tokens", LIST)

@@ -61,8 +61,7 @@ async fn list(context: &Context) -> Result<Page> {
 async fn show(context: &Context) -> Result<Page> {
     let user = read(context).await?;
     let facts = Facts::new().fact("ID", user.id.to_string()).fact("E-mail", user.email.as_ref()).fact("Created", &user.created);
-    let page =
-        Page::new(&user.name).history_until(&user.changed).state(state(&user)).section(Section::untitled("user").facts(facts));
+    let page = Page::new(&user.name).state(state(&user)).section(Section::untitled("user").facts(facts));
     if !user.present {
         return Ok(page);
     }

@@ -1,4 +1,4 @@
-//! Bars, trends and tiles. They are SVG, because the Content-Security-Policy forbids the `style` attribute.
+//! Bars, trends, columns, strips and tiles. They are SVG, because the Content-Security-Policy forbids the `style` attribute.
 
 use std::{collections::BTreeMap, fmt::Write};
 
@@ -91,6 +91,53 @@ impl Trend {
             }
         }
     }
+}
+
+/// A value for each of equal periods, up to the present. Text beside it must give the values.
+pub(crate) struct Columns {
+    pub(crate) title: &'static str,
+    /// The value of the highest column, in words.
+    pub(crate) peak: String,
+    pub(crate) tone: Tone,
+    /// Oldest first.
+    pub(crate) values: Vec<Option<u64>>,
+}
+
+impl Columns {
+    /// The chart has room for this many periods, and ends with the last value.
+    pub(crate) fn render(&self, periods: usize, began: &str) -> Markup {
+        let (highest, mut path) = (self.values.iter().flatten().copied().max().unwrap_or_default(), String::new());
+        for (place, value) in (0..periods).rev().zip(self.values.iter().rev()) {
+            if let Some(value) = value.filter(|value| *value > 0) {
+                let _infallible = write!(path, "M{place}.5 100v-{}", (value * 100 / highest).max(2));
+            }
+        }
+        html! {
+            figure.trend.columns.(self.tone.class()) {
+                p { span { (self.title) } span.number { (self.peak) } }
+                svg viewBox={ "0 0 " (periods) " 100" } preserveAspectRatio="none" aria-hidden="true" { path d=(path) {} }
+                figcaption { span { (began) } span { "now" } }
+            }
+        }
+    }
+}
+
+/// A mark for each day, oldest first. A day without a tone is left blank. Days in a row with the same tone are one dashed line.
+pub(crate) fn strip(days: &[Option<Tone>], text: &str) -> Cell {
+    let (mut paths, mut start) = (BTreeMap::<_, String>::new(), 0);
+    for run in days.chunk_by(PartialEq::eq) {
+        if let Some(tone) = run[0] {
+            let _infallible = write!(paths.entry(tone.class()).or_default(), "M{start} 0h{}", run.len());
+        }
+        start += run.len();
+    }
+    let svg = html! {
+        svg.strip viewBox={ "0 -1 " (days.len()) " 2" } preserveAspectRatio="none" role="img" {
+            title { (text) }
+            @for (class, path) in paths { path class=(class) d=(path) {} }
+        }
+    };
+    Cell::markup(svg, text)
 }
 
 /// One of many things, filled from the bottom to this percentage.

@@ -8,7 +8,7 @@ use bursar_wire::{
 };
 use maud::{DOCTYPE, Markup, html};
 
-use super::{Cell, Page, Tone, cell::page_href, count, display_time, navigation, notice, parse_time, problem};
+use super::{Cell, Page, Tone, cell::page_href, count, display_time, navigation, notice, parse_time, problem, zone};
 use crate::{
     assets,
     context::Context,
@@ -132,8 +132,8 @@ fn as_of_control(context: &Context) -> Markup {
             @for (name, value) in context.url.clone().without(&["as_of", "page"]).query.iter() {
                 input type="hidden" name=(name) value=(value);
             }
-            label for="as-of-time" { "Show this page as of (UTC)" }
-            input #as-of-time type="datetime-local" name="as_of" step="1" value=[shown] required;
+            label for="as-of-time" { "Show this page as of (" (zone()) ")" }
+            input #as-of-time type="datetime-local" name="as_of" step="1" value=[shown] required data-time;
             button.primary { "Show" }
         }
     }
@@ -141,7 +141,8 @@ fn as_of_control(context: &Context) -> Markup {
 
 fn past_notice(context: &Context) -> Markup {
     let Some(as_of) = context.as_of() else { return html! {} };
-    let moment = if parse_time(&as_of).is_some() { format!("{} UTC", display_time(&as_of)) } else { format!("revision {as_of}") };
+    let moment =
+        html! { @if parse_time(&as_of).is_some() { time { (display_time(&as_of)) } " " (zone()) } @else { "revision " (as_of) } };
     let present = context.url.clone().without(&["as_of", "page"]);
     notice(Tone::Busy, html! { "As of " bdi { (moment) } ", read-only. " a href=(present.href()) { "Back to the present" } })
 }
@@ -166,10 +167,10 @@ fn status_line(context: &Context) -> Markup {
                 @for member in others { " " a href={ "//" (member.api_address) (context.url.href()) } { "Node " (member.id) } }
             }
             span #position {
-                @if stale.is_some() { "data as of " (time) " · " }
+                @if stale.is_some() { "data as of " (time) " UTC · " }
                 "revision " (context.revision)
                 @if let Some(leader) = context.leader.filter(|_| context.has_quorum) { " · leader node " (leader) }
-                " · times in UTC"
+                " · times in " (zone())
             }
         }
     }

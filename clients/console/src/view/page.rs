@@ -1,6 +1,6 @@
 //! The content of a page: a heading with buttons, and sections.
 
-use bursar_wire::{Problem, objects::Stamp};
+use bursar_wire::Problem;
 use maud::{Markup, html};
 
 use super::{Bar, Button, Cell, Table, Tone, Trend, chart, notice, problem};
@@ -13,7 +13,6 @@ pub(crate) struct Page {
     state: Cell,
     buttons: Vec<Button>,
     sections: Vec<Section>,
-    pub(crate) last_change: Option<String>,
 }
 
 impl Page {
@@ -23,12 +22,6 @@ impl Page {
 
     pub(crate) fn of_error(error: &Problem) -> Self {
         Self::new(&error.title).section(Section::untitled("problem").markup(problem(error)))
-    }
-
-    /// Ends the history of the object at its last change. For kinds that also have events that change nothing, such as failed
-    /// sign-ins: the API would search for those from the newest event on, and might not get to the changes.
-    pub(crate) fn history_until(self, changed: &Stamp) -> Self {
-        Self { last_change: Some(changed.revision.clone()), ..self }
     }
 
     pub(crate) fn state(self, state: Cell) -> Self {

@@ -16,9 +16,15 @@ pub(crate) fn sentence(clause: &str) -> String {
     wording::sentence(clause.trim_end_matches('.'))
 }
 
-/// A time of the API in whole seconds, for example `2031-05-17 08:30:00`. All times are in UTC.
+/// A time of the API in whole seconds, for example `2031-05-17 08:30:00`. It is in UTC; the script converts the
+/// text of `time` elements.
 pub(crate) fn display_time(rfc3339: &str) -> String {
     rfc3339.get(..19).unwrap_or(rfc3339).replace('T', " ")
+}
+
+/// The time zone of the page. The script replaces it.
+pub(crate) fn zone() -> Markup {
+    html! { span.zone { "UTC" } }
 }
 
 /// The distance of a time from `now`, rounded down, as in `3 h ago` or `in 12 days`.

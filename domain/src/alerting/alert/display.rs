@@ -3,6 +3,7 @@
 use std::fmt;
 
 use super::{Command, Covered, Event, Explained, Raised, Severity};
+use crate::wording;
 
 impl fmt::Display for Severity {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
@@ -59,7 +60,7 @@ impl fmt::Display for Event {
 
 impl fmt::Display for Raised {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{} {} “{}” ({}", self.severity, self.alert, self.text, self.reason)?;
+        write!(f, "{} {} ({}", self.severity, wording::named(self.alert, &self.text), self.reason)?;
         match self.inhibited_by {
             Some(by) => write!(f, "; covered by {by})"),
             None => f.write_str(")"),

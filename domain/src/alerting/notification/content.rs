@@ -10,6 +10,7 @@ use crate::{
     level::Level,
     nouns::{AlertId, ObjectRef},
     state::State,
+    wording,
 };
 
 /// Longer texts of alerts are cut, so that every message fits into a decision.
@@ -141,7 +142,7 @@ impl Topic {
 
 impl fmt::Display for Content {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{}, {} “{}”", self.topic.code(), self.cause.id, self.cause.text)?;
+        write!(f, "{}, {}", self.topic.code(), wording::named(self.cause.id, &self.cause.text))?;
         if !self.covered.is_empty() {
             write!(f, ", covers {}", self.covered.total())?;
         }

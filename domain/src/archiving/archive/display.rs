@@ -2,7 +2,7 @@
 
 use std::fmt;
 
-use crate::{repository::Holder, text::escape_control};
+use crate::{repository::Holder, text::escape_control, wording};
 
 use super::{Command, CopyId, Damage, Event, PlacementReason, Status};
 
@@ -104,19 +104,22 @@ impl fmt::Display for Event {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::TicketKeySet { .. } => f.write_str("key for archive tickets set"),
-            Self::Placed { archive, device, home, .. } => write!(f, "{archive} of {device} placed on {}", home.store_point),
+            Self::Placed { archive, device, home, .. } => {
+                write!(f, "{archive}{} placed on {}", wording::unless_named(format_args!(" of {device}")), home.store_point)
+            }
             Self::Created { archive, server } => write!(f, "{archive} created on {server}"),
             Self::StatusChanged { archive, status } => write!(f, "{archive} is now {status}"),
             Self::DeletionRequested { archive, home } => write!(f, "{archive} is being deleted from {}", home.store_point),
             Self::Removed { archive, .. } => write!(f, "{archive} removed"),
             Self::Measured { sizes } => match sizes.as_slice() {
-                [(archive, size)] => write!(f, "{archive} has {} bytes", size.bytes),
+                [(archive, size)] => write!(f, "{archive} has {}", wording::bytes(size.bytes)),
                 sizes => write!(f, "sizes of {} archives changed", sizes.len()),
             },
             Self::Checked { archive, damage: Some(damage) } => write!(f, "{archive}: {damage}"),
             Self::Checked { archive, damage: None } => write!(f, "{archive} is intact"),
             Self::Adopted { archive, device, home, .. } => {
-                write!(f, "{archive} of {device} adopted {} on {} as its home", home.copy, home.store_point)
+                let owner = format_args!(" of {device}");
+                write!(f, "{archive}{} adopted {} on {} as its home", wording::unless_named(owner), home.copy, home.store_point)
             }
             Self::Audited { archive, server } => write!(f, "{archive} audited on {server}"),
             Self::JobFailed { archive, detail } => {

@@ -3,6 +3,7 @@
 use std::fmt;
 
 use crate::text::escape_control;
+use crate::wording;
 
 use super::{Command, End, Event, Failure, Reason, Stage};
 
@@ -92,8 +93,8 @@ impl fmt::Display for Event {
                     reason.code()
                 )
             }
-            Self::Copying { id, bytes } => write!(f, "{id} has copied {bytes} bytes"),
-            Self::Verified { id, size, .. } => write!(f, "{id} has verified {} bytes on the target", size.bytes),
+            Self::Copying { id, bytes } => write!(f, "{id} has copied {}", wording::bytes(*bytes)),
+            Self::Verified { id, size, .. } => write!(f, "{id} has verified {} on the target", wording::bytes(size.bytes)),
             Self::Switched { id, archive, home, .. } => write!(f, "{id} switched {archive} to {}", home.store_point),
             Self::Ended { id, end, .. } => write!(f, "{id} {end}"),
             Self::CleanupRequested { id, leftover, .. } => {

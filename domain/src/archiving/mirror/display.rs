@@ -2,7 +2,7 @@
 
 use std::fmt;
 
-use crate::{archive::ObjectSummary, nouns::ArchiveId, text::escape_control};
+use crate::{archive::ObjectSummary, nouns::ArchiveId, text::escape_control, wording};
 
 use super::{Command, Event, Findings, Target};
 
@@ -30,7 +30,10 @@ impl fmt::Display for Findings {
 impl Event {
     pub(crate) fn describe(&self, archive: ArchiveId, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            Self::Placed { device, home, .. } => write!(f, "{archive}, a mirror for {device}, placed on {}", home.store_point),
+            Self::Placed { device, home, .. } => {
+                let owner = format_args!(" for {device}");
+                write!(f, "{archive}, a mirror{}, placed on {}", wording::unless_named(owner), home.store_point)
+            }
             Self::LinkIssued { link } => match &link.pairing {
                 Some(pairing) => write!(f, "{archive} linked to its other copy on {}", pairing.partner.store_point),
                 None => write!(f, "{archive} unlinked from its other copy"),

@@ -2,7 +2,7 @@
 
 use std::fmt;
 
-use crate::{alert::Severity, nouns::ArchiveId, store_point::Quota};
+use crate::{alert::Severity, nouns::ArchiveId, store_point::Quota, wording};
 
 use super::{Access, Command, Event};
 
@@ -41,13 +41,15 @@ impl Event {
             }
             Self::QuotaSet { quota: None } => write!(f, "{archive} has the quota of its device group"),
             Self::QuotaSet { quota: Some(Quota::Unlimited) } => write!(f, "{archive} has no quota"),
-            Self::QuotaSet { quota: Some(Quota::Bytes(bytes)) } => write!(f, "quota of {archive} set to {bytes} bytes"),
+            Self::QuotaSet { quota: Some(Quota::Bytes(bytes)) } => {
+                write!(f, "quota of {archive} set to {}", wording::bytes(*bytes))
+            }
             Self::TermsIssued { terms } => write!(f, "credentials and limits of {archive} sent to {}", terms.home.server),
             Self::TermsStored { server, .. } => write!(f, "credentials and limits of {archive} are in force on {server}"),
             Self::Measured { usage, .. } => {
-                let (snapshots, bytes, trash) = (usage.snapshots, usage.bytes, usage.trash_bytes);
+                let (snapshots, bytes, trash) = (usage.snapshots, wording::bytes(usage.bytes), wording::bytes(usage.trash_bytes));
                 let plural = if snapshots == 1 { "" } else { "s" };
-                write!(f, "{archive} has {snapshots} snapshot{plural} in {bytes} bytes, and {trash} bytes in its trash")
+                write!(f, "{archive} has {snapshots} snapshot{plural} in {bytes}, and {trash} in its trash")
             }
             Self::OverdueChanged { overdue: None } => write!(f, "backup to {archive} is no longer overdue"),
             Self::OverdueChanged { overdue: Some(Severity::Critical) } => write!(f, "backup to {archive} is long overdue"),

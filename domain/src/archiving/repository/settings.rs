@@ -86,7 +86,8 @@ impl BackupPolicy {
         group.map(|group| group.backups).unwrap_or_default()
     }
 
-    pub(super) fn severity(self, backup_age_ms: u64) -> Option<Severity> {
+    /// How overdue a backup of this age is.
+    pub fn severity(self, backup_age_ms: u64) -> Option<Severity> {
         let thresholds = [(self.critical_seconds, Severity::Critical), (self.warning_seconds, Severity::Warning)];
         let is_reached = |seconds: u32| seconds > 0 && backup_age_ms >= u64::from(seconds) * 1_000;
         thresholds.into_iter().find(|(seconds, _)| is_reached(*seconds)).map(|(_, severity)| severity)

@@ -10,6 +10,7 @@ use crate::{
     nouns::ObjectRef,
     permission::Permission,
     state::State,
+    wording,
 };
 
 use super::{Adoption, Command, Event, Survey, UnknownCopy};
@@ -72,7 +73,13 @@ impl fmt::Display for Event {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::Found { id, location, contents, .. } => {
-                write!(f, "{id} found on {}: {} with {} bytes", location.store_point, location.copy, contents.size.bytes)
+                write!(
+                    f,
+                    "{id} found on {}: {} with {}",
+                    location.store_point,
+                    location.copy,
+                    wording::bytes(contents.size.bytes)
+                )
             }
             Self::Resolved { id } => write!(f, "{id} resolved"),
         }

@@ -17,6 +17,7 @@ use crate::{
     state::{Stamp, State},
     text::{Name, Text, escape_control},
     time::Timestamp,
+    wording,
 };
 
 /// The maximum number of keys that a backup is encrypted to.
@@ -259,11 +260,12 @@ fn note(state: &mut State, change: impl FnOnce(&mut Backups)) {
 impl fmt::Display for Settings {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let Self { recipients, directory, interval_seconds, keep, .. } = self;
+        let interval = wording::seconds(*interval_seconds);
         match (recipients.len(), directory) {
             (0, _) => f.write_str("no recipients"),
-            (count, None) => write!(f, "recipients: {count}, expected every {interval_seconds} s"),
+            (count, None) => write!(f, "recipients: {count}, expected every {interval}"),
             (count, Some(directory)) => {
-                write!(f, "recipients: {count}, every {interval_seconds} s into {directory}, keep {keep}")
+                write!(f, "recipients: {count}, every {interval} into {directory}, keep {keep}")
             }
         }
     }

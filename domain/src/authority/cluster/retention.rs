@@ -21,6 +21,7 @@ use crate::{
     requests,
     state::{Stamp, State},
     time::Timestamp,
+    wording,
 };
 
 /// The highest limit for the age: 100 years, in seconds.
@@ -147,11 +148,11 @@ pub(super) fn objects_expired(state: &mut State, objects: &Expired) {
 
 impl fmt::Display for Policy {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match (self.max_age_seconds, self.max_bytes) {
+        match (self.max_age_seconds.map(wording::seconds), self.max_bytes.map(wording::bytes)) {
             (None, None) => f.write_str("keep all events"),
-            (Some(seconds), None) => write!(f, "keep events for {seconds} s"),
-            (None, Some(bytes)) => write!(f, "keep up to {bytes} bytes of events"),
-            (Some(seconds), Some(bytes)) => write!(f, "keep events for {seconds} s, up to {bytes} bytes"),
+            (Some(age), None) => write!(f, "keep events for {age}"),
+            (None, Some(bytes)) => write!(f, "keep up to {bytes} of events"),
+            (Some(age), Some(bytes)) => write!(f, "keep events for {age}, up to {bytes}"),
         }
     }
 }

@@ -4,24 +4,25 @@ use std::fmt;
 
 use super::{Blocker, FieldFault, RejectedStorePoint, Rejection};
 use crate::nouns::ObjectRef;
+use crate::wording::{self, Numbered};
 
 impl fmt::Display for Rejection {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::InvalidField { field, fault } => write!(f, "{field} {fault}"),
             Self::NameTaken { name, holder: ObjectRef::Release(release) } => {
-                write!(f, "version {name} exists already, as {release}")
+                write!(f, "version {name} exists already, as {}", Numbered((*release).into()))
             }
-            Self::NameTaken { name, holder } => write!(f, "the name “{name}” is in use by {holder}"),
-            Self::NotFound { object } => write!(f, "{object} does not exist"),
-            Self::InUse { object, blockers } => write!(f, "{object} is in use by {blockers}"),
+            Self::NameTaken { name, holder } => write!(f, "the name “{name}” is in use by {}", Numbered(*holder)),
+            Self::NotFound { object } => write!(f, "{} does not exist", Numbered(*object)),
+            Self::InUse { object, blockers } => write!(f, "{object:#} is in use by {blockers}"),
             Self::RevisionMismatch { object, expected, actual } => {
-                write!(f, "{object} has changed: expected revision {expected}, found {actual}")
+                write!(f, "{object:#} has changed: expected revision {expected}, found {actual}")
             }
             Self::RequestKeyReused { revision } => {
                 write!(f, "this request key was used for another request, carried out at revision {revision}")
             }
-            Self::PlanStale { object, planned_on } => write!(f, "{object} has changed since revision {planned_on}"),
+            Self::PlanStale { object, planned_on } => write!(f, "{object:#} has changed since revision {planned_on}"),
             Self::CredentialRevoked { actor } => write!(f, "the credential of {actor} was revoked"),
             Self::CredentialExpired { actor } => write!(f, "the credential of {actor} has expired"),
             Self::UserDisabled { user } => write!(f, "{user} is disabled"),
@@ -83,8 +84,8 @@ impl fmt::Display for Rejection {
             Self::NoStorePoint { destination, rejected } => {
                 write!(f, "no store point of {destination} can take a new archive: {rejected}")
             }
-            Self::StorePointUnsuitable { store_point, reason } => write!(f, "{store_point} cannot take the archive: {reason}"),
-            Self::StorePointReadable { store_point } => write!(f, "{store_point} can still be read"),
+            Self::StorePointUnsuitable { store_point, reason } => write!(f, "{store_point:#} cannot take the archive: {reason}"),
+            Self::StorePointReadable { store_point } => write!(f, "{store_point:#} can still be read"),
             Self::ArchiveInUse { archive } => write!(f, "{archive} belongs to an active device"),
             Self::ArchiveUnavailable { archive } => {
                 write!(
@@ -98,7 +99,7 @@ impl fmt::Display for Rejection {
                 write!(f, "{server} is in maintenance, so its store points are expected to return")
             }
             Self::StorePointUnsurveyed { store_point } => {
-                write!(f, "{store_point} may hold archives that the ledger has lost: its server has not surveyed it yet")
+                write!(f, "{store_point:#} may hold archives that the ledger has lost: its server has not surveyed it yet")
             }
             Self::CannotAdopt { store_point, copy, obstacle } => write!(f, "cannot adopt {copy} on {store_point}: {obstacle}"),
             Self::DeviceSecretRevoked { device } => write!(f, "the secret of {device} is revoked"),
@@ -109,10 +110,10 @@ impl fmt::Display for Rejection {
             Self::MirrorRemains { archive } => write!(f, "the home of {archive} is lost, but its mirror still has the backups"),
             Self::CannotPromote { archive, obstacle } => write!(f, "cannot promote {archive}: {obstacle}"),
             Self::OutsideTrash { archive, time, latest, .. } if time > latest => {
-                write!(f, "{archive} has no state at {time}: it is only {latest}")
+                write!(f, "{archive} has no state at {time:#}: it is only {latest:#}")
             }
             Self::OutsideTrash { archive, time, earliest, .. } => {
-                write!(f, "{archive} has no state at {time}: the earliest one is of {earliest}")
+                write!(f, "{archive} has no state at {time:#}: the earliest one is of {earliest:#}")
             }
             Self::TrashDelay { archive, until } => write!(f, "the delay of the trash protects {archive} until {until}"),
             Self::MoveSwitched { id } => write!(f, "{id} has switched the archive to its target already"),
@@ -121,7 +122,7 @@ impl fmt::Display for Rejection {
             Self::CheckRequired { check } => write!(f, "the check {} cannot be accepted", check.code()),
             Self::UnexpectedReport { store_point } => write!(f, "the report contradicts the recorded condition of {store_point}"),
             Self::DecisionTooLarge { events, bytes } => {
-                write!(f, "the change is too large: {events} events, {bytes} bytes")
+                write!(f, "the change is too large: {events} events, {}", wording::bytes(*bytes))
             }
             Self::Internal => f.write_str("internal error: the decision panicked"),
         }
@@ -142,7 +143,7 @@ impl fmt::Display for FieldFault {
             Self::OutOfRange { min, max } => write!(f, "must be from {min} to {max}"),
             Self::ThresholdsCrossed => f.write_str("must be below the warning threshold"),
             Self::InThePast => f.write_str("must be in the future"),
-            Self::Unknown { object } => write!(f, "names {object}, which does not exist"),
+            Self::Unknown { object } => write!(f, "names {}, which does not exist", Numbered(*object)),
             Self::InvalidPath => f.write_str("must be an absolute path, without `.`, `..` or a trailing slash"),
             Self::PathMissing => f.write_str("does not exist on the server"),
             Self::NotADirectory => f.write_str("is not a directory"),
@@ -153,7 +154,7 @@ impl fmt::Display for FieldFault {
             Self::NoSpace => f.write_str("is on a full disk"),
             Self::NotChosen { among } => write!(f, "is required: choose one of {among}"),
             Self::OutlivesIssuer { asked, issuer_expires_at } => {
-                write!(f, "must not be later than {issuer_expires_at}, when the issuing token expires (requested: {asked})")
+                write!(f, "must not be later than {issuer_expires_at:#}, when the issuing token expires (requested: {asked:#})")
             }
             Self::InvisibleCharacter { code_point } => write!(f, "must not contain U+{code_point:04X}, which is invisible"),
             Self::DirectionCharacter { code_point } => {
@@ -191,7 +192,7 @@ impl fmt::Display for FieldFault {
 
 impl fmt::Display for Blocker {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        if self.name.is_empty() { self.object.fmt(f) } else { write!(f, "{} “{}”", self.object, self.name) }
+        if self.name.is_empty() { self.object.fmt(f) } else { wording::named(self.object, &self.name).fmt(f) }
     }
 }
 

@@ -3,6 +3,7 @@
 use std::fmt;
 
 use crate::archive::Policy;
+use crate::wording;
 
 use super::{Command, Event};
 
@@ -27,7 +28,7 @@ impl fmt::Display for Event {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::Created { destination, name, site, offered, .. } => {
-                write!(f, "{destination} “{name}” created at {site}")?;
+                write!(f, "{} created at {site}", wording::named(*destination, name))?;
                 if *offered { Ok(()) } else { f.write_str(", not offered") }
             }
             Self::Edited { destination, name, description, site, offered, balancing, free_space } => {
@@ -59,7 +60,7 @@ impl fmt::Display for Event {
             Self::MirroringSet { destination, settings: None } => write!(f, "{destination} is no longer mirrored"),
             Self::MirrorsChecked { destination, findings } => write!(f, "{destination}: {findings}"),
             Self::ResticSettingsSet { destination, settings } => {
-                write!(f, "restic settings of {destination} set: trash for {} s", settings.trash_seconds)?;
+                write!(f, "restic settings of {destination} set: trash for {}", wording::seconds(settings.trash_seconds.into()))?;
                 settings.address.as_ref().map_or(Ok(()), |address| write!(f, ", address {address}"))
             }
             Self::ArchivePolicySet { destination, policy: Policy { cold_days, expired_days, .. } } => {

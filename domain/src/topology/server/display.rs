@@ -3,6 +3,7 @@
 use std::fmt;
 
 use super::{Command, Event, Intent, JoinFailure, MaintenancePeriod, ProjectionState};
+use crate::wording;
 
 impl JoinFailure {
     pub const fn code(self) -> &'static str {
@@ -109,7 +110,7 @@ impl fmt::Display for Event {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::Added { server, destination, name, facts, operation, .. } => {
-                write!(f, "{server} “{name}” added to {destination} at {}, {operation}", facts.addresses.primary)
+                write!(f, "{} added to {destination} at {}, {operation}", wording::named(*server, name), facts.addresses.primary)
             }
             Self::Replaced { server, facts, operation, .. } => write!(f, "{server} replaced with {}, {operation}", facts.guid),
             Self::Introduced { server, destination, .. } => write!(f, "{server} introduced to {destination}"),

@@ -3,6 +3,7 @@
 use std::fmt;
 
 use super::{Command, CreationFailure, Event, Intent, LowSpace, OfflineReason, Quota, Report, Shortage};
+use crate::wording;
 
 impl fmt::Display for Intent {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
@@ -76,7 +77,7 @@ impl fmt::Display for Quota {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::Unlimited => f.write_str("unlimited"),
-            Self::Bytes(bytes) => write!(f, "{bytes} bytes"),
+            Self::Bytes(bytes) => wording::bytes(*bytes).fmt(f),
         }
     }
 }
@@ -114,19 +115,19 @@ impl fmt::Display for Event {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::Created { store_point, server, name, path, directory, .. } => {
-                write!(f, "{store_point} “{name}” created on {server} as {}", path.child(directory))
+                write!(f, "{} created on {server} as {}", wording::named(*store_point, name), path.child(directory))
             }
             Self::Attached { store_point, server, name, path, directory, .. } => {
-                write!(f, "{store_point} “{name}” attached to {server} from {}", path.child(directory))
+                write!(f, "{} attached to {server} from {}", wording::named(*store_point, name), path.child(directory))
             }
-            Self::Surveyed { store_point } => write!(f, "{store_point} surveyed"),
+            Self::Surveyed { store_point } => write!(f, "{store_point:#} surveyed"),
             Self::WriteObstacleChanged { store_point, obstacle: Some(obstacle) } => {
-                write!(f, "{store_point} refuses backups: {obstacle}")
+                write!(f, "{store_point:#} refuses backups: {obstacle}")
             }
-            Self::WriteObstacleChanged { store_point, obstacle: None } => write!(f, "{store_point} takes backups again"),
+            Self::WriteObstacleChanged { store_point, obstacle: None } => write!(f, "{store_point:#} takes backups again"),
             Self::Annotated { store_point, .. } => write!(f, "notes of {store_point} changed"),
             Self::Edited { store_point, name, flags, quota, .. } => {
-                write!(f, "{store_point} edited")?;
+                write!(f, "{store_point:#} edited")?;
                 if let Some(name) = name {
                     write!(f, ", name “{name}”")?;
                 }
@@ -141,10 +142,10 @@ impl fmt::Display for Event {
                 }
                 Ok(())
             }
-            Self::Intended { store_point, intent, .. } => write!(f, "{store_point} is now {intent}"),
-            Self::Reported { store_point, report, .. } => write!(f, "{store_point} is {report}"),
+            Self::Intended { store_point, intent, .. } => write!(f, "{store_point:#} is now {intent}"),
+            Self::Reported { store_point, report, .. } => write!(f, "{store_point:#} is {report}"),
             Self::SpaceMeasured { store_point, space } => {
-                write!(f, "the file system of {store_point} has {} of {} bytes free", space.free_bytes, space.total_bytes)
+                write!(f, "the file system of {store_point} has {} free", wording::bytes_of(space.free_bytes, space.total_bytes))
             }
             Self::Sampled { samples } => write!(f, "capacity of store points sampled ({})", samples.len()),
             Self::SpaceChanged { store_point, others, space } => {
@@ -157,7 +158,7 @@ impl fmt::Display for Event {
                 match space {
                     None => f.write_str(" has enough free space"),
                     Some(LowSpace { shortage, free_bytes, total_bytes, .. }) => {
-                        write!(f, " is low on space ({shortage}): {free_bytes} of {total_bytes} bytes free")
+                        write!(f, " is low on space ({shortage}): {} free", wording::bytes_of(*free_bytes, *total_bytes))
                     }
                 }
             }

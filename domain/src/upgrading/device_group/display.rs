@@ -3,6 +3,7 @@
 use std::fmt;
 
 use super::{Command, Event, Pause, ReleaseObstacle};
+use crate::wording;
 
 impl Pause {
     pub const fn code(self) -> &'static str {
@@ -52,7 +53,7 @@ impl fmt::Display for Event {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::BackupPolicySet { group, .. } => write!(f, "backup policy of {group} set"),
-            Self::Created { group, name, .. } => write!(f, "{group} “{name}” created"),
+            Self::Created { group, name, .. } => write!(f, "{} created", wording::named(*group, name)),
             Self::Edited { group, name, settings } => {
                 write!(f, "{group} edited")?;
                 if let Some(name) = name {

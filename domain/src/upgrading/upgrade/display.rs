@@ -2,7 +2,7 @@
 
 use std::fmt;
 
-use crate::{nouns::ObjectRef, text::escape_control};
+use crate::{nouns::ObjectRef, text::escape_control, wording};
 
 use super::{Accepted, Check, Command, Event, Failure, Finding, Limit, Machine, Pause, Phase, Report, Step};
 
@@ -92,7 +92,7 @@ impl fmt::Display for Finding {
             Some(Limit::Withdrawn(reason)) => write!(f, "it was withdrawn: {}", escape_control(reason.as_str())),
             Some(Limit::Expired(time)) => write!(f, "it expired at {time}"),
             Some(Limit::Time(time)) => write!(f, "{failure} until {time}"),
-            Some(Limit::Bytes(bytes)) => write!(f, "{failure} ({bytes} bytes are required)"),
+            Some(Limit::Bytes(bytes)) => write!(f, "{failure} ({} are required)", wording::bytes(*bytes)),
             Some(Limit::Name(name)) => write!(f, "{failure} ({name})"),
             Some(Limit::App(app)) => write!(f, "{failure} ({} {})", app.component, app.version),
             Some(Limit::Provider(provider)) => write!(f, "{failure} ({})", escape_control(provider.as_str())),

@@ -153,10 +153,10 @@ impl PlanFinding {
         let Finding { check, object, limit } = finding;
         let object = object.map(|object| NamedObject::of(state, object));
         // The name of the object is added here: the domain writes only its number.
-        let failure = Finding { check: *check, object: None, limit: limit.clone() };
+        let failure = bursar_domain::Wording::of(state).describe(Finding { check: *check, object: None, limit: limit.clone() });
         Self {
             code: check.code().into(),
-            reason: object.as_ref().map_or_else(|| failure.to_string(), |object| format!("{object}: {failure}")),
+            reason: object.as_ref().map_or_else(|| failure.clone(), |object| format!("{object}: {failure}")),
             object,
             remedy: finding.remedy().into(),
             acceptable: check.is_acceptable(),

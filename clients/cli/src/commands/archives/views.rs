@@ -3,6 +3,7 @@
 use bursar_wire::{
     archives::{Archive, ArchiveLocation, ArchiveState, ArchiveTotals},
     mirrors::ArchiveMirror,
+    objects::in_sentence,
     repositories::{ArchiveFormat, Repository},
     sizes,
     wording::counted,
@@ -29,7 +30,14 @@ pub(crate) fn short_location(at: &ArchiveLocation) -> String {
 }
 
 pub(crate) fn location(at: &ArchiveLocation) -> String {
-    format!("store point {} of server {}", named(at.store_point, &at.store_point_name), named(at.server, &at.server_name))
+    match (&at.server_name, &at.store_point_name) {
+        (Some(server), Some(store_point)) => format!("{server} / {store_point}"),
+        _ => format!(
+            "{} of {}",
+            named("store point", at.store_point, &at.store_point_name),
+            named("server", at.server, &at.server_name)
+        ),
+    }
 }
 
 /// An archive in the details of its device.
@@ -52,8 +60,8 @@ pub(crate) fn name_or_id(id: u64, name: &Option<String>) -> String {
     name.clone().unwrap_or_else(|| id.to_string())
 }
 
-fn named(id: u64, name: &Option<String>) -> String {
-    name.as_ref().map_or_else(|| id.to_string(), |name| format!("{id} “{name}”"))
+fn named(noun: &str, id: u64, name: &Option<String>) -> String {
+    name.as_ref().map_or_else(|| format!("{noun} {id}"), |name| in_sentence(noun, id, name))
 }
 
 fn state(archive: &Archive) -> String {
@@ -76,7 +84,7 @@ fn mirror_cell(archive: &Archive) -> String {
 
 fn mirror_details(mirror: &ArchiveMirror) -> impl Iterator<Item = (&'static str, String)> {
     let details = [
-        ("  destination", Some(named(mirror.destination, &mirror.destination_name))),
+        ("  destination", Some(name_or_id(mirror.destination, &mirror.destination_name))),
         ("  archive", mirror.archive.map(|id| id.to_string())),
         ("  home", mirror.home.as_ref().map(location)),
         ("  behind since", mirror.behind_since.clone()),
@@ -192,8 +200,8 @@ impl ApiObject for Archive {
         let mut details = vec![
             ("id", self.id.to_string()),
             ("guid", self.guid.clone()),
-            ("device", named(self.device, &self.device_name)),
-            ("destination", named(self.destination, &self.destination_name)),
+            ("device", name_or_id(self.device, &self.device_name)),
+            ("destination", name_or_id(self.destination, &self.destination_name)),
             ("home", location(&self.home)),
             ("directory", self.home.directory.clone()),
             ("state", format!("{}{until}{promotion}", self.state.as_str())),
@@ -217,11 +225,11 @@ impl ApiObject for Archive {
     }
 
     fn location(&self) -> Option<String> {
-        Some(format!("in destination {}, {}", named(self.destination, &self.destination_name), self.state.as_str()))
+        Some(format!("in {}, {}", named("destination", self.destination, &self.destination_name), self.state.as_str()))
     }
 
     fn described(&self) -> String {
         let noun = if self.mirror_of.is_some() { "mirror" } else { "archive" };
-        format!("{noun} {} of device {}", self.id, named(self.device, &self.device_name))
+        format!("{noun} {} of {}", self.id, named("device", self.device, &self.device_name))
     }
 }

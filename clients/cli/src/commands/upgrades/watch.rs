@@ -234,7 +234,7 @@ mod tests {
         let tier = json!({ "done": 0, "total": 1, "failed": 0, "excluded": 0 });
         let wait = |code: &&str| {
             json!({
-                "code": code, "object": { "kind": "server", "id": 1, "name": "ark" }, "reason": "server 1 “ark” is offline",
+                "code": code, "object": { "kind": "server", "id": 1, "name": "ark" }, "reason": "server “ark” is offline",
                 "remedy": "Start it.",
             })
         };

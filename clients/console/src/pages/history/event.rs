@@ -1,46 +1,57 @@
 //! The page of an event.
 
-use std::slice;
-
 use bursar_domain::Timestamp;
 use bursar_wire::{
     events::{DecisionSpan, EventLine},
-    history::HistoryPage,
+    timeline::{FieldChange, TimelineEntry, TimelinePage},
     times::rfc3339,
 };
 use serde_json::Value;
 
-use super::{LIST, table::Subjects};
+use super::{LIST, table::subject};
 use crate::{
     context::Context,
     error::{Error, Result},
     routes::{Route, object_url},
     url::Url,
-    view::{Cell, Facts, Page, Section, capitalized, count, with_capital},
+    view::{Cell, Facts, Page, Section, Table, capitalized, count, with_capital},
 };
 
 pub(super) async fn show(context: &Context) -> Result<Page> {
-    let event = read(context).await?;
+    let entry = read(context).await?;
+    let event = &entry.event;
     let facts = Facts::new()
         .fact("Time", Cell::time(&event.time))
         .fact("By", &event.actor)
-        .fact("Object", Subjects::of(context, slice::from_ref(&event)).await.link(&event).line(states(context, &event)))
+        .fact("Object", subject(&entry).line(states(context, event)))
         .fact("Kind", Cell::link(Url::new(LIST).with("kind", &event.kind), &event.kind))
         .fact("Decision", decision(event.decision))
         .fact("Request", Cell::code(&event.request));
     Ok(Page::new(format!("Event {}", event.revision))
         .section(Section::untitled("event").text(with_capital(&event.summary)).facts(facts))
+        .optional_section(changes(&entry.changes))
         .optional_section(fields(&event.data)))
 }
 
-async fn read(context: &Context) -> Result<EventLine> {
+async fn read(context: &Context) -> Result<TimelineEntry> {
     let revision = context.id()?;
     if context.has_quorum {
-        return context.get(format!("events/{revision}")).await;
+        // It says why an event is missing.
+        context.get::<EventLine>(format!("events/{revision}")).await?;
     }
-    // Only the list allows stale reads.
-    let page: HistoryPage = context.read_current(Url::new("history").with("until", revision).with("limit", 1)).await?;
-    page.events.into_iter().find(|event| event.revision == revision).ok_or_else(Error::not_found)
+    let url = Url::new("timeline").with("until", revision).with("limit", 1).with("routine", true);
+    let page: TimelinePage = context.read_current(url).await?;
+    page.entries.into_iter().find(|entry| entry.event.revision == revision).ok_or_else(Error::not_found)
+}
+
+fn changes(changes: &[FieldChange]) -> Option<Section> {
+    let table = Table::of(changes, |change| change.field.clone())
+        .column("Field", |change| with_capital(&change.field))
+        .column("Before", |change| &change.before)
+        .wraps()
+        .column("After", |change| &change.after)
+        .wraps();
+    (!changes.is_empty()).then(|| Section::new("changes", "Changes").table(table))
 }
 
 /// Links to the object in the past. The events of a decision take effect together, so there is no state between them.
@@ -57,7 +68,7 @@ fn states(context: &Context, event: &EventLine) -> Option<Cell> {
 fn decision(span: DecisionSpan) -> Option<Cell> {
     let (first, last) = (span.first_revision, last_revision(span));
     let text = format!("{}, {first} to {last}", count(span.count.into(), "event"));
-    (span.count > 1).then(|| Cell::link(Url::new(LIST).with("until", last), text))
+    (span.count > 1).then(|| Cell::link(Url::new(LIST).with("until", last).with("routine", true), text))
 }
 
 fn last_revision(span: DecisionSpan) -> u64 {

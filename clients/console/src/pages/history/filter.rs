@@ -1,4 +1,4 @@
-//! The filters of the history: kind, object and actor.
+//! The filters of the history: kind, object and actor, and whether routine events are shown.
 
 use std::collections::BTreeSet;
 
@@ -32,14 +32,21 @@ pub(super) fn form(context: &Context) -> Markup {
             @for (name, label) in REFERENCES {
                 input name=(name) value=[context.parameter(name)] aria-label=(label) placeholder=(label);
             }
+            label.check { input type="checkbox" name="routine" value="true" checked[with_routine(context)]; "Routine events" }
             button { "Filter" }
         }
     }
 }
 
+/// A single kind of event is shown even if it is routine.
+fn with_routine(context: &Context) -> bool {
+    context.parameter("routine") == Some("true") || context.parameter("kind").is_some_and(|kind| kind.contains('.'))
+}
+
 /// The request for the events that the address selects.
 pub(super) async fn request(context: &Context) -> Result<Url> {
-    let mut request = Url::new("history").with_optional("kind", context.parameter("kind"));
+    let mut request =
+        Url::new("timeline").with_optional("kind", context.parameter("kind")).with("routine", with_routine(context));
     for (name, ..) in REFERENCES {
         if let Some(reference) = context.parameter(name) {
             request = request.with(name, numbered(context, name, reference.trim()).await?);

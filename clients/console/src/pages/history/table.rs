@@ -1,42 +1,63 @@
 //! Tables of events.
 
-use std::collections::BTreeMap;
-
 use bursar_domain::text::escape_control;
-use bursar_wire::events::EventLine;
+use bursar_wire::{
+    events::EventLine,
+    timeline::{FieldChange, TimelineEntry},
+};
 use serde_json::Value;
 
 use super::LIST;
 use crate::{
-    context::{Context, Names},
     list::Controls,
-    pages::search::NAMED_KINDS,
     view::{Cell, Table, TableBuilder, with_capital},
 };
 
+/// The changes that a row lists. The page of the event has all.
+const CHANGES_MAX: usize = 4;
+
 /// The events of one object.
-pub(super) fn of(events: &[EventLine], controls: Controls, when_empty: &'static str) -> Table {
-    columns(events).controls(controls).when_empty(when_empty).into()
+pub(super) fn of(entries: &[TimelineEntry], controls: Controls, when_empty: &'static str) -> Table {
+    columns(entries).controls(controls).when_empty(when_empty).into()
 }
 
 /// Events of several objects, with a link to each object.
-pub(super) async fn with_objects(context: &Context, events: &[EventLine], controls: Controls, when_empty: &'static str) -> Table {
-    // An export has too many objects to look up their names.
-    let subjects = Subjects::of(context, if context.exported_section().is_some() { &[] } else { events }).await;
-    columns(events).column("Object", |event| subjects.link(event)).minor().controls(controls).when_empty(when_empty).into()
+pub(super) fn with_objects(entries: &[TimelineEntry], controls: Controls, when_empty: &'static str) -> Table {
+    columns(entries).column("Object", subject).minor().controls(controls).when_empty(when_empty).into()
 }
 
-fn columns(events: &[EventLine]) -> TableBuilder<'_, EventLine> {
-    Table::of(events, |event| event.revision)
-        .column("Revision", |event| link(event.revision))
-        .column("Time", |event| Cell::time(&event.time))
-        .column("Event", |event| Cell::text(with_capital(&event.summary)).line(reason(event).map(Cell::muted)))
+fn columns(entries: &[TimelineEntry]) -> TableBuilder<'_, TimelineEntry> {
+    Table::of(entries, |entry| entry.event.revision)
+        .column("Revision", |entry| link(entry.event.revision))
+        .column("Time", |entry| Cell::time(&entry.event.time))
+        .column("Event", described)
         .wraps()
-        .column("By", |event| &event.actor)
+        .column("By", |entry| &entry.event.actor)
+}
+
+fn described(TimelineEntry { event, changes, routine, .. }: &TimelineEntry) -> Cell {
+    let summary = with_capital(&event.summary);
+    let change = |FieldChange { field, before, after }: &FieldChange| {
+        Cell::muted(format!("{}:", with_capital(field))).and(Cell::muted(before)).and(Cell::muted("→")).and(after)
+    };
+    let more = changes.len().checked_sub(CHANGES_MAX).filter(|more| *more > 0);
+    if *routine { Cell::muted(summary) } else { Cell::text(summary) }
+        .line(Cell::lines(changes.iter().take(CHANGES_MAX).map(change)))
+        .line(more.map(|more| Cell::muted(format!("and {more} more"))))
+        .line(reason(event).map(Cell::muted))
+}
+
+/// The object of an event by the name that it had then, with a link unless it was removed.
+pub(super) fn subject(
+    TimelineEntry { event: EventLine { subject, .. }, subject_name, subject_exists, .. }: &TimelineEntry,
+) -> Cell {
+    // The name of an alert is a sentence, which the event has already.
+    let name = subject_name.clone().filter(|_| subject.kind != "alert").unwrap_or_else(|| subject.to_string());
+    if *subject_exists { Cell::object(&subject.kind, subject.id, name) } else { Cell::text(name) }
 }
 
 /// A link to the page of an event.
-pub(super) fn link(revision: u64) -> Cell {
+fn link(revision: u64) -> Cell {
     Cell::link(format!("{LIST}/{revision}"), revision.to_string())
 }
 
@@ -51,27 +72,6 @@ fn reason(event: &EventLine) -> Option<&str> {
 fn find_reason(data: &Value) -> Option<&str> {
     let own = ["reason", "note"].into_iter().find_map(|name| data.get(name)?.as_str());
     own.or_else(|| data.as_object()?.values().find_map(find_reason))
-}
-
-/// The names of the objects that events are about, by kind.
-pub(super) struct Subjects(BTreeMap<&'static str, Names>);
-
-impl Subjects {
-    pub(super) async fn of(context: &Context, events: &[EventLine]) -> Self {
-        let mut names = BTreeMap::new();
-        for named in NAMED_KINDS {
-            let ids = events.iter().filter(|event| event.subject.kind == named.kind).map(|event| event.subject.id);
-            names.insert(named.kind, context.names(named.kind, named.collection, ids.collect()).await);
-        }
-        Self(names)
-    }
-
-    pub(super) fn link(&self, EventLine { subject, .. }: &EventLine) -> Cell {
-        match self.0.get(subject.kind.as_str()) {
-            Some(names) => names.link(subject.id),
-            None => Cell::object(&subject.kind, subject.id, subject.to_string()),
-        }
-    }
 }
 
 #[cfg(test)]

@@ -14,8 +14,6 @@ use crate::{
 
 /// Of each kind of work. The last row links to further ones.
 const ROWS_MAX: usize = 2;
-/// All first copies have one row.
-const MIRROR: &str = "new mirror";
 
 pub(super) async fn card(context: &Context, protection: Option<&Protection>) -> Result<Option<Section>> {
     let permissions = [Permission::UpgradeRead, Permission::OperationRead, Permission::StorePointRead, Permission::DeviceRead];
@@ -23,17 +21,16 @@ pub(super) async fn card(context: &Context, protection: Option<&Protection>) -> 
         return Ok(None);
     }
     let kinds = [
-        (upgrades::running(context).await?, "upgrade", Url::new("/upgrades")),
-        (operations::running(context).await?, "operation", Url::new("/operations").with("filter", "status=running")),
-        (drains::running(context).await?, "drain", Url::new("/storage/drains").with("filter", "state=running")),
-        (moves::running(context).await?, "move", moves::active_url()),
-        (protection.and_then(first_copies).into_iter().collect(), MIRROR, Url::new(archives::LIST)),
-        (device_groups::upgrading(context).await?, "device upgrade", Url::new("/devices/groups")),
+        (counted(upgrades::running(context).await?), "upgrade", Url::new("/upgrades")),
+        (counted(operations::running(context).await?), "operation", Url::new("/operations").with("filter", "status=running")),
+        (counted(drains::running(context).await?), "drain", Url::new("/storage/drains").with("filter", "state=running")),
+        (counted(moves::running(context).await?), "move", moves::active_url()),
+        (protection.and_then(first_copies).unwrap_or_default(), "new mirror", Url::new(archives::LIST)),
+        (counted(device_groups::upgrading(context).await?), "device upgrade", Url::new("/devices/groups")),
     ];
     let (mut rows, mut nouns) = (Vec::new(), Vec::new());
-    let rows_max = if kinds.iter().filter(|(all, ..)| !all.is_empty()).count() > 3 { 1 } else { ROWS_MAX };
-    for (mut all, noun, list) in kinds.into_iter().filter(|(all, ..)| !all.is_empty()) {
-        let number = protection.filter(|_| noun == MIRROR).map_or(all.len() as u64, |protection| protection.archives.copying);
+    let rows_max = if kinds.iter().filter(|((all, _), ..)| !all.is_empty()).count() > 3 { 1 } else { ROWS_MAX };
+    for ((mut all, number), noun, list) in kinds.into_iter().filter(|((all, _), ..)| !all.is_empty()) {
         let bound = if all.len() < SUMMARIZED_MAX as usize { "" } else { "at least " };
         nouns.push(format!("{bound}{}", count(number, noun)));
         if all.len() > rows_max {
@@ -49,9 +46,18 @@ pub(super) async fn card(context: &Context, protection: Option<&Protection>) -> 
     Ok(Some(Section::card("running", "Running", verdict).rows(rows)))
 }
 
-fn first_copies(Protection { archives: counts, .. }: &Protection) -> Option<Row> {
+/// The rows of a kind of work, and how many things they stand for.
+type Work = (Vec<Row>, u64);
+
+fn counted(rows: Vec<Row>) -> Work {
+    let number = rows.len() as u64;
+    (rows, number)
+}
+
+/// All first copies have one row.
+fn first_copies(Protection { archives: counts, .. }: &Protection) -> Option<Work> {
     let (all, list) = (counts.total() - counts.not_mirrored, Url::new(archives::LIST).with("filter", "mirror=copying"));
     let done = format!("{} of {}", display_number(all - counts.copying), count(all, "archive"));
-    (counts.copying > 0)
-        .then(|| (Cell::link(list, "First copies to mirrors"), Cell::muted(done).and(moves::progress(all - counts.copying, all))))
+    let row = (Cell::link(list, "First copies to mirrors"), Cell::muted(done).and(moves::progress(all - counts.copying, all)));
+    (counts.copying > 0).then(|| (vec![row], counts.copying))
 }

@@ -112,7 +112,7 @@ async fn maintain(context: &Context) -> Result<Dialog> {
                 .help("For example 90m, 2h or 1d. At most 30 days."),
         )
         .field(Field::notes("/reason", "Reason").option("--reason"))
-        .field(Field::time("/until", "End time").help("In UTC. Replaces the duration.").advanced().option("--until"))
+        .field(Field::time("/until", "End time").help("Replaces the duration.").advanced().option("--until"))
         .adjust(select_maintenance_end)
         .submit("Start maintenance"))
 }

@@ -1,7 +1,8 @@
 //! Fills in the placeholders of the catalogue's texts and commands.
 
 use crate::{
-    nouns::ObjectRef,
+    level::Level,
+    nouns::{AuthorityNodeId, ObjectRef},
     state::State,
     upgrade::{self, Machine},
 };
@@ -55,13 +56,19 @@ fn fill(template: &str, value_of: &dyn Fn(&str) -> Option<String>) -> String {
 fn name(state: &State, subject: ObjectRef) -> Option<String> {
     match subject {
         ObjectRef::Upgrade(id) => state.upgrades().get(id).map(|upgrade| upgrade.target().to_string()),
+        ObjectRef::Archive(_) if state.level() >= Level::SIXTH => owner(state, subject),
         ObjectRef::Archive(id) => {
             let archive = state.archives().get(id)?;
             Some(format!("{} of {}", archive.guid, state.name_of(archive.device.into())?))
         }
-        ObjectRef::AuthorityNode(_) => None,
+        ObjectRef::AuthorityNode(id) => node_name(state, id),
         _ => state.name_of(subject),
     }
+}
+
+/// Nodes have names from level 6 on.
+fn node_name(state: &State, node: AuthorityNodeId) -> Option<String> {
+    state.authority_nodes().get(node)?.name.as_ref().map(ToString::to_string)
 }
 
 /// The device of an archive, and its destination.
@@ -82,7 +89,9 @@ fn first_failure(state: &State, subject: ObjectRef) -> Option<(String, String)> 
     state.upgrades().get(upgrade)?.machines.iter().find_map(|status| {
         let upgrade::Step::Failed { failure, .. } = &status.step else { return None };
         let machine = match status.machine {
-            Machine::AuthorityNode(node) => node.to_string(),
+            Machine::AuthorityNode(node) => {
+                node_name(state, node).map_or_else(|| node.to_string(), |name| format!("authority node {name}"))
+            }
             Machine::Server(server) => format!("server {}", state.servers().get(server)?.name),
         };
         Some((machine, failure.to_string()))

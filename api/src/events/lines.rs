@@ -1,0 +1,45 @@
+//! Events as a caller reads them: with the names that their objects had then, as far as the caller may see these objects.
+
+use bursar_domain::{ObjectRef, Permission, Place, Record, Rights, State, Wording, label::FormerLabels};
+use bursar_wire::events::EventLine;
+
+use crate::{api::Service, auth::authentication::Caller};
+
+pub(super) struct Lines<'s> {
+    latest: &'s State,
+    former: FormerLabels,
+    /// `None` for a caller that may read all events.
+    limits: Option<Rights<'s>>,
+}
+
+impl Service {
+    /// For callers that may read all events.
+    pub(super) fn unlimited_lines<'s>(&self, latest: &'s State) -> Lines<'s> {
+        // The index is at least as new as the state.
+        let former = self.authority.journal_index().map(|index| index.former_labels()).unwrap_or_default();
+        Lines { latest, former, limits: None }
+    }
+
+    pub(super) fn lines<'s>(&self, caller: Caller, latest: &'s State) -> Lines<'s> {
+        let limits = Some(caller.rights(latest)).filter(|rights| !rights.allows(Permission::EventRead, Place::FLEET));
+        Lines { limits, ..self.unlimited_lines(latest) }
+    }
+}
+
+impl Lines<'_> {
+    pub(super) const fn is_limited(&self) -> bool {
+        self.limits.is_some()
+    }
+
+    pub(super) fn of(&self, record: &Record) -> EventLine {
+        self.with_wording(record, |wording| EventLine::for_people(self.latest, record, wording))
+    }
+
+    pub(super) fn with_wording<T>(&self, record: &Record, write: impl FnOnce(&Wording<'_>) -> T) -> T {
+        let is_visible = |object: ObjectRef| {
+            let may_read = |rights: &Rights<'_>| rights.allows(Permission::EventRead, self.latest.place_of(object));
+            object == record.event.subject() || self.limits.as_ref().is_none_or(may_read)
+        };
+        write(&Wording::of(self.latest).at(&self.former, record.revision).limited_to(&is_visible))
+    }
+}

@@ -1,0 +1,58 @@
+//! The events that people rarely look for.
+
+use crate::{
+    alert, archive, archive_move, cluster, device, mirror,
+    notification::{self, AttemptResult},
+    nouns::Event,
+    operation, repository, server, store_point, token, upgrade,
+};
+
+impl Event {
+    /// Whether it is a measurement, or a step of a machine that has succeeded. A failure is never routine.
+    pub const fn is_routine(&self) -> bool {
+        match self {
+            Self::Alert(event) => matches!(event, alert::Event::Covered { .. }),
+            Self::Archive(event) => is_routine_for_archives(event),
+            Self::Cluster(event) => {
+                use cluster::Event::{CertificateReported, KeyRecipientReported, ObjectsExpired};
+                matches!(event, CertificateReported { .. } | KeyRecipientReported { .. } | ObjectsExpired { .. })
+            }
+            Self::Device(event) => matches!(event, device::Event::Contacted { .. }),
+            Self::Move(event) => {
+                use archive_move::Event::{Cleaned, CleanupRequested, Copying, Forgotten, Verified};
+                matches!(event, Copying { .. } | Verified { .. } | CleanupRequested { .. } | Cleaned { .. } | Forgotten { .. })
+            }
+            Self::Notification(event) => {
+                use notification::Event::{Attempted, Enqueued};
+                matches!(event, Enqueued { .. } | Attempted { result: AttemptResult::Delivered, .. })
+            }
+            Self::Operation(event) => matches!(event, operation::Event::Advanced { .. } | operation::Event::Waiting { .. }),
+            Self::Server(event) => matches!(event, server::Event::Introduced { .. } | server::Event::Welcomed { .. }),
+            Self::StorePoint(event) => {
+                use store_point::Event::{Sampled, SpaceMeasured, Surveyed};
+                matches!(event, SpaceMeasured { .. } | Sampled { .. } | Surveyed { .. })
+            }
+            Self::Token(event) => matches!(event, token::Event::Renewed { .. }),
+            Self::Upgrade(event) => {
+                matches!(event, upgrade::Event::Advanced { step: upgrade::Step::Prepared | upgrade::Step::Ordered, .. })
+            }
+            _ => false,
+        }
+    }
+}
+
+const fn is_routine_for_archives(event: &archive::Event) -> bool {
+    use archive::Event::{Audited, Created, Measured, Mirror, Repository, TicketKeySet};
+    match event {
+        TicketKeySet { .. } | Created { .. } | Measured { .. } | Audited { .. } => true,
+        Repository { event, .. } => {
+            use repository::Event::{Measured, Opened, TermsIssued, TermsStored, TrashExpired};
+            matches!(event, Opened { .. } | TermsIssued { .. } | TermsStored { .. } | Measured { .. } | TrashExpired { .. })
+        }
+        Mirror { event, .. } => {
+            use mirror::Event::{LinkIssued, LinkStored, Progressed};
+            matches!(event, LinkIssued { .. } | LinkStored { .. } | Progressed { error: None, .. })
+        }
+        _ => false,
+    }
+}
