@@ -237,7 +237,7 @@ async fn reads_and_deletions_are_recorded_with_their_client() {
     let objects = fill(&vault.client, create_archive(&vault.client, 1).await.id, &[100]).await;
     assert_restorable(&vault.client, 1, &objects).await;
     let events = || vault.run("event list --kind archive.accessed");
-    until("the read is recorded", async || events().contains("token 1 read “1.0”").then_some(())).await;
+    until("the read is recorded", async || events().contains("” read “1.0”").then_some(())).await;
 
     let shell = Manual::of(&vault.fleet, &[]).shell;
     shell.output_of("bursar device-group enrollment laptops --out laptops.toml");

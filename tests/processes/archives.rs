@@ -116,7 +116,7 @@ async fn scrub_finds_a_flipped_bit_and_a_put_repairs_it() {
     let damage_alert = async || alerts(&vault.fleet, Some("kind=archive_damaged")).await.pop();
     let alert = until("the alert fires", damage_alert).await;
     assert_eq!(alert.severity, AlertSeverity::Critical);
-    assert!(alert.text.contains(&archive.guid) && alert.text.contains("laptop-1"), "{}", alert.text);
+    assert_eq!(alert.text, "Archive is damaged: laptop-1 in vault");
     let verified = vault.fleet.run_command(["archive", "verify", "laptop-1"]);
     assert!(verified.status.code() == Some(1) && String::from_utf8_lossy(&verified.stdout).contains("1.1"), "{verified:?}");
 

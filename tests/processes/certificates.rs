@@ -50,7 +50,7 @@ async fn ca_rotates_and_a_server_left_behind_returns() {
     let mut manual = Manual::of(&fleet, &[]);
     manual.run_section(PAGE, "Rotate the certificate authority");
     let refused = manual.shell.run("bursar cluster certificates retire-ca --leave-behind store-2 --yes");
-    assert!(!refused.status.success() && stderr_of(&refused).contains("server 1"), "{}", stderr_of(&refused));
+    assert!(!refused.status.success() && stderr_of(&refused).contains("server “store-1”"), "{}", stderr_of(&refused));
 
     // It knows only the former certificate authority, and the node has a certificate from the new one.
     until_certificates(&fleet, "the node has a new certificate", |found| found.status.with_former_ca == 2).await;

@@ -48,7 +48,7 @@ async fn history_of_an_old_object_opens_at_once() {
     // when the node has built its index, which has the values before an edit
     fleet.restart(1);
     let is_indexed = async || {
-        let query = [("kind", "site.edited"), ("limit", "1")];
+        let query = json!({ "kind": "site.edited", "limit": 1 });
         let page: TimelinePage = client.get("timeline", &query).await.ok()?.json().ok()?;
         (!page.entries.first()?.changes.is_empty()).then_some(())
     };

@@ -3,8 +3,8 @@
 use std::sync::Arc;
 
 use bursar_domain::{
-    Actor, Command, DeviceId, ObjectRef, Outcome, Permission, Place, Rejection, Rights, State, Wording, alert, archive,
-    archive_move, drain, server, store_point,
+    Actor, Command, DeviceId, ObjectRef, Outcome, Permission, Place, Rejection, Rights, State, alert, archive, archive_move,
+    drain, server, store_point,
 };
 use tokio::time::Instant;
 
@@ -130,8 +130,7 @@ pub(crate) fn can_see(actor: Actor, object: ObjectRef, state: &State) -> bool {
     Visible::to(actor, state).includes_object(object)
 }
 
-/// Calls `write` with the names of the objects that a client may see.
-pub(crate) fn with_wording<T>(actor: Actor, state: &State, write: impl FnOnce(Wording<'_>) -> T) -> T {
-    let visible = Visible::to(actor, state);
-    write(Wording::of(state).limited_to(&|object| visible.includes_object(object)))
+/// Whether a response may have the name of an object. An actor without a token acts for a device, which may see nothing.
+pub(crate) fn can_name(actor: Actor, object: ObjectRef, state: &State) -> bool {
+    actor.token().is_some() && can_see(actor, object, state)
 }

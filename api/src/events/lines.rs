@@ -15,8 +15,7 @@ pub(super) struct Lines<'s> {
 impl Service {
     /// For callers that may read all events.
     pub(super) fn unlimited_lines<'s>(&self, latest: &'s State) -> Lines<'s> {
-        // The index is at least as new as the state.
-        let former = self.authority.journal_index().map(|index| index.former_labels()).unwrap_or_default();
+        let former = self.authority.journal_index().map(|index| index.former_labels(latest.revision())).unwrap_or_default();
         Lines { latest, former, limits: None }
     }
 

@@ -1,8 +1,9 @@
 //! Status checks for the disks with the data directories of authority nodes.
 
 use std::collections::BTreeMap;
+use std::fmt::Display;
 
-use bursar_domain::{AuthorityNodeId, State, authority_node::disk_shortage, store_point::Shortage};
+use bursar_domain::{AuthorityNodeId, State, Wording, authority_node::disk_shortage, store_point::Shortage};
 use bursar_wire::sizes;
 use bursar_wire::{
     servers::NodeDisk,
@@ -14,10 +15,14 @@ const DISK_SPACE_LOW: &str = "disk_space_low";
 /// A check for each node whose disk is full or nearly full.
 pub(super) fn checks(disks: &BTreeMap<AuthorityNodeId, NodeDisk>, state: &State) -> Vec<Check> {
     let is_present = |node: AuthorityNodeId| state.authority_nodes().get(node).is_some_and(|row| row.intent.is_present());
-    disks.iter().filter(|(node, _)| is_present(**node)).filter_map(|(node, disk)| check(*node, *disk)).collect()
+    disks
+        .iter()
+        .filter(|(node, _)| is_present(**node))
+        .filter_map(|(node, disk)| check(Wording::of(state).describe(node), *disk))
+        .collect()
 }
 
-fn check(node: AuthorityNodeId, disk: NodeDisk) -> Option<Check> {
+fn check(node: impl Display, disk: NodeDisk) -> Option<Check> {
     let NodeDisk { free_bytes, total_bytes } = disk;
     let (severity, how) = match disk_shortage(free_bytes, total_bytes)? {
         Shortage::Warning => (Grade::Warn, "nearly full"),

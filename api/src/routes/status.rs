@@ -8,6 +8,7 @@ use bursar_domain::{
     AuthorityNodeId, Cursor, LedgerTime, Level, Permission, Timestamp,
     authority_node::{AuthorityNode, Stall},
     server::ProgramFacts,
+    wording::without_names,
 };
 use bursar_wire::{
     backups::BackupStatus,
@@ -309,8 +310,13 @@ fn is_unresponsive(member: &MemberStatus) -> bool {
     member.intent != MemberIntent::Leaving && member.observed.as_ref().is_some_and(|observed| !observed.reachable)
 }
 
+/// A member at the start of a sentence.
+fn located(MemberStatus { id, name, peer_address, .. }: &MemberStatus) -> String {
+    format!("Authority node {} at {peer_address}", name.as_ref().map_or_else(|| id.to_string(), |name| format!("“{name}”")))
+}
+
 fn stalled_member(member: &MemberStatus, stall: Stall) -> Check {
-    let MemberStatus { id, peer_address, .. } = member;
+    let id = member.id;
     let remedy = match stall {
         Stall::Disk => format!("Check the disk with its data directory. If the disk is lost, run `bursar cluster remove {id}`."),
         Stall::LogRepair => format!(
@@ -321,7 +327,7 @@ fn stalled_member(member: &MemberStatus, stall: Stall) -> Check {
         Stall::Commit => "Check the disks and the network of the other voters.".to_owned(),
     };
     let severity = if stall == Stall::Commit { Grade::Err } else { Grade::Warn };
-    check("member_stalled", severity, format!("Authority node {id} at {peer_address} makes no progress: {stall}."), &remedy)
+    check("member_stalled", severity, format!("{} makes no progress: {stall}.", located(member)), &remedy)
 }
 
 /// The check for an unreachable member.
@@ -334,14 +340,14 @@ fn unreachable_member(node: &NodeStatus, member: &MemberStatus, now: Timestamp) 
         false => format!("Start it with `bursar authority run`, and check that the other members can reach {peer_address}."),
     };
     if member.intent == MemberIntent::Joining {
-        let summary = format!("Authority node {id} at {peer_address} is joining, but does not answer the leader.");
+        let summary = format!("{} is joining, but does not answer the leader.", located(member));
         return check(MEMBER_UNREACHABLE, Grade::Warn, summary, &start);
     }
     let since = match member.observed.as_ref().and_then(|observed| observed.last_answer_ms) {
-        Some(silence_ms) => format!("since {}", rfc3339(Timestamp(now.0.saturating_sub(silence_ms)))),
+        Some(silence_ms) => without_names(format_args!("since {}", Timestamp(now.0.saturating_sub(silence_ms)))),
         None => format!("since {} became leader", node.id),
     };
-    let summary = format!("Authority node {id} at {peer_address} has not answered the leader {since}.");
+    let summary = format!("{} has not answered the leader {since}.", located(member));
     let remedy = format!(
         "{start} If its machine or disk is lost, remove it with `bursar cluster remove {id}` and invite a new member with \
          `bursar cluster invite`."
@@ -558,7 +564,7 @@ mod tests {
         let expected = "Authority node 2 at 10.0.0.2:4283 has not answered the leader since authority node 1 became leader.";
         assert_eq!(never[0].summary, expected);
         let lately = checks_of(&silent_member(MemberIntent::Voting, Some(90_000)));
-        let expected = "Authority node 2 at 10.0.0.2:4283 has not answered the leader since 2030-03-17T17:45:10.000Z.";
+        let expected = "Authority node 2 at 10.0.0.2:4283 has not answered the leader since 2030-03-17 17:45:10 UTC.";
         assert_eq!(lately[0].summary, expected);
         assert!(lately[0].remedy.contains("`bursar cluster remove 2`"), "{}", lately[0].remedy);
     }

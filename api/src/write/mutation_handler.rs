@@ -15,7 +15,7 @@ use tokio::time::Instant;
 
 use crate::{
     api::Service,
-    auth::visibility::{Attempt, can_see},
+    auth::visibility::{Attempt, can_name, can_see},
     http::{
         failure::Failure,
         response::{self, HandlerResult, Representation},
@@ -62,7 +62,7 @@ pub(crate) struct DryRunDecision {
 pub(crate) fn dry_run(actor: Actor, state: &State, reply: Reply, records: &[Record], warnings: Vec<Warning>) -> DryRun {
     let (after, former) = index::preview(state, records);
     let line = |record: &Record| {
-        let is_visible = |object| can_see(actor, object, state) || can_see(actor, object, &after);
+        let is_visible = |object| can_name(actor, object, state) || can_name(actor, object, &after);
         let wording = Wording::of(&after).at(&former, record.revision).limited_to(&is_visible);
         EventLine::for_people(state, record, &wording)
     };

@@ -53,7 +53,7 @@ async fn retry_succeeds_although_no_store_point_is_left() {
     assert_eq!(world.placement(1, 1).send().await.status, StatusCode::OK);
     let refused = world.placement(world.enroll("tablet").await, 1).send().await;
     let detail = refused.refuses(409, "no_store_point").json()["detail"].to_string();
-    assert!(detail.contains("store point 2 (it is not online)"), "{detail}");
+    assert!(detail.contains("bee / attic (it is not online)"), "{detail}");
 }
 
 #[tokio::test]
@@ -128,7 +128,7 @@ async fn deactivation_is_previewed_and_can_be_undone() {
     let world = World::with_archive().await;
     let preview = world.post_without_body("/api/v1/devices/1/deactivate?dry_run=true").send().await.json();
     let detail = preview["warnings"][0]["detail"].as_str().unwrap();
-    assert!(detail.contains("cold until 2027-01-01T00:00:00.000Z") && detail.contains("deleted at 2027-01-21T"), "{detail}");
+    assert!(detail.contains("cold until 2027-01-01 00:00:00 UTC") && detail.contains("deleted at 2027-01-21 "), "{detail}");
     assert_eq!(world.post_without_body("/api/v1/devices/1/deactivate").send().await.json()["deactivated"], true);
     let cold = world.read("archives/1").await;
     assert_eq!((&cold["state"], &cold["deletes_at"]), (&json!("cold"), &json!("2027-01-21T00:00:00.000Z")));

@@ -165,7 +165,7 @@ async fn changes_elsewhere_are_refused_without_revealing_objects() {
 #[tokio::test]
 async fn missing_permission_names_the_place_of_visible_objects() {
     let (world, operator) = two_sites().await;
-    for (site, place) in [(1, "site 1"), (2, "the whole fleet"), (99, "the whole fleet")] {
+    for (site, place) in [(1, "site “West”"), (2, "the whole fleet"), (99, "the whole fleet")] {
         let refused = world.request(Method::DELETE, &format!("/api/v1/sites/{site}")).bearer(&operator).send().await;
         let detail = refused.refuses(403, "permission_missing").json()["detail"].as_str().unwrap().to_owned();
         assert!(detail.ends_with(&format!("lacks the permission site.remove for {place}.")), "{detail}");

@@ -339,7 +339,7 @@ async fn status_names_an_authority_node_whose_disk_is_nearly_full() {
     let status = world.get("/api/v1/status").send().await.json();
     let check = &status["checks"][0];
     assert_eq!((&status["health"], &check["code"]), (&json!("WARN"), &json!("disk_space_low")), "{status}");
-    assert!(check["summary"].as_str().unwrap().contains("authority node 1 is nearly full: 4000 of 100000 MB free"), "{check}");
+    assert!(check["summary"].as_str().unwrap().contains("authority node 1 is nearly full: 3.7 GiB of 93.1 GiB free"), "{check}");
 }
 
 #[tokio::test]

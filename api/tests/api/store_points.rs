@@ -114,8 +114,8 @@ async fn conflicting_store_point_is_named_with_its_server() {
     let second = json!({ "name": "second", "path": "/srv/b" });
     let refused = world.post("/api/v1/servers/1/store-points", &second).send().await;
     let response = refused.refuses(422, "invalid_field").pointing_at("/path").json();
-    assert_eq!(response["errors"][0]["detail"], "belongs to store point 1 “shelf” of server “ark”");
-    assert_eq!(response["detail"], "Path belongs to store point 1 “shelf” of server “ark”.");
+    assert_eq!(response["errors"][0]["detail"], "belongs to ark / shelf");
+    assert_eq!(response["detail"], "Path belongs to ark / shelf.");
 }
 
 #[tokio::test]

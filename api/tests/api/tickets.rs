@@ -137,3 +137,12 @@ async fn no_ticket_is_issued_before_the_archive_is_created() {
     let elsewhere = world.while_creating(request_of_device(&world, 1)).await;
     assert_eq!(claims(&world, &elsewhere).home.store_point, ATTIC);
 }
+
+#[tokio::test]
+async fn device_learns_no_names_from_a_refusal() {
+    let world = World::with_archive().await;
+    let tablet = world.enroll("tablet").await;
+    world.patch("/api/v1/destinations/1", &json!({ "offered": false })).send().await;
+    let refusal = request_of_device(&world, tablet).send().await.json();
+    assert_eq!(refusal["detail"], "Destination 1 is not offered for new archives.");
+}

@@ -82,7 +82,7 @@ async fn preview_and_refusal_have_names() {
     let preview = world.post("/api/v1/destinations?dry_run=true", &json!({ "name": "Main", "site": 2 })).send().await.json();
     assert_eq!(preview["events"][0]["summary"], "destination “Main” created at site “East”");
     let refusal = world.delete("/api/v1/sites/2").send().await.json();
-    assert_eq!(refusal["detail"], "Site “East” is in use by destination “vault 2”.");
+    assert_eq!(refusal["detail"], "Site “East” is in use by destination “vault 2”, server “bee”.");
 }
 
 #[tokio::test]
@@ -100,8 +100,8 @@ async fn days_without_a_backup_differ_from_unknown_ones() {
     // when
     let last_days = async || world.read("backup-days?devices=1,2").await["devices"][0]["days"].as_array().unwrap()[25..].to_vec();
     // then
-    assert_eq!(last_days().await, ["unknown", "backed_up", "no_backup", "backed_up", "no_backup"]);
+    assert_eq!(last_days().await, ["unknown", "backed_up", "no_backup", "backed_up", "unknown"]);
     world.authority.raise_floor(first_backup.unwrap());
-    assert_eq!(last_days().await[2..], ["unknown", "backed_up", "no_backup"]);
+    assert_eq!(last_days().await[2..], ["unknown", "backed_up", "unknown"]);
     world.get("/api/v1/backup-days?devices=1,x").send().await.refuses(400, "malformed_request").pointing_at("?devices");
 }

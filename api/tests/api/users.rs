@@ -248,7 +248,7 @@ async fn explanation_names_the_role_and_where_it_applies() {
         (
             format!("storage.server.add&site={dublin}"),
             false,
-            "ann lacks storage.server.add at site “Dublin”: the role “Site operator” includes it, but only applies at site 1 \
+            "ann lacks storage.server.add at site “Dublin”: the role “Site operator” includes it, but only applies at site \
              “Cork”.",
         ),
         ("user.add".to_owned(), false, "ann lacks user.add for the whole fleet: no role of the user includes it."),
@@ -266,7 +266,7 @@ async fn fleet_wide_permission_is_not_given_by_a_role_at_a_site() {
     let cork = world.site("Cork").await;
     let path = ann(&world, json!([{ "role": SYSTEM_ADMINISTRATOR, "site": cork }])).await;
     let explained = world.get(&format!("{path}/explain?permission=user.add&site={cork}")).send().await.json();
-    let reason = "ann lacks user.add for the whole fleet: the role “System administrator” includes it, but only applies at site 1 \
+    let reason = "ann lacks user.add for the whole fleet: the role “System administrator” includes it, but only applies at site \
                   “Cork”. user.add is always required for the whole fleet.";
     assert_eq!((&explained["allowed"], &explained["reason"]), (&json!(false), &json!(reason)));
 }

@@ -10,12 +10,20 @@ function toLocal(utc) {
   return new Date(time - time.getTimezoneOffset() * 60000).toISOString().slice(0, 19);
 }
 
+function offsetOf(time) {
+  const ahead = -time.getTimezoneOffset();
+  const [hours, minutes] = [Math.abs(ahead) / 60, Math.abs(ahead) % 60].map((part) => String(Math.floor(part)).padStart(2, "0"));
+  return `${ahead < 0 ? "-" : "+"}${hours}:${minutes}`;
+}
+
 /** Converts the times of a page. It skips those that are converted already. */
 function localize(page) {
   for (const time of page.querySelectorAll("time:not([title])")) {
     if (!WITHOUT_ZONE.test(time.textContent)) continue;
+    const [local, instant] = [toLocal(time.textContent), new Date(`${time.textContent.replace(" ", "T")}Z`)];
     time.title = `${time.textContent} UTC`;
-    time.textContent = toLocal(time.textContent).replace("T", " ");
+    // When daylight saving time ends, an hour occurs twice.
+    time.textContent = local.replace("T", " ") + (+new Date(local) === +instant ? "" : offsetOf(instant));
   }
   for (const input of page.querySelectorAll("[type=datetime-local][value]:not([title])")) {
     input.title = `${input.defaultValue.replace("T", " ")} UTC`;
@@ -28,10 +36,8 @@ function localize(page) {
 /** Only appends to the text, because a Date would turn February 30 into a valid day. */
 function withOffset(text) {
   const [, day, minute, second = ":00"] = WITHOUT_ZONE.exec(text.trim()) ?? [];
-  const ahead = -new Date(`${day}T${minute}`).getTimezoneOffset();
-  if (!ahead) return text;
-  const [hours, minutes] = [Math.abs(ahead) / 60, Math.abs(ahead) % 60].map((part) => String(Math.floor(part)).padStart(2, "0"));
-  return `${day}T${minute}${second}${ahead < 0 ? "-" : "+"}${hours}:${minutes}`;
+  const time = new Date(`${day}T${minute}`);
+  return time.getTimezoneOffset() ? `${day}T${minute}${second}${offsetOf(time)}` : text;
 }
 
 document.addEventListener("formdata", ({ target, formData }) => {

@@ -4,7 +4,7 @@ pub(crate) mod account;
 mod alert_settings;
 pub(crate) mod alerts;
 mod archives;
-mod authority;
+pub(crate) mod authority;
 mod backups;
 mod certificates;
 mod channels;

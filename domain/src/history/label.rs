@@ -27,8 +27,12 @@ pub enum Label {
     },
     Archive {
         device: DeviceId,
-        /// Only for a mirror, or if the device has several archives.
+        /// Only if the device has several archives.
         destination: Option<DestinationId>,
+    },
+    Mirror {
+        device: DeviceId,
+        destination: DestinationId,
     },
 }
 
@@ -36,15 +40,12 @@ impl Label {
     /// `None` if the object does not exist, or if people know it by its ID, such as a move.
     pub fn of(state: &State, object: ObjectRef) -> Option<Self> {
         Some(match object {
-            ObjectRef::Site(_)
-            | ObjectRef::Destination(_)
-            | ObjectRef::Server(_)
-            | ObjectRef::Role(_)
-            | ObjectRef::User(_)
-            | ObjectRef::ReleaseKey(_)
-            | ObjectRef::Release(_)
-            | ObjectRef::DeviceGroup(_)
-            | ObjectRef::Channel(_) => Self::Unique(state.name_of(object)?),
+            // The name of a removed object is free for another one.
+            ObjectRef::Server(id) if !state.servers().get(id)?.is_present() => Self::Shared(state.name_of(object)?),
+            ObjectRef::StorePoint(id) if !state.store_points().get(id)?.is_present() => Self::Shared(state.name_of(object)?),
+            ObjectRef::User(id) if state.users().get(id)?.removed => Self::Shared(state.name_of(object)?),
+            _ if object.has_unique_name() => Self::Unique(state.name_of(object)?),
+            ObjectRef::Release(_) => Self::Unique(state.name_of(object)?),
             ObjectRef::Token(_) | ObjectRef::Alert(_) => Self::Shared(state.name_of(object)?),
             ObjectRef::AuthorityNode(id) => Self::Unique(state.authority_nodes().get(id)?.name.as_ref()?.to_string()),
             ObjectRef::Device(id) => {
@@ -57,44 +58,58 @@ impl Label {
             }
             ObjectRef::Archive(id) => {
                 let row = state.archives().get(id)?;
-                let is_one_of_several = row.is_mirror() || archive::of_device(state, row.device).any(|other| other.id != id);
+                if row.is_mirror() {
+                    return Some(Self::Mirror { device: row.device, destination: row.destination });
+                }
+                let is_one_of_several = archive::of_device(state, row.device).any(|other| other.id != id);
                 Self::Archive { device: row.device, destination: is_one_of_several.then_some(row.destination) }
             }
-            ObjectRef::Cluster
-            | ObjectRef::Operation(_)
-            | ObjectRef::JoinToken(_)
-            | ObjectRef::Upgrade(_)
-            | ObjectRef::AlertSettings(_)
-            | ObjectRef::Notification(_)
-            | ObjectRef::Move(_)
-            | ObjectRef::Drain(_)
-            | ObjectRef::UnknownCopy(_) => return None,
+            _ => return None,
         })
     }
 
     pub(super) fn into_name(self) -> Option<String> {
         match self {
             Self::Unique(name) | Self::Shared(name) | Self::StorePoint { name, .. } => Some(name),
-            Self::Archive { .. } => None,
+            Self::Archive { .. } | Self::Mirror { .. } => None,
         }
     }
 
     /// The object in a sentence. `label_of` looks up the objects that it belongs to.
     pub(super) fn text(&self, object: ObjectRef, label_of: impl Fn(ObjectRef) -> Option<Self>) -> String {
         let name_of = |parent| label_of(parent).and_then(Self::into_name).unwrap_or_else(|| Numbered(parent).to_string());
+        let of_device = |noun: &str, device: DeviceId, destination: Option<DestinationId>| {
+            let place = destination.map(|destination| format!(" in {}", name_of(destination.into()))).unwrap_or_default();
+            match label_of(device.into()) {
+                Some(Self::Unique(device)) => format!("{noun} of {device}{place}"),
+                _ => format!("{noun} {} of {}{place}", object.number(), name_of(device.into())),
+            }
+        };
         match self {
             Self::Unique(version) if matches!(object, ObjectRef::Release(_)) => format!("release {version}"),
             Self::Unique(name) => format!("{} “{name}”", object.noun()),
             Self::Shared(name) => format!("{} “{name}”", Numbered(object)),
             Self::StorePoint { server, name } => format!("{} / {name}", name_of((*server).into())),
-            Self::Archive { device, destination } => {
-                let place = destination.map(|destination| format!(" in {}", name_of(destination.into()))).unwrap_or_default();
-                match label_of((*device).into()) {
-                    Some(Self::Unique(device)) => format!("archive of {device}{place}"),
-                    _ => format!("{} of {}{place}", Numbered(object), name_of((*device).into())),
-                }
-            }
+            Self::Archive { device, destination } => of_device("archive", *device, *destination),
+            Self::Mirror { device, destination } => of_device("mirror", *device, Some(*destination)),
         }
+    }
+}
+
+impl ObjectRef {
+    /// Whether objects of its kind always have a name that no other one in use has.
+    pub const fn has_unique_name(self) -> bool {
+        matches!(
+            self,
+            Self::Site(_)
+                | Self::Destination(_)
+                | Self::Server(_)
+                | Self::Role(_)
+                | Self::User(_)
+                | Self::ReleaseKey(_)
+                | Self::DeviceGroup(_)
+                | Self::Channel(_)
+        )
     }
 }
 

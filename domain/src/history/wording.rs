@@ -76,6 +76,11 @@ impl<'w> Wording<'w> {
     }
 }
 
+/// Writes a text for people that has no names: only its times, sizes and durations change.
+pub fn without_names(text: impl Display) -> String {
+    write_with(Mentions::new(), &text).0
+}
+
 fn write_with(mentions: Mentions, text: &dyn Display) -> (String, Mentions) {
     /// Restores the variable, also after a panic.
     struct Scope(Option<Mentions>);
@@ -94,9 +99,14 @@ pub(crate) fn is_for_people() -> bool {
     MENTIONS.with_borrow(Option::is_some)
 }
 
+/// The name of an object in a text for people. The first pass over a text only collects the objects.
+fn name_of(object: ObjectRef) -> Option<String> {
+    MENTIONS.with_borrow_mut(|mentions| mentions.as_mut()?.entry(object).or_default().clone())
+}
+
 /// Writes an ID. The name of a store point lacks its noun, so a sentence that begins with one uses `{:#}` to add it.
 pub(crate) fn mention(f: &mut fmt::Formatter<'_>, object: ObjectRef) -> fmt::Result {
-    match MENTIONS.with_borrow_mut(|mentions| mentions.as_mut()?.entry(object).or_default().clone()) {
+    match name_of(object) {
         Some(name) if f.alternate() && matches!(object, ObjectRef::StorePoint(_)) => write!(f, "{} {name}", object.noun()),
         Some(name) => f.write_str(&name),
         None => Numbered(object).fmt(f),
@@ -119,17 +129,19 @@ impl Display for Numbered {
 pub(crate) fn named(object: impl Into<ObjectRef>, name: impl Display) -> impl Display {
     let object = object.into();
     fmt::from_fn(move |f| match object {
-        _ if !is_for_people() => write!(f, "{} “{name}”", Numbered(object)),
-        ObjectRef::Alert(_) | ObjectRef::Token(_) | ObjectRef::UnknownCopy(_) => write!(f, "{} “{name}”", Numbered(object)),
-        // Their names are no words, or depend on other objects.
-        ObjectRef::Archive(_) | ObjectRef::Device(_) => object.fmt(f),
-        _ => write!(f, "{} “{name}”", object.noun()),
+        // How they are called depends on other objects.
+        ObjectRef::Archive(_) | ObjectRef::Device(_) if name_of(object).is_some() => object.fmt(f),
+        // These texts are about the server of the store point.
+        ObjectRef::StorePoint(_) if is_for_people() => write!(f, "{} “{name}”", object.noun()),
+        _ if is_for_people() && object.has_unique_name() => write!(f, "{} “{name}”", object.noun()),
+        _ => write!(f, "{} “{name}”", Numbered(object)),
     })
 }
 
-/// A part of a text that only the exact form has, because a name says it already.
-pub(crate) fn unless_named(text: impl Display) -> impl Display {
-    fmt::from_fn(move |f| if is_for_people() { Ok(()) } else { text.fmt(f) })
+/// A part of a text that the name of `object` makes unnecessary.
+pub(crate) fn unless_named(object: impl Into<ObjectRef>, text: impl Display) -> impl Display {
+    let object = object.into();
+    fmt::from_fn(move |f| if name_of(object).is_some() { Ok(()) } else { text.fmt(f) })
 }
 
 /// A size in bytes.

@@ -366,7 +366,11 @@ impl fmt::Display for Event {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::Added { release, version, key, .. } => {
-                write!(f, "{release} added{}, signed with {key}", wording::unless_named(format_args!(": version {version}")))
+                write!(
+                    f,
+                    "{release} added{}, signed with {key}",
+                    wording::unless_named(*release, format_args!(": version {version}"))
+                )
             }
             Self::UpgradeRefused { release, until } => {
                 write!(f, "upgrade to {release} refused: the waiting period lasts until {until}")

@@ -1,7 +1,9 @@
 //! Texts for people: names instead of IDs, and sizes with units.
 
+use std::collections::BTreeSet;
+
 use bursar_domain::{
-    ArchiveId, DeviceId, Event, ObjectRef, Record, Revision, ServerId, State, StorePointId, Wording, device,
+    ArchiveId, DeviceId, Event, ObjectRef, Record, Revision, ServerId, State, StorePointId, Wording, archive, device,
     encoding::decode,
     index,
     label::{FormerLabels, Label},
@@ -16,7 +18,7 @@ const NUMBERED: [&str; 9] =
     ["alert_settings", "cluster", "drain", "join_token", "move", "notification", "operation", "unknown_copy", "upgrade"];
 
 /// An object of each kind that has names.
-fn named_kinds() -> Vec<ObjectRef> {
+fn named_kinds() -> BTreeSet<ObjectRef> {
     let kinds = Event::kinds().filter_map(|kind| kind.split('.').next()).filter(|kind| !NUMBERED.contains(kind));
     kinds.map(|kind| ObjectRef::of_kind(kind, 1).expect("a kind of object")).collect()
 }
@@ -49,12 +51,15 @@ fn rename_device(fleet: &mut Fleet, device: DeviceId, name: &str) {
 fn no_event_has_a_bare_id_or_a_raw_byte_count() {
     // given that every object had a name
     let (state, mut former) = (State::default(), FormerLabels::default());
-    for object in named_kinds().iter().flat_map(|kind| (0..100).filter_map(|id| ObjectRef::of_kind(kind.kind(), id))) {
-        former.insert(object, Revision(u64::MAX), Some(Label::Unique("name".into())));
-    }
     let events: Vec<_> =
         specimens::events().iter().map(|specimen| decode::<Record>(&specimen.bytes).expect("valid").event).collect();
     assert!(Event::kinds().all(|kind| events.iter().any(|event| event.kind() == kind)));
+    let all = events.iter().map(ToString::to_string).collect::<Vec<_>>().join(" ");
+    for number in all.split(|character: char| !character.is_ascii_digit()).filter_map(|digits| digits.parse().ok()) {
+        for object in named_kinds().iter().filter_map(|kind| ObjectRef::of_kind(kind.kind(), number)) {
+            former.insert(object, Revision(u64::MAX), Some(Label::Unique("name".into())));
+        }
+    }
     // when
     let texts = events.iter().map(|event| Wording::of(&state).at(&former, Revision(1)).describe(event));
     // then
@@ -77,6 +82,7 @@ fn event_has_the_names_of_its_time() {
     // when
     rename_device(&mut fleet, device, "dora");
     fleet.run(ADMINISTRATOR, rename_server("store-2"));
+    fleet.report(ServerId(1), archive::Report::Created { copy: fleet.archive(ArchiveId(1)).home.copy });
     fleet.set_size(ArchiveId(1), 6 << 20);
     // then
     let summaries = summaries(&fleet);

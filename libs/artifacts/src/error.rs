@@ -2,7 +2,7 @@
 
 use std::{path::PathBuf, time::Duration};
 
-use bursar_domain::Hash;
+use bursar_domain::{Hash, wording::size};
 use bursar_net::{FileError, FrameError, JobLost};
 
 /// Why an artifact could not be read or written.
@@ -19,8 +19,8 @@ pub enum StoreError {
     WrongContents(Hash),
     /// The disk would be too full afterwards.
     #[error(
-        "{} needs {} MB for a file, but only {} MB are free in addition to a reserve of {} MB. Free some space",
-        directory.display(), needed_bytes.div_ceil(1_000_000), free_bytes / 1_000_000, reserved_bytes / 1_000_000
+        "{} needs {} for a file, but only {} are free in addition to a reserve of {}. Free some space",
+        directory.display(), size(*needed_bytes), size(*free_bytes), size(*reserved_bytes)
     )]
     NoSpace {
         directory: PathBuf,

@@ -3,7 +3,7 @@
 use std::{io, path::PathBuf};
 
 use bursar_artifacts::StoreError;
-use bursar_domain::{Version, upgrade::Failure};
+use bursar_domain::{Version, upgrade::Failure, wording::size};
 use bursar_net::{FileError, FormatError, JobLost};
 
 use crate::{archive::UnpackError, self_test::SelfTestError};
@@ -29,8 +29,8 @@ pub enum InstallError {
     RunningProgram { program: PathBuf, source: io::Error },
     /// The disk would be too full afterwards.
     #[error(
-        "{} has no space for version {version}: only {} MB are free in addition to a reserve of {} MB. Free some space",
-        directory.display(), free_bytes / 1_000_000, reserved_bytes / 1_000_000
+        "{} has no space for version {version}: only {} are free in addition to a reserve of {}. Free some space",
+        directory.display(), size(*free_bytes), size(*reserved_bytes)
     )]
     NoSpace {
         version: Version,

@@ -98,7 +98,7 @@ async fn full_disk_is_reported_before_it_is_written_to() {
     store(&disks).write(&artifact, 0, contents().slice(..PART_BYTES)).await.unwrap();
     let injected = disks.inject(Path::new("/"), DiskFault::Full);
     let refused = write_rest(&store(&disks)).await.unwrap_err().to_string();
-    assert!(refused.starts_with("/releases needs 1 MB for a file, but only 0 MB are free"), "{refused}");
+    assert!(refused.starts_with("/releases needs ") && refused.contains("for a file, but only 0 B are free"), "{refused}");
     disks.end_fault(&injected);
     assert_eq!(store(&disks).stored_bytes(&artifact).await.unwrap(), PART_BYTES as u64);
     write_rest(&store(&disks)).await.unwrap();

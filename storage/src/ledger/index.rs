@@ -12,6 +12,7 @@ pub(super) mod track;
 use std::collections::BTreeMap;
 use std::mem;
 use std::ops::ControlFlow;
+use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Mutex, MutexGuard, PoisonError};
 
 use bursar_domain::Revision;
@@ -27,11 +28,14 @@ use track::{Items, Track};
 
 const SEGMENT_RECORDS: u64 = 4_096;
 /// A segment also ends at this size.
-const SEGMENT_BYTES: usize = 1 << 20;
+const SEGMENT_BYTES: usize = 512 << 10;
+/// What a track adds to a batch besides its items.
+const TRACK_BYTES: usize = 64;
 
 pub(super) struct Index {
     open: Mutex<Segment>,
-    /// It has its own lock, which is never held during a write.
+    /// The end of the open segment. Like the labels, it can be read while a segment is written.
+    position: AtomicU64,
     labels: Mutex<FormerLabels>,
 }
 
@@ -50,12 +54,20 @@ impl Segment {
     }
 
     fn push(&mut self, track: Track, revision: Revision, payload: &[u8]) {
-        self.bytes += self.tracks.entry(track).or_default().push(revision, payload);
+        let items = self.tracks.entry(track).or_insert_with(|| {
+            self.bytes += TRACK_BYTES;
+            Items::default()
+        });
+        self.bytes += items.push(revision, payload);
     }
 
     fn write(&mut self, engine: &dyn Engine) -> Result<(), StorageError> {
         let mut batch = Batch::new();
         let Self { after, upto, tracks, .. } = mem::replace(self, Self::starting_after(self.upto));
+        if after == Revision::ZERO {
+            // An index that could not be read is replaced.
+            track::delete_all(&mut batch);
+        }
         for (track, items) in tracks {
             track::put(&mut batch, track.key(after.next()), &items);
         }
@@ -65,7 +77,19 @@ impl Segment {
 }
 
 impl Index {
+    /// An index that is damaged, or that a newer version has written, counts as empty, and is built again.
     pub(super) fn open(engine: &dyn Engine, floor: Revision) -> Result<Self, StorageError> {
+        let (position, labels) = match Self::read(engine, floor) {
+            Err(error) if error.is_damage() || matches!(error, StorageError::NewerFormat { .. }) => {
+                tracing::warn!(%error, "cannot read the index of the journal, rebuilding it");
+                Default::default()
+            }
+            read => read?,
+        };
+        Ok(Self { open: Mutex::new(Segment::starting_after(position)), position: position.0.into(), labels: Mutex::new(labels) })
+    }
+
+    fn read(engine: &dyn Engine, floor: Revision) -> Result<(Revision, FormerLabels), StorageError> {
         let position = track::read_position(engine)?;
         let (mut labels, mut count) = (FormerLabels::default(), 0);
         Track::Labels.scan(engine, position, &mut |revision, payload| {
@@ -77,12 +101,12 @@ impl Index {
             count += 1;
             Ok(ControlFlow::Continue(()))
         })?;
-        Ok(Self { open: Mutex::new(Segment::starting_after(position)), labels: Mutex::new(labels) })
+        Ok((position, labels))
     }
 
     /// The index has the entries up to this revision.
     pub(super) fn position(&self) -> Revision {
-        lock(&self.open).upto
+        Revision(self.position.load(Ordering::Acquire))
     }
 
     /// Adds the entries that continue the index, in memory.
@@ -110,6 +134,7 @@ impl Index {
                 lock(&self.labels).insert(*object, *revision, label.clone());
             }
         }
+        self.position.store(open.upto.0, Ordering::Release);
     }
 
     /// Like [`push`](Self::push), and writes the segment if it is full.
@@ -130,6 +155,7 @@ impl Index {
         {
             let mut open = lock(&self.open);
             open.upto = open.upto.max(floor);
+            self.position.store(open.upto.0, Ordering::Release);
             open.write(engine)?;
         }
         lock(&self.labels).forget_upto(floor);

@@ -4,7 +4,8 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use bursar_domain::{Record, Revision, SiteId, Wording, index};
-use bursar_storage::engine::{Engine, MemoryEngine, Space};
+use bursar_storage::engine::{MemoryEngine, Space};
+use bursar_storage::envelope::{self, Kind};
 use bursar_storage::ledger::Selection;
 
 use crate::common::history_builder::{Decided, history};
@@ -143,7 +144,7 @@ fn former_name_survives_a_restart() {
     replica.checkpoint();
 
     let restarted = Replica::open(Arc::new(engine)).expect("open");
-    let former = restarted.ledger.index().former_labels();
+    let former = restarted.ledger.index().former_labels(renamed);
     let names = [renamed, renamed.next()].map(|revision| Wording::of(&restarted.state).at(&former, revision).describe(site));
     assert_eq!(names, ["site “Dublin”", "site “Cork”"]);
 }
@@ -155,7 +156,22 @@ fn verification_finds_a_damaged_index() {
     replica.checkpoint();
     let (key, value) =
         contents(&engine, Space::LedgerState).into_iter().find(|(key, _)| key.starts_with(b"index/")).expect("a track");
-    replace(&engine as &dyn Engine, Space::LedgerState, &key, value[..value.len() - 1].to_vec());
+    replace(&engine, Space::LedgerState, &key, value[..value.len() - 1].to_vec());
     let error = replica.ledger.verify(&mut |_| {}).expect_err("the value is truncated");
     assert!(error.to_string().starts_with("the index of the journal is damaged"), "{error}");
+}
+
+#[test]
+fn index_of_a_newer_version_is_built_again() {
+    let (history, (mut replica, engine)) = (random_history(), Replica::in_memory());
+    for part in history.chunks(70) {
+        apply(&mut replica, part);
+        replica.checkpoint();
+    }
+    for (key, _) in contents(&engine, Space::LedgerState).into_iter().filter(|(key, _)| key.starts_with(b"index")) {
+        replace(&engine, Space::LedgerState, &key, envelope::seal(Kind::Index, 2, b"another layout"));
+    }
+    let restarted = Replica::open(Arc::new(engine)).expect("open");
+    catch_up(&restarted);
+    assert_matches_journal(&restarted, &history);
 }

@@ -132,8 +132,8 @@ impl Service {
         let (row, repository) = repository::find(&state, id).ok_or_else(|| Failure::removed_since(object, &state))?;
         let credential = repository.credentials.iter().find(|credential| credential.secret == secret.hash());
         let credential = credential.ok_or_else(|| Failure::already_issued(object, &state))?;
-        let address =
-            address(&state, row).ok_or_else(|| Failure::refused(&Rejection::ArchiveUnavailable { archive: id }, &state))?;
+        let address = address(&state, row)
+            .ok_or_else(|| Failure::refused_for(call.actor, &Rejection::ArchiveUnavailable { archive: id }, &state))?;
         let own_ca = DestinationSettings::of(&state, destination).ca_certificate.as_deref();
         let issued = IssuedCredential {
             credential: Credential::of(credential, now),

@@ -58,6 +58,7 @@ pub enum BackupDay {
     BackedUp,
     /// None was reported. Of several backups while the authority was unreachable, only the last one is.
     NoBackup,
-    /// The device did not exist yet, the events of that day are not retained, or the node is still building its index.
+    /// The day has not ended, the device had no repository yet, the events of that day are not retained, or the node is still
+    /// building its index.
     Unknown,
 }

@@ -69,12 +69,10 @@ impl EventLine {
         Self { actor: Actor::of(state, record.actor), ..Self::in_epoch(state.epoch(), record) }
     }
 
-    /// Like [`of`](Self::of), with a summary for people. An actor that was removed has its last name.
+    /// Like [`of`](Self::of), with a summary for people. The actor has the name that it had then, if that is known.
     pub fn for_people(state: &State, record: &Record, wording: &Wording<'_>) -> Self {
         let mut line = Self { summary: wording.describe(&record.event), ..Self::of(state, record) };
-        if line.actor.name.is_none() {
-            line.actor.name = Actor::object(record.actor).and_then(|actor| wording.name(actor));
-        }
+        line.actor.name = Actor::object(record.actor).and_then(|actor| wording.name(actor)).or(line.actor.name);
         line
     }
 

@@ -61,9 +61,9 @@ impl fmt::Display for NamedObject {
 
 /// An object with a name, for instance `site “West”`. It has its ID only if others of its kind can have the same name.
 pub fn in_sentence(kind: &str, id: u64, name: &str) -> String {
-    const UNIQUELY_NAMED: [&str; 8] = ["channel", "destination", "device group", "release key", "role", "server", "site", "user"];
+    let is_unique = domain::ObjectRef::of_kind(&kind.replace(' ', "_"), id).is_some_and(domain::ObjectRef::has_unique_name);
     let noun = kind.replace('_', " ");
-    if UNIQUELY_NAMED.contains(&noun.as_str()) { format!("{noun} “{name}”") } else { format!("{noun} {id} “{name}”") }
+    if is_unique { format!("{noun} “{name}”") } else { format!("{noun} {id} “{name}”") }
 }
 
 /// The actor that made a change.
@@ -74,8 +74,8 @@ pub struct Actor {
     pub kind: String,
     /// ID of the token, user, authority node or server.
     pub id: Option<u64>,
-    /// Current name of the actor; for the kind `duty`, the name of the background task. Absent if the actor has no name or no
-    /// longer exists.
+    /// Name of the actor; in an event, the one that it had then. For the kind `duty`, the name of the background task. Absent if
+    /// the actor has no name or no longer exists.
     pub name: Option<String>,
     /// ID of the token or session that a user made the request with.
     pub token: Option<u64>,

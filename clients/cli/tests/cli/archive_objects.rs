@@ -122,7 +122,7 @@ async fn objects_are_uploaded_listed_downloaded_and_deleted() {
     let (one, two) = (harness.secret_file("one", &large), harness.secret_file("two", ""));
     let harness = harness.expect(TICKETS, 200, server.ticket(Access::Backup));
     let result = harness.run(&format!("archive put 7 {one} {two}")).await;
-    assert_eq!((result.code, result.err.as_str()), (0, "uploaded one (300 kB)\nuploaded two (0 B)\n"));
+    assert_eq!((result.code, result.err.as_str()), (0, "uploaded one (292.9 KiB)\nuploaded two (0 B)\n"));
     assert_eq!(harness.requests()[1]["body"]["access"], "backup");
     assert_eq!(server.run(Access::Restore, "objects").await.out, result.out);
 
@@ -132,7 +132,7 @@ async fn objects_are_uploaded_listed_downloaded_and_deleted() {
     assert_eq!(server.run(Access::Restore, "get one --out - --range 2-4").await.out, "234");
 
     let result = server.run(Access::Backup, "delete one").await;
-    assert!(result.code == 2 && result.err.contains("Permanently delete object one (300 kB)?"), "{result:?}");
+    assert!(result.code == 2 && result.err.contains("Permanently delete object one (292.9 KiB)?"), "{result:?}");
     assert_eq!(server.run(Access::Backup, "delete one --dry-run").await.code, 0);
     assert_eq!(server.run(Access::Backup, "delete one --yes").await.code, 0);
     assert_eq!(server.run(Access::Restore, "get one --out -").await.code, 4);

@@ -77,7 +77,7 @@ async fn archive_is_named_by_guid_id_or_device() {
     for reference in [GUID, "7"] {
         let harness = Harness::start().await.expect(&format!("GET /api/v1/archives/{reference}"), 200, archive());
         let result = harness.run(&format!("archive show {reference}")).await;
-        assert!(result.out.contains("home         store point 2 “shelf” of server “ark”\n"), "{result:?}");
+        assert!(result.out.contains("home         ark / shelf\n"), "{result:?}");
     }
     let lost = with(archive(), json!({ "id": 1, "state": "lost" }));
     let harness = Harness::start().await.expect(LAPTOP, 200, laptop()).expect(OF_LAPTOP, 200, page(vec![lost, archive()]));
@@ -103,7 +103,7 @@ async fn device_with_several_archives_needs_a_destination() {
 async fn device_is_shown_with_the_archives_that_are_readable() {
     let harness = Harness::start().await.expect(LAPTOP, 200, laptop()).expect(OF_LAPTOP, 200, page(vec![archive()]));
     let result = harness.run("device show laptop").await;
-    assert!(result.out.ends_with("archive      7 in vault on ark/shelf: 4 kB, active\n"), "{result:?}");
+    assert!(result.out.ends_with("archive      7 in vault on ark/shelf: 3.9 KiB, active\n"), "{result:?}");
     let harness = harness.expect(LAPTOP, 200, laptop()).expect_problem(OF_LAPTOP, problem(403, "permission_missing"));
     let result = harness.run("device show laptop").await;
     assert!(result.code == 0 && !result.out.contains("archive"), "{result:?}");
@@ -114,7 +114,7 @@ async fn destructive_commands_name_the_loss_and_need_confirmation() {
     let harness = Harness::start().await.expect("GET /api/v1/archives/7", 200, archive());
     let harness = harness.expect("POST /api/v1/archives/7/purge?dry_run=true", 200, dry_run_response("changed", "archive", 7));
     let result = harness.run("archive purge 7").await;
-    assert!(result.code == 2 && result.err.contains("warning: Its 2 objects (4 kB) on store point 2 “shelf”"), "{result:?}");
+    assert!(result.code == 2 && result.err.contains("warning: Its 2 objects (3.9 KiB) on ark / shelf"), "{result:?}");
     assert!(result.err.ends_with(&format!("next: bursar archive purge {GUID} --yes\n")), "{result:?}");
 
     let lost = warning("removed", "store_point", "3 archives are lost");
@@ -143,7 +143,7 @@ async fn move_that_does_not_switch_fails_the_wait() {
         let harness = harness.expect(SHELF, 200, page(vec![shelf()])).expect("POST /api/v1/moves", 201, moving("copying"));
         let harness = harness.expect("GET /api/v1/moves/9", 200, last);
         let result = harness.run("archive move 7 --to shelf --wait").await;
-        assert!(result.err.starts_with("move 9 copying, 1 kB of 4 kB\n") && result.err.ends_with(end), "{result:?}");
+        assert!(result.err.starts_with("move 9 copying, 1000 B of 3.9 KiB\n") && result.err.ends_with(end), "{result:?}");
         assert_eq!((result.code, &harness.requests()[2]["body"]), (code, &json!({ "archive": 7, "to": 2 })));
     }
 }
@@ -158,9 +158,9 @@ async fn retirement_shows_progress_estimate_and_waits() {
     let result = harness.run("store-point retire shelf --yes").await;
     let expected = "\
 retiring store point 2 “shelf” (drain 6)
-drain 6 running: 1 archive (1 kB) moved, 2 archives (2 kB) left, about 5 min
+drain 6 running: 1 archive (1000 B) moved, 2 archives (1.9 KiB) left, about 5 min
   waiting for archive 7 “07”: no room. Add a disk.
-drain 6 finished: 3 archives (3 kB) moved
+drain 6 finished: 3 archives (2.9 KiB) moved
 removed store point 2 “shelf”
 ";
     assert_eq!((result.code, result.err.as_str()), (0, expected));
@@ -195,7 +195,7 @@ async fn drain_of_a_store_point_names_the_started_drain() {
     let harness = harness.expect("POST /api/v1/store-points/2/drain", 200, shelf());
     let result = harness.expect(newest, 200, page(vec![drain("running", 0)])).run("store-point drain shelf").await;
     assert!(result.err.ends_with("follow the drain with: bursar drain show 6 --watch\n"), "{result:?}");
-    assert!(result.out.contains("archives        3 (3 kB), 1 kB cold, 1 damaged\n"), "{result:?}");
+    assert!(result.out.contains("archives        3 (2.9 KiB), 1000 B cold, 1 damaged\n"), "{result:?}");
 }
 
 #[tokio::test]
@@ -206,14 +206,14 @@ async fn balance_dry_run_shows_usage_moves_and_rejections() {
     let result = harness.run("destination balance vault --dry-run").await;
     let expected = "\
 spread   80 % now, 0 % after the moves, 20 % allowed
-planned  1 archive (4 kB)
+planned  1 archive (3.9 KiB)
 
-STORE POINT  SERVER  CAPACITY  NOW          AFTER        COUNTS FOR SPREAD
-2 shelf      1 ark   10 kB     8 kB (80 %)  4 kB (40 %)  yes
-4 attic      1 ark   ?         0 B          4 kB         no
+STORE POINT  SERVER  CAPACITY  NOW             AFTER           COUNTS FOR SPREAD
+2 shelf      1 ark   9.7 KiB   7.8 KiB (80 %)  3.9 KiB (40 %)  yes
+4 attic      1 ark   ?         0 B             3.9 KiB         no
 
-ARCHIVE  FROM     TO       SIZE  REASON
-7        2 shelf  4 attic  4 kB  balance
+ARCHIVE  FROM     TO       SIZE     REASON
+7        2 shelf  4 attic  3.9 KiB  balance
 
 REJECTED ";
     assert!(result.code == 0 && result.out.starts_with(expected), "{}", result.out);
@@ -237,7 +237,7 @@ async fn balance_turns_balancing_on_and_waits_for_the_last_move() {
     let result = harness.run("destination balance vault").await;
     let expected = "\
 turned on balancing for destination “vault”
-moving 1 archive (3 kB), planned 0 archives (0 B)
+moving 1 archive (2.9 KiB), planned 0 archives (0 B)
 moving 0 archives (0 B), planned 0 archives (0 B): it is balanced
 ";
     assert_eq!((result.code, result.err.as_str()), (0, expected));
@@ -268,5 +268,5 @@ async fn capacity_shows_the_estimate_and_the_history() {
     let harness = Harness::start().await.expect(SHELF, 200, page(vec![shelf()]));
     let result = harness.expect("GET /api/v1/store-points/2/capacity", 200, capacity).run("store-point capacity shelf").await;
     assert!(result.out.contains("free                unknown\nfull at (estimate)  2031-06-01T00:00:00.000Z\n"), "{result:?}");
-    assert!(result.out.ends_with("2031-05-17T08:00:00.000Z  3         3 kB  6 kB of 9 kB\n"), "{result:?}");
+    assert!(result.out.ends_with("2031-05-17T08:00:00.000Z  3         2.9 KiB  5.8 KiB of 8.7 KiB\n"), "{result:?}");
 }

@@ -256,7 +256,7 @@ async fn dry_run_before_the_prompt_shows_errors_and_warnings() {
     let result = harness.with_input("y\n").run("site remove West").await;
     let expected = "\
 error: The request failed. (in_use)
-  in use by destination “Vault”
+  in use by destination 3 “Vault”
 next: bursar destination show 3
 ";
     assert_eq!((result.code, result.err.as_str()), (5, expected));
@@ -336,7 +336,7 @@ async fn unlisted_blockers_are_counted_with_the_list_command() {
     let result = Harness::start().await.expect_problem(LIST, refusal).run("site list").await;
     let expected = "\
 error: The request failed. (in_use)
-  in use by destination “Vault”
+  in use by destination 3 “Vault”
   and by 99900 more
 hint: Move or remove everything that uses it, then remove it again. The next command lists what uses it.
 next: bursar destination list --filter site=7
@@ -744,7 +744,7 @@ async fn narrow_event_list_keeps_the_actor_and_counts_earlier_events() {
     let mut latest_status = status("OK", json!([]));
     latest_status["revision"] = "1-85".into();
     let events: String = (22..=85).map(|revision| format!("{}\n", event(revision))).collect();
-    let harness = Harness::start().await.with_variable("COLUMNS", "70").expect("GET /api/v1/status", 200, latest_status);
+    let harness = Harness::start().await.with_variable("COLUMNS", "68").expect("GET /api/v1/status", 200, latest_status);
     let result = harness.expect_text("GET /api/v1/events?follow=false&since=1-21", 200, events).run("event list").await;
     assert!(result.code == 0 && result.out.starts_with("TIME                      ACTOR            EVENT\n"), "{result:?}");
     assert!(result.err.ends_with("\n35 earlier events not shown; use --limit or --since\n"), "{}", result.err);

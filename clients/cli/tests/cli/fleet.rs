@@ -70,12 +70,12 @@ async fn server_list_shows_disk_usage_or_why_it_is_unknown() {
     let harness = Harness::start().await.expect("GET /api/v1/servers?limit=1000&observed=true", 200, list);
     let result = harness.run("server list").await;
     let expected = "\
-ID  NAME  DESTINATION  CONDITION  INTENT  STORE POINTS  USED      FREE      VERSION  PRIMARY ADDRESS
-1   ark   vault        online     active  2             4 kB      10 GB     0.1.0    ark.example:4288
-2   ark   vault        online     active  2             1 kB + ?  5 GB + ?  0.1.0    ark.example:4288
-3   ark   vault        offline    active  2             (1 kB)    (10 GB)   0.1.0    ark.example:4288
-4   ark   vault        offline    active  2             ?         ?         0.1.0    ark.example:4288
-5   ark   vault        online     active  0             -         -         0.1.0    ark.example:4288
+ID  NAME  DESTINATION  CONDITION  INTENT  STORE POINTS  USED        FREE         VERSION  PRIMARY ADDRESS
+1   ark   vault        online     active  2             3.9 KiB     9.3 GiB      0.1.0    ark.example:4288
+2   ark   vault        online     active  2             1000 B + ?  4.6 GiB + ?  0.1.0    ark.example:4288
+3   ark   vault        offline    active  2             (1000 B)    (9.3 GiB)    0.1.0    ark.example:4288
+4   ark   vault        offline    active  2             ?           ?            0.1.0    ark.example:4288
+5   ark   vault        online     active  0             -           -            0.1.0    ark.example:4288
 ";
     assert_eq!((result.code, result.out.as_str()), (0, expected));
     let reasons = "\
@@ -96,7 +96,7 @@ async fn shared_file_system_counts_once_in_free_space() {
     let list = page(vec![with(server("online"), listed)]);
     let harness = Harness::start().await.expect("GET /api/v1/servers?limit=1000&observed=true", 200, list);
     let result = harness.run("server list").await;
-    assert!(result.out.contains(" 3 kB  10 GB "), "{}", result.out);
+    assert!(result.out.contains(" 2.9 KiB  9.3 GiB "), "{}", result.out);
 }
 
 #[tokio::test]
@@ -609,11 +609,11 @@ async fn store_point_list_shows_why_one_is_not_online() {
     let harness = Harness::start().await.expect("GET /api/v1/store-points?limit=1000&observed=true", 200, page(list));
     let result = harness.run("store-point list").await;
     let expected = "\
-ID  NAME   SERVER  ONLINE                                       USED    FREE             ARCHIVES  ACCEPTING DATA  NEW ARCHIVES  BALANCING  QUOTA      INTENT  PATH
-2   shelf  ark     yes                                          4 kB    5 GB of 2 TiB    0         on              off           on         unlimited  active  /srv/a
-3   shelf  ark     offline: its directory is missing            ?       ?                0         on              off           on         2 TiB      active  /srv/a
-4   shelf  ark     unknown: its server is offline               (4 kB)  (5 GB of 2 TiB)  0         on              off           on         unlimited  active  /srv/a
-14  shelf  ark     offline: it can be read, but not written to  (4 kB)  (5 GB of 2 TiB)  0         on              off           on         unlimited  active  /srv/a
+ID  NAME   SERVER  ONLINE                                       USED       FREE                ARCHIVES  ACCEPTING DATA  NEW ARCHIVES  BALANCING  QUOTA      INTENT  PATH
+2   shelf  ark     yes                                          3.9 KiB    4.6 GiB of 2 TiB    0         on              off           on         unlimited  active  /srv/a
+3   shelf  ark     offline: its directory is missing            ?          ?                   0         on              off           on         2 TiB      active  /srv/a
+4   shelf  ark     unknown: its server is offline               (3.9 KiB)  (4.6 GiB of 2 TiB)  0         on              off           on         unlimited  active  /srv/a
+14  shelf  ark     offline: it can be read, but not written to  (3.9 KiB)  (4.6 GiB of 2 TiB)  0         on              off           on         unlimited  active  /srv/a
 ";
     assert!(result.code == 0 && result.out.starts_with(expected), "{}", result.out);
     let reasons = "\
@@ -714,7 +714,7 @@ async fn sizes_have_units_in_text_and_are_bytes_in_json() {
     let harness = Harness::start().await.expect(SHELF, 200, page(vec![limited()]));
     let result = harness.expect("GET /api/v1/store-points/2", 200, known).run("store-point show shelf").await;
     assert!(result.out.contains("quota           1.8 TiB\n"), "{}", result.out);
-    assert!(result.out.contains("used            0 B\nfree            5 GB of 2 TiB\n"), "{}", result.out);
+    assert!(result.out.contains("used            0 B\nfree            4.6 GiB of 2 TiB\n"), "{}", result.out);
 
     let limited = |rate: Value| {
         let mut destination = destination();
@@ -725,7 +725,7 @@ async fn sizes_have_units_in_text_and_are_bytes_in_json() {
     let harness = harness.expect("PATCH /api/v1/destinations/3", 200, limited(json!(50_000_000)));
     let result = harness.run("destination edit vault --rate 50MB/s").await;
     assert_eq!(harness.requests()[1]["body"], json!({ "balancing": { "rate_bytes_per_second": 50_000_000 } }), "{}", result.err);
-    assert!(result.out.contains("  rate                50 MB/s\n"), "{}", result.out);
+    assert!(result.out.contains("  rate                47.6 MiB/s\n"), "{}", result.out);
 }
 
 #[tokio::test]

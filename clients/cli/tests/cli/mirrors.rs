@@ -201,7 +201,7 @@ async fn status_shows_what_is_at_risk() {
     let result = harness.run("status").await;
     assert!(result.out.starts_with("Health      OK\n") && result.out.contains("Mirrors     7 in sync, 1 behind"), "{result:?}");
     assert!(
-        result.out.contains("At risk     if site “West” were lost, 3 devices would lose about 8 kB, 2 of them"),
+        result.out.contains("At risk     if site “West” were lost, 3 devices would lose about 7.8 KiB, 2 of them"),
         "{result:?}"
     );
 }

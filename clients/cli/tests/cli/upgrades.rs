@@ -61,7 +61,7 @@ fn plan(findings: Value) -> Value {
 
 fn offline(id: u64, name: &str) -> Value {
     json!({
-        "code": "server_online", "object": named("server", id, name), "reason": format!("server {id} “{name}”: it is not online"),
+        "code": "server_online", "object": named("server", id, name), "reason": format!("server “{name}”: it is not online"),
         "remedy": "Bring the storage server online, or exclude it.", "acceptable": true,
     })
 }
@@ -146,8 +146,8 @@ async fn plan_shows_order_failed_checks_and_consequences() {
 Upgrade to version 4.3.5, planned at revision 1-42
 
 4 machines will switch:
-ORDER  MACHINES                                  COUNT  VERSION       NAMES
-1      authority nodes, one at a time            2      4.2.0         authority node 2, authority node 1
+ORDER  MACHINES                                COUNT  VERSION       NAMES
+1      authority nodes, one at a time          2      4.2.0         authority node 2, authority node 1
 2      storage servers of destination “vault”  2      4.1.0, 4.2.0  ark, chest
 
 Failed checks:
@@ -291,11 +291,11 @@ Waiting on:
   and 2 more
 
 MACHINE                           STEP       VERSION  SINCE                     DETAIL
-server “chest”                  failed     4.2.0    2031-05-17T08:30:00.000Z  the download failed: no route
-server “boat”                   preparing  4.2.0    -                         -
-server “raft”                   excluded   4.1.0    2031-05-17T08:30:00.000Z  It is replaced next week.
+server “chest”                    failed     4.2.0    2031-05-17T08:30:00.000Z  the download failed: no route
+server “boat”                     preparing  4.2.0    -                         -
+server “raft”                     excluded   4.1.0    2031-05-17T08:30:00.000Z  It is replaced next week.
 authority node 1 “10.0.0.1:4283”  done       4.3.5    2031-05-17T08:30:00.000Z  -
-server “ark”                    done       4.3.5    -                         -
+server “ark”                      done       4.3.5    -                         -
 
 Next commands:
   bursar upgrade resume    continue, and try failed machines again

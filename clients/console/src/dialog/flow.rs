@@ -126,11 +126,21 @@ async fn explain_further_refusals(context: &Context, dialog: &Dialog, inputs: &m
     {
         let mut rest = inputs.to_vec();
         rest.iter_mut().filter(|input| input.error.is_some()).for_each(|input| input.reset(unused_name));
+        if rest.iter().zip(&*inputs).any(|(reset, input)| reset.is_missing() && !input.is_changed()) {
+            return;
+        }
+        // A field can be invalid only because another one of its group was reset.
+        let group = |input: &Input<'_>| {
+            input.field.pointer.rsplit_once('/').map(|(group, _)| group.to_owned()).filter(|it| !it.is_empty())
+        };
+        let reset_groups: Vec<_> = inputs.iter().filter(|input| input.error.is_some()).filter_map(group).collect();
+        let is_certain =
+            |input: &Input<'_>| is_unchecked(input) && group(input).is_none_or(|group| !reset_groups.contains(&group));
         let mut change = input::change(dialog, &mut rest);
         let Ok(()) = dialog.adjust.as_ref().map_or(Ok(()), |adjust| adjust(&mut change)) else { return };
         let Err(error) = build_preview(context, dialog, &change).await else { return };
         let cause = inputs.iter_mut().find_map(|input| Some((input.field.refusal(&error)?, input)));
-        let Some((message, input)) = cause.filter(|(_, input)| is_unchecked(input)) else { return };
+        let Some((message, input)) = cause.filter(|(_, input)| is_certain(input)) else { return };
         input.error = Some(message);
     }
 }

@@ -115,7 +115,7 @@ async fn show(context: &Context) -> Result<Page> {
         .facts(facts(context, &archive).await?);
     let is_last_copy = is_last_copy(context, &archive).await;
     let has_mirror = archive.awaits_promotion || archive.mirror.as_ref().is_some_and(|mirror| mirror.archive.is_some());
-    Ok(Page::new(title(id))
+    Ok(Page::new(with_capital(&described(&archive)))
         .state(state(&archive))
         .button_if(is_last_copy || (has_mirror && archive.home_unreadable), mirrors::PROMOTE.on(id))
         .button_if(is_stored && archive.moving.is_none(), MOVE.on(id))
@@ -187,6 +187,12 @@ fn state(archive: &Archive) -> Cell {
         .and(archive.damage.as_ref().map(|_| Cell::status(Tone::Bad, "Damaged")))
         .and(archive.moving.map(|_| Cell::muted("moving")))
         .and(archive.promotion_state().map(Cell::muted))
+}
+
+/// An archive in a title. The ID tells the archives of a device apart.
+pub(super) fn described(Archive { id, device_name, mirror_of, .. }: &Archive) -> String {
+    let noun = if mirror_of.is_some() { "mirror" } else { "archive" };
+    device_name.as_ref().map_or_else(|| format!("{noun} {id}"), |device| format!("{noun} {id} of {device}"))
 }
 
 pub(super) fn title(archive: u64) -> String {

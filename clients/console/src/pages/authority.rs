@@ -60,9 +60,7 @@ async fn list(context: &Context) -> Result<Page> {
 
 fn members_section(context: &Context, members: &[Member], sites: &Names) -> Section {
     let table = Table::of(members, |member| member.id)
-        .column("Member", |member| {
-            member.name.as_ref().map_or_else(|| link(member.id), |name| Cell::object("authority_node", member.id, name))
-        })
+        .column("Member", |member| link(member.id, member.name.as_ref()))
         .column("State", |member| state(context, member.id, member.intent))
         .column("Role", role)
         .column("API address", |member| Cell::code(&member.api_address))
@@ -75,7 +73,7 @@ fn members_section(context: &Context, members: &[Member], sites: &Names) -> Sect
 
 fn former_section(members: &[Member]) -> Section {
     let table = Table::of(members, |member| member.id)
-        .column("Member", |member| link(member.id))
+        .column("Member", |member| link(member.id, member.name.as_ref()))
         .column("API address", |member| Cell::code(&member.api_address))
         .column("Removed", |member| Cell::time(&member.changed.at));
     Section::new("former-members", "Former members").table(table)
@@ -86,7 +84,7 @@ async fn show(context: &Context) -> Result<Page> {
     let id = member.id;
     let sites = context.names("site", "sites", member.site.into_iter().collect()).await;
     let facts = Facts::new()
-        .fact("Name", member.name.clone())
+        .fact("ID", id.to_string())
         .fact("Role", role(&member))
         .fact("Operation", member.operation.map(|id| Cell::object("operation", id, format!("Operation {id}"))))
         .fact("Replication lag", observed(context, id).and_then(|observed| observed.lag_entries).map(raft::entries))
@@ -102,7 +100,7 @@ async fn show(context: &Context) -> Result<Page> {
     let is_staying = matches!(member.intent, MemberIntent::Joining | MemberIntent::Voting);
     let is_follower = member.intent == MemberIntent::Voting && !member.non_voting && context.leader != Some(id);
     let can_lead = is_follower && observed(context, id).is_none_or(|observed| observed.reachable);
-    Ok(Page::new(format!("Authority node {id}"))
+    Ok(Page::new(format!("Authority node {}", name_or_id(&member)))
         .state(state(context, id, member.intent))
         .button_if(can_lead, TRANSFER_LEADERSHIP.on(id).labelled("Make leader"))
         .button_if(is_staying, EDIT.on(id))
@@ -110,8 +108,18 @@ async fn show(context: &Context) -> Result<Page> {
         .section(Section::untitled("member").facts(facts)))
 }
 
-pub(super) fn link(id: u64) -> Cell {
-    Cell::object("authority_node", id, format!("Node {id}"))
+pub(super) fn link(id: u64, name: Option<&String>) -> Cell {
+    Cell::object("authority_node", id, name.cloned().unwrap_or_else(|| format!("Node {id}")))
+}
+
+/// The name that a node has in the status.
+pub(crate) fn name_in(status: &Status, id: u64) -> Option<&String> {
+    status.members.iter().find(|member| member.id == id)?.name.as_ref()
+}
+
+/// A node in a title, after `authority node`.
+fn name_or_id(member: &Member) -> String {
+    member.name.as_ref().map_or_else(|| member.id.to_string(), |name| format!("“{name}”"))
 }
 
 /// The status of the cluster, unless the page shows the past.

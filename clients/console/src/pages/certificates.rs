@@ -85,7 +85,9 @@ fn machines_section(context: &Context, certificates: &Certificates) -> Section {
     };
     let table = Table::of(&machines, |certificate| dialogs::machine_key(&certificate.machine))
         .column("Machine", |certificate| match &certificate.machine {
-            node if node.kind == "authority_node" => authority::link(node.id),
+            node if node.kind == "authority_node" => {
+                authority::link(node.id, context.status.as_ref().and_then(|status| authority::name_in(status, node.id)))
+            }
             server => server.into(),
         })
         .column("State", |certificate| state(context, certificates, certificate))

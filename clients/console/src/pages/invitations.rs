@@ -44,7 +44,7 @@ pub(super) async fn section(context: &Context) -> Result<Section> {
     let table = Table::of(&invitations, |invitation| invitation.id)
         .column("Invitation", |invitation| Cell::object("join_token", invitation.id, title(invitation)))
         .column("State", |invitation| state(context, invitation))
-        .column("Used by", |invitation| invitation.used_by.map(authority::link))
+        .column("Used by", |invitation| invitation.used_by.map(|node| authority::link(node, None)))
         .column("Expires", expiry)
         .column("Issued", |invitation| &invitation.created)
         .minor()
@@ -57,7 +57,7 @@ pub(super) async fn section(context: &Context) -> Result<Section> {
 async fn show(context: &Context) -> Result<Page> {
     let invitation = read(context).await?;
     let facts = Facts::new()
-        .fact("Used by", invitation.used_by.map(authority::link))
+        .fact("Used by", invitation.used_by.map(|node| authority::link(node, None)))
         .fact("Expires", expiry(&invitation))
         .fact("Issued", &invitation.created);
     Ok(Page::new(title(&invitation))

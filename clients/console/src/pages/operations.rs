@@ -132,7 +132,7 @@ async fn server_names(context: &Context, operations: &[Operation]) -> Names {
 fn link(object: &ObjectRef, servers: &Names) -> Cell {
     match object.kind.as_str() {
         "server" => servers.link(object.id),
-        "authority_node" => super::authority::link(object.id),
+        "authority_node" => super::authority::link(object.id, None),
         kind => Cell::object(kind, object.id, capitalized(&object.to_string())),
     }
 }

@@ -145,8 +145,12 @@ async fn purge_without_delay(context: &Context) -> Result<Dialog> {
 }
 
 /// `route` continues the path of the archive in the API.
-fn dialog(verb: &str, method: Method, route: &str, Archive { id, device_name, .. }: &Archive) -> Dialog {
-    let owner = device_name.as_ref().map(|name| format!(" of device “{name}”")).unwrap_or_default();
-    Dialog::new(format!("{verb} archive {id}{owner}"), method, format!("archives/{id}/{route}"), format!("{LIST}/{id}"))
-        .argument(id)
+fn dialog(verb: &str, method: Method, route: &str, archive @ Archive { id, .. }: &Archive) -> Dialog {
+    Dialog::new(
+        format!("{verb} {}", super::archives::described(archive)),
+        method,
+        format!("archives/{id}/{route}"),
+        format!("{LIST}/{id}"),
+    )
+    .argument(id)
 }

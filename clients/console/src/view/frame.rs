@@ -12,7 +12,7 @@ use super::{Cell, Page, Tone, cell::page_href, count, display_time, navigation, 
 use crate::{
     assets,
     context::Context,
-    pages::{account, alerts},
+    pages::{account, alerts, authority},
     sign_in,
     url::Url,
 };
@@ -164,12 +164,16 @@ fn status_line(context: &Context) -> Markup {
             }
             span #other-nodes hidden[context.has_quorum] {
                 "Open at"
-                @for member in others { " " a href={ "//" (member.api_address) (context.url.href()) } { "Node " (member.id) } }
+                @for member in others { " " a href={ "//" (member.api_address) (context.url.href()) } { bdi { (member.name.clone().unwrap_or_else(|| format!("Node {}", member.id))) } } }
             }
             span #position {
                 @if stale.is_some() { "data as of " (time) " UTC · " }
                 "revision " (context.revision)
-                @if let Some(leader) = context.leader.filter(|_| context.has_quorum) { " · leader node " (leader) }
+                @if let Some(leader) = context.leader.filter(|_| context.has_quorum) {
+                    " · leader "
+                    @if let Some(name) = context.status.as_ref().and_then(|status| authority::name_in(status, leader)) { bdi { (name) } }
+                    @else { "node " (leader) }
+                }
                 " · times in " (zone())
             }
         }

@@ -105,7 +105,12 @@ impl fmt::Display for Event {
         match self {
             Self::TicketKeySet { .. } => f.write_str("key for archive tickets set"),
             Self::Placed { archive, device, home, .. } => {
-                write!(f, "{archive}{} placed on {}", wording::unless_named(format_args!(" of {device}")), home.store_point)
+                write!(
+                    f,
+                    "{archive}{} placed on {}",
+                    wording::unless_named(*archive, format_args!(" of {device}")),
+                    home.store_point
+                )
             }
             Self::Created { archive, server } => write!(f, "{archive} created on {server}"),
             Self::StatusChanged { archive, status } => write!(f, "{archive} is now {status}"),
@@ -119,7 +124,13 @@ impl fmt::Display for Event {
             Self::Checked { archive, damage: None } => write!(f, "{archive} is intact"),
             Self::Adopted { archive, device, home, .. } => {
                 let owner = format_args!(" of {device}");
-                write!(f, "{archive}{} adopted {} on {} as its home", wording::unless_named(owner), home.copy, home.store_point)
+                write!(
+                    f,
+                    "{archive}{} adopted {} on {} as its home",
+                    wording::unless_named(*archive, owner),
+                    home.copy,
+                    home.store_point
+                )
             }
             Self::Audited { archive, server } => write!(f, "{archive} audited on {server}"),
             Self::JobFailed { archive, detail } => {

@@ -29,10 +29,11 @@ impl fmt::Display for Findings {
 
 impl Event {
     pub(crate) fn describe(&self, archive: ArchiveId, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let mirror = wording::unless_named(archive, "mirror ");
         match self {
             Self::Placed { device, home, .. } => {
-                let owner = format_args!(" for {device}");
-                write!(f, "{archive}, a mirror{}, placed on {}", wording::unless_named(owner), home.store_point)
+                let owner = format_args!(", a mirror for {device},");
+                write!(f, "{archive}{} placed on {}", wording::unless_named(archive, owner), home.store_point)
             }
             Self::LinkIssued { link } => match &link.pairing {
                 Some(pairing) => write!(f, "{archive} linked to its other copy on {}", pairing.partner.store_point),
@@ -40,10 +41,10 @@ impl Event {
             },
             Self::LinkStored { server } => write!(f, "link of {archive} stored on {server}"),
             Self::Progressed { error: Some(error), .. } => {
-                write!(f, "copying to the mirror {archive} keeps failing: {}", escape_control(error.as_str()))
+                write!(f, "copying to the {mirror}{archive} keeps failing: {}", escape_control(error.as_str()))
             }
-            Self::Progressed { behind_since: Some(since), .. } => write!(f, "the mirror {archive} lacks changes since {since}"),
-            Self::Progressed { .. } => write!(f, "the mirror {archive} is in sync"),
+            Self::Progressed { behind_since: Some(since), .. } => write!(f, "the {mirror}{archive} lacks changes since {since}"),
+            Self::Progressed { .. } => write!(f, "the {mirror}{archive} is in sync"),
             Self::RepairAwaited { .. } => write!(f, "{archive} is being repaired from its other copy"),
             Self::Repaired { objects: ObjectSummary { count, first }, from } => {
                 write!(f, "{archive} repaired from {from}: “{}”", escape_control(first))?;
@@ -52,7 +53,7 @@ impl Event {
             Self::RepairFailed => write!(f, "{archive} could not be repaired from its other copy"),
             Self::Promoted { home, .. } => write!(f, "{archive} is being rebuilt from its mirror on {}", home.store_point),
             Self::Rebuilt { home } => write!(f, "rebuild of {archive} on {} ended", home.store_point),
-            Self::TookOver { .. } => write!(f, "the mirror {archive} is now the archive of its device"),
+            Self::TookOver { .. } => write!(f, "the {mirror}{archive} is now the archive of its device"),
             Self::Superseded => write!(f, "{archive} superseded by its mirror"),
             Self::Returned => write!(f, "the superseded {archive} is readable again, and is kept"),
         }

@@ -148,6 +148,6 @@ impl fmt::Display for WaitReason {
 
 impl fmt::Display for Wait {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{}: {}", self.object, self.reason)
+        write!(f, "{:#}: {}", self.object, self.reason)
     }
 }

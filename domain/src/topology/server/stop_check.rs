@@ -60,10 +60,7 @@ impl StopCheck {
 
 fn reason(effect: StopEffect, state: &State, server: &Server) -> String {
     let name = &server.name;
-    let destination = match state.name_of(server.destination.into()) {
-        Some(name) => format!("{} “{name}”", server.destination),
-        None => server.destination.to_string(),
-    };
+    let destination = crate::Wording::of(state).describe(server.destination);
     let has_store_points = store_point::of_server(state, server.id).next().is_some();
     match (effect, server.condition) {
         (StopEffect::StopsDestination { .. }, _) => {

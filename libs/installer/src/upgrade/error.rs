@@ -1,7 +1,7 @@
 //! Why a machine could not switch to an assigned version.
 
 use bursar_artifacts::StoreError;
-use bursar_domain::{Version, upgrade::Failure};
+use bursar_domain::{Version, upgrade::Failure, wording::size};
 
 use super::verification::VerificationError;
 use crate::{FailedSwitch, InstallError};
@@ -14,7 +14,7 @@ pub(super) enum UpgradeError {
     #[error("the release of version {version} is not valid: {source}")]
     Unverified { version: Version, source: VerificationError },
     /// The download makes no progress.
-    #[error("download of version {version} stopped at {stored_bytes} of {bytes} bytes: {cause}")]
+    #[error("download of version {version} stopped at {} of {}: {cause}", size(*stored_bytes), size(*bytes))]
     Stalled { version: Version, stored_bytes: u64, bytes: u64, cause: String },
     #[error(transparent)]
     Store(#[from] StoreError),

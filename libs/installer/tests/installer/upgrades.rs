@@ -180,7 +180,8 @@ async fn stalled_download_is_reported_with_its_cause() {
     cluster.assign("0.2.0", AssignedStep::Prepare);
     let Some(Report::Failed { failure, detail }) = cluster.reports.recv().await else { panic!("it must not be installed") };
     assert_eq!(failure, Failure::Download);
-    let expected = format!("download of version 0.2.0 stopped at 0 of {} bytes: the connection was lost", contents.len());
+    let size = bursar_domain::wording::size(contents.len() as u64);
+    let expected = format!("download of version 0.2.0 stopped at 0 B of {size}: the connection was lost");
     assert_eq!(detail, expected);
 }
 

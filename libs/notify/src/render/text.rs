@@ -5,6 +5,7 @@ use bursar_domain::{
     channel::Channel,
     excerpt::Excerpt,
     notification::{AlertSnapshot, Content, Topic},
+    wording::without_names,
 };
 
 use super::link;
@@ -84,9 +85,9 @@ pub(super) fn facts(alert: &AlertSnapshot) -> Vec<String> {
         format!("Reason: {}", alert.reason),
     ];
     facts.extend(alert.location.parts().map(|(name, value)| format!("{}{}: {value}", name[..1].to_uppercase(), &name[1..])));
-    facts.push(format!("Since: {}", alert.condition.since()));
+    facts.push(without_names(format_args!("Since: {}", alert.condition.since())));
     if let Condition::Resolved { at, .. } = alert.condition {
-        facts.push(format!("Resolved: {at}"));
+        facts.push(without_names(format_args!("Resolved: {at}")));
     }
     if alert.occurrences > 1 {
         facts.push(format!("Occurrences: {}", alert.occurrences));

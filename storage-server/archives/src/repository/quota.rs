@@ -4,7 +4,7 @@
 //! Packs are encrypted, and those of a prune look like those of a backup. But a prune has read what it stores again. Only a
 //! snapshot completes a backup, so snapshots never get such room.
 
-use bursar_domain::{repository::LOCKS_MAX, store_point::Quota};
+use bursar_domain::{repository::LOCKS_MAX, store_point::Quota, wording};
 use bursar_protocol::{ArchiveRefusal, ArchiveRefusalCode as Code, OBJECT_BYTES_MAX, OBJECTS_MAX, ObjectKind};
 
 use super::{Catalogue, recent_puts::RecentPuts};
@@ -93,12 +93,16 @@ impl Room {
     pub(super) fn check(self, size: u64) -> Result<(), ArchiveRefusal> {
         Err(match self.limit {
             _ if size <= self.bytes => return Ok(()),
-            Limit::ObjectSize => Code::ObjectTooLarge.because(format!("the object has more than {} bytes", self.bytes)),
+            Limit::ObjectSize => Code::ObjectTooLarge.because(format!("the object has more than {}", wording::size(self.bytes))),
             Limit::Quota { used, quota } => Code::QuotaReached.because(format!(
-                "the repository uses {used} of {quota} bytes. Run restic forget --prune, or have the quota raised"
+                "the repository uses {} of {}. Run restic forget --prune, or have the quota raised",
+                wording::size(used),
+                wording::size(quota)
             )),
             Limit::Trash { trash, quota } => Code::QuotaReached.because(format!(
-                "the trash has {trash} bytes, with a quota of {quota}. Have the trash emptied, or the quota raised"
+                "the trash has {}, with a quota of {}. Have the trash emptied, or the quota raised",
+                wording::size(trash),
+                wording::size(quota)
             )),
         })
     }

@@ -8,6 +8,7 @@ use std::{
 use bursar_domain::{
     archive::{CopyId, Damage, Generation, Report, Size},
     store_point::Quota,
+    wording,
 };
 use bursar_net::Space;
 use bursar_protocol::{ArchiveRefusal, ArchiveRefusalCode as Code, ObjectName};
@@ -181,14 +182,14 @@ impl Accounts {
         if let Quota::Bytes(quota) = limits.quota
             && used.saturating_add(bytes) > quota
         {
-            let detail =
-                format!("cannot store {bytes} bytes: {used} of {quota} bytes are used, including leftover copies of moves");
+            let [bytes, used, quota] = [bytes, used, quota].map(wording::size);
+            let detail = format!("cannot store {bytes}: {used} of {quota} are used, including leftover copies of moves");
             return Err(Code::QuotaReached.because(detail));
         }
         let reserve = (space.total / 100).saturating_mul(limits.reserve_percent.into());
         if space.free < reserve.saturating_add(self.unwritten_bytes).saturating_add(bytes) {
-            let free = space.free.saturating_sub(self.unwritten_bytes);
-            let detail = format!("cannot store {bytes} bytes: {free} bytes are free, and {reserve} must stay free");
+            let [bytes, free, reserve] = [bytes, space.free.saturating_sub(self.unwritten_bytes), reserve].map(wording::size);
+            let detail = format!("cannot store {bytes}: {free} are free, and {reserve} must stay free");
             return Err(Code::FreeSpaceLimit.because(detail));
         }
         Ok(())

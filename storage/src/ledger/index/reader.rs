@@ -40,9 +40,14 @@ impl Ledger {
 }
 
 impl JournalIndex {
-    /// The labels that events have replaced.
-    pub fn former_labels(&self) -> FormerLabels {
-        super::lock(&self.0.index.labels).clone()
+    /// The labels that the events up to a revision have replaced. They count as forgotten until the index has reached it.
+    pub fn former_labels(&self, upto: Revision) -> FormerLabels {
+        if self.0.index.position() >= upto {
+            return super::lock(&self.0.index.labels).clone();
+        }
+        let mut unknown = FormerLabels::default();
+        unknown.forget_upto(upto);
+        unknown
     }
 
     /// The newest records of a selection up to a revision: at most `count`, and about `bytes_max` bytes. `None` if the index

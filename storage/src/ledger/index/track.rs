@@ -16,6 +16,7 @@ use crate::engine::{Batch, Direction, Engine, KeyRange, Space};
 use crate::envelope::{self, Kind};
 use crate::{Location, StorageError};
 
+/// A version that changes the layout, or what is indexed, must discard an index with a lower number.
 const VERSION: u8 = 1;
 const SPACE: Space = Space::LedgerState;
 const POSITION: &[u8] = b"indexed";
@@ -152,6 +153,10 @@ pub(in crate::ledger) fn verify(engine: &dyn Engine) -> Result<(), StorageError>
     engine.scan(SPACE, KeyRange::between(PREFIX, AFTER_PREFIX), Direction::Forward, &mut |_, frame| {
         Items::open(frame)?.visit_upto(Revision(u64::MAX), &mut |_, _| Ok(ControlFlow::Continue(())))
     })
+}
+
+pub(super) fn delete_all(batch: &mut Batch) {
+    batch.delete_range(SPACE, PREFIX, AFTER_PREFIX);
 }
 
 /// Deletes the written items of all tracks up to a revision.

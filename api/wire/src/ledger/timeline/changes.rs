@@ -37,11 +37,22 @@ fn compare(path: &[&str], before: &Value, after: &Value, wording: &Wording<'_>, 
     }
     let name = path.last().copied().unwrap_or_default();
     let words: Vec<_> = path.iter().filter(|part| !GROUPS.contains(part) && **part != "bytes").map(|part| label(part)).collect();
-    changes.push(FieldChange {
-        field: if words.is_empty() { label(name) } else { words.join(" ") },
-        before: text(name, before, after, wording),
-        after: text(name, after, before, wording),
-    });
+    let texts = [text(name, before, after, wording), text(name, after, before, wording)];
+    let [before, after] = if texts[0] == texts[1] { differences(before, after) } else { texts };
+    changes.push(FieldChange { field: if words.is_empty() { label(name) } else { words.join(" ") }, before, after });
+}
+
+/// Two values that look the same when they are rounded or shortened: exactly, and from shortly before their first difference.
+fn differences(before: &Value, after: &Value) -> [String; 2] {
+    const CONTEXT_CHARS: usize = 30;
+    let exact = [before, after].map(|value| value.as_str().map_or_else(|| value.to_string(), str::to_owned));
+    let common = exact[0].chars().zip(exact[1].chars()).take_while(|(one, other)| one == other).count();
+    let skipped = common.saturating_sub(CONTEXT_CHARS);
+    exact.map(|text| shortened(&(skipped > 0).then_some('…').into_iter().chain(text.chars().skip(skipped)).collect::<String>()))
+}
+
+fn shortened(text: &str) -> String {
+    text.char_indices().nth(TEXT_CHARS_MAX).map_or_else(|| text.to_owned(), |(end, _)| format!("{}…", &text[..end]))
 }
 
 fn label(name: &str) -> String {
@@ -52,13 +63,12 @@ fn label(name: &str) -> String {
 fn text(name: &str, value: &Value, other: &Value, wording: &Wording<'_>) -> String {
     let part = |name, value| text(name, value, &Value::Null, wording);
     match value {
+        Value::Null if name.starts_with("max_") || name.ends_with("_per_second") => "unlimited".to_owned(),
+        Value::Null if name == "quota" => "default".to_owned(),
         Value::Null => "none".to_owned(),
         Value::Bool(flag) => if *flag { "yes" } else { "no" }.to_owned(),
         Value::String(text) if text.is_empty() => "none".to_owned(),
-        Value::String(text) => match text.char_indices().nth(TEXT_CHARS_MAX) {
-            Some((end, _)) => format!("{}…", &text[..end]),
-            None => text.clone(),
-        },
+        Value::String(text) => shortened(text),
         Value::Number(number) => {
             number.as_u64().and_then(|number| quantity(name, number, wording)).unwrap_or_else(|| number.to_string())
         }

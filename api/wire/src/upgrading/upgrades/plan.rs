@@ -153,7 +153,7 @@ impl PlanFinding {
         let Finding { check, object, limit } = finding;
         let object = object.map(|object| NamedObject::of(state, object));
         // The name of the object is added here: the domain writes only its number.
-        let failure = bursar_domain::Wording::of(state).describe(Finding { check: *check, object: None, limit: limit.clone() });
+        let failure = bursar_domain::wording::without_names(Finding { check: *check, object: None, limit: limit.clone() });
         Self {
             code: check.code().into(),
             reason: object.as_ref().map_or_else(|| failure.clone(), |object| format!("{object}: {failure}")),

@@ -42,9 +42,9 @@ async fn place(context: &Context) -> Result<Dialog> {
 }
 
 async fn start_move(context: &Context) -> Result<Dialog> {
-    let Archive { id, destination, home, .. } = read(context).await?;
-    let targets = store_points::targets(context, destination, home.store_point).await?;
-    Ok(Dialog::new(format!("Move archive {id}"), Method::POST, "moves", format!("{LIST}/{id}"))
+    let archive @ Archive { id, destination, .. } = read(context).await?;
+    let targets = store_points::targets(context, destination, archive.home.store_point).await?;
+    Ok(Dialog::new(format!("Move {}", super::described(&archive)), Method::POST, "moves", format!("{LIST}/{id}"))
         .description("The archive is copied and verified before its home changes. Balancing can move it again.")
         .body(json!({ "archive": id }))
         .argument(id)
@@ -53,15 +53,19 @@ async fn start_move(context: &Context) -> Result<Dialog> {
 }
 
 async fn purge(context: &Context) -> Result<Dialog> {
-    let Archive { id, state, device_name, .. } = read(context).await?;
-    let owner = device_name.map(|name| format!(" of device “{name}”")).unwrap_or_default();
+    let archive @ Archive { id, state, .. } = read(context).await?;
     let consequence = match state {
         ArchiveState::Lost => "Its record is removed now, and any copy that a move has left behind is deleted.",
         _ => "All its backups are deleted now. They cannot be restored afterwards.",
     };
-    Ok(Dialog::new(format!("Purge archive {id}{owner}"), Method::POST, format!("archives/{id}/purge"), format!("{LIST}/{id}"))
-        .description(consequence)
-        .argument(id)
-        .destructive()
-        .then_go(LIST))
+    Ok(Dialog::new(
+        format!("Purge {}", super::described(&archive)),
+        Method::POST,
+        format!("archives/{id}/purge"),
+        format!("{LIST}/{id}"),
+    )
+    .description(consequence)
+    .argument(id)
+    .destructive()
+    .then_go(LIST))
 }

@@ -79,7 +79,7 @@ async fn preview_transfer(context: &Context, change: &Change) -> Result<Markup> 
     change.dry_run(context).await?;
     Ok(html! {
         p {
-            @if let Some(id) = change.body["to"].as_u64() { "Authority node " (id) }
+            @if let Some(id) = change.body["to"].as_u64() { "Authority node " (super::name_or_id(&context.read(format!("{MEMBERS}/{id}")).await?)) }
             @else { "The member with the most complete log" }
             " becomes the leader."
         }
@@ -88,6 +88,11 @@ async fn preview_transfer(context: &Context, change: &Change) -> Result<Markup> 
 
 fn dialog(verb: &str, method: Method, member: &Member) -> Dialog {
     let id = member.id;
-    Dialog::new(format!("{verb} authority node {id}"), method, format!("{MEMBERS}/{id}"), format!("{PAGE}/members/{id}"))
-        .argument(id)
+    Dialog::new(
+        format!("{verb} authority node {}", super::name_or_id(member)),
+        method,
+        format!("{MEMBERS}/{id}"),
+        format!("{PAGE}/members/{id}"),
+    )
+    .argument(id)
 }

@@ -4,7 +4,7 @@ use std::cmp::Reverse;
 
 use bursar_wire::status::{FaultTolerance, Status};
 
-use super::link;
+use super::{link, name_in};
 use crate::view::{Bar, Cell, Facts, Section, Table, Tone, capitalized, count, frame};
 
 /// The smallest scale of the chart, so that a lag of a few entries does not fill its bar.
@@ -58,10 +58,10 @@ pub(super) fn replication_lag(status: &Status) -> Option<Section> {
     let scale = lags.iter().map(|(_, lag)| lag.unwrap_or_default()).max()?.max(LAG_SCALE_MIN);
     let bars = lags.iter().map(|&(id, lag)| {
         let bar = Bar::of_total(scale).part(Tone::Busy, lag.unwrap_or_default());
-        (link(id), bar, lag.map_or_else(|| Cell::muted("Unknown"), entries))
+        (link(id, name_in(status, id)), bar, lag.map_or_else(|| Cell::muted("Unknown"), entries))
     });
     let table = Table::of(&lags, |(id, _)| *id)
-        .column("Member", |(id, _)| link(*id))
+        .column("Member", |(id, _)| link(*id, name_in(status, *id)))
         .column("Lag in log entries", |(_, lag)| lag.map(Cell::number))
         .numeric();
     Some(Section::new("replication-lag", "Replication lag").chart(bars.collect(), table))
@@ -74,7 +74,7 @@ pub(super) fn entries(lag: u64) -> Cell {
 pub(super) fn this_node(status: &Status) -> Section {
     let node = &status.node;
     let facts = Facts::new()
-        .fact("Member", link(node.id))
+        .fact("Member", link(node.id, name_in(status, node.id)))
         .fact("Raft role", capitalized(node.role.as_str()))
         .fact("Term", Cell::number(node.term))
         .fact("Last log index", node.last_log_index.map(Cell::number))

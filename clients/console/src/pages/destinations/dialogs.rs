@@ -91,7 +91,7 @@ fn settings(current: Option<&Destination>) -> impl Iterator<Item = Field> {
             .option("--window"),
         Field::size("/balancing/rate_bytes_per_second", "Balancing rate")
             .when_empty(Value::Null, "Unlimited")
-            .help("Per second, for all moves together, for example 50 MB.")
+            .help("Per second, for all moves together, for example 50 MiB.")
             .option("--rate"),
         number("/balancing/concurrency", "Archives moved at once", balancing.concurrency).option("--concurrency"),
         number("/free_space/warning_percent", "Free space warning", thresholds.warning_percent.into())

@@ -35,8 +35,7 @@ fn label(status: &Status, site: u64) -> String {
 }
 
 fn node(context: &Context, member: &MemberStatus) -> Cell {
-    let link =
-        member.name.as_ref().map_or_else(|| authority::link(member.id), |name| Cell::object("authority_node", member.id, name));
+    let link = authority::link(member.id, member.name.as_ref());
     let is_leader = context.has_quorum && context.leader == Some(member.id);
     let is_reachable = member.observed.as_ref().is_some_and(|observed| observed.reachable);
     let works = is_reachable && member.intent == MemberIntent::Voting && member.stall.is_none();

@@ -39,7 +39,7 @@ async fn edit(context: &Context) -> Result<Dialog> {
         Field::choice("/target", "Mirror to", targets).required().option("--mirror-to"),
         Field::size("/rate_bytes_per_second", "Rate")
             .when_empty(Value::Null, "Unlimited")
-            .help("Per second, for all mirrors together, for example 50 MB.")
+            .help("Per second, for all mirrors together, for example 50 MiB.")
             .option("--mirror-rate"),
         Field::text(WINDOW, "Window")
             .initial(current.and_then(|settings| settings.window.as_ref()).map(ToString::to_string))

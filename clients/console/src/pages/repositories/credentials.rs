@@ -80,11 +80,13 @@ async fn issue(context: &Context) -> Result<Dialog> {
 }
 
 async fn revoke(context: &Context) -> Result<Dialog> {
-    let Archive { id, repository, .. } = read(context).await?;
-    let credentials = repository.ok_or_else(|| Error::not_possible("This archive is not a restic repository."))?.credentials;
+    let archive = read(context).await?;
+    let (id, title) = (archive.id, format!("Revoke a credential of {}", crate::pages::archives::described(&archive)));
+    let credentials =
+        archive.repository.ok_or_else(|| Error::not_possible("This archive is not a restic repository."))?.credentials;
     let choice =
         |Credential { id, access, issued_at, .. }| Choice::new(id, format!("{id}: {}, issued {issued_at}", access.as_str()));
-    Ok(Dialog::new(format!("Revoke a credential of archive {id}"), Method::DELETE, "", format!("{LIST}/{id}"))
+    Ok(Dialog::new(title, Method::DELETE, "", format!("{LIST}/{id}"))
         .description("A backup that runs with it fails.")
         .argument(id)
         .field(Field::choice("/credential", "Credential", credentials.into_iter().map(choice).collect()).required().positional())

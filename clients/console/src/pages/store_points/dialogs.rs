@@ -169,5 +169,5 @@ fn notes_field() -> Field {
 }
 
 fn quota_field() -> Field {
-    Field::size("/quota_bytes", "Quota").help("Maximum size of its archives, for example 500 GB.").option("--quota")
+    Field::size("/quota_bytes", "Quota").help("Maximum size of its archives, for example 500 GiB.").option("--quota")
 }

@@ -13,6 +13,9 @@ use super::Kind;
 /// level.
 pub(in crate::alerting::alert) fn text(state: &State, kind: Kind, subject: ObjectRef) -> String {
     fill(kind.entry().text, &|placeholder| match placeholder {
+        "NAME" if kind.entry().text.ends_with("archive NAME") && state.level() >= Level::SIXTH => {
+            Some(owner(state, subject).map_or_else(|| subject.number().to_string(), |owner| format!("of {owner}")))
+        }
         "NAME" => Some(name(state, subject).unwrap_or_else(|| subject.to_string())),
         "OWNER" => Some(owner(state, subject).unwrap_or_else(|| subject.to_string())),
         "VERSION" => Some(version(state, subject).unwrap_or_default()),
