@@ -50,7 +50,7 @@ def test_times_are_shown_and_entered_in_the_viewers_zone(empty_cluster, open_con
     expect(console.main).to_contain_text(re.compile(f"As of {local(created)} Asia/Kat"))
     expect(console.row("Lisbon")).to_be_visible()
 
-    console.menu("Tokens")
+    console.goto("/settings/tokens")
     console.open_dialog("Issue token")
     expires = console.dialog.get_by_label(re.compile(r"Expires \(Asia/Kat"))
     console.fill({"Name": "nightly"})
@@ -69,3 +69,15 @@ def test_dialog_shows_all_refusals_at_once(empty_cluster, open_console):
     console.dialog.locator("[name='/expected_latency_ms']").fill("99999999")
     console.dialog.locator("#apply").click()
     expect(console.dialog.locator(".error")).to_contain_text(["is in use", "must be from"])
+
+    # The console itself refuses the rate and the window.
+    for name in ("Main", "Offsite"):
+        empty_cluster.post("destinations", name=name)
+    console.goto("/storage/destinations/1")
+    console.open_dialog("Edit")
+    console.dialog.locator("#advanced > summary").click()
+    wrong = {"name": "Offsite", "rate_bytes_per_second": "fast", "window": "9-5", "concurrency": "0", "allowed_variance_percent": "200"}
+    for field, text in wrong.items():
+        console.dialog.locator(f".field [name$='/{field}']").fill(text)
+    console.dialog.locator("#apply").click()
+    expect(console.dialog.locator(".error")).to_have_count(len(wrong))

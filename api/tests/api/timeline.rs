@@ -47,6 +47,13 @@ async fn edit_has_its_values_before_and_after() {
         .await;
     assert_eq!(last_changes(&world).await, ["balancing: yes -> no", "quota: unlimited -> 1 TiB"]);
 
+    let balancing = json!({ "window": { "from": "22:00", "to": "06:00" }, "rate_bytes_per_second": 1 << 20 });
+    world.patch("/api/v1/destinations/1", &json!({ "balancing": balancing })).send().await;
+    assert_eq!(
+        last_changes(&world).await,
+        ["balancing rate: unlimited -> 1 MiB/s", "balancing window: always -> 22:00 to 06:00 UTC"]
+    );
+
     let user = world.post("/api/v1/users", &json!({ "name": "vera" })).send().await.json()["id"].clone();
     world.patch(&format!("/api/v1/users/{user}"), &json!({ "grants": [{ "role": 1, "site": 2 }] })).send().await;
     assert_eq!(last_changes(&world).await, ["grants: none -> role “System administrator” at site “East”"]);

@@ -31,8 +31,8 @@ pub(crate) trait ApiObject: Serialize + DeserializeOwned {
     /// The columns that a narrow table omits, in this order.
     const OPTIONAL_COLUMNS: &'static [&'static str] = &[];
 
-    /// The column with the ID of a site, if there is one.
-    const SITE_COLUMN: Option<usize> = None;
+    /// The column with the ID of another object, to which a table adds the name.
+    const REFERENCE_COLUMN: Option<(usize, Referenced)> = None;
 
     /// Whether the list requests the observed state.
     const IS_OBSERVED: bool = false;
@@ -77,6 +77,13 @@ pub(crate) trait ApiObject: Serialize + DeserializeOwned {
             name => bursar_wire::objects::in_sentence(Self::NOUN, self.id(), name),
         }
     }
+}
+
+/// The kind of object that a column refers to.
+#[derive(Clone, Copy)]
+pub(crate) enum Referenced {
+    Site,
+    DeviceGroup,
 }
 
 /// The facts about a kind of API objects that are needed where only its name is known.

@@ -15,6 +15,7 @@ mod flow;
 mod form;
 mod input;
 mod kind;
+mod refusals;
 
 use futures_util::future::BoxFuture;
 use hyper::Method;

@@ -42,9 +42,11 @@ impl Event {
 }
 
 const fn is_routine_for_archives(event: &archive::Event) -> bool {
-    use archive::Event::{Audited, Created, Measured, Mirror, Repository, TicketKeySet};
+    use archive::Event::{Accessed, Audited, Created, Measured, Mirror, Repository, TicketKeySet};
     match event {
         TicketKeySet { .. } | Created { .. } | Measured { .. } | Audited { .. } => true,
+        // Each backup with restic reads.
+        Accessed { summary, .. } => summary.by.is_none() && summary.deleted.is_none(),
         Repository { event, .. } => {
             use repository::Event::{Measured, Opened, TermsIssued, TermsStored, TrashExpired};
             matches!(event, Opened { .. } | TermsIssued { .. } | TermsStored { .. } | Measured { .. } | TrashExpired { .. })

@@ -18,6 +18,7 @@ use crate::{
     label::{FormerLabels, Label},
     nouns::ObjectRef,
     state::State,
+    text::escape_control,
 };
 
 /// The objects that a text mentions, each with its name once that is known.
@@ -63,9 +64,12 @@ impl<'w> Wording<'w> {
         if mentions.values().all(Option::is_none) { numbered } else { write_with(mentions, &text).0 }
     }
 
-    /// The own name of an object, without its kind.
+    /// The own name of an object, without its kind. An archive has that of its device.
     pub fn name(&self, object: ObjectRef) -> Option<String> {
-        self.label(object).filter(|_| (self.is_visible)(object))?.into_name()
+        match self.label(object).filter(|_| (self.is_visible)(object))? {
+            Label::Archive { device, .. } | Label::Mirror { device, .. } => self.label(device.into())?.into_name(),
+            label => label.into_name(),
+        }
     }
 
     fn label(&self, object: ObjectRef) -> Option<Label> {
@@ -142,6 +146,16 @@ pub(crate) fn named(object: impl Into<ObjectRef>, name: impl Display) -> impl Di
 pub(crate) fn unless_named(object: impl Into<ObjectRef>, text: impl Display) -> impl Display {
     let object = object.into();
     fmt::from_fn(move |f| if name_of(object).is_some() { Ok(()) } else { text.fmt(f) })
+}
+
+/// The name of a stored object. That of a restic object is a long hash, of which people need only the beginning.
+pub(crate) fn object_name(name: &str) -> impl Display {
+    const SHOWN_DIGITS: usize = 8;
+    let hash = name.rsplit_once('/').filter(|(_, hash)| hash.len() == 64 && hash.bytes().all(|byte| byte.is_ascii_hexdigit()));
+    fmt::from_fn(move |f| match hash.filter(|_| is_for_people()) {
+        Some((folder, hash)) => write!(f, "“{}/{}…”", escape_control(folder), &hash[..SHOWN_DIGITS]),
+        None => write!(f, "“{}”", escape_control(name)),
+    })
 }
 
 /// A size in bytes.

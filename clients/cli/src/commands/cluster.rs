@@ -22,7 +22,7 @@ use super::stamped;
 use crate::{
     failure::{Exit, Failure},
     fields::{Fields, list_help},
-    object::ApiObject,
+    object::{ApiObject, Referenced},
     options::{ChangeOptions, ConfirmedOptions, EditOptions, ListOptions, SecretOptions},
     output::or_dash,
     secret_output::SecretOutput,
@@ -252,7 +252,7 @@ impl ApiObject for Member {
     const FIELDS: &'static [Fields] = &[Fields::ID, Fields::reference(&["site"]), Fields::switch(&["present"])];
     const ARGUMENTS: &'static [&'static str] = &["member", "to"];
     const OPTIONAL_COLUMNS: &'static [&'static str] = &["peer address", "version", "site", "intent"];
-    const SITE_COLUMN: Option<usize> = Some(4);
+    const REFERENCE_COLUMN: Option<(usize, Referenced)> = Some((4, Referenced::Site));
 
     fn id(&self) -> u64 {
         self.id

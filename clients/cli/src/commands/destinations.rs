@@ -19,7 +19,7 @@ use super::{
 use crate::{
     failure::Failure,
     fields::{Fields, list_help},
-    object::ApiObject,
+    object::{ApiObject, Referenced},
     options::{ChangeOptions, ConfirmedOptions, EditOptions, ListOptions, VersionOptions},
     session::Session,
     window::TypedWindow,
@@ -229,7 +229,7 @@ impl ApiObject for Destination {
     const NAME_FIELD: Option<&'static str> = Some("name");
     const FIELDS: &'static [Fields] = &[Fields::ID, Fields::NAME, Fields::reference(&["site"]), Fields::switch(&["offered"])];
     const OPTIONAL_COLUMNS: &'static [&'static str] = &["changed", "balancing", "mirror", "store points", "offered", "accepting"];
-    const SITE_COLUMN: Option<usize> = Some(2);
+    const REFERENCE_COLUMN: Option<(usize, Referenced)> = Some((2, Referenced::Site));
     const ARGUMENTS: &'static [&'static str] = &["destination", "mirror_to"];
 
     fn id(&self) -> u64 {

@@ -21,7 +21,7 @@ use crate::{
     Console,
     failure::{Exit, Failure},
     fields::{Fields, list_help},
-    object::ApiObject,
+    object::{ApiObject, Referenced},
     options::{ConfirmedOptions, EditOptions, Format, ListOptions, VersionOptions},
     output::{self, or_dash},
     session::{Confirmation, Session, effect_of_edit},
@@ -188,6 +188,7 @@ impl ApiObject for Device {
     const SHOW: Option<&'static str> = Some("bursar device show");
     const HEADING: &'static [&'static str] =
         &["id", "name", "group", "platform", "apps", "upgrade", "last seen", "deactivated", "last backup", "received"];
+    const REFERENCE_COLUMN: Option<(usize, Referenced)> = Some((2, Referenced::DeviceGroup));
     const NAME_FIELD: Option<&'static str> = Some("name");
     const FIELDS: &'static [Fields] = &[
         Fields::ID,

@@ -2,19 +2,16 @@
 
 use std::collections::BTreeMap;
 
-use bursar_wire::{page::PAGE_ITEMS_MAX, query::ListQuery, sites::Site};
+use bursar_wire::{device_groups::DeviceGroup, page::PAGE_ITEMS_MAX, query::ListQuery, sites::Site};
 use serde::Serialize;
 
 use super::Session;
 use crate::{
     failure::Failure,
-    object::{ApiObject, ObservedObject},
+    object::{ApiObject, ObservedObject, Referenced},
     options::{Format, ListOptions, VersionOptions},
     output,
 };
-
-/// Site names by ID.
-type SiteNames = BTreeMap<String, String>;
 
 impl Session<'_> {
     /// Shows a document as JSON or as text.
@@ -98,11 +95,14 @@ impl Session<'_> {
     pub async fn show_list<N: ApiObject>(&mut self, options: &ListOptions) -> Result<Vec<N>, Failure> {
         let (items, has_more) = self.list::<N>(options).await?;
         let mut rows: Vec<_> = items.iter().map(N::row).collect();
-        if let (Some(column), Format::Table, false) = (N::SITE_COLUMN, self.format, rows.is_empty()) {
-            let names = self.site_names(options).await?;
-            for site in rows.iter_mut().filter_map(|row| row.get_mut(column)) {
-                if let Some(name) = names.get(site) {
-                    *site = format!("{site} {name}");
+        if let (Some((column, kind)), Format::Table, false) = (N::REFERENCE_COLUMN, self.format, rows.is_empty()) {
+            let names = match kind {
+                Referenced::Site => self.names::<Site>(options).await?,
+                Referenced::DeviceGroup => self.names::<DeviceGroup>(options).await?,
+            };
+            for id in rows.iter_mut().filter_map(|row| row.get_mut(column)) {
+                if let Some(name) = names.get(id) {
+                    *id = format!("{id} {name}");
                 }
             }
         }
@@ -124,11 +124,11 @@ impl Session<'_> {
         self.show_version(&options.version)
     }
 
-    /// Site names by ID, in the same version as a list.
-    async fn site_names(&self, options: &ListOptions) -> Result<SiteNames, Failure> {
+    /// The names of all objects of a kind by their IDs, in the same version as a list.
+    async fn names<N: ApiObject>(&self, options: &ListOptions) -> Result<BTreeMap<String, String>, Failure> {
         let all = ListOptions { version: options.version.clone(), ..ListOptions::default() };
-        let (sites, _) = self.list::<Site>(&all).await?;
-        Ok(sites.into_iter().map(|site| (site.id.to_string(), site.name)).collect())
+        let (objects, _) = self.list::<N>(&all).await?;
+        Ok(objects.iter().map(|object| (object.id().to_string(), object.name().to_owned())).collect())
     }
 
     pub fn show_one<N: ApiObject>(&mut self, object: &N) -> Result<(), Failure> {

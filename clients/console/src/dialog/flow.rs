@@ -10,6 +10,7 @@ use super::{
     Change, Dialog, Outcome, Preview, effects,
     form::{self, Form},
     input::{self, Input},
+    refusals,
 };
 use crate::{
     context::Context,
@@ -73,7 +74,7 @@ pub(crate) async fn respond(
         },
     };
     let problem = error.filter(|error| !explain_at_field(error, &mut inputs));
-    explain_further_refusals(context, &dialog, &mut inputs, &new_key).await;
+    refusals::explain_further(context, &dialog, &mut inputs, &new_key).await;
     // An input that the user has not reached yet is no error.
     for input in inputs.iter_mut().filter(|input| !applies && input.is_missing() && !input.is_changed()) {
         input.error = None;
@@ -96,7 +97,7 @@ async fn build(context: &Context, action: &Action) -> Result<Dialog> {
     (action.build)(context).await
 }
 
-async fn build_preview(context: &Context, dialog: &Dialog, change: &Change) -> Result<Option<Markup>> {
+pub(super) async fn build_preview(context: &Context, dialog: &Dialog, change: &Change) -> Result<Option<Markup>> {
     Ok(match dialog.preview {
         Preview::DryRun => Some(effects(context, &change.dry_run(context).await?)),
         Preview::Custom(build) => Some(build(context, change).await?),
@@ -115,34 +116,6 @@ fn conflict(inputs: &[Input<'_>]) -> Option<String> {
 fn explain_at_field(error: &Error, inputs: &mut [Input<'_>]) -> bool {
     let cause = inputs.iter_mut().find_map(|input| Some((input.field.refusal(error)?, input)));
     cause.map(|(message, input)| input.error = Some(message)).is_some()
-}
-
-/// The API names one refusal at a time. This finds the others with dry runs in which the invalid inputs are reset.
-async fn explain_further_refusals(context: &Context, dialog: &Dialog, inputs: &mut [Input<'_>], unused_name: &str) {
-    let is_unchecked = |input: &Input<'_>| input.error.is_none() && input.is_changed();
-    while !matches!(dialog.preview, Preview::None)
-        && inputs.iter().any(|input| input.error.is_some())
-        && inputs.iter().any(is_unchecked)
-    {
-        let mut rest = inputs.to_vec();
-        rest.iter_mut().filter(|input| input.error.is_some()).for_each(|input| input.reset(unused_name));
-        if rest.iter().zip(&*inputs).any(|(reset, input)| reset.is_missing() && !input.is_changed()) {
-            return;
-        }
-        // A field can be invalid only because another one of its group was reset.
-        let group = |input: &Input<'_>| {
-            input.field.pointer.rsplit_once('/').map(|(group, _)| group.to_owned()).filter(|it| !it.is_empty())
-        };
-        let reset_groups: Vec<_> = inputs.iter().filter(|input| input.error.is_some()).filter_map(group).collect();
-        let is_certain =
-            |input: &Input<'_>| is_unchecked(input) && group(input).is_none_or(|group| !reset_groups.contains(&group));
-        let mut change = input::change(dialog, &mut rest);
-        let Ok(()) = dialog.adjust.as_ref().map_or(Ok(()), |adjust| adjust(&mut change)) else { return };
-        let Err(error) = build_preview(context, dialog, &change).await else { return };
-        let cause = inputs.iter_mut().find_map(|input| Some((input.field.refusal(&error)?, input)));
-        let Some((message, input)) = cause.filter(|(_, input)| is_certain(input)) else { return };
-        input.error = Some(message);
-    }
 }
 
 fn finish(

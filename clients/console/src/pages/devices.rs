@@ -77,24 +77,28 @@ fn table(devices: &[Device], groups: Option<&Names>, strips: &Strips, controls: 
         .column("Name", |device| Cell::object("device", device.id, &device.name))
         .sorts("name");
     if let Some(groups) = groups {
-        table = table.column("Group", |device| groups.link(device.group));
+        table = table.column("Group", |device| groups.link(device.group)).minor();
     }
-    table = table
-        .column("State", |device| if device.deactivated { "Deactivated" } else { "Active" })
-        .minor()
-        .column("Last backup", |device| {
-            device.received_bytes.map(|bytes| repositories::backup(device.last_backup_at.as_deref(), bytes))
-        });
     if !strips.is_empty() {
         table = table.column(backup_days::HEADING, |device| strips.find(device).map(|(strip, _)| strip));
     }
+    table = table
+        .column("Last backup", |device| {
+            device.received_bytes.map(|bytes| repositories::backup(device.last_backup_at.as_deref(), bytes))
+        })
+        .column("State", |device| if device.deactivated { "Deactivated" } else { "Active" })
+        .minor();
+    // Devices that only back up with restic have neither apps nor check-ins.
+    if devices.iter().any(|device| !device.apps.is_empty() || device.received_bytes.is_none()) {
+        table = table
+            .column("Upgrade", |device| device.upgrade.as_ref().map(|upgrade| step(upgrade).and(Cell::muted(&upgrade.version))))
+            .column("Apps", apps)
+            .minor()
+            .column("Platform", |device| &device.platform)
+            .minor()
+            .column("Last check-in", |device| Cell::time(&device.last_seen));
+    }
     table
-        .column("Upgrade", |device| device.upgrade.as_ref().map(|upgrade| step(upgrade).and(Cell::muted(&upgrade.version))))
-        .column("Apps", apps)
-        .minor()
-        .column("Platform", |device| &device.platform)
-        .minor()
-        .column("Last seen", |device| Cell::time(&device.last_seen))
         .controls(controls)
         .when_empty("No devices yet.")
         .suggests(
@@ -115,7 +119,7 @@ async fn show(context: &Context) -> Result<Page> {
         .fact("Group", groups.link(device.group))
         .fact("Platform", &device.platform)
         .fact("Apps", apps(&device))
-        .fact("Last seen", Cell::time(&device.last_seen).and(Cell::muted("(recorded every six hours)")))
+        .fact("Last check-in", Cell::time(&device.last_seen).and(Cell::muted("(recorded every six hours)")))
         .fact("Enrolled", Cell::time(&device.created.at));
     Ok(Page::new(&device.name)
         .state(device.deactivated.then(|| Cell::status(Tone::Neutral, "Deactivated")).into())

@@ -14,7 +14,7 @@ use crate::{
     dialog::{Dialog, Field},
     error::Result,
     routes::{Action, Area},
-    view::{Cell, Facts, Section, Tone, count},
+    view::{Cell, Facts, Section, Tone, count, parse_time},
 };
 
 pub(super) const AREA: Area = Area {
@@ -61,7 +61,7 @@ pub(super) fn section(archive: &Archive) -> Option<Section> {
         .fact("Used", Cell::size(repository.used_bytes))
         .fact("Quota", Cell::text(sizes::display_limit(repository.quota_bytes)).and(origin))
         .fact("Trash", Cell::size(repository.trash_bytes).and(expiry))
-        .fact("Earliest rollback", repository.earliest_rollback.as_deref().map(Cell::time));
+        .fact("Earliest rollback", repository.earliest_rollback.as_deref().and_then(whole_second_from));
     let held =
         "A key or most of the backups were deleted. Roll back if necessary. The trash is kept until you accept the deletions.";
     Some(
@@ -114,11 +114,16 @@ async fn set_quota(context: &Context) -> Result<Dialog> {
         }))
 }
 
+/// Pages show whole seconds, and a rollback to the beginning of its second would be refused.
+fn whole_second_from(time: &str) -> Option<Cell> {
+    parse_time(time).map(|time| Cell::time(&bursar_wire::times::rfc3339(time.plus_ms(999))))
+}
+
 async fn roll_back(context: &Context) -> Result<Dialog> {
     Ok(dialog("Roll back", Method::POST, "rollback", &read(context).await?)
         .description(
             "What was deleted since this time comes back, and later backups move to the trash. The device needs a new credential \
-             afterwards. A credential with the same time shows the result first.",
+             afterwards. To see the result first, add a credential for restoring as of this time.",
         )
         .field(Field::time("/to", "Time").required().refused_as(&["outside_trash"]).option("--to")))
 }

@@ -255,7 +255,13 @@ impl<T: Into<Self>> From<Option<T>> for Cell {
 
 impl From<&NamedObject> for Cell {
     fn from(object: &NamedObject) -> Self {
-        Self::object(&object.kind, object.id, object.name.clone().unwrap_or_else(|| object.to_string()))
+        let name = match (object.kind.as_str(), &object.name) {
+            // Its name is its GUID.
+            ("archive", _) => format!("Archive {}", object.id),
+            (_, Some(name)) => name.clone(),
+            (_, None) => object.to_string(),
+        };
+        Self::object(&object.kind, object.id, name)
     }
 }
 

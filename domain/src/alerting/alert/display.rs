@@ -30,6 +30,10 @@ impl fmt::Display for Command {
 impl fmt::Display for Event {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
+            Self::Raised { alerts } if alerts.len() > 1 && wording::is_for_people() => {
+                let texts: Vec<_> = alerts.iter().map(|alert| fmt::from_fn(|f| write!(f, "“{}”", alert.text))).collect();
+                write!(f, "{} alerts raised: ", alerts.len()).and_then(|()| list(f, &texts))
+            }
             Self::Raised { alerts } => {
                 list(f, alerts)?;
                 f.write_str(" raised")

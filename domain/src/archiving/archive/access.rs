@@ -4,10 +4,7 @@ use std::fmt;
 
 use serde::{Deserialize, Serialize};
 
-use crate::{
-    actor::Actor,
-    text::{Text, escape_control},
-};
+use crate::{actor::Actor, text::Text, wording};
 
 /// The requests of one client for one archive, within a few minutes.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -64,7 +61,7 @@ impl fmt::Display for AccessSummary {
         let done = [("read", &self.read), ("deleted", &self.deleted)];
         let done = done.into_iter().filter_map(|(verb, objects)| Some((verb, objects.as_ref()?)));
         for (index, (verb, ObjectSummary { count, first })) in done.enumerate() {
-            write!(f, "{} {verb} “{}”", if index == 0 { "" } else { " and" }, escape_control(first))?;
+            write!(f, "{} {verb} {}", if index == 0 { "" } else { " and" }, wording::object_name(first))?;
             if *count > 1 {
                 write!(f, " and {} more", count - 1)?;
             }

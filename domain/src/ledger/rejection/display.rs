@@ -13,7 +13,10 @@ impl fmt::Display for Rejection {
             Self::NameTaken { name, holder: ObjectRef::Release(release) } => {
                 write!(f, "version {name} exists already, as {}", Numbered((*release).into()))
             }
-            Self::NameTaken { name, holder } => write!(f, "the name “{name}” is in use by {}", Numbered(*holder)),
+            Self::NameTaken { name, holder } if wording::is_for_people() => {
+                write!(f, "the name “{name}” is in use by another {}", holder.noun())
+            }
+            Self::NameTaken { name, holder } => write!(f, "the name “{name}” is in use by {holder}"),
             Self::NotFound { object } => write!(f, "{} does not exist", Numbered(*object)),
             Self::InUse { object, blockers } => write!(f, "{object:#} is in use by {blockers}"),
             Self::RevisionMismatch { object, expected, actual } => {

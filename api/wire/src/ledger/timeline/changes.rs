@@ -9,9 +9,10 @@ use super::FieldChange;
 use crate::{durations, events::data, sizes, times::minute_of_day};
 
 /// Fields that only group others.
-const GROUPS: [&str; 8] = ["configuration", "flags", "general", "kind", "options", "policy", "section", "settings"];
+const GROUPS: [&str; 9] = ["configuration", "flags", "general", "kind", "options", "policy", "schedule", "section", "settings"];
+const WINDOW: &str = "window";
 /// Endings of names that the value makes unnecessary.
-const UNITS: [&str; 5] = ["_bytes_per_second", "_bytes", "_seconds", "_ms", "_minute"];
+const UNITS: [&str; 4] = ["_bytes_per_second", "_bytes", "_seconds", "_ms"];
 const TEXT_CHARS_MAX: usize = 200;
 /// Of a longer list, only the items that differ are shown.
 const LISTED_MAX: usize = 5;
@@ -29,13 +30,15 @@ fn compare(path: &[&str], before: &Value, after: &Value, wording: &Wording<'_>, 
     if before == after {
         return;
     }
-    if let (Value::Object(one), Value::Object(other)) = (before, after) {
-        for name in one.keys().chain(other.keys()).collect::<BTreeSet<_>>() {
+    let name = path.last().copied().unwrap_or_default();
+    let has_fields = |value: &Value| value.is_object() || (value.is_null() && GROUPS.contains(&name));
+    if has_fields(before) && has_fields(after) && name != WINDOW {
+        let fields = [before, after].into_iter().filter_map(Value::as_object).flat_map(|fields| fields.keys());
+        for name in fields.collect::<BTreeSet<_>>() {
             compare(&[path, &[name.as_str()]].concat(), &before[name], &after[name], wording, changes);
         }
         return;
     }
-    let name = path.last().copied().unwrap_or_default();
     let words: Vec<_> = path.iter().filter(|part| !GROUPS.contains(part) && **part != "bytes").map(|part| label(part)).collect();
     let texts = [text(name, before, after, wording), text(name, after, before, wording)];
     let [before, after] = if texts[0] == texts[1] { differences(before, after) } else { texts };
@@ -64,6 +67,11 @@ fn text(name: &str, value: &Value, other: &Value, wording: &Wording<'_>) -> Stri
     let part = |name, value| text(name, value, &Value::Null, wording);
     match value {
         Value::Null if name.starts_with("max_") || name.ends_with("_per_second") => "unlimited".to_owned(),
+        Value::Null if name == WINDOW => "always".to_owned(),
+        Value::Object(_) if name == WINDOW => {
+            let [from, to] = ["from_minute", "to_minute"].map(|name| part(name, &value[name]));
+            format!("{from} to {to} UTC")
+        }
         Value::Null if name == "quota" => "default".to_owned(),
         Value::Null => "none".to_owned(),
         Value::Bool(flag) => if *flag { "yes" } else { "no" }.to_owned(),

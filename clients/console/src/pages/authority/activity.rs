@@ -28,7 +28,7 @@ pub(super) async fn section(context: &Context) -> Result<Option<Section>> {
         values: minutes.iter().map(of).collect(),
     };
     let elections = Columns {
-        title: "Elections",
+        title: "Elections, without transfers",
         peak: Some(minutes.iter().map(|it| it.elections).sum::<u32>())
             .filter(|all| *all > 0)
             .map_or("none".into(), |all| all.to_string()),

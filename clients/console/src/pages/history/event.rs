@@ -29,8 +29,7 @@ pub(super) async fn show(context: &Context) -> Result<Page> {
         .fact("Request", Cell::code(&event.request));
     Ok(Page::new(format!("Event {}", event.revision))
         .section(Section::untitled("event").text(with_capital(&event.summary)).facts(facts))
-        .optional_section(changes(&entry.changes))
-        .optional_section(fields(&event.data)))
+        .optional_section(changes(&entry.changes).or_else(|| fields(&event.data))))
 }
 
 async fn read(context: &Context) -> Result<TimelineEntry> {

@@ -73,7 +73,7 @@ async fn numbered(context: &Context, parameter: &str, reference: &str) -> Result
     match &found[..] {
         [only] => Ok(only.clone()),
         [] => Err(Error::malformed(format!(
-            "Nothing has the name “{name}”. For a removed object, enter its kind and ID, as in server:3."
+            "Nothing has the name “{name}”. For a removed or renamed object, follow its link in an event, or enter its kind and ID, as in server:3."
         ))),
         _ => Err(Error::malformed(format!("Several objects have the name “{name}”. Enter one of {}.", found.join(", ")))),
     }

@@ -5,12 +5,14 @@ use bursar_wire::{
     events::EventLine,
     timeline::{FieldChange, TimelineEntry},
 };
+use maud::html;
 use serde_json::Value;
 
 use super::LIST;
 use crate::{
     list::Controls,
-    view::{Cell, Table, TableBuilder, with_capital},
+    url::Url,
+    view::{Cell, Table, TableBuilder, display_time, with_capital},
 };
 
 /// The changes that a row lists. The page of the event has all.
@@ -28,11 +30,13 @@ pub(super) fn with_objects(entries: &[TimelineEntry], controls: Controls, when_e
 
 fn columns(entries: &[TimelineEntry]) -> TableBuilder<'_, TimelineEntry> {
     Table::of(entries, |entry| entry.event.revision)
-        .column("Revision", |entry| link(entry.event.revision))
-        .column("Time", |entry| Cell::time(&entry.event.time))
+        .column("Revision", |entry| Cell::muted(entry.event.revision.to_string()))
+        .minor()
+        .column("Time", |entry| link(&entry.event))
         .column("Event", described)
         .wraps()
         .column("By", |entry| &entry.event.actor)
+        .minor()
 }
 
 fn described(TimelineEntry { event, changes, routine, .. }: &TimelineEntry) -> Cell {
@@ -47,18 +51,20 @@ fn described(TimelineEntry { event, changes, routine, .. }: &TimelineEntry) -> C
         .line(reason(event).map(Cell::muted))
 }
 
-/// The object of an event by the name that it had then, with a link unless it was removed.
+/// The object of an event by the name that it had then, with a link to its page. A removed one has only its history.
 pub(super) fn subject(
     TimelineEntry { event: EventLine { subject, .. }, subject_name, subject_exists, .. }: &TimelineEntry,
 ) -> Cell {
     // The name of an alert is a sentence, which the event has already.
     let name = subject_name.clone().filter(|_| subject.kind != "alert").unwrap_or_else(|| subject.to_string());
-    if *subject_exists { Cell::object(&subject.kind, subject.id, name) } else { Cell::text(name) }
+    let history = Url::new(LIST).with("subject", format!("{}:{}", subject.kind, subject.id));
+    if *subject_exists { Cell::object(&subject.kind, subject.id, name) } else { Cell::link(history, name) }
 }
 
-/// A link to the page of an event.
-fn link(revision: u64) -> Cell {
-    Cell::link(format!("{LIST}/{revision}"), revision.to_string())
+/// The time of an event, as a link to its page.
+fn link(EventLine { revision, time, .. }: &EventLine) -> Cell {
+    let page = Url::new(format!("{LIST}/{revision}"));
+    Cell::markup(html! { a href=(page.href()) { time { (display_time(time)) } } }, time)
 }
 
 /// The reason or note that a person gave, unless the sentence has it. The reasons of machines are codes.

@@ -27,7 +27,9 @@ pub(super) async fn card(context: &Context, protection: Option<&Protection>) -> 
         legend.and(Cell::status(tone, format!("{} {words}", display_number(it.devices))))
     });
     let unreadable = protection.map_or(0, |protection| protection.archives.home_unreadable);
-    let devices = worst.iter().filter(|it| it.state != BackupState::Undated).take(DEVICES_MAX).map(device);
+    // Beside a verdict about unreadable archives, devices without a fault would look like the affected ones.
+    let is_listed = |it: &&LastBackup| it.state != BackupState::Undated && (unreadable == 0 || it.state >= BackupState::Overdue);
+    let devices = worst.iter().filter(is_listed).take(DEVICES_MAX).map(device);
     let is_partial = context.status.as_ref().is_none_or(|status| status.partial_counts);
     let title = if is_partial { "Backups of the devices that you can see" } else { "Backups" };
     let card = Section::card("backups", title, verdict(&states, unreadable));
@@ -42,7 +44,9 @@ fn verdict(states: &[BackupStateCount], unreadable_archives: u64) -> (Tone, Cell
     let all = if total == 1 { "1 device".to_owned() } else { format!("All {}", count(total, "device")) };
     let has_damage = states.iter().any(|it| it.state == BackupState::Damaged);
     let (tone, text) = match states.last().map(|worst| worst.state) {
-        _ if unreadable_archives > 0 => (Tone::Bad, format!("{} cannot be read now", count(unreadable_archives, "archive"))),
+        _ if unreadable_archives > 0 => {
+            return (Tone::Bad, Cell::link(map::PAGE, format!("{} cannot be read now", count(unreadable_archives, "archive"))));
+        }
         None => (Tone::Neutral, "No devices yet".to_owned()),
         Some(_) if lacking > 0 => (
             if has_damage { Tone::Bad } else { Tone::Warning },
