@@ -269,6 +269,8 @@ impl From<&Actor> for Cell {
     fn from(actor: &Actor) -> Self {
         match (actor.id, &actor.name) {
             (Some(id), Some(name)) if actor.kind == "user" => Self::object("user", id, name),
+            // The noun keeps a token from looking like a user, and the link tells tokens with the same name apart.
+            (Some(id), Some(name)) if actor.kind == "token" => Self::object("token", id, format!("token “{name}”")),
             _ => Self::text(actor.to_string()),
         }
     }
