@@ -16,7 +16,7 @@ def test_archive_outlives_its_store_point_and_becomes_cold(fleet, open_console):
     console.follow("laptop-1")
     console.open_dialog("Place archive")
     console.apply()
-    expect(console.heading).to_have_text("Archive 1")
+    expect(console.heading).to_have_text("Archive 1 of laptop-1")
     expect(state).to_have_text("Active")
 
     former = fleet.get("archives/1")["home"]
