@@ -150,6 +150,8 @@ def test_reads_of_a_fleet_get_declared_responses(fleet, query):
         taken = {name: value for name, value in query.items() if name in declared}
         if "recipients" in declared:
             taken["recipients"] = BACKUP_RECIPIENT
+        if "devices" in declared:
+            taken["devices"] = "1,2"
         if "permission" in declared:
             taken["permission"] = "site.read"
         if "{kind}" in path:

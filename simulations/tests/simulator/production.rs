@@ -223,12 +223,16 @@ fn repositories_survive_a_crash_at_every_point() {
 #[test]
 fn moves_survive_a_leader_crash_at_every_step() {
     const STEPS: u64 = 7;
+    // Servers need some seconds to notice the power loss and to reconnect. A move must end before the next one is requested.
+    const SLOWER: u64 = 4;
     let mut plan = plan_of_moves(STEPS + 2);
-    let crash = |step| crash_at((step + 2) * MOVE_MS - 1, "a1", "ledger.committed", step, Crash::PowerLoss);
+    plan.operations.iter_mut().filter(|operation| operation.action == Action::MoveArchive).for_each(|it| it.at_ms *= SLOWER);
+    plan.duration_ms *= SLOWER;
+    let crash = |step| crash_at((step + 2) * SLOWER * MOVE_MS - 1, "a1", "ledger.committed", step, Crash::PowerLoss);
     plan.faults = (1..=STEPS).map(crash).collect();
     let trace = trace_of(&plan);
     let [crashes, switches] = [" ends at ledger.committed", " move.switched "].map(|text| trace.matches(text).count() as u64);
-    assert!(crashes >= STEPS - 2 && switches >= STEPS / 2, "{crashes} crashes, {switches} switches");
+    assert!(crashes >= STEPS - 2 && switches >= STEPS - 2, "{crashes} crashes, {switches} switches");
 }
 
 /// Each server also loses power during a repair.
