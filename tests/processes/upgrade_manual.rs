@@ -121,7 +121,8 @@ async fn single_server_upgrades_and_then_has_a_waiting_period() {
         journal.iter().filter(|line| ["upgrade.started", "release.upgrade_refused"].contains(&line.kind.as_str())).collect();
     let [_, refused, overridden] = starts[..] else { panic!("{starts:#?}") };
     assert_eq!((refused.kind.as_str(), &refused.actor), ("release.upgrade_refused", &overridden.actor));
-    assert!(overridden.summary.contains("accepted waiting_period: it repairs restores"), "{overridden:?}");
+    let accepted = serde_json::json!({ "check": "waiting_period", "reason": "it repairs restores" });
+    assert!(overridden.data["accepted"].as_array().is_some_and(|all| all.contains(&accepted)), "{overridden:?}");
 }
 
 #[tokio::test]

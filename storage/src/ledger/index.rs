@@ -77,10 +77,10 @@ impl Segment {
 }
 
 impl Index {
-    /// An index that is damaged, or that a newer version has written, counts as empty, and is built again.
+    /// An index that cannot be decoded, for example because a newer version has written it, counts as empty and is built again.
     pub(super) fn open(engine: &dyn Engine, floor: Revision) -> Result<Self, StorageError> {
         let (position, labels) = match Self::read(engine, floor) {
-            Err(error) if error.is_damage() || matches!(error, StorageError::NewerFormat { .. }) => {
+            Err(error) if track::is_unreadable(&error) => {
                 tracing::warn!(%error, "cannot read the index of the journal, rebuilding it");
                 Default::default()
             }

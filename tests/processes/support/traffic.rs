@@ -378,14 +378,14 @@ async fn has_alert_for_running_node(fleet: &Fleet, id: u64) -> Option<bool> {
     Some(firing.any(|alert| fleet.running().contains(&alert.subject.id)))
 }
 
-/// Reads the whole journal of a node.
+/// Reads the whole journal of a node, [without its wording](super::history::without_wording).
 pub async fn journal_of(fleet: &Fleet, id: u64) -> Vec<bursar_wire::events::EventLine> {
     let query = EventsQuery { since: Some("1-0".into()), follow: Some(false), ..EventsQuery::default() };
     let mut events = fleet.client_of(&[id]).events(query);
     let mut journal = Vec::new();
     while let Some(item) = within_timeout("the journal is read", events.next()).await.expect("the journal can be read") {
         if let StreamItem::Event(line) = item {
-            journal.push(line);
+            journal.push(super::history::without_wording(line));
         }
     }
     journal

@@ -155,6 +155,11 @@ pub(in crate::ledger) fn verify(engine: &dyn Engine) -> Result<(), StorageError>
     })
 }
 
+/// Whether a value of the index is invalid. Damage that the engine finds concerns the whole store.
+pub(super) fn is_unreadable(error: &StorageError) -> bool {
+    matches!(error, StorageError::Damaged { what, .. } | StorageError::NewerFormat { what, .. } if what.starts_with(INDEX))
+}
+
 pub(super) fn delete_all(batch: &mut Batch) {
     batch.delete_range(SPACE, PREFIX, AFTER_PREFIX);
 }
