@@ -5,8 +5,7 @@ import statistics
 import pytest
 
 LOADS = 9
-STORE_POINTS = "/storage/store-points"
-STORE_POINTS_MS_MAX = 300
+PAGE_MS_MAX = 300
 # From the start of the navigation to the load event.
 LOAD_MS = "performance.getEntriesByType('navigation')[0].loadEventStart"
 
@@ -25,4 +24,4 @@ def test_store_points_open_quickly(large_fleet, open_console, capsys):
         print(f"\n{'page':28} {'median':>9} {'maximum':>9}")
         for path, loads in times.items():
             print(f"{path:28} {statistics.median(loads):6.0f} ms {max(loads):6.0f} ms")
-    assert statistics.median(times[STORE_POINTS]) <= STORE_POINTS_MS_MAX
+    assert [path for path, loads in times.items() if statistics.median(loads) > PAGE_MS_MAX] == []
