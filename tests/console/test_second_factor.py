@@ -70,13 +70,13 @@ def test_required_factor_is_set_up_and_each_code_works_once(fleet, open_console)
     assert "has none yet" in sign_in(one, None)
 
 
-def test_command_line_sets_up_a_factor_and_logs_in_with_it(empty_cluster):
+def test_command_line_sets_up_a_factor_despite_a_wrong_code(empty_cluster):
     fleet, login = empty_cluster, ["login", "--user", USER, "--password-file", "-"]
 
     with fleet.start_cli(*login, "--new-second-factor", token=False) as command:
         print(PASSWORD, file=command.stdin, flush=True)
         key = command.stderr.readline().split()[-1]
-        print(code_of(key), file=command.stdin, flush=True)
+        print(code_of(key, 5), code_of(key), sep="\n", file=command.stdin, flush=True)
         assert len(re.findall(r"^  \w{4}(?:-\w{4}){3}$", command.stderr.read(), re.MULTILINE)) == 10
     assert command.returncode == 0
 

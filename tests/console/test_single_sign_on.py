@@ -26,7 +26,7 @@ def provider(fleet):
         secret_file = fleet.folder / "client.secret"
         secret_file.touch(mode=0o600)
         secret_file.write_text(f"\ufeff{CLIENT_SECRET}\r\n")
-        add = ["identity-provider", "add", NAME, "--issuer", provider.issuer, "--client-id", CLIENT_ID, "--parameter", "prompt=consent"]
+        add = ["identity-provider", "add", NAME, "--issuer", provider.issuer, "--client-id", CLIENT_ID]
         fleet.cli(*add, "--client-secret-file", secret_file, "--server-ca-file", provider.ca_file)
         fleet.cli("identity-provider", "map", NAME, "admins", "--grant", "System administrator")
         fleet.cli("identity-provider", "map", NAME, "support", "--grant", f"{HELP_DESK}@site:1")
@@ -97,6 +97,10 @@ def user(fleet, name="bob"):
 
 def summaries(fleet, kind):
     return [event["summary"] for event in fleet.events(kind)]
+
+
+def firing_alerts(fleet):
+    return [alert for alert in fleet.items("alerts", filter="kind=identity_provider_failing") if alert["condition"]["state"] == "firing"]
 
 
 def confirm_often(fleet):
@@ -213,11 +217,29 @@ def test_local_users_remain_while_the_provider_is_down(fleet, provider, visitor)
     login = fleet.cli("login", "--sso", token=False, check=False)
     assert login.returncode != 0 and "bursar login --user NAME" in login.stderr
     wait_for("the end of the confirmation time", lambda: time.monotonic() > limit)
-    assert get(fleet, token, "users").json()["code"] == "not_confirmed"
+    [alert] = wait_for("the alert", lambda: firing_alerts(fleet))
+    assert alert["text"] == f"Users cannot be confirmed: {NAME}"
+    refusal = get(fleet, token, "users").json()
+    assert (refusal["code"], refusal["detail"]) == ("not_confirmed", f"Cannot confirm user “bob” with “{NAME}”: the identity provider is unreachable.")
+    bob.goto("/")
+    expect(bob.main).to_contain_text("Your identity provider has not confirmed your session")
     assert any("cannot confirm the users of" in summary for summary in summaries(fleet, "identity_provider.refused"))
 
     provider.control(is_down=False)
     wait_for("the token to work again", lambda: get(fleet, token, "users").ok)
+    wait_for("the end of the alert", lambda: not firing_alerts(fleet))
+
+
+def test_outage_is_noticed_while_nobody_is_signed_in(fleet, provider, visitor):
+    confirm_often(fleet)
+    bob = sign_in(visitor())
+    fleet.cli("user", "edit", "bob", "--disable")
+    bob.allow_errors("status of 401")
+
+    provider.control(is_down=True)
+
+    wait_for("the alert", lambda: firing_alerts(fleet))
+    assert "the identity provider is unreachable" in fleet.cli("identity-provider", "show", NAME).stdout
 
 
 @pytest.mark.parametrize("started_at", ["leader", "follower"])

@@ -60,7 +60,7 @@ impl Caller {
     /// Validates the token against a version of the state, at a ledger time.
     pub(crate) fn check_token(self, state: &State, now: Timestamp) -> Result<(), Failure> {
         let token = state.tokens().get(self.token).ok_or(Rejection::CredentialRevoked { actor: self.actor() });
-        token.and_then(|token| token.check(state, now)).map_err(|rejection| Failure::refused(&rejection, state))
+        token.and_then(|token| token.check(state, now)).map_err(|rejection| Failure::token_refused(&rejection, state))
     }
 
     /// Validates the token, and checks that the caller has the permission of the route at any scope.

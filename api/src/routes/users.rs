@@ -122,8 +122,8 @@ async fn remove(State(service): State<Service>, Id(id): Id, Bodiless(call): Bodi
 
 /// Remove the second factor of a user who has lost it.
 ///
-/// This requires all permissions of the user. If the cluster requires a second factor, the user sets up a new one at the next
-/// sign-in.
+/// This requires all permissions of the user, and ends the user's sessions. If the cluster requires a second factor, the user
+/// sets up a new one at the next sign-in.
 #[utoipa::path(post, path = "/api/v1/users/{id}/remove-second-factor", tag = "users", operation_id = "remove_second_factor",
     params(("id" = u64, Path)), security(("token" = ["user.edit"])),
     responses((status = 200, description = "The updated user.", body = users::User)))]

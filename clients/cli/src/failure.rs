@@ -333,7 +333,7 @@ fn next_after(node: &NodeUrl, problem: &Problem) -> Next {
         (ROLE_LOCKED, Some(role)) => return format!("bursar role add NAME --copy-of {}", role.id).into(),
         (NOT_CONFIRMED, _) => return "bursar login --sso".into(),
         (code::PROVIDER_UNREACHABLE, _) => return "bursar login --user NAME".into(),
-        (code::PROVIDER_TEST_FAILED, _) => return "bursar identity-provider list".into(),
+        (code::PROVIDER_TEST_FAILED, _) => return "bursar identity-provider edit --help".into(),
         (refusal, _) if refusal == code::SIGN_IN_DELAYED || LOGIN_REFUSED.contains(&refusal) => return Next::Help,
         _ => {}
     }

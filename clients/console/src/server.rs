@@ -125,11 +125,12 @@ impl Shared {
             }
             (sign_in::SIGN_OUT_PATH, Some(_)) => sign_in::sign_out(&api).await,
             (_, body) => {
-                let (is_script, to_sign_in) =
-                    (request.headers.contains_key(SCRIPT_HEADER), sign_in::redirect(&api, &url, &request.headers));
-                match self.signed_in(api, url, body, is_script).await {
+                let (is_script, had_cookie) = (request.headers.contains_key(SCRIPT_HEADER), api.secret.is_some());
+                match self.signed_in(api, url.clone(), body, is_script).await {
                     // The script keeps an open dialog, so that its input is not lost.
-                    Err(error) if error.status() == StatusCode::UNAUTHORIZED && !is_script => Ok(to_sign_in),
+                    Err(error) if error.status() == StatusCode::UNAUTHORIZED && !is_script => {
+                        Ok(sign_in::redirect(had_cookie, &error, &url, &request.headers))
+                    }
                     response => response,
                 }
             }

@@ -11,7 +11,7 @@ use serde_json::json;
 
 use crate::{
     api::{ApiClient, ApiRequest, ApiResponse},
-    error::Result,
+    error::{Error, Result},
     response::{self, Response},
     routes::Route,
     url::{Parameters, Url},
@@ -22,21 +22,31 @@ pub(crate) const PATH: &str = "/sign-in";
 pub(crate) const SIGN_OUT_PATH: &str = "/sign-out";
 
 /// Leads to the form, and from there to the requested page.
-pub(crate) fn redirect(api: &ApiClient, requested: &Url, headers: &HeaderMap) -> Response {
+pub(crate) fn redirect(had_cookie: bool, error: &Error, requested: &Url, headers: &HeaderMap) -> Response {
     let referrer = headers.get(header::REFERER).and_then(|value| value.to_str().ok()?.split('?').next());
-    let has_lost_cookie = api.secret.is_none() && referrer.is_some_and(|page| page.ends_with(&Url::new(PATH).href()));
+    let has_lost_cookie = !had_cookie && referrer.is_some_and(|page| page.ends_with(&Url::new(PATH).href()));
     let form = Url::new(PATH).with_optional("next", Some(requested).filter(|url| url.path != "/"));
-    let form =
-        form.with_optional("ended", api.secret.as_ref().map(|_| 1)).with_optional("no_cookie", has_lost_cookie.then_some(1));
+    let cause = if error.code == "not_confirmed" { "not_confirmed" } else { "ended" };
+    let form = form.with_optional(cause, had_cookie.then_some(1)).with_optional("no_cookie", has_lost_cookie.then_some(1));
     response::redirect(&form.href())
 }
 
 pub(crate) async fn form(api: ApiClient, url: &Url) -> Response {
-    let ended = url.query.get("ended").map(|_| view::notice(Tone::Neutral, html! { "Your session has ended. Sign in again." }));
-    let text = html! {
-        "The session cookie did not arrive. Allow cookies for this site. A proxy must pass on the headers Cookie and Set-Cookie."
-    };
-    let notice = ended.or(url.query.get("no_cookie").map(|_| view::notice(Tone::Bad, text)));
+    let causes = [
+        ("ended", Tone::Neutral, "Your session has ended. Sign in again."),
+        (
+            "not_confirmed",
+            Tone::Warning,
+            "Your identity provider has not confirmed your session. Sign in again. If the provider is down, use a local user.",
+        ),
+        (
+            "no_cookie",
+            Tone::Bad,
+            "The session cookie did not arrive. Allow cookies for this site. A proxy must pass on the headers Cookie and Set-Cookie.",
+        ),
+    ];
+    let cause = causes.into_iter().find(|(parameter, ..)| url.query.get(parameter).is_some());
+    let notice = cause.map(|(_, tone, text)| view::notice(tone, html! { (text) }));
     render(&ApiClient { secret: None, ..api }, url, "", notice).await
 }
 

@@ -14,6 +14,7 @@ use serde::{Deserialize, Serialize};
 use crate::{
     access::{Place, Required, check_all_rights, check_rights},
     actor::Actor,
+    alert::{self, AlertStatus, Extent, Reason},
     decision::{Outcome, Reply},
     draft::Draft,
     encoding::{Encoded, Kind},
@@ -24,7 +25,7 @@ use crate::{
     rejection::{Rejection, check_count},
     state::{Stamp, State, advance_past},
     table::Row,
-    text::ADDRESS_BYTES_MAX,
+    text::client_address,
     time::Timestamp,
     token::NewSession,
     user::{self, User},
@@ -51,6 +52,9 @@ pub struct IdentityProvider {
     pub configuration: Configuration,
     /// The authorizations that have started a session, oldest first. Each sign-in drops the expired ones.
     pub used: Vec<Authorization>,
+    /// Why the leader cannot confirm its users at present.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub failure: Option<Refusal>,
     /// The time and actor of the creation.
     pub created: Stamp,
     /// The time and actor of the last edit.
@@ -119,6 +123,10 @@ pub enum Command {
         /// The earlier refusals with this cause that the node has not reported.
         unreported: u32,
     },
+    /// Record that the leader can confirm users again.
+    ReportRecovery {
+        provider: IdentityProviderId,
+    },
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -150,6 +158,9 @@ pub enum Event {
         address: Option<String>,
         unreported: u32,
     },
+    Recovered {
+        provider: IdentityProviderId,
+    },
 }
 
 impl Event {
@@ -179,6 +190,15 @@ pub(crate) fn check_rights_of_groups(state: &State, actor: Actor, provider: Iden
     existing(state, provider)?.configuration.groups.values().try_for_each(|grants| check_rights(state, actor, grants))
 }
 
+/// Whether the alert about a failing provider should fire.
+pub(crate) fn alert_status(state: &State, provider: IdentityProviderId) -> AlertStatus {
+    if state.identity_providers().get(provider).is_some_and(|row| row.failure.is_some()) {
+        AlertStatus::Fires { reason: Reason::ConfirmationFailed, extent: Extent::Whole, inhibited_by: None }
+    } else {
+        AlertStatus::Inactive
+    }
+}
+
 pub(crate) fn decide(draft: &mut Draft<'_>, command: &Command) -> Outcome {
     let actor = draft.actor();
     let state = draft.state();
@@ -193,7 +213,7 @@ pub(crate) fn decide(draft: &mut Draft<'_>, command: &Command) -> Outcome {
         }
         Command::Edit { provider, change } => {
             let current = existing(state, *provider)?;
-            // Whoever controls the connection or the claims can sign in as any group, also as one that gets its roles later.
+            // An actor that controls the connection or the claims can sign in as any group, also as one that gets its roles later.
             if **change != (Change { groups: change.groups.clone(), ..Change::default() }) {
                 check_all_rights(state, actor)?;
             }
@@ -203,6 +223,7 @@ pub(crate) fn decide(draft: &mut Draft<'_>, command: &Command) -> Outcome {
                 let changed_groups =
                     old.keys().chain(new.keys()).filter(|group| old.get(*group) != new.get(*group)).cloned().collect();
                 draft.emit(Event::Edited { provider: *provider, configuration, changed_groups }.into());
+                alert::identity_provider_changed(draft, *provider);
             }
             Ok(Reply::of(draft, *provider))
         }
@@ -211,6 +232,7 @@ pub(crate) fn decide(draft: &mut Draft<'_>, command: &Command) -> Outcome {
             check_all_rights(state, actor)?;
             let users = users_of(state, *provider).count() as u64;
             draft.emit(Event::Removed { provider: *provider, users }.into());
+            alert::identity_provider_changed(draft, *provider);
             Ok(Reply::removed(*provider))
         }
         Command::SignIn { provider, authorization, claims, session } => {
@@ -219,9 +241,17 @@ pub(crate) fn decide(draft: &mut Draft<'_>, command: &Command) -> Outcome {
         Command::Confirm { user, previous, response } => sign_in::confirm(draft, *user, *previous, response),
         Command::ReportRefusal { provider, refusal, address, unreported } => {
             existing(state, *provider)?;
-            let address = address.as_ref().map(|address| address.chars().take(ADDRESS_BYTES_MAX).collect());
+            let address = address.as_deref().map(client_address);
             draft.emit(Event::Refused { provider: *provider, refusal: refusal.clone(), address, unreported: *unreported }.into());
+            alert::identity_provider_changed(draft, *provider);
             Ok(Reply::changed(*provider))
+        }
+        Command::ReportRecovery { provider } => {
+            if existing(state, *provider)?.failure.is_some() {
+                draft.emit(Event::Recovered { provider: *provider }.into());
+                alert::identity_provider_changed(draft, *provider);
+            }
+            Ok(Reply::of(draft, *provider))
         }
     }
 }
@@ -232,12 +262,20 @@ pub(crate) fn evolve(state: &mut State, event: &Event, stamp: Stamp) {
         Event::Created { provider, configuration } => {
             advance_past(&mut state.header.next.identity_provider, provider.0);
             let configuration = Configuration::clone(configuration);
-            let row = IdentityProvider { id: *provider, configuration, used: Vec::new(), created: stamp, changed: stamp };
+            let row = IdentityProvider {
+                id: *provider,
+                configuration,
+                used: Vec::new(),
+                failure: None,
+                created: stamp,
+                changed: stamp,
+            };
             state.tables.identity_providers.put(row);
         }
         Event::Edited { provider, configuration, .. } => {
             state.tables.identity_providers.change(*provider, |row| {
                 (row.configuration, row.changed) = (Configuration::clone(configuration), stamp);
+                row.failure.take_if(|_| !configuration.enabled);
             });
             for user in users_of(state, *provider) {
                 state.tables.users.change(user, |user| sign_in::follow_groups(user, configuration, stamp));
@@ -254,7 +292,11 @@ pub(crate) fn evolve(state: &mut State, event: &Event, stamp: Stamp) {
             row.used.drain(..(row.used.len() + 1).saturating_sub(USED_AUTHORIZATIONS_MAX));
             row.used.push(*authorization);
         }),
+        Event::Refused { provider, refusal, address: None, .. } => state.tables.identity_providers.change(*provider, |row| {
+            row.failure = row.configuration.enabled.then(|| refusal.clone());
+        }),
         Event::Refused { .. } => {}
+        Event::Recovered { provider } => state.tables.identity_providers.change(*provider, |row| row.failure = None),
     }
 }
 
@@ -262,7 +304,11 @@ impl NounCommand for Command {
     fn subject(&self) -> Option<ObjectRef> {
         match self {
             Self::Edit { provider, .. } | Self::Remove { provider } => Some((*provider).into()),
-            Self::Create { .. } | Self::SignIn { .. } | Self::Confirm { .. } | Self::ReportRefusal { .. } => None,
+            Self::Create { .. }
+            | Self::SignIn { .. }
+            | Self::Confirm { .. }
+            | Self::ReportRefusal { .. }
+            | Self::ReportRecovery { .. } => None,
         }
     }
 
@@ -273,7 +319,7 @@ impl NounCommand for Command {
                 Required::All(vec![Permission::UserEdit, Permission::UserAdd], Place::FLEET)
             }
             Self::Remove { .. } => Required::permission(Permission::UserRemove, Place::FLEET),
-            Self::SignIn { .. } | Self::Confirm { .. } | Self::ReportRefusal { .. } => {
+            Self::SignIn { .. } | Self::Confirm { .. } | Self::ReportRefusal { .. } | Self::ReportRecovery { .. } => {
                 Required::Actor(matches!(actor, Actor::AuthorityNode(_)))
             }
         }
@@ -291,6 +337,7 @@ impl NounEvent for Event {
         Removed => "identity_provider.removed",
         AuthorizationUsed => "identity_provider.authorization_used",
         Refused => "identity_provider.refused",
+        Recovered => "identity_provider.recovered",
     }
 
     fn subject(&self) -> ObjectRef {
@@ -299,7 +346,8 @@ impl NounEvent for Event {
             | Self::Edited { provider, .. }
             | Self::Removed { provider, .. }
             | Self::AuthorizationUsed { provider, .. }
-            | Self::Refused { provider, .. } => (*provider).into(),
+            | Self::Refused { provider, .. }
+            | Self::Recovered { provider } => (*provider).into(),
         }
     }
 }
@@ -313,6 +361,7 @@ impl fmt::Display for Command {
             Self::SignIn { provider, .. } => write!(f, "sign in through {provider}"),
             Self::Confirm { user, .. } => write!(f, "confirm {user}"),
             Self::ReportRefusal { provider, .. } => write!(f, "report a refusal of {provider}"),
+            Self::ReportRecovery { provider } => write!(f, "report the recovery of {provider}"),
         }
     }
 }
@@ -332,6 +381,7 @@ impl fmt::Display for Event {
             Self::Removed { provider, users: 1 } => write!(f, "{provider} removed, with its user and that user's tokens"),
             Self::Removed { provider, users } => write!(f, "{provider} removed, with its {users} users and their tokens"),
             Self::AuthorizationUsed { provider, .. } => write!(f, "{provider} authorized a sign-in"),
+            Self::Recovered { provider } => write!(f, "{provider} works again"),
             Self::Refused { provider, refusal, address: None, .. } => {
                 write!(f, "cannot confirm the users of {provider}: {refusal}")
             }

@@ -22,7 +22,7 @@ use crate::{
     second_factor::{self, Proof, SecondFactor},
     state::{Stamp, State, advance_past},
     table::Row,
-    text::{ADDRESS_BYTES_MAX, Name},
+    text::{Name, client_address},
     time::Timestamp,
     user::{self, PasswordHash},
     wording,
@@ -377,7 +377,7 @@ pub(crate) fn start_session(draft: &mut Draft<'_>, user: UserId, session: &NewSe
         return Err(Rejection::AlreadyIssued { object: known.id.into() });
     }
     let token = TokenId(draft.state().next().token);
-    let (expires_at, address) = (draft.now().plus_ms(lasting_ms), address.chars().take(ADDRESS_BYTES_MAX).collect());
+    let (expires_at, address) = (draft.now().plus_ms(lasting_ms), client_address(address));
     draft.emit(Event::SignedIn { token, user, secret, expires_at, idle_ms, address }.into());
     Ok(Reply::created(token))
 }

@@ -24,7 +24,7 @@ use crate::{
     second_factor::{self, CodeFault, SecondFactor},
     state::{Stamp, State, advance_past},
     table::Row,
-    text::{ADDRESS_BYTES_MAX, Email, Name},
+    text::{Email, Name, client_address},
     time::Timestamp,
     token, wording,
 };
@@ -273,6 +273,7 @@ pub enum Event {
         user: UserId,
         factor: SecondFactor,
     },
+    /// This ends the user's sessions too, because the lost device may have one.
     SecondFactorRemoved {
         user: UserId,
     },
@@ -330,7 +331,7 @@ pub(crate) fn decide(draft: &mut Draft<'_>, command: &Command) -> Outcome {
         }
         Command::ReportRefusedCode { user, fault, address } => {
             existing(state, *user)?;
-            let address = address.chars().take(ADDRESS_BYTES_MAX).collect();
+            let address = client_address(address);
             draft.emit(Event::CodeRefused { user: *user, fault: *fault, address }.into());
             Ok(Reply::changed(*user))
         }
@@ -493,7 +494,10 @@ pub(crate) fn evolve(state: &mut State, event: &Event, stamp: Stamp) {
             users.change(*user, |user| (user.second_factor, user.changed) = (Some(factor.clone()), stamp));
             token::end_sessions(state, *user, stamp.by);
         }
-        Event::SecondFactorRemoved { user } => users.change(*user, |user| (user.second_factor, user.changed) = (None, stamp)),
+        Event::SecondFactorRemoved { user } => {
+            users.change(*user, |user| (user.second_factor, user.changed) = (None, stamp));
+            token::end_sessions(state, *user, stamp.by);
+        }
         Event::CodeAccepted { user, .. } | Event::RecoveryCodeUsed { user, .. } | Event::CodeRefused { user, .. } => {
             users.change(*user, |user| second_factor::count(user, event));
         }

@@ -340,6 +340,8 @@ fn alerts(state: &State, found: &mut Vec<Violation>) {
     let subjects = subjects.chain([AlertKind::BackupOverdue, AlertKind::BackupUnverified].map(|kind| (kind, ObjectRef::Cluster)));
     let subjects = subjects.chain([AlertKind::CertificateExpiring, AlertKind::CaExpiring].map(|kind| (kind, ObjectRef::Cluster)));
     let subjects = subjects.chain(state.channels().iter().map(|row| (AlertKind::ChannelFailing, ObjectRef::from(row.id))));
+    let providers = state.identity_providers().iter().map(|row| ObjectRef::from(row.id));
+    let subjects = subjects.chain(providers.map(|subject| (AlertKind::IdentityProviderFailing, subject)));
     let subjects = subjects
         .chain(state.archives().iter().flat_map(|row| crate::alert::ARCHIVE_KINDS.map(|kind| (kind, ObjectRef::from(row.id)))));
     let subjects = subjects.chain(

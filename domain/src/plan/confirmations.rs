@@ -12,10 +12,15 @@ use crate::{
 /// The interval for users without a session or token. Their roles only decide which notifications they get.
 const IDLE_INTERVAL_MS: u64 = 24 * 60 * 60 * 1_000;
 
+/// Whether the leader watches a provider. One without users may still be in its set-up.
+pub fn is_in_use(state: &State, provider: &IdentityProvider) -> bool {
+    provider.configuration.enabled && users_of(state, provider.id).next().is_some()
+}
+
 /// The users to confirm now, the most urgent first. A confirmation is renewed after a third of its time, so that it outlasts an
 /// election or a short outage of the provider.
 pub fn due(state: &State, provider: &IdentityProvider, now: Timestamp) -> Vec<UserId> {
-    if !provider.configuration.enabled {
+    if !is_in_use(state, provider) {
         return Vec::new();
     }
     let with_token: BTreeSet<_> =

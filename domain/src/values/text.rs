@@ -18,6 +18,11 @@ pub const TEXT_CHARACTERS_MAX: u32 = 4_096;
 /// The maximum length of an address in bytes.
 pub const ADDRESS_BYTES_MAX: usize = 262;
 
+/// The address of a client as the history keeps it.
+pub(crate) fn client_address(address: &str) -> String {
+    address.chars().take(ADDRESS_BYTES_MAX).collect()
+}
+
 /// A name: 1 to 128 characters, without control characters or surrounding whitespace. From the second feature level on, new
 /// names have no invisible characters either. Uniqueness is based on [`Name::folded`] at the first level, and on
 /// [`Name::comparison_key`] from the second level on.

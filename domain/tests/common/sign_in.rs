@@ -19,8 +19,10 @@ pub(super) const AUTHORIZATION: Authorization = Authorization { id: Hash([4; 32]
 
 pub(super) fn variants() -> Vec<Specimen> {
     let rows = family! { "identity_provider": IdentityProvider => IdentityProvider, |row| row, |row| row;
-        "used": IdentityProvider { .. } =>
-            IdentityProvider { id: PROVIDER, configuration: *configuration(), used: vec![AUTHORIZATION], created: STAMP, changed: STAMP },
+        "failing": IdentityProvider { failure: Some(_), .. } =>
+            IdentityProvider { id: PROVIDER, configuration: *configuration(), used: vec![], failure: Some(denied()), created: STAMP, changed: STAMP },
+        "used": IdentityProvider { failure: None, .. } =>
+            IdentityProvider { id: PROVIDER, configuration: *configuration(), used: vec![AUTHORIZATION], failure: None, created: STAMP, changed: STAMP },
     };
     fn cause(record: &Record) -> &Cause {
         let Event::IdentityProvider(identity_provider::Event::Refused { refusal, .. }) = &record.event else {

@@ -28,8 +28,8 @@ fn session(secret: &str) -> NewSession {
     NewSession { secret: Hash::of(secret.as_bytes()), lasting_ms: 3_600_000, idle_ms: 60_000, address: ADDRESS.into() }
 }
 
-fn single_sign_on() -> [(Actor, Command); 7] {
-    use identity_provider::Command::{Confirm, Create, Edit, Remove, ReportRefusal, SignIn};
+fn single_sign_on() -> [(Actor, Command); 9] {
+    use identity_provider::Command::{Confirm, Create, Edit, Remove, ReportRecovery, ReportRefusal, SignIn};
     let (provider, user, sealed) = (IdentityProviderId(1), UserId(1), Some(SealedSecret(vec![0xfe; 40])));
     let (name, issuer, client_id) = (Some("Company".into()), Some(ISSUER.into()), Some("bursar".into()));
     let values = Box::new(Change { name, issuer, client_id, sealed_client_secret: sealed.clone(), ..Change::default() });
@@ -55,6 +55,8 @@ fn single_sign_on() -> [(Actor, Command); 7] {
         (Fleet::NODE, Confirm { user, previous: first, response: Ok(claims("choir", second)) }),
         (Fleet::NODE, Confirm { user, previous: second, response: Err(Cause::Denied.because("invalid_grant")) }),
         (Fleet::NODE, ReportRefusal { provider, refusal: Cause::Reused.into(), address: Some(ADDRESS.into()), unreported: 2 }),
+        (Fleet::NODE, ReportRefusal { provider, refusal: Cause::Unreachable.into(), address: None, unreported: 0 }),
+        (Fleet::NODE, ReportRecovery { provider }),
         (ADMINISTRATOR, Remove { provider }),
     ]
     .map(|(actor, command)| (actor, command.into()))

@@ -565,6 +565,8 @@ pub fn commands() -> Vec<Specimen> {
                 address: None,
                 unreported: 300,
             }),
+        "identity_provider.report_recovery": Command::IdentityProvider(identity_provider::Command::ReportRecovery { .. }) =>
+            Command::IdentityProvider(identity_provider::Command::ReportRecovery { provider: PROVIDER }),
         "unknown_copy.report": Command::UnknownCopy(unknown_copy::Command::Report(_)) =>
             Command::UnknownCopy(unknown_copy::Command::Report(unknown_copies::survey())),
         "unknown_copy.adopt": Command::UnknownCopy(unknown_copy::Command::Adopt(_)) =>
@@ -1121,6 +1123,8 @@ pub fn events() -> Vec<Specimen> {
             }),
         "identity_provider.refused": Event::IdentityProvider(identity_provider::Event::Refused { .. }) =>
             sign_in::refused_for(identity_provider::Cause::Denied),
+        "identity_provider.recovered": Event::IdentityProvider(identity_provider::Event::Recovered { .. }) =>
+            Event::IdentityProvider(identity_provider::Event::Recovered { provider: PROVIDER }),
         "unknown_copy.resolved": Event::UnknownCopy(unknown_copy::Event::Resolved { .. }) =>
             Event::UnknownCopy(unknown_copy::Event::Resolved { id: UNKNOWN_COPY }),
         "store_point.surveyed": Event::StorePoint(store_point::Event::Surveyed { .. }) =>

@@ -122,9 +122,13 @@ impl Provider<'_> {
             });
         };
         let [state, nonce, verifier] = [(); 3].map(|()| URL_SAFE_NO_PAD.encode(self.parts.entropy.array::<32>()));
+        // The standard lets a provider ignore `offline_access` without this, and the user would then get no refresh token.
+        let needs_consent = self.configuration.scope.split(' ').any(|scope| scope == "offline_access")
+            && !self.configuration.parameters.contains_key("prompt");
         let query = form_urlencoded::Serializer::new(String::new())
             .extend_pairs([("response_type", "code"), ("client_id", &self.client(false).id), ("redirect_uri", redirect_uri)])
             .extend_pairs(common)
+            .extend_pairs(needs_consent.then_some(("prompt", "consent")))
             .extend_pairs([("state", state.as_str()), ("nonce", &nonce), ("code_challenge_method", "S256")])
             .append_pair("code_challenge", &URL_SAFE_NO_PAD.encode(digest(&SHA256, verifier.as_bytes())))
             .finish();

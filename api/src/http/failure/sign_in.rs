@@ -38,7 +38,31 @@ impl Failure {
             "Test failed",
             format!("The test has failed: {refusal}."),
         )
-        .hint("Compare the settings here with those at the identity provider, and start the test again.")
+        .hint(refusal.cause.check())
+    }
+
+    /// A token is refused. For the token of a provider's user, the state has the cause.
+    pub(crate) fn token_refused(rejection: &Rejection, state: &State) -> Self {
+        let failure = Self::refused(rejection, state);
+        let Rejection::NotConfirmed { user } = rejection else { return failure };
+        let Some((user, external)) = state.users().get(*user).and_then(|user| Some((&user.name, user.external.as_ref()?))) else {
+            return failure;
+        };
+        let Some(provider) = state.identity_providers().get(external.provider) else { return failure };
+        let name = &provider.configuration.name;
+        let local = "Sign in as a local user, with `bursar login --user NAME`. The token works again when the provider does.";
+        match &provider.failure {
+            _ if !provider.configuration.enabled => {
+                failure.detail(format!("Identity provider “{name}” is disabled.")).hint(local)
+            }
+            _ if external.confirmed_at.is_none() => {
+                failure.detail(format!("Identity provider “{name}” has refused user “{user}”."))
+            }
+            Some(refusal) => {
+                failure.detail(format!("Cannot confirm user “{user}” with “{name}”: {}.", refusal.cause)).hint(local)
+            }
+            None => failure.detail(format!("The confirmation of user “{user}” by identity provider “{name}” has run out.")),
+        }
     }
 
     /// The current password is wrong in a request to change it.

@@ -51,6 +51,8 @@ pub struct IdentityProvider {
     pub proxy: Option<String>,
     /// Whether its users can sign in and use tokens.
     pub enabled: bool,
+    /// Why the leader cannot confirm its users at present; null if it can.
+    pub failure: Option<String>,
     /// When and by whom the provider was created.
     pub created: Stamp,
     /// When and by whom the provider was last changed.
@@ -85,6 +87,7 @@ impl IdentityProvider {
             ca_certificate: settings.ca_certificate,
             proxy: settings.proxy.map(|proxy| proxy.origin),
             enabled: settings.enabled,
+            failure: provider.failure.as_ref().map(ToString::to_string),
             created: Stamp::of(state, provider.created),
             changed: Stamp::of(state, provider.changed),
             etag: etag(state, provider.changed),
@@ -112,7 +115,8 @@ pub struct IdentityProviderValues {
     pub device_client_secret: Option<Secret>,
     /// Scopes, separated by spaces. The default is `openid profile email offline_access`.
     pub scope: Option<String>,
-    /// Further parameters of the authorization request. They replace the current ones.
+    /// Further parameters of the authorization request. They replace the current ones. With the scope `offline_access`, `prompt`
+    /// is `consent` by default.
     pub parameters: Option<BTreeMap<String, String>>,
     /// Claim from which new users get their name. The default is `preferred_username`.
     pub name_claim: Option<String>,

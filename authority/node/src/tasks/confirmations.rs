@@ -10,7 +10,7 @@ use bursar_domain::{
     Actor, IdentityProviderId, ObjectRef, Timestamp, UserId,
     channel::SealedSecret,
     identity_provider::{Cause, Command, IdentityProvider, Refusal},
-    plan::confirmations::due,
+    plan::confirmations::{due, is_in_use},
 };
 use bursar_host::World;
 use bursar_net::{ClusterKey, TaskSet};
@@ -25,8 +25,8 @@ const CHECK_INTERVAL: Duration = Duration::from_secs(1);
 const LEDGER_TIMEOUT: Duration = Duration::from_secs(10);
 /// The users of a provider that are confirmed at the same time.
 const CONCURRENCY: usize = 8;
-/// A failure that lasts is recorded again after this time.
-const REPORT_INTERVAL: Duration = Duration::from_secs(60 * 60);
+/// The longest time between two probes of a provider, and for which it can fail without an alert.
+const PATIENCE_MAX: Duration = Duration::from_secs(60);
 
 #[derive(Clone)]
 pub(crate) struct Confirmer {
@@ -37,6 +37,12 @@ pub(crate) struct Confirmer {
 
 /// The users whose last attempt has failed, each with the confirmation that it was based on, and its newest refresh token.
 type Retries = BTreeMap<UserId, (Timestamp, SealedSecret)>;
+
+enum Round {
+    /// Nothing new is known about the provider.
+    Idle,
+    Succeeded,
+}
 
 struct Attempt {
     user: UserId,
@@ -64,40 +70,56 @@ impl Confirmer {
 
     /// Ends when the provider is removed.
     async fn serve(self, id: IdentityProviderId) {
-        let mut reported: Option<(Cause, Instant)> = None;
         let mut retries = Retries::new();
+        let mut succeeded_at = Instant::now();
+        let mut failing_since = None;
         while let Some(provider) = { self.node.latest().identity_providers().get(id).cloned() } {
-            // Ten attempts fit into the time between the first one and the end of a confirmation.
-            let interval =
-                Duration::from_millis(provider.configuration.confirmation_ms() / 15).clamp(CHECK_INTERVAL, 10 * CHECK_INTERVAL);
-            if let Err(refusal) = self.round(&provider, &mut retries).await {
-                warn!(provider = id.0, %refusal, "cannot confirm users, retrying");
-                if reported.is_none_or(|(cause, at)| cause != refusal.cause || at.elapsed() > REPORT_INTERVAL) {
-                    reported = Some((refusal.cause, Instant::now()));
-                    self.submit(id.into(), Command::ReportRefusal { provider: id, refusal, address: None, unreported: 0 }).await;
+            let confirmation = Duration::from_millis(provider.configuration.confirmation_ms());
+            let patience = (confirmation / 3).min(PATIENCE_MAX);
+            let is_probe_due = provider.failure.is_some() || succeeded_at.elapsed() >= patience;
+            match self.round(&provider, &mut retries, is_probe_due).await {
+                Ok(Round::Idle) => failing_since = None,
+                Ok(Round::Succeeded) => {
+                    (succeeded_at, failing_since) = (Instant::now(), None);
+                    if provider.failure.is_some() {
+                        self.submit(id.into(), Command::ReportRecovery { provider: id }).await;
+                    }
+                }
+                Err(refusal) => {
+                    warn!(provider = id.0, %refusal, "cannot confirm users, retrying");
+                    let is_known = provider.failure.as_ref().is_some_and(|known| known.cause == refusal.cause);
+                    if failing_since.get_or_insert_with(Instant::now).elapsed() >= patience && !is_known {
+                        failing_since = None;
+                        let report = Command::ReportRefusal { provider: id, refusal, address: None, unreported: 0 };
+                        self.submit(id.into(), report).await;
+                    }
                 }
             }
-            sleep(interval).await;
+            // Ten attempts fit into the time between the first one and the end of a confirmation.
+            sleep((confirmation / 15).clamp(CHECK_INTERVAL, 10 * CHECK_INTERVAL)).await;
         }
     }
 
-    /// Confirms the users that are due, and returns the last failure.
-    async fn round(&self, row: &IdentityProvider, retries: &mut Retries) -> Result<(), Refusal> {
+    /// Confirms the users that are due, and returns the last failure. Without such users, a probe reads the discovery document.
+    async fn round(&self, row: &IdentityProvider, retries: &mut Retries, is_probe_due: bool) -> Result<Round, Refusal> {
         let mut users = due(&self.node.latest(), row, self.node.time().ledger);
-        // Users who keep failing must not hold up the others.
-        users.sort_by_key(|user| retries.contains_key(user));
-        if users.is_empty() {
-            return Ok(());
+        // Users who keep failing come last, so that they do not hold up the others. They are retried even after their sessions have
+        // ended, because a probe cannot show that their failure is over.
+        users.retain(|user| !retries.contains_key(user));
+        users.extend(retries.keys());
+        let is_needed = is_in_use(&self.node.latest(), row) || row.failure.is_some();
+        if !is_needed || users.is_empty() && !is_probe_due {
+            return Ok(Round::Idle);
         }
         let (world, cluster_key) = (&self.world, &cluster_key_at(&self.cluster_key, &self.node.latest()));
         let parts = Parts { http: world.sender.http_client(), clock: &*world.clock, entropy: &*world.entropy, cluster_key };
         let provider = Provider::discover(parts, &row.configuration).await?;
-        let mut result = Ok(());
+        let mut result = Ok(Round::Succeeded);
         for users in users.chunks(CONCURRENCY) {
             // A refresh token may work only once, so a leader that cannot store the next one must not use it.
             let read = self.node.read(Consistency::Linearizable, None, Instant::now() + LEDGER_TIMEOUT).await;
             if read.is_err() || self.node.leader() != Some(self.node.id()) {
-                break;
+                return result.map(|_| Round::Idle);
             }
             drop(read);
             let mut attempts: Vec<_> = users.iter().filter_map(|user| self.attempt(*user, retries.remove(user))).collect();
@@ -106,7 +128,7 @@ impl Confirmer {
             retries.extend(failed.map(|(attempt, _)| (attempt.user, (attempt.previous, attempt.token))));
             let is_down = !confirmed.is_empty()
                 && confirmed.iter().all(|it| it.as_ref().is_err_and(|refusal| refusal.cause == Cause::Unreachable));
-            result = confirmed.into_iter().find(Result::is_err).unwrap_or(result);
+            result = confirmed.into_iter().find_map(Result::err).map_or(result, Err);
             if is_down {
                 break;
             }

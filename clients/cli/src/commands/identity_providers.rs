@@ -243,7 +243,7 @@ fn display_test(test: &ProviderTest, provider: &IdentityProvider) -> String {
     let refresh_token = match test.has_refresh_token {
         true => "yes".to_owned(),
         false => format!(
-            "no: sessions and tokens work only for {} after a sign-in",
+            "no: sessions and tokens work only for {} after a sign-in; allow `offline_access` at the provider",
             durations::display(provider.confirmation_seconds.into())
         ),
     };
@@ -257,13 +257,21 @@ fn display_test(test: &ProviderTest, provider: &IdentityProvider) -> String {
     format!("{details}\n\n{}", output::table(&["claim", "value"], claims))
 }
 
+const fn state(provider: &IdentityProvider) -> &'static str {
+    match provider {
+        IdentityProvider { enabled: false, .. } => "disabled",
+        IdentityProvider { failure: Some(_), .. } => "failing",
+        _ => "enabled",
+    }
+}
+
 impl ApiObject for IdentityProvider {
     const NOUN: &'static str = "identity provider";
     const KIND: &'static str = "identity_provider";
     const PATH: &'static str = "identity-providers";
     const LIST: &'static str = "bursar identity-provider list";
     const SHOW: Option<&'static str> = Some("bursar identity-provider show");
-    const HEADING: &'static [&'static str] = &["id", "name", "issuer", "groups", "enabled"];
+    const HEADING: &'static [&'static str] = &["id", "name", "issuer", "groups", "state"];
     const NAME_FIELD: Option<&'static str> = Some("name");
     const FIELDS: &'static [Fields] = &[Fields::ID, Fields::NAME, Fields::switch(&["enabled"])];
 
@@ -280,13 +288,7 @@ impl ApiObject for IdentityProvider {
     }
 
     fn row(&self) -> Vec<String> {
-        vec![
-            self.id.to_string(),
-            self.name.clone(),
-            self.issuer.clone(),
-            self.groups.len().to_string(),
-            on_or_off(self.enabled).into(),
-        ]
+        vec![self.id.to_string(), self.name.clone(), self.issuer.clone(), self.groups.len().to_string(), state(self).to_owned()]
     }
 
     fn details(&self) -> Vec<(&'static str, String)> {
@@ -309,6 +311,7 @@ impl ApiObject for IdentityProvider {
             ("certificate authorities", trusted.to_owned()),
             ("confirmation", durations::display(self.confirmation_seconds.into())),
             ("enabled", on_or_off(self.enabled).to_owned()),
+            ("failure", or_dash(self.failure.as_ref())),
             ("created", stamped(&self.created)),
             ("changed", stamped(&self.changed)),
             ("etag", self.etag.clone()),

@@ -13,6 +13,8 @@ use crate::{
     failure::{Failure, Next},
 };
 
+const APP_CODE: &str = "Code that the app shows:";
+
 /// Starts a session and returns its secret. On a terminal, it asks for what the authority misses.
 pub(super) async fn sign_in(
     client: &Client,
@@ -41,6 +43,15 @@ pub(super) async fn sign_in(
                 console.eprintln("this cluster requires a second factor")?;
                 request.new_second_factor = Some(set_up(&request.user, console)?);
             }
+            // The app has the key already, so a typing error must not replace it.
+            Err(ClientError::Problem { problem, .. })
+                if problem.errors.iter().any(|error| error.pointer == "/new_second_factor/code") =>
+            {
+                console.eprintln("the code does not match the key; check the clock of the device")?;
+                if let Some(new) = &mut request.new_second_factor {
+                    new.code = ask(APP_CODE, console)?;
+                }
+            }
             answer => break answer?.json()?,
         }
     };
@@ -57,7 +68,7 @@ pub(super) async fn sign_in(
 fn set_up(user: &str, console: &mut Console) -> Result<NewSecondFactor, Failure> {
     let key = TotpKey::generate(&SystemEntropy::new());
     console.eprintln(&format!("add this key to an authenticator app: {}\nor use this link: {}", key.expose(), key.uri(user)))?;
-    Ok(NewSecondFactor { key: Secret::new(key.expose()), code: ask("Code that the app shows:", console)? })
+    Ok(NewSecondFactor { key: Secret::new(key.expose()), code: ask(APP_CODE, console)? })
 }
 
 fn ask(question: &str, console: &mut Console) -> Result<Secret, Failure> {

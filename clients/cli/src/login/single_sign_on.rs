@@ -35,9 +35,11 @@ fn choose(providers: &[NamedObject], wanted: Option<&str>) -> Result<u64, Failur
         (_, None) => Failure::usage("There are several identity providers: name one.", "bursar login --sso PROVIDER"),
         (_, Some(wanted)) => match providers.iter().find(|provider| refers_to(wanted, provider)) {
             Some(provider) => return Ok(provider.id),
-            None => {
-                Failure::new(Exit::NotFound, format!("Not found: identity provider “{wanted}”."), "bursar login --sso PROVIDER")
-            }
+            None => Failure::new(
+                Exit::NotFound,
+                format!("No enabled identity provider is called “{wanted}”."),
+                "bursar login --sso PROVIDER",
+            ),
         },
     };
     Err(Failure { details: providers.iter().filter_map(|provider| provider.name.clone()).collect(), ..failure })

@@ -13,7 +13,7 @@ use crate::{
     list::List,
     routes::{Area, Route},
     sign_in::single_sign_on::test_button,
-    view::{Cell, Facts, Page, Section, Table, Tone},
+    view::{Cell, Facts, Page, Section, Table, Tone, with_capital},
 };
 
 const PAGE: &str = "/settings/sign-in";
@@ -75,11 +75,15 @@ async fn read(context: &Context) -> Result<IdentityProvider> {
 fn facts(provider: &IdentityProvider) -> Facts {
     Facts::new()
         .fact("ID", provider.id.to_string())
+        .fact("Failure", provider.failure.as_deref().map(with_capital))
         .fact("Issuer", Cell::code(&provider.issuer))
         .fact("Client ID", Cell::code(&provider.client_id))
         .fact("Client secret", if provider.has_client_secret { "Set" } else { "None" })
         .fact("Device client ID", provider.device_client_id.as_ref().map(Cell::code))
-        .fact("Redirect URI", Cell::code(&provider.redirect_path).and(Cell::muted("at each address of the console")))
+        .fact(
+            "Redirect URI",
+            Cell::code(format!("https://HOST{}", provider.redirect_path)).and(Cell::muted("for each address of the console")),
+        )
         .fact("Scope", Cell::code(&provider.scope))
         .fact("Parameters", Cell::lines(parameters(provider).map(Cell::code)))
         .fact("Name claim", Cell::code(&provider.name_claim))
@@ -99,8 +103,7 @@ fn groups(context: &Context, provider: &IdentityProvider) -> Section {
     let rows: Vec<_> = rows.enumerate().collect();
     let table = Table::of(&rows, |(position, _)| *position)
         .column("Group", |(_, (group, _))| *group)
-        .column("Role", |(_, (_, grant))| &grant.role)
-        .column("Scope", |(_, (_, grant))| grants::scope(grant))
+        .column("Role", |(_, (_, grant))| grants::lines(std::slice::from_ref(grant)))
         .buttons(|(_, (group, grant))| vec![UNMAP.on(provider.id).with("group", group).with("grant", GrantRef::of(grant))])
         .when_empty("No group has a role, so nobody can sign in.")
         .suggests(&MAP, "Grant a role to a group.");
@@ -108,9 +111,10 @@ fn groups(context: &Context, provider: &IdentityProvider) -> Section {
 }
 
 fn state(provider: &IdentityProvider) -> Cell {
-    match (provider.enabled, provider.groups.is_empty()) {
-        (false, _) => Cell::status(Tone::Neutral, "Disabled"),
-        (true, true) => Cell::status(Tone::Warning, "No groups"),
-        (true, false) => Cell::status(Tone::Neutral, "Enabled"),
+    match provider {
+        IdentityProvider { enabled: false, .. } => Cell::status(Tone::Neutral, "Disabled"),
+        IdentityProvider { failure: Some(_), .. } => Cell::status(Tone::Bad, "Failing"),
+        _ if provider.groups.is_empty() => Cell::status(Tone::Warning, "No groups"),
+        _ => Cell::status(Tone::Good, "Enabled"),
     }
 }

@@ -46,8 +46,10 @@ async fn list(context: &Context) -> Result<Page> {
     let table = Table::of(&users, |user| user.id)
         .column("Name", |user| Cell::object("user", user.id, &user.name))
         .sorts("name")
-        .column("State", state)
+        .column("State", |user| state(user, context))
         .column("Roles", |user| grants::lines(&user.grants))
+        .column("Sign-in", sign_in_method)
+        .minor()
         .column("E-mail", |user| user.email.as_ref())
         .minor()
         .controls(controls)
@@ -70,7 +72,7 @@ async fn show(context: &Context) -> Result<Page> {
         .fact("Groups", external.map(|external| Cell::lines(external.groups.iter().map(Cell::text))))
         .fact("Confirmed until", external.and_then(|external| external.confirmed_until.as_deref()).map(Cell::time))
         .fact("Created", &user.created);
-    let page = Page::new(&user.name).state(state(&user)).section(Section::untitled("user").facts(facts));
+    let page = Page::new(&user.name).state(state(&user, context)).section(Section::untitled("user").facts(facts));
     if !user.present {
         return Ok(page);
     }
@@ -106,11 +108,24 @@ async fn read(context: &Context) -> Result<User> {
     context.read(format!("users/{}", context.id()?)).await
 }
 
-fn state(user: &User) -> Cell {
+fn sign_in_method(user: &User) -> Option<Cell> {
+    match user {
+        User { external: Some(external), .. } => Some((&external.provider).into()),
+        User { second_factor: Some(_), .. } => Some(Cell::text("Password and second factor")),
+        _ => user.has_password.then(|| Cell::text("Password")),
+    }
+}
+
+fn state(user: &User, context: &Context) -> Cell {
+    // Both times are in UTC and have the same format.
+    let is_confirmed = |until: &String| *until > context.now.to_string();
     match user {
         User { present: false, .. } => Cell::status(Tone::Neutral, "Removed"),
         User { enabled: false, .. } => Cell::status(Tone::Neutral, "Disabled"),
-        User { external: Some(_), .. } => Cell::status(Tone::Good, "Single sign-on"),
+        User { external: Some(external), .. } => match external.confirmed_until.as_ref().is_some_and(is_confirmed) {
+            true => Cell::status(Tone::Good, "Enabled"),
+            false => Cell::status(Tone::Neutral, "Not confirmed"),
+        },
         User { has_password: false, .. } => Cell::status(Tone::Neutral, "No password"),
         _ => Cell::status(Tone::Good, "Enabled"),
     }

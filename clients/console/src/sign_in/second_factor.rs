@@ -6,7 +6,7 @@ use hyper::StatusCode;
 use maud::{Markup, html};
 use qrcodegen::{QrCode, QrCodeEcc};
 
-use super::{PATH, code_field, credential_fields};
+use super::{PATH, code_field, credential_fields, next_page};
 use crate::{
     response::{self, Response},
     url::Url,
@@ -38,6 +38,7 @@ pub(crate) fn form(url: &Url, user: &str, key: &TotpKey, may_replace: bool, noti
             @if may_replace { (code_field("Code of your former second factor", "Only if you have one. A recovery code works too.")) }
             button.primary { "Set up and sign in" }
         }
+        p { a href=(next_page(url).href()) { "Cancel" } }
     };
     response::html(StatusCode::OK, frame::standalone("Set up a second factor", &content))
 }
@@ -45,8 +46,8 @@ pub(crate) fn form(url: &Url, user: &str, key: &TotpKey, may_replace: bool, noti
 pub(super) fn recovery_codes(codes: &[Secret], next: &Url) -> Response {
     let content = html! {
         h1 { "Recovery codes" }
-        p { "Without your authenticator app, each of these codes signs you in once. Keep them in a safe place." }
-        (view::secret("recovery codes", &codes.iter().map(Secret::expose).collect::<Vec<_>>().join("\n")))
+        p { "Without your authenticator app, each of these codes signs you in once. Copy them to a safe place now. They are not shown again." }
+        (view::copyable("recovery codes", &codes.iter().map(Secret::expose).collect::<Vec<_>>().join("\n")))
         a.button.primary href=(next.href()) { "Continue" }
     };
     response::html(StatusCode::OK, frame::standalone("Recovery codes", &content))

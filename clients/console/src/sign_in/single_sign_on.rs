@@ -63,7 +63,7 @@ pub(crate) async fn start(api: ApiClient, url: &Url, headers: &HeaderMap, form: 
     };
     let pending: PendingAuthorization = match api.send(ApiRequest::new(Method::POST, path).json(&body)).await {
         Ok(response) => response.json()?,
-        Err(error) => return refused(&api, url, error).await,
+        Err(error) => return refused(&api, url, provider, error).await,
     };
     let kept = Url::new("")
         .with("authorization", pending.authorization.expose())
@@ -85,16 +85,17 @@ pub(crate) async fn callback(api: ApiClient, url: &Url, headers: &HeaderMap) -> 
     let api = ApiClient { secret: None, ..api };
     let finished = match api.send(ApiRequest::new(Method::POST, "session/finish").json(&body)).await {
         Ok(finished) => finished,
-        Err(error) => return refused(&api, &kept, error).await,
+        Err(error) => return refused(&api, &kept, provider, error).await,
     };
     Ok(match finished.json::<AuthorizationResult>()?.test {
-        Some(test) => response::html(StatusCode::OK, frame::standalone("Test", &test_result(provider, &test))),
+        Some(test) => test_page(provider, &test_result(&test)),
         None => with_cookie_of(&finished, continue_at(&next_page(&kept).href())),
     })
 }
 
-async fn refused(api: &ApiClient, url: &Url, error: Error) -> Result<Response> {
-    if url.query.get("test").is_some() { Err(error) } else { Ok(render(api, url, "", Some(view::problem(&error))).await) }
+async fn refused(api: &ApiClient, url: &Url, provider: u64, error: Error) -> Result<Response> {
+    let problem = view::problem(&error);
+    Ok(if url.query.get("test").is_some() { test_page(provider, &problem) } else { render(api, url, "", Some(problem)).await })
 }
 
 /// A redirect would not do. The content security policy keeps forms from leading to other sites, and browsers withhold the session
@@ -108,16 +109,24 @@ fn continue_at(href: &str) -> Response {
     )
 }
 
-fn test_result(provider: u64, test: &ProviderTest) -> Markup {
+fn test_page(provider: u64, result: &Markup) -> Response {
+    let content = html! {
+        h1 { "Test of the identity provider" }
+        (result)
+        @if let Some(back) = object_url("identity_provider", provider) { p { a href=(back.href()) { "Back to the identity provider" } } }
+    };
+    response::html(StatusCode::OK, frame::standalone("Test", &content))
+}
+
+fn test_result(test: &ProviderTest) -> Markup {
     let lines = |lines: Vec<String>| html! { @if lines.is_empty() { "None" } @for line in lines { div { bdi { (line) } } } };
     html! {
-        h1 { "Test of the identity provider" }
         @match &test.refusal {
             None => (view::notice(Tone::Good, html! { "A sign-in would succeed. Nothing was changed." })),
             Some(refusal) => (view::notice(Tone::Bad, html! { "A sign-in would be refused: " bdi { (refusal) } "." })),
         }
         @if !test.has_refresh_token {
-            (view::notice(Tone::Warning, html! { "The provider sends no refresh token. People must sign in again after each confirmation time." }))
+            (view::notice(Tone::Warning, html! { "The provider sends no refresh token. People must sign in again after each confirmation time. Allow the scope offline_access at the provider." }))
         }
         dl.facts {
             dt { "User" } dd { bdi { (test.user_name) } @if test.is_new_user { " (new)" } }
@@ -126,6 +135,5 @@ fn test_result(provider: u64, test: &ProviderTest) -> Markup {
         }
         h2 { "Claims" }
         dl.facts { @for (name, value) in &test.claims { dt { bdi { (name) } } dd { code { (value) } } } }
-        @if let Some(back) = object_url("identity_provider", provider) { p { a href=(back.href()) { "Back to the identity provider" } } }
     }
 }

@@ -97,6 +97,7 @@ reasons! {
     NewSecret = "new_secret" => "its holder can become an administrator",
     NodesDiffer = "nodes_differ" => "no upgrade explains the difference",
     LagAboveLimit = "lag_above_limit" => "the mirror of an archive has lacked a change for longer than the lag limit",
+    ConfirmationFailed = "confirmation_failed" => "the leader's requests to the provider keep failing",
 }
 
 impl Reason {

@@ -8,7 +8,10 @@ use std::collections::BTreeSet;
 use crate::{
     alert_settings,
     draft::Draft,
-    nouns::{AlertId, ArchiveId, ChannelId, DestinationId, DeviceGroupId, ObjectRef, ServerId, StorePointId, UpgradeId},
+    nouns::{
+        AlertId, ArchiveId, ChannelId, DestinationId, DeviceGroupId, IdentityProviderId, ObjectRef, ServerId, StorePointId,
+        UpgradeId,
+    },
     server::ServerKey,
     state::State,
     store_point,
@@ -147,6 +150,11 @@ pub(crate) fn device_group_changed(draft: &mut Draft<'_>, group: DeviceGroupId) 
 /// Updates the alert of a channel after an attempt, an edit or its removal.
 pub(crate) fn channel_changed(draft: &mut Draft<'_>, channel: ChannelId) {
     update(draft, &[(Kind::ChannelFailing, channel.into())]);
+}
+
+/// Updates the alert of an identity provider after a report, an edit or its removal.
+pub(crate) fn identity_provider_changed(draft: &mut Draft<'_>, provider: IdentityProviderId) {
+    update(draft, &[(Kind::IdentityProviderFailing, provider.into())]);
 }
 
 /// Updates the alerts about the mirrors of a destination's archives.

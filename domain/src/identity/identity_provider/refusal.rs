@@ -47,6 +47,20 @@ impl Cause {
         Refusal { cause: self, detail: Text::of_output(&detail.to_string(), DETAIL_CHARACTERS_MAX) }
     }
 
+    /// What an administrator should check after a failed test.
+    pub const fn check(self) -> &'static str {
+        match self {
+            Self::Unreachable => "Check the issuer, DNS, the proxy and the certificate from the machine of the authority node.",
+            Self::ClientRefused => "Check the client ID, its secret, the scopes and the flows that the provider allows.",
+            Self::WrongIssuer => "Set the issuer exactly as the provider states it, including a final slash.",
+            Self::WrongAudience => "Let the provider issue ID tokens for the client ID alone.",
+            Self::Unsigned | Self::WrongSignature => "Let the provider sign with RSA, ECDSA (P-256 or P-384) or Ed25519.",
+            Self::TooManyGroups => "Let the provider send only the groups that are assigned to Bursar.",
+            Self::InvalidResponse | Self::WrongSubject | Self::Denied => "Check the issuer, and read the provider's log.",
+            _ => self.remedy(),
+        }
+    }
+
     /// What the person who was refused should do next.
     pub const fn remedy(self) -> &'static str {
         match self {

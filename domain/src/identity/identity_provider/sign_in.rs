@@ -118,7 +118,7 @@ fn no_group(configuration: &Configuration, claims: &Claims, name: &Name) -> Refu
     let alike = |sent| Some((sent, configuration.groups.keys().find(|mapped| is_alike(sent, mapped))?));
     Cause::NoGroup.because(match claims.groups.iter().map(String::as_str).find_map(alike) {
         Some((sent, mapped)) => format!("{name} is in “{sent}”, but the group with roles is spelled “{mapped}”"),
-        None if claims.groups.is_empty() => format!("the provider sends no claim “{}” for {name}", configuration.groups_claim),
+        None if claims.groups.is_empty() => format!("the claim “{}” is missing or empty for {name}", configuration.groups_claim),
         None => format!("{name} is in {}", claims.groups.iter().map(|group| format!("“{group}”")).collect::<Vec<_>>().join(", ")),
     })
 }

@@ -49,11 +49,11 @@ impl Rejection {
             }
             Self::CodeRequired => "Enter the code from the authenticator app, or a recovery code.",
             Self::CodeRefused { fault: CodeFault::Wrong } => {
-                "Enter the current code, and check the clock of the device that shows it."
+                "Enter the current code, and check the clock of the device that shows it. A recovery code works only once."
             }
             Self::CodeRefused { fault: CodeFault::Reused } => "Wait for the next code.",
             Self::CodeRefused { fault: CodeFault::Locked } => {
-                "Enter a recovery code. If the wrong codes were not yours, change your password: somebody knows it."
+                "Enter a recovery code. If the wrong codes were not yours, your password is compromised: change it."
             }
             Self::SecondFactorRequired => "Set one up in the console, or with `bursar login --user NAME --new-second-factor`.",
             Self::RoleLocked { .. } => "Create a copy of the role, and change the copy.",

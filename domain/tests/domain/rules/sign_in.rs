@@ -3,6 +3,7 @@
 use bursar_domain::{
     Actor, Blocker, Command, Effect, FieldFault, Grant, Hash, IdentityProviderId, Level, ObjectRef, Permission, Place, Rejection,
     Rights, RoleId, Scope, SiteId, Timestamp, TokenId, UserId,
+    alert::Kind,
     channel::SealedSecret,
     cluster,
     identity_provider::{self, Authorization, Cause, Change, Claims, Refusal},
@@ -169,7 +170,7 @@ rules! {
     fn person_without_a_mapped_group_is_refused() {
         let refusal = Cause::NoGroup.because("ann is in “/Admins”, but the group with roles is spelled “admins”");
         let given = with_provider(at_sixth_level()).submit(NODE, sign_in(1, &["/Admins"])).refused("single_sign_on_refused");
-        let report = identity_provider::Command::ReportRefusal { provider: PROVIDER, refusal: refusal.clone(), address: None, unreported: 0 };
+        let report = identity_provider::Command::ReportRefusal { provider: PROVIDER, refusal: refusal.clone(), address: Some("192.0.2.7".into()), unreported: 0 };
         given.because(refused_as(refusal)).submit(NODE, report).then_kinds(&["identity_provider.refused"]);
     }
 
@@ -210,6 +211,24 @@ rules! {
         let given = given.then_kinds(&["identity_provider.edited"]).returns(Effect::Changed, PROVIDER);
         let given = given.submit(NODE, sign_in(2, &["admins"])).refused("single_sign_on_refused").because(refused_as(Cause::ProviderDisabled));
         given.submit(ANN_SESSION, remove_site(1)).refused("not_confirmed");
+    }
+
+    fn failing_provider_has_an_alert_until_the_failure_ends() {
+        let failing = || {
+            let report = identity_provider::Command::ReportRefusal { provider: PROVIDER, refusal: Cause::Unreachable.into(), address: None, unreported: 0 };
+            ann_signed_in().submit(NODE, report).then_kinds(&["identity_provider.refused"]).returns(Effect::Changed, PROVIDER)
+        };
+        let is_firing = |given: Given| {
+            given.into_state().alerts().find(&(Kind::IdentityProviderFailing, PROVIDER.into())).is_some_and(|alert| alert.is_firing())
+        };
+        assert!(is_firing(failing()));
+        for (actor, command, event, effect) in [
+            (NODE, identity_provider::Command::ReportRecovery { provider: PROVIDER }, "identity_provider.recovered", Effect::Changed),
+            (ADMINISTRATOR, edit(Change { enabled: Some(false), ..Change::default() }), "identity_provider.edited", Effect::Changed),
+            (ADMINISTRATOR, identity_provider::Command::Remove { provider: PROVIDER }, "identity_provider.removed", Effect::Removed),
+        ] {
+            assert!(!is_firing(failing().submit(actor, command).then_kinds(&[event]).returns(effect, PROVIDER)), "{event}");
+        }
     }
 
     fn removed_provider_takes_its_users_along() {
@@ -312,6 +331,13 @@ rules! {
         let given = given.submit(Actor::SignIn(ANN), with_password(1, Some(Proof::RecoveryCode(Hash([8; 32]))), None));
         let given = given.then_kinds(&["user.recovery_code_used", "token.signed_in"]).returns(Effect::Created, TokenId(2));
         given.submit(Actor::SignIn(ANN), with_code(2, 8)).then_kinds(&["user.code_accepted", "token.signed_in"]);
+    }
+
+    fn removal_of_a_factor_ends_the_sessions() {
+        let given = ann_with_factor().submit(Actor::SignIn(ANN), with_code(1, 8)).then_kinds(&["user.code_accepted", "token.signed_in"]);
+        let given = given.returns(Effect::Created, TokenId(2)).submit(ADMINISTRATOR, user::Command::RemoveSecondFactor { user: ANN });
+        let given = given.then_kinds(&["user.second_factor_removed"]).returns(Effect::Changed, ANN);
+        given.submit(ANN_SESSION, remove_site(1)).refused("credential_revoked");
     }
 
     fn removal_of_a_factor_needs_the_rights_of_its_user() {

@@ -130,7 +130,8 @@ async fn remove_second_factor(context: &Context) -> Result<Dialog> {
     let title = format!("Remove the second factor of user “{name}”");
     Ok(Dialog::new(title, Method::POST, format!("users/{id}/remove-second-factor"), format!("{LIST}/{id}"))
         .description(
-            "The password alone then signs the user in, or sets up a new second factor. Make sure who has asked for this.",
+            "The user's sessions end. The password alone then signs the user in, or sets up a new second factor, so verify that the \
+             user has asked for this.",
         )
         .argument(id)
         .destructive())

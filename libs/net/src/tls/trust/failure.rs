@@ -36,7 +36,11 @@ impl HandshakeFailure {
 
     fn of_certificate(error: &CertificateError, host: &str) -> Option<Self> {
         Some(match error {
-            CertificateError::UnknownIssuer | CertificateError::BadSignature => Self::UnknownIssuer,
+            CertificateError::UnknownIssuer => Self::UnknownIssuer,
+            // A trusted authority has the issuer's name, but another key.
+            CertificateError::BadSignature | CertificateError::UnsupportedSignatureAlgorithmForPublicKeyContext { .. } => {
+                Self::UnknownIssuer
+            }
             CertificateError::Expired | CertificateError::ExpiredContext { .. } => Self::Expired,
             CertificateError::NotValidYet | CertificateError::NotValidYetContext { .. } => Self::NotValidYet,
             CertificateError::NotValidForNameContext { presented, .. } => {

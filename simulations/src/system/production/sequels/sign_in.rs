@@ -22,6 +22,7 @@ const CONFIRMATION: Duration = Duration::from_secs(20);
 /// The time of the ledger can run slower than the real one while it waits for a clock.
 const CLOCK_ERROR: Duration = Duration::from_secs(3);
 const OUTAGE_MS: u64 = 300;
+const ALERT: &str = "identity_provider_failing";
 const PERSON: &str = "person-1";
 const PASSWORD: &str = "password-of-the-user-with-a-second-factor";
 const TOTP_KEY: &str = "N5XGKIDLMV4SAZTPOIQGC3DMEBZWKZLE";
@@ -58,7 +59,9 @@ impl Operator<'_> {
         provider.directory().is_down = true;
         sleep(CONFIRMATION + CLOCK_ERROR).await;
         self.refused(read().await, &["not_confirmed"])?;
+        self.until_alert(ALERT).await?;
         provider.directory().is_down = false;
+        self.until("the alert ends", async || Ok(!self.is_firing(ALERT).await?)).await?;
         self.until("the token works again", async || Ok(read().await.map(|_| true)?)).await?;
 
         // The new refresh token is lost with the leader, so the provider refuses the next one.
