@@ -63,8 +63,8 @@ impl ArchiveStore {
         }
     }
 
-    /// Gives objects new names, which must be free. One whose file has vanished is dropped if it moves to the trash: its owner
-    /// accepts the loss.
+    /// Gives objects new names, which must be free. A damaged or vanished one stays damaged, also in the trash: a rollback can
+    /// bring back a snapshot that needs it.
     pub(crate) fn rename_objects(
         &self,
         copy: CopyId,
@@ -76,9 +76,8 @@ impl ArchiveStore {
             let (found, damaged) = self.entries_of(copy, folder, from)?;
             objects.extend(damaged.or(found).map(|entry| (from, to, entry, found.is_some(), damaged.is_some())));
         }
-        let is_kept = |to: &ObjectName, has_file: bool| has_file || Stored::parse(to).is_some_and(|to| to.deleted.is_none());
         // A crash before the last step leaves files without entries, under either name. An audit adds those.
-        let vanished = objects.iter().filter(|(_, to, _, has_file, _)| !has_file && is_kept(to, false));
+        let vanished = objects.iter().filter(|(.., has_file, _)| !has_file);
         let mut changes: Vec<_> = vanished.map(|(_, to, entry, ..)| Change::Put((*to).clone(), *entry)).collect();
         changes.extend(objects.iter().map(|(from, ..)| Change::Delete((*from).clone())));
         let files = objects.iter().filter(|(.., has_file, _)| *has_file);
@@ -87,15 +86,13 @@ impl ArchiveStore {
             .and_then(|()| rename_files(folder, &files))
             .inspect_err(|_| self.distrust(copy))?;
         let mut has_damage = false;
-        for (from, to, entry, has_file, is_damaged) in objects {
+        for (from, to, entry, _, is_damaged) in objects {
             self.count(copy, folder, from, Some(entry), None);
-            if is_kept(to, has_file) {
-                let _added_by_the_next_audit = self.record(copy, folder, Change::Put(to.clone(), entry), Durability::Eventual);
-                self.count(copy, folder, to, None, Some(entry));
-                if is_damaged {
-                    has_damage = true;
-                    self.mark_damaged(copy, folder, to.clone());
-                }
+            let _added_by_the_next_audit = self.record(copy, folder, Change::Put(to.clone(), entry), Durability::Eventual);
+            self.count(copy, folder, to, None, Some(entry));
+            if is_damaged {
+                has_damage = true;
+                self.mark_damaged(copy, folder, to.clone());
             }
         }
         if has_damage {

@@ -123,6 +123,23 @@ async fn rollback_takes_objects_from_the_trash_of_the_mirror() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn rollback_brings_back_a_vanished_object_as_damage() {
+    let sites = repositories().await;
+    let pack = put(&sites.source, Data, "pack", 1_000).await;
+    sites.sync().await;
+    let (name, before) = (objects(&sites.source).remove(0), sites.source.clock.now());
+    sites.source.disk.remove(&file(&name));
+    delete(&sites.source, pack).await;
+
+    sites.source.disk.store.roll_back(&terms(HOME, Access::Backup), before, sites.source.clock.now()).await.unwrap();
+
+    assert_eq!(sites.source.damage().await, damaged(1, &name));
+    assert_eq!(sites.source.mirrors.repair(HOME.copy).await.unwrap(), repaired(1, &name, false));
+    sites.sync().await;
+    assert_eq!([visible(&sites.source), visible(&sites.mirror)], [["data"]; 2]);
+}
+
+#[tokio::test(start_paused = true)]
 async fn deletions_wait_for_a_lock_on_the_mirror() {
     for is_stale in [false, true] {
         let sites = repositories().await;
