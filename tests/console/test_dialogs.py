@@ -173,7 +173,7 @@ def sign_in_cases(fleet):
         others = {"issuer": f"https://{number}.invalid/", "confirmation_seconds": f"{number}h", "enabled": number == 2}
         return texts | secrets | lists | others
 
-    yield Case("add-identity-provider", provider(1) | {"ca_certificate": (fleet.nodes[0].directory / "ca.crt").read_text()})
+    yield Case("add-identity-provider", provider(1) | {"ca_certificate": (fleet.nodes[0].directory / "ca.crt").read_text().strip()})
     yield Case("edit-identity-provider?id=2", provider(2) | {"ca_certificate": ""})
     yield Case("edit-identity-provider?id=2", {"device_client_id": "", "parameters": ""})
     yield Case("map-group?id=2", {"groups": TEXT, "grants/1/role": HELP_DESK, "grants/1/scope": f"site:{DUBLIN}"})

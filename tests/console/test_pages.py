@@ -109,5 +109,5 @@ def test_pages_can_be_read_without_javascript(ordinary_fleet, open_console, craw
         if not link.is_dialog:
             link.show(console)
             expect(console.heading, link.path).to_be_visible()
-            expect(console.page.locator("#menu"), link.path).to_be_visible()
+            expect(console.page.locator("#menu"), link.path).to_be_visible(visible=not link.path.startswith("/sign-in"))
             expect(console.page.locator(".scripted:visible"), link.path).to_have_count(0)

@@ -25,15 +25,19 @@ pub fn due(state: &State, provider: &IdentityProvider, now: Timestamp) -> Vec<Us
     }
     let with_token: BTreeSet<_> =
         state.tokens().iter().filter(|token| !token.has_expired(now)).filter_map(|token| token.user).collect();
-    let refreshable =
-        users_of(state, provider.id).filter(|(user, external)| user.enabled && external.sealed_refresh_token.is_some());
-    let mut due: Vec<_> = refreshable
-        .filter_map(|(user, external)| {
-            let (is_idle, confirmed_at) = (!with_token.contains(&user.id), external.confirmed_at?);
-            let interval_ms = if is_idle { IDLE_INTERVAL_MS } else { provider.configuration.confirmation_ms() / 3 };
-            (now >= confirmed_at.plus_ms(interval_ms)).then_some((is_idle, confirmed_at, user.id))
-        })
-        .collect();
+    let confirmed = || {
+        let refreshable =
+            users_of(state, provider.id).filter(|(user, external)| user.enabled && external.sealed_refresh_token.is_some());
+        refreshable.filter_map(|(user, external)| Some((!with_token.contains(&user.id), external.confirmed_at?, user.id)))
+    };
+    let is_due = |(is_idle, confirmed_at, _): &(bool, Timestamp, UserId)| {
+        now >= confirmed_at.plus_ms(if *is_idle { IDLE_INTERVAL_MS } else { provider.configuration.confirmation_ms() / 3 })
+    };
+    let mut due: Vec<_> = confirmed().filter(is_due).collect();
+    if due.is_empty() && provider.failure.is_some() {
+        // Only a confirmation shows that the failure is over. The last confirmed user is the most likely to get one.
+        due.extend(confirmed().max_by_key(|(_, confirmed_at, _)| *confirmed_at));
+    }
     due.sort_unstable();
     due.into_iter().map(|(.., user)| user).collect()
 }

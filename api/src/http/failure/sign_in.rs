@@ -50,7 +50,10 @@ impl Failure {
         };
         let Some(provider) = state.identity_providers().get(external.provider) else { return failure };
         let name = &provider.configuration.name;
-        let local = "Sign in as a local user, with `bursar login --user NAME`. The token works again when the provider does.";
+        let local = match external.sealed_refresh_token {
+            Some(_) => "Use a local user for now. The token works again when the provider does.",
+            None => "Use a local user for now. When the provider works, sign in again; the token then works too.",
+        };
         match &provider.failure {
             _ if !provider.configuration.enabled => {
                 failure.detail(format!("Identity provider “{name}” is disabled.")).hint(local)

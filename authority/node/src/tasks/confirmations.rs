@@ -100,13 +100,11 @@ impl Confirmer {
         }
     }
 
-    /// Confirms the users that are due, and returns the last failure. Without such users, a probe reads the discovery document.
+    /// Confirms the users that are due, and returns the last failure. Without any, a probe reads the discovery document.
     async fn round(&self, row: &IdentityProvider, retries: &mut Retries, is_probe_due: bool) -> Result<Round, Refusal> {
         let mut users = due(&self.node.latest(), row, self.node.time().ledger);
-        // Users who keep failing come last, so that they do not hold up the others. They are retried even after their sessions have
-        // ended, because a probe cannot show that their failure is over.
-        users.retain(|user| !retries.contains_key(user));
-        users.extend(retries.keys());
+        // Users who keep failing must not hold up the others.
+        users.sort_by_key(|user| retries.contains_key(user));
         let is_needed = is_in_use(&self.node.latest(), row) || row.failure.is_some();
         if !is_needed || users.is_empty() && !is_probe_due {
             return Ok(Round::Idle);

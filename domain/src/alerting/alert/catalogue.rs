@@ -621,14 +621,15 @@ catalogue! {
     IdentityProviderFailing = "identity_provider_failing" => Entry {
         name: "Identity provider failing",
         text: "Users cannot be confirmed: NAME",
-        cause: "An identity provider is unreachable, or does not accept the settings of the client.",
-        effects: "Its users cannot sign in, and their sessions and tokens stop after the confirmation time. Local users, services \
+        cause: "An identity provider is unreachable, does not accept the settings of the client, or fails for some users.",
+        effects: "These users cannot sign in, and their sessions and tokens stop after the confirmation time. Local users, services \
                   and backups are not affected.",
         remedy: &[
             Step::manual("Read the cause, and compare the settings with those at the provider.")
                 .with("bursar identity-provider show IDENTITY_PROVIDER"),
-            Step::checked(Check::Ended, "Check that every authority node reaches the provider.")
-                .with("bursar identity-provider test IDENTITY_PROVIDER"),
+            Step::manual("Sign in as a test.").with("bursar identity-provider test IDENTITY_PROVIDER"),
+            Step::manual("If the provider is no longer in use, disable it.")
+                .with("bursar identity-provider edit IDENTITY_PROVIDER --enabled off"),
         ],
         ..WARNING
     },

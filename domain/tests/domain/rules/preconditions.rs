@@ -182,7 +182,10 @@ fn permissions_are_enforced_for_every_command() {
         "cluster.report_key_recipient" => vec!["node"],
         "cluster.report_certificate" | "cluster.report_installed" => vec!["server"],
         "cluster.check_certificates" | "cluster.rotate_key" => vec!["node", "another node"],
-        "identity_provider.sign_in" | "identity_provider.confirm" | "identity_provider.report_refusal" => {
+        "identity_provider.sign_in"
+        | "identity_provider.confirm"
+        | "identity_provider.report_refusal"
+        | "identity_provider.report_recovery" => {
             vec!["node", "another node"]
         }
         "cluster.apply_retention" => vec!["retention duty"],

@@ -171,7 +171,8 @@ rules! {
         let refusal = Cause::NoGroup.because("ann is in “/Admins”, but the group with roles is spelled “admins”");
         let given = with_provider(at_sixth_level()).submit(NODE, sign_in(1, &["/Admins"])).refused("single_sign_on_refused");
         let report = identity_provider::Command::ReportRefusal { provider: PROVIDER, refusal: refusal.clone(), address: Some("192.0.2.7".into()), unreported: 0 };
-        given.because(refused_as(refusal)).submit(NODE, report).then_kinds(&["identity_provider.refused"]);
+        let given = given.because(refused_as(refusal)).submit(NODE, report).then_kinds(&["identity_provider.refused"]);
+        assert_eq!(given.returns(Effect::Changed, PROVIDER).into_state().alerts().len(), 0);
     }
 
     fn disabled_user_cannot_sign_in() {
@@ -356,4 +357,9 @@ fn users_with_a_token_are_confirmed_early_and_others_daily() {
     let signed_out = || ann_signed_in().and([token::Event::Revoked { token: TokenId(2) }.into()]);
     assert_eq!([5 * MINUTE_MS - 1, 5 * MINUTE_MS].map(|after_ms| is_due(ann_signed_in(), after_ms)), [false, true]);
     assert_eq!([1_439, 1_440].map(|minutes| is_due(signed_out(), minutes * MINUTE_MS)), [false, true]);
+
+    let refusal = Cause::ClientRefused.into();
+    let report = identity_provider::Command::ReportRefusal { provider: PROVIDER, refusal, address: None, unreported: 0 };
+    let failing = signed_out().submit(NODE, report).then_kinds(&["identity_provider.refused"]).returns(Effect::Changed, PROVIDER);
+    assert!(is_due(failing, 0), "a failure ends only with a confirmation");
 }
