@@ -3,8 +3,8 @@
 use std::collections::BTreeSet;
 
 use bursar_domain::{
-    ArchiveId, AuthorityNodeId, ChannelId, DestinationId, DeviceGroupId, DeviceId, ObjectRef, ServerId, StorePointId, UpgradeId,
-    alert::Kind,
+    ArchiveId, AuthorityNodeId, ChannelId, DestinationId, DeviceGroupId, DeviceId, IdentityProviderId, ObjectRef, ServerId,
+    StorePointId, UpgradeId, alert::Kind,
 };
 use serde_json::json;
 
@@ -17,7 +17,7 @@ use crate::support::{
 };
 
 /// Commands that need a situation which this fleet is not in, and how they say so. The tests of upgrades, replaced
-/// servers, adoption, restic and mirrors run them in that situation.
+/// servers, adoption, restic, mirrors and single sign-on run them in that situation.
 const NOT_APPLICABLE: &[(&str, &str)] = &[
     ("bursar upgrade exclude", "No upgrade is in progress"),
     ("bursar upgrade", "Not found: upgrade"),
@@ -28,6 +28,7 @@ const NOT_APPLICABLE: &[(&str, &str)] = &[
     ("bursar archive accept-deletions", "not a restic repository"),
     ("bursar archive empty-trash", "not a restic repository"),
     ("bursar destination edit id:1 --mirror-", "is not mirrored"),
+    ("bursar identity-provider test", "The test has failed"),
     ("bursar select-version", "Stop it"),
     ("bursar server replace", "connection string"),
 ];
@@ -45,18 +46,20 @@ async fn commands_of_all_remedies_run() {
     shell.output_of(&format!(
         "set -e; umask 077; echo key > secret; mkdir path
          bursar channel add hook --webhook-url http://{address} --secret-file secret
+         bursar identity-provider add company --issuer http://{address} --client-id bursar
          bursar cluster backup configure --recipient \"$(bursar cluster backup keygen --out backup.key)\"
          bursar cluster backup --out taken"
     ));
 
     // Each placeholder gets the first object of its kind, as if that were the subject of the alert or one of its parents.
-    let objects: [ObjectRef; 9] = [
+    let objects: [ObjectRef; 10] = [
         ArchiveId(1).into(),
         AuthorityNodeId(1).into(),
         ChannelId(1).into(),
         DestinationId(1).into(),
         DeviceGroupId(1).into(),
         DeviceId(1).into(),
+        IdentityProviderId(1).into(),
         ServerId(1).into(),
         StorePointId(1).into(),
         UpgradeId(1).into(),

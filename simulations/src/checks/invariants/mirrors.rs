@@ -9,7 +9,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use bursar_domain::archive::Archive;
 use bursar_domain::mirror::{self, Phase};
 use bursar_domain::{DestinationId, State};
-use bursar_protocol::{ObjectKey, ObjectKind};
+use bursar_protocol::{ObjectKey, ObjectKind, ObjectName};
 use bytes::Bytes;
 
 use super::archives::{Files, copies_on, directory_of_copy, file_of_object, is_intact, may_stay_damaged, object_of_file};
@@ -110,7 +110,12 @@ fn recorded_losses(files: &Files) -> Vec<ObjectKey> {
     recorded.map(|stored| stored.key).filter(|key| !with_file.contains(key)).collect()
 }
 
-pub(super) fn check_final(state: &State, fleet: &Fleet, fault_context: &dyn FaultContext) -> Result<(), InvariantViolation> {
+pub(super) fn check_final(
+    state: &State,
+    fleet: &Fleet,
+    backups: &Backups,
+    fault_context: &dyn FaultContext,
+) -> Result<(), InvariantViolation> {
     for source in sources(state) {
         let health = mirror::health(state, source);
         let Some((row, phase)) = health.and_then(|health| Some((health.mirror?, health.phase))) else {
@@ -118,6 +123,11 @@ pub(super) fn check_final(state: &State, fleet: &Fleet, fault_context: &dyn Faul
         };
         // A mirror cannot repair what was damaged before it was copied.
         if phase == Phase::Damaged && may_stay_damaged(state, fleet, fault_context, source) {
+            continue;
+        }
+        // An object that was deleted while the mirroring was off comes back, also if its only copy is damaged.
+        let is_deleted = |name: &ObjectName| backups.deletions.contains(&(source.id, name.clone()));
+        if phase == Phase::Damaged && backups.mirrors.were_stopped && backups.mirrors.damaged.iter().any(is_deleted) {
             continue;
         }
         let [own, mirrored] = [source, row].map(|archive| lasting_files(state, fleet, archive));
