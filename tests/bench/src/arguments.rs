@@ -47,7 +47,7 @@ pub struct Arguments {
     /// Measured time of each stage, in seconds
     #[arg(long, value_name = "SECONDS", value_parser = seconds, default_value = "7")]
     pub span: Duration,
-    /// Number of times each leader is killed
+    /// Number of times each leader is killed, and frozen
     #[arg(long, value_name = "NUMBER", default_value_t = 5)]
     pub kills: usize,
     /// Number of threads that run the clients
@@ -82,7 +82,7 @@ pub enum StageKind {
     Writes,
     /// Linearizable reads
     Reads,
-    /// Kills of the leader
+    /// Kills and freezes of the leader
     Failover,
     /// Lists filtered by name
     Lists,
@@ -110,7 +110,11 @@ impl Arguments {
     pub fn programs(&self) -> Vec<String> {
         let clusters = self.systems().into_iter().filter(|_| self.includes_clusters());
         let restic = self.includes(StageKind::Restic).then(|| "restic".to_owned());
-        clusters.map(|kind| kind.to_string().to_lowercase()).chain(restic).collect()
+        let program =
+            |kind: SystemKind| if kind.is_zookeeper() { SystemKind::ZooKeeper } else { kind }.to_string().to_lowercase();
+        let mut programs: Vec<_> = clusters.map(program).chain(restic).collect();
+        programs.dedup();
+        programs
     }
 }
 
@@ -129,7 +133,10 @@ mod tests {
 
     #[test]
     fn systems_keep_their_order_and_default_to_all() {
-        assert_eq!(parse("bench").systems(), [SystemKind::Bursar, SystemKind::Etcd, SystemKind::ZooKeeper]);
+        assert_eq!(
+            parse("bench").systems(),
+            [SystemKind::Bursar, SystemKind::Etcd, SystemKind::ZooKeeper, SystemKind::ZooKeeperTls]
+        );
         assert_eq!(parse("bench --only zookeeper,bursar,bursar").systems(), [SystemKind::Bursar, SystemKind::ZooKeeper]);
     }
 

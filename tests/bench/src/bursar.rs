@@ -45,6 +45,12 @@ impl Bursar {
         Ok(Self { servers, program: program.to_owned(), nodes: demo.processes, connector, _directory: directory })
     }
 
+    /// The Raft term of the first node.
+    pub async fn term(&self) -> Result<u64> {
+        let status: ClusterStatus = self.connector.connect(0).await?.client.get("/api/v1/status").await?;
+        Ok(status.node.term)
+    }
+
     /// The leader according to the first node that knows it.
     async fn reported_leader(&self) -> Result<usize> {
         let leader = self.connector.reported_leader().await?;
@@ -135,8 +141,8 @@ impl BursarConnector {
             let Ok(mut client) = self.connect(node).await else { continue };
             let status: Result<ClusterStatus, _> = client.client.get("/api/v1/status").await;
             match status {
-                Ok(ClusterStatus { leader: Some(leader) }) => return Ok(leader),
-                Ok(ClusterStatus { leader: None }) | Err(RequestError::Refused(_) | RequestError::Disconnected(_)) => {}
+                Ok(ClusterStatus { leader: Some(leader), .. }) => return Ok(leader),
+                Ok(ClusterStatus { leader: None, .. }) | Err(RequestError::Refused(_) | RequestError::Disconnected(_)) => {}
                 Err(error) => return Err(error.into()),
             }
         }
@@ -241,6 +247,12 @@ struct Site {
 #[derive(Deserialize)]
 struct ClusterStatus {
     leader: Option<u64>,
+    node: NodeStatus,
+}
+
+#[derive(Deserialize)]
+struct NodeStatus {
+    term: u64,
 }
 
 #[cfg(test)]
@@ -304,7 +316,7 @@ mod tests {
             let response = Response::builder();
             let (response, text) = match (head.method.as_str(), path.as_str()) {
                 ("GET", "/api/v1/sites") => (response, json!({ "items": [{ "id": 7, "name": "Berlin" }] }).to_string()),
-                ("GET", "/api/v1/status") => (response, json!({ "leader": 2, "epoch": 1 }).to_string()),
+                ("GET", "/api/v1/status") => (response, json!({ "leader": 2, "node": { "term": 1 } }).to_string()),
                 ("POST", "/api/v1/destinations") => {
                     assert_eq!((json["site"].as_u64(), json["name"].is_string()), (Some(7), true));
                     self.names.lock().unwrap().push(json["name"].as_str().unwrap().into());

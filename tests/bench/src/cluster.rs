@@ -9,7 +9,7 @@ use crate::{
     bursar::Bursar,
     environment::output,
     etcd::Etcd,
-    failover::gap_after_kill,
+    failover::{Fault, gap_after},
     load::{Load, Reads, Stage, Writes, measure},
     processes::Server,
     system::{System, SystemKind},
@@ -33,7 +33,7 @@ impl Cluster {
         match kind {
             SystemKind::Bursar => last_word(&arguments.bursar),
             SystemKind::Etcd => last_word(&arguments.etcd),
-            SystemKind::ZooKeeper => ZooKeeper::version(&arguments.zookeeper),
+            SystemKind::ZooKeeper | SystemKind::ZooKeeperTls => ZooKeeper::version(&arguments.zookeeper),
         }
     }
 
@@ -42,7 +42,10 @@ impl Cluster {
         Ok(match kind {
             SystemKind::Bursar => Self::Bursar(Bursar::start(&arguments.bursar, &arguments.data).await?),
             SystemKind::Etcd => Self::Etcd(Etcd::start(&arguments.etcd, &arguments.data).await?),
-            SystemKind::ZooKeeper => Self::ZooKeeper(ZooKeeper::start(&arguments.zookeeper, &arguments.data).await?),
+            SystemKind::ZooKeeper | SystemKind::ZooKeeperTls => {
+                let is_secure = kind == SystemKind::ZooKeeperTls;
+                Self::ZooKeeper(ZooKeeper::start(&arguments.zookeeper, &arguments.data, is_secure).await?)
+            }
         })
     }
 
@@ -52,6 +55,14 @@ impl Cluster {
             Self::Bursar(system) => system.servers(),
             Self::Etcd(system) => system.servers(),
             Self::ZooKeeper(system) => system.servers(),
+        }
+    }
+
+    /// Bursar's Raft term, which each election raises.
+    pub async fn term(&self) -> Result<Option<u64>> {
+        match self {
+            Self::Bursar(system) => system.term().await.map(Some),
+            Self::Etcd(_) | Self::ZooKeeper(_) => Ok(None),
         }
     }
 
@@ -73,12 +84,12 @@ impl Cluster {
         }
     }
 
-    /// Kills the leader under load, restarts it, and returns the longest time without an acknowledged write.
-    pub async fn gap_after_kill(&mut self) -> Result<Duration> {
+    /// Stops the leader under load, restarts it, and returns the longest time without an acknowledged write.
+    pub async fn gap_after(&mut self, fault: Fault) -> Result<Duration> {
         match self {
-            Self::Bursar(system) => gap_after_kill(system).await,
-            Self::Etcd(system) => gap_after_kill(system).await,
-            Self::ZooKeeper(system) => gap_after_kill(system).await,
+            Self::Bursar(system) => gap_after(fault, system).await,
+            Self::Etcd(system) => gap_after(fault, system).await,
+            Self::ZooKeeper(system) => gap_after(fault, system).await,
         }
     }
 }

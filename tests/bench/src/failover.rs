@@ -1,4 +1,4 @@
-//! Measures the gap in acknowledged writes after the leader is killed.
+//! Measures the gap in acknowledged writes after the leader is killed or frozen.
 
 use std::{
     sync::{Arc, Mutex, PoisonError},
@@ -17,9 +17,9 @@ use crate::{
     values::Values,
 };
 
-/// The number of clients that write while the leader is killed.
+/// The number of clients that write while the leader fails.
 pub const CLIENTS: usize = 16;
-/// The timeout after which a client tries the next node, because a killed leader does not answer. All systems answer much faster
+/// The timeout after which a client tries the next node, because a frozen leader does not respond. All systems respond much faster
 /// when they are healthy.
 pub const ATTEMPT_TIMEOUT: Duration = Duration::from_millis(250);
 
@@ -27,23 +27,47 @@ pub const ATTEMPT_TIMEOUT: Duration = Duration::from_millis(250);
 const STEADY_INTERVALS: usize = 20;
 const STEADY_INTERVAL: Duration = Duration::from_millis(100);
 
-/// Kills the leader under load. Returns the longest time without an acknowledgement to any client, after the node has been
+/// How the leader fails.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Fault {
+    /// Its ports close, which the other nodes can notice at once.
+    Kill,
+    /// It is silent, like a machine without power. Only a timeout reveals that.
+    Freeze,
+}
+
+impl Fault {
+    pub const ALL: [Self; 2] = [Self::Kill, Self::Freeze];
+
+    pub const fn signal(self) -> &'static str {
+        match self {
+            Self::Kill => "SIGKILL",
+            Self::Freeze => "SIGSTOP",
+        }
+    }
+}
+
+/// Stops the leader under load. Returns the longest time without an acknowledgement to any client, after the node has been
 /// restarted and acknowledges writes again.
-pub async fn gap_after_kill<S: System>(system: &mut S) -> Result<Duration> {
+pub async fn gap_after<S: System>(fault: Fault, system: &mut S) -> Result<Duration> {
     let acknowledged = AcknowledgementTimes::default();
     let mut clients = JoinSet::new();
     for client in 0..CLIENTS {
         clients.spawn(write_until_aborted(system.connector(), client % NODES, acknowledged.clone()));
     }
-    wait_for_steady_writes(&acknowledged, &mut clients).await.context("before the kill")?;
+    wait_for_steady_writes(&acknowledged, &mut clients).await.context("before the fault")?;
 
     let leader = system.leader().await?;
-    let killed_at = Instant::now();
-    system.kill(leader)?;
-    wait_for_steady_writes(&acknowledged, &mut clients).await.context("after the leader was killed")?;
+    let failed_at = Instant::now();
+    match fault {
+        Fault::Kill => system.kill(leader)?,
+        Fault::Freeze => system.servers()[leader].freeze()?,
+    }
+    wait_for_steady_writes(&acknowledged, &mut clients).await.context("after the fault")?;
     clients.shutdown().await;
-    let gap = longest_gap(acknowledged.take(), killed_at).context("no write was acknowledged around the kill")?;
+    let gap = longest_gap(acknowledged.take(), failed_at).context("no write was acknowledged around the fault")?;
 
+    system.kill(leader)?;
     system.restart(leader)?;
     let connector = system.connector();
     until_ok("the restarted node acknowledges a write", TIMEOUT, async || {

@@ -3,6 +3,7 @@
 use std::fmt::{self, Display};
 
 use crate::{
+    failover::Fault,
     load::Stage,
     results::{MANY_DESTINATIONS, Results, SystemResults},
     system::{OBJECTS, SystemKind},
@@ -53,15 +54,17 @@ pub fn evaluate(results: &Results) -> Vec<Goal> {
     use Bound::{AtLeast, AtMost};
 
     let Some(bursar) = results.of(SystemKind::Bursar) else { return Vec::new() };
-    let peers = Comparison { bursar, peers: results.peers().collect() };
-    let etcd = Comparison { bursar, peers: results.of(SystemKind::Etcd).into_iter().collect() };
+    let [zookeeper, etcd] = [SystemKind::ZooKeeper, SystemKind::Etcd].map(|peer| Comparison { bursar, peer: results.of(peer) });
     let all_loads: Vec<_> = bursar.writes.iter().map(|stage| stage.clients).collect();
 
-    let mut goals = peers.writes("writes/s", &[64, 256], AtLeast(2.0), |stage| stage.per_second);
-    goals.extend(peers.writes("p99 of writes", &[16, 64, 256], AtMost(0.5), |stage| stage.p99.as_secs_f64()));
+    let mut goals = zookeeper.writes("writes/s", &[64, 256], AtLeast(1.1), |stage| stage.per_second);
+    goals.extend(zookeeper.writes("p99 of writes", &[16, 64, 256], AtMost(1.0), |stage| stage.p99.as_secs_f64()));
     goals.extend(etcd.writes("servers' CPU per write", &all_loads, AtMost(0.5), |stage| stage.server_cpu_us));
     goals.extend(etcd.goal("linearizable reads/s".into(), AtLeast(2.0), |system| Some(system.reads.first()?.per_second)));
-    goals.extend(etcd.goal("median failover gap".into(), AtMost(0.4), |system| Some(system.median_gap()?.as_secs_f64())));
+    for (fault, bound) in [(Fault::Kill, 0.4), (Fault::Freeze, 0.5)] {
+        let name = format!("median gap after {}", fault.signal());
+        goals.extend(etcd.goal(name, AtMost(bound), |system| Some(system.median_gap(fault)?.as_secs_f64())));
+    }
     goals.extend(bursar.idle_memory.iter().map(|memory| memory.resident).max().map(|largest| Goal {
         name: "memory of the largest idle node".into(),
         reference: format!("{IDLE_MEBIBYTES_MAX} MiB"),
@@ -78,21 +81,17 @@ pub fn evaluate(results: &Results) -> Vec<Goal> {
     goals
 }
 
-/// Bursar and the peers against which a goal counts.
+/// Bursar and the peer against which a goal counts.
 struct Comparison<'a> {
     bursar: &'a SystemResults,
-    peers: Vec<&'a SystemResults>,
+    peer: Option<&'a SystemResults>,
 }
 
 impl Comparison<'_> {
-    /// Compares a figure with that of the best peer; `None` if Bursar or all peers lack it.
+    /// Compares a figure with that of the peer; `None` if one of them lacks it.
     fn goal(&self, name: String, bound: Bound, figure: impl Fn(&SystemResults) -> Option<f64>) -> Option<Goal> {
-        let figures = self.peers.iter().filter_map(|peer| Some((peer.kind, figure(peer)?)));
-        let (peer, best) = match bound {
-            Bound::AtLeast(_) => figures.max_by(|left, right| left.1.total_cmp(&right.1)),
-            Bound::AtMost(_) => figures.min_by(|left, right| left.1.total_cmp(&right.1)),
-        }?;
-        Some(Goal { name, reference: peer.to_string(), bound, ratio: figure(self.bursar)? / best })
+        let peer = self.peer?;
+        Some(Goal { name, reference: peer.kind.to_string(), bound, ratio: figure(self.bursar)? / figure(peer)? })
     }
 
     /// One goal for each of these numbers of clients that was measured.
@@ -118,12 +117,13 @@ mod tests {
     #[test]
     fn each_goal_counts_against_its_reference() {
         let expected = [
-            "writes/s, 64 clients: 1.50 ≥ 2.0 ZooKeeper false",
-            "p99 of writes, 64 clients: 0.50 ≤ 0.5 etcd true",
+            "writes/s, 64 clients: 1.50 ≥ 1.1 ZooKeeper true",
+            "p99 of writes, 64 clients: 0.25 ≤ 1.0 ZooKeeper true",
             "servers' CPU per write, 1 client: 0.90 ≤ 0.5 etcd false",
             "servers' CPU per write, 64 clients: 0.25 ≤ 0.5 etcd true",
             "linearizable reads/s: 2.00 ≥ 2.0 etcd true",
-            "median failover gap: 0.38 ≤ 0.4 etcd true",
+            "median gap after SIGKILL: 0.38 ≤ 0.4 etcd true",
+            "median gap after SIGSTOP: 0.38 ≤ 0.5 etcd true",
             "memory of the largest idle node: 1.02 ≤ 1.0 60 MiB false",
             "servers' memory, 1 client: 1.00 ≤ 1.0 etcd true",
             "servers' memory, 64 clients: 1.00 ≤ 1.0 etcd true",

@@ -1,5 +1,5 @@
 //! Benchmarks Bursar, etcd and ZooKeeper: throughput, latency, resource usage, and the gap in acknowledged writes after the
-//! leader is killed. Also benchmarks restic with Bursar and with rclone. docs/benchmarks.md explains the figures.
+//! leader fails. Also benchmarks restic with Bursar and with rclone. docs/benchmarks.md explains the figures.
 
 mod arguments;
 mod bursar;

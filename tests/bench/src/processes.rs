@@ -59,6 +59,11 @@ impl Server {
         Ok(())
     }
 
+    /// Stops the process with SIGSTOP. It can still be killed.
+    pub fn freeze(&self) -> Result<()> {
+        pidfd_send_signal(&self.handle, Signal::STOP).with_context(|| format!("cannot stop process {}", self.pid.as_raw_pid()))
+    }
+
     /// Whether the process has exited successfully; an error if it failed. Only for processes that this program started.
     pub fn succeeded(&mut self) -> Result<bool> {
         let child = self.child.as_mut().context("the exit status is known only for child processes")?;

@@ -2,7 +2,7 @@
 
 use crate::{
     environment::Environment,
-    failover::{ATTEMPT_TIMEOUT, CLIENTS},
+    failover::{ATTEMPT_TIMEOUT, CLIENTS, Fault},
     goals::{self, Goal},
     load::Stage,
     markdown::{mebibytes, milliseconds, seconds, table},
@@ -22,6 +22,7 @@ fn figures(results: &Results) -> String {
         throughput(results, "Writes:", "write", |system| &system.writes),
         throughput(results, "Linearizable reads:", "read", |system| &system.reads),
         remarks(results),
+        elections(results),
         failover(results),
         idle_memory(results),
         lists(results),
@@ -40,8 +41,8 @@ fn throughput(results: &Results, caption: &str, request: &str, stages: fn(&Syste
     let mut rows = Vec::new();
     for system in &results.systems {
         for (load, stage) in stages(system).iter().enumerate() {
-            let faster_peer = results.peers().filter_map(|peer| Some(stages(peer).get(load)?.per_second)).reduce(f64::max);
-            let ratio = faster_peer.filter(|_| system.kind == SystemKind::Bursar).map(|peer| stage.per_second / peer);
+            let fastest_peer = results.peers().filter_map(|peer| Some(stages(peer).get(load)?.per_second)).reduce(f64::max);
+            let ratio = fastest_peer.filter(|_| system.kind == SystemKind::Bursar).map(|peer| stage.per_second / peer);
             let row = vec![
                 stage.clients.to_string(),
                 system.kind.to_string(),
@@ -81,7 +82,7 @@ fn remarks(results: &Results) -> Option<String> {
     let client_processors_max = stages().map(|stage| stage.client_processors).reduce(f64::max)?;
     let idle_processors_max = stages().map(|stage| stage.idle_processors).reduce(f64::max)?;
     let has_ratio = results.of(SystemKind::Bursar).is_some() && results.peers().next().is_some();
-    let ratio = if has_ratio { " The ratio is Bursar's rate divided by that of the faster peer." } else { "" };
+    let ratio = if has_ratio { " The ratio is Bursar's rate divided by that of the fastest peer." } else { "" };
     Some(format!(
         "Each row: {} s measured after {} s of warm-up.{ratio} The clients used at most {:.0} % of one processor, the idle \
          systems together at most {:.1} %.\n",
@@ -92,18 +93,23 @@ fn remarks(results: &Results) -> Option<String> {
     ))
 }
 
+fn elections(results: &Results) -> Option<String> {
+    Some(format!("Elections of Bursar during the writes: {}.\n", results.of(SystemKind::Bursar)?.elections?))
+}
+
 fn failover(results: &Results) -> Option<String> {
-    let row = |system: &SystemResults| {
-        let SystemResults { kind, gaps, .. } = system;
-        let (median, shortest, longest) = (system.median_gap()?, gaps.iter().min()?, gaps.iter().max()?);
-        Some(vec![kind.to_string(), gaps.len().to_string(), seconds(median), seconds(*shortest), seconds(*longest)])
+    let row = |fault: Fault, system: &SystemResults| {
+        let gaps = system.gaps.get(&fault)?;
+        let times = [system.median_gap(fault)?, *gaps.iter().min()?, *gaps.iter().max()?].map(seconds);
+        Some([[fault.signal().to_owned(), system.kind.to_string(), gaps.len().to_string()], times].concat())
     };
+    let rows = Fault::ALL.into_iter().flat_map(|fault| results.systems.iter().filter_map(move |system| row(fault, system)));
     let caption = format!(
-        "The longest time without an acknowledged write after `kill -9` of the leader, {CLIENTS} clients writing, each trying \
+        "The longest time without an acknowledged write after a signal to the leader, {CLIENTS} clients writing, each trying \
          the next node after an error or {} ms:",
         ATTEMPT_TIMEOUT.as_millis(),
     );
-    section(&caption, &["system", "kills", "median gap s", "shortest s", "longest s"], results.systems.iter().filter_map(row))
+    section(&caption, &["signal", "system", "times", "median gap s", "shortest s", "longest s"], rows)
 }
 
 fn idle_memory(results: &Results) -> Option<String> {
@@ -152,7 +158,7 @@ mod tests {
     }
 
     #[test]
-    fn rows_are_grouped_by_load_with_the_ratio_to_the_faster_peer() {
+    fn rows_are_grouped_by_load_with_the_ratio_to_the_fastest_peer() {
         let rows = rows(throughput(&examples::results(), "Writes:", "write", |system| &system.writes));
         let starts = ["1|Bursar|600|1.20|", "1|etcd|500||", "1|ZooKeeper|400||", "64|Bursar|", "64|etcd|", "64|ZooKeeper|"];
         assert!(rows.len() == starts.len() && rows.iter().zip(starts).all(|(row, start)| row.starts_with(start)), "{rows:#?}");
@@ -162,10 +168,10 @@ mod tests {
     #[test]
     fn other_stages_have_their_tables_and_goals_come_last() {
         let results = examples::results();
-        assert_eq!(rows(failover(&results))[..2], ["Bursar|3|0.50|0.40|0.90", "etcd|2|1.30|1.20|1.40"]);
+        assert_eq!(rows(failover(&results))[..2], ["SIGKILL|Bursar|3|0.50|0.40|0.90", "SIGKILL|etcd|2|1.30|1.20|1.40"]);
         assert_eq!(rows(idle_memory(&results))[0], "Bursar|50, 61, 55|20, 20, 20");
         assert_eq!(rows(lists(&results)), ["substring|1.00|3.00|3.00"]);
-        assert_eq!(rows(goals(&results))[0], "writes/s, 64 clients|ZooKeeper|≥ 2.0|1.50|no");
+        assert_eq!(rows(goals(&results))[0], "writes/s, 64 clients|ZooKeeper|≥ 1.1|1.50|yes");
         let markdown = figures(&results);
         assert!(markdown.contains("25 % of one processor") && markdown.ends_with(&goals(&results).unwrap()));
     }

@@ -1,8 +1,8 @@
 //! The figures of a run.
 
-use std::time::Duration;
+use std::{collections::BTreeMap, time::Duration};
 
-use crate::{bursar::NameFilter, load::Stage, processes::Memory, system::SystemKind};
+use crate::{bursar::NameFilter, failover::Fault, load::Stage, processes::Memory, system::SystemKind};
 
 /// The number of clients that read.
 pub const READ_CLIENTS: usize = 64;
@@ -43,19 +43,29 @@ pub struct SystemResults {
     pub writes: Vec<Stage>,
     /// Linearizable reads, in the same form.
     pub reads: Vec<Stage>,
-    /// The gap after each kill of the leader.
-    pub gaps: Vec<Duration>,
+    /// The elections during the writes, if the system reports them.
+    pub elections: Option<u64>,
+    /// The gap after each failure of the leader.
+    pub gaps: BTreeMap<Fault, Vec<Duration>>,
 }
 
 impl SystemResults {
     /// Results without figures.
     pub fn new(kind: SystemKind, version: String) -> Self {
-        Self { kind, version, idle_memory: Vec::new(), writes: Vec::new(), reads: Vec::new(), gaps: Vec::new() }
+        Self {
+            kind,
+            version,
+            idle_memory: Vec::new(),
+            writes: Vec::new(),
+            reads: Vec::new(),
+            elections: None,
+            gaps: BTreeMap::new(),
+        }
     }
 
     /// The median of the gaps.
-    pub fn median_gap(&self) -> Option<Duration> {
-        median(&self.gaps)
+    pub fn median_gap(&self, fault: Fault) -> Option<Duration> {
+        median(self.gaps.get(&fault)?)
     }
 }
 
@@ -104,7 +114,8 @@ pub mod examples {
             idle_memory: [50, 61, 55].map(|mebibytes| Memory { resident: mebibytes << 20, anonymous: 20 << 20 }).into(),
             writes: writes.into(),
             reads: reads.iter().map(|per_second| stage(READ_CLIENTS, *per_second, 5, 40.0)).collect(),
-            gaps: gaps_ms.iter().copied().map(Duration::from_millis).collect(),
+            gaps: Fault::ALL.map(|fault| (fault, gaps_ms.iter().copied().map(Duration::from_millis).collect())).into(),
+            elections: (kind == SystemKind::Bursar).then_some(0),
             ..SystemResults::new(kind, "1.0".into())
         };
         let list = ListLatency { filter: NameFilter::Substring, few: Duration::from_millis(1), many: Duration::from_millis(3) };

@@ -9,6 +9,7 @@ use crate::{
     arguments::{Arguments, StageKind},
     bursar::{Bursar, NameFilter},
     cluster::Cluster,
+    failover::Fault,
     load::{self, Load},
     processes::Server,
     results::{ListLatency, MANY_DESTINATIONS, READ_CLIENTS, Results, SystemResults},
@@ -31,8 +32,10 @@ pub async fn run(arguments: &Arguments) -> Result<Results> {
         run.measure_reads().await?;
     }
     if arguments.includes(StageKind::Failover) {
-        for _ in 0..arguments.kills {
-            run.kill_leaders().await?;
+        for fault in Fault::ALL {
+            for _ in 0..arguments.kills {
+                run.fail_leaders(fault).await?;
+            }
         }
     }
     // Last, because it leaves Bursar with more objects than its peers.
@@ -82,8 +85,7 @@ impl<'a> Run<'a> {
     /// A JVM interprets its code at first. The warm-up of a stage is too short for three of them to compile it.
     async fn warm_up_jit(&self) -> Result<()> {
         let load = Load { clients: 64, first_node: 0, warm_up: Duration::ZERO, span: self.arguments.jit_warm_up };
-        let zookeeper = self.clusters.iter().find(|cluster| matches!(cluster, Cluster::ZooKeeper(_)));
-        if let Some(zookeeper) = zookeeper.filter(|_| !load.span.is_zero()) {
+        for zookeeper in self.clusters.iter().filter(|cluster| matches!(cluster, Cluster::ZooKeeper(_)) && !load.span.is_zero()) {
             progress("warming up ZooKeeper");
             zookeeper.measure_writes(&[], load).await.context("cannot warm up ZooKeeper")?;
         }
@@ -92,11 +94,15 @@ impl<'a> Run<'a> {
 
     async fn measure_writes(&mut self, clients: usize) -> Result<()> {
         let load = self.load(clients);
-        for (index, SystemResults { kind, writes, .. }) in self.results.iter_mut().enumerate() {
+        for (index, SystemResults { kind, writes, elections, .. }) in self.results.iter_mut().enumerate() {
+            let first_term = self.clusters[index].term().await?;
             let stage = self.clusters[index].measure_writes(&other_servers(&self.clusters, index), load).await;
             let stage = stage.with_context(|| format!("cannot measure {kind} with {clients} clients"))?;
             progress(&format!("{kind} with {clients} clients: {:.0} writes/s", stage.per_second));
             writes.push(stage);
+            if let Some((first, last)) = first_term.zip(self.clusters[index].term().await?) {
+                *elections.get_or_insert(0) += last - first;
+            }
         }
         Ok(())
     }
@@ -113,11 +119,15 @@ impl<'a> Run<'a> {
         Ok(())
     }
 
-    async fn kill_leaders(&mut self) -> Result<()> {
+    async fn fail_leaders(&mut self, fault: Fault) -> Result<()> {
         for (cluster, SystemResults { kind, gaps, .. }) in self.clusters.iter_mut().zip(&mut self.results) {
-            let gap = cluster.gap_after_kill().await.with_context(|| format!("cannot measure the failover of {kind}"))?;
-            progress(&format!("{kind} after the leader was killed: no write acknowledged for {:.2} s", gap.as_secs_f64()));
-            gaps.push(gap);
+            let gap = cluster.gap_after(fault).await.with_context(|| format!("cannot measure the failover of {kind}"))?;
+            progress(&format!(
+                "{kind} after {} to the leader: no write acknowledged for {:.2} s",
+                fault.signal(),
+                gap.as_secs_f64()
+            ));
+            gaps.entry(fault).or_default().push(gap);
         }
         Ok(())
     }

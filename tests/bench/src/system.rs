@@ -33,6 +33,15 @@ pub enum SystemKind {
     Etcd,
     #[value(name = "zookeeper")]
     ZooKeeper,
+    /// ZooKeeper with TLS between its servers, and with authenticated clients
+    #[value(name = "zookeeper-tls")]
+    ZooKeeperTls,
+}
+
+impl SystemKind {
+    pub const fn is_zookeeper(self) -> bool {
+        matches!(self, Self::ZooKeeper | Self::ZooKeeperTls)
+    }
 }
 
 impl Display for SystemKind {
@@ -41,6 +50,7 @@ impl Display for SystemKind {
             Self::Bursar => "Bursar",
             Self::Etcd => "etcd",
             Self::ZooKeeper => "ZooKeeper",
+            Self::ZooKeeperTls => "ZooKeeper TLS",
         })
     }
 }

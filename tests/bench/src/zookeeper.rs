@@ -1,4 +1,4 @@
-//! ZooKeeper: an ensemble of three servers without TLS between them.
+//! ZooKeeper: an ensemble of three servers, with or without TLS between them and authenticated clients.
 
 mod client;
 
@@ -12,6 +12,7 @@ use anyhow::{Context, Result, bail, ensure};
 
 use self::client::{Client, mode};
 use crate::{
+    certificates::Certificates,
     environment::output,
     processes::{RunDirectory, Server, free_ports, log_tail},
     system::{Connector, NODES, OBJECTS, RequestError, System, TIMEOUT, until_ok, within},
@@ -19,8 +20,20 @@ use crate::{
 };
 
 /// The JAR files that a server without the admin server loads, by their names in Debian.
-const LIBRARIES: [&str; 7] =
-    ["zookeeper", "zookeeper-jute", "slf4j-api", "slf4j-simple", "metrics-core", "snappy-java", "commons-io"];
+const LIBRARIES: [&str; 12] = [
+    "zookeeper",
+    "zookeeper-jute",
+    "slf4j-api",
+    "slf4j-simple",
+    "metrics-core",
+    "snappy-java",
+    "commons-io",
+    "netty-buffer",
+    "netty-codec",
+    "netty-common",
+    "netty-handler",
+    "netty-transport",
+];
 
 const JVM_OPTIONS: [&str; 4] = [
     // A fixed heap, because the default depends on the machine's memory. The data needs a small part of it.
@@ -36,6 +49,7 @@ const JVM_OPTIONS: [&str; 4] = [
 pub struct ZooKeeper {
     servers: Vec<Server>,
     nodes: Vec<Node>,
+    is_secure: bool,
     /// Last, so that the data is deleted after the processes have ended.
     _directory: RunDirectory,
 }
@@ -77,8 +91,9 @@ impl ZooKeeper {
     }
 
     /// Starts an ensemble with its data below `data`, waits for a leader, and creates the znodes.
-    pub async fn start(libraries: &Path, data: &Path) -> Result<Self> {
+    pub async fn start(libraries: &Path, data: &Path, is_secure: bool) -> Result<Self> {
         let directory = RunDirectory::new(data, "zookeeper")?;
+        let tls = if is_secure { tls_configuration(directory.path())? } else { String::new() };
         let ports = free_ports(3 * NODES)?;
         let (client_ports, peer_ports) = ports.split_at(NODES);
         let mut nodes = Vec::with_capacity(NODES);
@@ -92,13 +107,13 @@ impl ZooKeeper {
             };
             fs::create_dir(&data)
                 .and_then(|()| fs::write(data.join("myid"), format!("{id}\n")))
-                .and_then(|()| fs::write(&node.configuration, configuration(&data, *client_port, peer_ports)))
+                .and_then(|()| fs::write(&node.configuration, configuration(&data, *client_port, peer_ports) + &tls))
                 .with_context(|| format!("cannot write to {}", data.display()))?;
             nodes.push(node);
         }
 
         let servers = nodes.iter().map(Node::start).collect::<Result<_>>()?;
-        let zookeeper = Self { servers, nodes, _directory: directory };
+        let zookeeper = Self { servers, nodes, is_secure, _directory: directory };
         zookeeper.fill().await.with_context(|| log_tail(&zookeeper.nodes[0].log))?;
         Ok(zookeeper)
     }
@@ -140,11 +155,27 @@ fn configuration(data: &Path, client_port: u16, peer_ports: &[u16]) -> String {
     text
 }
 
+/// The lines of zoo.cfg for mutual TLS between the servers. It writes their certificates to `directory`.
+fn tls_configuration(directory: &Path) -> Result<String> {
+    let Certificates { authority, certificate, key } = Certificates::write(directory)?;
+    let key_store = directory.join("key-store.pem");
+    fs::write(&key_store, [fs::read(key)?, fs::read(certificate)?].concat()).context("cannot write the key store")?;
+    Ok(format!(
+        "sslQuorum=true\nssl.quorum.keyStore.location={}\nssl.quorum.keyStore.type=PEM\n\
+         ssl.quorum.trustStore.location={}\nssl.quorum.trustStore.type=PEM\n",
+        key_store.display(),
+        authority.display(),
+    ))
+}
+
 impl System for ZooKeeper {
     type Connector = ZooKeeperConnector;
 
     fn connector(&self) -> ZooKeeperConnector {
-        ZooKeeperConnector { addresses: self.nodes.iter().map(|node| node.client_address.clone()).collect() }
+        ZooKeeperConnector {
+            addresses: self.nodes.iter().map(|node| node.client_address.clone()).collect(),
+            is_secure: self.is_secure,
+        }
     }
 
     fn servers(&self) -> &[Server] {
@@ -169,13 +200,18 @@ impl System for ZooKeeper {
 #[derive(Clone)]
 pub struct ZooKeeperConnector {
     addresses: Vec<String>,
+    is_secure: bool,
 }
 
 impl Connector for ZooKeeperConnector {
     type Client = Client;
 
     async fn connect(&self, node: usize) -> Result<Client, RequestError> {
-        Client::connect(&self.addresses[node]).await
+        let mut client = Client::connect(&self.addresses[node]).await?;
+        if self.is_secure {
+            client.authenticate().await?;
+        }
+        Ok(client)
     }
 }
 

@@ -9,7 +9,7 @@
 //! - The work of a server: it neither applies nor stores events.
 //! - The TLS handshakes with which servers probe the nodes and check for clones.
 //! - Store points: heartbeats have their capacities, but the ledger has none.
-//! - The full burst of connections after a failover: the servers take turns.
+//! - The full burst of connections after a failover: the servers take turns. After a restart of the authority, they do not.
 //!
 //! The delay of an event includes the time that this process needs to read it from all connections.
 
@@ -48,6 +48,8 @@ const SERVERS_DEFAULT: usize = 5_000;
 const DELAY_MAX_MS: u64 = 1_000;
 /// The limit for the processor time of all nodes together while nothing is written, as a share of one core.
 const LOAD_MAX: f64 = 0.2;
+/// The limit for the time from a restart of all nodes until all servers are connected.
+const RECONNECTION_MAX: Duration = Duration::from_secs(60);
 
 const SERVERS_PER_DESTINATION: usize = 5;
 /// The number of destinations that are filled at the same time.
@@ -153,24 +155,37 @@ async fn alerts(fleet: &Fleet) -> Vec<Alert> {
     page.expect("the alerts").items
 }
 
-/// Kills the leader. Returns the alerts that follow, except the one for the dead node.
-async fn alerts_after_failover(fleet: &mut Fleet, count: usize) -> Vec<String> {
+/// What follows a failure of authority nodes.
+struct Recovery {
+    /// Until all servers are connected.
+    took: Duration,
+    /// The new ones, except those about nodes that are down.
+    alerts: Vec<String>,
+}
+
+async fn recovery_from(fleet: &mut Fleet, count: usize, fail: impl FnOnce(&mut Fleet)) -> Recovery {
     let before = alerts(fleet).await;
     let of_servers: Vec<_> = before.iter().filter(|alert| alert.server.is_some()).map(|alert| &alert.text).collect();
-    assert!(of_servers.is_empty(), "alerts before the failover: {of_servers:#?}");
-    let before: BTreeSet<u64> = before.iter().map(|alert| alert.id).collect();
-    let (leader, killed_at) = (fleet.leader().await, Instant::now());
-    fleet.kill(leader);
+    assert!(of_servers.is_empty(), "alerts before the failure: {of_servers:#?}");
+    let (before, failed_at): (BTreeSet<u64>, _) = (before.iter().map(|alert| alert.id).collect(), Instant::now());
+    fail(fleet);
     fleet.leader().await;
-    println!("a new leader after {:.1?}", killed_at.elapsed());
+    println!("a new leader after {:.1?}", failed_at.elapsed());
     // The new leader gives each server a full window before it reports the server.
     let observation = sleep(WINDOW * 3 / 2);
     wait_until_connected(fleet, count).await;
-    println!("all servers are connected after {:.1?}", killed_at.elapsed());
+    let took = failed_at.elapsed();
     observation.await;
-    let is_expected = |alert: &Alert| alert.kind == "authority_node_down" && alert.subject.id == leader;
+    let is_expected = |alert: &Alert| alert.kind == "authority_node_down" && !fleet.running().contains(&alert.subject.id);
     let unexpected = alerts(fleet).await.into_iter().filter(|alert| !before.contains(&alert.id) && !is_expected(alert));
-    unexpected.map(|alert| alert.text).collect()
+    let alerts: Vec<_> = unexpected.map(|alert| alert.text).collect();
+    println!("all servers are connected after {took:.1?}, with {} alerts", alerts.len());
+    Recovery { took, alerts }
+}
+
+fn restart_all(fleet: &mut Fleet) {
+    fleet.kill_all();
+    fleet.ids().into_iter().for_each(|id| fleet.restart(id));
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -197,11 +212,16 @@ async fn large_fleet_meets_delay_load_and_failover_goals() {
 
     let load = measure_load(&fleet, count, &shared).await;
     let delay_ms = measure_delay(&fleet, site, count, &mut receipts).await;
-    let alerts = alerts_after_failover(&mut fleet, count).await;
-    println!("load {load:.3} cores, p99 of the delay {delay_ms} ms, {} alerts after the failover", alerts.len());
+    println!("load {load:.3} cores, p99 of the delay {delay_ms} ms");
+    let leader = fleet.leader().await;
+    let failover = recovery_from(&mut fleet, count, |fleet| fleet.kill(leader)).await;
+    shared.stop_taking_turns(count);
+    let restart = recovery_from(&mut fleet, count, restart_all).await;
 
     assert!(servers.try_join_next().is_none(), "a server has stopped");
-    assert!(alerts.is_empty(), "alerts after the failover: {alerts:#?}");
+    assert!(failover.alerts.is_empty(), "alerts after the failover: {:#?}", failover.alerts);
+    assert!(restart.alerts.is_empty(), "alerts after the restart: {:#?}", restart.alerts);
+    assert!(restart.took <= RECONNECTION_MAX, "the servers need {:?} to reconnect after the restart", restart.took);
     assert!(delay_ms <= DELAY_MAX_MS, "the p99 of the delay is {delay_ms} ms, the limit is {DELAY_MAX_MS} ms");
     assert!(load <= LOAD_MAX, "the nodes use {load:.3} cores, the limit is {LOAD_MAX}");
     servers.shutdown().await;

@@ -72,6 +72,12 @@ impl Shared {
         let (control_dials, feed_dials) = (Semaphore::new(CONTROL_DIALS_MAX), Semaphore::new(FEED_DIALS_MAX));
         Self { settled: AtomicU64::new(0), heartbeats: AtomicU64::new(0), receipts, control_dials, feed_dials }
     }
+
+    /// From now on, this many servers can connect at the same time.
+    pub fn stop_taking_turns(&self, servers: usize) {
+        self.control_dials.add_permits(servers);
+        self.feed_dials.add_permits(servers);
+    }
 }
 
 /// Joins the fleet, and runs until the future is dropped.

@@ -13,6 +13,8 @@ use crate::system::{RequestError, Writer, dial};
 
 const CREATE: i32 = 1;
 const SET_DATA: i32 = 5;
+const AUTH: i32 = 100;
+const AUTH_XID: i32 = -4;
 
 /// The longest timeout that a server grants. The client sends no pings, so only its requests keep the session alive.
 const SESSION_TIMEOUT_MS: i32 = 40_000;
@@ -26,12 +28,14 @@ pub struct Client {
     xid: i32,
     /// The request, and then its response.
     frame: Vec<u8>,
+    is_authenticated: bool,
 }
 
 impl Client {
     /// Opens a connection with a new session. A server without a leader closes the connection.
     pub async fn connect(address: &str) -> Result<Self, RequestError> {
-        let mut client = Self { stream: BufReader::new(dial(address).await?), xid: 0, frame: Vec::new() };
+        let mut client =
+            Self { stream: BufReader::new(dial(address).await?), xid: 0, frame: Vec::new(), is_authenticated: false };
         let mut response = client
             .exchange(|frame| {
                 frame.put_i32(0); // protocolVersion
@@ -49,14 +53,27 @@ impl Client {
         Ok(client)
     }
 
-    /// Creates the persistent znode of an object, which every client may change.
+    /// Adds a user with a password to the session.
+    pub async fn authenticate(&mut self) -> Result<(), RequestError> {
+        let fields = |frame: &mut Vec<u8>| {
+            frame.put_i32(0); // type
+            put_buffer(frame, b"digest");
+            put_buffer(frame, b"benchmark:password");
+        };
+        self.request(AUTH_XID, AUTH, fields).await?;
+        self.is_authenticated = true;
+        Ok(())
+    }
+
+    /// Creates the persistent znode of an object. Only the user of the session may change it, or without one every client.
     pub async fn create(&mut self, object: usize, value: &str) -> Result<(), RequestError> {
         const ALL_PERMISSIONS: i32 = 31;
+        let (scheme, id) = if self.is_authenticated { ("auth", "") } else { ("world", "anyone") };
         self.change(CREATE, object, value, |frame| {
             frame.put_i32(1); // length of the ACL
             frame.put_i32(ALL_PERMISSIONS);
-            put_buffer(frame, b"world");
-            put_buffer(frame, b"anyone");
+            put_buffer(frame, scheme.as_bytes());
+            put_buffer(frame, id.as_bytes());
             frame.put_i32(0); // flags
         })
         .await
@@ -71,14 +88,20 @@ impl Client {
         rest: impl FnOnce(&mut Vec<u8>),
     ) -> Result<(), RequestError> {
         self.xid += 1;
-        let xid = self.xid;
+        let fields = |frame: &mut Vec<u8>| {
+            put_buffer(frame, format!("/bursar-bench-{object:04}").as_bytes());
+            put_buffer(frame, value.as_bytes());
+            rest(frame);
+        };
+        self.request(self.xid, operation, fields).await
+    }
+
+    async fn request(&mut self, xid: i32, operation: i32, fields: impl FnOnce(&mut Vec<u8>)) -> Result<(), RequestError> {
         let mut response = self
             .exchange(|frame| {
                 frame.put_i32(xid);
                 frame.put_i32(operation);
-                put_buffer(frame, format!("/bursar-bench-{object:04}").as_bytes());
-                put_buffer(frame, value.as_bytes());
-                rest(frame);
+                fields(frame);
             })
             .await?;
         let (answered, _zxid, code) = (response.try_get_i32()?, response.try_get_i64()?, response.try_get_i32()?);
