@@ -149,7 +149,11 @@ impl ArchiveStore {
     pub async fn delete(&self, copy: CopyId) -> Result<(), ArchiveRefusal> {
         self.locked(copy, move |store| {
             let root = store.root()?;
-            // First, because a duplicate without its copy says that the objects are lost.
+            // The duplicate goes first, because without its copy it says that the objects are lost. But a copy that outlasted its
+            // seal would accept writes, and then be deleted with them.
+            if store.seal_may_need_duplicate(copy, &*root) {
+                layout::retire(&*root, copy, &copy.to_string())?;
+            }
             store
                 .remove_duplicate(copy)
                 .inspect_err(|error| warn!(%copy, %error, "cannot remove the duplicate of an inventory"))?;

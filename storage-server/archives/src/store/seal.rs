@@ -6,8 +6,14 @@ use bursar_domain::archive::{CopyId, Generation};
 use bursar_net::Folder;
 use bursar_protocol::ArchiveRefusal;
 
-use super::{ArchiveStore, inventories::Durability};
-use crate::{inventory::Change, layout::SEAL};
+use super::{
+    ArchiveStore,
+    inventories::{Durability, Inventories},
+};
+use crate::{
+    inventory::Change,
+    layout::{SEAL, if_found},
+};
 
 impl ArchiveStore {
     /// From its return on, only writes with a fence above `generation` commit.
@@ -31,6 +37,15 @@ impl ArchiveStore {
             Ok(())
         })
         .await
+    }
+
+    /// Whether the copy may have a seal whose file its disk has refused. It blocks, and needs the lock of the copy.
+    pub(super) fn seal_may_need_duplicate(&self, copy: CopyId, root: &dyn Folder) -> bool {
+        let lacks_file = |folder: Box<dyn Folder>| {
+            let seal = Inventories::of(self, copy, Some(&*folder)).read()?.newest.seal;
+            Ok(seal.is_some_and(|seal| folder.open_file(&format!("{SEAL}{seal}")).is_err()))
+        };
+        if_found(root.open(&copy.to_string())).and_then(|folder| folder.map_or(Ok(false), lacks_file)).unwrap_or(true)
     }
 }
 

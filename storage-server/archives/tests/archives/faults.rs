@@ -20,7 +20,7 @@ pub enum Fault {
     None,
     /// Opening this file fails.
     BadInode(&'static str, i32),
-    /// No file can be created or extended.
+    /// No file can be created or extended. With `EROFS`, none can get a new name either.
     WritesFail(i32),
     NoFileSystemSync,
 }
@@ -102,6 +102,9 @@ impl Folder for FaultyFolder {
     }
 
     fn rename_new(&self, from: &str, to: &str) -> io::Result<()> {
+        if matches!(self.faults.get(), Fault::WritesFail(EROFS)) {
+            return Err(io::Error::from_raw_os_error(EROFS));
+        }
         self.folder.rename_new(from, to)
     }
 

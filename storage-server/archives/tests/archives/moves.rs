@@ -143,6 +143,22 @@ async fn source_that_cannot_write_is_sealed_and_copied() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn leftover_stays_sealed_if_its_deletion_fails() {
+    let mut server = Server::start().await;
+    server.put("a", 10).await.unwrap();
+    server.disk.faults.set(Fault::WritesFail(EROFS));
+    server.copy().await.unwrap();
+    server.disk.store.delete(HOME.copy).await.unwrap_err();
+
+    server.disk.faults.set(Fault::None);
+    server.restart();
+    assert_eq!(code(server.put("b", 10).await), Code::ArchiveMoving);
+
+    server.disk.store.delete(HOME.copy).await.unwrap();
+    assert_eq!(fs::read_dir(server.disk.mirrors.path()).unwrap().count(), 0);
+}
+
+#[tokio::test(start_paused = true)]
 async fn each_object_is_synced_where_the_file_system_cannot_be() {
     let server = Server::start().await;
     for number in 0..20 {
