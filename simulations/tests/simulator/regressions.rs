@@ -92,6 +92,9 @@ regressions! {
     prune_after_a_restore_keeps_the_packs_of_other_copies:
         "A backup had its packs in one copy and its snapshot in another. After a restore of the authority, a prune in the first \
          copy moved the packs to the trash before a survey had found the second.",
+    leftover_refuses_writes_after_its_seal_is_lost:
+        "A read-only disk left the seal of a move in the data directory, which was then lost. The leftover accepted a write with \
+         an old ticket.",
 }
 
 fn directory() -> PathBuf {

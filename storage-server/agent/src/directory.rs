@@ -10,6 +10,7 @@
 //! ca.crt                  certificate of the cluster's authority; two during a rotation
 //! membership.toml         cluster and server id; written last of these three
 //! projection              state of the fleet as known to the server, with its journal position
+//! first-position.toml     journal position of the first projection; older tickets allow no writes
 //! made.toml               ids of the store points whose directories were created
 //! scrub.toml              how far each store point is scrubbed, once the cluster has archives
 //! repositories/           the credentials and limits of each restic repository whose home is this server
@@ -46,7 +47,7 @@ use tokio::sync::watch;
 
 use crate::{
     identity::Identity,
-    member::{FleetProjection, OwnFolder, ScrubPositions},
+    member::{FirstPositionFile, FleetProjection, OwnFolder, ScrubPositions},
     membership::{Membership, MembershipFault, MembershipFile},
     projection_file::ProjectionFile,
     settings::{Settings, SettingsFault},
@@ -81,6 +82,7 @@ pub const CLUSTER_CERTIFICATE_FILE: &str = "server.crt";
 const CA_FILE: &str = "ca.crt";
 const MEMBERSHIP_FILE: &str = "membership.toml";
 const PROJECTION_FILE: &str = "projection";
+const FIRST_POSITION_FILE: &str = "first-position.toml";
 const CREATED_STORE_POINTS_FILE: &str = "made.toml";
 const REPOSITORIES_DIRECTORY: &str = "repositories";
 const LINKS_DIRECTORY: &str = "links";
@@ -245,6 +247,10 @@ impl DataDirectory {
 
     pub fn projection_file(&self, server: &Server) -> ProjectionFile {
         ProjectionFile::new(Arc::clone(&self.base.files), self.base.path(PROJECTION_FILE), server.identity.store)
+    }
+
+    pub(crate) fn first_position_file(&self, blocking: Arc<dyn Blocking>) -> FirstPositionFile {
+        FirstPositionFile { files: self.files(), path: self.base.path(FIRST_POSITION_FILE), blocking }
     }
 
     /// The files of releases, while they are being installed. There must be only one such store.

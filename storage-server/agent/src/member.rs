@@ -16,6 +16,7 @@ mod authority_connection;
 mod clone_check;
 mod control_port;
 mod disk_usage;
+mod first_position;
 mod fleet_projection;
 mod follow;
 mod heartbeats;
@@ -72,6 +73,7 @@ use self::{
 pub(crate) use self::{
     archives::{OwnFolder, ScrubPositions},
     disk_usage::DiskUsage,
+    first_position::FirstPositionFile,
     fleet_projection::FleetProjection,
     level::AgreedLevel,
     status_updates::Outbox,
@@ -129,7 +131,8 @@ impl Member {
     pub async fn run(self, ports: Ports) -> MemberError {
         let Self { directory, server, membership, environment, .. } = &self;
         let file = Arc::new(directory.projection_file(server));
-        let loaded = match FleetProjection::load(&environment.blocking, &file, membership.server).await {
+        let first_position_file = directory.first_position_file(Arc::clone(&environment.blocking));
+        let loaded = match FleetProjection::load(&environment.blocking, &file, &first_position_file, membership.server).await {
             Ok(fleet_projection) => fleet_projection,
             Err(refused) => return refused,
         };
@@ -254,6 +257,7 @@ impl Member {
             me: membership.server,
             search: following,
             file,
+            first_position_file,
             blocking: Arc::clone(&environment.blocking),
             fleet_projection,
             outbox,

@@ -9,7 +9,7 @@ use std::{sync::Arc, time::Duration};
 use async_trait::async_trait;
 use bursar_domain::{
     ArchiveGuid, MoveId, ServerId, StorePointId,
-    archive::{AccessSummary, Location, TicketKey},
+    archive::{AccessSummary, CopyId, Generation, Location, TicketKey},
     archive_move::Route,
     store_point::Quota,
 };
@@ -47,6 +47,11 @@ pub trait Host: Send + Sync + 'static {
 
     /// `None` also for a move of another epoch.
     fn active_move(&self, id: MoveId) -> Option<Route>;
+
+    /// Whether a former machine may have sealed the copy against this fence, and the seal was lost with its data directory.
+    fn may_lack_seal(&self, _copy: CopyId, _fence: Generation) -> bool {
+        false
+    }
 
     /// The leftover of a move that has ended, and its home. `None` also if that cannot be found out now.
     async fn pair(&self, _id: MoveId) -> Option<Pair> {

@@ -10,7 +10,7 @@ use bursar_domain::{
 use bursar_net::{Address, Blocking};
 use tracing::{info, warn};
 
-use super::MemberError;
+use super::{FirstPositionFile, MemberError};
 use crate::{
     own_disk::log_if_slow,
     projection_file::{ProjectionFile, ProjectionFileError, Saved},
@@ -23,6 +23,8 @@ pub(crate) struct FleetProjection {
     /// Whether this process has received a full copy or a matching digest, and no mismatch since. Archives are deleted only
     /// then: the saved projection may have been distrusted before a restart, or be from before a restore of the authority.
     pub is_confirmed: bool,
+    /// The position of the first projection in this data directory, if it is known.
+    pub first_position: Option<Cursor>,
 }
 
 impl FleetProjection {
@@ -30,6 +32,7 @@ impl FleetProjection {
     pub(super) async fn load(
         blocking: &Arc<dyn Blocking>,
         file: &Arc<ProjectionFile>,
+        first_position_file: &FirstPositionFile,
         me: ServerId,
     ) -> Result<Self, MemberError> {
         let reading = Arc::clone(file);
@@ -47,7 +50,8 @@ impl FleetProjection {
             warn!(was = %projection.server, "saved projection belongs to another server id, fetching a full copy");
             return Ok(Self::default());
         }
-        Ok(Self { projection: Some((Arc::new(projection), position)), is_confirmed: false })
+        let first_position = first_position_file.load(position).await;
+        Ok(Self { projection: Some((Arc::new(projection), position)), is_confirmed: false, first_position })
     }
 
     /// Saves the state durably.

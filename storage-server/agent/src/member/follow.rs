@@ -18,7 +18,7 @@ use tokio::{sync::watch, time::timeout};
 use tracing::{debug, error, info, warn};
 
 use super::{
-    FleetProjection, MemberError, Outbox,
+    FirstPositionFile, FleetProjection, MemberError, Outbox,
     search::{Excluded, Search},
 };
 use crate::projection_file::ProjectionFile;
@@ -33,6 +33,7 @@ pub(super) struct Follower {
     pub me: ServerId,
     pub search: Search,
     pub file: Arc<ProjectionFile>,
+    pub first_position_file: FirstPositionFile,
     pub blocking: Arc<dyn Blocking>,
     /// The published state. All of it is on disk.
     pub fleet_projection: watch::Sender<FleetProjection>,
@@ -109,7 +110,7 @@ impl Follower {
 
     /// Saves the new state before publishing it.
     async fn commit(&mut self, fold: Fold) -> Result<(), FeedEnd> {
-        let Fold { projection, changed, is_confirmed, .. } = fold;
+        let Fold { projection, changed, is_confirmed, first_position, .. } = fold;
         if !changed {
             self.set_confirmed(is_confirmed);
             return Ok(());
@@ -117,8 +118,9 @@ impl Follower {
         let fleet_projection = FleetProjection {
             projection: projection.map(|(projection, position)| (Arc::new(projection), position)),
             is_confirmed,
+            first_position,
         };
-        match fleet_projection.save(&self.blocking, &self.file).await {
+        match self.save(&fleet_projection).await {
             Ok(()) => {
                 bursar_net::point!("projection.saved");
                 self.fleet_projection.send_replace(fleet_projection);
@@ -126,9 +128,17 @@ impl Follower {
             }
             Err(error) => {
                 error!(%error, "cannot save the projection, continuing with the previous one");
-                Err(FeedEnd::TryNextNode(error.to_string()))
+                Err(FeedEnd::TryNextNode(error))
             }
         }
+    }
+
+    async fn save(&self, fleet_projection: &FleetProjection) -> Result<(), String> {
+        let is_first = self.fleet_projection.borrow().projection.is_none();
+        if let Some(position) = fleet_projection.first_position.filter(|_| is_first) {
+            self.first_position_file.save(position).await.map_err(|error| error.to_string())?;
+        }
+        fleet_projection.save(&self.blocking, &self.file).await.map_err(|error| error.to_string())
     }
 
     fn set_confirmed(&self, is_confirmed: bool) {
@@ -170,6 +180,7 @@ struct Fold {
     digest_check: Option<(bool, Revision)>,
     /// See [`FleetProjection::is_confirmed`].
     is_confirmed: bool,
+    first_position: Option<Cursor>,
     /// Whether the feed delivered more than a full copy.
     made_progress: bool,
 }
@@ -184,6 +195,7 @@ impl Fold {
             changed: false,
             digest_check: None,
             is_confirmed: fleet_projection.is_confirmed,
+            first_position: fleet_projection.first_position,
             made_progress: false,
         }
     }
@@ -193,6 +205,9 @@ impl Fold {
         match item {
             FeedItem::Anew { cursor, projection } if projection.server == self.me => {
                 info!(%cursor, "received a full copy of the projection");
+                if self.projection.is_none() {
+                    self.first_position = Some(cursor);
+                }
                 (self.projection, self.changed, self.digest_check) = (Some((*projection, cursor)), true, None);
                 self.is_confirmed = true;
                 Ok(())

@@ -366,6 +366,7 @@ fn projection_with(store_points: &[u64]) -> FleetProjection {
     FleetProjection {
         projection: Some((Arc::new(projection), Cursor { epoch: Epoch(1), revision: Revision(9) })),
         is_confirmed: true,
+        first_position: None,
     }
 }
 

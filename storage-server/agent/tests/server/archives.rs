@@ -92,6 +92,21 @@ async fn result_is_repeated_while_its_task_remains() {
     assert!(server.path(home).is_dir());
 }
 
+#[tokio::test(start_paused = true)]
+async fn ticket_from_before_the_first_projection_allows_no_write() {
+    let mut server = ArchiveServer::join_at(50, identity).await;
+    let home = server.create(1).await;
+    let put = async |server: &ArchiveServer, fence| {
+        let mut client = server.client_with_fence(4286, home, Access::Backup, fence).await;
+        client.put(&object(), CONTENTS).await.map_err(|error| error.code())
+    };
+    assert_eq!(put(&server, 50).await, Err(Some(ArchiveRefusalCode::ArchiveMoving)));
+    server.restart().await;
+    assert_eq!(put(&server, 50).await, Err(Some(ArchiveRefusalCode::ArchiveMoving)));
+    assert_eq!(put(&server, 51).await, Ok(()));
+    assert_eq!(read(&server, 4286, home).await, CONTENTS);
+}
+
 /// Moves a new archive to the second store point, up to the switch.
 async fn switch(server: &mut ArchiveServer) -> Route {
     let route = route(fill(server, 1).await, location(SECOND, 1, 5));

@@ -37,6 +37,10 @@ impl ArchiveService {
         if is_write && self.is_repository(copy).await? {
             return Err(Code::AccessDenied.because("the archive is a restic repository, which only restic can change").into());
         }
+        if is_write && self.host.may_lack_seal(copy, ticket.fence) {
+            let detail = format!("the ticket is older than this server's data, so archive {} may have moved", copy.guid);
+            return Err(Code::ArchiveMoving.because(detail).into());
+        }
         if is_write && !hosted.accepts_backups {
             return Err(Code::InboundBackupOff.because(format!("inbound backup is off on {}", ticket.home.store_point)).into());
         }

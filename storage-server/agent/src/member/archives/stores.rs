@@ -12,7 +12,7 @@ use async_trait::async_trait;
 use bursar_archives::{ArchiveStore, Host, HostedStorePoint, LinkFiles, MirrorHost, Pair, RepositoryHost, Source, TermsFiles};
 use bursar_domain::{
     ArchiveGuid, DestinationId, Epoch, MoveId, Projection, RepositoryName, ServerId, StorePointId,
-    archive::{AccessSummary, CopyId, Location, TicketKey},
+    archive::{AccessSummary, CopyId, Generation, Location, TicketKey},
     archive_move::Route,
     server::Addresses,
 };
@@ -179,6 +179,15 @@ impl Host for Stores {
     fn active_move(&self, id: MoveId) -> Option<Route> {
         let (fleet, position) = self.fleet_projection.borrow().projection.clone()?;
         fleet.tasks.moves.get(&id).map(|task| task.route).filter(|route| route.to.copy.generation.epoch == position.epoch)
+    }
+
+    fn may_lack_seal(&self, copy: CopyId, fence: Generation) -> bool {
+        let current = self.fleet_projection.borrow();
+        // An active move switches only if this machine confirms the seal.
+        let is_of_active_move = |fleet: &Arc<Projection>| {
+            fleet.tasks.moves.values().any(|task| task.route.from.copy == copy && task.route.to.copy.generation == fence)
+        };
+        current.first_position >= Some(fence) && !current.fleet().is_some_and(is_of_active_move)
     }
 
     fn reach(&self, copy: Location, attempt: usize) -> Result<Source, String> {

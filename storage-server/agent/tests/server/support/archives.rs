@@ -53,8 +53,13 @@ pub struct ArchiveServer {
 }
 
 impl ArchiveServer {
-    /// Starts a server whose `bursar.toml` is changed by `edit`. It has no projection until [`Self::publish`].
+    /// Starts a server whose `bursar.toml` is changed by `edit`. It has no store points until [`Self::publish`].
     pub async fn start(edit: impl FnOnce(String) -> String) -> Self {
+        Self::join_at(1, edit).await
+    }
+
+    /// Starts a server that gets its first projection at this revision.
+    pub async fn join_at(revision: u64, edit: impl FnOnce(String) -> String) -> Self {
         let (cluster, machine) = adopted(&[1]).await;
         let settings = machine.root().join("bursar.toml");
         fs::write(&settings, edit(fs::read_to_string(&settings).unwrap())).unwrap();
@@ -77,7 +82,8 @@ impl ArchiveServer {
             _ => update_recorded(),
         });
         let running = Some(machine.run().await);
-        let (feed, _) = node.follower().await;
+        let (mut feed, _) = node.follower().await;
+        feed.send(full_copy(revision, &fleet(&[1]))).await;
         let signer = TicketSigner::new(&ClusterKey::generate(&SystemEntropy::new()));
         let mut projection = fleet(&[1]);
         projection.store_points = [FIRST, SECOND].map(|id| store_point(id.0, &machine.disk(), DirectoryStatus::Wanted)).into();
@@ -132,8 +138,12 @@ impl ArchiveServer {
     }
 
     pub async fn client(&self, port: u16, home: Location, access: Access) -> ArchiveClient {
+        self.client_with_fence(port, home, access, 2).await
+    }
+
+    pub async fn client_with_fence(&self, port: u16, home: Location, access: Access, fence: u64) -> ArchiveClient {
         let expires_at = Timestamp(u64::MAX);
-        let ticket = Ticket { archive: ArchiveId(1), home, access, fence: at(2), reserve_percent: 0, expires_at };
+        let ticket = Ticket { archive: ArchiveId(1), home, access, fence: at(fence), reserve_percent: 0, expires_at };
         let endpoint = Endpoint {
             addresses: vec![address(&format!("0.0.0.0:{port}"))],
             cluster: bursar_net::ClusterId::new(&CLUSTER.to_string()).unwrap(),
