@@ -481,6 +481,8 @@ pub enum FieldFault {
     NotApplicable,
     /// The receiver of a secret changes, and the secret is not given again.
     SecretRequired,
+    /// The same for the secret of an identity provider's client.
+    ClientSecretRequired,
     /// A password would cross the network without encryption.
     Unencrypted,
     /// A mail channel has neither an address nor a role.

@@ -1465,6 +1465,7 @@ fn field_faults() -> Vec<Specimen> {
         "invalid_mailbox": FieldFault::InvalidMailbox => FieldFault::InvalidMailbox,
         "not_applicable": FieldFault::NotApplicable => FieldFault::NotApplicable,
         "secret_required": FieldFault::SecretRequired => FieldFault::SecretRequired,
+        "client_secret_required": FieldFault::ClientSecretRequired => FieldFault::ClientSecretRequired,
         "unencrypted": FieldFault::Unencrypted => FieldFault::Unencrypted,
         "no_recipient": FieldFault::NoRecipient => FieldFault::NoRecipient,
         "other_destination": FieldFault::OtherDestination => FieldFault::OtherDestination,

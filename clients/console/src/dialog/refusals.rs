@@ -40,6 +40,12 @@ async fn refusal(context: &Context, dialog: &Dialog, inputs: &mut [Input<'_>]) -
 
 /// Such a refusal may exist only because another input was reset.
 fn depends_on_other_fields(error: &Error) -> bool {
-    let faults = [FieldFault::ThresholdsCrossed, FieldFault::SecretRequired, FieldFault::Unencrypted, FieldFault::NotHttps];
+    let faults = [
+        FieldFault::ThresholdsCrossed,
+        FieldFault::SecretRequired,
+        FieldFault::ClientSecretRequired,
+        FieldFault::Unencrypted,
+        FieldFault::NotHttps,
+    ];
     error.errors.iter().any(|error| faults.iter().any(|fault| error.detail == fault.to_string()))
 }

@@ -186,7 +186,7 @@ impl ClientChange<'_> {
         let sealed_secret = match old.filter(|old| old.sealed_secret.is_some() && self.secret.is_none()) {
             None => given.cloned(),
             Some(old) if is_same_route && old.id == id => old.sealed_secret.clone(),
-            Some(_) => return Err(invalid(secret_field, FieldFault::SecretRequired)),
+            Some(_) => return Err(invalid(secret_field, FieldFault::ClientSecretRequired)),
         };
         Ok(Some(Client { id, sealed_secret }))
     }

@@ -182,7 +182,10 @@ impl fmt::Display for FieldFault {
             Self::InvalidMailbox => f.write_str("must have the form name@example.com, in ASCII and without a display name"),
             Self::NotApplicable => f.write_str("does not apply to this kind"),
             Self::SecretRequired => {
-                f.write_str("must be given again when the server, the proxy, the account or the encryption changes")
+                f.write_str("must be given again when the server, the proxy, the user or the encryption changes")
+            }
+            Self::ClientSecretRequired => {
+                f.write_str("must be given again when the issuer, the client ID, the proxy or the CA certificate changes")
             }
             Self::Unencrypted => f.write_str("must be starttls or tls when a password is sent to another host"),
             Self::UnknownMigration { name } => {

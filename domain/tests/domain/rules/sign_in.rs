@@ -276,7 +276,7 @@ rules! {
         for (change, field, fault) in [
             (issuer("http://id.example"), "issuer", FieldFault::NotHttps),
             (issuer("https://other.example"), "issuer", FieldFault::IdentifiesUsers),
-            (Change { ca_certificate: Some("other".into()), ..none() }, "client_secret", FieldFault::SecretRequired),
+            (Change { ca_certificate: Some("other".into()), ..none() }, "client_secret", FieldFault::ClientSecretRequired),
             (Change { device_client_id: Some("a\nb".into()), ..none() }, "device_client_id", FieldFault::ControlCharacter),
             (Change { parameters: Some([("state".into(), "1".into())].into()), ..none() }, "parameters", FieldFault::Reserved { name: "state".into() }),
         ] {
