@@ -127,11 +127,13 @@ pub(super) fn check_final(
         }
         // An object that was deleted while the mirroring was off comes back, also if its only copy is damaged.
         let is_deleted = |name: &ObjectName| backups.deletions.contains(&(source.id, name.clone()));
-        if phase == Phase::Damaged && backups.mirrors.were_stopped && backups.mirrors.damaged.iter().any(is_deleted) {
-            continue;
-        }
+        let may_return = phase == Phase::Damaged && backups.mirrors.were_stopped;
+        let returned: Vec<_> = backups.mirrors.damaged.iter().filter(|name| may_return && is_deleted(name)).collect();
+        let is_returned = |file: &str| returned.iter().any(|name| file.ends_with(&name.to_string()));
         let [own, mirrored] = [source, row].map(|archive| lasting_files(state, fleet, archive));
-        if let Some(name) = own.keys().chain(mirrored.keys()).find(|name| own.get(*name) != mirrored.get(*name)) {
+        if let Some(name) =
+            own.keys().chain(mirrored.keys()).find(|name| own.get(*name) != mirrored.get(*name) && !is_returned(name))
+        {
             let (in_source, in_mirror) = (own.contains_key(name), mirrored.contains_key(name));
             let place = if in_source && in_mirror {
                 "differs"
@@ -142,7 +144,7 @@ pub(super) fn check_final(
             };
             return Err(broken(CATCH_UP, format!("{}, the mirror of {}, is {phase:?}, and {name} {place}", row.id, source.id)));
         }
-        if phase != Phase::InSync || source.damage.is_some() {
+        if returned.is_empty() && (phase != Phase::InSync || source.damage.is_some()) {
             let detail =
                 format!("{} equals {}, but is {phase:?}; the source has the damage {:?}", row.id, source.id, source.damage);
             return Err(broken(CATCH_UP, detail));
