@@ -4,6 +4,8 @@
 //! again for every server when a leader is elected, and when the leader itself was paused. A change of leader or a pause of its
 //! machine therefore raises no false alerts, and a failed server is detected within the window plus one check interval.
 //!
+//! A large fleet can need more than a window to reconnect. While many servers are returning, the window keeps starting again.
+//!
 //! Times are milliseconds of the leader's monotonic clock. Only the end of a maintenance is ledger time.
 
 use std::collections::BTreeMap;
@@ -19,6 +21,11 @@ use crate::{
 /// The default detection window, in milliseconds.
 pub const WINDOW_MS: u64 = 15_000;
 
+/// If this many servers return between two checks, others are probably still waiting for their turn.
+const MANY_SERVERS: usize = 20;
+/// For this many windows after an interruption, returning servers can delay the detection of the others.
+const RECONNECTION_WINDOWS: u64 = 3;
+
 /// The messages that the leader received, as of its last check.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct HeartbeatMonitor {
@@ -26,6 +33,10 @@ pub struct HeartbeatMonitor {
     window_ms: u64,
     /// The start of the period in which the leader could receive messages without interruption.
     receiving_since_ms: u64,
+    /// The end of the last interruption. Unlike the time above, returning servers do not change it.
+    resumed_ms: u64,
+    /// The servers that sent their first message after that interruption since the last check.
+    returned: usize,
     /// The time of the last check.
     checked_ms: u64,
     /// The identity and time of the last message of each server.
@@ -35,12 +46,14 @@ pub struct HeartbeatMonitor {
 impl HeartbeatMonitor {
     /// Starts when a leader is elected.
     pub const fn new(window_ms: u64, now_ms: u64) -> Self {
-        Self { window_ms, receiving_since_ms: now_ms, checked_ms: now_ms, last_heartbeats: BTreeMap::new() }
+        let last_heartbeats = BTreeMap::new();
+        Self { window_ms, receiving_since_ms: now_ms, resumed_ms: now_ms, returned: 0, checked_ms: now_ms, last_heartbeats }
     }
 
     /// Records a message from a server.
     pub fn record_heartbeat(&mut self, server: ServerId, guid: ServerGuid, now_ms: u64) {
-        self.last_heartbeats.insert(server, (guid, now_ms));
+        let former = self.last_heartbeats.insert(server, (guid, now_ms));
+        self.returned += usize::from(former.is_none_or(|(_, former_ms)| former_ms < self.resumed_ms));
     }
 
     /// Updates the state before a check. `unconfirmed_ms` is the time since a majority last confirmed the leadership, or `None`
@@ -53,7 +66,10 @@ impl HeartbeatMonitor {
     pub fn begin_check(&mut self, now_ms: u64, unconfirmed_ms: Option<u64>) {
         let was_paused = now_ms.saturating_sub(self.checked_ms) > self.window_ms / 3;
         let was_unconfirmed = unconfirmed_ms.is_none_or(|unconfirmed_ms| unconfirmed_ms > self.window_ms / 8);
+        let many_returned = std::mem::take(&mut self.returned) >= MANY_SERVERS;
         if was_paused || was_unconfirmed {
+            (self.resumed_ms, self.receiving_since_ms) = (now_ms, now_ms);
+        } else if many_returned && now_ms.saturating_sub(self.resumed_ms) <= self.window_ms.saturating_mul(RECONNECTION_WINDOWS) {
             self.receiving_since_ms = now_ms;
         }
         self.checked_ms = now_ms;

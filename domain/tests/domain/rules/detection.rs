@@ -1,7 +1,7 @@
 //! The planner of failure detection.
 
 use bursar_domain::{
-    Command, Text, Timestamp,
+    Command, ServerId, Text, Timestamp,
     plan::failure_detection::{HeartbeatMonitor, WINDOW_MS, plan},
     server::{self, Intent},
 };
@@ -62,6 +62,24 @@ fn new_leader_restarts_the_window() {
     assert_eq!(planned(servers(2), &monitor), []);
     monitor.begin_check(50_000 + WINDOW_MS, Some(0));
     assert_eq!(planned(servers(2), &monitor).len(), 2);
+}
+
+#[test]
+fn returning_fleet_delays_the_detection_by_at_most_three_windows() {
+    // The first server never returns. Others do, before each check up to `until_ms`.
+    let reported_at_ms = |per_check: u64, until_ms: u64| {
+        let (state, mut monitor) = (servers(1).into_state(), a_leader());
+        (1..).map(|check| check * CHECK_INTERVAL_MS).find(|&at_ms| {
+            for number in (0..per_check).filter(|_| at_ms <= until_ms) {
+                monitor.record_heartbeat(ServerId(at_ms + number), guid(2), at_ms);
+            }
+            monitor.begin_check(at_ms, Some(0));
+            !plan(&state, &monitor, START).is_empty()
+        })
+    };
+    assert_eq!(reported_at_ms(19, u64::MAX), Some(WINDOW_MS));
+    assert_eq!(reported_at_ms(20, 6_000), Some(6_000 + WINDOW_MS));
+    assert_eq!(reported_at_ms(20, u64::MAX), Some(4 * WINDOW_MS));
 }
 
 #[test]
