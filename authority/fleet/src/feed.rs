@@ -218,7 +218,8 @@ impl Feed<'_> {
         if self.digest.is_none() {
             self.digest = Some(Projection::of(state, self.server).ok_or(End::Excluded)?.digest());
         }
-        self.head_at = Instant::now() + self.pace().head_interval;
+        let due = Instant::now() + self.pace().head_interval;
+        self.head_at = self.fleet.heartbeat_batches.align(due, self.meter().feeds_open.load(Relaxed));
         let digest = self.digest.filter(|_| self.has_same_schema);
         self.send_item(&FeedItem::Head { cursor: self.position, digest }).await
     }
@@ -238,10 +239,13 @@ impl Feed<'_> {
     async fn wait(&mut self) -> Result<(), End> {
         let is_behind = self.sent < self.position.revision;
         let position_at = self.sent_at + self.pace().position_interval;
+        let awaits_head = self.head_at > Instant::now();
+        // The head has the position too.
+        let is_head_first = awaits_head && self.head_at <= position_at;
         tokio::select! {
             changed = self.revisions.changed() => changed.map_err(|_| End::Broken("the node is shutting down".to_owned())),
-            () = sleep_until(position_at), if is_behind => self.send_position().await,
-            () = sleep_until(self.head_at), if self.head_at > Instant::now() => Ok(()),
+            () = sleep_until(position_at), if is_behind && !is_head_first => self.send_position().await,
+            () = sleep_until(self.head_at), if awaits_head => Ok(()),
         }
     }
 

@@ -40,6 +40,8 @@ const HEARTBEAT_TIMEOUT: Duration = Duration::from_secs(5);
 const CALL_TIMEOUT: Duration = Duration::from_secs(10);
 const ITEM_TIMEOUT: Duration = Duration::from_secs(20);
 const RETRY_DELAY: Duration = Duration::from_secs(2);
+const ROUND_PER_SERVER: Duration = Duration::from_millis(100);
+const ROUND_MAX: Duration = Duration::from_secs(60);
 
 /// The most connections that all servers open at a time, for heartbeats and for feeds. The servers share the processors:
 /// thousands of concurrent TLS handshakes would all exceed their timeout.
@@ -169,6 +171,9 @@ impl LightServer {
     async fn send_heartbeats(&self, caller: &Caller) {
         // The first heartbeat on a connection has neither.
         let (mut probe_reports, mut reported) = (Vec::new(), Vec::new());
+        // Like a real server, which takes its id for the size of the fleet, this one repeats its probe results once per round.
+        let round = (ROUND_PER_SERVER * self.id.0 as u32).min(ROUND_MAX);
+        let mut next_round = Instant::now() + round.mul_f64((random() % 100) as f64 / 100.0);
         loop {
             let capacity = |id| (StorePointId(id), Capacity { total: 1 << 44, free: 1 << 43, used: 1 << 43, device: Some(id) });
             let store_points: BTreeMap<_, _> = (1..=STORE_POINTS).map(capacity).collect();
@@ -180,7 +185,10 @@ impl LightServer {
             };
             self.shared.heartbeats.fetch_add(1, Relaxed);
             sleep_until(begun + Duration::from_millis(again_ms)).await;
-            (probe_reports, reported) = (self.probe_reports.get().cloned().unwrap_or_default(), status_updates());
+            (probe_reports, reported) = (Vec::new(), status_updates());
+            if Instant::now() >= next_round {
+                (probe_reports, next_round) = (self.probe_reports.get().cloned().unwrap_or_default(), Instant::now() + round);
+            }
         }
     }
 

@@ -2,11 +2,12 @@
 
 use std::{sync::atomic::Ordering::Relaxed, time::Duration};
 
-use bursar_domain::{ServerGuid, ServerId};
+use bursar_domain::{ServerGuid, ServerId, Timestamp};
 use bursar_protocol::{AssignedStep, Heartbeat, ServerResponse, StatusUpdate};
 use bursar_raft::Consistency;
 use tokio::time::Instant;
 
+use super::batches::aligned_interval_ms;
 use crate::{
     fleet::Shared,
     leader_rpc::{self, LeaderRequest, LeaderResponse},
@@ -24,11 +25,13 @@ impl Shared {
         &self,
         server: ServerId,
         guid: ServerGuid,
-        heartbeat: Box<Heartbeat>,
+        mut heartbeat: Box<Heartbeat>,
         reported: Vec<StatusUpdate>,
     ) -> ServerResponse {
         // Each server has one feed, and servers choose the node for both connections at random.
-        self.heartbeat_batches.wait(self.meter.feeds_open.load(Relaxed)).await;
+        let waited_ms = self.heartbeat_batches.wait(self.meter.feeds_open.load(Relaxed)).await;
+        // The leader compares this time with its own clock.
+        heartbeat.now = Timestamp(heartbeat.now.0.saturating_add(waited_ms.unwrap_or(0)));
         let (version, deadline) = (heartbeat.version.clone(), Instant::now() + HEARTBEAT_TIMEOUT);
         let message = leader_rpc::encode(&LeaderRequest::Heartbeat { server, guid, heartbeat });
         let relay = async {
@@ -40,6 +43,7 @@ impl Shared {
         match tokio::try_join!(biased; relay, confirm) {
             Ok((LeaderResponse::HeartbeatReceived { again_ms }, is_confirmed)) => {
                 self.meter.heartbeats_relayed.fetch_add(1, Relaxed);
+                let again_ms = waited_ms.map_or(again_ms, |waited_ms| aligned_interval_ms(again_ms, waited_ms));
                 let state = self.node.latest();
                 let ledger_differs = reported.into_iter().any(|update| differs_from_ledger(&state, server, update));
                 // Without a confirmation, the next heartbeat gets the order.

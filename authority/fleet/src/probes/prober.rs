@@ -21,8 +21,10 @@ use crate::{
 const SERVERS_MAX: usize = 16;
 /// Servers in one report to the leader. Each has three ports.
 const REPORTED_SERVERS_MAX: usize = PROBE_REPORTS_MAX / 3;
-/// The pause after a batch, for each of its servers. A whole fleet at once would occupy a processor for seconds.
-const PAUSE_PER_SERVER: Duration = Duration::from_millis(30);
+/// The pause after a batch, for each of its servers. It limits the TLS handshakes of an idle node to 15 per second.
+const PAUSE_PER_SERVER: Duration = Duration::from_millis(200);
+/// The same while a new leader lacks results. A whole fleet at once would occupy a processor for seconds.
+const PAUSE_PER_UNREPORTED_SERVER: Duration = Duration::from_millis(30);
 /// Timeout of a report to the leader.
 const REPORT_TIMEOUT: Duration = Duration::from_secs(2);
 
@@ -35,10 +37,14 @@ struct PortProbeResult {
 
 /// Probes all members periodically and reports the results to the leader.
 pub(crate) async fn run(fleet: &Shared) -> Infallible {
-    let mut after = None;
+    let (mut after, mut leader, mut unreported) = (None, None, 0);
     loop {
+        if leader != fleet.node.leader() {
+            (leader, unreported) = (fleet.node.leader(), fleet.node.latest().servers().len());
+        }
         let batch = next_batch(&fleet.node.latest(), after);
-        let pause = PAUSE_PER_SERVER * batch.len() as u32;
+        let pause = if unreported > 0 { PAUSE_PER_UNREPORTED_SERVER } else { PAUSE_PER_SERVER } * batch.len() as u32;
+        unreported = unreported.saturating_sub(batch.len());
         // A batch that is not full ends the round.
         after = batch.get(REPORTED_SERVERS_MAX - 1).map(|server| server.id);
         if !batch.is_empty() {

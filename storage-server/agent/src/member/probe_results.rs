@@ -1,7 +1,8 @@
 //! Results of port probes, and their selection for heartbeats.
 //!
 //! The size of a heartbeat is limited, whatever the number of peers. It includes changed results first, so that a blocked port is
-//! reported with the next heartbeat, and then the others in turn, so that a new leader receives all of them over time.
+//! reported with the next heartbeat, and then the others in turn, so that a new leader receives all of them over time. In a
+//! large fleet, an unchanged result is repeated only as often as it is probed.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -33,6 +34,9 @@ struct ProbeState {
     unreported: BTreeSet<ProbedPort>,
     /// The last port that was reported in turn.
     last_in_turn: Option<ProbedPort>,
+    /// The minimum time between the starts of two rounds of reports in turn.
+    round_interval: Duration,
+    round_started_at: Option<Instant>,
 }
 
 impl ProbeResults {
@@ -54,6 +58,11 @@ impl ProbeResults {
         state.unreported.retain(|port| ports.contains(port));
     }
 
+    /// Limits how often unchanged results are repeated.
+    pub(super) fn set_round_interval(&self, interval: Duration) {
+        self.state().round_interval = interval;
+    }
+
     /// Whether a port has a result.
     pub(super) fn has(&self, port: ProbedPort) -> bool {
         self.state().results.contains_key(&port)
@@ -66,13 +75,20 @@ impl ProbeResults {
         let limit = usize::try_from(probes + EXTRA_REPORTS).map_or(PROBE_REPORTS_MAX, |limit| limit.min(PROBE_REPORTS_MAX));
         let mut state = self.state();
         let mut ports: Vec<_> = state.unreported.iter().copied().take(limit).collect();
-        let after_last = state.last_in_turn.map_or(Bound::Unbounded, Bound::Excluded);
-        let following = state.results.range((after_last, Bound::Unbounded)).chain(state.results.iter());
-        let in_turn = following.map(|(port, _)| *port).filter(|port| !state.unreported.contains(port));
-        // Limit it to one round, so that no port is included twice.
-        let rest = (limit - ports.len()).min(state.results.len() - state.unreported.len());
-        let in_turn: Vec<_> = in_turn.take(rest).collect();
-        state.last_in_turn = in_turn.last().copied().or(state.last_in_turn);
+        let is_round_due = state.round_started_at.is_none_or(|at| now >= at + state.round_interval);
+        let (after_last, upto_last) = match state.last_in_turn {
+            Some(last) => (Bound::Excluded(last), Bound::Included(last)),
+            None => (Bound::Unbounded, Bound::Unbounded),
+        };
+        let following = state.results.range((after_last, Bound::Unbounded)).filter(|_| state.last_in_turn.is_some());
+        let next_round = state.results.range((Bound::Unbounded, upto_last)).filter(|_| is_round_due);
+        let in_turn = following.chain(next_round).map(|(port, _)| *port).filter(|port| !state.unreported.contains(port));
+        let in_turn: Vec<_> = in_turn.take(limit - ports.len()).collect();
+        if let Some(last) = in_turn.last().copied()
+            && state.last_in_turn.replace(last).is_none_or(|former| last <= former)
+        {
+            state.round_started_at = Some(now);
+        }
         ports.extend(in_turn);
         ports.sort_unstable();
         ports.into_iter().filter_map(|port| state.report(port, now)).collect()
@@ -206,5 +222,20 @@ mod tests {
         let left: BTreeSet<_> = PORTS.map(|port| (MemberId::Server(ServerId(2)), port)).into();
         results.retain_ports(&left);
         assert_eq!(ports(&results.next(Instant::now(), HEARTBEAT_INTERVAL)), left);
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn large_fleet_repeats_unchanged_results_once_per_round() {
+        let begun = Instant::now();
+        let results = results_of_peers(3, &open(), begun);
+        results.set_round_interval(Duration::from_secs(60));
+        let report_at = |seconds| {
+            let batch = results.next(begun + Duration::from_secs(seconds), HEARTBEAT_INTERVAL);
+            results.mark_reported(&batch);
+            batch.len()
+        };
+        assert_eq!([0, 5, 10, 60, 65, 70].map(report_at), [9, 9, 0, 0, 9, 0]);
+        results.record_result((MemberId::Server(ServerId(2)), PortRole::Peer), probed(2, ProbeOutcome::TimedOut), begun);
+        assert_eq!([75, 80].map(report_at), [1, 0]);
     }
 }

@@ -59,6 +59,7 @@ impl Probes {
             let targets = targets(&fleet);
             let (ports, is_round) = (targets.len(), Instant::now() >= next_round);
             self.probe_results.retain_ports(&targets.iter().map(|target| target.port).collect());
+            self.probe_results.set_round_interval(fleet_interval(fleet.server));
             let due = targets.into_iter().filter(|target| is_round || !self.probe_results.has(target.port));
             run_concurrently(due.map(|target| target.probe(self.dialer.clone(), Arc::clone(&self.probe_results)))).await;
             if is_round {
