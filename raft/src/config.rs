@@ -21,7 +21,8 @@ pub struct NodeConfig {
     /// The end of the range is the leader's lease: for this long after the leader's last message no node votes for another one.
     /// The first election starts when the lease has expired and the start of the range has passed.
     pub election_timeout: Range<Duration>,
-    /// Whether the heartbeat and the election timeout are only lower bounds, and grow with the round trips between the nodes.
+    /// Whether the heartbeat and the election timeout follow the round trips between the nodes: they grow with long ones, and
+    /// elections start sooner on a local network.
     pub follows_round_trips: bool,
     /// Write a checkpoint after this many revisions or log entries, or a multiple if the state is large.
     pub checkpoint_every: u64,

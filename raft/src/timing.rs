@@ -1,4 +1,5 @@
-//! The timeouts of a node. They grow with the longest round trip in the cluster, which the monitor measures.
+//! The timeouts of a node. They grow with the longest round trip in the cluster, which the monitor measures. On a local network,
+//! an election starts sooner.
 
 use std::{
     sync::{
@@ -14,6 +15,8 @@ use crate::config::NodeConfig;
 const ROUND_TRIP_STEP_MS: u64 = 20;
 /// The Raft core cannot confirm a leader over longer round trips, so longer timeouts would only delay a failover.
 const ROUND_TRIP_MS_MAX: u64 = 760;
+/// The round trip until another node has responded.
+const UNKNOWN: u64 = u64::MAX;
 
 /// The timeouts that a node uses at present.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -26,17 +29,23 @@ pub struct Timeouts {
     pub election_delay: Duration,
     /// The longest round trip between two nodes that reach each other, rounded.
     pub round_trip: Duration,
+    /// The lease without the reduction for a local network. The timeouts of requests derive from it.
+    pub(crate) base_timeout: Duration,
 }
 
 impl Timeouts {
+    const fn new(heartbeat: Duration, lease: Duration, election_delay: Duration, round_trip: Duration) -> Self {
+        Self { heartbeat, lease, election_delay, round_trip, base_timeout: lease }
+    }
+
     /// A node that is silent for longer counts as unreachable. By then the election of a new leader has started.
     pub(crate) fn silence_max(self) -> Duration {
-        self.lease * 2
+        self.base_timeout * 2
     }
 
     /// Timeout of one round that confirms the leadership. It may wait for a heartbeat in flight, and be asked for by a follower.
     pub(crate) fn round(self) -> Duration {
-        self.lease + self.round_trip * 2
+        self.base_timeout + self.round_trip * 2
     }
 
     /// An append that is unanswered for this long closes its connection. Long enough for a slow disk, and for a connection that
@@ -57,26 +66,29 @@ pub(crate) struct Timing {
 impl Timing {
     pub(crate) fn of(config: &NodeConfig) -> Self {
         let (heartbeat, election) = (config.heartbeat, &config.election_timeout);
-        let configured = Timeouts { heartbeat, lease: election.end, election_delay: election.start, round_trip: Duration::ZERO };
-        Self { configured, follows_round_trips: config.follows_round_trips, round_trip_ms: Arc::default() }
+        let configured = Timeouts::new(heartbeat, election.end, election.start, Duration::ZERO);
+        Self { configured, follows_round_trips: config.follows_round_trips, round_trip_ms: Arc::new(UNKNOWN.into()) }
     }
 
     pub(crate) fn get(&self) -> Timeouts {
-        let round_trip = Duration::from_millis(self.round_trip_ms.load(Ordering::Relaxed));
-        // A follower gets one heartbeat per round trip at most, and a lost packet delays that by more than another one.
-        let unit = if self.follows_round_trips { round_trip / 2 } else { Duration::ZERO };
+        let measured_ms = Some(self.round_trip_ms.load(Ordering::Relaxed)).filter(|measured_ms| *measured_ms != UNKNOWN);
+        let round_trip = Duration::from_millis(measured_ms.unwrap_or(0));
         let Timeouts { heartbeat, lease, election_delay, .. } = self.configured;
-        Timeouts {
-            heartbeat: heartbeat.max(unit),
-            lease: lease.max(unit * 8),
-            election_delay: election_delay.max(unit * 4),
-            round_trip,
+        if !self.follows_round_trips {
+            return Timeouts { round_trip, ..self.configured };
         }
+        if measured_ms == Some(0) {
+            return Timeouts { lease: lease / 2, election_delay: election_delay / 4, ..self.configured };
+        }
+        // A follower gets one heartbeat per round trip at most, and a lost packet delays that by more than another one.
+        let unit = round_trip / 2;
+        Timeouts::new(heartbeat.max(unit), lease.max(unit * 8), election_delay.max(unit * 4), round_trip)
     }
 
-    pub(crate) fn set_round_trip_ms(&self, longest_ms: u64) {
-        let rounded_ms = (longest_ms.min(ROUND_TRIP_MS_MAX) + ROUND_TRIP_STEP_MS / 2) / ROUND_TRIP_STEP_MS * ROUND_TRIP_STEP_MS;
-        self.round_trip_ms.store(rounded_ms, Ordering::Relaxed);
+    /// `None` if no other node responds.
+    pub(crate) fn set_round_trip_ms(&self, longest_ms: Option<u64>) {
+        let rounded = |ms: u64| (ms.min(ROUND_TRIP_MS_MAX) + ROUND_TRIP_STEP_MS / 2) / ROUND_TRIP_STEP_MS * ROUND_TRIP_STEP_MS;
+        self.round_trip_ms.store(longest_ms.map_or(UNKNOWN, rounded), Ordering::Relaxed);
     }
 }
 
@@ -85,24 +97,29 @@ mod tests {
     use super::*;
 
     /// The heartbeat, the election delay and the lease in milliseconds.
-    fn timeouts_at(round_trip_ms: u64, follows_round_trips: bool) -> [u128; 3] {
+    fn timeouts_at(round_trip_ms: impl Into<Option<u64>>, follows_round_trips: bool) -> [u128; 3] {
         let [heartbeat, election_delay, lease] = [100, 400, 800].map(Duration::from_millis);
-        let configured = Timeouts { heartbeat, lease, election_delay, round_trip: Duration::ZERO };
+        let configured = Timeouts::new(heartbeat, lease, election_delay, Duration::ZERO);
         let timing = Timing { configured, follows_round_trips, round_trip_ms: Arc::default() };
-        timing.set_round_trip_ms(round_trip_ms);
+        timing.set_round_trip_ms(round_trip_ms.into());
         let Timeouts { heartbeat, election_delay, lease, .. } = timing.get();
         [heartbeat, election_delay, lease].map(|timeout| timeout.as_millis())
     }
 
     #[test]
     fn timeouts_grow_with_round_trips_above_two_heartbeats() {
-        assert_eq!([timeouts_at(0, true), timeouts_at(200, true)], [[100, 400, 800]; 2]);
+        assert_eq!([timeouts_at(10, true), timeouts_at(200, true)], [[100, 400, 800]; 2]);
         assert_eq!([timeouts_at(396, true), timeouts_at(405, true)], [[200, 800, 1_600]; 2]);
         assert_eq!(timeouts_at(u64::MAX, true), [380, 1_520, 3_040]);
     }
 
     #[test]
+    fn elections_start_sooner_once_the_network_is_known_to_be_local() {
+        assert_eq!([timeouts_at(None, true), timeouts_at(9, true)], [[100, 400, 800], [100, 100, 400]]);
+    }
+
+    #[test]
     fn fixed_timeouts_ignore_round_trips() {
-        assert_eq!(timeouts_at(400, false), [100, 400, 800]);
+        assert_eq!([timeouts_at(0, false), timeouts_at(400, false)], [[100, 400, 800]; 2]);
     }
 }

@@ -56,7 +56,7 @@ pub struct Advertised {
 /// Raft timing in milliseconds.
 ///
 /// The first election starts after `election_ms_max` without a heartbeat (the leader's lease) plus `election_ms_min`; further
-/// voters follow in turns. The defaults grow with the round trips between the nodes. Any other values are used as they are.
+/// voters follow in turns. The defaults follow the round trips between the nodes. Any other values are used as they are.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields, default)]
 pub struct RaftTiming {

@@ -221,7 +221,7 @@ impl Monitor {
     fn adapt_timeouts(&self) {
         let Observations { reports, timeouts: before, .. } = self.observations();
         let longest_ms = reports.values().flat_map(|report| report.round_trips_ms.values()).max();
-        self.timing.set_round_trip_ms(longest_ms.copied().unwrap_or(0));
+        self.timing.set_round_trip_ms(longest_ms.copied());
         let Timeouts { heartbeat, lease, round_trip, .. } = self.timing.get();
         if lease != before.lease {
             tracing::info!(?round_trip, ?heartbeat, ?lease, "timeouts adapted");

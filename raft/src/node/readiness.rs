@@ -57,7 +57,7 @@ impl ReadinessCheck {
         let Some((initial_index, requested_at)) = self.confirm_read_index().await else { return };
         self.published.wait_for_index(initial_index).await;
         self.publish(Readiness::Confirmed, Some(requested_at));
-        sleep(self.timing.get().lease).await;
+        sleep(self.timing.get().base_timeout).await;
         loop {
             let up_to_date = async {
                 let (index, requested_at) = self.confirm_read_index().await?;
@@ -68,7 +68,7 @@ impl ReadinessCheck {
             match timeout(self.timing.get().round() * 2, up_to_date).await {
                 Ok(Some(requested_at)) => {
                     self.publish(Readiness::Confirmed, Some(requested_at));
-                    sleep(self.timing.get().lease).await;
+                    sleep(self.timing.get().base_timeout).await;
                 }
                 Ok(None) => return,
                 // The next check starts at once, so that the first success is noticed without delay.
