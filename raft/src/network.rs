@@ -10,6 +10,7 @@ pub(crate) mod append_connections;
 #[cfg(feature = "simulation")]
 pub(crate) mod faults;
 pub(crate) mod forward;
+pub(crate) mod forward_batches;
 pub(crate) mod lanes;
 pub(crate) mod peers;
 pub(crate) mod snapshot_receiver;

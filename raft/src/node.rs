@@ -52,6 +52,7 @@ use crate::{
         admission::MemberAdmission,
         append_connections::AppendConnections,
         forward::{ForwardServer, Forwarder},
+        forward_batches::{ForwardBatcher, ForwardQueue},
         lanes::Lanes,
         peers::Peers,
         snapshot_receiver::{SnapshotReceiver, TransferLock},
@@ -90,6 +91,7 @@ struct Inner {
     submission_limiter: SubmissionLimiter,
     proposer: Arc<Proposer>,
     forwarder: Forwarder,
+    forward_queue: ForwardQueue,
     /// Answers requests forwarded by other nodes and, while this node leads, its own relayed messages.
     forward: Arc<ForwardServer>,
     reads: Arc<ReadIndex>,
@@ -207,6 +209,7 @@ impl Node {
         });
         let (readiness_results, readiness) = watch::channel(ReadinessResult::initial());
         let forwarder = Forwarder { peers, meter: Arc::clone(&meter) };
+        let (forward_queue, forward_batcher) = ForwardQueue::new(forwarder.clone(), Arc::clone(&published));
         let clock = Arc::new(ClockMonitor {
             id,
             leadership: leadership.clone(),
@@ -220,6 +223,7 @@ impl Node {
         let node = Node(Arc::new(Inner {
             submission_limiter: SubmissionLimiter::new(config.limits, Arc::clone(&meter)),
             forwarder,
+            forward_queue,
             forward,
             config,
             raft,
@@ -240,11 +244,17 @@ impl Node {
             timing,
             monitor,
         }));
-        node.start_tasks(readiness_results, batcher, clock);
+        node.start_tasks(readiness_results, batcher, forward_batcher, clock);
         Ok(node)
     }
 
-    fn start_tasks(&self, readiness_results: watch::Sender<ReadinessResult>, batcher: ProposalBatcher, clock: Arc<ClockMonitor>) {
+    fn start_tasks(
+        &self,
+        readiness_results: watch::Sender<ReadinessResult>,
+        batcher: ProposalBatcher,
+        forward_batcher: ForwardBatcher,
+        clock: Arc<ClockMonitor>,
+    ) {
         let inner = &*self.0;
         let Inner { config, raft, leadership, published, log, ledger, stop, timing, lanes, .. } = inner;
         let membership = MembershipReconciler {
@@ -275,6 +285,7 @@ impl Node {
         };
         spawn("readiness check", Box::pin(readiness.run()));
         spawn("proposal batcher", Box::pin(batcher.run()));
+        spawn("forward batcher", Box::pin(forward_batcher.run()));
         spawn("core watcher", Box::pin(tasks::watch_core(leadership.clone(), stop.clone())));
         spawn("log watcher", Box::pin(tasks::watch_log(log.clone(), stop.clone())));
         spawn("monitor", Box::pin(self.clone().monitor()));

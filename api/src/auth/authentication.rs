@@ -107,7 +107,7 @@ impl<S: Sync> FromRequestParts<S> for Caller {
 }
 
 /// Middleware that authenticates every request, except those to open routes, and checks the permission of the route.
-pub(crate) async fn guard(AxumState(service): AxumState<Service>, mut request: Request, next: Next) -> Result<Response, Failure> {
+pub(crate) async fn guard(service: &Service, mut request: Request, next: Next) -> Result<Response, Failure> {
     session::check_origin(request.method(), request.headers())?;
     let caller = service.authenticate(request.headers()).await?;
     let _permit = service.permit()?;

@@ -5,9 +5,10 @@ use std::sync::LazyLock;
 use axum::{
     Router,
     extract::{Request, State},
+    handler::Handler,
     http::{HeaderValue, Method, Uri},
     middleware::{Next, from_fn_with_state},
-    response::Response,
+    response::{IntoResponse, Response},
 };
 use bursar_wire::header::{LEADER, REVISION};
 use tokio::time::Instant;
@@ -42,17 +43,18 @@ pub fn router(api: Api) -> Router {
 pub fn routers(api: Api) -> Routers {
     let Handlers { guarded, open, devices, health, permissions } = HANDLERS.clone();
     let service = Service::new(api, permissions);
-    let devices = devices.route_layer(from_fn_with_state(service.clone(), admit_device));
+    let observer = from_fn_with_state(service.clone(), observe);
+    let devices = devices.route_layer(from_fn_with_state(service.clone(), admit_device)).route_layer(observer.clone());
     let open = open.route_layer(from_fn_with_state(service.clone(), admit_unauthenticated));
+    let unguarded = open.merge(health).route_layer(observer.clone()).merge(devices.clone());
     let complete = |routes: Router<Service>| {
         routes
-            .fallback(no_such_path)
-            .method_not_allowed_fallback(method_not_allowed)
-            .layer(from_fn_with_state(service.clone(), add_headers_and_metrics))
+            .fallback(no_such_path.layer(observer.clone()))
+            .method_not_allowed_fallback(method_not_allowed.layer(observer.clone()))
             .with_state(service.clone())
     };
-    let guarded = guarded.route_layer(from_fn_with_state(service.clone(), guard));
-    Routers { api: complete(guarded.merge(open).merge(devices.clone()).merge(health)), devices: complete(devices) }
+    let guarded = guarded.route_layer(from_fn_with_state(service.clone(), observe_and_guard));
+    Routers { api: complete(guarded.merge(unguarded)), devices: complete(devices) }
 }
 
 /// [`Routes`] without their descriptions.
@@ -103,11 +105,19 @@ async fn method_not_allowed(method: Method) -> Failure {
     Failure::method_not_allowed(&abridged(method.as_str()))
 }
 
+async fn observe(State(service): State<Service>, request: Request, next: Next) -> Response {
+    let (started, method) = (Instant::now(), request.method().clone());
+    add_headers_and_metrics(&service, &method, started, next.run(request).await)
+}
+
+/// One layer for both, because each layer clones and boxes those below it for every request.
+async fn observe_and_guard(State(service): State<Service>, request: Request, next: Next) -> Response {
+    let (started, method) = (Instant::now(), request.method().clone());
+    add_headers_and_metrics(&service, &method, started, guard(&service, request, next).await.into_response())
+}
+
 /// Records metrics and adds the headers with this node's revision and leader.
-async fn add_headers_and_metrics(State(service): State<Service>, request: Request, next: Next) -> Response {
-    let started = Instant::now();
-    let method = request.method().clone();
-    let mut response = next.run(request).await;
+fn add_headers_and_metrics(service: &Service, method: &Method, started: Instant, mut response: Response) -> Response {
     let headers = response.headers_mut();
     if !headers.contains_key(REVISION) {
         headers.insert(REVISION, header_value(service.authority.latest().cursor()));
@@ -115,6 +125,6 @@ async fn add_headers_and_metrics(State(service): State<Service>, request: Reques
     if let Some(leader) = service.authority.leader() {
         headers.insert(LEADER, HeaderValue::from(leader.0));
     }
-    service.metrics.record_request(&method, response.status(), started.elapsed());
+    service.metrics.record_request(method, response.status(), started.elapsed());
     response
 }

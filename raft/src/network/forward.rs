@@ -8,6 +8,7 @@ use std::{borrow::Cow, collections::BTreeSet, sync::Arc};
 use bursar_domain::{Actor, AuthorityNodeId, Command, Submission, cluster, encoding, plan::membership::MissingQuorum};
 use bursar_net::{Lane, WallClock};
 use bytes::Bytes;
+use futures_util::future::join_all;
 use tokio::time::{Instant, error::Elapsed, timeout_at};
 
 use crate::{
@@ -80,27 +81,40 @@ impl Forwarder {
         self.meter.submissions_forwarded.increment();
         let remaining_ms = wire::remaining_ms(deadline);
         let request = wire::encode(&ForwardRequest::Submit { remaining_ms, submission: Cow::Borrowed(submission) });
+        outcome_of(leader, self.send_submissions(leader, request, deadline).await?)
+    }
+
+    /// Forwards several submissions in one call, and returns their outcomes in order.
+    pub(crate) async fn submit_all(
+        &self,
+        leader: u64,
+        submissions: Vec<&[u8]>,
+        deadline: Instant,
+    ) -> Vec<Result<Applied, ForwardError>> {
+        let (count, remaining_ms) = (submissions.len(), wire::remaining_ms(deadline));
+        submissions.iter().for_each(|_| self.meter.submissions_forwarded.increment());
+        let submissions = submissions.into_iter().map(serde_bytes::Bytes::new).collect();
+        let request = wire::encode(&ForwardRequest::SubmitAll { remaining_ms, submissions });
+        let error = match self.send_submissions(leader, request, deadline).await {
+            Ok(ForwardResponse::All { responses }) if responses.len() == count => {
+                return responses.into_iter().map(|response| outcome_of(leader, response)).collect();
+            }
+            Ok(ForwardResponse::NotUnderstood) => ForwardError::NotUnderstood,
+            Ok(_) => ForwardError::Leader(ProposeError::Unknown),
+            Err(error) => error,
+        };
+        vec![Err(error); count]
+    }
+
+    async fn send_submissions(&self, leader: u64, request: Bytes, deadline: Instant) -> Result<ForwardResponse, ForwardError> {
         let answer = self.peers.call(leader, Lane::Forward, request, deadline).await.map_err(|error| match error {
             PeerCallError::NotSent(_) => ForwardError::Unreachable,
             PeerCallError::Unknown(_) => ForwardError::Leader(ProposeError::Unknown),
         })?;
-        let error = match wire::decode(&answer) {
-            Ok(ForwardResponse::Decided { outcome, revision, repeated }) => return Ok(Applied { outcome, revision, repeated }),
-            Ok(ForwardResponse::NotLeader { leader }) => return Err(ForwardError::NotLeader { leader }),
-            Ok(ForwardResponse::NotUnderstood) => {
-                tracing::warn!(leader, "leader cannot decode a submission: run the same version on all nodes");
-                return Err(ForwardError::NotUnderstood);
-            }
-            Ok(ForwardResponse::NoQuorum) => ProposeError::NoQuorum,
-            Ok(ForwardResponse::Overloaded { retry_after_ms }) => ProposeError::Overloaded { retry_after_ms },
-            Ok(ForwardResponse::TooLarge { bytes, bytes_max }) => ProposeError::TooLarge { bytes, bytes_max },
-            Ok(_) => ProposeError::Unknown,
-            Err(error) => {
-                tracing::warn!(leader, %error, "cannot decode the leader's answer to a submission");
-                ProposeError::Unknown
-            }
-        };
-        Err(ForwardError::Leader(error))
+        wire::decode(&answer).map_err(|error| {
+            tracing::warn!(leader, %error, "cannot decode the leader's answer to a submission");
+            ForwardError::Leader(ProposeError::Unknown)
+        })
     }
 
     /// Relays a message to `leader` and returns its response.
@@ -216,6 +230,21 @@ impl Forwarder {
     }
 }
 
+fn outcome_of(leader: u64, response: ForwardResponse) -> Result<Applied, ForwardError> {
+    Err(match response {
+        ForwardResponse::Decided { outcome, revision, repeated } => return Ok(Applied { outcome, revision, repeated }),
+        ForwardResponse::NotLeader { leader } => ForwardError::NotLeader { leader },
+        ForwardResponse::NotUnderstood => {
+            tracing::warn!(leader, "leader cannot decode a submission: run the same version on all nodes");
+            ForwardError::NotUnderstood
+        }
+        ForwardResponse::NoQuorum => ForwardError::Leader(ProposeError::NoQuorum),
+        ForwardResponse::Overloaded { retry_after_ms } => ForwardError::Leader(ProposeError::Overloaded { retry_after_ms }),
+        ForwardResponse::TooLarge { bytes, bytes_max } => ForwardError::Leader(ProposeError::TooLarge { bytes, bytes_max }),
+        _ => ForwardError::Leader(ProposeError::Unknown),
+    })
+}
+
 /// Answers requests that other nodes forward.
 pub(crate) struct ForwardServer {
     pub(crate) proposer: Arc<Proposer>,
@@ -238,6 +267,11 @@ impl ForwardServer {
             Ok(ForwardRequest::Submit { remaining_ms, submission }) => {
                 let submission = request.slice_ref(&submission);
                 self.submit(caller, submission, wire::deadline_in(remaining_ms)).await
+            }
+            Ok(ForwardRequest::SubmitAll { remaining_ms, submissions }) => {
+                let deadline = wire::deadline_in(remaining_ms);
+                let submit = |submission: &&serde_bytes::Bytes| self.submit(caller, request.slice_ref(submission), deadline);
+                ForwardResponse::All { responses: join_all(submissions.iter().map(submit).collect::<Vec<_>>()).await }
             }
             Ok(ForwardRequest::ReadIndex { remaining_ms }) => self.read_index(wire::deadline_in(remaining_ms)).await,
             Ok(ForwardRequest::WallClock) => ForwardResponse::WallClock { unix_ms: self.wall_clock.now_unix_ms() },

@@ -4,7 +4,7 @@
 
 use std::{collections::BTreeSet, pin::pin, sync::Arc};
 
-use bursar_domain::{AuthorityNodeId, Revision, State, Submission, encoding::encode, plan::membership::MissingQuorum};
+use bursar_domain::{AuthorityNodeId, Level, Revision, State, Submission, encoding::encode, plan::membership::MissingQuorum};
 use bytes::Bytes;
 use futures_util::{FutureExt, future::BoxFuture};
 use tokio::time::{Instant, timeout_at};
@@ -61,7 +61,7 @@ impl Node {
     }
 
     async fn submit_with_retries(&self, submission: &Bytes, deadline: Instant) -> Result<Applied, SubmitError> {
-        let Inner { leadership, proposer, forwarder, .. } = &*self.0;
+        let Inner { leadership, proposer, .. } = &*self.0;
         let mut backoff = Backoff::new(deadline);
         let mut fate = RequestOutcome::NotDone;
         let mut search = LeaderSearch::default();
@@ -71,7 +71,7 @@ impl Node {
                 Leader::Own => proposer.propose(submission.clone(), deadline).await.map_err(ForwardError::Leader),
                 Leader::Other(leader) => tokio::select! {
                     biased;
-                    answered = forwarder.submit(leader, submission, deadline) => answered,
+                    answered = self.forward(leader, submission, deadline) => answered,
                     // A paused or partitioned leader never answers, but its successor does.
                     () = leadership.wait_for_successor(leader) => Err(ForwardError::Leader(ProposeError::Unknown)),
                 },
@@ -107,6 +107,14 @@ impl Node {
                 return Err(SubmitError::Unavailable { waited_ms: backoff.waited_ms(), reason, fate });
             }
         }
+    }
+
+    async fn forward(&self, leader: u64, submission: &Bytes, deadline: Instant) -> Result<Applied, ForwardError> {
+        if self.latest().level() >= Level::SIXTH {
+            return self.0.forward_queue.submit(leader, submission, deadline).await;
+        }
+        // Boxed, because this large future would otherwise be copied for each submission.
+        Box::pin(self.0.forwarder.submit(leader, submission, deadline)).await
     }
 
     /// Submits a command of a background task if this node leads. It is never forwarded. Returns once the outcome is readable

@@ -23,6 +23,9 @@ const MIB: usize = 1024 * 1024;
 /// The size at which a memtable is flushed. Keys are written in order, so its tables do not overlap and need no merging.
 const MEMTABLE_BYTES: usize = 4 * MIB;
 
+/// Roughly what an operation adds to a write batch besides its key and value.
+const OPERATION_BYTES: usize = 24;
+
 /// Writes every change of the manifest as a new file, which is synced before it is used. A manifest in use therefore never has
 /// a torn end, so a flipped length cannot be mistaken for one. The file stays small: it has one line for each table, and a
 /// table has megabytes.
@@ -193,7 +196,12 @@ impl Engine for RocksEngine {
     }
 
     fn write(&self, batch: &Batch) -> Result<(), StorageError> {
-        let mut rocks_batch = WriteBatch::default();
+        // Growing would copy the values several times.
+        let bytes = |operation: &Operation| match operation {
+            Operation::Put { key, value, .. } => OPERATION_BYTES + key.len() + value.len(),
+            Operation::Delete { .. } | Operation::DeleteRange { .. } => OPERATION_BYTES,
+        };
+        let mut rocks_batch = WriteBatch::with_capacity_bytes(batch.operations().iter().map(bytes).sum());
         for operation in batch.operations() {
             match operation {
                 Operation::Put { space, key, value } => rocks_batch.put_cf(self.family(*space)?, key, value),

@@ -137,6 +137,7 @@ fn samples() -> BTreeMap<&'static str, Sample> {
     for request in forward_requests() {
         let name = match request {
             forward::ForwardRequest::Submit { .. } => "forward.submit",
+            forward::ForwardRequest::SubmitAll { .. } => "forward.submit_all",
             forward::ForwardRequest::ReadIndex { .. } => "forward.read_index",
             forward::ForwardRequest::WallClock => "forward.ask_wall_clock",
             forward::ForwardRequest::TransferLeadership { .. } => "forward.transfer_leadership",
@@ -164,6 +165,7 @@ fn samples() -> BTreeMap<&'static str, Sample> {
             forward::ForwardResponse::Relayed { .. } => "forward.relayed",
             forward::ForwardResponse::Removable => "forward.removable",
             forward::ForwardResponse::TooFewVoters { .. } => "forward.too_few_voters",
+            forward::ForwardResponse::All { .. } => "forward.all",
             forward::ForwardResponse::Responding { .. } => "forward.responding",
             forward::ForwardResponse::LeaderStatus { .. } => "forward.leader_status",
             forward::ForwardResponse::Report { .. } => "forward.report",
@@ -235,6 +237,10 @@ fn receiver_messages() -> Vec<snapshot::ReceiverMessage> {
 fn forward_requests() -> Vec<forward::ForwardRequest<'static>> {
     vec![
         forward::ForwardRequest::Submit { remaining_ms: 1_500, submission: Cow::Borrowed(b"\x01\x01submission") },
+        forward::ForwardRequest::SubmitAll {
+            remaining_ms: 1_500,
+            submissions: vec![serde_bytes::Bytes::new(b"\x01\x01submission")],
+        },
         forward::ForwardRequest::ReadIndex { remaining_ms: 900 },
         forward::ForwardRequest::WallClock,
         forward::ForwardRequest::TransferLeadership { to: Some(3), remaining_ms: 5_000 },
@@ -255,6 +261,7 @@ fn forward_answers() -> Vec<forward::ForwardResponse> {
         forward::ForwardResponse::WallClock { unix_ms: 1_900_000_000_000 },
         forward::ForwardResponse::LeadershipTransferred { to: 3 },
         forward::ForwardResponse::Relayed { message: b"\x00answer\xff".to_vec() },
+        forward::ForwardResponse::All { responses: vec![forward::ForwardResponse::NoQuorum, forward::ForwardResponse::Unknown] },
         forward::ForwardResponse::Removable,
         forward::ForwardResponse::Report {
             report: crate::NodeReport {

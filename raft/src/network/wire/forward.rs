@@ -23,6 +23,12 @@ pub(crate) enum ForwardRequest<'a> {
         #[serde(borrow, with = "serde_bytes")]
         submission: Cow<'a, [u8]>,
     },
+    /// Decides several submissions. Sent from feature level 6 on.
+    SubmitAll {
+        remaining_ms: u64,
+        #[serde(borrow)]
+        submissions: Vec<&'a serde_bytes::Bytes>,
+    },
     /// Requests the read index: the last entry that must be applied before a linearizable read.
     ReadIndex { remaining_ms: u64 },
     /// Reads the wall clock.
@@ -63,6 +69,8 @@ pub(crate) enum ForwardResponse {
         /// Whether this is the recorded outcome of an earlier, identical request.
         repeated: bool,
     },
+    /// The responses to several submissions, in their order.
+    All { responses: Vec<Self> },
     /// The read index.
     ReadAt { index: u64 },
     /// The wall clock, which may be wrong.
