@@ -191,6 +191,9 @@ fn unknown_servers_are_forgotten() {
     monitor.remove_unknown_servers(&state);
     let mut known = a_leader();
     known.record_heartbeat(FIRST, guid(1), 0);
+    // A check resets the count of servers that have returned.
+    monitor.begin_check(0, Some(0));
+    known.begin_check(0, Some(0));
     assert_eq!(monitor, known);
 }
 
