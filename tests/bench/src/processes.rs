@@ -7,6 +7,7 @@ use std::{
     os::fd::OwnedFd,
     path::{Path, PathBuf},
     process::{Child, Command, Stdio},
+    sync::atomic::{AtomicUsize, Ordering::Relaxed},
     time::Duration,
 };
 
@@ -209,16 +210,12 @@ pub fn free_ports(count: usize) -> Result<Vec<u16>> {
     const FIRST: u16 = 20_000;
     const END: u16 = 32_000;
     let start = FIRST + (std::process::id() % u32::from(END - FIRST)) as u16;
-    // Keep all listeners until the end, so that no port is found twice.
-    let mut listeners = Vec::with_capacity(count);
-    for port in (start..END).chain(FIRST..start) {
-        if listeners.len() == count {
-            break;
-        }
-        listeners.extend(TcpListener::bind(("127.0.0.1", port)));
-    }
-    ensure!(listeners.len() == count, "there are no {count} free ports from {FIRST} to {END}");
-    listeners.iter().map(|listener| Ok(listener.local_addr()?.port())).collect()
+    // No port is given out twice: a follower of ZooKeeper listens on its quorum port only once it leads.
+    static TRIED: AtomicUsize = AtomicUsize::new(0);
+    let untried = (start..END).chain(FIRST..start).skip(TRIED.load(Relaxed)).inspect(|_| _ = TRIED.fetch_add(1, Relaxed));
+    let ports: Vec<_> = untried.filter(|port| TcpListener::bind(("127.0.0.1", *port)).is_ok()).take(count).collect();
+    ensure!(ports.len() == count, "there are no {count} free ports from {FIRST} to {END}");
+    Ok(ports)
 }
 
 /// The last lines of a log, for an error message.
