@@ -32,7 +32,7 @@ def test_required_factor_is_set_up_and_each_code_works_once(fleet, open_console)
     console.allow_errors("status of 401")
     console.apply()
 
-    console = open_console(fleet, user=None)
+    first = console = open_console(fleet, user=None)
     console.goto("/sign-in")
     submit(console, "Sign in", user=USER, password=PASSWORD)
     expect(console.heading).to_have_text("Set up a second factor")
@@ -65,6 +65,9 @@ def test_required_factor_is_set_up_and_each_code_works_once(fleet, open_console)
     submit(console, "Sign in", user=USER, password=PASSWORD, code=recovery_codes[1])
     console.goto(f"/settings/users/{fleet.items('users', filter=f'name={USER}')[0]['id']}")
     expect(console.main).to_contain_text("unused recovery codes: 8")
+    # The removal ends the user's sessions, which their event streams may notice before the test ends.
+    for signed_in in (first, console):
+        signed_in.allow_errors("status of 401")
     console.open_dialog("Remove second factor")
     console.apply()
     assert "has none yet" in sign_in(one, None)
