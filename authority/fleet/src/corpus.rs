@@ -73,7 +73,7 @@ fn samples() -> BTreeMap<&'static str, (Bytes, Bytes)> {
         | LeaderRequest::ProbeReports { .. }
         | LeaderRequest::Observations { .. }
         | LeaderRequest::PortProbes { .. } => {}
-        LeaderRequest::Disk { .. } => {}
+        LeaderRequest::Disk { .. } | LeaderRequest::Heartbeats { .. } => {}
     };
     let _: fn(LeaderResponse) = |response| match response {
         LeaderResponse::HeartbeatReceived { .. }
@@ -87,6 +87,7 @@ fn samples() -> BTreeMap<&'static str, (Bytes, Bytes)> {
     let disk = NodeDisk { free_bytes: 1 << 30, total_bytes: 1 << 40 };
     [
         ("question.heartbeat", request(&LeaderRequest::Heartbeat { server, guid, heartbeat: Box::new(heartbeat()) })),
+        ("question.heartbeats", request(&LeaderRequest::Heartbeats { requests: vec![vec![1, 2].into()] })),
         ("question.sights", request(&LeaderRequest::ProbeReports { node, reports: vec![report()] })),
         ("question.looks", request(&LeaderRequest::PortProbes { server, after })),
         ("question.observations", request(&LeaderRequest::Observations { after: Some(server) })),

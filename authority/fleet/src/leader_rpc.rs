@@ -8,6 +8,7 @@ use bursar_protocol::{Heartbeat, ProbeReport};
 use bursar_wire::servers::NodeDisk;
 use bytes::Bytes;
 use serde::{Deserialize, Serialize, de::DeserializeOwned};
+use serde_bytes::ByteBuf;
 
 use crate::{
     heartbeats::Observation,
@@ -25,6 +26,8 @@ pub(crate) enum LeaderRequest {
         guid: ServerGuid,
         heartbeat: Box<Heartbeat>,
     },
+    /// Several encoded [`LeaderRequest::Heartbeat`]s, with one response for all. Used from [`bursar_domain::Level::SIXTH`] on.
+    Heartbeats { requests: Vec<ByteBuf> },
     /// Probe results of an authority node.
     #[serde(rename = "sights")]
     ProbeReports {

@@ -6,6 +6,7 @@ use bursar_domain::{Actor, Rejection, ServerGuid, ServerId, Version};
 use bursar_net::{FrameReader, FrameWriter, answer, frame};
 use bursar_protocol::{CALLS_MAX, ServerRequest, ServerResponse};
 use bytes::Bytes;
+use futures_util::FutureExt;
 
 use crate::{
     fleet::Shared,
@@ -40,19 +41,25 @@ impl Shared {
             let rejection = Rejection::CredentialRevoked { actor: Actor::Server(server) };
             return refused(rejection.code(), rejection.to_string());
         }
-        match request {
-            ServerRequest::Heartbeat { heartbeat, reported } => self.forward_heartbeat(server, guid, heartbeat, reported).await,
-            ServerRequest::StatusUpdate { request, update } => self.record_status_update(server, &request, update).await,
-            ServerRequest::Release { version } => self.release_for(server, &version),
-            ServerRequest::Certificate(check) => ServerResponse::Certificate(self.check_certificate(server, &check).await),
-            ServerRequest::ArchiveReports { request, reports } => self.record_archive_reports(server, &request, reports).await,
-            ServerRequest::Archives { store_point, after } => self.list_archives(server, store_point, after).await,
-            ServerRequest::Leftovers(query) => self.find_leftovers(server, query).await,
-            ServerRequest::Labels { store_point, copies } => self.find_labels(server, store_point, copies).await,
-            ServerRequest::SurveyRecord { store_point, first } => self.survey_record(server, store_point, first).await,
-            ServerRequest::Survey { request, survey } => self.record_survey(server, &request, survey).await,
-            ServerRequest::RepositoryHome(repository) => self.find_repository_home(server, repository).await,
-        }
+        // Boxed, because each heartbeat would otherwise allocate and copy the largest of these futures.
+        let response = match request {
+            ServerRequest::Heartbeat { heartbeat, reported } => self.forward_heartbeat(server, guid, heartbeat, reported).boxed(),
+            ServerRequest::StatusUpdate { ref request, update } => self.record_status_update(server, request, update).boxed(),
+            ServerRequest::Release { version } => return self.release_for(server, &version),
+            ServerRequest::Certificate(ref check) => {
+                self.check_certificate(server, check).map(ServerResponse::Certificate).boxed()
+            }
+            ServerRequest::ArchiveReports { ref request, reports } => {
+                self.record_archive_reports(server, request, reports).boxed()
+            }
+            ServerRequest::Archives { store_point, after } => self.list_archives(server, store_point, after).boxed(),
+            ServerRequest::Leftovers(query) => self.find_leftovers(server, query).boxed(),
+            ServerRequest::Labels { store_point, copies } => self.find_labels(server, store_point, copies).boxed(),
+            ServerRequest::SurveyRecord { store_point, first } => self.survey_record(server, store_point, first).boxed(),
+            ServerRequest::Survey { ref request, survey } => self.record_survey(server, request, survey).boxed(),
+            ServerRequest::RepositoryHome(repository) => self.find_repository_home(server, repository).boxed(),
+        };
+        response.await
     }
 
     /// The release of a version, with its file for the platform of a server.

@@ -139,6 +139,10 @@ impl<R: AsyncRead + Unpin> FrameReader<R> {
     /// Makes room for a read. Returned payloads may keep the buffer alive for long, so the rest of it is used up before a new one
     /// is allocated.
     fn make_room(&mut self, missing: usize) {
+        if self.received.is_empty() {
+            // Starts at the front again if no payload is alive, so that small messages touch only one page of memory.
+            let _is_reused = self.received.try_reclaim(READ_BYTES_MIN);
+        }
         let room = self.received.capacity() - self.received.len();
         if room < missing.clamp(ROOM_BYTES_MIN, READ_BYTES_MAX) {
             self.received.reserve(missing.clamp(READ_BYTES_MIN, READ_BYTES_MAX));

@@ -1,39 +1,80 @@
 //! Aligns the heartbeats of a busy node, so that they arrive together and travel to the leader together.
 //!
-//! The leader confirms its leadership with a quorum before it answers. Requests that arrive together share these rounds, the
-//! writes to the connection and the wake-ups of threads. Each heartbeat remains a request of its own, which leaders of all
-//! versions understand.
+//! A request to the leader costs far more than a heartbeat: a call, a task, and a round in which a quorum confirms the leader.
+//! A batch therefore shares one request. It needs no task: its first caller sends it, and the next one if that caller gives up.
 
-use std::time::Duration;
+use std::{
+    sync::{Arc, Mutex, MutexGuard, PoisonError},
+    time::Duration,
+};
 
-use tokio::time::{Instant, sleep_until};
+use bytes::Bytes;
+use serde_bytes::ByteBuf;
+use tokio::{
+    sync::OnceCell,
+    time::{Instant, sleep_until},
+};
 
-/// The time between two batches. It must be far below the 1.25 s after which a server tries another node.
+use crate::leader_rpc::{self, LeaderRequest};
+
+/// The time between two batches. It must be far below the heartbeat interval, after which a server tries another node.
 const INTERVAL_MS: u64 = 250;
 /// How long before its batch a heartbeat should arrive.
 const LEAD_MS: u64 = 20;
 /// With fewer servers at a node, the batches would save little.
 const SERVERS_MIN: u64 = 200;
+/// A single heartbeat may be larger.
+const BYTES_MAX: usize = 256 << 10;
+
+/// The milliseconds until the next heartbeat, or why the leader has not responded.
+pub(super) type RelayResult = Result<u64, String>;
 
 pub(crate) struct HeartbeatBatches {
     origin: Instant,
+    /// The batch that still accepts heartbeats, with its size in bytes.
+    open: Mutex<Option<(Arc<Batch>, usize)>>,
+}
+
+struct Batch {
+    due: Instant,
+    requests: Mutex<Vec<ByteBuf>>,
+    result: OnceCell<RelayResult>,
 }
 
 impl HeartbeatBatches {
     pub(crate) fn starting_now() -> Self {
-        Self { origin: Instant::now() }
+        Self { origin: Instant::now(), open: Mutex::default() }
     }
 
-    /// Waits for the next batch of a node to which this many servers are connected. Returns the milliseconds from the call to the
-    /// batch, or `None` if the node forms no batches.
-    pub(super) async fn wait(&self, servers: u64) -> Option<u64> {
-        if servers < SERVERS_MIN {
-            return None;
-        }
-        let elapsed_ms = self.origin.elapsed().as_millis() as u64;
-        let batch_ms = (elapsed_ms + 1).next_multiple_of(INTERVAL_MS);
-        sleep_until(self.origin + Duration::from_millis(batch_ms)).await;
-        Some(batch_ms - elapsed_ms)
+    /// The time of the next batch of a node to which this many servers are connected. `None` if the node forms no batches.
+    pub(super) fn next_due(&self, servers: u64) -> Option<Instant> {
+        let due_ms = (self.origin.elapsed().as_millis() as u64 + 1).next_multiple_of(INTERVAL_MS);
+        (servers >= SERVERS_MIN).then(|| self.origin + Duration::from_millis(due_ms))
+    }
+
+    /// Adds an encoded [`LeaderRequest::Heartbeat`] to the batch of this time, and returns the result of the batch.
+    pub(super) async fn send<F>(&self, due: Instant, request: Bytes, relay: impl FnOnce(Bytes) -> F) -> RelayResult
+    where
+        F: Future<Output = RelayResult>,
+    {
+        let batch = self.add(due, request);
+        let send = || async {
+            sleep_until(due).await;
+            lock(&self.open).take_if(|(open, _)| Arc::ptr_eq(open, &batch));
+            let requests = lock(&batch.requests).clone();
+            relay(leader_rpc::encode(&LeaderRequest::Heartbeats { requests })).await
+        };
+        batch.result.get_or_init(send).await.clone()
+    }
+
+    fn add(&self, due: Instant, request: Bytes) -> Arc<Batch> {
+        let mut open = lock(&self.open);
+        open.take_if(|(batch, bytes)| batch.due != due || *bytes + request.len() > BYTES_MAX);
+        let empty = || (Arc::new(Batch { due, requests: Mutex::default(), result: OnceCell::new() }), 0);
+        let (batch, bytes) = open.get_or_insert_with(empty);
+        *bytes += request.len();
+        lock(&batch.requests).push(ByteBuf::from(request));
+        Arc::clone(batch)
     }
 
     /// Moves other periodic work for a server back to the time of a batch, at which the node wakes up anyway.
@@ -43,6 +84,11 @@ impl HeartbeatBatches {
     }
 }
 
+fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
+    // No update panics halfway, so a poisoned lock is usable.
+    mutex.lock().unwrap_or_else(PoisonError::into_inner)
+}
+
 /// Shortens the interval after a heartbeat that has waited for its batch, so that the next one arrives just before a batch.
 pub(super) fn aligned_interval_ms(interval_ms: u64, waited_ms: u64) -> u64 {
     interval_ms.saturating_sub(interval_ms.saturating_add(LEAD_MS).saturating_sub(waited_ms) % INTERVAL_MS)
@@ -50,21 +96,54 @@ pub(super) fn aligned_interval_ms(interval_ms: u64, waited_ms: u64) -> u64 {
 
 #[cfg(test)]
 mod tests {
-    use tokio::time::sleep;
+    use tokio::time::{sleep, timeout};
 
     use super::*;
 
-    #[tokio::test(start_paused = true)]
-    async fn only_busy_nodes_align_heartbeats() {
-        let batches = HeartbeatBatches::starting_now();
-        let forwarded_at = async |received_ms: u64, servers: u64| {
-            sleep(Duration::from_millis(received_ms)).await;
-            (batches.wait(servers).await, batches.origin.elapsed().as_millis())
+    /// Sends a heartbeat that arrives at this time to a leader that responds after 10 ms. Returns the time of the response and
+    /// the number of heartbeats in the request.
+    async fn send_at(batches: &HeartbeatBatches, arrival_ms: u64, bytes: usize) -> (u128, u64) {
+        sleep(Duration::from_millis(arrival_ms)).await;
+        let leader = |message: Bytes| async move {
+            sleep(Duration::from_millis(10)).await;
+            let Ok(LeaderRequest::Heartbeats { requests }) = leader_rpc::decode(&message) else { panic!("not a batch") };
+            Ok(requests.len() as u64)
         };
-        let times = tokio::join!(forwarded_at(7, 199), forwarded_at(7, 200), forwarded_at(242, 200), forwarded_at(260, 200));
-        assert_eq!(times, ((None, 7), (Some(243), 250), (Some(8), 250), (Some(240), 500)));
+        let due = batches.next_due(SERVERS_MIN).expect("a busy node");
+        let count = batches.send(due, vec![0; bytes].into(), leader).await.expect("a response");
+        (batches.origin.elapsed().as_millis(), count)
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn only_a_busy_node_aligns_its_work() {
+        let batches = HeartbeatBatches::starting_now();
         let at = |ms| batches.origin + Duration::from_millis(ms);
+        assert_eq!([199, 200].map(|servers| batches.next_due(servers)), [None, Some(at(250))]);
         assert_eq!([199, 200].map(|servers| batches.align(at(5_300), servers)), [at(5_300), at(5_250)]);
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn heartbeats_of_one_interval_share_a_request() {
+        let batches = &HeartbeatBatches::starting_now();
+        let sent = tokio::join!(send_at(batches, 7, 1), send_at(batches, 242, 1), send_at(batches, 255, 1));
+        assert_eq!(sent, ((260, 2), (260, 2), (510, 1)));
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn requests_are_limited_in_size() {
+        let batches = &HeartbeatBatches::starting_now();
+        let sent = tokio::join!(send_at(batches, 1, BYTES_MAX + 1), send_at(batches, 2, BYTES_MAX - 1), send_at(batches, 3, 1));
+        assert_eq!(sent, ((260, 1), (260, 2), (260, 2)));
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn next_caller_sends_the_batch_if_the_first_gives_up() {
+        for (gives_up_ms, response_ms) in [(100, 260), (255, 265)] {
+            let batches = &HeartbeatBatches::starting_now();
+            let first = timeout(Duration::from_millis(gives_up_ms), send_at(batches, 1, 1));
+            let (first, second) = tokio::join!(first, send_at(batches, 2, 1));
+            assert_eq!((first.ok(), second), (None, (response_ms, 2)));
+        }
     }
 
     #[test]

@@ -20,6 +20,7 @@ use bursar_protocol::{Capacity, Heartbeat, MemberId, ProbeReport};
 use bursar_raft::LeaderRpc;
 use bursar_wire::servers::NodeDisk;
 use bytes::Bytes;
+use serde_bytes::ByteBuf;
 use tokio::time::Instant;
 
 use super::{LastHeartbeat, Observation};
@@ -98,6 +99,15 @@ impl Observations {
         Some(LeaderResponse::HeartbeatReceived { again_ms })
     }
 
+    fn record_heartbeats(&self, requests: &[ByteBuf]) -> Option<LeaderResponse> {
+        let mut response = None;
+        for request in requests {
+            let LeaderRequest::Heartbeat { server, guid, heartbeat } = decode_request(request)? else { return None };
+            response = Some(self.record_heartbeat(server, guid, *heartbeat)?);
+        }
+        response
+    }
+
     fn record_probes(&self, node: AuthorityNodeId, reports: Vec<ProbeReport>) -> Option<LeaderResponse> {
         let now_ms = self.now_ms();
         self.current().as_mut()?.reachability.record(MemberId::AuthorityNode(node), reports, now_ms);
@@ -154,19 +164,22 @@ impl Observations {
 #[async_trait]
 impl LeaderRpc for Observations {
     async fn answer(&self, message: Bytes) -> Option<Bytes> {
-        let answer = match leader_rpc::decode(&message) {
-            Ok(LeaderRequest::Heartbeat { server, guid, heartbeat }) => self.record_heartbeat(server, guid, *heartbeat)?,
-            Ok(LeaderRequest::ProbeReports { node, reports }) => self.record_probes(node, reports)?,
-            Ok(LeaderRequest::Disk { node, disk }) => self.record_disk(node, disk)?,
-            Ok(LeaderRequest::Observations { after }) => self.observations_page(after)?,
-            Ok(LeaderRequest::PortProbes { server, after }) => self.probes_page(server, after)?,
-            Err(error) => {
-                tracing::warn!(%error, "cannot decode a request of another node. Run the same version on all nodes");
-                return None;
-            }
+        let answer = match decode_request(&message)? {
+            LeaderRequest::Heartbeat { server, guid, heartbeat } => self.record_heartbeat(server, guid, *heartbeat)?,
+            LeaderRequest::Heartbeats { requests } => self.record_heartbeats(&requests)?,
+            LeaderRequest::ProbeReports { node, reports } => self.record_probes(node, reports)?,
+            LeaderRequest::Disk { node, disk } => self.record_disk(node, disk)?,
+            LeaderRequest::Observations { after } => self.observations_page(after)?,
+            LeaderRequest::PortProbes { server, after } => self.probes_page(server, after)?,
         };
         Some(leader_rpc::encode(&answer))
     }
+}
+
+fn decode_request(message: &[u8]) -> Option<LeaderRequest> {
+    leader_rpc::decode(message)
+        .inspect_err(|error| tracing::warn!(%error, "cannot decode a request of another node. Run the same version on all nodes"))
+        .ok()
 }
 
 /// Keeps observations being collected until it is dropped.
@@ -181,17 +194,21 @@ impl ObservationGuard {
         let mut current = self.0.current();
         let Some(LeaderObservations { monitor, heartbeats, reachability, disks }) = current.as_mut() else { return Vec::new() };
         disks.retain(|node, _| state.authority_nodes().get(*node).is_some_and(|row| row.intent.is_present()));
-        heartbeats.retain(|server, _| state.servers().get(*server).is_some_and(|row| row.is_present()));
         let joined_ms = |server: &Server| now_ms.saturating_sub(now.0.saturating_sub(server.changed.at.0));
         reachability.remove_unknown_servers(state, joined_ms);
-        monitor.remove_unknown_servers(state);
         monitor.begin_check(now_ms, unconfirmed_ms);
         let mut commands = failure_detection::plan(state, monitor, now);
-        for (server, last) in heartbeats.iter() {
-            if let Some(row) = state.servers().get(*server).filter(|row| row.facts.guid == last.guid && monitor.is_answering(row))
-            {
+        let reporting = heartbeats.len();
+        heartbeats.retain(|server, last| {
+            let row = state.servers().get(*server).filter(|row| row.is_present());
+            if let Some(row) = row.filter(|row| row.facts.guid == last.guid && monitor.is_answering(row)) {
                 commands.extend(free_space::plan(state, row, file_systems(&last.heartbeat)));
             }
+            row.is_some()
+        });
+        // The monitor has the same servers.
+        if heartbeats.len() < reporting {
+            monitor.remove_unknown_servers(state);
         }
         commands
     }

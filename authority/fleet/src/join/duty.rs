@@ -48,6 +48,7 @@ pub(crate) async fn run(tasks: &LeaderTasks<'_>) -> Infallible {
     tick.set_missed_tick_behavior(MissedTickBehavior::Delay);
     let permits = &Semaphore::new(ATTEMPTS_MAX);
     let (mut in_progress, mut attempts) = (BTreeSet::new(), FuturesUnordered::new());
+    let (mut joining, mut servers_digest) = (Vec::new(), None);
     loop {
         tokio::select! {
             Some(operation) = attempts.next() => {
@@ -55,7 +56,10 @@ pub(crate) async fn run(tasks: &LeaderTasks<'_>) -> Infallible {
             }
             _ = tick.tick() => {
                 let state = tasks.fleet.node.latest();
-                for (server, operation) in joining_servers(&state) {
+                if servers_digest != Some(state.servers().digest()) {
+                    (joining, servers_digest) = (joining_servers(&state).collect(), Some(state.servers().digest()));
+                }
+                for &(server, operation) in &joining {
                     if in_progress.len() < JOINS_MAX && in_progress.insert(operation) {
                         attempts.push(async move {
                             let permit = permits.acquire().await.expect("the semaphore is never closed");

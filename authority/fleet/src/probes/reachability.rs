@@ -7,7 +7,7 @@ use std::{
 };
 
 use bursar_domain::{
-    Level, ServerGuid, ServerId, State,
+    Digest, Level, ServerGuid, ServerId, State,
     server::{Condition, Server},
 };
 use bursar_net::Address;
@@ -57,6 +57,8 @@ pub(crate) struct ReachabilityMatrix {
     limit: usize,
     /// The members when results were last removed.
     member_counts: MemberCounts,
+    /// What the members were last read from. Reading them takes long in a large fleet, and they seldom change.
+    member_source: Option<(Level, [Digest; 2])>,
     /// The probers that have reported new ports since then. The targets may be removed or unknown.
     unchecked: BTreeSet<MemberId>,
     /// The joined servers at the leader's last check; `None` before the first one.
@@ -108,6 +110,7 @@ impl ReachabilityMatrix {
             count: 0,
             limit,
             member_counts: MemberCounts::default(),
+            member_source: None,
             unchecked: BTreeSet::new(),
             members: None,
         }
@@ -145,14 +148,12 @@ impl ReachabilityMatrix {
     /// joined: its ports rejected members of the cluster then. `joined_ms` gives the join time of a server that was not a member
     /// at the last check.
     pub(crate) fn remove_unknown_servers(&mut self, state: &State, joined_ms: impl Fn(&Server) -> u64) {
-        let has_new_members = self.update_members(state, joined_ms);
-        let member_counts = member_counts(state);
-        let has_same_members = self.member_counts == member_counts && !has_new_members;
+        let source = (state.level(), [state.servers().digest(), state.authority_nodes().digest()]);
+        let has_same_members = self.member_source.replace(source) == Some(source) || !self.update_members(state, joined_ms);
         let unchecked = mem::take(&mut self.unchecked);
         if has_same_members && unchecked.is_empty() {
             return;
         }
-        self.member_counts = member_counts;
         let members = self.members.as_ref();
         self.by.retain(|by, results| {
             if has_same_members && !unchecked.contains(by) {
@@ -165,7 +166,7 @@ impl ReachabilityMatrix {
         self.count = self.by.values().map(BTreeMap::len).sum();
     }
 
-    /// Updates the joined servers, and gives whether there are new ones since the last check.
+    /// Updates the joined servers, and returns whether machines have joined or left since the last check.
     fn update_members(&mut self, state: &State, joined_ms: impl Fn(&Server) -> u64) -> bool {
         let mut has_new_members = false;
         let joined = state.servers().iter().filter(|server| has_joined(server));
@@ -185,7 +186,8 @@ impl ReachabilityMatrix {
             (server.id, JoinedServer { guid, since_ms, addresses: both })
         });
         self.members = Some(members.collect());
-        has_new_members
+        let counts = member_counts(state);
+        mem::replace(&mut self.member_counts, counts) != counts || has_new_members
     }
 
     /// The number of results.

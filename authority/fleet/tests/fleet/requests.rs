@@ -47,6 +47,36 @@ async fn follower_forwards_heartbeats_to_the_leader() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn busy_follower_forwards_heartbeats_in_one_request() {
+    let cluster = Cluster::new();
+    let nodes = cluster.three().await;
+    let one = Joined::online(&cluster, &nodes[0], 1, DESTINATION).await;
+    let other = Joined::online(&cluster, &nodes[0], 2, DESTINATION).await;
+    for joined in [&one, &other] {
+        nodes[1].until_server(joined.server, Condition::Offline).await;
+    }
+    // A node takes its number of feeds for its number of servers.
+    let mut feeds = Vec::new();
+    for _ in 0..200 {
+        let mut feed = one.open_feed(2, None).await;
+        feed.next().await;
+        feeds.push(feed);
+    }
+
+    let relayed = nodes[1].node.counters().messages_relayed;
+    for response in <[_; 2]>::from(tokio::join!(one.send_heartbeat(2), other.send_heartbeat(2))) {
+        assert!(matches!(response, ServerResponse::HeartbeatReceived { again_ms: 4_751..=5_000, .. }), "{response:?}");
+    }
+
+    assert_eq!(nodes[1].node.counters().messages_relayed - relayed, 1);
+    for joined in [&one, &other] {
+        nodes[0].until_server(joined.server, Condition::Online).await;
+    }
+    drop(feeds);
+    stop_all(nodes).await;
+}
+
+#[tokio::test(start_paused = true)]
 async fn heartbeat_detects_updates_committed_out_of_order() {
     let cluster = Cluster::new();
     let running = cluster.found().await;

@@ -46,8 +46,10 @@ where
                 in_progress.spawn(async move { (number, answer.await) });
             }
             Some(done) = in_progress.join_next() => {
-                // Lets the other tasks that are ready finish, so that their answers share the write.
-                tokio::task::yield_now().await;
+                if !in_progress.is_empty() {
+                    // Lets the other tasks that are ready finish, so that their answers share the write.
+                    tokio::task::yield_now().await;
+                }
                 let mut next = Some(done);
                 while let Some(done) = next {
                     feed_answer(&mut writer, done)?;

@@ -209,3 +209,17 @@ async fn partial_writes_lose_no_bytes() {
         assert!(matches!(reader.receive_raw().await, Err(FrameError::Closed)));
     }
 }
+
+#[tokio::test]
+async fn buffer_is_reused_once_its_payloads_are_dropped() {
+    let (near, far) = tokio::io::duplex(64);
+    let (mut writer, mut reader) = (FrameWriter::new(near, 64), FrameReader::new(far, 64));
+    let mut exchange = async |text: &'static str| {
+        writer.send_raw(text.into()).await.unwrap();
+        reader.receive_raw().await.unwrap()
+    };
+    let front = exchange("dropped").await.as_ptr();
+    let kept = exchange("kept").await;
+    assert_eq!(kept.as_ptr(), front);
+    assert_eq!([exchange("next").await, kept], ["next", "kept"]);
+}
