@@ -15,6 +15,8 @@ use crate::config::NodeConfig;
 const ROUND_TRIP_STEP_MS: u64 = 20;
 /// The Raft core cannot confirm a leader over longer round trips, so longer timeouts would only delay a failover.
 const ROUND_TRIP_MS_MAX: u64 = 760;
+/// The round trips from a vote to the first append of the elected leader, which must connect first.
+const ROUND_TRIPS_TO_LEAD: u32 = 4;
 /// The round trip until another node has responded.
 const UNKNOWN: u64 = u64::MAX;
 
@@ -46,6 +48,12 @@ impl Timeouts {
     /// Timeout of one round that confirms the leadership. It may wait for a heartbeat in flight, and be asked for by a follower.
     pub(crate) fn round(self) -> Duration {
         self.base_timeout + self.round_trip * 2
+    }
+
+    /// How long a voter waits for the winner of an election, besides the election delay. The winner must sync its vote, which is
+    /// no faster on a local network. It therefore gets the time by which the lease is reduced there.
+    pub(crate) fn first_append(self) -> Duration {
+        self.round_trip * ROUND_TRIPS_TO_LEAD + self.base_timeout.saturating_sub(self.lease)
     }
 
     /// An append that is unanswered for this long closes its connection. Long enough for a slow disk, and for a connection that
@@ -96,13 +104,17 @@ impl Timing {
 mod tests {
     use super::*;
 
-    /// The heartbeat, the election delay and the lease in milliseconds.
-    fn timeouts_at(round_trip_ms: impl Into<Option<u64>>, follows_round_trips: bool) -> [u128; 3] {
+    fn timing_at(round_trip_ms: Option<u64>, follows_round_trips: bool) -> Timing {
         let [heartbeat, election_delay, lease] = [100, 400, 800].map(Duration::from_millis);
         let configured = Timeouts::new(heartbeat, lease, election_delay, Duration::ZERO);
         let timing = Timing { configured, follows_round_trips, round_trip_ms: Arc::default() };
-        timing.set_round_trip_ms(round_trip_ms.into());
-        let Timeouts { heartbeat, election_delay, lease, .. } = timing.get();
+        timing.set_round_trip_ms(round_trip_ms);
+        timing
+    }
+
+    /// The heartbeat, the election delay and the lease in milliseconds.
+    fn timeouts_at(round_trip_ms: impl Into<Option<u64>>, follows_round_trips: bool) -> [u128; 3] {
+        let Timeouts { heartbeat, election_delay, lease, .. } = timing_at(round_trip_ms.into(), follows_round_trips).get();
         [heartbeat, election_delay, lease].map(|timeout| timeout.as_millis())
     }
 
@@ -116,6 +128,12 @@ mod tests {
     #[test]
     fn elections_start_sooner_once_the_network_is_known_to_be_local() {
         assert_eq!([timeouts_at(None, true), timeouts_at(9, true)], [[100, 400, 800], [100, 100, 400]]);
+    }
+
+    #[test]
+    fn winner_gets_no_less_time_on_a_local_network() {
+        let timeouts = [None, Some(0), Some(100)].map(|round_trip_ms| timing_at(round_trip_ms, true).get());
+        assert_eq!(timeouts.map(|timeouts| (timeouts.first_append() + timeouts.election_delay).as_millis()), [400, 500, 800]);
     }
 
     #[test]

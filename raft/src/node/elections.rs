@@ -33,8 +33,6 @@ use crate::{
 const DIALS_MAX: u32 = 3;
 /// The number of pre-votes of each follower after the leader's process has ended. Others may not have noticed that at the first.
 const PRE_VOTES_MAX: u32 = 3;
-/// The round trips from a vote to the first append of the elected leader, which must connect first.
-const ROUND_TRIPS_TO_LEAD: u32 = 4;
 
 type Stopped = Fatal<TypeConfig>;
 
@@ -88,7 +86,7 @@ impl Elections {
             let step = self.shortest_turn().max(timeouts.lease.saturating_sub(timeouts.election_delay) / turn.candidates);
             let delay = timeouts.election_delay + step * turn.before + self.jitter(&roles, step / 4);
             if roles.vote != vote {
-                (vote, not_before) = (roles.vote, Instant::now() + timeouts.round_trip * ROUND_TRIPS_TO_LEAD + delay);
+                (vote, not_before) = (roles.vote, Instant::now() + timeouts.first_append() + delay);
             }
             let is_alone = roles.membership_config.voter_ids().eq([self.id]) && roles.state != ServerState::Candidate;
             let due = not_before.max(self.lease.expires_at() + delay);
