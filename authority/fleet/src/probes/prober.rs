@@ -44,11 +44,11 @@ pub(crate) async fn run(fleet: &Shared) -> Infallible {
         }
         let batch = next_batch(&fleet.node.latest(), after);
         let pause = if unreported > 0 { PAUSE_PER_UNREPORTED_SERVER } else { PAUSE_PER_SERVER } * batch.len() as u32;
-        unreported = unreported.saturating_sub(batch.len());
         // A batch that is not full ends the round.
-        after = batch.get(REPORTED_SERVERS_MAX - 1).map(|server| server.id);
-        if !batch.is_empty() {
-            report(fleet, probe_batch(&fleet.members, batch).await).await;
+        let (servers, next) = (batch.len(), batch.get(REPORTED_SERVERS_MAX - 1).map(|server| server.id));
+        // After a lost report, the same servers are probed again: their next turn can be many minutes away.
+        if batch.is_empty() || report(fleet, probe_batch(&fleet.members, batch).await).await {
+            (after, unreported) = (next, unreported.saturating_sub(servers));
         }
         sleep(if after.is_some() { pause } else { pause.max(fleet.config.probe_interval) }).await;
     }
@@ -72,12 +72,11 @@ async fn probe_batch(client: &MemberClient, batch: Vec<Arc<Server>>) -> Vec<Prob
     reports.collect()
 }
 
-/// Reports probe results to the leader. A lost report is not repeated, because the next round replaces it.
-async fn report(fleet: &Shared, reports: Vec<ProbeReport>) {
+/// Reports probe results to the leader, and returns whether it has received them.
+async fn report(fleet: &Shared, reports: Vec<ProbeReport>) -> bool {
     let request = LeaderRequest::ProbeReports { node: AuthorityNodeId(fleet.dialer.me.member.id), reports };
-    if let Err(error) = fleet.node.relay(leader_rpc::encode(&request), Instant::now() + REPORT_TIMEOUT).await {
-        tracing::debug!(%error, "cannot report probe results to the leader");
-    }
+    let response = fleet.node.relay(leader_rpc::encode(&request), Instant::now() + REPORT_TIMEOUT).await;
+    response.inspect_err(|error| tracing::debug!(%error, "cannot report probe results to the leader")).is_ok()
 }
 
 /// Probes the three ports of a server, each at its primary address, then at the secondary one.
