@@ -17,6 +17,7 @@ use serde::{Serialize, de::DeserializeOwned};
 
 use crate::{
     Advertised, Identity, Listen, ProjectionFile, Saved, Settings, ValidConnectionString,
+    member::FirstPositionFile,
     membership::{MembershipFile, NodeAddress},
     store_points::{CreatedStorePointsFile, DirectoryIdentity},
 };
@@ -26,6 +27,7 @@ const CONNECTION_STRING: &str = include_str!("corpus/connection-string.toml");
 const MEMBERSHIP: &str = include_str!("corpus/membership.toml");
 const STORE_POINT: &str = include_str!("corpus/bursar-store-point.toml");
 const CREATED: &str = include_str!("corpus/made.toml");
+const FIRST_POSITION: &str = include_str!("corpus/first-position.toml");
 const SETTINGS: &str = include_str!("corpus/bursar.toml");
 /// Hexadecimal, followed by a line break.
 const PROJECTION: &str = include_str!("corpus/projection.hex");
@@ -110,4 +112,15 @@ fn projection_file_matches_the_corpus() {
     file.save(saved.clone()).unwrap();
     assert_eq!(hex::encode(&DiskFiles.read(file.path(), 1_000).unwrap()), PROJECTION.trim_end());
     assert_eq!(file.load().unwrap(), Some(saved));
+}
+
+#[tokio::test]
+async fn first_position_file_matches_the_corpus() {
+    let folder = tempfile::tempdir().unwrap();
+    let path = folder.path().join("first-position.toml");
+    let file = FirstPositionFile { files: Arc::new(DiskFiles), path, blocking: Arc::new(bursar_testing::TaskBlocking) };
+    let [first, current] = [70_000, 80_000].map(|revision| Cursor { epoch: Epoch(1), revision: Revision(revision) });
+    file.save(first).await.unwrap();
+    assert_eq!(String::from_utf8(DiskFiles.read(&file.path, 1_000).unwrap()).unwrap(), FIRST_POSITION);
+    assert_eq!(file.load(current).await, Some(first));
 }

@@ -28,7 +28,7 @@ pub(crate) struct FirstPositionFile {
 impl FirstPositionFile {
     /// `None` if a version without this file has saved the first projection. If the file cannot be read, the result is `current`:
     /// a later position only makes devices ask for new tickets.
-    pub(super) async fn load(&self, current: Cursor) -> Option<Cursor> {
+    pub(crate) async fn load(&self, current: Cursor) -> Option<Cursor> {
         let Self { files, path, .. } = self.clone();
         let read = move || {
             if files.exists(&path).is_ok_and(|exists| !exists) {
@@ -41,7 +41,7 @@ impl FirstPositionFile {
         self.blocking.run(read).await.expect("reading a file does not panic")
     }
 
-    pub(super) async fn save(&self, position: Cursor) -> Result<(), FileError> {
+    pub(crate) async fn save(&self, position: Cursor) -> Result<(), FileError> {
         let Self { files, path, .. } = self.clone();
         let write = move || files.write_atomic(&path, to_versioned_toml(&Contents { position }).as_bytes());
         self.blocking.run(write).await.expect("writing a file does not panic")
