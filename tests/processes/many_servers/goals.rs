@@ -171,11 +171,10 @@ async fn recovery_from(fleet: &mut Fleet, count: usize, fail: impl FnOnce(&mut F
     fail(fleet);
     fleet.leader().await;
     println!("a new leader after {:.1?}", failed_at.elapsed());
-    // The new leader gives each server a full window before it reports the server.
-    let observation = sleep(WINDOW * 3 / 2);
     wait_until_connected(fleet, count).await;
     let took = failed_at.elapsed();
-    observation.await;
+    // The leader reports no server until a window after most have returned.
+    sleep(WINDOW * 3 / 2).await;
     let is_expected = |alert: &Alert| alert.kind == "authority_node_down" && !fleet.running().contains(&alert.subject.id);
     let unexpected = alerts(fleet).await.into_iter().filter(|alert| !before.contains(&alert.id) && !is_expected(alert));
     let alerts: Vec<_> = unexpected.map(|alert| alert.text).collect();
