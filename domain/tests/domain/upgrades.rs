@@ -730,6 +730,24 @@ fn joining_machines_are_waited_for() {
 }
 
 #[test]
+fn new_server_is_not_newer_than_a_node_that_joins_or_leaves() {
+    let remove = |node| Command::AuthorityNode(authority_node::Command::Remove { node });
+    let (mut fleet, founder) = (Fleet::new(1, &[0]), AuthorityNodeId(1));
+    let newer = fleet.add_node(LATEST).expect("the node is admitted");
+    fleet.settle(newer);
+
+    fleet.must(ADMINISTRATOR, remove(founder));
+    assert_eq!(fleet.add_server(DestinationId(1), LATEST), None, "an older node is leaving");
+
+    let older = fleet.add_node(FORMER).expect("the node is admitted");
+    fleet.settle(founder);
+    assert_eq!(fleet.add_server(DestinationId(1), LATEST), None, "an older node is joining");
+
+    fleet.announce(Machine::AuthorityNode(older), LATEST);
+    assert_eq!(fleet.add_server(DestinationId(1), LATEST), Some(ServerId(1)));
+}
+
+#[test]
 fn servers_return_before_the_nodes() {
     let mut fleet = Fleet::prepared(2, &[2], Options { pause_ms: MINUTE_MS, ..Options::default() });
     fleet.switch(node(2), LATEST);

@@ -2,7 +2,7 @@
 
 use crate::{
     alert,
-    authority_node::Intent as NodeIntent,
+    authority_node::{AuthorityNode, Intent as NodeIntent},
     cluster::existing_cluster,
     decision::{Outcome, Reply},
     destination,
@@ -210,9 +210,16 @@ fn parsed_program(program: &ProgramFacts) -> Result<Program, Rejection> {
 
 /// A joining server must run the version of every voting node. During an upgrade, it can run the version before the upgrade or that
 /// of the release, unless an authority node is older, or returns to an older one.
+///
+/// From the sixth feature level on, it must also not be newer than a node that joins or leaves.
 fn check_version(state: &State, program: &Program) -> Result<(), Rejection> {
-    let mut voting = state.authority_nodes().iter().filter(|node| node.intent == NodeIntent::Voting);
-    let differing = voting.find(|node| node.version != program.version);
+    let numbers = |version: &Name| Version::of_program(version.as_str());
+    let is_older = |node: &AuthorityNode| numbers(&node.version).is_some_and(|node| Some(node) < numbers(&program.version));
+    let differing = state.authority_nodes().iter().find(|node| match node.intent {
+        NodeIntent::Voting => node.version != program.version,
+        NodeIntent::Joining { .. } | NodeIntent::Leaving { .. } => state.level() >= Level::SIXTH && is_older(node),
+        NodeIntent::Removed => false,
+    });
     let upgrade = upgrade::current(state);
     if let Some(upgrade) = upgrade {
         let lowest = upgrade::lowest_authority_version(state);
@@ -220,7 +227,7 @@ fn check_version(state: &State, program: &Program) -> Result<(), Rejection> {
             let is_expected = version == upgrade.from || version == *upgrade.target();
             is_expected && lowest.is_some_and(|lowest| version <= lowest)
         };
-        if Version::of_program(program.version.as_str()).is_some_and(is_allowed) {
+        if numbers(&program.version).is_some_and(is_allowed) {
             return Ok(());
         }
     }
