@@ -55,6 +55,12 @@ impl Worker {
                 self.patch(&path, json!({ "accepting_data": true, "quota_bytes": null })).await?;
             }
         }
+        // Damage in the trash of a mirror may have no other copy. It ends when that trash expires, which a hold prevents.
+        for source in state.archives().iter().filter(|row| row.damage.is_some()).filter_map(|row| mirror::source_of(state, row)) {
+            if source.repository.as_ref().is_some_and(|repository| repository.trash.is_held) {
+                self.act(&format!("archives/{}/accept-deletions", source.id.0)).await?;
+            }
+        }
         Ok(())
     }
 }

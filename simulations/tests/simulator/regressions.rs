@@ -95,6 +95,9 @@ regressions! {
     leftover_refuses_writes_after_its_seal_is_lost:
         "A read-only disk left the seal of a move in the data directory, which was then lost. The leftover accepted a write with \
          an old ticket.",
+    damage_in_the_trash_of_a_mirror_expires:
+        "An object in the trash of a mirror was damaged, and its source no longer had it. The simulated operator never accepted \
+         the mass deletion that held this trash, so the leftover of a move stayed.",
 }
 
 fn directory() -> PathBuf {
