@@ -524,7 +524,7 @@ class Operator:
 
 def comparable(summary):
     """Times depend on the clock, and the console capitalises."""
-    return re.sub(r"\d{4}-[\d-]+T[\d:.]+Z", "TIME", summary).lower()
+    return re.sub(r"\d{4}-\d\d-\d\d(T[\d:.]+Z| [\d:]+ UTC)", "TIME", summary).lower()
 
 
 def tolerant(data, case, key=None):
