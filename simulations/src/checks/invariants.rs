@@ -58,7 +58,7 @@ pub use epochs::Epochs;
 pub use journals::Journals;
 pub use leaders::Leaders;
 pub use maintenance::Maintenance;
-pub(crate) use mirrors::{lasting_files, sources};
+pub(crate) use mirrors::{holds_unrepairable_trash, lasting_files, sources};
 pub use notifications::Notifications;
 pub use open_alerts::OpenAlerts;
 pub use permissions::Permissions;

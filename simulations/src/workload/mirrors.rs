@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use bursar_domain::{DestinationId, State, mirror, server, store_point};
+use bursar_domain::{ArchiveId, DestinationId, State, mirror, server, store_point};
 use bursar_protocol::ObjectName;
 use serde_json::json;
 
@@ -38,6 +38,10 @@ impl Worker {
         self.delete(&settings_path()).await
     }
 
+    pub(crate) async fn accept_deletions(&mut self, source: ArchiveId) -> Result<(), OperationOutcome> {
+        self.act(&format!("archives/{}/accept-deletions", source.0)).await
+    }
+
     /// Ends all settings that may keep a mirror from catching up. The caller repeats this until they have.
     pub(crate) async fn unblock_mirrors(&mut self, state: &State) -> Result<(), OperationOutcome> {
         if mirror::Settings::of(state, DestinationId(DESTINATION)).is_none() {
@@ -53,12 +57,6 @@ impl Worker {
             }
             if !row.flags.accepting_data || row.quota != store_point::Quota::Unlimited {
                 self.patch(&path, json!({ "accepting_data": true, "quota_bytes": null })).await?;
-            }
-        }
-        // Damage in the trash of a mirror may have no other copy. It ends when that trash expires, which a hold prevents.
-        for source in state.archives().iter().filter(|row| row.damage.is_some()).filter_map(|row| mirror::source_of(state, row)) {
-            if source.repository.as_ref().is_some_and(|repository| repository.trash.is_held) {
-                self.act(&format!("archives/{}/accept-deletions", source.id.0)).await?;
             }
         }
         Ok(())

@@ -6,7 +6,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use bursar_domain::archive::Archive;
+use bursar_domain::archive::{Archive, Damage};
 use bursar_domain::mirror::{self, Phase};
 use bursar_domain::{DestinationId, State};
 use bursar_protocol::{ObjectKey, ObjectKind, ObjectName};
@@ -157,6 +157,18 @@ pub(super) fn check_final(
 pub(crate) fn sources(state: &State) -> impl Iterator<Item = &Archive> {
     let stored = state.archives().iter().filter(|row| row.destination == DestinationId(DESTINATION) && row.status.is_stored());
     stored.map(|row| &**row)
+}
+
+/// Whether a mass deletion holds a damaged object in the trash of one copy, and the disk of the other copy lacks that object.
+/// Such damage ends only when the trash expires.
+pub(crate) fn holds_unrepairable_trash(state: &State, fleet: &Fleet, source: &Archive) -> bool {
+    let is_unrepairable = |damaged: &Archive, other: &Archive| {
+        let Some(Damage::Objects { first, .. }) = &damaged.damage else { return false };
+        let Some(StoredFile { key, deleted: Some(_), .. }) = StoredFile::of_object(first) else { return false };
+        files_of_home(state, fleet, other).keys().filter_map(|file| StoredFile::parse(file)).all(|stored| stored.key != key)
+    };
+    source.repository.as_ref().is_some_and(|repository| repository.trash.is_held)
+        && mirror::partner(state, source).is_some_and(|mirror| is_unrepairable(mirror, source) || is_unrepairable(source, mirror))
 }
 
 /// The files of the objects in the home of an archive, without locks and the trash.

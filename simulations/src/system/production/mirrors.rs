@@ -4,7 +4,7 @@ use bursar_domain::mirror;
 
 use super::Production;
 use super::archives::damage_file;
-use crate::checks::invariants::{StoredFile, lasting_files, object_of_file, sources};
+use crate::checks::invariants::{StoredFile, holds_unrepairable_trash, lasting_files, object_of_file, sources};
 use crate::plan::clients::ARCHIVE_OPERATOR;
 use crate::plan::{Accident, Side};
 use crate::simulation::Simulation;
@@ -15,6 +15,10 @@ impl Production {
             let (operator, state) =
                 (self.special_worker(simulation, ARCHIVE_OPERATOR), self.invariants().journals.state().clone());
             let _repeated_until_they_catch_up = operator.lock().await.unblock_mirrors(&state).await;
+            let held = sources(&state).find(|source| holds_unrepairable_trash(&state, self.fleet(), source));
+            if let Some(source) = held {
+                let _repeated_while_it_is_held = operator.lock().await.accept_deletions(source.id).await;
+            }
         }
     }
 
