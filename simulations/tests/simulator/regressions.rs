@@ -98,6 +98,9 @@ regressions! {
     damage_in_the_trash_of_a_mirror_expires:
         "An object in the trash of a mirror was damaged, and its source no longer had it. The simulated operator never accepted \
          the mass deletion that held this trash, so the leftover of a move stayed.",
+    deleted_object_that_returns_damaged_keeps_a_leftover:
+        "The mirroring was stopped before two deletions had reached a mirror in which these objects were damaged. They came \
+         back as damage, and `moves-finish` demanded that the leftover of this damaged archive be deleted.",
 }
 
 fn directory() -> PathBuf {

@@ -9,9 +9,9 @@
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 
-use bursar_domain::archive::{Archive, CopyId, Location, Status};
+use bursar_domain::archive::{Archive, CopyId, Damage, Location, Status};
 use bursar_domain::store_point::StorePoint;
-use bursar_domain::{ArchiveId, Cursor, DestinationId, Hash, State};
+use bursar_domain::{ArchiveId, Cursor, DestinationId, Hash, State, mirror};
 use bursar_protocol::ObjectName;
 use bytes::Bytes;
 
@@ -122,7 +122,8 @@ pub(super) fn check_final(
     backups: &Backups,
     fault_context: &dyn FaultContext,
 ) -> Result<(), InvariantViolation> {
-    let keeps_copies = |archive: &Archive| may_stay_damaged(state, fleet, fault_context, archive);
+    let stays_damaged = |archive: &Archive| may_stay_damaged(state, fleet, fault_context, archive);
+    let keeps_copies = |archive: &Archive| stays_damaged(archive) || has_only_returned_damage(state, backups, archive);
     for row in state.moves().iter() {
         let is_kept = state.archives().get(row.archive).is_some_and(|archive| keeps_copies(archive));
         if row.stage.is_active() || (row.cleanup.is_some() && !is_kept) {
@@ -131,7 +132,7 @@ pub(super) fn check_final(
     }
     if backups.has_emergencies {
         let objects =
-            backups.objects.iter().filter(|((id, _), _)| !state.archives().get(*id).is_some_and(|row| keeps_copies(row)));
+            backups.objects.iter().filter(|((id, _), _)| !state.archives().get(*id).is_some_and(|row| stays_damaged(row)));
         let homes = state
             .archives()
             .iter()
@@ -141,7 +142,7 @@ pub(super) fn check_final(
         check_stored(objects, "the disk of a home", homes)?;
     }
     for archive in
-        state.archives().iter().filter(|archive| !keeps_copies(archive) && !matches!(archive.status, Status::Lost { .. }))
+        state.archives().iter().filter(|archive| !stays_damaged(archive) && !matches!(archive.status, Status::Lost { .. }))
     {
         let files =
             fleet.disks_of(archive.home.server).durable_entries(&directory_of_copy(state, archive.home)).unwrap_or_default();
@@ -154,6 +155,9 @@ pub(super) fn check_final(
             {
                 return Err(broken(FINISH, format!("the object {name} of {} is not repaired", archive.id)));
             }
+        }
+        if keeps_copies(archive) {
+            continue;
         }
         let (guid, home) = (archive.guid.to_string(), directory_of_copy(state, archive.home));
         for store_point in state.store_points().iter() {
@@ -183,6 +187,14 @@ pub(super) fn may_stay_damaged(state: &State, fleet: &Fleet, fault_context: &dyn
     let (process, path) = (fleet.process_of(archive.home.server), store_point_of(state, archive.home).path.as_str());
     archive.damage.is_some()
         && (fault_context.archive_disk_ever_failed(process, path) || fault_context.both_inventories_ever_failed(process, path))
+}
+
+/// Nothing can repair deleted objects that have come back as damage. Like all damage, they keep the leftover copies.
+fn has_only_returned_damage(state: &State, backups: &Backups, archive: &Archive) -> bool {
+    let Some(Damage::Objects { count, first }) = &archive.damage else { return false };
+    let source = mirror::source_of(state, archive).unwrap_or(archive);
+    let returned: Vec<_> = backups.may_return_damaged(source.id).map(ObjectName::to_string).collect();
+    returned.contains(first) && *count <= returned.len() as u64
 }
 
 pub(crate) fn has_objects(state: &State, fleet: &Fleet, copy: Location) -> bool {

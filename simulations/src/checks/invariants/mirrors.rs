@@ -9,7 +9,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use bursar_domain::archive::{Archive, Damage};
 use bursar_domain::mirror::{self, Phase};
 use bursar_domain::{DestinationId, State};
-use bursar_protocol::{ObjectKey, ObjectKind, ObjectName};
+use bursar_protocol::{ObjectKey, ObjectKind};
 use bytes::Bytes;
 
 use super::archives::{Files, copies_on, directory_of_copy, file_of_object, is_intact, may_stay_damaged, object_of_file};
@@ -125,10 +125,7 @@ pub(super) fn check_final(
         if phase == Phase::Damaged && may_stay_damaged(state, fleet, fault_context, source) {
             continue;
         }
-        // An object that was deleted while the mirroring was off comes back, also if its only copy is damaged.
-        let is_deleted = |name: &ObjectName| backups.deletions.contains(&(source.id, name.clone()));
-        let may_return = phase == Phase::Damaged && backups.mirrors.were_stopped;
-        let returned: Vec<_> = backups.mirrors.damaged.iter().filter(|name| may_return && is_deleted(name)).collect();
+        let returned: Vec<_> = backups.may_return_damaged(source.id).filter(|_| phase == Phase::Damaged).collect();
         let is_returned = |file: &str| returned.iter().any(|name| file.ends_with(&name.to_string()));
         let [own, mirrored] = [source, row].map(|archive| lasting_files(state, fleet, archive));
         if let Some(name) =
