@@ -1,6 +1,6 @@
 //! Runs the plan of [`bursar_domain::plan::health`] while this node leads.
 
-use std::{convert::Infallible, time::Duration};
+use std::{collections::BTreeMap, convert::Infallible, time::Duration};
 
 use bursar_domain::{
     State,
@@ -39,10 +39,16 @@ pub(crate) async fn run(tasks: &LeaderTasks<'_>) -> Infallible {
 
 fn observe(tasks: &LeaderTasks<'_>, status: &NodeStatus, state: &State) -> ObservedMachines {
     let peers = status.peers.iter().filter(|peer| peer.responds()).map(|peer| peer.id);
+    let stalls = state.authority_nodes().iter().filter_map(|row| Some((row.id, status.observations.stall(row.id)?))).collect();
+    let clocks_ahead_ms = clocks_ahead_ms(tasks, status, state).unwrap_or_default();
+    ObservedMachines { responding: peers.chain([status.id]).collect(), stalls, clocks_ahead_ms }
+}
+
+/// `None` while the servers' clocks cannot be measured: without them, the wrong clock of a single node would count as correct.
+fn clocks_ahead_ms(tasks: &LeaderTasks<'_>, status: &NodeStatus, state: &State) -> Option<BTreeMap<Machine, i64>> {
+    let servers = tasks.observations.clocks_ahead_ms(state)?.into_iter();
+    let servers = servers.map(|(server, ahead_ms)| (Machine::Server(server), ahead_ms));
     let nodes = tasks.fleet.node.clocks_ahead_ms().into_iter().chain([(status.id, 0)]);
     let nodes = nodes.map(|(node, ahead_ms)| (Machine::AuthorityNode(node), ahead_ms));
-    let servers = tasks.observations.clocks_ahead_ms(state).into_iter();
-    let servers = servers.map(|(server, ahead_ms)| (Machine::Server(server), ahead_ms));
-    let stalls = state.authority_nodes().iter().filter_map(|row| Some((row.id, status.observations.stall(row.id)?))).collect();
-    ObservedMachines { responding: peers.chain([status.id]).collect(), stalls, clocks_ahead_ms: nodes.chain(servers).collect() }
+    Some(nodes.chain(servers).collect())
 }

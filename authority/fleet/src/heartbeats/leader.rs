@@ -13,7 +13,7 @@ use bursar_domain::{
         failure_detection,
         free_space::{self, FileSystem},
     },
-    server::Server,
+    server::{Condition, Server},
 };
 use bursar_net::WallClock;
 use bursar_protocol::{Capacity, Heartbeat, MemberId, ProbeReport};
@@ -36,6 +36,8 @@ const PAGE_BYTES: usize = 1 << 20;
 const STORE_POINTS_MAX: usize = 1_024;
 /// Probe results in a page.
 const PAGE_PROBES: usize = 8_192;
+/// The fleet is reconnecting while this many online servers have no recent heartbeat.
+const RECONNECTING_SERVERS_MIN: usize = 20;
 
 /// What this node observes while it leads. Created before the Raft node, which passes it the requests that other nodes forward.
 pub struct Observations {
@@ -213,12 +215,15 @@ impl ObservationGuard {
         commands
     }
 
-    /// How far the clocks of the servers that send heartbeats are ahead of this node's, in milliseconds.
-    pub(crate) fn clocks_ahead_ms(&self, state: &State) -> Vec<(ServerId, i64)> {
+    /// How far the clocks of the online servers are ahead of this node's, in milliseconds. `None` while the fleet is reconnecting,
+    /// because heartbeats are then delayed. That ends when the missing servers respond or are reported offline.
+    pub(crate) fn clocks_ahead_ms(&self, state: &State) -> Option<Vec<(ServerId, i64)>> {
         let current = self.0.current();
-        let Some(LeaderObservations { monitor, heartbeats, .. }) = current.as_ref() else { return Vec::new() };
-        let answering = state.servers().iter().filter(|row| monitor.is_answering(row));
-        answering.filter_map(|row| Some((row.id, heartbeats.get(&row.id)?.clock_ahead_ms))).collect()
+        let LeaderObservations { monitor, heartbeats, .. } = current.as_ref()?;
+        let online = state.servers().iter().filter(|row| row.is_present() && row.condition == Condition::Online);
+        let (answering, missing): (Vec<_>, Vec<_>) = online.partition(|row| monitor.is_answering(row));
+        let clocks = answering.into_iter().filter_map(|row| Some((row.id, heartbeats.get(&row.id)?.clock_ahead_ms)));
+        (missing.len() < RECONNECTING_SERVERS_MIN).then(|| clocks.collect())
     }
 }
 

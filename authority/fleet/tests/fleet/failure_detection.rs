@@ -1,6 +1,6 @@
 //! Failure detection with the default window.
 
-use std::time::Duration;
+use std::{sync::Arc, time::Duration};
 
 use bursar_domain::{
     AuthorityNodeId, Command, ObjectRef, ServerId, State, alert,
@@ -8,6 +8,7 @@ use bursar_domain::{
 };
 use bursar_net::Lane;
 use bursar_protocol::{MemberId, PortRole, ProbeOutcome, ProbeReport, Probed};
+use bursar_testing::{TestClock, until_state};
 use bursar_wire::servers::{PathState, PortPath, PortProbe};
 use tokio::time::{Instant, sleep};
 
@@ -76,6 +77,34 @@ async fn new_leader_detects_failures_without_false_alerts() {
     heartbeats.abort();
     nodes[0].until_server(member.server, Condition::Offline).await;
     assert!(!has_offline_alert(&nodes[0].node.latest(), other.server));
+    stop_all(nodes).await;
+}
+
+#[tokio::test(start_paused = true)]
+#[ignore = "slow: runs in the full tier"]
+async fn clocks_are_compared_only_after_a_fleet_has_reconnected() {
+    let cluster = Cluster::new();
+    let mut nodes = cluster.three().await;
+    let [mut delayed, others @ ..] = members::<81>(&cluster, &nodes[0]).await.map(|(member, heartbeats)| {
+        heartbeats.abort();
+        member
+    });
+    nodes.remove(0).stop().await;
+
+    // The leader cannot tell delayed heartbeats from a clock that is behind.
+    delayed.clock = Arc::new(TestClock::stopped_at(cluster.clock.now().0));
+    let mut heartbeats = vec![delayed.send_heartbeats()];
+    for group in others.chunks(20) {
+        sleep(Duration::from_secs(11)).await;
+        heartbeats.extend(group.iter().map(Joined::send_heartbeats));
+    }
+    sleep(Duration::from_secs(20)).await;
+    let has_alert = |state: &State| state.alerts().find(&(alert::Kind::ClockSkew, delayed.server.into())).is_some();
+    let state = nodes[0].node.latest();
+    assert!(others.iter().all(|other| !has_offline_alert(&state, other.server)));
+    assert!(!has_alert(&state), "the time of the reconnection does not count");
+
+    until_state(&nodes[0].node, "a lasting offset raises the alert", |state| has_alert(state).then_some(())).await;
     stop_all(nodes).await;
 }
 
