@@ -81,7 +81,7 @@ async fn new_leader_detects_failures_without_false_alerts() {
 }
 
 #[tokio::test(start_paused = true)]
-#[ignore = "slow: runs in the full tier"]
+#[ignore = "slow: runs in make test-full"]
 async fn clocks_are_compared_only_after_a_fleet_has_reconnected() {
     let cluster = Cluster::new();
     let mut nodes = cluster.three().await;
@@ -94,17 +94,19 @@ async fn clocks_are_compared_only_after_a_fleet_has_reconnected() {
     // The leader cannot tell delayed heartbeats from a clock that is behind.
     delayed.clock = Arc::new(TestClock::stopped_at(cluster.clock.now().0));
     let mut heartbeats = vec![delayed.send_heartbeats()];
-    for group in others.chunks(20) {
+    let (returning, failed) = others.split_at(60);
+    for group in returning.chunks(20) {
         sleep(Duration::from_secs(11)).await;
         heartbeats.extend(group.iter().map(Joined::send_heartbeats));
     }
+    nodes[0].until_server(failed[0].server, Condition::Offline).await;
     sleep(Duration::from_secs(20)).await;
     let has_alert = |state: &State| state.alerts().find(&(alert::Kind::ClockSkew, delayed.server.into())).is_some();
     let state = nodes[0].node.latest();
-    assert!(others.iter().all(|other| !has_offline_alert(&state, other.server)));
+    assert!(returning.iter().all(|other| !has_offline_alert(&state, other.server)));
     assert!(!has_alert(&state), "the time of the reconnection does not count");
 
-    until_state(&nodes[0].node, "a lasting offset raises the alert", |state| has_alert(state).then_some(())).await;
+    until_state(&nodes[0].node, "failed servers hide no wrong clock", |state| has_alert(state).then_some(())).await;
     stop_all(nodes).await;
 }
 
