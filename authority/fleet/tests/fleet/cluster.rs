@@ -3,8 +3,8 @@
 use std::{sync::Arc, time::Duration};
 
 use bursar_domain::{
-    AuthorityNodeId, Command, DestinationId, OperationId, Reply, ServerId, SiteId, State, authority_node, destination, operation,
-    server,
+    AuthorityNodeId, Command, DestinationId, ObjectRef, OperationId, Reply, ServerId, SiteId, State, alert, authority_node,
+    destination, operation, server,
 };
 use bursar_fleet::{DataDisk, Fleet, FleetConfig, FleetParts, Issuer, Observations};
 use bursar_net::{
@@ -62,6 +62,12 @@ impl Running {
     pub async fn until_server(&self, id: ServerId, wanted: server::Condition) {
         let is_so = |state: &State| (state.servers().get(id)?.condition == wanted).then_some(());
         until_state(&self.node, &format!("{id} {wanted:?}"), is_so).await;
+    }
+
+    /// Waits until an alert fires, or is resolved.
+    pub async fn until_alert(&self, kind: alert::Kind, subject: ObjectRef, is_firing: bool) {
+        let is_so = |state: &State| (state.alerts().find(&(kind, subject))?.is_firing() == is_firing).then_some(());
+        until_state(&self.node, kind.code(), is_so).await;
     }
 }
 

@@ -8,7 +8,7 @@ use bursar_domain::{
 };
 use bursar_net::Lane;
 use bursar_protocol::{MemberId, PortRole, ProbeOutcome, ProbeReport, Probed};
-use bursar_testing::{TestClock, until_state};
+use bursar_testing::TestClock;
 use bursar_wire::servers::{PathState, PortPath, PortProbe};
 use tokio::time::{Instant, sleep};
 
@@ -101,12 +101,13 @@ async fn clocks_are_compared_only_after_a_fleet_has_reconnected() {
     }
     nodes[0].until_server(failed[0].server, Condition::Offline).await;
     sleep(Duration::from_secs(20)).await;
-    let has_alert = |state: &State| state.alerts().find(&(alert::Kind::ClockSkew, delayed.server.into())).is_some();
+    let (kind, subject) = (alert::Kind::ClockSkew, delayed.server.into());
     let state = nodes[0].node.latest();
     assert!(returning.iter().all(|other| !has_offline_alert(&state, other.server)));
-    assert!(!has_alert(&state), "the time of the reconnection does not count");
+    assert!(state.alerts().find(&(kind, subject)).is_none(), "the time of the reconnection does not count");
 
-    until_state(&nodes[0].node, "failed servers hide no wrong clock", |state| has_alert(state).then_some(())).await;
+    // Failed servers hide no wrong clock.
+    nodes[0].until_alert(kind, subject, true).await;
     stop_all(nodes).await;
 }
 
