@@ -30,6 +30,7 @@ use bursar_wire::{
 use rustix::process::{Resource, getrlimit};
 use serde_json::json;
 use tokio::{
+    runtime::{Handle, Runtime},
     sync::mpsc,
     task::JoinSet,
     time::{Instant, MissedTickBehavior, interval, sleep},
@@ -61,13 +62,13 @@ const WINDOW: Duration = Duration::from_millis(WINDOW_MS);
 const HEARTBEATS_PER_WINDOW: usize = 3;
 
 /// Adds the servers, and waits until they have nothing more to write. They run until the returned tasks are dropped.
-async fn add_servers(fleet: &Fleet, site: u64, count: usize, shared: &Arc<Shared>) -> JoinSet<()> {
+async fn add_servers(fleet: &Fleet, site: u64, count: usize, shared: &Arc<Shared>, runtime: &Handle) -> JoinSet<()> {
     let (license, client, mut adding, mut servers) = (license_of(fleet), fleet.client(), JoinSet::new(), JoinSet::new());
     for first in (0..count).step_by(SERVERS_PER_DESTINATION) {
         let mut strings = Vec::new();
         for number in first..count.min(first + SERVERS_PER_DESTINATION) {
             let (machine, string) = Machine::init(number, &license).await;
-            servers.spawn(light_server::run(machine, Arc::clone(shared)));
+            servers.spawn_on(light_server::run(machine, Arc::clone(shared)), runtime);
             strings.push(string);
         }
         if adding.len() == CONCURRENT_ADDS {
@@ -173,9 +174,13 @@ async fn recovery_from(fleet: &mut Fleet, count: usize, fail: impl FnOnce(&mut F
     println!("a new leader after {:.1?}", failed_at.elapsed());
     wait_until_connected(fleet, count).await;
     let took = failed_at.elapsed();
-    // The leader reports no server until a window after most have returned.
-    sleep(WINDOW * 3 / 2).await;
-    let is_expected = |alert: &Alert| alert.kind == "authority_node_down" && !fleet.running().contains(&alert.subject.id);
+    // After most servers have returned, the leader needs one window to report a server, and two to report a clock.
+    sleep(WINDOW * 3).await;
+    let is_expected = |alert: &Alert| match alert.kind.as_str() {
+        "authority_node_down" => !fleet.running().contains(&alert.subject.id),
+        "no_failure_tolerance" => fleet.running().len() < fleet.ids().len(),
+        _ => false,
+    };
     let unexpected = alerts(fleet).await.into_iter().filter(|alert| !before.contains(&alert.id) && !is_expected(alert));
     let alerts: Vec<_> = unexpected.map(|alert| alert.text).collect();
     println!("all servers are connected after {took:.1?}, with {} alerts", alerts.len());
@@ -187,9 +192,15 @@ fn restart_all(fleet: &mut Fleet) {
     fleet.ids().into_iter().for_each(|id| fleet.restart(id));
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[test]
 #[ignore = "takes minutes, and needs the release build: run `make soak`"]
-async fn large_fleet_meets_delay_load_and_failover_goals() {
+fn large_fleet_meets_delay_load_and_failover_goals() {
+    // On a shared runtime, the test's requests would wait behind thousands of handshakes and time out.
+    let [test, servers] = [Runtime::new(), Runtime::new()].map(|runtime| runtime.expect("a runtime"));
+    test.block_on(check_goals(servers.handle()));
+}
+
+async fn check_goals(server_runtime: &Handle) {
     let count = server_count(SERVERS_DEFAULT);
     bursar_net::raise_open_files_limit();
     let needed = 3 * count as u64 + 2_000;
@@ -206,7 +217,7 @@ async fn large_fleet_meets_delay_load_and_failover_goals() {
     let site = created.json::<Site>().expect("a site").id;
     let (sender, mut receipts) = mpsc::unbounded_channel();
     let (shared, began) = (Arc::new(Shared::new(sender)), Instant::now());
-    let mut servers = add_servers(&fleet, site, count, &shared).await;
+    let mut servers = add_servers(&fleet, site, count, &shared, server_runtime).await;
     println!("{count} servers are online after {:.1?}; node {} leads", began.elapsed(), fleet.leader().await);
 
     let load = measure_load(&fleet, count, &shared).await;
