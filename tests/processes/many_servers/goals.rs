@@ -22,7 +22,7 @@ use std::{
 
 use bursar_domain::{Record, encoding::decode, plan::failure_detection::WINDOW_MS};
 use bursar_wire::{
-    alerts::Alert,
+    alerts::{Alert, AlertCondition},
     client::{Change, Client},
     query::ListQuery,
     sites::Site,
@@ -58,6 +58,8 @@ const CONCURRENT_ADDS: usize = 8;
 const EVENTS: usize = 3;
 /// The time between two writes while events are measured. Feeds are slowest during constant writes.
 const WRITE_INTERVAL: Duration = Duration::from_millis(20);
+/// Frequent scrapes would take processor time from the handshakes.
+const SCRAPE_INTERVAL: Duration = Duration::from_millis(500);
 const WINDOW: Duration = Duration::from_millis(WINDOW_MS);
 const HEARTBEATS_PER_WINDOW: usize = 3;
 
@@ -90,6 +92,7 @@ async fn wait_until_connected(fleet: &Fleet, count: usize) {
 }
 
 async fn sum_of(fleet: &Fleet, metric: &str) -> Option<u64> {
+    sleep(SCRAPE_INTERVAL).await;
     let mut sum = 0;
     for id in fleet.running() {
         sum += fleet.find_metric(id, metric).await?;
@@ -160,7 +163,7 @@ async fn alerts(fleet: &Fleet) -> Vec<Alert> {
 struct Recovery {
     /// Until all servers are connected.
     took: Duration,
-    /// The new ones, except those about nodes that are down.
+    /// Those that are new or still fire, except those about nodes that are down.
     alerts: Vec<String>,
 }
 
@@ -181,7 +184,8 @@ async fn recovery_from(fleet: &mut Fleet, count: usize, fail: impl FnOnce(&mut F
         "no_failure_tolerance" => fleet.running().len() < fleet.ids().len(),
         _ => false,
     };
-    let unexpected = alerts(fleet).await.into_iter().filter(|alert| !before.contains(&alert.id) && !is_expected(alert));
+    let is_past = |alert: &Alert| before.contains(&alert.id) && !matches!(alert.condition, AlertCondition::Firing { .. });
+    let unexpected = alerts(fleet).await.into_iter().filter(|alert| !is_past(alert) && !is_expected(alert));
     let alerts: Vec<_> = unexpected.map(|alert| alert.text).collect();
     println!("all servers are connected after {took:.1?}, with {} alerts", alerts.len());
     Recovery { took, alerts }
@@ -196,6 +200,7 @@ fn restart_all(fleet: &mut Fleet) {
 #[ignore = "takes minutes, and needs the release build: run `make soak`"]
 fn large_fleet_meets_delay_load_and_failover_goals() {
     // On a shared runtime, the test's requests would wait behind thousands of handshakes and time out.
+    // `servers` is dropped first, because its listeners are registered with `test`.
     let [test, servers] = [Runtime::new(), Runtime::new()].map(|runtime| runtime.expect("a runtime"));
     test.block_on(check_goals(servers.handle()));
 }

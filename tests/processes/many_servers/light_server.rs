@@ -33,7 +33,7 @@ use tokio::{
 
 use super::light_join::{Machine, now};
 
-// The timeouts and delays of a real server.
+// The timeouts and delays of a real server, except that the backoff does not grow.
 const DIAL_TIMEOUT: Duration = Duration::from_secs(3);
 const BACKOFF: Duration = Duration::from_millis(250);
 const HEARTBEAT_TIMEOUT: Duration = Duration::from_secs(5);
