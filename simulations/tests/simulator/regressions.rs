@@ -101,6 +101,9 @@ regressions! {
     deleted_object_that_returns_damaged_keeps_a_leftover:
         "The mirroring was stopped before two deletions had reached a mirror in which these objects were damaged. They came \
          back as damage, and `moves-finish` demanded that the leftover of this damaged archive be deleted.",
+    prune_deletes_nothing_after_a_merge_and_a_move:
+        "A home took a snapshot back from its mirror during a prune, and then moved. The new home did not know of the merge, \
+         and let the prune delete the snapshot's packs.",
 }
 
 fn directory() -> PathBuf {

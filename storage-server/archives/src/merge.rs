@@ -71,7 +71,7 @@ pub(crate) async fn take_over(pair: Pair, terms: MergeTerms, leftover: Source, h
             fetched => fetched?,
         }
     }
-    home.note_merge(copy).await?;
+    home.note_merge(copy, terms.fence).await?;
     Ok(home.record_lost(copy, terms.fence, lost).await?)
 }
 

@@ -8,6 +8,7 @@ mod audit;
 mod indexes;
 mod integrity;
 mod inventories;
+mod merge_marker;
 mod mirroring;
 mod repair;
 mod repositories;

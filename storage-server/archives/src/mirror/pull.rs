@@ -90,6 +90,7 @@ impl Pull {
         check_same_repository(&self.state.intact, &self.other.intact)?;
         self.own.store().set_merging(self.own.copy(), true);
         let _merging = Merging(self.own.clone());
+        self.own.store().note_merge(self.own.copy(), self.own.link.fence).await?;
         // A prune can have deleted objects until now.
         self.state = self.own.state().await?;
         let plan = self.plan(Direction::TakeBack);
@@ -236,7 +237,13 @@ impl Linked {
         if locks.is_empty() {
             return Ok(());
         }
-        self.change(move |store, folder| Ok(store.remove_objects(copy, folder, &locks)?)).await
+        self.change(move |store, folder| {
+            if store.with_catalogue(copy, folder, |catalogue, _| catalogue.has_locks())? {
+                locks.retain(|name| *name != Stored::MERGE_MARKER.name());
+            }
+            Ok(store.remove_objects(copy, folder, &locks)?)
+        })
+        .await
     }
 
     /// Runs a job with the lock of the copy, if its link still allows changes.

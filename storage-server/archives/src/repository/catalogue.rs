@@ -24,6 +24,8 @@ pub(crate) struct Catalogue {
     /// The latest time in any name.
     latest: Timestamp,
     pub(super) mass_deletions: MassDeletions,
+    /// [`Stored::MERGE_MARKER`] is not among the `objects`.
+    pub(crate) has_merge_marker: bool,
 }
 
 impl Catalogue {
@@ -38,6 +40,10 @@ impl Catalogue {
     /// `size` is `None` if the object is gone. Objects with other names do not belong to the repository.
     fn set(&mut self, name: &ObjectName, size: Option<u64>) {
         let Some(stored) = Stored::parse(name) else { return };
+        if stored == Stored::MERGE_MARKER {
+            self.has_merge_marker = size.is_some();
+            return;
+        }
         let former = match size {
             Some(size) => self.objects.insert(stored, size),
             None => self.objects.remove(&stored),

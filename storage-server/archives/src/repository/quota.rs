@@ -24,8 +24,6 @@ pub(crate) struct Session {
     pub(super) read_bytes: u64,
     /// Whether an object was deleted since the last snapshot arrived.
     pub(super) has_deleted: bool,
-    /// Whether a merge has ended since a client last locked the unlocked repository.
-    pub(crate) has_merged: bool,
     /// Whether the home is taking objects back from its mirror.
     pub(crate) is_merging: bool,
     /// See [`Usage::needed_quota`](bursar_domain::repository::Usage::needed_quota).

@@ -9,7 +9,7 @@
 
 use std::fmt::Write;
 
-use bursar_domain::Timestamp;
+use bursar_domain::{Hash, Timestamp};
 use bursar_protocol::{ObjectKey, ObjectKind, ObjectName};
 
 /// One period in which a repository had an object.
@@ -21,6 +21,10 @@ pub(crate) struct Stored {
 }
 
 impl Stored {
+    /// An empty object that clients neither see nor can upload. It is named like a lock, so mirrors and exports leave it out.
+    pub(crate) const MERGE_MARKER: Self =
+        Self { key: ObjectKey { kind: ObjectKind::Locks, id: Hash::ZERO }, arrived: Timestamp(1), deleted: None };
+
     /// `None` unless the name is exactly as [`name`](Self::name) writes it.
     pub(crate) fn parse(name: &ObjectName) -> Option<Self> {
         let mut parts = name.as_str().split('.');

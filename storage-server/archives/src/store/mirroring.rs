@@ -140,13 +140,6 @@ impl ArchiveStore {
         Ok(state)
     }
 
-    /// Marks the time in which a home takes objects back from its mirror. No prune may delete anything that began before its end.
-    pub(crate) fn set_merging(&self, copy: CopyId, is_merging: bool) {
-        self.account(|accounts| {
-            accounts.change(copy, |account| (account.session.is_merging, account.session.has_merged) = (is_merging, true));
-        });
-    }
-
     /// Durably turns complete and synced parts into objects, and returns their names. It skips those that are no longer needed.
     pub(crate) fn install_parts(
         &self,

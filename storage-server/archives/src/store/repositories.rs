@@ -6,7 +6,7 @@ use std::{collections::BTreeSet, io};
 
 use bursar_domain::archive::CopyId;
 use bursar_net::Folder;
-use bursar_protocol::{ArchiveRefusal, ObjectName};
+use bursar_protocol::ObjectName;
 
 use super::{ArchiveStore, inventories::Durability};
 use crate::{
@@ -40,16 +40,6 @@ impl ArchiveStore {
     pub fn note_usage(&self, copy: CopyId) {
         self.account(|accounts| accounts.changed_usage.insert(copy));
         self.0.usage_changed.notify_one();
-    }
-
-    /// A merge has ended. The clients that hold locks may not know all snapshots.
-    pub(crate) async fn note_merge(&self, copy: CopyId) -> Result<(), ArchiveRefusal> {
-        self.note_usage(copy);
-        self.locked(copy, move |store| {
-            store.account(|accounts| accounts.change(copy, |account| account.session.has_merged = true));
-            Ok(())
-        })
-        .await
     }
 
     /// Waits for repositories whose usage may have changed since the last call. Cancel safe.

@@ -118,11 +118,11 @@ impl Gate {
         let upload = self.store().finish_streamed(upload, chunk, expected).await?;
         let commit = move |gate: &Self, folder: &dyn Folder, pass: Pass| {
             let (store, (_, existing)) = (gate.store(), gate.admit(folder, &pass, key, size)?);
+            if key.kind == ObjectKind::Locks {
+                store.update_merge_marker(gate.copy, folder, pass.terms.fence)?;
+            }
             let stored = store.with_catalogue(gate.copy, folder, |catalogue, session| {
                 session.recent_puts.record(key, begun);
-                if key.kind == ObjectKind::Locks && !catalogue.has_locks() {
-                    session.has_merged = false;
-                }
                 if key.kind == ObjectKind::Snapshots {
                     (session.has_deleted, session.needed_quota) = (false, None);
                 }
@@ -157,7 +157,7 @@ impl Gate {
     /// A prune lists the snapshots once, just after it has taken its lock, and deletes the packs that they do not need.
     fn check_knows_all_snapshots(&self, folder: &dyn Folder, pass: &Pass) -> Result<(), StoreError> {
         let began_before_merge = |catalogue: &mut Catalogue, session: &mut Session| {
-            session.is_merging || (session.has_merged && catalogue.has_locks())
+            session.is_merging || (catalogue.has_merge_marker && catalogue.has_locks())
         };
         let cause = if pass.terms.refuses_deletions {
             "the repository refuses deletions until its other copies are found and merged. Try again later"

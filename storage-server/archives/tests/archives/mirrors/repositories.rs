@@ -61,21 +61,21 @@ async fn repositories() -> Sites {
 }
 
 /// Each request has its own time, because the names of the files contain it.
-async fn execute(server: &Server, operation: RepositoryOperation, body: Option<Bytes>) {
+async fn execute(server: &Server, operation: RepositoryOperation, body: Option<Bytes>) -> Result<(), Code> {
     tokio::time::advance(Duration::from_secs(1)).await;
     let request = RepositoryRequest { repository: NAME, secret: secret(), operation };
-    server.repositories.execute(&request, &mut Body(body)).await.map(drop).unwrap();
+    server.repositories.execute(&request, &mut Body(body)).await.map(drop).map_err(|refusal| refusal.code)
 }
 
 async fn put(server: &Server, kind: ObjectKind, name: &str, size: usize) -> ObjectKey {
     let (_, contents) = object(name, size);
     let key = ObjectKey { kind, id: Hash(digest(&SHA256, &contents).as_ref().try_into().unwrap()) };
-    execute(server, RepositoryOperation::Put { key, size: Some(size as u64) }, Some(contents.into())).await;
+    execute(server, RepositoryOperation::Put { key, size: Some(size as u64) }, Some(contents.into())).await.unwrap();
     key
 }
 
 async fn delete(server: &Server, key: ObjectKey) {
-    execute(server, RepositoryOperation::Delete(key), None).await;
+    execute(server, RepositoryOperation::Delete(key), None).await.unwrap();
 }
 
 /// The kinds of the objects outside the trash.
@@ -214,4 +214,65 @@ async fn rebuilt_home_has_the_objects_and_the_trash() {
     sites.mirror.links.store(link(MIRROR, Role::Mirror, ROUTE.to, true)).await.unwrap();
     sites.source.mirrors.take_back(ROUTE.to.copy).await.unwrap();
     assert_eq!((objects(&sites.source), objects(&sites.source).len()), (objects(&sites.mirror), 2));
+}
+
+/// The mirror still has a snapshot that a client has deleted at the source. Returns its pack.
+async fn forget_a_mirrored_snapshot(sites: &Sites) -> ObjectKey {
+    let pack = put(&sites.source, Data, "pack", 10).await;
+    let snapshot = put(&sites.source, Snapshots, "snapshot", 10).await;
+    sites.sync().await;
+    delete(&sites.source, snapshot).await;
+    pack
+}
+
+async fn assert_only_the_next_prune_deletes(home: &Server, lock: ObjectKey, pack: ObjectKey) {
+    let refreshed = put(home, Locks, "refreshed", 10).await;
+    delete(home, lock).await;
+    assert_eq!(execute(home, RepositoryOperation::Delete(pack), None).await, Err(Code::AccessDenied));
+    delete(home, refreshed).await;
+
+    let next = put(home, Locks, "next", 10).await;
+    delete(home, pack).await;
+    delete(home, next).await;
+    assert!(!visible(home).contains(&"locks".to_owned()));
+}
+
+#[tokio::test(start_paused = true)]
+async fn prune_from_before_a_merge_is_refused_after_a_restart() {
+    let mut sites = repositories().await;
+    let pack = forget_a_mirrored_snapshot(&sites).await;
+    let lock = put(&sites.source, Locks, "prune", 10).await;
+    sites.source.mirrors.take_back(HOME.copy).await.unwrap();
+    sites.source.restart();
+    assert_only_the_next_prune_deletes(&sites.source, lock, pack).await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn prune_from_before_a_merge_is_refused_after_a_move() {
+    let sites = repositories().await;
+    let pack = forget_a_mirrored_snapshot(&sites).await;
+    let lock = put(&sites.source, Locks, "prune", 10).await;
+    sites.source.mirrors.take_back(HOME.copy).await.unwrap();
+    let home = sites.source.start_other(ROUTE.to).await;
+    sites.source.copy_to(&home.disk.store, ROUTE, |_| {}).await.unwrap();
+    home.terms.store(Terms { fence: generation(11), ..terms(ROUTE.to, Access::Backup) }).await.unwrap();
+    assert_only_the_next_prune_deletes(&home, lock, pack).await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn prune_that_starts_during_a_merge_is_refused_after_a_restart() {
+    let mut sites = repositories().await;
+    let pack = forget_a_mirrored_snapshot(&sites).await;
+    let mut merge = Box::pin(sites.source.mirrors.take_back(HOME.copy));
+    while visible(&sites.source) == ["data"] {
+        tokio::select! {
+            biased;
+            () = tokio::task::yield_now() => {}
+            ended = &mut merge => panic!("the merge has ended too early: {ended:?}"),
+        }
+    }
+    let lock = put(&sites.source, Locks, "prune", 10).await;
+    merge.await.unwrap();
+    sites.source.restart();
+    assert_only_the_next_prune_deletes(&sites.source, lock, pack).await;
 }
