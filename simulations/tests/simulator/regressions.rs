@@ -104,6 +104,9 @@ regressions! {
     prune_deletes_nothing_after_a_merge_and_a_move:
         "A home took a snapshot back from its mirror during a prune, and then moved. The new home did not know of the merge, \
          and let the prune delete the snapshot's packs.",
+    unfinished_copy_is_merged_once_its_archive_is_created:
+        "A restored ledger had lost the creation of an archive and the start of its move. The unfinished copy was found before \
+         the creation was reported again, and stayed unknown.",
 }
 
 fn directory() -> PathBuf {

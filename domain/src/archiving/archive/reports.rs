@@ -7,7 +7,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use crate::{
     alert, archive_move,
-    decision::{Outcome, Reply},
+    decision::{EVENTS_MAX, Outcome, Reply},
     draft::Draft,
     ids::ArchiveGuid,
     mirror,
@@ -17,6 +17,7 @@ use crate::{
     state::State,
     store_point,
     text::{Address, Text},
+    unknown_copy,
 };
 
 use super::{AccessSummary, Archive, CopyId, Damage, Event, Report, Status, device_changed, lifecycle, with_guid};
@@ -126,9 +127,14 @@ fn at_home(state: &State, server: ServerId, copy: CopyId) -> Option<&Archive> {
 
 fn created(draft: &mut Draft<'_>, server: ServerId, copy: CopyId) {
     let Some(archive) = at_home(draft.state(), server, copy).filter(|archive| archive.status == Status::Creating) else { return };
-    let (archive, device) = (archive.id, archive.device);
+    let (archive, device, is_mirror) = (archive.id, archive.device, archive.is_mirror());
     draft.emit(Event::Created { archive, server }.into());
     device_changed(draft, device);
+    // After a restore, a survey can find other copies first. A mirror takes them with its first link. Near the limit of events
+    // they stay unknown, with their alert, because all reports would otherwise be refused.
+    if !is_mirror && draft.event_count() <= EVENTS_MAX / 2 {
+        unknown_copy::reconcile_siblings(draft, archive, copy);
+    }
 }
 
 fn job_failed(draft: &mut Draft<'_>, server: ServerId, copy: CopyId, detail: Text) {

@@ -92,6 +92,20 @@ rules! {
         assert_eq!((fleet.archive(ARCHIVE).home, unmerged(&fleet, ARCHIVE)), (home, vec![TARGET, TARGET]));
     }
 
+    fn copy_that_is_found_before_the_creation_of_its_archive_is_merged_after_it() {
+        let mut fleet = Fleet::new(1, 2);
+        let device = fleet.add_device();
+        fleet.place(device, SOURCE);
+        restore(&mut fleet);
+        let home = fleet.archive(ARCHIVE).home;
+        let unfinished = CopyId { generation: generation(900), ..home.copy };
+        fleet.survey(TARGET, [(unfinished, Contents { is_complete: false, ..Fleet::contents("1") })]);
+        assert_eq!(unmerged(&fleet, ARCHIVE), []);
+        fleet.report(home.server, Report::Created { copy: home.copy });
+        assert_eq!(unmerged(&fleet, ARCHIVE), [TARGET]);
+        assert!(firing(&fleet, alert::Kind::UnknownCopies).is_empty());
+    }
+
     fn remainder_of_a_cancelled_move_does_not_become_the_home() {
         let mut fleet = an_archive();
         let home = fleet.archive(ARCHIVE).home;
