@@ -71,8 +71,10 @@ pub(crate) async fn take_over(pair: Pair, terms: MergeTerms, leftover: Source, h
             fetched => fetched?,
         }
     }
-    home.note_merge(copy, terms.fence).await?;
-    Ok(home.record_lost(copy, terms.fence, lost).await?)
+    lost.retain(|(name, _)| *name != Stored::MERGE_MARKER.name());
+    home.record_lost(copy, terms.fence, lost).await?;
+    // Last, because the lost objects can include locks and snapshots.
+    Ok(home.note_merge(copy, terms.fence).await?)
 }
 
 /// Two repositories have different keys, and restic opens none that has the index of another.

@@ -237,9 +237,11 @@ impl Linked {
         if locks.is_empty() {
             return Ok(());
         }
+        let (fence, marker) = (self.link.fence, Stored::MERGE_MARKER.name());
         self.change(move |store, folder| {
-            if store.with_catalogue(copy, folder, |catalogue, _| catalogue.has_locks())? {
-                locks.retain(|name| *name != Stored::MERGE_MARKER.name());
+            if locks.contains(&marker) && store.with_catalogue(copy, folder, |catalogue, _| catalogue.has_locks())? {
+                store.put_merge_marker(copy, folder, fence)?;
+                locks.retain(|name| *name != marker);
             }
             Ok(store.remove_objects(copy, folder, &locks)?)
         })

@@ -51,8 +51,8 @@ impl ArchiveStore {
         Ok(())
     }
 
-    /// It replaces an existing one, which a killed process may have left unsynced.
-    fn put_merge_marker(&self, copy: CopyId, folder: &dyn Folder, fence: Generation) -> Result<(), StoreError> {
+    /// It replaces an existing one, which can be damaged, or unsynced after a kill.
+    pub(crate) fn put_merge_marker(&self, copy: CopyId, folder: &dyn Folder, fence: Generation) -> Result<(), StoreError> {
         let marker = ObjectInfo::of(Stored::MERGE_MARKER.name(), &[]);
         let reservation = self.reserve(0, Limits { quota: Quota::Unlimited, reserve_percent: 0 }, folder)?;
         let temporary = self.temporary(copy, folder)?;

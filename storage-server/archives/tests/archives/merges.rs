@@ -92,3 +92,30 @@ async fn label_is_synced_and_can_be_replaced() {
     }
     assert_eq!(server.disk.faults.synced_files().iter().filter(|name| name.ends_with("label")).count(), 2);
 }
+
+/// The former home loses an object that the new one never had.
+async fn merge_after_loss_of(name: &str) -> Server {
+    let server = diverged().await;
+    let mut client = server.client_with(Ticket { fence: generation(11), ..server.ticket(Access::Backup) }).await;
+    let (info, contents) = object(name, 0);
+    client.put(&info, &contents[..]).await.unwrap();
+    server.disk.remove(&file(name));
+    merge_leftover(&server).await;
+    server
+}
+
+fn merge_marker() -> String {
+    format!("locks.{}.1", "0".repeat(64))
+}
+
+#[tokio::test(start_paused = true)]
+async fn lost_lock_of_a_prune_gets_the_merge_marker() {
+    let server = merge_after_loss_of(&format!("locks.{}.5", "a".repeat(64))).await;
+    assert!(server.target.names(&PAIR.home.copy.to_string()).contains(&format!("object.{}", merge_marker())));
+}
+
+#[tokio::test(start_paused = true)]
+async fn lost_merge_marker_of_the_leftover_is_no_damage_of_the_home() {
+    let server = merge_after_loss_of(&merge_marker()).await;
+    assert_eq!(server.target.store.damage(PAIR.home.copy).await.unwrap(), None);
+}

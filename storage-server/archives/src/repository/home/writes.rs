@@ -162,7 +162,7 @@ impl Gate {
         let cause = if pass.terms.refuses_deletions {
             "the repository refuses deletions until its other copies are found and merged. Try again later"
         } else if self.store().with_catalogue(self.copy, folder, began_before_merge)? {
-            "another copy was merged into the repository while it was locked. Run the command again"
+            "another copy was merged into the repository while it was locked. Run restic unlock, then the command again"
         } else {
             return Ok(());
         };

@@ -276,3 +276,16 @@ async fn prune_that_starts_during_a_merge_is_refused_after_a_restart() {
     sites.source.restart();
     assert_only_the_next_prune_deletes(&sites.source, lock, pack).await;
 }
+
+#[tokio::test(start_paused = true)]
+async fn repair_restores_the_merge_marker_of_a_locked_repository() {
+    let mut sites = repositories().await;
+    let pack = forget_a_mirrored_snapshot(&sites).await;
+    let lock = put(&sites.source, Locks, "prune", 10).await;
+    sites.source.mirrors.take_back(HOME.copy).await.unwrap();
+    sites.source.disk.remove(&file(&format!("locks.{}.1", Hash::ZERO)));
+    sites.source.restart();
+    sites.source.mirrors.repair(HOME.copy).await.unwrap();
+    assert_eq!(sites.source.damage().await, None);
+    assert_only_the_next_prune_deletes(&sites.source, lock, pack).await;
+}
