@@ -47,6 +47,8 @@ impl RunningBackup {
             object_files(home).iter().any(is_pack).then_some(())
         })
         .await;
+        // A promotion can name only the loss that the home has reported.
+        until("the home has reported the lag", async || laptop.vault.mirror_status(1).await.behind_since).await;
         Self { input, process }
     }
 
@@ -182,6 +184,7 @@ async fn mirror_restores_and_takes_over_after_a_lost_site() {
     laptop.vault.servers[0].wait_for_condition(&laptop.vault.fleet, ServerCondition::Offline).await;
     let printed = laptop.vault.run("destination promote vault --yes --wait");
     assert!(printed.contains("the last") && printed.contains("1 archive promoted"), "{printed}");
+    assert!(printed.contains("since its last report may be lost too"), "{printed}");
     renew(&laptop, mirror_id, "--destination offsite --out renewed").await;
     assert_restores_all(&laptop, "renewed", &reached);
     laptop.restic("renewed", "backup files");

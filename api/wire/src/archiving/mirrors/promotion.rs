@@ -143,6 +143,6 @@ fn uncertainty(state: &State, source: Option<&Archive>, copy: &Archive) -> Optio
     let server = state.servers().get(source.home.server);
     server.is_none_or(|server| server.condition != Condition::Online).then(|| {
         let name = server.map(|server| format!(" “{}”", server.name)).unwrap_or_default();
-        format!("The server{name} is offline: whatever it has received since it went offline may be lost too.")
+        format!("The server{name} is offline: whatever it has received since its last report may be lost too.")
     })
 }
