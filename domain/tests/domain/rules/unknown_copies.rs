@@ -92,7 +92,7 @@ rules! {
         assert_eq!((fleet.archive(ARCHIVE).home, unmerged(&fleet, ARCHIVE)), (home, vec![TARGET, TARGET]));
     }
 
-    fn copy_that_is_found_before_the_creation_of_its_archive_is_merged_after_it() {
+    fn unknown_copy_is_merged_once_its_archive_is_created() {
         let mut fleet = Fleet::new(1, 2);
         let device = fleet.add_device();
         fleet.place(device, SOURCE);

@@ -225,6 +225,14 @@ async fn forget_a_mirrored_snapshot(sites: &Sites) -> ObjectKey {
     pack
 }
 
+/// Returns the lock of the prune, and the pack of the snapshot that came back.
+async fn merge_during_a_prune(sites: &Sites) -> (ObjectKey, ObjectKey) {
+    let pack = forget_a_mirrored_snapshot(sites).await;
+    let lock = put(&sites.source, Locks, "prune", 10).await;
+    sites.source.mirrors.take_back(HOME.copy).await.unwrap();
+    (lock, pack)
+}
+
 async fn assert_only_the_next_prune_deletes(home: &Server, lock: ObjectKey, pack: ObjectKey) {
     let refreshed = put(home, Locks, "refreshed", 10).await;
     delete(home, lock).await;
@@ -240,9 +248,7 @@ async fn assert_only_the_next_prune_deletes(home: &Server, lock: ObjectKey, pack
 #[tokio::test(start_paused = true)]
 async fn prune_from_before_a_merge_is_refused_after_a_restart() {
     let mut sites = repositories().await;
-    let pack = forget_a_mirrored_snapshot(&sites).await;
-    let lock = put(&sites.source, Locks, "prune", 10).await;
-    sites.source.mirrors.take_back(HOME.copy).await.unwrap();
+    let (lock, pack) = merge_during_a_prune(&sites).await;
     sites.source.restart();
     assert_only_the_next_prune_deletes(&sites.source, lock, pack).await;
 }
@@ -250,9 +256,7 @@ async fn prune_from_before_a_merge_is_refused_after_a_restart() {
 #[tokio::test(start_paused = true)]
 async fn prune_from_before_a_merge_is_refused_after_a_move() {
     let sites = repositories().await;
-    let pack = forget_a_mirrored_snapshot(&sites).await;
-    let lock = put(&sites.source, Locks, "prune", 10).await;
-    sites.source.mirrors.take_back(HOME.copy).await.unwrap();
+    let (lock, pack) = merge_during_a_prune(&sites).await;
     let home = sites.source.start_other(ROUTE.to).await;
     sites.source.copy_to(&home.disk.store, ROUTE, |_| {}).await.unwrap();
     home.terms.store(Terms { fence: generation(11), ..terms(ROUTE.to, Access::Backup) }).await.unwrap();
@@ -280,12 +284,20 @@ async fn prune_that_starts_during_a_merge_is_refused_after_a_restart() {
 #[tokio::test(start_paused = true)]
 async fn repair_restores_the_merge_marker_of_a_locked_repository() {
     let mut sites = repositories().await;
-    let pack = forget_a_mirrored_snapshot(&sites).await;
-    let lock = put(&sites.source, Locks, "prune", 10).await;
-    sites.source.mirrors.take_back(HOME.copy).await.unwrap();
+    let (lock, pack) = merge_during_a_prune(&sites).await;
     sites.source.disk.remove(&file(&format!("locks.{}.1", Hash::ZERO)));
     sites.source.restart();
     sites.source.mirrors.repair(HOME.copy).await.unwrap();
     assert_eq!(sites.source.damage().await, None);
     assert_only_the_next_prune_deletes(&sites.source, lock, pack).await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn listing_of_locks_omits_the_merge_marker() {
+    let sites = repositories().await;
+    merge_during_a_prune(&sites).await;
+    let request = RepositoryRequest { repository: NAME, secret: secret(), operation: RepositoryOperation::List(Locks) };
+    let listed = sites.source.repositories.execute(&request, &mut Body(None)).await.unwrap().length;
+    let stored = visible(&sites.source).iter().filter(|kind| *kind == "locks").count();
+    assert_eq!((stored, listed), (2, 1));
 }
