@@ -62,7 +62,7 @@ pub struct Config {
     pub bookmark_interval: Duration,
     /// The time between two check-ins of a device.
     pub check_in_interval: Duration,
-    /// Minimum interval between the linearizable reads that requests with unknown tokens cause.
+    /// Minimum interval between the linearizable reads that requests with unknown or refused tokens cause.
     pub token_refresh_interval: Duration,
 }
 

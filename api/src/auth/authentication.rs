@@ -1,6 +1,9 @@
 //! Authentication by bearer tokens, whose hashes are in the ledger, and the permission of the route.
 
-use std::sync::atomic::{AtomicU64, Ordering};
+use std::{
+    sync::atomic::{AtomicU64, Ordering},
+    time::Duration,
+};
 
 use axum::{
     extract::{FromRequestParts, MatchedPath, Request, State as AxumState},
@@ -22,6 +25,9 @@ use crate::{
     http::failure::Failure,
     routes,
 };
+
+/// How long a node tries to update its state before it refuses a known token. After that, its own state decides.
+const RECHECK_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// An authenticated client. Its token was valid when the request arrived, and is validated again by every read and decision.
 #[derive(Clone, Copy, Debug)]
@@ -111,7 +117,12 @@ pub(crate) async fn guard(service: &Service, mut request: Request, next: Next) -
     session::check_origin(request.method(), request.headers())?;
     let caller = service.authenticate(request.headers()).await?;
     let _permit = service.permit()?;
-    let authorized = service.authorize(caller, &request);
+    let mut authorized = service.authorize(caller, &request);
+    // The permission may have just been granted at another node.
+    if authorized.is_err() {
+        _ = service.authority.read(Consistency::Linearizable, None, recheck_deadline(caller.deadline)).await;
+        authorized = service.authorize(caller, &request);
+    }
     let response = match authorized {
         Ok(caller) => {
             request.extensions_mut().insert(caller);
@@ -155,13 +166,19 @@ impl Service {
     /// Authenticates a request by its `Authorization` header.
     pub(crate) async fn authenticate(&self, headers: &HeaderMap) -> Result<Caller, Failure> {
         let (secret, deadline) = (secret_hash(headers)?, self.deadline_of(headers)?);
-        if let Some(caller) = self.caller_with_secret(secret, deadline)? {
-            return Ok(caller);
+        match self.caller_with_secret(secret, deadline) {
+            Ok(Some(caller)) => return Ok(caller),
+            // The token may have just been issued by another node.
+            Ok(None) => self.refresh_tokens(deadline).await?,
+            // Its user may have just been enabled or confirmed there.
+            Err(_) => _ = self.refresh_tokens(recheck_deadline(deadline)).await,
         }
-        // The token may have just been issued by another node.
-        let _permit = self.unauthenticated_permit()?;
-        self.token_refresh.refresh(self, deadline).await?;
         self.caller_with_secret(secret, deadline)?.ok_or_else(|| Failure::unauthenticated("The token is unknown."))
+    }
+
+    async fn refresh_tokens(&self, deadline: Instant) -> Result<(), Failure> {
+        let _permit = self.unauthenticated_permit()?;
+        self.token_refresh.refresh(self, deadline).await
     }
 
     /// Checks the permission that the route declares, and returns the caller with it.
@@ -202,6 +219,10 @@ impl Service {
     }
 }
 
+fn recheck_deadline(deadline: Instant) -> Instant {
+    deadline.min(Instant::now() + RECHECK_TIMEOUT)
+}
+
 /// The hash of the secret in the `Authorization` header, or in the session cookie of a browser.
 fn secret_hash(headers: &HeaderMap) -> Result<Hash, Failure> {
     if let Some(secret) = cookie::secret(headers) {
@@ -219,8 +240,8 @@ fn no_credential() -> Failure {
     Failure::unauthenticated("The request has no Authorization header.")
 }
 
-/// Updates this node's state when a request has an unknown token. Concurrent requests share one linearizable read, and reads are
-/// rate-limited, so that guessing tokens puts little load on the cluster.
+/// Updates this node's state when a request has an unknown or refused token. Concurrent requests share one linearizable read, and
+/// reads are rate-limited, so that guessing tokens puts little load on the cluster.
 #[derive(Default)]
 pub(crate) struct TokenRefresh {
     /// The number of reads started.

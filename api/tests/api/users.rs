@@ -3,9 +3,10 @@
 use std::time::Duration;
 
 use axum::http::{Method, StatusCode};
-use bursar_domain::{TokenId, UserId};
+use bursar_domain::{Command, TokenId, UserId, user};
+use bursar_testing::ADMINISTRATOR;
 use serde_json::{Value, json};
-use tokio::time::sleep;
+use tokio::time::{Instant, sleep};
 
 use crate::support::{TestRequest, TestResponse, World};
 
@@ -119,6 +120,41 @@ async fn token_of_a_disabled_user_is_refused_with_the_reason() {
         if !enabled {
             assert_eq!(answer.refuses(401, "user_disabled").json()["detail"], "User 1 is disabled.");
         }
+    }
+}
+
+/// Disables “ann” or removes her grants, and undoes that at another node while this one lags. Returns her session.
+async fn regain_access_elsewhere(world: &World, loss: &Value) -> String {
+    let path = ann(world, json!([{ "role": SYSTEM_ADMINISTRATOR }])).await;
+    let session = session(world).await;
+    let grants = world.authority.state().users().get(UserId(1)).unwrap().grants.to_vec();
+    assert_eq!(world.patch(&path, loss).send().await.status, StatusCode::OK);
+    world.authority.lag();
+    let change = user::Change { enabled: Some(true), grants: Some(grants), ..user::Change::default() };
+    world.authority.command(ADMINISTRATOR, Command::User(user::Command::Edit { user: UserId(1), change }));
+    session
+}
+
+#[tokio::test(start_paused = true)]
+async fn lagging_node_accepts_a_user_who_has_regained_access() {
+    for loss in [json!({ "enabled": false }), json!({ "grants": [] })] {
+        let world = World::new().await;
+        let session = regain_access_elsewhere(&world, &loss).await;
+        let read = world.request(Method::GET, "/api/v1/users").bearer(&session).send().await;
+        assert_eq!(read.status, StatusCode::OK, "{loss}: {read:?}");
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn node_without_a_quorum_refuses_from_its_own_state() {
+    let cases = [(json!({ "enabled": false }), 401, "user_disabled"), (json!({ "grants": [] }), 403, "permission_missing")];
+    for (loss, status, code) in cases {
+        let world = World::new().await;
+        let session = regain_access_elsewhere(&world, &loss).await;
+        world.authority.delay_quorum(Duration::from_secs(60));
+        let started = Instant::now();
+        world.request(Method::GET, "/api/v1/users").bearer(&session).send().await.refuses(status, code);
+        assert_eq!(started.elapsed(), Duration::from_secs(2));
     }
 }
 

@@ -107,6 +107,8 @@ regressions! {
     unfinished_copy_is_merged_once_its_archive_is_created:
         "A restored ledger had lost the creation of an archive and the start of its move. The unfinished copy was found before \
          the creation was reported again, and stayed unknown.",
+    restarted_node_accepts_a_user_who_was_just_confirmed:
+        "A user signed in again. A node that had just restarted refused the user's token from its old state.",
 }
 
 fn directory() -> PathBuf {
