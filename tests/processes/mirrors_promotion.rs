@@ -23,7 +23,8 @@ cp -r files history/$round
 run backup --tag $round files
 ";
 /// The smallest size of a pack that restic allows.
-const PACK_MIB: usize = 4;
+const PACK_MIB: u64 = 4;
+const PACK_BYTES: u64 = PACK_MIB << 20;
 
 /// A backup that has stored a pack, and waits for the end of its input. If it went on after a promotion, its index would name a
 /// pack that the mirror never got.
@@ -34,6 +35,8 @@ struct RunningBackup {
 
 impl RunningBackup {
     async fn start(laptop: &Laptop, home: &Path) -> Self {
+        let size = |file: &String| fs::metadata(home.join(file)).map_or(0, |file| file.len());
+        let bytes_before: u64 = object_files(home).iter().map(size).sum();
         laptop.vault.mirror("--mirror-rate 1KB");
         laptop.shell.output_of("mkfifo input");
         let mut input = fs::File::options().read(true).write(true).open(laptop.path("input")).expect("a pipe");
@@ -41,14 +44,17 @@ impl RunningBackup {
         let mut process = laptop.shell.start(&backup, "running.log");
         let random = laptop.shell.run(&format!("head -c {}M /dev/urandom", 4 * PACK_MIB)).stdout;
         input.write_all(&random).expect("restic reads its input");
-        let is_pack = |file: &String| fs::metadata(home.join(file)).is_ok_and(|file| file.len() >= (PACK_MIB as u64) << 20);
         until("the home has a pack of the backup", async || {
             process.expect_running();
-            object_files(home).iter().any(is_pack).then_some(())
+            object_files(home).iter().any(|file| size(file) >= PACK_BYTES).then_some(())
         })
         .await;
-        // A promotion can name only the loss that the home has reported.
-        until("the home has reported the lag", async || laptop.vault.mirror_status(1).await.behind_since).await;
+        // A promotion can name only the loss that the home has reported. It reports the lag before the size.
+        until("the home has reported the pack", async || {
+            let reported = read::<Archive>(&laptop.vault.client, "archives/1").await.bytes;
+            (reported > bytes_before + PACK_BYTES / 2).then_some(())
+        })
+        .await;
         Self { input, process }
     }
 
