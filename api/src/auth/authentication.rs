@@ -1,9 +1,6 @@
 //! Authentication by bearer tokens, whose hashes are in the ledger, and the permission of the route.
 
-use std::{
-    sync::atomic::{AtomicU64, Ordering},
-    time::Duration,
-};
+use std::sync::atomic::{AtomicU64, Ordering};
 
 use axum::{
     extract::{FromRequestParts, MatchedPath, Request, State as AxumState},
@@ -25,9 +22,6 @@ use crate::{
     http::failure::Failure,
     routes,
 };
-
-/// How long a node tries to update its state before it refuses a known token. After that, its own state decides.
-const RECHECK_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// An authenticated client. Its token was valid when the request arrived, and is validated again by every read and decision.
 #[derive(Clone, Copy, Debug)]
@@ -115,12 +109,13 @@ impl<S: Sync> FromRequestParts<S> for Caller {
 /// Middleware that authenticates every request, except those to open routes, and checks the permission of the route.
 pub(crate) async fn guard(service: &Service, mut request: Request, next: Next) -> Result<Response, Failure> {
     session::check_origin(request.method(), request.headers())?;
-    let caller = service.authenticate(request.headers()).await?;
+    let consistency = consistency_of(&request);
+    let caller = service.authenticate(request.headers(), consistency).await?;
     let _permit = service.permit()?;
     let mut authorized = service.authorize(caller, &request);
-    // The permission may have just been granted at another node.
     if authorized.is_err() {
-        _ = service.authority.read(Consistency::Linearizable, None, recheck_deadline(caller.deadline)).await;
+        // The permission may have just been granted at another node.
+        service.authority.read(consistency, None, caller.deadline).await?;
         authorized = service.authorize(caller, &request);
     }
     let response = match authorized {
@@ -163,22 +158,18 @@ pub(crate) async fn admit_device(
 }
 
 impl Service {
-    /// Authenticates a request by its `Authorization` header.
-    pub(crate) async fn authenticate(&self, headers: &HeaderMap) -> Result<Caller, Failure> {
+    /// Authenticates a request by its `Authorization` header. `consistency` is that of the refusal of a known token.
+    pub(crate) async fn authenticate(&self, headers: &HeaderMap, consistency: Consistency) -> Result<Caller, Failure> {
         let (secret, deadline) = (secret_hash(headers)?, self.deadline_of(headers)?);
         match self.caller_with_secret(secret, deadline) {
             Ok(Some(caller)) => return Ok(caller),
-            // The token may have just been issued by another node.
-            Ok(None) => self.refresh_tokens(deadline).await?,
-            // Its user may have just been enabled or confirmed there.
-            Err(_) => _ = self.refresh_tokens(recheck_deadline(deadline)).await,
+            Err(refusal) if consistency == Consistency::Stale => return Err(refusal),
+            Ok(None) | Err(_) => {}
         }
-        self.caller_with_secret(secret, deadline)?.ok_or_else(|| Failure::unauthenticated("The token is unknown."))
-    }
-
-    async fn refresh_tokens(&self, deadline: Instant) -> Result<(), Failure> {
+        // Another node may have just issued the token, extended its session, or enabled or confirmed its user.
         let _permit = self.unauthenticated_permit()?;
-        self.token_refresh.refresh(self, deadline).await
+        self.token_refresh.refresh(self, deadline).await?;
+        self.caller_with_secret(secret, deadline)?.ok_or_else(|| Failure::unauthenticated("The token is unknown."))
     }
 
     /// Checks the permission that the route declares, and returns the caller with it.
@@ -219,8 +210,10 @@ impl Service {
     }
 }
 
-fn recheck_deadline(deadline: Instant) -> Instant {
-    deadline.min(Instant::now() + RECHECK_TIMEOUT)
+/// The consistency that a request asks for. Its handler validates the parameter.
+fn consistency_of(request: &Request) -> Consistency {
+    let is_stale = request.uri().query().is_some_and(|query| query.split('&').any(|pair| pair == "consistency=stale"));
+    if is_stale { Consistency::Stale } else { Consistency::Linearizable }
 }
 
 /// The hash of the secret in the `Authorization` header, or in the session cookie of a browser.
@@ -288,5 +281,5 @@ impl TokenRefresh {
     }
 }
 
-const REFRESH_TIMED_OUT: &str = "This node does not know the token. It reads new tokens from the leader at a limited rate, and \
+const REFRESH_TIMED_OUT: &str = "This node cannot validate the token. It reads tokens from the leader at a limited rate, and \
                                  this request timed out while waiting.";

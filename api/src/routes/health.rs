@@ -20,7 +20,7 @@ use utoipa_axum::{router::OpenApiRouter, routes};
 use crate::{
     api::Service,
     auth::authentication::Caller,
-    backends::authority::{Counters, NodeStatus, RaftRole},
+    backends::authority::{Consistency, Counters, NodeStatus, RaftRole},
     http::{failure::Failure, parameters::Parameters, response},
     metrics::{self, Page},
 };
@@ -128,7 +128,8 @@ async fn metrics(
 ) -> Result<Response, Failure> {
     let is_local = remote.is_some_and(|Extension(RemoteAddress(address))| address.ip().to_canonical().is_loopback());
     if !is_local || service.is_forwarded(version, &headers) {
-        let caller = Caller { permission: Some(Permission::ClusterRead), ..service.authenticate(&headers).await? };
+        let caller = service.authenticate(&headers, Consistency::Stale).await?;
+        let caller = Caller { permission: Some(Permission::ClusterRead), ..caller };
         let state = service.authority.latest();
         caller.check(&state, service.now())?;
         caller.check_for_fleet(&state)?;

@@ -23,6 +23,7 @@ use utoipa_axum::{router::OpenApiRouter, routes};
 use crate::{
     api::Service,
     auth::{authentication::Caller, secrets, session},
+    backends::authority::Consistency,
     http::{
         failure::Failure,
         parameters::{Id, Parameters},
@@ -110,7 +111,11 @@ async fn issue(State(service): State<Service>, request: Request) -> HandlerResul
     session::check_origin(request.method(), request.headers())?;
     let has_token =
         request.headers().contains_key(header::AUTHORIZATION) || bursar_wire::cookie::secret(request.headers()).is_some();
-    let actor = if has_token { service.authenticate(request.headers()).await?.actor() } else { Actor::Founder };
+    let actor = if has_token {
+        service.authenticate(request.headers(), Consistency::Linearizable).await?.actor()
+    } else {
+        Actor::Founder
+    };
     let key_is_given = request.headers().contains_key(IDEMPOTENCY_KEY);
     let Mutation { call, body } = Mutation::<IssueToken>::receive(request, &service, actor).await?;
     if actor == Actor::Founder && body.setup_secret.is_none() {

@@ -6,7 +6,7 @@ use axum::http::{Method, StatusCode};
 use bursar_domain::{Command, TokenId, UserId, user};
 use bursar_testing::ADMINISTRATOR;
 use serde_json::{Value, json};
-use tokio::time::{Instant, sleep};
+use tokio::time::sleep;
 
 use crate::support::{TestRequest, TestResponse, World};
 
@@ -146,15 +146,15 @@ async fn lagging_node_accepts_a_user_who_has_regained_access() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn node_without_a_quorum_refuses_from_its_own_state() {
+async fn node_that_cannot_catch_up_refuses_only_stale_reads() {
     let cases = [(json!({ "enabled": false }), 401, "user_disabled"), (json!({ "grants": [] }), 403, "permission_missing")];
     for (loss, status, code) in cases {
         let world = World::new().await;
         let session = regain_access_elsewhere(&world, &loss).await;
         world.authority.delay_quorum(Duration::from_secs(60));
-        let started = Instant::now();
-        world.request(Method::GET, "/api/v1/users").bearer(&session).send().await.refuses(status, code);
-        assert_eq!(started.elapsed(), Duration::from_secs(2));
+        let read = |path| world.request(Method::GET, path).bearer(&session).send();
+        read("/api/v1/users").await.refuses(503, "no_quorum");
+        read("/api/v1/users?limit=1&consistency=stale").await.refuses(status, code);
     }
 }
 

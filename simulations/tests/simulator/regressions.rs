@@ -109,6 +109,8 @@ regressions! {
          the creation was reported again, and stayed unknown.",
     restarted_node_accepts_a_user_who_was_just_confirmed:
         "A user signed in again. A node that had just restarted refused the user's token from its old state.",
+    node_that_awaits_a_snapshot_refuses_no_confirmed_user:
+        "A user signed in again. A distant node could not catch up in time, and refused the user's token from its old state.",
 }
 
 fn directory() -> PathBuf {
