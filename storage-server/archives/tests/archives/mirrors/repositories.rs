@@ -294,10 +294,12 @@ async fn repair_restores_the_merge_marker_of_a_locked_repository() {
 
 #[tokio::test(start_paused = true)]
 async fn listing_of_locks_omits_the_merge_marker() {
+    /// An ID and a size.
+    const ENTRY_BYTES: u64 = 32 + 8;
     let sites = repositories().await;
     merge_during_a_prune(&sites).await;
     let request = RepositoryRequest { repository: NAME, secret: secret(), operation: RepositoryOperation::List(Locks) };
-    let listed = sites.source.repositories.execute(&request, &mut Body(None)).await.unwrap().length;
+    let listing = sites.source.repositories.execute(&request, &mut Body(None)).await.unwrap();
     let stored = visible(&sites.source).iter().filter(|kind| *kind == "locks").count();
-    assert_eq!((stored, listed), (2, 1));
+    assert_eq!((stored, listing.length), (2, ENTRY_BYTES));
 }
