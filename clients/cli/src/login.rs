@@ -164,9 +164,9 @@ pub(crate) async fn login(login: Login, environment: &mut CommandEnvironment) ->
     if settings.token.is_none() {
         return Err(Failure::usage("A token, a user or a setup secret is required to log in.", LOGIN));
     }
-    let client = quorum::prepare(settings.client()?, settings.timeout).await?;
-    let answer = client.get("whoami", &ReadQuery::default()).await;
-    let answer = answer.map_err(|error| TokenSource::report(settings.token_source.as_ref(), error.into()))?;
+    let with_source = |failure| TokenSource::report(settings.token_source.as_ref(), failure);
+    let client = quorum::prepare(settings.client()?, settings.timeout).await.map_err(with_source)?;
+    let answer = client.get("whoami", &ReadQuery::default()).await.map_err(|error| with_source(error.into()))?;
     let whoami: WhoAmI = answer.json()?;
 
     let urls = urls_to_save(&settings).await?;
@@ -236,8 +236,12 @@ pub(crate) async fn logout(logout: Logout, environment: &mut CommandEnvironment)
     if settings.token.is_none() {
         return environment.console.eprintln(&format!("context “{name}” has no token"));
     }
-    let client = quorum::prepare(settings.client()?, settings.timeout).await?;
-    match client.get("whoami", &ReadQuery::default()).await {
+    let (client, query) = match quorum::prepare(settings.client()?, settings.timeout).await {
+        // A token that is no longer valid can be removed without a quorum.
+        Err(failure) if failure.exit == Exit::Authentication => (settings.client()?, ReadQuery::stale()),
+        prepared => (prepared?, ReadQuery::default()),
+    };
+    match client.get("whoami", &query).await {
         Ok(answer) => {
             let WhoAmI { token, .. } = answer.json()?;
             if token.session.is_some() {

@@ -37,7 +37,7 @@ pub(crate) async fn prepare(client: Client, timeout: Option<Duration>) -> Result
 }
 
 /// Fails within two seconds if there is no quorum. As long as enough voters are reachable, waits until they have elected a
-/// leader. Ignores all other errors: the command itself reports them.
+/// leader. Also fails if the token is refused for the probes. Ignores all other errors: the command itself reports them.
 async fn check_quorum(client: &Client) -> Result<(), Failure> {
     let first_node = client.last_node().clone();
     let query = ReadQuery::default();
@@ -78,10 +78,18 @@ fn lacks_quorum(error: &ClientError) -> bool {
     matches!(error, ClientError::Problem { problem, .. } if codes.contains(&problem.code.as_str()))
 }
 
+fn is_token_refused(error: &ClientError) -> bool {
+    matches!(error, ClientError::Problem { problem, .. } if problem.status == 401)
+}
+
 /// Probes all members and fails if too few voters are reachable. Returns a node with a quorum, or else the one that
 /// responded first. Does not fail if a node has had a quorum recently, or if members cannot be probed from this machine.
 async fn probe_members(client: &Client) -> Result<Option<NodeUrl>, Failure> {
-    let Ok((status, node)) = first_status(client).await else { return Ok(None) };
+    let (status, node) = match first_status(client).await {
+        Ok(reported) => reported,
+        Err(error) if is_token_refused(&error) => return Err(error.into()),
+        Err(_) => return Ok(None),
+    };
     let addresses = status.members.iter().map(|member| member.api_address.as_str());
     if status.stale.is_none() || !member_urls::are_reached_directly(client.nodes(), addresses) {
         return Ok(Some(node));

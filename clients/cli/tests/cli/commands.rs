@@ -970,6 +970,15 @@ hint: Start the unreachable members"
 }
 
 #[tokio::test]
+async fn refused_token_is_reported_without_a_quorum() {
+    let harness = Harness::start().await.expect_no_response(QUORUM_PROBE).expect_problem(STATUS, problem(401, "user_disabled"));
+    let started = Instant::now();
+    let result = harness.run("site list").await;
+    assert!(result.code == 3 && result.err.contains("(user_disabled)"), "{result:?}");
+    assert!(started.elapsed() < Duration::from_secs(2), "{:?}", started.elapsed());
+}
+
+#[tokio::test]
 async fn command_waits_for_an_election_or_with_a_timeout() {
     let harness = Harness::start().await;
     let own = harness.url.strip_prefix("http://").unwrap().to_owned();

@@ -9,7 +9,7 @@ use bursar_wire::{
 };
 use serde_json::{Value, json};
 
-use crate::harness::{CommandResult, Harness, event, page, problem, site, stamp, status};
+use crate::harness::{CommandResult, Harness, QUORUM_PROBE, event, page, problem, site, stamp, status};
 
 const STATUS: &str = "GET /api/v1/status?consistency=stale";
 const ADA: &str = "GET /api/v1/users?filter=name%3Dada&limit=10";
@@ -367,6 +367,17 @@ hint: Log in, or set --token-file.
 next: bursar login --user NAME
 ";
     assert_eq!((result.code, result.err.as_str()), (3, expected));
+}
+
+#[tokio::test]
+async fn logout_removes_an_expired_token_without_a_quorum() {
+    let harness = expect_login(Harness::start().await.with_input("correct horse battery\n"));
+    assert_eq!(harness.run("login --user ada").await.code, 0);
+    let expired = || problem(401, "credential_expired");
+    let harness = harness.expect_no_response(QUORUM_PROBE).expect_problem(STATUS, expired());
+    let harness = harness.expect_problem("GET /api/v1/whoami?consistency=stale", expired());
+    assert_eq!(harness.run("logout").await.code, 0);
+    assert!(harness.run("context show").await.out.contains("token    none\n"));
 }
 
 #[tokio::test]
