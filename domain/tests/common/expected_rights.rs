@@ -6,7 +6,9 @@ use bursar_domain::{
     drain::{self, Storage},
     identity_provider, mirror,
     operation::{self, Task},
-    release, release_key, repository, role, server, site, store_point, token, upgrade, user,
+    release, release_key, repository, role, server, site, store_point, token,
+    unknown_copy::{self, Adoption},
+    upgrade, user,
 };
 
 /// The site and destination of an object.
@@ -128,10 +130,7 @@ fn required(state: &State, client: Actor, command: &Command) -> Option<Required>
             Some(Storage::Server(_)) => ("storage.server.activate", at((*drain).into())),
             _ => ("storage.store_point.activate", at((*drain).into())),
         },
-        Command::UnknownCopy(bursar_domain::unknown_copy::Command::Adopt(adoption)) => {
-            let permissions = vec!["storage.archive.move", "storage.archive.purge"];
-            return Some(Required::AllOf(permissions, place_of(state, adoption.store_point.into())));
-        }
+        Command::UnknownCopy(unknown_copy::Command::Adopt(adoption)) => return Some(required_to_adopt(state, adoption)),
         Command::Archive(_) | Command::Move(_) | Command::Drain(_) | Command::UnknownCopy(_) => return None,
         Command::Server(command) => match command {
             server::Command::Add { destination, .. } => ("storage.server.add", vec![of_destination(state, *destination)]),
@@ -243,6 +242,27 @@ fn required(state: &State, client: Actor, command: &Command) -> Option<Required>
         }
     };
     Some(Required::Permission(permission, places))
+}
+
+/// An adoption that creates a device or starts an epoch also needs a permission for the whole fleet.
+fn required_to_adopt(state: &State, adoption: &Adoption) -> Required {
+    let Adoption { store_point, copy, .. } = *adoption;
+    let place = place_of(state, store_point.into());
+    let mut rights = vec![("storage.archive.move", place), ("storage.archive.purge", place)];
+    // The leftover of a move is older than the ledger, and names no new device.
+    let Some(unknown) = unknown_copy::find(state, store_point, copy) else { return Required::Each(rights) };
+
+    let has_owner = archive::with_guid(state, copy.guid).is_some_and(|archive| {
+        state.devices().get(archive.device).is_some() || !store_point::is_retired(state, archive.home.store_point)
+    });
+    let is_new = |guid: &str| !state.devices().iter().any(|device| device.guid.as_str().eq_ignore_ascii_case(guid));
+    if adoption.device.is_none() && !has_owner && unknown.contents.label.as_ref().is_some_and(|label| is_new(&label.guid)) {
+        rights.push(("device.edit", FLEET));
+    }
+    if copy.generation > state.cursor() || unknown.contents.seal.is_some_and(|seal| seal > state.cursor()) {
+        rights.push(("storage.archive.purge", FLEET));
+    }
+    Required::Each(rights)
 }
 
 /// Whether the client's token has grants.

@@ -91,25 +91,7 @@ proptest! {
     /// Users and services can send exactly the commands that the documentation allows.
     #[test]
     fn permissions_are_enforced(seed: u64) {
-        let mut ledger = Ledger::default();
-        let mut history = history_of(seed);
-        for _ in 0..2 * LENGTH_MAX {
-            let proposal = history.next(&ledger.state);
-            let before = ledger.state.clone();
-            let decision = ledger.put(&proposal);
-            let Submission { actor, command, .. } = &proposal.submission;
-            if !actor.is_client() || decision.repeated {
-                continue;
-            }
-            // Users, roles and tokens have further rules: a client cannot grant permissions that it lacks.
-            let grants_rights = matches!(command, Command::Role(_) | Command::User(_) | Command::Token(_));
-            let expected = match &decision.outcome {
-                Ok(_) => true,
-                Err(Rejection::PermissionMissing { .. }) if !grants_rights => false,
-                Err(_) => continue,
-            };
-            prop_assert_eq!(expected_rights::may_send(&before, *actor, command), Some(expected), "{}: {}", actor, command);
-        }
+        check_permissions(seed);
     }
 
     /// All replicas produce the same bytes, whether their state was built from the journal or imported from a snapshot.
@@ -354,4 +336,32 @@ fn histories_cover_most_of_the_domain() {
     let share = accepted * 100 / (24 * LENGTH_MAX);
     assert!((40..90).contains(&share), "{share} % of the proposals changed the state");
     assert!(repeated > 24, "{repeated} retries");
+}
+
+/// In this history, a client without permissions for the whole fleet tries an adoption that needs one.
+#[test]
+fn permissions_are_enforced_for_the_effects_of_an_adoption() {
+    check_permissions(8_896_057_694_301_814_812);
+}
+
+fn check_permissions(seed: u64) {
+    let mut ledger = Ledger::default();
+    let mut history = history_of(seed);
+    for _ in 0..2 * LENGTH_MAX {
+        let proposal = history.next(&ledger.state);
+        let before = ledger.state.clone();
+        let decision = ledger.put(&proposal);
+        let Submission { actor, command, .. } = &proposal.submission;
+        if !actor.is_client() || decision.repeated {
+            continue;
+        }
+        // Users, roles and tokens have further rules: a client cannot grant permissions that it lacks.
+        let grants_rights = matches!(command, Command::Role(_) | Command::User(_) | Command::Token(_));
+        let expected = match &decision.outcome {
+            Ok(_) => true,
+            Err(Rejection::PermissionMissing { .. }) if !grants_rights => false,
+            Err(_) => continue,
+        };
+        assert_eq!(expected_rights::may_send(&before, *actor, command), Some(expected), "{actor}: {command}");
+    }
 }
