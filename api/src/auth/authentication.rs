@@ -113,7 +113,7 @@ pub(crate) async fn guard(service: &Service, mut request: Request, next: Next) -
     let caller = service.authenticate(request.headers(), consistency).await?;
     let _permit = service.permit()?;
     let mut authorized = service.authorize(caller, &request);
-    if authorized.is_err() {
+    if authorized.is_err() && consistency != Consistency::Stale {
         // The permission may have just been granted at another node.
         service.authority.read(consistency, None, caller.deadline).await?;
         authorized = service.authorize(caller, &request);
@@ -158,18 +158,24 @@ pub(crate) async fn admit_device(
 }
 
 impl Service {
-    /// Authenticates a request by its `Authorization` header. `consistency` is that of the refusal of a known token.
+    /// Authenticates a request by its `Authorization` header. With `Stale`, a known token is refused without a linearizable read.
     pub(crate) async fn authenticate(&self, headers: &HeaderMap, consistency: Consistency) -> Result<Caller, Failure> {
         let (secret, deadline) = (secret_hash(headers)?, self.deadline_of(headers)?);
         match self.caller_with_secret(secret, deadline) {
             Ok(Some(caller)) => return Ok(caller),
-            Err(refusal) if consistency == Consistency::Stale => return Err(refusal),
+            Err(refusal) if consistency == Consistency::Stale || self.is_past_expiry(secret) => return Err(refusal),
             Ok(None) | Err(_) => {}
         }
         // Another node may have just issued the token, extended its session, or enabled or confirmed its user.
         let _permit = self.unauthenticated_permit()?;
         self.token_refresh.refresh(self, deadline).await?;
         self.caller_with_secret(secret, deadline)?.ok_or_else(|| Failure::unauthenticated("The token is unknown."))
+    }
+
+    /// Whether a token has reached its `expires_at`. No command extends that, so a newer state would refuse the token too.
+    fn is_past_expiry(&self, secret: Hash) -> bool {
+        let expires_at = self.authority.latest().tokens().find(&secret).and_then(|token| token.expires_at);
+        expires_at.is_some_and(|expires_at| self.now() >= expires_at)
     }
 
     /// Checks the permission that the route declares, and returns the caller with it.

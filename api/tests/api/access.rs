@@ -191,6 +191,15 @@ async fn expired_token_is_rejected() {
     read().send().await.refuses(401, "credential_expired");
 }
 
+#[tokio::test(start_paused = true)]
+async fn expired_token_is_rejected_without_a_quorum() {
+    let world = World::new().await;
+    let (_, token) = world.issue_token(json!({ "expires_at": "2026-01-01T00:01:00Z" })).await;
+    world.clock.advance_ms(60_000);
+    world.authority.delay_quorum(Duration::from_secs(60));
+    world.request(Method::GET, "/api/v1/sites").bearer(&token).send().await.refuses(401, "credential_expired");
+}
+
 #[tokio::test]
 async fn token_cannot_expire_in_the_past_and_the_last_one_remains() {
     let world = World::new().await;
