@@ -238,7 +238,12 @@ pub(crate) async fn logout(logout: Logout, environment: &mut CommandEnvironment)
     }
     let (client, query) = match quorum::prepare(settings.client()?, settings.timeout).await {
         // A token that is no longer valid can be removed without a quorum.
-        Err(failure) if failure.exit == Exit::Authentication => (settings.client()?, ReadQuery::stale()),
+        Err(failure) if failure.exit == Exit::Authentication => {
+            environment
+                .console
+                .eprintln("warning: the token was refused without a quorum, so it may still be valid at other nodes")?;
+            (settings.client()?, ReadQuery::stale())
+        }
         prepared => (prepared?, ReadQuery::default()),
     };
     match client.get("whoami", &query).await {

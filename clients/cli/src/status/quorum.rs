@@ -12,7 +12,7 @@ use bursar_wire::{
 use futures_util::{StreamExt, stream::FuturesUnordered};
 use tokio::{select, time::timeout};
 
-use super::report::{MemberProbe, distance, first_status, probe_member, reachable_voters};
+use super::report::{MemberProbe, distance, first_status, is_token_refused, probe_member, reachable_voters};
 use crate::{
     advice::Advice,
     failure::{Cause, Exit, Failure},
@@ -37,7 +37,7 @@ pub(crate) async fn prepare(client: Client, timeout: Option<Duration>) -> Result
 }
 
 /// Fails within two seconds if there is no quorum. As long as enough voters are reachable, waits until they have elected a
-/// leader. Also fails if the token is refused for the probes. Ignores all other errors: the command itself reports them.
+/// leader. Also fails if the nodes refuse the token. Ignores all other errors: the command itself reports them.
 async fn check_quorum(client: &Client) -> Result<(), Failure> {
     let first_node = client.last_node().clone();
     let query = ReadQuery::default();
@@ -76,10 +76,6 @@ pub(crate) async fn prefer_reachable_node(client: &Client) -> Option<NodeUrl> {
 fn lacks_quorum(error: &ClientError) -> bool {
     let codes = [NO_QUORUM, NO_LEADER, LEADER_UNREACHABLE];
     matches!(error, ClientError::Problem { problem, .. } if codes.contains(&problem.code.as_str()))
-}
-
-fn is_token_refused(error: &ClientError) -> bool {
-    matches!(error, ClientError::Problem { problem, .. } if problem.status == 401)
 }
 
 /// Probes all members and fails if too few voters are reachable. Returns a node with a quorum, or else the one that

@@ -15,9 +15,9 @@ use bursar_wire::{
     status::{Check, Grade, MemberStatus, NodeRole, Status},
     upgrades::UpgradeSummary,
 };
-use futures_util::{StreamExt, future::join_all, stream::FuturesUnordered};
+use futures_util::{Stream, StreamExt, future::join_all, stream::FuturesUnordered};
 use serde::Serialize;
-use tokio::time::sleep;
+use tokio::time::{sleep, timeout};
 
 use crate::{commands::upgrades::unfinished, failure::Failure, member_urls, options::VersionOptions, session::Session};
 
@@ -178,10 +178,29 @@ pub(super) async fn first_status(client: &Client) -> Result<(Status, NodeUrl), C
     while let Some(response) = responses.next().await {
         match response {
             Err(ClientError::Unreachable { failures }) => unreachable.extend(failures),
+            // A lagging node can refuse a valid token.
+            Err(refusal) if is_token_refused(&refusal) => {
+                return timeout(MEMBER_TIMEOUT, first_with_quorum(responses)).await.ok().flatten().ok_or(refusal);
+            }
             response => return response,
         }
     }
     Err(ClientError::Unreachable { failures: unreachable })
+}
+
+async fn first_with_quorum(
+    mut responses: impl Stream<Item = Result<(Status, NodeUrl), ClientError>> + Unpin,
+) -> Option<(Status, NodeUrl)> {
+    loop {
+        match responses.next().await? {
+            Ok((status, node)) if status.stale.is_none() => return Some((status, node)),
+            Ok(_) | Err(_) => {}
+        }
+    }
+}
+
+pub(super) fn is_token_refused(error: &ClientError) -> bool {
+    matches!(error, ClientError::Problem { problem, .. } if problem.status == 401)
 }
 
 async fn stale_status(client: &Client) -> Result<(Status, NodeUrl), ClientError> {

@@ -979,6 +979,24 @@ async fn refused_token_is_reported_without_a_quorum() {
 }
 
 #[tokio::test]
+async fn node_with_a_quorum_overrides_the_refusal_of_a_lagging_node() {
+    let lagging = Harness::start().await.expect_no_response(QUORUM_PROBE).expect_problem(STATUS, problem(401, "not_confirmed"));
+    let current = Harness::start().await.expect(STATUS, 200, status("OK", json!([])));
+    let current = current.expect(LIST, 200, page(vec![site(1, "West")]));
+    let result = current.run(&format!("site list --url {},{}", lagging.url, current.url)).await;
+    assert!(result.code == 0 && result.out.contains("West"), "{result:?}");
+}
+
+#[tokio::test]
+async fn refused_token_is_reported_if_the_other_node_does_not_respond() {
+    let unresponsive = Harness::start().await.expect_no_response(STATUS);
+    let harness = Harness::start().await.expect_problem(STATUS, problem(401, "user_disabled"));
+    let started = Instant::now();
+    let result = harness.run(&format!("status --timeout 30 --url {},{}", harness.url, unresponsive.url)).await;
+    assert!(result.code == 3 && started.elapsed() < Duration::from_secs(5), "{result:?} {:?}", started.elapsed());
+}
+
+#[tokio::test]
 async fn command_waits_for_an_election_or_with_a_timeout() {
     let harness = Harness::start().await;
     let own = harness.url.strip_prefix("http://").unwrap().to_owned();

@@ -376,7 +376,8 @@ async fn logout_removes_an_expired_token_without_a_quorum() {
     let expired = || problem(401, "credential_expired");
     let harness = harness.expect_no_response(QUORUM_PROBE).expect_problem(STATUS, expired());
     let harness = harness.expect_problem("GET /api/v1/whoami?consistency=stale", expired());
-    assert_eq!(harness.run("logout").await.code, 0);
+    let result = harness.run("logout").await;
+    assert!(result.code == 0 && result.err.contains("may still be valid"), "{result:?}");
     assert!(harness.run("context show").await.out.contains("token    none\n"));
 }
 
