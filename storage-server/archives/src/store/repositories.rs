@@ -8,7 +8,7 @@ use bursar_domain::archive::CopyId;
 use bursar_net::Folder;
 use bursar_protocol::ObjectName;
 
-use super::{ArchiveStore, inventories::Durability};
+use super::{ArchiveStore, inventories::Durability, is_full};
 use crate::{
     inventory::{Change, Entry},
     layout::{OBJECT, file_name, if_found},
@@ -94,19 +94,35 @@ impl ArchiveStore {
 
     /// Removes objects for good, as far as they exist.
     pub(crate) fn remove_objects(&self, copy: CopyId, folder: &dyn Folder, names: &[ObjectName]) -> io::Result<()> {
-        let mut objects = Vec::new();
+        let (mut objects, mut files) = (Vec::new(), BTreeSet::new());
         for name in names {
             let (found, damaged) = self.entries_of(copy, folder, name)?;
             objects.extend(damaged.or(found).map(|entry| (name, entry)));
+            files.extend(found.map(|_| file_name(OBJECT, name)));
         }
         let remove = || {
             self.record_all(copy, folder, objects.iter().map(|(name, _)| Change::Delete((*name).clone())).collect())?;
-            objects.iter().try_for_each(|(name, _)| if_found(folder.remove(&file_name(OBJECT, name))).map(drop))?;
-            folder.sync()
+            self.remove_files(copy, folder, files)
         };
         remove().inspect_err(|_| self.distrust(copy))?;
         objects.into_iter().for_each(|(name, entry)| self.count(copy, folder, name, Some(entry), None));
         self.audit_if_due(copy, folder);
+        Ok(())
+    }
+
+    /// Renames the files first, because a removal whose sync has failed can be neither undone nor repeated.
+    fn remove_files(&self, copy: CopyId, folder: &dyn Folder, files: BTreeSet<String>) -> io::Result<()> {
+        let temporaries: Vec<_> = files.iter().map(|_| self.temporary(copy, folder)).collect::<io::Result<_>>()?;
+        let renames: Vec<_> = files.into_iter().zip(temporaries.iter().map(|temporary| temporary.name.clone())).collect();
+        match rename_or_undo(folder, &renames, || folder.sync()) {
+            // A full disk can refuse the new names or their sync, and only a removal frees space.
+            Err(error) if is_full(&error) => {
+                renames.iter().try_for_each(|(file, _)| if_found(folder.remove(file)).map(drop))?;
+                folder.sync()?;
+            }
+            renamed => renamed?,
+        }
+        temporaries.into_iter().for_each(|temporary| temporary.remove(folder));
         Ok(())
     }
 
@@ -159,9 +175,14 @@ impl ArchiveStore {
 
 /// Renames files durably. After an error, it undoes the renames as far as it can.
 pub(super) fn rename_files(folder: &dyn Folder, files: &[(String, String)]) -> io::Result<()> {
+    rename_or_undo(folder, files, || {
+        bursar_net::point!("repository.objects.renamed");
+        folder.sync()
+    })
+}
+
+fn rename_or_undo(folder: &dyn Folder, files: &[(String, String)], sync: impl FnOnce() -> io::Result<()>) -> io::Result<()> {
     let mut renamed = 0;
     let all = files.iter().try_for_each(|(from, to)| folder.rename_new(from, to).map(|()| renamed += 1));
-    bursar_net::point!("repository.objects.renamed");
-    all.and_then(|()| folder.sync())
-        .inspect_err(|_| files[..renamed].iter().for_each(|(from, to)| drop(folder.rename_new(to, from))))
+    all.and_then(|()| sync()).inspect_err(|_| files[..renamed].iter().for_each(|(from, to)| drop(folder.rename_new(to, from))))
 }

@@ -1,6 +1,6 @@
 //! Puts and deletes of objects.
 
-use std::mem;
+use std::{io, mem};
 
 use bursar_domain::{
     archive::{CopyId, Generation, Size},
@@ -49,6 +49,13 @@ pub(super) struct Temporary {
     copy: CopyId,
     pub(super) name: String,
     is_renamed: bool,
+}
+
+impl Temporary {
+    /// Blocks. If it fails, the file is left to the sweep.
+    pub(super) fn remove(mut self, folder: &dyn Folder) {
+        self.is_renamed = if_found(folder.remove(&self.name)).is_ok();
+    }
 }
 
 impl Drop for Temporary {
@@ -175,11 +182,11 @@ impl ArchiveStore {
                 recorded => recorded?,
             }
             if found.is_some() {
-                let (file, mut temporary) = (file_name(OBJECT, &name), store.temporary(copy, &*folder)?);
+                let (file, temporary) = (file_name(OBJECT, &name), store.temporary(copy, &*folder)?);
                 folder.rename_new(&file, &temporary.name)?;
                 bursar_net::point!("archive.object.removed");
                 layout::sync_rename(&*folder, &file, &temporary.name)?;
-                temporary.is_renamed = folder.remove(&temporary.name).is_ok();
+                temporary.remove(&*folder);
             }
             store.count(copy, &*folder, &name, Some(entry), None);
             store.audit_if_due(copy, &*folder);
@@ -198,7 +205,7 @@ impl ArchiveStore {
         }
     }
 
-    pub(super) fn temporary(&self, copy: CopyId, folder: &dyn Folder) -> Result<Temporary, StoreError> {
+    pub(super) fn temporary(&self, copy: CopyId, folder: &dyn Folder) -> io::Result<Temporary> {
         let number = self.account(|accounts| {
             accounts.last_upload += 1;
             accounts.last_upload
