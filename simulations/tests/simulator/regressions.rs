@@ -111,6 +111,11 @@ regressions! {
         "A user signed in again. A node that had just restarted refused the user's token from its old state.",
     node_that_awaits_a_snapshot_refuses_no_confirmed_user:
         "A user signed in again. A distant node could not catch up in time, and refused the user's token from its old state.",
+    mirror_repeats_a_deletion_whose_sync_has_failed:
+        "A mirror removed the file of a deleted object, and the sync failed. The file stayed on the disk, where no process saw it.",
+    delayed_rollback_succeeds_after_its_retry_was_refused:
+        "A rollback was refused because ledger time was behind. An earlier attempt arrived later and succeeded, and \
+         `snapshots-intact` reported the snapshots in the trash as lost.",
 }
 
 fn directory() -> PathBuf {

@@ -11,7 +11,7 @@ use bursar_wire::query::ReadQuery;
 use bursar_wire::repositories::{AddDevice, CredentialAccess, IssuedCredential, RequestCredential, RollBack, SetResticSettings};
 use bursar_wire::times::rfc3339;
 use serde_json::json;
-use tokio::time::sleep;
+use tokio::time::{Instant, sleep};
 
 use super::acknowledged::{Credential, Repository};
 use super::{Attempt, REPOSITORIES};
@@ -96,11 +96,13 @@ impl Worker {
         };
         // A rollback that took effect after the new credential would take its backups away, so its outcome must be known.
         let (path, body, change) = (format!("archives/{}/rollback", archive.0), RollBack { to: rfc3339(to) }, self.next_change());
-        let mut outcome = OperationOutcome::Unknown(None);
-        for _ in 0..ATTEMPTS {
+        let (mut outcome, started) = (OperationOutcome::Unknown(None), Instant::now());
+        for attempt in 1..=ATTEMPTS {
             let response = self.client.post(&path, &body, change.clone()).await;
+            let may_have_delayed_attempt = started.elapsed() >= RETRY_DELAY && attempt < ATTEMPTS;
+            let is_early = may_have_delayed_attempt && response.as_ref().is_err_and(is_ahead_of_the_ledger);
             outcome = response.map_or_else(OperationOutcome::of, |_| OperationOutcome::Done);
-            if !matches!(outcome, OperationOutcome::Unknown(_)) {
+            if !is_early && !matches!(outcome, OperationOutcome::Unknown(_)) {
                 if !matches!(outcome, OperationOutcome::Done) {
                     self.shared.backups().repositories[number].rollbacks[era] = Timestamp(u64::MAX);
                 }
@@ -173,4 +175,10 @@ impl Worker {
 
 fn request_for(destination: u64, access: Option<CredentialAccess>) -> RequestCredential {
     RequestCredential { destination: Some(destination), access, ..RequestCredential::default() }
+}
+
+/// Such a refusal is not final: a delayed attempt succeeds once ledger time has reached the time of the rollback.
+fn is_ahead_of_the_ledger(error: &ClientError) -> bool {
+    let ClientError::Problem { problem, .. } = error else { return false };
+    problem.code == "outside_trash" && problem.detail.contains("it is only")
 }
