@@ -28,10 +28,11 @@ def fill_ordinary(fleet, receivers):
     """Adds objects of every kind in varied states to a demo with three storage servers."""
     add_channels(fleet, receivers)
     add_storage(fleet)
-    failing = add_failing_store_points(fleet)
     add_access(fleet)
     add_releases(fleet)
     add_ended_upgrade(fleet)
+    # Their critical alerts would block the upgrade.
+    failing = add_failing_store_points(fleet)
     add_devices(fleet)
     add_authority_objects(fleet)
     handle_alerts(fleet, failing)
