@@ -43,8 +43,8 @@ use crate::workload::{Claim, OperationOutcome, Worker, Workload};
 const CONVERGENCE: Duration = Duration::from_secs(90);
 /// The polling interval while waiting for convergence.
 const POLL_INTERVAL: Duration = Duration::from_millis(500);
-/// The polling interval while waiting for the journal to grow again.
-const STALL_POLL_INTERVAL: Duration = Duration::from_millis(5);
+/// The polling interval for records that retention could delete before the next check.
+const RETENTION_POLL_INTERVAL: Duration = Duration::from_millis(5);
 /// How long the fleet must stay converged, in addition to a detection window.
 const STABLE_FOR: Duration = Duration::from_secs(10);
 /// The directory for scheduled backups, on all nodes.
@@ -212,6 +212,13 @@ impl Production {
         }
     }
 
+    fn may_have_unread_old_records(&self, simulation: &Simulation) -> bool {
+        let journals = &self.invariants().journals;
+        let head = journals.head();
+        let is_ahead = |member: &AuthorityNode| member.running().is_some_and(|(_, node)| node.latest().revision() > head);
+        journals.expects_old_records(simulation.now()) && self.fleet().authority_nodes.iter().any(is_ahead)
+    }
+
     /// Checks the invariants for the given time.
     async fn check_during(&self, simulation: &Simulation, duration: Duration) -> Result<(), InvariantViolation> {
         let until = Instant::now() + duration;
@@ -335,20 +342,15 @@ impl SystemUnderTest for Production {
         self.check_claims_and_epochs(simulation, &claims)
     }
 
-    /// Records that have waited for a quorum can be old enough for retention as soon as they appear. They must be read before.
+    /// Records can be old enough for retention as soon as they appear. They must be read before they are deleted.
     async fn until_next_check(&self, simulation: &Simulation) {
         let due = Instant::now() + CHECK_INTERVAL;
-        let (head, has_stalled) = {
-            let journals = &self.invariants().journals;
-            (journals.head(), journals.has_stalled_recently())
-        };
-        if !has_stalled || !simulation.plan.has_retention() {
+        if !simulation.plan.has_retention() {
             return sleep_until(due).await;
         }
-        let is_ahead = |member: &AuthorityNode| member.running().is_some_and(|(_, node)| node.latest().revision() > head);
         loop {
-            sleep(STALL_POLL_INTERVAL).await;
-            if Instant::now() >= due || self.fleet().authority_nodes.iter().any(is_ahead) {
+            sleep(RETENTION_POLL_INTERVAL).await;
+            if Instant::now() >= due || self.may_have_unread_old_records(simulation) {
                 return;
             }
         }

@@ -116,6 +116,9 @@ regressions! {
     delayed_rollback_succeeds_after_its_retry_was_refused:
         "A rollback was refused because ledger time was behind. An earlier attempt arrived later and succeeded, and \
          `snapshots-intact` reported the snapshots in the trash as lost.",
+    record_that_expires_right_after_a_time_step_is_checked:
+        "Years passed at once. A record still got the old time, and retention deleted it between two checks. \
+         `identical-journals` reported a broken hash chain.",
 }
 
 fn directory() -> PathBuf {

@@ -4,7 +4,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use bursar_domain::{Digest, Revision, Sealed, State, evolve, invariants};
+use bursar_domain::{Digest, Revision, Sealed, State, Timestamp, evolve, invariants};
 use bursar_storage::ledger::Ledger;
 use tokio::time::Instant;
 
@@ -19,6 +19,8 @@ const PAGE_BYTES: usize = 1 << 20;
 const WHOLE_EVERY: u64 = 50;
 /// A journal that has not grown for this long has stalled.
 const STALL: Duration = Duration::from_secs(1);
+/// A time step is at least one day. A last record of this age was written before one.
+const TIME_STEP_THRESHOLD_MS: u64 = 12 * 3_600 * 1_000;
 
 /// The journal of the cluster, as far as any node has shown it.
 #[derive(Debug, Default)]
@@ -65,9 +67,12 @@ impl Journals {
         self.last_stall.filter(|(_, end)| end.elapsed() < STALL).map(|(start, end)| end - start)
     }
 
-    /// Reports whether the journal is stalled, or has just grown again.
-    pub(crate) fn has_stalled_recently(&self) -> bool {
-        self.grown_at.is_some_and(|at| at.elapsed() >= STALL) || self.recent_stall().is_some()
+    /// Reports whether the next records can be old when they appear: they have waited for a quorum, or days have passed and no
+    /// record has the new time yet.
+    pub(crate) fn expects_old_records(&self, now: Timestamp) -> bool {
+        let is_stalled = self.grown_at.is_some_and(|at| at.elapsed() >= STALL);
+        let is_days_behind = self.records.last().is_some_and(|last| now.since_ms(last.record.time) >= TIME_STEP_THRESHOLD_MS);
+        is_stalled || self.recent_stall().is_some() || is_days_behind
     }
 
     /// The journal without the records after `kept`.
@@ -192,6 +197,13 @@ impl Journals {
                 NAME,
                 format!("revision {revision} is {:?} on node {id}, but {:?} on another node", sealed.record, known.record),
             )),
+            None if revision > self.head().next() => {
+                let unread = self.head().next();
+                Err(broken(
+                    NAME,
+                    format!("the journal of node {id} starts at revision {revision}, but no check has read {unread}"),
+                ))
+            }
             None if sealed.record.previous != self.state.head() => {
                 Err(broken(NAME, format!("revision {revision} on node {id} does not continue the hash chain")))
             }
@@ -323,6 +335,13 @@ pub(super) mod tests {
         let broken = journals.compare(2, 1, &store_of(&other).0, &other.state).unwrap_err();
         let diverged_at = (1..).zip(author.journal.iter().zip(&other.journal)).find(|(_, (one, other))| one != other).unwrap().0;
         assert!(broken.detail.starts_with(&format!("revision {diverged_at} is ")), "{broken}");
+    }
+
+    #[test]
+    fn record_that_no_check_has_read_is_reported() {
+        let records = some_records();
+        let broken = journals_of(&records[..2]).add_record(1, &records[3].bytes).unwrap_err();
+        assert_eq!(broken.detail, "the journal of node 1 starts at revision 4, but no check has read 3");
     }
 
     #[test]
