@@ -119,6 +119,9 @@ regressions! {
     record_that_expires_right_after_a_time_step_is_checked:
         "Years passed at once. A record still got the old time, and retention deleted it between two checks. \
          `identical-journals` reported a broken hash chain.",
+    recovered_node_applies_an_old_offline_report:
+        "The log of a recovered node had a correct report that a server was offline. `no-false-alarm` checked it a second \
+         time, when the fault was no longer recent.",
 }
 
 fn directory() -> PathBuf {

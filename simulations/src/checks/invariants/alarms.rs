@@ -2,7 +2,7 @@
 //! a change of leader or a pause of the authority. A server with a working disk has the correct projection. A store point with a
 //! working disk is never reported as unusable, whatever happens to other disks.
 
-use bursar_domain::{Event, ObjectRef, Revision, StorePointId, alert, server, store_point};
+use bursar_domain::{Event, ObjectRef, Revision, StorePointId, alert, cluster, server, store_point};
 
 use super::{FaultContext, InvariantViolation, Journals, broken};
 use crate::system::fleet::Fleet;
@@ -10,16 +10,18 @@ use crate::system::fleet::Fleet;
 /// The time for messages in transit and for the leader's own check, in addition to the detection window.
 const SLACK_MS: u64 = 10_000;
 
-/// The number of records checked so far.
+/// The progress of the check.
 #[derive(Debug, Default)]
 pub struct Alarms {
     checked: usize,
+    /// Until the new epoch starts, a recovered node applies the rest of its former log. Those reports can have any age.
+    is_in_former_epoch: bool,
 }
 
 impl Alarms {
-    /// Checks only later records.
+    /// Checks only later records, in a cluster that is being restored or recovered.
     pub(super) fn after(journals: &Journals) -> Self {
-        Self { checked: journals.records().len() }
+        Self { checked: journals.records().len(), is_in_former_epoch: true }
     }
 
     pub(super) fn check_new(
@@ -33,8 +35,10 @@ impl Alarms {
         let waited_ms = journals.recent_stall().map_or(0, |stall| stall.as_millis() as u64);
         for record in new.iter().map(|sealed| &sealed.record) {
             match &record.event {
+                Event::Cluster(cluster::Event::EpochStarted { .. }) => self.is_in_former_epoch = false,
                 Event::Server(server::Event::WentOffline { server }) => {
-                    let within_ms = fleet.detection_window_ms() + SLACK_MS + waited_ms;
+                    let within_ms =
+                        if self.is_in_former_epoch { u64::MAX } else { fleet.detection_window_ms() + SLACK_MS + waited_ms };
                     check_silence(fleet.process_of(*server), within_ms, record.revision, fault_context)?;
                 }
                 Event::StorePoint(store_point::Event::Reported {
