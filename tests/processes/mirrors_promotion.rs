@@ -2,9 +2,11 @@
 
 use std::{collections::BTreeSet, fs, io::Write, path::Path};
 
-use bursar_testing::{scaled, until_with_backoff};
+use bursar_testing::scaled;
 use bursar_wire::{archives::Archive, servers::ServerCondition, store_points::StorePointCondition};
+use rustix::process::Signal;
 use serde_json::Value;
+use tokio::time::timeout;
 
 use crate::support::{
     TIMEOUT,
@@ -68,9 +70,21 @@ impl RunningBackup {
 async fn assert_refused(mut backup: Background) {
     until("the backup is refused", async || backup.messages().contains("(401)").then_some(())).await;
     if scaled(false, true) {
-        assert!(!until_with_backoff(2 * TIMEOUT, "the backup ends", async || backup.exit_status()).await.success());
+        if timeout(TIMEOUT / 2, backup.ended()).await.is_err() {
+            assert_deadlocked(&mut backup).await;
+        }
+        assert!(!backup.ended().await.success());
     }
     assert!(!backup.messages().contains("saved"), "{}", backup.messages());
+}
+
+/// With any server, restic 0.18 can wait forever to queue its last pack after an upload has failed. Its stacks must show that, and no
+/// request that waits for the server.
+async fn assert_deadlocked(backup: &mut Background) {
+    backup.signal(Signal::QUIT);
+    backup.ended().await;
+    let stacks = backup.messages();
+    assert!(stacks.contains("QueuePacker") && !stacks.contains("backend/rest."), "restic has not ended: {stacks}");
 }
 
 /// Backs up until the mirror has several snapshots.
