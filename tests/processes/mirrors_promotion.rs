@@ -78,7 +78,7 @@ async fn assert_refused(mut backup: Background) {
     assert!(!backup.messages().contains("saved"), "{}", backup.messages());
 }
 
-/// With any server, restic 0.18 can wait forever to queue its last pack after an upload has failed. Its stacks must show that, and no
+/// restic 0.18 can wait forever to queue its last pack after an upload has failed. Its stacks must show that, and no
 /// request that waits for the server.
 async fn assert_deadlocked(backup: &mut Background) {
     backup.signal(Signal::QUIT);

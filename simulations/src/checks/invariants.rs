@@ -208,10 +208,10 @@ impl Invariants {
     /// Starts again for a cluster that is restored or recovered, and is certain to keep only the records up to `kept`. No node of
     /// the former cluster may run.
     pub fn rewind(&mut self, kept: Revision) {
-        let Self { journals, endings, notifications, .. } = std::mem::take(self);
+        let Self { journals, endings, alarms, notifications, .. } = std::mem::take(self);
         let journals = journals.up_to(kept);
         // The faults that explain the alarms so far are no longer recent.
-        let alarms = Alarms::after(&journals);
+        let alarms = alarms.rewound(&journals);
         *self = Self { journals, endings, alarms, notifications: notifications.rewound(), ..Self::default() };
     }
 

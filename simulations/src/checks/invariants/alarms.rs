@@ -3,6 +3,7 @@
 //! working disk is never reported as unusable, whatever happens to other disks.
 
 use bursar_domain::{Event, ObjectRef, Revision, StorePointId, alert, cluster, server, store_point};
+use tokio::time::Instant;
 
 use super::{FaultContext, InvariantViolation, Journals, broken};
 use crate::system::fleet::Fleet;
@@ -13,15 +14,26 @@ const SLACK_MS: u64 = 10_000;
 /// The progress of the check.
 #[derive(Debug, Default)]
 pub struct Alarms {
-    checked: usize,
-    /// Until the new epoch starts, a recovered node applies the rest of its former log. Those reports can have any age.
+    /// For each checked record, the earliest time at which it can have entered the log.
+    logged_at: Vec<Instant>,
+    /// Until the new epoch starts, a recovered node applies the rest of its former log.
     is_in_former_epoch: bool,
 }
 
 impl Alarms {
     /// Checks only later records, in a cluster that is being restored or recovered.
-    pub(super) fn after(journals: &Journals) -> Self {
-        Self { checked: journals.records().len(), is_in_former_epoch: true }
+    pub(super) fn rewound(mut self, journals: &Journals) -> Self {
+        self.logged_at.truncate(journals.records().len());
+        Self { is_in_former_epoch: true, ..self }
+    }
+
+    /// The earliest time at which the next record can have entered the log.
+    fn next_logged_at(&self, journals: &Journals) -> Instant {
+        match self.logged_at.last() {
+            Some(previous) if self.is_in_former_epoch => *previous,
+            // Without a quorum, a record waits in the log.
+            _ => Instant::now() - journals.recent_stall().unwrap_or_default(),
+        }
     }
 
     pub(super) fn check_new(
@@ -30,15 +42,14 @@ impl Alarms {
         fleet: &Fleet,
         fault_context: &dyn FaultContext,
     ) -> Result<(), InvariantViolation> {
-        let new = &journals.records()[self.checked..];
-        // Without a quorum, a report waits in the log.
-        let waited_ms = journals.recent_stall().map_or(0, |stall| stall.as_millis() as u64);
+        let new = &journals.records()[self.logged_at.len()..];
         for record in new.iter().map(|sealed| &sealed.record) {
+            let logged_at = self.next_logged_at(journals);
+            self.logged_at.push(logged_at);
             match &record.event {
                 Event::Cluster(cluster::Event::EpochStarted { .. }) => self.is_in_former_epoch = false,
                 Event::Server(server::Event::WentOffline { server }) => {
-                    let within_ms =
-                        if self.is_in_former_epoch { u64::MAX } else { fleet.detection_window_ms() + SLACK_MS + waited_ms };
+                    let within_ms = fleet.detection_window_ms() + SLACK_MS + logged_at.elapsed().as_millis() as u64;
                     check_silence(fleet.process_of(*server), within_ms, record.revision, fault_context)?;
                 }
                 Event::StorePoint(store_point::Event::Reported {
@@ -59,7 +70,6 @@ impl Alarms {
                 _ => {}
             }
         }
-        self.checked = journals.records().len();
         Ok(())
     }
 }
@@ -109,7 +119,10 @@ fn check_projection(process: &str, revision: Revision, fault_context: &dyn Fault
 
 #[cfg(test)]
 mod tests {
+    use std::time::Duration;
+
     use super::*;
+    use crate::checks::invariants::journals::tests::{journals_of, some_records};
 
     /// storage-1 was silent, the system disk of its machine failed recently, and its first disk for archives failed once.
     struct OneServerFailed;
@@ -144,6 +157,14 @@ mod tests {
             let expected = format!("revision 7 reports {process} offline, although it ran and was reachable");
             assert_eq!(checked(process, within_ms), Err(expected));
         }
+    }
+
+    #[test]
+    fn record_of_a_former_log_is_no_older_than_the_last_kept_record() {
+        let times = [0, 10, 20].map(|seconds| Instant::now() + Duration::from_secs(seconds));
+        let alarms = Alarms { logged_at: times.to_vec(), ..Alarms::default() };
+        let kept = journals_of(&some_records()[..2]);
+        assert_eq!(alarms.rewound(&kept).next_logged_at(&kept), times[1]);
     }
 
     #[test]
