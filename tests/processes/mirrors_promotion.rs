@@ -1,8 +1,8 @@
 //! A disk or a site is lost during backups with restic, and an operator promotes the mirror.
 
-use std::{collections::BTreeSet, fs, io::Write, path::Path};
+use std::{collections::BTreeSet, fs, io::Write, path::Path, time::Duration};
 
-use bursar_testing::scaled;
+use bursar_testing::{scaled, until_with_backoff};
 use bursar_wire::{archives::Archive, servers::ServerCondition, store_points::StorePointCondition};
 use rustix::process::Signal;
 use serde_json::Value;
@@ -70,21 +70,23 @@ impl RunningBackup {
 async fn assert_refused(mut backup: Background) {
     until("the backup is refused", async || backup.messages().contains("(401)").then_some(())).await;
     if scaled(false, true) {
-        if timeout(TIMEOUT / 2, backup.ended()).await.is_err() {
-            assert_deadlocked(&mut backup).await;
+        let exit = until_with_backoff(Duration::MAX, "the backup ends", async || backup.exit_status());
+        match timeout(2 * TIMEOUT, exit).await {
+            Ok(status) => assert!(!status.success()),
+            Err(_) => assert_deadlocked(&mut backup).await,
         }
-        assert!(!backup.ended().await.success());
     }
     assert!(!backup.messages().contains("saved"), "{}", backup.messages());
 }
 
-/// restic 0.18 can wait forever to queue its last pack after an upload has failed. Its stacks must show that, and no
-/// request that waits for the server.
+/// restic 0.18 can wait forever to queue its last pack after an upload has failed. The goroutine dump must show this wait,
+/// and no pending request or retry.
 async fn assert_deadlocked(backup: &mut Background) {
     backup.signal(Signal::QUIT);
     backup.ended().await;
     let stacks = backup.messages();
-    assert!(stacks.contains("QueuePacker") && !stacks.contains("backend/rest."), "restic has not ended: {stacks}");
+    let waits_for_server = ["savePacker", "backend/retry.", "backend/rest."].iter().any(|frame| stacks.contains(frame));
+    assert!(stacks.contains("QueuePacker") && !waits_for_server, "restic hangs, but not in its known deadlock: {stacks}");
 }
 
 /// Backs up until the mirror has several snapshots.
