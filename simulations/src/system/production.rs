@@ -212,11 +212,10 @@ impl Production {
         }
     }
 
-    fn may_have_unread_old_records(&self, simulation: &Simulation) -> bool {
-        let journals = &self.invariants().journals;
-        let head = journals.head();
+    fn has_unread_records(&self) -> bool {
+        let head = self.invariants().journals.head();
         let is_ahead = |member: &AuthorityNode| member.running().is_some_and(|(_, node)| node.latest().revision() > head);
-        journals.expects_old_records(simulation.now()) && self.fleet().authority_nodes.iter().any(is_ahead)
+        self.fleet().authority_nodes.iter().any(is_ahead)
     }
 
     /// Checks the invariants for the given time.
@@ -342,7 +341,7 @@ impl SystemUnderTest for Production {
         self.check_claims_and_epochs(simulation, &claims)
     }
 
-    /// Records can be old enough for retention as soon as they appear. They must be read before they are deleted.
+    /// After a wait for a quorum or a change of the clocks, retention can delete a new record at once. It must be read before.
     async fn until_next_check(&self, simulation: &Simulation) {
         let due = Instant::now() + CHECK_INTERVAL;
         if !simulation.plan.has_retention() {
@@ -350,7 +349,7 @@ impl SystemUnderTest for Production {
         }
         loop {
             sleep(RETENTION_POLL_INTERVAL).await;
-            if Instant::now() >= due || self.may_have_unread_old_records(simulation) {
+            if Instant::now() >= due || self.has_unread_records() {
                 return;
             }
         }

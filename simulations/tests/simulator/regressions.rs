@@ -122,6 +122,8 @@ regressions! {
     recovered_node_applies_an_old_offline_report:
         "The log of a recovered node had a correct report that a server was offline. `no-false-alarm` checked it a second \
          time, when the fault was no longer recent.",
+    record_that_expires_right_after_a_clock_correction_is_checked:
+        "Most clocks were a minute behind. When they were corrected, retention deleted a new record between two checks.",
 }
 
 fn directory() -> PathBuf {

@@ -4,7 +4,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use bursar_domain::{Digest, Revision, Sealed, State, Timestamp, evolve, invariants};
+use bursar_domain::{Digest, Revision, Sealed, State, evolve, invariants};
 use bursar_storage::ledger::Ledger;
 use tokio::time::Instant;
 
@@ -19,8 +19,6 @@ const PAGE_BYTES: usize = 1 << 20;
 const WHOLE_EVERY: u64 = 50;
 /// A journal that has not grown for this long has stalled.
 const STALL: Duration = Duration::from_secs(1);
-/// A time step is at least one day. A last record of this age was written before one.
-const TIME_STEP_THRESHOLD_MS: u64 = 12 * 3_600 * 1_000;
 
 /// The journal of the cluster, as far as any node has shown it.
 #[derive(Debug, Default)]
@@ -65,14 +63,6 @@ impl Journals {
     /// The length of a stall that has just ended. The newest records may have waited in the log for this long.
     pub(super) fn recent_stall(&self) -> Option<Duration> {
         self.last_stall.filter(|(_, end)| end.elapsed() < STALL).map(|(start, end)| end - start)
-    }
-
-    /// Reports whether the next records can be old when they appear: they have waited for a quorum, or days have passed and no
-    /// record has the new time yet.
-    pub(crate) fn expects_old_records(&self, now: Timestamp) -> bool {
-        let is_stalled = self.grown_at.is_some_and(|at| at.elapsed() >= STALL);
-        let is_days_behind = self.records.last().is_some_and(|last| now.since_ms(last.record.time) >= TIME_STEP_THRESHOLD_MS);
-        is_stalled || self.recent_stall().is_some() || is_days_behind
     }
 
     /// The journal without the records after `kept`.
