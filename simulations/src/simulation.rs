@@ -28,7 +28,7 @@ use crate::runtime::random::RandomStreams;
 use crate::runtime::simulate;
 use crate::trace::{Digest, Trace};
 
-/// The interval between two checks of the invariants.
+/// The longest interval between two checks of the invariants.
 pub const CHECK_INTERVAL: Duration = Duration::from_millis(100);
 
 /// The machines of a plan, and the network between them.

@@ -215,7 +215,7 @@ impl Production {
     fn has_unread_records(&self) -> bool {
         let head = self.invariants().journals.head();
         let is_ahead = |member: &AuthorityNode| member.running().is_some_and(|(_, node)| node.latest().revision() > head);
-        self.fleet().authority_nodes.iter().any(is_ahead)
+        self.fleet().authority_nodes.iter().any(|member| is_ahead(member) && member.is_readable())
     }
 
     /// Checks the invariants for the given time.
@@ -341,7 +341,8 @@ impl SystemUnderTest for Production {
         self.check_claims_and_epochs(simulation, &claims)
     }
 
-    /// After a wait for a quorum or a change of the clocks, retention can delete a new record at once. It must be read before.
+    /// After a wait for a quorum or a change of the clocks, retention can delete a new record at once. The checker must read
+    /// the record first.
     async fn until_next_check(&self, simulation: &Simulation) {
         let due = Instant::now() + CHECK_INTERVAL;
         if !simulation.plan.has_retention() {

@@ -5,7 +5,10 @@
 
 use std::collections::BTreeMap;
 
+use tokio::time::Instant;
+
 use super::{InvariantViolation, broken};
+use crate::simulation::CHECK_INTERVAL;
 use crate::system::fleet::Fleet;
 
 const NAME: &str = "no-node-id-reuse";
@@ -13,6 +16,7 @@ const NAME: &str = "no-node-id-reuse";
 /// What each node knew at the last check.
 #[derive(Debug, Default)]
 pub struct ReusedIds {
+    checked_at: Option<Instant>,
     others: BTreeMap<String, Other>,
     /// The number of connections by process and start.
     connections: BTreeMap<(String, u32), u64>,
@@ -40,6 +44,11 @@ struct Other {
 
 impl ReusedIds {
     pub(super) fn check_new(&mut self, fleet: &Fleet) -> Result<(), InvariantViolation> {
+        // A node counts a connection some time after it was accepted. The time between two checks allows for that.
+        if self.checked_at.is_some_and(|at| at.elapsed() < CHECK_INTERVAL) {
+            return Ok(());
+        }
+        self.checked_at = Some(Instant::now());
         let running = fleet.authority_nodes.iter().filter_map(|member| Some((member, member.running()?)));
         let others = running.map(|(member, (start, node))| {
             (member.location.process.clone(), Other { start, next_number: node.latest().next().authority_node })
