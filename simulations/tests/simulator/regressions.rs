@@ -124,6 +124,9 @@ regressions! {
          time, when the fault was no longer recent.",
     record_that_expires_right_after_a_clock_correction_is_checked:
         "Most clocks were a minute behind. When they were corrected, retention deleted a new record between two checks.",
+    object_with_a_damaged_header_is_repaired_after_a_rollback:
+        "A deletion renamed a file with a damaged header, and the inventory lost its hash. After a rollback, the only intact \
+         copy stayed in the trash of the mirror.",
 }
 
 fn directory() -> PathBuf {

@@ -111,10 +111,8 @@ impl Plan {
         other.intact.iter().enumerate().for_each(|(index, object)| planner.add(object, Some(index)));
         other.damaged.iter().for_each(|object| planner.add(object, None));
         let is_lasting = |name: &ObjectName| horizon.is_none() || Stored::is_lasting(name);
-        for name in other.unreadable.iter().filter(|name| is_lasting(name) && !planner.own.by_name.contains_key(name)) {
-            planner.plan.additions[stage_of(horizon.and(Stored::parse(name)))]
-                .lost
-                .push((name.clone(), Entry { size: 0, hash: None }));
+        for name in other.unreadable.iter().filter(|name| is_lasting(name)) {
+            planner.add_as(name.clone(), planner.stored(name), Entry { size: 0, hash: None }, None);
         }
         if direction == Direction::Follow {
             own.unreadable.iter().for_each(|name| planner.delete_unreadable(name));
@@ -157,13 +155,18 @@ impl Planner<'_> {
             (None, Some(stored)) if stored.deleted.is_some() => return self.add_to_trash(stored, index),
             (None, _) => object.name.clone(),
         };
+        self.add_as(name, stored, Entry::from(object), index);
+    }
+
+    /// Restores the object from this copy's trash if possible, because that may be its last intact copy.
+    fn add_as(&mut self, name: ObjectName, stored: Option<Stored>, entry: Entry, index: Option<usize>) {
         let in_trash = stored.and_then(|stored| self.own.in_trash(stored)).filter(|twin| !self.other.has(*twin));
         let stage = &mut self.plan.additions[stage_of(stored)];
         match (in_trash, index) {
             _ if self.own.by_name.contains_key(&name) => {}
             (Some(twin), _) => stage.revivals.push((twin.name(), name)),
             (None, Some(index)) => stage.fetches.push((index, Arrival::New(name))),
-            (None, None) => stage.lost.push((name, Entry::from(object))),
+            (None, None) => stage.lost.push((name, entry)),
         }
     }
 
@@ -175,7 +178,7 @@ impl Planner<'_> {
             self.plan.has_surplus = true;
         } else if let Some(index) = index {
             // In the last stage, so that the copy has the former contents under their other name by then.
-            self.plan.additions[KINDS.len()].fetches.push((index, Arrival::Replacement(Some(own.hash))));
+            self.plan.additions[KINDS.len()].fetches.push((index, Arrival::Replacement(own.hash)));
         } else {
             self.plan.deletions[0].push(Deletion::Remove(own.name.clone()));
             self.plan.is_partial = true;
@@ -218,16 +221,22 @@ impl Planner<'_> {
 }
 
 /// The objects of the other copy that replace damaged ones, and whether others have no replacement. An object can be in the trash
-/// of only one copy, so it is found by its hash.
-pub(super) fn repairs(own: &CopyState, other: &CopyState) -> (Vec<Fetch>, bool) {
+/// of only one copy, so it is found by its hash. If that is unknown, its key and its time of arrival identify it.
+pub(super) fn repairs(own: &CopyState, other: &CopyState, is_repository: bool) -> (Vec<Fetch>, bool) {
     let by_hash: BTreeMap<Hash, usize> = other.intact.iter().enumerate().map(|(index, object)| (object.hash, index)).collect();
     let by_name = |name: &ObjectName| other.intact.binary_search_by(|object| object.name.cmp(name)).ok();
     let damaged = own.damaged.iter().map(|object| {
         let same = by_name(&object.name).filter(|index| other.intact[*index].hash == object.hash);
         Some((same.or(by_hash.get(&object.hash).copied())?, Arrival::Repair(object.name.clone())))
     });
-    let all: Vec<_> =
-        damaged.chain(own.unreadable.iter().map(|name| Some((by_name(name)?, Arrival::Replacement(None))))).collect();
+    let upload = |name: &ObjectName| Stored::parse(name).filter(|_| is_repository).map(|stored| (stored.key, stored.arrived));
+    let by_upload: BTreeMap<_, _> =
+        other.intact.iter().enumerate().filter_map(|(index, object)| Some((upload(&object.name)?, index))).collect();
+    let unreadable = own.unreadable.iter().map(|name| {
+        let index = by_name(name).or_else(|| by_upload.get(&upload(name)?).copied())?;
+        Some((index, Arrival::RepairWithoutHash(name.clone())))
+    });
+    let all: Vec<_> = damaged.chain(unreadable).collect();
     let is_stuck = all.iter().any(Option::is_none);
     // The next repair takes an object that is needed twice.
     let mut used = BTreeSet::new();

@@ -101,7 +101,7 @@ impl Pull {
 
     pub(super) async fn repair(mut self) -> Result<Repaired, ClientError> {
         self.own.remove_stale_damaged_locks().await?;
-        let (fetches, is_stuck) = plan::repairs(&self.state, &self.other);
+        let (fetches, is_stuck) = plan::repairs(&self.state, &self.other, self.own.pairing.is_repository);
         // The other parts belong to a pass that will continue.
         let wanted: BTreeSet<_> = fetches.iter().map(|(index, _)| &self.other.intact[*index].name).collect();
         self.parts.retain(|name, _| wanted.contains(name));
@@ -164,7 +164,9 @@ impl Pull {
         if !self.own.pairing.is_repository {
             return Ok(false);
         }
-        let own_damage = self.state.damaged.iter().map(|object| &object.name).chain(&self.state.unreadable);
+        // The additions can have restored damaged objects from the trash.
+        let damaged = self.own.store().damaged_names(self.own.copy());
+        let own_damage = damaged.iter().chain(&self.state.unreadable);
         let is_damaged_at_source = |name| {
             self.other.unreadable.binary_search(name).is_ok()
                 || self.other.damaged.binary_search_by(|it| it.name.cmp(name)).is_ok()

@@ -130,6 +130,19 @@ impl ArchiveStore {
         self.entry_of_damaged(copy, &found.name).is_some_and(|entry| entry.contradicts(Entry::from(found)))
     }
 
+    /// Returns the entry that the file of an object has, and records damage if its header is invalid or that of another object.
+    /// It blocks, and needs the lock of the copy.
+    pub(super) fn check_header(&self, copy: CopyId, folder: &dyn Folder, name: &ObjectName) -> io::Result<Option<Entry>> {
+        let Some(found) = read_entry(folder, name)? else { return Ok(None) };
+        if let Some(hash) = found.hash {
+            self.check_is_another_object(copy, folder, &ObjectInfo { name: name.clone(), size: found.size, hash })?;
+        } else if !self.is_damaged(copy, name) {
+            warn!(%copy, object = %name, error = "cannot read its header", "object is damaged");
+            self.mark_damaged(copy, folder, name.clone());
+        }
+        Ok(Some(found))
+    }
+
     pub(super) fn entry_of_damaged(&self, copy: CopyId, name: &ObjectName) -> Option<Entry> {
         self.account(|accounts| *accounts.get(copy)?.damaged.get(name)?)
     }

@@ -38,8 +38,10 @@ pub(crate) struct Removals {
 pub(crate) enum Arrival {
     New(ObjectName),
     /// Of the object with its name, if that still has this hash.
-    Replacement(Option<Hash>),
+    Replacement(Hash),
     Repair(ObjectName),
+    /// Unlike other repairs, it changes the inventory, so seals and quotas apply.
+    RepairWithoutHash(ObjectName),
 }
 
 /// The copies that a mirror may have to follow.
@@ -147,18 +149,22 @@ impl ArchiveStore {
         folder: &dyn Folder,
         parts: Vec<(ObjectInfo, Arrival)>,
     ) -> io::Result<Vec<ObjectName>> {
-        let (mut new, mut repairs) = (Vec::new(), Vec::new());
+        let (mut new, mut repairs, mut has_new_hashes) = (Vec::new(), Vec::new(), false);
         for (object, arrival) in parts {
             let (part, entry) = (file_name(PART, &object.name), Entry::from(&object));
             match arrival {
                 Arrival::New(name) if !self.is_damaged(copy, &name) && folder.open_file(&file_name(OBJECT, &name)).is_err() => {
                     new.push((part, name, entry));
                 }
-                Arrival::Replacement(former) if self.hash_of(copy, folder, &object.name)? == Some(former) => {
+                Arrival::Replacement(former) if self.hash_of(copy, folder, &object.name)? == Some(Some(former)) => {
                     self.remove_objects(copy, folder, std::slice::from_ref(&object.name))?;
                     new.push((part, object.name, entry));
                 }
                 Arrival::Repair(name) if self.may_repair(copy, folder, &ObjectInfo { name: name.clone(), ..object })? => {
+                    repairs.push((part, name, entry));
+                }
+                Arrival::RepairWithoutHash(name) if self.hash_of(copy, folder, &name)? == Some(None) => {
+                    has_new_hashes = true;
                     repairs.push((part, name, entry));
                 }
                 _ => folder.remove(&part)?,
@@ -176,6 +182,9 @@ impl ArchiveStore {
             self.count(copy, folder, name, None, Some(*entry));
         }
         repairs.iter().for_each(|(_, name, entry)| self.count(copy, folder, name, Some(*entry), Some(*entry)));
+        if has_new_hashes {
+            self.audit(copy, folder)?;
+        }
         self.audit_if_due(copy, folder);
         Ok(new.into_iter().chain(repairs).map(|(_, name, _)| name).collect())
     }

@@ -61,9 +61,11 @@ impl ArchiveStore {
         folder: &dyn Folder,
         renames: &[(ObjectName, ObjectName)],
     ) -> io::Result<()> {
+        // All headers come first, so that one audit finds the entries of all invalid ones.
+        let headers: Vec<_> = renames.iter().map(|(from, _)| self.check_header(copy, folder, from)).collect::<io::Result<_>>()?;
         let mut objects = Vec::new();
-        for (from, to) in renames {
-            let (found, damaged) = self.entries_of(copy, folder, from)?;
+        for ((from, to), found) in renames.iter().zip(headers) {
+            let damaged = self.entry_if_damaged(copy, folder, from, found)?;
             objects.extend(damaged.or(found).map(|entry| (from, to, entry, found.is_some(), damaged.is_some())));
         }
         // A crash before the last step leaves files without entries, under either name. An audit adds those.
@@ -134,7 +136,17 @@ impl ArchiveStore {
         name: &ObjectName,
     ) -> io::Result<(Option<Entry>, Option<Entry>)> {
         let found = read_entry(folder, name)?;
-        Ok((found, if found.is_none() || self.is_damaged(copy, name) { self.vanished(copy, folder, name)? } else { None }))
+        Ok((found, self.entry_if_damaged(copy, folder, name, found)?))
+    }
+
+    fn entry_if_damaged(
+        &self,
+        copy: CopyId,
+        folder: &dyn Folder,
+        name: &ObjectName,
+        found: Option<Entry>,
+    ) -> io::Result<Option<Entry>> {
+        if found.is_none() || self.is_damaged(copy, name) { self.vanished(copy, folder, name) } else { Ok(None) }
     }
 
     /// Makes all changes durable with one sync.

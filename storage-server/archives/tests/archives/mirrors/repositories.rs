@@ -1,5 +1,7 @@
 //! The mirror of a restic repository.
 
+mod damaged_trash;
+
 use std::os::unix::fs::MetadataExt;
 
 use async_trait::async_trait;
