@@ -126,7 +126,8 @@ regressions! {
         "Most clocks were a minute behind. When they were corrected, retention deleted a new record between two checks.",
     object_with_a_damaged_header_is_repaired_after_a_rollback:
         "A deletion renamed a file with a damaged header, and the inventory lost its hash. After a rollback, the only intact \
-         copy stayed in the trash of the mirror.",
+         copy stayed in the trash of the mirror. Later in this plan, a home takes back the trash of a mirror that had lagged, \
+         and `snapshots-intact` blamed an earlier rollback for a snapshot in it.",
 }
 
 fn directory() -> PathBuf {
