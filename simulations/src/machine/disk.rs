@@ -300,6 +300,11 @@ impl Disks {
         self.on_original_volume(directory, Volume::durable_entries)?
     }
 
+    /// See [`Volume::is_visible`]. The path refers to the original mount points.
+    pub fn is_visible(&self, path: &Path) -> bool {
+        self.on_original_volume(path, Volume::is_visible).unwrap_or(false)
+    }
+
     /// See [`Volume::has_lost_removal`]. The path refers to the original mount points.
     pub fn has_lost_removal(&self, path: &Path) -> bool {
         self.on_original_volume(path, Volume::has_lost_removal).unwrap_or(false)

@@ -128,6 +128,9 @@ regressions! {
         "A deletion renamed a file with a damaged header, and the inventory lost its hash. After a rollback, the only intact \
          copy stayed in the trash of the mirror. Later in this plan, a home takes back the trash of a mirror that had lagged, \
          and `snapshots-intact` blamed an earlier rollback for a snapshot in it.",
+    leftover_whose_only_file_has_vanished_is_empty:
+        "A fault removed the only file of a copy without a sync. `cleanup-confirmed` still counted that file, and required the \
+         home to confirm the deletion of the empty leftover.",
 }
 
 fn directory() -> PathBuf {

@@ -197,9 +197,11 @@ fn has_only_returned_damage(state: &State, backups: &Backups, archive: &Archive)
     returned.contains(first) && *count <= returned.len() as u64
 }
 
+/// A vanished file does not count, although it stays durable until its directory is synced.
 pub(crate) fn has_objects(state: &State, fleet: &Fleet, copy: Location) -> bool {
-    let files = fleet.disks_of(copy.server).durable_entries(&directory_of_copy(state, copy)).unwrap_or_default();
-    files.keys().any(|name| name.starts_with(OBJECT_PREFIX))
+    let (disks, directory) = (fleet.disks_of(copy.server), directory_of_copy(state, copy));
+    let files = disks.durable_entries(&directory).unwrap_or_default();
+    files.keys().any(|name| name.starts_with(OBJECT_PREFIX) && disks.is_visible(&directory.join(name)))
 }
 
 pub(crate) fn directory_of_copy(state: &State, location: Location) -> PathBuf {

@@ -302,6 +302,12 @@ impl Volume {
         Some(entries(directory)?.iter().map(|(name, inode)| (name.to_string_lossy().into_owned(), contents(inode))).collect())
     }
 
+    /// Whether programs see the path, regardless of disk faults.
+    pub fn is_visible(&self, path: &Path) -> bool {
+        self.directory_and_name(path)
+            .is_some_and(|(directory, name)| self.entries(directory).is_ok_and(|entries| entries.contains_key(name)))
+    }
+
     /// Notes the removals that a killed process leaves unsynced.
     pub fn inherit_removals(&mut self) {
         self.inherited_removals.extend(self.unsynced.iter().filter_map(|change| match &change.kind {
