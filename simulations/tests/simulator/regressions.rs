@@ -131,6 +131,9 @@ regressions! {
     leftover_whose_only_file_has_vanished_is_empty:
         "A fault removed the only file of a copy without a sync. `cleanup-confirmed` still counted that file, and required the \
          home to confirm the deletion of the empty leftover.",
+    release_that_a_recovery_has_lost_is_uploaded_again:
+        "The survivor of a recovery had a damaged release file. The simulated operator did not upload it again, so the upgrade \
+         never ended.",
 }
 
 fn directory() -> PathBuf {

@@ -9,9 +9,10 @@ use tokio::time::{Instant, sleep};
 
 use super::{CONVERGENCE, POLL_INTERVAL, Production};
 use crate::checks::invariants::{InvariantViolation, UnfinishedUpgrade};
-use crate::plan::{Action, UPGRADE_OPERATOR};
+use crate::plan::{Action, FaultKind, UPGRADE_OPERATOR};
 use crate::simulation::Simulation;
 use crate::system::fleet::ProcessLocation;
+use crate::system::releases;
 
 const UPGRADES_END: &str = "upgrades-complete";
 /// The time limit for finishing an upgrade. It covers a restart of each authority node, and two rounds of storage servers.
@@ -70,12 +71,26 @@ impl Production {
                 for (machine, version) in &left_behind {
                     self.fleet().install_by_hand(*machine, version).await;
                 }
+                self.upload_lost_release(simulation).await?;
                 installed_at = Instant::now();
             }
             self.operate_upgrade(simulation, Action::FollowRemedies, 0).await?;
             self.check_during(simulation, STEP_INTERVAL).await?;
         }
         Ok(())
+    }
+
+    /// If the survivor of a recovery had a damaged release file, no node has an intact one.
+    async fn upload_lost_release(&self, simulation: &Simulation) -> Result<(), InvariantViolation> {
+        let has_emergency = |node: &String| simulation.plan.emergencies.iter().any(|emergency| emergency.process == *node);
+        let mut faults = simulation.plan.faults.iter();
+        let may_be_lost =
+            faults.any(|fault| matches!(&fault.kind, FaultKind::DamagedRelease { process } if has_emergency(process)));
+        let version = upgrade::current(self.invariants().journals.state()).map(|upgrade| upgrade.to.to_string());
+        match version.and_then(|version| releases::number_of(&version)) {
+            Some(release) if may_be_lost => self.operate_upgrade(simulation, Action::AddRelease, release).await,
+            _ => Ok(()),
+        }
     }
 
     /// Tries to start another upgrade during the waiting period of the last one, and withdraws its release.
