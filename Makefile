@@ -1,6 +1,6 @@
 # The README uses `make run`, `make test` and `make package`. The other targets are tools for developers.
 
-.PHONY: help setup build package run clean-demo test test-full test-status check simulate soak bench
+.PHONY: help setup build optimized package run clean-demo test test-full test-status check simulate soak bench
 
 DEMO_DIR ?= demo-data
 
@@ -12,6 +12,9 @@ setup: ## Install what a build and the tests need; compile RocksDB once for this
 
 build: setup ## Build the release version of the program
 	cargo build --release --locked -p bursar
+
+optimized: setup ## Build target/optimized/bursar for daily measurements, in much less time than a release
+	cargo build --profile optimized --locked -p bursar
 
 PACKAGE_DIR = $${CARGO_TARGET_DIR:-target}/package
 
@@ -43,7 +46,7 @@ SEEDS ?= 0..20
 JOBS ?= $(shell nproc)
 
 simulate: ## Simulate one fleet for each seed (SEEDS=0..20)
-	scripts/test simulations --no-run
+	BURSAR_TEST_SCALE=full scripts/test simulations --no-run
 	$${CARGO_TARGET_DIR:-target}/simulation/bursar-simulate sweep --seeds $(SEEDS) --jobs $(JOBS) --all
 
 SOAK_TESTS ?= soak:: large_state:: many_servers::goals archive_balance:: archive_kills::

@@ -8,6 +8,7 @@ use std::{
 
 use axum::http::HeaderMap;
 use bursar_domain::{Cursor, ObjectRef, Permission, Place, Rejection, Revision, State, Timestamp, server::ProgramFacts};
+use bursar_macros::boxed;
 use bursar_net::{Blocking, ClusterKey, Entropy, PasswordHasher, Shutdown, WallClock};
 use bursar_notify::Sender;
 use bursar_protocol::{TicketSigner, cluster_key_at};
@@ -220,6 +221,7 @@ impl Service {
     }
 
     /// The part of the requested version of the state that the caller may see.
+    #[boxed]
     pub(crate) async fn read(&self, caller: Caller, query: &ReadQuery) -> Result<View, Failure> {
         let view = match query.version().map_err(Failure::malformed_part)? {
             Version::Current(query) => View::current(self.read_current(caller, &query).await?, self),
@@ -238,6 +240,7 @@ impl Service {
 
     /// The current state, as fresh as requested. The token and the permission are checked in this version again, so a revocation
     /// applies to every read after it.
+    #[boxed]
     pub(crate) async fn read_current(&self, caller: Caller, query: &CurrentQuery) -> Result<Arc<State>, Failure> {
         let min_revision = query.min_revision.as_deref();
         let min_revision =

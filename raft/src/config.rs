@@ -79,7 +79,7 @@ impl NodeConfig {
         }
     }
 
-    /// The core gives up a heartbeat after this long. It takes this from its heartbeat interval.
+    /// The core counts a heartbeat as failed after this long. It takes this from its heartbeat interval.
     pub(crate) fn heartbeat_timeout(&self) -> Duration {
         self.heartbeat.max(HEARTBEAT_TIMEOUT_MIN)
     }
@@ -112,7 +112,7 @@ impl NodeConfig {
             allow_log_reversion: Some(true),
             // A node that cannot win an election must not raise the term of nodes that follow a live leader.
             enable_pre_vote: Some(true),
-            // A restarted leader must not resume its term: if it lost an unsynced tail, it would reuse log ids for other entries.
+            // A restarted leader would campaign at once, even while its log is being repaired.
             enable_leader_restore: Some(false),
             // The `checkpoints` module requests them.
             snapshot_policy: SnapshotPolicy::Never,
@@ -124,7 +124,7 @@ impl NodeConfig {
             // Limits the whole transfer. Its steps have their own timeouts.
             install_snapshot_timeout: milliseconds(SNAPSHOT_TIMEOUT),
             max_payload_entries: 4_096,
-            backoff: "20ms 50ms 100ms 200ms ...500ms".to_owned(),
+            backoff: Some("20ms 50ms 100ms 200ms ...500ms".to_owned()),
             ..openraft::Config::default()
         };
         config.validate().map_err(|error| StartError::Config(format!("invalid timeouts: {error}")))

@@ -13,6 +13,7 @@ pub(crate) mod leading;
 pub(crate) mod ledger_clock;
 pub(crate) mod limiter;
 pub(crate) mod membership;
+mod probe;
 pub(crate) mod proposer;
 pub(crate) mod read_index;
 pub(crate) mod removal;

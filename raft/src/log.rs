@@ -1,6 +1,5 @@
-//! The Raft log: storage for openraft, purging, and repairs at startup.
+//! The Raft log: storage for openraft, purging, and the repair of a damaged end.
 
 pub(crate) mod repair;
 pub(crate) mod retention;
-pub(crate) mod startup_repair;
 pub(crate) mod store;

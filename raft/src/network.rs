@@ -21,7 +21,7 @@ pub(crate) mod wire;
 use std::sync::{Arc, Mutex, PoisonError};
 
 use bursar_net::{Blocking, Lane};
-use bursar_storage::log::{Member, RaftLog};
+use bursar_storage::log::Member;
 use futures_util::{Stream, StreamExt, stream};
 use openraft::{
     OptionalSend, RaftNetworkFactory, RaftNetworkV2,
@@ -30,8 +30,8 @@ use openraft::{
     error::{NetworkError, RPCError, ReplicationClosed, StreamingError, Unreachable},
     network::RPCOption,
     raft::{
-        AppendEntriesRequest, AppendEntriesResponse, SnapshotResponse, StreamAppendError, StreamAppendResult,
-        TransferLeaderRequest, TransferLeaderResponse, VoteRequest, VoteResponse,
+        AppendEntriesRequest, AppendResult, SnapshotResponse, TransferLeaderRequest, TransferLeaderResponse, VoteRequest,
+        VoteResponse,
     },
 };
 use tokio::time::Instant;
@@ -59,7 +59,6 @@ pub(crate) struct Network {
     pub(crate) meter: Arc<Meter>,
     pub(crate) stop: StopSignal,
     pub(crate) timing: Timing,
-    pub(crate) log: RaftLog,
 }
 
 impl RaftNetworkFactory<TypeConfig> for Network {
@@ -74,7 +73,6 @@ impl RaftNetworkFactory<TypeConfig> for Network {
             blocking: Arc::clone(&self.blocking),
             meter: Arc::clone(&self.meter),
             stop: self.stop.clone(),
-            log: self.log.clone(),
         }
     }
 }
@@ -88,7 +86,6 @@ pub(crate) struct PeerClient {
     blocking: Arc<dyn Blocking>,
     meter: Arc<Meter>,
     stop: StopSignal,
-    log: RaftLog,
 }
 
 impl PeerClient {
@@ -106,21 +103,6 @@ impl PeerClient {
     }
 }
 
-/// Ends a stream after a request whose next entry is purged. The core would repeat that request forever, and notices only between
-/// two streams that it has decided on a snapshot meanwhile.
-fn until_purged<S>(requests: S, log: RaftLog) -> BoxStream<'static, AppendEntriesRequest<TypeConfig>>
-where
-    S: Stream<Item = AppendEntriesRequest<TypeConfig>> + Send + Unpin + 'static,
-{
-    Box::pin(stream::unfold(Some((requests, log)), async |open| {
-        let (mut requests, log) = open?;
-        let request = requests.next().await?;
-        let previous = request.prev_log_id.map(|position| position.index);
-        let is_last = request.entries.is_empty() && previous < log.bounds().purged.map(|position| position.index);
-        Some((request, (!is_last).then_some((requests, log))))
-    }))
-}
-
 fn unexpected_answer() -> RPCError<TypeConfig> {
     NetworkError::from_string("the node answered a different kind of request").into()
 }
@@ -133,26 +115,22 @@ impl RaftNetworkV2<TypeConfig> for PeerClient {
         &mut self,
         request: AppendEntriesRequest<TypeConfig>,
         option: RPCOption,
-    ) -> RpcResult<AppendEntriesResponse<TypeConfig>> {
+    ) -> RpcResult<AppendResult<TypeConfig>> {
         let mut answers = self.stream_append(stream::iter([request]), option).await?;
         let closed = || Err(NetworkError::from_string("the connection closed without an answer").into());
-        Ok(match answers.next().await.unwrap_or_else(closed)? {
-            Ok(_) => AppendEntriesResponse::Success,
-            Err(StreamAppendError::Conflict(_)) => AppendEntriesResponse::Conflict,
-            Err(StreamAppendError::HigherVote(vote)) => AppendEntriesResponse::HigherVote(vote),
-        })
+        answers.next().await.unwrap_or_else(closed)
     }
 
     fn stream_append<'s, S>(
         &'s mut self,
         input: S,
         option: RPCOption,
-    ) -> BoxFuture<'s, RpcResult<BoxStream<'s, RpcResult<StreamAppendResult<TypeConfig>>>>>
+    ) -> BoxFuture<'s, RpcResult<BoxStream<'s, RpcResult<AppendResult<TypeConfig>>>>>
     where
         S: Stream<Item = AppendEntriesRequest<TypeConfig>> + OptionalSend + Unpin + 'static,
     {
         let append = self.append.get_mut().unwrap_or_else(PoisonError::into_inner);
-        Box::pin(append.stream(until_purged(input, self.log.clone()), option.soft_ttl()))
+        Box::pin(append.stream(input, option.soft_ttl()))
     }
 
     async fn vote(&mut self, request: VoteRequest<TypeConfig>, option: RPCOption) -> RpcResult<VoteResponse<TypeConfig>> {

@@ -11,6 +11,7 @@ pub(crate) mod lease;
 pub(crate) mod monitor;
 pub(crate) mod readiness;
 mod requests;
+mod roles;
 pub(crate) mod search;
 pub(crate) mod status;
 pub(crate) mod tasks;
@@ -23,6 +24,7 @@ use std::{
 };
 
 use bursar_domain::{AuthorityNodeId, Cursor, LedgerTime, Revision, State};
+use bursar_macros::boxed;
 use bursar_net::{Admission, Blocking, LaneHandler, TaskSet};
 use bursar_storage::{
     StorageError,
@@ -46,7 +48,11 @@ use crate::{
         membership::MembershipReconciler, proposer::Proposer, read_index::ReadIndex, removal::RemovalCheck,
         responses::ResponseCheck, succession::Succession, transfer::LeadershipTransfer,
     },
-    log::{repair::LogRepair, retention, startup_repair, store::LogStore},
+    log::{
+        repair::LogRepair,
+        retention,
+        store::{LogStore, durably},
+    },
     network::{
         Network,
         admission::MemberAdmission,
@@ -111,6 +117,7 @@ impl Node {
     ///
     /// # Errors
     /// Invalid configuration; failed or damaged storage; a stored level that this program does not support.
+    #[boxed]
     pub async fn start(config: NodeConfig, parts: Parts) -> Result<Node, StartError> {
         let Parts { wall_clock, blocking, log, ledger, recovered, dialer, relayed } = parts;
         let (id, stop) = (config.id.0, StopSignal::default());
@@ -118,8 +125,7 @@ impl Node {
         let core_config = Arc::new(config.openraft(dialer.me.cluster.to_string(), dialer.frame_bytes_max)?);
         let vote = log.vote().unwrap_or_default();
         bursar_net::point!("vote.loaded", vote.term, vote.leader, u64::from(vote.committed));
-        startup_repair::check_sync(&log).await?;
-        startup_repair::checkpoint_if_log_is_behind(&log, &ledger, &recovered, &blocking).await?;
+        sync_stores(&log, &ledger, &blocking).await?;
         let state_machine = StateMachine::new(ledger.clone(), recovered, config.supported, Arc::clone(&blocking), stop.clone());
         let (published, meter) = (state_machine.published(), state_machine.meter());
         let peers = Peers::new(dialer, Arc::clone(&published), Arc::clone(&meter), stop.clone(), config.overrides.clone());
@@ -133,7 +139,6 @@ impl Node {
             meter: Arc::clone(&meter),
             stop: stop.clone(),
             timing: timing.clone(),
-            log: log.clone(),
         };
         #[cfg(feature = "simulation")]
         let network = crate::network::faults::FaultyNetwork(network);
@@ -141,12 +146,13 @@ impl Node {
         let started = async {
             let raft = Raft::new(id, core_config, network, log_store, state_machine).await?;
             // The initial metrics have an empty membership. The core replaces them before it handles its first request.
-            raft.with_raft_state(|_| ()).await.map(|()| raft.clone())
+            raft.with_raft_state(|_| ()).await?;
+            Ok::<_, RaftError<_, _>>(raft)
         };
-        let raft = started.await.map_err(|fatal| match stop.reason() {
+        let raft = started.await.map_err(|error| match stop.reason() {
             Some(reason @ StopReason::Outdated { .. }) => StartError::Outdated(reason),
             Some(reason) => StartError::Core(reason.to_string()),
-            None => StartError::Core(fatal.to_string()),
+            None => StartError::Core(error.to_string()),
         })?;
 
         let leadership = Leadership::new(id, &raft, timing.clone());
@@ -181,6 +187,7 @@ impl Node {
             meter: Arc::clone(&meter),
         });
         let lanes = Arc::new(Lanes {
+            log: log.clone(),
             raft: raft.clone(),
             forward: Arc::clone(&forward),
             votes: Arc::new(VoteServer {
@@ -195,7 +202,6 @@ impl Node {
             repair,
             snapshots: SnapshotReceiver {
                 raft: raft.clone(),
-                log: log.clone(),
                 ledger: ledger.clone(),
                 blocking: Arc::clone(&blocking),
                 meter: Arc::clone(&meter),
@@ -308,7 +314,7 @@ impl Node {
         let distance = checkpoints::Distance { changes: config.checkpoint_every, bytes: config.checkpoint_bytes };
         let checkpoints = checkpoints::write_when_due(raft.clone(), ledger.clone(), Arc::clone(published), distance);
         spawn("checkpoint writer", Box::pin(checkpoints));
-        let purging = retention::purge(raft.clone(), config.log_kept);
+        let purging = retention::purge(raft.clone(), Arc::clone(published), config.log_kept);
         spawn("log purge", Box::pin(purging));
         spawn("journal floor", Box::pin(floor::follow(self.clone())));
         spawn("journal index", Box::pin(indexing::follow(self.clone())));
@@ -334,6 +340,7 @@ impl Node {
     ///
     /// # Errors
     /// [`StartError::NotEmpty`] if the log is not empty.
+    #[boxed]
     pub async fn found(&self) -> Result<(), StartError> {
         let Inner { config, raft, .. } = &*self.0;
         let facts = &config.facts;
@@ -417,6 +424,7 @@ impl Node {
     ///
     /// # Errors
     /// Failed or damaged storage; an entry that this program cannot apply.
+    #[boxed]
     pub async fn end_of_history(&self) -> Result<Cursor, StopReason> {
         let (log, ledger, supported) = (self.0.log.clone(), self.0.ledger.clone(), self.0.config.supported);
         let applied = ledger.applied();
@@ -520,6 +528,7 @@ impl Node {
     }
 
     /// Stops the node. Acknowledged writes are durable; the outcome of pending requests is unknown.
+    #[boxed]
     pub async fn shutdown(&self) {
         self.0.stop.stop(StopReason::Shutdown);
         let mut tasks = std::mem::take(&mut *self.0.tasks.lock().unwrap_or_else(PoisonError::into_inner));
@@ -547,6 +556,18 @@ impl Node {
     pub fn admission(&self) -> Arc<dyn Admission> {
         Arc::new(MemberAdmission { published: Arc::clone(&self.0.published) })
     }
+}
+
+/// Syncs the log and the ledger before the core starts.
+///
+/// A node whose syncs fail would otherwise respond until its first write, and so count for the fault tolerance. And if the log
+/// ends before the last applied entry, the core purges it up to there: that entry must then survive a power failure in the ledger.
+async fn sync_stores(log: &RaftLog, ledger: &Ledger, blocking: &Arc<dyn Blocking>) -> Result<(), StartError> {
+    let failed = |error: &dyn fmt::Display| StartError::Core(error.to_string());
+    durably("sync the log", |done| log.sync(done)).await.map_err(|error| failed(&error))?;
+    let ledger = ledger.clone();
+    let synced = blocking.run(move || ledger.sync()).await.map_err(|lost| failed(&lost))?;
+    synced.map_err(|error| failed(&error))
 }
 
 impl fmt::Debug for Node {

@@ -32,6 +32,7 @@ mod survey;
 
 use std::{path::Path, time::Duration};
 
+use bursar_macros::boxed;
 use bursar_net::shell::quoted_path;
 use bursar_net::{DiskFiles, FileError, FileLock, Files};
 
@@ -48,6 +49,7 @@ const LOCK_FILE: &str = "demo.lock";
 const EXIT_TIMEOUT: Duration = Duration::from_secs(15);
 
 /// `bursar demo`
+#[boxed(local)]
 pub async fn run(options: arguments::Demo) -> Result<(), DemoError> {
     let folder =
         std::path::absolute(&options.dir).map_err(|source| DemoError::System { action: "find the demo's folder", source })?;

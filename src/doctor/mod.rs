@@ -21,6 +21,7 @@ mod storage_server;
 use std::{path::Path, process::ExitCode};
 
 use bursar_agent as agent;
+use bursar_macros::boxed;
 use bursar_net::FileError;
 use tokio::time::{Instant, timeout_at};
 
@@ -37,6 +38,7 @@ const UNHEALTHY: u8 = 10;
 const INVALID_DIRECTORY: u8 = 2;
 
 /// `bursar doctor`
+#[boxed]
 pub async fn run(world: &World, options: arguments::Doctor) -> ExitCode {
     let directory = &options.dir;
     let mut report = Report::new(directory.clone(), !options.json);

@@ -3,14 +3,15 @@
 use std::{
     collections::{BTreeMap, BTreeSet},
     fs,
-    path::Path,
+    path::{Path, PathBuf},
     process::Command,
 };
 
 use serde_json::Value;
 
-/// Each crate of the workspace with the workspace crates on which it may depend.
+/// Each crate of the workspace with the workspace crates on which it may depend, besides `bursar-macros`.
 const ALLOWED_DEPENDENCIES: &[(&str, &[&str])] = &[
+    ("bursar-macros", &[]),
     ("bursar-msgpack", &[]),
     ("bursar-domain", &["bursar-msgpack"]),
     ("bursar-net", &["bursar-msgpack"]),
@@ -140,7 +141,7 @@ const ALLOWED_DEPENDENCIES: &[(&str, &[&str])] = &[
 /// Libraries on which only one crate may depend.
 const EXCLUSIVE_LIBRARIES: [(&str, &str); 13] = [
     ("openidconnect", "bursar-oidc"),
-    ("rmp-serde", "bursar-msgpack"),
+    ("rmp", "bursar-msgpack"),
     ("age", "bursar-backup"),
     ("lettre", "bursar-notify"),
     ("openraft", "bursar-raft"),
@@ -208,7 +209,7 @@ fn crates_depend_only_on_lower_layers() {
     for &(package, allowed) in ALLOWED_DEPENDENCIES {
         let internal: BTreeSet<&str> =
             dependencies[package].iter().map(String::as_str).filter(|name| known.contains(name)).collect();
-        let allowed: BTreeSet<&str> = allowed.iter().copied().collect();
+        let allowed: BTreeSet<&str> = allowed.iter().copied().chain(["bursar-macros"]).collect();
         let forbidden: Vec<_> = internal.difference(&allowed).collect();
         assert!(forbidden.is_empty(), "{package} must not depend on {forbidden:?}");
     }
@@ -232,6 +233,51 @@ fn test_features_are_those_of_the_workspace() {
     };
     let missing = &features("--workspace --exclude bursar-simulations") - &features("--package bursar-test-features");
     assert!(missing.is_empty(), "add these to tests/features/Cargo.toml: {missing:?}");
+}
+
+/// The files below `path` that have a line with this pattern.
+fn files_matching(pattern: &str, path: &Path) -> Vec<PathBuf> {
+    let output = Command::new("grep").args(["-rlE", "--include=*.rs", pattern]).arg(path).output().expect("grep is installed");
+    assert!(output.stderr.is_empty(), "{}", String::from_utf8_lossy(&output.stderr));
+    String::from_utf8(output.stdout).expect("UTF-8").lines().map(PathBuf::from).collect()
+}
+
+/// Whether a chain of `mod` declarations leads from `root` to `file`.
+fn is_module_of(root: &Path, file: &Path) -> bool {
+    if file == root {
+        return true;
+    }
+    let module = if file.ends_with("mod.rs") { file.parent().expect("a directory") } else { file };
+    let folder = module.parent().expect("a directory");
+    let parent = if Some(folder) == root.parent() {
+        root.to_owned()
+    } else if folder.join("mod.rs").exists() {
+        folder.join("mod.rs")
+    } else {
+        folder.with_extension("rs")
+    };
+    let declaration = format!("mod {};", module.file_stem().expect("a name").display());
+    let declares = |line: &str| line.ends_with(&declaration) && !line.contains("//");
+    fs::read_to_string(&parent).is_ok_and(|source| source.lines().any(declares)) && is_module_of(root, &parent)
+}
+
+/// Cargo silently skips the tests of a target with `test = false`, and those in a file that no `mod` names.
+#[test]
+fn every_test_is_compiled() {
+    const TEST: &str = r"^\s*#\[(\w+::)?test\b";
+    for package in packages() {
+        for target in package["targets"].as_array().expect("targets") {
+            let root = PathBuf::from(text(&target["src_path"]));
+            let folder = root.parent().expect("a file in a directory");
+            let shares_folder = target["kind"][0] == "bin" || !(root.ends_with("lib.rs") || root.ends_with("main.rs"));
+            let has_modules = !files_matching(r"^(pub\S* )?mod \w+;", &root).is_empty();
+            let sources = if shares_folder && !has_modules { &root } else { folder };
+            for file in files_matching(TEST, sources) {
+                assert_eq!(target["test"], true, "{file:?} has tests, but {root:?} is not tested. Set `test = true` for it");
+                assert!(is_module_of(&root, &file), "{file:?} has tests, but is not a module of {root:?}. Add it with `mod`");
+            }
+        }
+    }
 }
 
 #[test]

@@ -16,6 +16,7 @@ use axum::{
     extract::Request,
     http::{HeaderValue, header, request::Parts},
 };
+use bursar_macros::boxed;
 use bursar_net::{Acceptor, BoxedStream, Connection, ConnectionHandler, ConnectionMeter, Listener, Shutdown, Work, tasks};
 use bytes::Bytes;
 use hyper::{
@@ -38,6 +39,7 @@ use crate::{config::ServeLimits, routes::health::RemoteAddress};
 const ONLY_TLS_FOR_A_YEAR: HeaderValue = HeaderValue::from_static("max-age=31536000");
 
 /// Serves `router` until shutdown is requested and the last request is complete. Uses plain text if there is no acceptor.
+#[boxed]
 pub async fn serve(
     listener: Box<dyn Listener>,
     acceptor: Option<Arc<dyn Acceptor>>,

@@ -6,6 +6,7 @@ use axum::{
     http::{HeaderMap, Method, Uri, header},
 };
 use bursar_domain::{Actor, Command, Cursor, ExpectedRevision, Hash, RequestId, Submission};
+use bursar_macros::boxed;
 use bursar_wire::{
     header::IDEMPOTENCY_KEY,
     limits::{self, BodyError},
@@ -93,6 +94,7 @@ impl FromRequest<Service> for Bodiless {
     }
 }
 
+#[boxed]
 async fn receive(request: Request, service: &Service, actor: Actor) -> Result<(Call, Bytes), Failure> {
     let (mut parts, body) = request.into_parts();
     let deadline = service.deadline_of(&parts.headers)?;

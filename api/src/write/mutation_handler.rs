@@ -7,6 +7,7 @@ use bursar_domain::{
     Actor, Command, Cursor, Effect, ObjectRef, Outcome, Proposal, Record, Rejection, Reply, State, Submission, Wording, decide,
     index, seal,
 };
+use bursar_macros::boxed;
 use bursar_wire::{
     events::EventLine,
     page::{DryRun, Warning},
@@ -81,6 +82,7 @@ const EDIT_ATTEMPTS: usize = 8;
 
 impl Service {
     /// Submits a command, or runs it as a dry run, and responds with the object that it created or changed.
+    #[boxed]
     pub(crate) async fn change(&self, call: Call, command: Command) -> HandlerResult {
         let mutation_result = self.submit_or_dry_run(call, command).await?;
         self.respond(mutation_result)
@@ -178,6 +180,7 @@ impl Service {
     }
 
     /// Submits a command, or runs it as a dry run.
+    #[boxed]
     pub(crate) async fn submit_or_dry_run(&self, call: Call, command: Command) -> Result<MutationResult, Failure> {
         let (deadline, actor) = (call.deadline, call.actor);
         let submission = self.submission(&call, command)?;
@@ -260,6 +263,7 @@ impl Service {
     }
 
     /// Decides a submission on a local version of the state, without proposing it.
+    #[boxed]
     pub(crate) async fn decide_dry_run(&self, submission: Submission, deadline: Instant) -> Result<DryRunDecision, Failure> {
         let state = self.read_for_change(deadline).await?;
         let attempt = Attempt::new(submission.actor, &submission.command);

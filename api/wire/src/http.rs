@@ -1,6 +1,7 @@
 //! The conventions that all routes share.
 
 pub mod cookie;
+pub(crate) mod decoders;
 pub mod limits;
 pub mod page;
 pub mod problem;

@@ -45,6 +45,8 @@ pub use bursar_net::text;
 pub use client::{Client, ClientError};
 pub use connection_string::{ConnectionString, ConnectionStringError};
 pub use credentials::Credentials;
+#[doc(hidden)]
+pub use http::decoders::SHARED_DECODERS;
 pub use password::Password;
 pub use problem::{Fate, FieldError, Problem};
 pub use secret::Secret;

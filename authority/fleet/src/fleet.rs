@@ -3,6 +3,7 @@
 use std::{collections::BTreeMap, convert::Infallible, sync::Arc};
 
 use bursar_domain::{AuthorityNodeId, DestinationId, ServerGuid, ServerId};
+use bursar_macros::boxed;
 use bursar_net::{Address, Admission, Blocking, Cloned, Dialer, Instance, LaneHandler, WallClock};
 use bursar_protocol::Examined;
 use bursar_raft::Node;
@@ -90,6 +91,7 @@ impl Fleet {
 
     /// Runs the background tasks: port probes, disk measurements, wake-ups of feeds and, while this node leads, the tasks of the
     /// leader.
+    #[boxed]
     pub async fn run_background_tasks(&self) -> Infallible {
         tokio::select! {
             never = duties::run(&self.0) => match never {},
@@ -130,6 +132,7 @@ impl Fleet {
 
     /// Probes the machine of a connection string, and the ports between it and its future neighbours: the authority nodes and the
     /// servers of `destination`.
+    #[boxed]
     pub async fn inspect(&self, string: &ConnectionString, destination: Option<DestinationId>, deadline: Instant) -> Inspection {
         join::inspect(&self.0, string, destination, deadline).await
     }
@@ -139,6 +142,7 @@ impl Fleet {
     ///
     /// # Errors
     /// See [`ContactError`].
+    #[boxed]
     pub async fn contact(&self, string: &ConnectionString, deadline: Instant) -> Result<(), ContactError> {
         join::contact(&self.0, string, deadline).await
     }
@@ -147,6 +151,7 @@ impl Fleet {
     ///
     /// # Errors
     /// See [`ExamineError`].
+    #[boxed]
     pub async fn examine(&self, server: ServerId, path: &str, deadline: Instant) -> Result<Examined, ExamineError> {
         let state = self.0.node.latest();
         let found = state.servers().get(server).filter(|server| server.is_present());
@@ -157,6 +162,7 @@ impl Fleet {
     ///
     /// # Errors
     /// Fails if no leader answers.
+    #[boxed]
     pub async fn observations(&self, deadline: Instant) -> Result<ServerObservations, ObservationsError> {
         let observations = self.0.query_observations(deadline).await?;
         let now_ms = self.0.clock.now_unix_ms();
@@ -168,6 +174,7 @@ impl Fleet {
     ///
     /// # Errors
     /// Fails if no leader answers.
+    #[boxed]
     pub async fn port_probes(&self, server: ServerId, deadline: Instant) -> Result<PortProbes, ObservationsError> {
         let (probes, observations) =
             tokio::try_join!(self.0.query_port_probes(server, deadline), self.0.query_observations(deadline))?;

@@ -9,6 +9,7 @@ use std::{
 };
 
 use bursar_domain::{Actor, Cursor, Epoch, Level, ObjectRef, ServerId, State, Submission, Timestamp, cluster, server::Server};
+use bursar_macros::boxed;
 use bursar_net::Dialer;
 use bursar_raft::{SubmitError, internal_submission};
 use futures_util::{StreamExt, stream};
@@ -32,6 +33,7 @@ pub struct ServerPosition {
 }
 
 /// Asks all storage servers of `state` for their positions. This needs no running node.
+#[boxed]
 pub async fn server_positions(dialer: Arc<Dialer>, state: &State) -> Vec<ServerPosition> {
     let client = &MemberClient { dialer };
     let ask = async |server: &Arc<Server>| {

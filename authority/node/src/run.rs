@@ -12,6 +12,7 @@ use bursar_host::{
     program::Ended,
 };
 use bursar_installer::UpgradeSettings;
+use bursar_macros::boxed;
 use bursar_net::{
     Acceptor, ActiveCredentials, Address, CertificateError, CertificateFiles, CertificatePaths, ClusterKey, ConnectionLimits,
     ConnectionMeter, Connector, Dialer, HostCertificate, Listener, PasswordHasher, PeerPort, Shutdown, TaskSet, serve_peers,
@@ -341,6 +342,7 @@ async fn report_lost_write(node: &Node) -> Infallible {
 
 /// Records a removal in the data directory, because the doctor could not detect it on a stopped node.
 /// A node with events that the cluster lacks, or may lack, does not count as removed: it can still be recovered.
+#[boxed]
 async fn record_removal(directory: &DataDirectory, dialer: &Dialer, node: &Node) -> RunError {
     if let Ok(Some(explanation)) = directory.left_behind() {
         return RunError::LeftBehind(explanation);

@@ -33,6 +33,7 @@ mod window;
 
 use std::{path::PathBuf, process::ExitCode};
 
+use bursar_macros::boxed;
 use clap::{ArgMatches, FromArgMatches, Subcommand, parser::ValueSource};
 use clap_complete::Shell;
 
@@ -102,6 +103,7 @@ pub async fn run(command: Command, program: clap::Command, invoked: &ArgMatches)
 }
 
 /// Like [`run`], with the given environment variables and console.
+#[boxed(local)]
 pub async fn run_in(command: Command, program: clap::Command, matches: &ArgMatches, environment: &mut CommandEnvironment) -> u8 {
     let needed = needed_nodes(matches);
     let invoked = command_path(program.get_name(), matches);

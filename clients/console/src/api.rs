@@ -2,6 +2,7 @@
 
 use std::{convert::Infallible, fmt::Display, sync::Arc, time::Duration};
 
+use bursar_macros::boxed;
 use bursar_wire::{API, Problem, header as api_header};
 use bytes::Bytes;
 use futures_util::future::BoxFuture;
@@ -101,6 +102,7 @@ pub(crate) struct ApiClient {
 }
 
 impl ApiClient {
+    #[boxed]
     pub(crate) async fn send(&self, request: ApiRequest) -> Result<ApiResponse> {
         let ApiRequest { method, url, body, mut builder } = request;
         if let Some(secret) = &self.secret {

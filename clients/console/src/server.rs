@@ -3,6 +3,7 @@
 use std::{convert::Infallible, fmt::Display, sync::Arc, time::Duration};
 
 use bursar_domain::Timestamp;
+use bursar_macros::boxed;
 use bursar_net::{Entropy, TotpKey, WallClock};
 use bursar_wire::{
     Problem, cookie,
@@ -88,6 +89,7 @@ impl Console {
 }
 
 impl Shared {
+    #[boxed]
     async fn route(&self, request: &Parts, body: RequestBody) -> Result<Response> {
         let Some(path) = request.uri.path().strip_prefix(BASE).filter(|path| path.starts_with('/')) else {
             return Ok(response::redirect(&Url::new("/").href()));

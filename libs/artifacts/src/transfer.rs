@@ -5,6 +5,7 @@
 
 use std::time::Duration;
 
+use bursar_macros::boxed;
 use bursar_net::{FrameError, FrameReader, FrameWriter, Link, Member, frame};
 use bursar_protocol::{FILE_PART_BYTES_MAX, FileRequest, FileResponse};
 use bytes::{Bytes, BytesMut};
@@ -25,6 +26,7 @@ const SEND_TIMEOUT: Duration = Duration::from_secs(30);
 const RECEIVE_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// Sends the artifacts that a member of the cluster requests, until it disconnects. All its connections share a few permits.
+#[boxed]
 pub async fn serve(store: &ArtifactStore, member: Member, reader: FrameReader, writer: FrameWriter) {
     match serve_requests(&store.send_permits.of(member), store, reader, writer).await {
         Ok(()) | Err(TransferError::Connection(FrameError::Closed)) => {}
@@ -64,6 +66,7 @@ async fn serve_requests(
 ///
 /// # Errors
 /// The connection or the disk failed, or the contents were wrong. What was stored until then remains, unless it was wrong.
+#[boxed]
 pub async fn fetch(store: &ArtifactStore, artifact: &Artifact, link: &mut Link) -> Result<bool, TransferError> {
     let mut stored_bytes = store.stored_bytes(artifact).await?;
     if stored_bytes < artifact.bytes {

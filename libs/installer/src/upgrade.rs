@@ -17,6 +17,7 @@ use std::{collections::BTreeSet, convert::Infallible, sync::Arc, time::Duration}
 use async_trait::async_trait;
 use bursar_artifacts::{Artifact, ArtifactStore, StoreError};
 use bursar_domain::{UpgradeId, Version, upgrade::Report};
+use bursar_macros::boxed;
 use bursar_protocol::{AssignedStep, Assignment, SignedRelease};
 use tokio::time::{Instant, timeout};
 use tracing::{info, warn};
@@ -74,6 +75,7 @@ struct Postponed {
 
 impl<C: Coordinator> MachineUpgrade<C> {
     /// Carries out one assignment after another, until the machine ends.
+    #[boxed]
     pub async fn run(mut self) -> Infallible {
         let mut postponed: Option<Postponed> = None;
         loop {

@@ -1,4 +1,5 @@
 //! Passes tokens to serde. These functions are compiled once for each decoded type, so they leave the work to the [`Reader`].
+//! Those with `#[inline(never)]` are shared between crates: see the [crate's documentation](crate).
 
 use serde::de::{self, DeserializeSeed, Deserializer, Visitor};
 
@@ -94,6 +95,7 @@ impl<'b> Deserializer<'b> for &mut Decoder<'b> {
         visitor.visit_newtype_struct(self)
     }
 
+    #[inline(never)]
     fn deserialize_seq<V: Visitor<'b>>(self, visitor: V) -> Result<V::Value, Error> {
         let mut items = self.enter(Reader::array)?;
         let value = visitor.visit_seq(&mut items)?;
@@ -109,6 +111,7 @@ impl<'b> Deserializer<'b> for &mut Decoder<'b> {
         self.deserialize_seq(visitor)
     }
 
+    #[inline(never)]
     fn deserialize_map<V: Visitor<'b>>(self, visitor: V) -> Result<V::Value, Error> {
         let mut items = self.enter(Reader::map)?;
         let value = visitor.visit_map(&mut items)?;
@@ -120,6 +123,7 @@ impl<'b> Deserializer<'b> for &mut Decoder<'b> {
         self.deserialize_map(visitor)
     }
 
+    #[inline(never)]
     fn deserialize_enum<V: Visitor<'b>>(self, _: &str, _: &[&str], visitor: V) -> Result<V::Value, Error> {
         let value = visitor.visit_enum(self.enter_variant()?);
         self.depth -= 1;

@@ -1,17 +1,20 @@
 //! MessagePack with named fields: the encoding of everything that Bursar stores, and that its machines send to each other.
 //!
 //! ```text
-//! value ── encode_into (rmp-serde) ──> bytes ── reader: headers and scalars ── decoder: serde's data model ──> value
+//! value ── encoder ──> bytes ── reader: headers and scalars ── decoder: serde's data model ──> value
 //! ```
 //!
-//! The decoder accepts for each type only what the encoder writes for it, such as a map for a struct. The decoder of rmp-serde
-//! instantiates a case for every kind of MessagePack value in every type, which was two thirds of the machine code of
-//! `bursar-domain`.
+//! The decoder accepts for each type only what the encoder writes for it, such as a map for a struct.
+//!
+//! The bytes are those of rmp-serde, but the code is much smaller: rmp-serde compiles the encoder of each type for several
+//! serializers, and its decoder for every kind of MessagePack value. The code for a type is also compiled only once. It is behind
+//! `#[inline(never)]` functions, which a crate takes from its dependencies if they have instantiated them already.
 
 mod decoder;
+mod encoder;
 mod reader;
 
-use std::fmt::Display;
+use std::{fmt::Display, mem};
 
 use serde::{Deserialize, Serialize};
 
@@ -22,6 +25,7 @@ pub struct Error(Box<str>);
 
 impl Error {
     #[cold]
+    #[inline(never)]
     fn new(message: &dyn Display) -> Self {
         Self(message.to_string().into())
     }
@@ -33,9 +37,18 @@ impl serde::de::Error for Error {
     }
 }
 
+impl serde::ser::Error for Error {
+    fn custom<T: Display>(message: T) -> Self {
+        Self::new(&message)
+    }
+}
+
 /// Appends the encoding of `value` to `bytes`. Fails only if the value's `Serialize` does.
 pub fn encode_into<T: Serialize + ?Sized>(bytes: &mut Vec<u8>, value: &T) -> Result<(), Error> {
-    rmp_serde::encode::write_named(bytes, value).map_err(|error| Error::new(&error))
+    let mut encoder = encoder::Encoder::appending_to(mem::take(bytes));
+    let written = encoder.value(value);
+    *bytes = encoder.into_bytes();
+    written
 }
 
 /// Decodes a value that spans all of `bytes`. Strings and binary data can be borrowed from them.

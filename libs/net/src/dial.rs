@@ -4,6 +4,7 @@ use std::io;
 use std::sync::Arc;
 use std::time::Duration;
 
+use bursar_macros::boxed;
 use tokio::time::timeout;
 
 use crate::frame::{FrameError, FrameReader, FrameWriter, frames};
@@ -82,6 +83,7 @@ pub struct Dialer {
 
 impl Dialer {
     /// Dials the node `to` at `address` and fails if another node answers. `after` is the timeout until the hello is accepted.
+    #[boxed]
     pub async fn dial(
         &self,
         address: &Address,
@@ -153,6 +155,7 @@ pub struct JoinDialer {
 impl JoinDialer {
     /// Dials any authority node at `address` whose cluster's certificate authority has this fingerprint. `after` is the timeout
     /// until the hello is accepted.
+    #[boxed]
     pub async fn dial_pinned(&self, address: &Address, authority: Fingerprint, after: Duration) -> Result<Link, DialError> {
         let dialled = async {
             let stream = connect(self.network.as_ref(), address).await?;

@@ -12,6 +12,7 @@
 
 use std::time::Duration;
 
+use bursar_macros::boxed;
 use serde::{Deserialize, Serialize};
 use tokio::time::{Instant, timeout, timeout_at};
 use tracing::debug;
@@ -81,6 +82,7 @@ impl Instance {
 
     /// Asks authority nodes whether another process answers at this member's address in the ledger. One node that finds it is
     /// enough. After an error, this process must stop.
+    #[boxed]
     pub async fn check(&self, advertised: &Address, nodes: Vec<(Member, Address)>) -> Result<(), Cloned> {
         let answer = self.first_answer(nodes, None, Message::Check(self.id)).await;
         let Some(Answer { message: Message::Cloned(address), source, mut link, .. }) = answer else { return Ok(()) };

@@ -3,6 +3,7 @@
 use std::sync::Arc;
 
 use async_trait::async_trait;
+use bursar_macros::boxed;
 use tokio::time::timeout_at;
 use tracing::{debug, info};
 
@@ -42,6 +43,7 @@ pub struct PeerPort {
 }
 
 /// Serves the port between nodes until the shutdown is requested.
+#[boxed]
 pub async fn serve_peers(
     listener: Box<dyn Listener>,
     acceptor: Arc<dyn Acceptor>,

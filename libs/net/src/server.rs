@@ -6,6 +6,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use async_trait::async_trait;
+use bursar_macros::boxed;
 use rustix::io::Errno;
 use tokio::task::JoinError;
 use tokio::time::{Instant, sleep, sleep_until, timeout, timeout_at};
@@ -46,6 +47,7 @@ pub trait ConnectionHandler: Send + Sync + 'static {
 
 /// Accepts connections and runs `handler` for each in its own task until the shutdown is requested. Returns when all have ended.
 /// `acceptor` is `None` for a plaintext port. Dropping the future closes all connections.
+#[boxed]
 pub async fn serve(
     listener: Box<dyn Listener>,
     acceptor: Option<Arc<dyn Acceptor>>,

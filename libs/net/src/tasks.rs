@@ -2,16 +2,20 @@
 //!
 //! A simulation runs the tasks of many machines on one executor and must be able to pause and end those of one machine. Therefore
 //! all tasks are started through this module. Production builds use tokio's functions directly.
+//!
+//! Each future is boxed first. Otherwise tokio's code for a task would be compiled several times for each type of future.
 
 #[cfg(feature = "simulation")]
 mod group;
 
-use std::future::Future;
+use std::{future::Future, pin::Pin};
 
 use tokio::task::{AbortHandle, JoinError, JoinHandle, JoinSet};
 
 #[cfg(feature = "simulation")]
 pub use group::Group;
+
+type Task<T> = Pin<Box<dyn Future<Output = T> + Send>>;
 
 /// Starts a task.
 pub fn spawn<F>(future: F) -> JoinHandle<F::Output>
@@ -19,6 +23,11 @@ where
     F: Future + Send + 'static,
     F::Output: Send + 'static,
 {
+    spawn_boxed(Box::pin(future))
+}
+
+#[inline(never)]
+fn spawn_boxed<T: Send + 'static>(future: Task<T>) -> JoinHandle<T> {
     #[cfg(feature = "simulation")]
     return group::spawn(future, tokio::spawn, JoinHandle::abort_handle);
     #[cfg(not(feature = "simulation"))]
@@ -40,6 +49,11 @@ impl<T: Send + 'static> TaskSet<T> {
     where
         F: Future<Output = T> + Send + 'static,
     {
+        self.spawn_boxed(Box::pin(future))
+    }
+
+    #[inline(never)]
+    fn spawn_boxed(&mut self, future: Task<T>) -> AbortHandle {
         #[cfg(feature = "simulation")]
         return group::spawn(future, |member| self.tasks.spawn(member), AbortHandle::clone);
         #[cfg(not(feature = "simulation"))]

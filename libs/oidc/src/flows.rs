@@ -8,6 +8,7 @@ use bursar_domain::{
     channel::SealedSecret,
     identity_provider::{Authorization, Cause, Refusal, SEALED_REFRESH_TOKEN},
 };
+use bursar_macros::boxed;
 use openidconnect::core::CoreJsonWebKeySet;
 use ring::digest::{SHA256, digest};
 use serde::{Deserialize, Serialize};
@@ -93,6 +94,7 @@ impl Pending {
 
 impl Provider<'_> {
     /// Starts the flow for browsers, or without `redirect_uri` the device flow. `now` is a ledger time.
+    #[boxed]
     pub async fn start(
         &self,
         provider: IdentityProviderId,
@@ -139,6 +141,7 @@ impl Provider<'_> {
     }
 
     /// Redeems the code of a callback, or polls once in the device flow.
+    #[boxed]
     pub async fn finish(&self, pending: &Pending, callback: Callback<'_>) -> Result<Progress, Refusal> {
         pending.check(callback)?;
         match &pending.flow {
@@ -165,6 +168,7 @@ impl Provider<'_> {
 
     /// Asks for the present claims of a person who has signed in. A new refresh token replaces `sealed` even if a later step fails,
     /// because the former one may no longer work.
+    #[boxed]
     pub async fn refresh(&self, subject: &str, sealed: &mut SealedSecret) -> Result<Identity, Refusal> {
         let stored = serde_json::from_str(&self.open(SEALED_REFRESH_TOKEN, sealed)?);
         let RefreshToken { token, is_device } = stored.map_err(|_| Cause::Denied.because("the refresh token is unreadable"))?;

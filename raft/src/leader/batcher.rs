@@ -18,7 +18,7 @@ use bytes::Bytes;
 use futures_util::{FutureExt, StreamExt, stream::FuturesUnordered};
 use openraft::{
     error::{ClientWriteError, ForwardReason, ForwardToLeader},
-    raft::WriteResult,
+    raft::{WriteOption, WriteResult},
 };
 use tokio::{
     sync::{mpsc, oneshot},
@@ -107,7 +107,7 @@ impl ProposalBatcher {
             let time = clock.stamp().await;
             let stamp = |proposal: &QueuedProposal| ProposalBytes(Proposal::stamp(time, &proposal.submission).into());
             let stamped: Vec<_> = batch.iter().map(stamp).collect();
-            let Ok(mut written) = raft.client_write_many(stamped).await else { return };
+            let Ok(mut written) = raft.client_write_many(stamped, WriteOption::default()).await else { return };
             for QueuedProposal { permit, outcome, .. } in batch {
                 // The callers of the proposals that are dropped here report that the core has stopped.
                 let Some(Ok(written)) = written.next().await else { return };

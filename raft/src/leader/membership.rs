@@ -20,7 +20,7 @@ use openraft::{
 use tokio::time::Instant;
 
 use crate::{
-    leader::{duty, proposer::Proposer, read_index::ReadIndex, removal::responding_since, transfer::LeadershipTransfer},
+    leader::{duty, probe::MemberProbe, proposer::Proposer, read_index::ReadIndex, transfer::LeadershipTransfer},
     node::{leadership::Leadership, status::responding_peers},
     state_machine::published::PublishedState,
     timing::Timing,
@@ -78,7 +78,7 @@ impl MembershipReconciler {
         ObservedMembership {
             leader: metrics.current_leader.map(AuthorityNodeId),
             voters: membership.voter_ids().map(AuthorityNodeId).collect(),
-            learners: membership.learner_ids().map(AuthorityNodeId).collect(),
+            learners: membership.non_write_voter_ids().map(AuthorityNodeId).collect(),
             changing: is_changing(metrics),
             lag,
         }
@@ -111,14 +111,14 @@ impl MembershipReconciler {
     /// Whether majorities of the current voters and of `next` respond to a request sent now. A logged change cannot be undone, so
     /// earlier responses are not sufficient.
     async fn majorities_respond(&self, next: &BTreeSet<AuthorityNodeId>) -> bool {
-        let sent_at = Instant::now();
+        let probe = MemberProbe::start(&self.leadership.metrics());
         let responded = |metrics: &Metrics| {
-            let responding = responding_since(metrics, sent_at);
+            let responding = probe.responding(metrics);
             let current: BTreeSet<_> = metrics.membership_config.voter_ids().map(AuthorityNodeId).collect();
             let is_majority = |voters: &BTreeSet<AuthorityNodeId>| voters.intersection(&responding).count() * 2 > voters.len();
             (is_majority(&current) && is_majority(next)).then_some(())
         };
-        self.leadership.until(sent_at + self.timing.get().silence_max(), responded).await.is_some()
+        self.leadership.until(probe.started_at + self.timing.get().silence_max(), responded).await.is_some()
     }
 
     async fn propose(&self, state: &State, command: Command) {

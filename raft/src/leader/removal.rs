@@ -6,11 +6,12 @@ use bursar_domain::{
     AuthorityNodeId,
     plan::membership::{MissingQuorum, missing_quorum_after_removal},
 };
-use openraft::Instant as _;
-use tokio::time::Instant;
 
 use crate::{
-    leader::read_index::{ReadIndex, RoundError},
+    leader::{
+        probe::MemberProbe,
+        read_index::{ReadIndex, RoundError},
+    },
     node::leadership::Leadership,
     state_machine::published::PublishedState,
     timing::Timing,
@@ -35,30 +36,22 @@ impl RemovalCheck {
         let state = self.published.state();
         let shortage = |metrics: &Metrics, responding| missing_quorum_after_removal(&state, &voters(metrics), &responding, node);
 
-        let sent_at = Instant::now();
+        let probe = MemberProbe::start(&self.leadership.metrics());
         // The node itself need not respond if the other voters are sufficient without it.
         let suffices = |metrics: &Metrics| {
-            let mut responding = responding_since(metrics, sent_at);
+            let mut responding = probe.responding(metrics);
             responding.insert(node);
             shortage(metrics, responding).is_none().then_some(())
         };
-        if self.leadership.until(sent_at + self.timing.get().round(), suffices).await.is_some() {
+        if self.leadership.until(probe.started_at + self.timing.get().round(), suffices).await.is_some() {
             return Ok(None);
         }
         let metrics = self.leadership.metrics();
-        let responding = responding_since(&metrics, sent_at);
+        let responding = probe.responding(&metrics);
         Ok(shortage(&metrics, responding))
     }
 }
 
 pub(crate) fn voters(metrics: &Metrics) -> BTreeSet<AuthorityNodeId> {
     metrics.membership_config.voter_ids().map(AuthorityNodeId).collect()
-}
-
-/// The leader, and the nodes that have responded to a request that it sent after `sent_at`.
-pub(crate) fn responding_since(metrics: &Metrics, sent_at: Instant) -> BTreeSet<AuthorityNodeId> {
-    let span = sent_at.elapsed();
-    let acked = metrics.heartbeat.iter().flatten();
-    let answered = acked.filter(|(_, sent)| sent.is_some_and(|sent| sent.elapsed() <= span)).map(|(id, _)| *id);
-    answered.chain([metrics.id]).map(AuthorityNodeId).collect()
 }

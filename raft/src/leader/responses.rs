@@ -3,13 +3,12 @@
 use std::{collections::BTreeSet, sync::Arc};
 
 use bursar_domain::AuthorityNodeId;
-use tokio::time::Instant;
 
 use crate::{
     error::Unavailability,
     leader::{
+        probe::MemberProbe,
         read_index::{ReadIndex, RoundError},
-        removal::responding_since,
     },
     node::leadership::{Leader, Leadership},
     timing::Timing,
@@ -26,16 +25,16 @@ pub(crate) struct ResponseCheck {
 impl ResponseCheck {
     /// The voters and learners that respond, including this node. Only responses to requests that are sent after this call count.
     pub(crate) async fn run(&self) -> Result<BTreeSet<AuthorityNodeId>, RoundError> {
-        let sent_at = Instant::now();
+        let probe = MemberProbe::start(&self.leadership.metrics());
         self.reads.round_as_leader().await?;
-        let all = |metrics: &Metrics| members(metrics).is_subset(&responding_since(metrics, sent_at)).then_some(());
-        let _in_time = self.leadership.until(sent_at + self.timing.get().round(), all).await;
+        let all = |metrics: &Metrics| members(metrics).is_subset(&probe.responding(metrics)).then_some(());
+        let _in_time = self.leadership.until(probe.started_at + self.timing.get().round(), all).await;
         let metrics = self.leadership.metrics();
         // A node that has lost the leadership gets no responses.
         if self.leadership.leader() != Leader::Own {
             return Err(RoundError::Unavailable(Unavailability::NoLeader));
         }
-        Ok(members(&metrics).intersection(&responding_since(&metrics, sent_at)).copied().collect())
+        Ok(members(&metrics).intersection(&probe.responding(&metrics)).copied().collect())
     }
 }
 

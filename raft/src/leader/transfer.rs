@@ -7,7 +7,7 @@ use tokio::time::Instant;
 use crate::{
     counters::Meter,
     error::{RequestOutcome, Unavailability},
-    leader::removal::responding_since,
+    leader::probe::MemberProbe,
     node::{
         leadership::{Leader, Leadership},
         status::{PeerStatus, peers},
@@ -78,7 +78,7 @@ impl LeadershipTransfer {
         match self.transfer_to(target, deadline).await? {
             // The target has failed meanwhile, and an election has followed.
             leader if to.is_some_and(|to| to != leader) => Err(LeadershipTransferError::Silent(target)),
-            leader => Ok(leader),
+            leader => self.require_other(leader),
         }
     }
 
@@ -90,36 +90,44 @@ impl LeadershipTransfer {
         }
         let target =
             self.target(candidates, deadline).await.ok_or(LeadershipTransferError::not_done(Unavailability::NoQuorum))?;
-        self.transfer_to(target, deadline).await
+        self.require_other(self.transfer_to(target, deadline).await?)
+    }
+
+    fn require_other(&self, leader: u64) -> Result<u64, LeadershipTransferError> {
+        if leader == self.id { Err(LeadershipTransferError::not_done(Unavailability::NoQuorum)) } else { Ok(leader) }
     }
 
     /// The candidate that can take over soonest; `None` if none of them responds and has caught up. A transfer cannot be called
     /// off, so only responses to requests that are sent after this call count. A target that lags would not be elected, and the
     /// election that follows would interrupt its snapshot.
     async fn target(&self, candidates: &[u64], deadline: Instant) -> Option<u64> {
-        let (sent_at, timeouts) = (Instant::now(), self.timing.get());
+        let probe = MemberProbe::start(&self.leadership.metrics());
+        let timeouts = self.timing.get();
         let last_entry = self.leadership.metrics().last_log_index;
         let responding = |metrics: &Metrics| {
-            let responding = responding_since(metrics, sent_at);
+            let responding = probe.responding(metrics);
             peers(metrics).into_iter().filter(move |peer| responding.contains(&peer.id) && candidates.contains(&peer.id.0))
         };
         // The first to respond need not be the most up-to-date one.
         let all = |metrics: &Metrics| (responding(metrics).count() == candidates.len()).then_some(());
-        let _in_time = self.leadership.until(deadline.min(sent_at + timeouts.heartbeat * 2), all).await;
+        let _in_time = self.leadership.until(deadline.min(probe.started_at + timeouts.heartbeat * 2), all).await;
         let best = |metrics: &Metrics| {
             most_up_to_date(responding(metrics).filter(|peer| peer.has_caught_up_with(last_entry)), candidates)
         };
-        self.leadership.until(deadline.min(sent_at + timeouts.silence_max()), best).await
+        self.leadership.until(deadline.min(probe.started_at + timeouts.silence_max()), best).await
     }
 
+    /// Returns the next leader. If the target does not take over, that can be this node again.
     async fn transfer_to(&self, target: u64, deadline: Instant) -> Result<u64, LeadershipTransferError> {
+        let term = self.leadership.metrics().current_term;
         self.meter.transfers_started.increment();
         self.raft.trigger().transfer_leader(target).await.map_err(|_| LeadershipTransferError::Stopped)?;
-        let other = self.leadership.until_leader(deadline, |leader| match leader {
+        let elected = self.leadership.until_leader(deadline, |leader| match leader {
             Leader::Other(leader) => Some(leader),
+            Leader::Own if self.leadership.term() > Some(term) => Some(self.id),
             Leader::Own | Leader::Unknown => None,
         });
-        other.await.ok_or(LeadershipTransferError::unknown(Unavailability::NoLeader))
+        elected.await.ok_or(LeadershipTransferError::unknown(Unavailability::NoLeader))
     }
 }
 

@@ -9,7 +9,7 @@ use std::{collections::BTreeMap, sync::Arc, time::Duration};
 use bursar_net::{Blocking, Lane};
 use bursar_storage::log::{LogPosition, RaftLog, Vote};
 use futures_util::future::join_all;
-use openraft::raft::VoteRequest;
+use openraft::{error::RaftError, raft::VoteRequest};
 use tokio::{
     sync::watch,
     time::{Instant, sleep, timeout},
@@ -26,7 +26,7 @@ use crate::{
         },
     },
     node::leadership::Leadership,
-    types::Raft,
+    types::{Raft, TypeConfig},
 };
 
 const SURVEY_TIMEOUT: Duration = Duration::from_secs(2);
@@ -91,17 +91,13 @@ impl LogRepair {
         }
         tracing::warn!("last write to the log was damaged, not voting until the other nodes have restored it");
         let ballots = self.survey(&leadership, &peers).await;
-        let (own, all) = (Ballot::refusal(&self.log), || ballots.values());
-        let newest = all().map(|ballot| ballot.vote).max_by_key(|vote| vote.term).filter(|vote| vote.term > own.vote.term);
-        if let Some(newest) = newest {
-            // The core then refuses the leaders of earlier terms. The response goes nowhere, so this counts for no candidate.
-            let vote = convert::vote(Vote { committed: false, ..newest });
-            let request = VoteRequest { vote, last_log_id: own.last.map(convert::log_id), leadership_transfer: true };
-            if raft.vote(request).await.is_err() {
-                return;
-            }
+        let own = self.log.vote().unwrap_or_default();
+        let newest = ballots.values().map(|ballot| ballot.vote).max_by_key(|vote| vote.term).unwrap_or(own);
+        if newest.term > own.term && self.adopt_term(&raft, newest).await.is_err() {
+            return;
         }
-        let (term, last) = (newest.unwrap_or(own.vote).term, all().filter_map(|ballot| ballot.last).max());
+        let term = newest.term.max(own.term);
+        let last = ballots.values().filter_map(|ballot| ballot.last).max();
         self.stage.send_replace(Stage::Restoring { term, last });
         // After a committed vote, the core grants no other one in the same term.
         let is_restored = |own: Ballot| own.last >= last && (own.vote.committed || own.vote.term > term);
@@ -109,6 +105,26 @@ impl LogRepair {
             sleep(RETRY_DELAY).await;
         }
         self.finish(&blocking).await;
+    }
+
+    /// Returns once the core has stored the term of `newest`, and therefore refuses the leaders of earlier terms.
+    async fn adopt_term(&self, raft: &Raft, newest: Vote) -> Result<(), RaftError<TypeConfig>> {
+        loop {
+            let own = Ballot::refusal(&self.log);
+            let request = VoteRequest {
+                vote: convert::vote(Vote { committed: false, ..newest }),
+                last_log_id: own.last.map(convert::log_id),
+                // After a restart the core holds the lease of its last leader, which only a transfer overrides.
+                leadership_transfer_from: Some(convert::vote(own.vote)),
+            };
+            // The response goes to no candidate, so it counts in no election.
+            let response = raft.vote(request).await?;
+            if response.vote_granted || convert::vote_to_store(response.vote).term >= newest.term {
+                return Ok(());
+            }
+            tracing::warn!(term = newest.term, %response, "cannot adopt the newest term, retrying");
+            sleep(RETRY_DELAY).await;
+        }
     }
 
     /// The ballots of all other voters.

@@ -5,14 +5,22 @@
 //! never becomes a voter. So a leader keeps the entries that recently responding nodes lack, up to a limit. A follower keeps no
 //! more than configured, and a new leader has no responses yet: if the leader changes during such a transfer, the receiver may
 //! need another snapshot.
+//!
+//! The leader also keeps the entries for a node that an upgrade restarts. Its new version has little time to become ready, and
+//! would be given up during a long snapshot.
 
-use std::time::Duration;
+use std::{sync::Arc, time::Duration};
 
+use bursar_domain::{
+    AuthorityNodeId, State,
+    upgrade::{self, Machine, Step},
+};
 use openraft::async_runtime::watch::WatchReceiver;
 use tokio::time::{Instant, sleep_until, timeout};
 
 use crate::{
-    node::status::responding_peers,
+    node::status::{peers, responding_peers},
+    state_machine::published::PublishedState,
     types::{Metrics, Raft},
 };
 
@@ -26,15 +34,17 @@ const CHECK_INTERVAL: Duration = Duration::from_secs(1);
 const CHECK_INTERVAL_MIN: Duration = Duration::from_millis(50);
 
 /// Purges the log behind checkpoints, except for the last `kept` entries that a checkpoint covers and the entries that recently
-/// responding nodes lack. Returns when the core stops.
-pub(crate) async fn purge(raft: Raft, kept: u64) {
+/// responding or switching nodes lack. Returns when the core stops.
+pub(crate) async fn purge(raft: Raft, published: Arc<PublishedState>, kept: u64) {
     let mut metrics = raft.metrics();
     let mut requested = None;
     loop {
         let next_check = Instant::now() + CHECK_INTERVAL_MIN;
         let due = {
             let metrics = metrics.borrow_and_update();
-            let lacking = responding_peers(&metrics, RESPONSE_AGE_MAX).map(|peer| peer.matched);
+            let state = published.state();
+            let switching = peers(&metrics).into_iter().filter(|peer| is_switching(&state, peer.id));
+            let lacking = responding_peers(&metrics, RESPONSE_AGE_MAX).chain(switching).map(|peer| peer.matched);
             purge_up_to(LogIndexes::of(&metrics), kept, LAG_MAX, lacking)
         };
         if due > requested {
@@ -51,6 +61,10 @@ pub(crate) async fn purge(raft: Raft, kept: u64) {
         }
         sleep_until(next_check).await;
     }
+}
+
+fn is_switching(state: &State, node: AuthorityNodeId) -> bool {
+    upgrade::current(state).is_some_and(|upgrade| upgrade.step_of(Machine::AuthorityNode(node)) == Some(&Step::Ordered))
 }
 
 /// The log indexes that matter for purging.

@@ -11,7 +11,6 @@ use bursar_storage::{
     StorageError,
     log::{Done, RaftLog},
 };
-use futures_util::{Stream, stream};
 use openraft::{
     LogState, OptionalSend, RaftLogReader,
     storage::{IOFlushed, RaftLogStorage},
@@ -28,12 +27,10 @@ use crate::{
 /// throughput. Each must be answered within [a timeout](crate::timing::Timeouts::append), or it is sent again:
 /// at the minimum of 2 s this size needs a link of half a megabit per second. Larger entries need more.
 const APPEND_BYTES_MAX: u64 = 64 << 10;
-/// Maximum bytes of entries that are read at a time to be applied; a single entry may be larger.
-const APPLY_BYTES_MAX: u64 = 1 << 20;
 
 /// A node's log for openraft. Clones share it, so readers see appended entries at once.
 ///
-/// Reads are synchronous: nearly all are served from memory, and none reads more than a megabyte from disk.
+/// Reads are synchronous: nearly all are served from memory.
 #[derive(Clone)]
 pub struct LogStore {
     id: u64,
@@ -67,33 +64,8 @@ impl RaftLogReader<TypeConfig> for LogStore {
         self.read(from, to, u64::MAX)
     }
 
-    /// Returns nothing if the entry at `start` is purged. The core can purge entries that a replication stream still asks for, and
-    /// the stream would send the following ones with a gap.
     async fn limited_get_log_entries(&mut self, start: u64, end: u64) -> io::Result<Vec<Entry>> {
-        let entries = self.read(start, end, APPEND_BYTES_MAX)?;
-        Ok(if entries.first().is_some_and(|first| first.log_id.index == start) { entries } else { Vec::new() })
-    }
-
-    /// Reads in pieces, so that a long backlog does not have to fit into memory.
-    async fn entries_stream<RB>(&mut self, range: RB) -> impl Stream<Item = io::Result<Entry>> + OptionalSend
-    where
-        RB: RangeBounds<u64> + Clone + Debug + OptionalSend,
-    {
-        let (from, to) = index_range(&range);
-        let pieces = stream::unfold((self.clone(), from), move |(store, from)| async move {
-            if from >= to {
-                return None;
-            }
-            match store.read(from, to, APPLY_BYTES_MAX) {
-                Ok(entries) => {
-                    let next = entries.last().map_or(to, |last| last.log_id.index + 1);
-                    let items: Vec<_> = entries.into_iter().map(Ok).collect();
-                    Some((stream::iter(items), (store, next)))
-                }
-                Err(error) => Some((stream::iter(vec![Err(error)]), (store, to))),
-            }
-        });
-        Box::pin(futures_util::StreamExt::flatten(pieces))
+        self.read(start, end, APPEND_BYTES_MAX)
     }
 
     async fn read_vote(&mut self) -> io::Result<Option<Vote>> {
@@ -213,13 +185,5 @@ mod tests {
         let engine = MemoryEngine::new();
         two_entries(&engine).await.truncate_after(Some(convert::log_id(FIRST))).await.expect("it is truncated");
         assert_eq!(open(engine.crash()).bounds().last, Some(FIRST));
-    }
-
-    #[tokio::test]
-    async fn replication_gets_no_entries_after_a_gap() {
-        let mut store = two_entries(&MemoryEngine::new()).await;
-        store.purge(convert::log_id(FIRST)).await.expect("it is purged");
-        let mut entries_from = async |start| store.limited_get_log_entries(start, 2).await.expect("it is read").len();
-        assert_eq!((entries_from(0).await, entries_from(1).await), (0, 1));
     }
 }

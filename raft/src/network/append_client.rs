@@ -12,7 +12,7 @@ use futures_util::{FutureExt, Stream, StreamExt, stream};
 use openraft::{
     base::BoxStream,
     error::{NetworkError, RPCError, Unreachable},
-    raft::{AppendEntriesRequest, StreamAppendResult},
+    raft::{AppendEntriesRequest, AppendResult},
 };
 use tokio::{
     sync::Notify,
@@ -34,10 +34,8 @@ const REQUESTS_MAX: usize = 128;
 const BYTES_MAX: usize = 8 << 20;
 /// Flush after this many buffered bytes, even if more requests are ready.
 const WRITE_BYTES: usize = 256 << 10;
-/// A connection is reused only if it has at most this many outstanding answers to abandoned requests.
-const ABANDONED_MAX: usize = 16;
 
-type AppendResult = Result<StreamAppendResult<TypeConfig>, RPCError<TypeConfig>>;
+type Response = Result<AppendResult<TypeConfig>, RPCError<TypeConfig>>;
 
 /// Append connection to one node, reused across streams.
 pub(crate) struct AppendClient {
@@ -46,12 +44,10 @@ pub(crate) struct AppendClient {
     timing: Timing,
 }
 
-/// An idle connection between two streams. Answers arrive in order, so late answers to abandoned requests can be skipped: a
-/// heartbeat that timed out does not cost the connection.
+/// An idle connection between two streams.
 struct Connection {
     reader: FrameReader,
     writer: FrameWriter,
-    pipeline: Arc<Pipeline>,
 }
 
 impl AppendClient {
@@ -66,7 +62,7 @@ impl AppendClient {
         &'s mut self,
         requests: S,
         dial_timeout: Duration,
-    ) -> Result<BoxStream<'s, AppendResult>, RPCError<TypeConfig>>
+    ) -> Result<BoxStream<'s, Response>, RPCError<TypeConfig>>
     where
         S: Stream<Item = AppendEntriesRequest<TypeConfig>> + Send + Unpin + 'static,
     {
@@ -80,7 +76,7 @@ impl AppendClient {
             Some(connection) => connection,
             None => {
                 let link = self.redial.link(Instant::now() + dial_timeout).await.map_err(|error| Unreachable::new(&error))?;
-                Connection::new(link.reader, link.writer)
+                Connection { reader: link.reader, writer: link.writer }
             }
         };
         Ok(connection.exchange(requests, self.timing.get().append(), &mut self.connection))
@@ -88,19 +84,15 @@ impl AppendClient {
 }
 
 impl Connection {
-    fn new(reader: FrameReader, writer: FrameWriter) -> Self {
-        Self { reader, writer, pipeline: Arc::default() }
-    }
-
     /// Sends `requests` and returns their answers. Puts the connection into `kept` if it can be reused.
-    fn exchange<'s, S>(self, requests: S, timeout: Duration, kept: &'s mut Option<Self>) -> BoxStream<'s, AppendResult>
+    fn exchange<'s, S>(self, requests: S, timeout: Duration, kept: &'s mut Option<Self>) -> BoxStream<'s, Response>
     where
         S: Stream<Item = AppendEntriesRequest<TypeConfig>> + Send + Unpin + 'static,
     {
-        let Self { reader, writer, pipeline } = self;
-        let stale = pipeline.len();
+        let Self { reader, writer } = self;
+        let pipeline = Arc::new(Pipeline::default());
         let sending = Sending::InProgress(Box::pin(send_all(writer, requests, Arc::clone(&pipeline))));
-        let exchange = Exchange { parts: Some(Parts { reader, sending, pipeline }), stale, timeout, kept };
+        let exchange = Exchange { parts: Some(Parts { reader, sending, pipeline }), timeout, kept };
         Box::pin(stream::unfold(exchange, |mut exchange| async {
             let answered = exchange.next().await?;
             Some((answered, exchange))
@@ -112,8 +104,6 @@ impl Connection {
 struct Exchange<'s> {
     /// `None` once the connection can no longer be used.
     parts: Option<Parts>,
-    /// Outstanding answers to requests of earlier streams.
-    stale: usize,
     timeout: Duration,
     kept: &'s mut Option<Connection>,
 }
@@ -130,10 +120,10 @@ enum Sending {
 }
 
 impl Exchange<'_> {
-    async fn next(&mut self) -> Option<AppendResult> {
+    async fn next(&mut self) -> Option<Response> {
         let parts = self.parts.as_mut()?;
         let answered = loop {
-            if matches!(parts.sending, Sending::Done(_)) && parts.pipeline.len() == self.stale {
+            if matches!(parts.sending, Sending::Done(_)) && parts.pipeline.is_empty() {
                 return None;
             }
             tokio::select! {
@@ -145,7 +135,6 @@ impl Exchange<'_> {
                     Ok(_) if !parts.pipeline.remove_oldest() => {
                         break Err(NetworkError::from_string("received an answer without a matching append request").into());
                     }
-                    Ok(_) if self.stale > 0 => self.stale -= 1,
                     Ok(frame) => break append::decode_answer(&frame).map_err(|error| NetworkError::new(&error).into()),
                     Err(error) => break Err(NetworkError::from_string(error).into()),
                 },
@@ -165,9 +154,9 @@ impl Exchange<'_> {
 impl Drop for Exchange<'_> {
     fn drop(&mut self) {
         if let Some(Parts { reader, sending: Sending::Done(writer), pipeline }) = self.parts.take()
-            && pipeline.len() <= ABANDONED_MAX
+            && pipeline.is_empty()
         {
-            *self.kept = Some(Connection { reader, writer, pipeline });
+            *self.kept = Some(Connection { reader, writer });
         }
     }
 }
@@ -222,8 +211,8 @@ struct PendingRequests {
 }
 
 impl Pipeline {
-    fn len(&self) -> usize {
-        self.unanswered().sizes.len()
+    fn is_empty(&self) -> bool {
+        self.unanswered().sizes.is_empty()
     }
 
     fn has_room(&self) -> bool {
@@ -279,7 +268,7 @@ impl Pipeline {
 mod tests {
     use bursar_net::frame::frames;
     use bursar_storage::log::{LogPosition, Vote};
-    use openraft::raft::StreamAppendError;
+    use openraft::raft::AppendError;
     use tokio::sync::mpsc;
 
     use super::*;
@@ -292,7 +281,7 @@ mod tests {
         let (ours, theirs) = tokio::io::duplex(1 << 20);
         let (reader, writer) = frames(Box::new(ours), 1 << 20);
         let (their_reader, their_writer) = frames(Box::new(theirs), 1 << 20);
-        (Connection::new(reader, writer), their_reader, their_writer)
+        (Connection { reader, writer }, their_reader, their_writer)
     }
 
     fn position(index: u64) -> LogId {
@@ -318,7 +307,7 @@ mod tests {
         writer.send_raw(append::encode_answer(&Ok(Some(position(index))))).await.expect("the connection is open");
     }
 
-    fn matched(answered: Option<AppendResult>) -> u64 {
+    fn matched(answered: Option<Response>) -> u64 {
         answered.expect("an answer").expect("no network error").expect("no conflict").expect("a log position").index
     }
 
@@ -350,8 +339,8 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn late_answer_to_an_abandoned_request_is_skipped() {
-        let (connection, mut reader, mut writer) = connection();
+    async fn connection_with_an_abandoned_request_is_not_reused() {
+        let (connection, mut reader, _writer) = connection();
         let mut kept = None;
         let mut answers = connection.exchange(stream::iter([request(1)]), TIMEOUT, &mut kept);
         tokio::select! {
@@ -361,16 +350,7 @@ mod tests {
         // The request was written. The stream notices that in this poll.
         assert!(answers.next().now_or_never().is_none());
         drop(answers);
-        let connection = kept.take().expect("one outstanding answer does not cost the connection");
-
-        let mut answers = connection.exchange(stream::iter([request(2)]), TIMEOUT, &mut kept);
-        let other_side = async {
-            assert_eq!(receive(&mut reader).await, 2);
-            answer(&mut writer, 1).await;
-            answer(&mut writer, 2).await;
-        };
-        let (second, ()) = tokio::join!(answers.next(), other_side);
-        assert_eq!(matched(second), 2);
+        assert!(kept.is_none(), "the late response would count for the next request");
     }
 
     #[tokio::test]
@@ -380,11 +360,11 @@ mod tests {
         let mut answers = connection.exchange(stream::iter([request(1), request(2)]), TIMEOUT, &mut kept);
         let other_side = async {
             assert_eq!(receive(&mut reader).await, 1);
-            let conflict = append::encode_answer(&Err(StreamAppendError::Conflict(position(1))));
+            let conflict = append::encode_answer(&Err(AppendError::Conflict { log_id: position(1), hint: None }));
             writer.send_raw(conflict).await.expect("the connection is open");
         };
         let (refused, ()) = tokio::join!(answers.next(), other_side);
-        assert!(matches!(refused, Some(Ok(Err(StreamAppendError::Conflict(at)))) if at == position(1)));
+        assert!(matches!(refused, Some(Ok(Err(AppendError::Conflict { log_id: at, .. }))) if at == position(1)));
         assert!(answers.next().await.is_none());
         drop(answers);
         assert!(kept.is_none());

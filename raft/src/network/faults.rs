@@ -18,8 +18,8 @@ use openraft::{
     error::{NetworkError, RPCError, ReplicationClosed, StreamingError},
     network::RPCOption,
     raft::{
-        AppendEntriesRequest, AppendEntriesResponse, SnapshotResponse, StreamAppendResult, TransferLeaderRequest,
-        TransferLeaderResponse, VoteRequest, VoteResponse,
+        AppendEntriesRequest, AppendResult, SnapshotResponse, TransferLeaderRequest, TransferLeaderResponse, VoteRequest,
+        VoteResponse,
     },
 };
 use tokio::time::{Instant, sleep, sleep_until};
@@ -32,7 +32,7 @@ use crate::{
 
 type RpcResult<T> = Result<T, RPCError<TypeConfig>>;
 type Append = AppendEntriesRequest<TypeConfig>;
-type Answered = RpcResult<StreamAppendResult<TypeConfig>>;
+type Answered = RpcResult<AppendResult<TypeConfig>>;
 
 /// Creates clients with fault injection.
 pub(crate) struct FaultyNetwork(pub(crate) Network);
@@ -51,7 +51,7 @@ pub(crate) struct FaultyClient(PeerClient);
 impl RaftNetworkV2<TypeConfig> for FaultyClient {
     type SnapshotData = SnapshotData;
 
-    async fn append_entries(&mut self, request: Append, option: RPCOption) -> RpcResult<AppendEntriesResponse<TypeConfig>> {
+    async fn append_entries(&mut self, request: Append, option: RPCOption) -> RpcResult<AppendResult<TypeConfig>> {
         self.0.append_entries(request, option).await
     }
 

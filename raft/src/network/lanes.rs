@@ -1,14 +1,14 @@
 //! Server side of the lanes: handles connections from other nodes.
 
-use std::sync::Arc;
+use std::{sync::Arc, time::Duration};
 
 use async_trait::async_trait;
 use bursar_domain::{AuthorityNodeId, authority_node::Intent};
 use bursar_net::{FrameError, FrameReader, FrameWriter, Hello, Lane, LaneHandler, answer};
-use bursar_storage::log;
+use bursar_storage::log::{self, RaftLog};
 use bytes::Bytes;
 use futures_util::{FutureExt, StreamExt, stream};
-use tokio::sync::mpsc;
+use tokio::{sync::mpsc, time::sleep};
 
 use crate::{
     convert,
@@ -32,8 +32,11 @@ const APPENDS_MAX: usize = 64;
 const VOTES_MAX: usize = 16;
 /// Maximum number of concurrent forwarded requests per node.
 const FORWARDS_MAX: usize = 4_096;
+/// A node whose sync of the log takes longer does not respond to the leader until that sync ends.
+const SYNC_MAX: Duration = Duration::from_secs(1);
 
 pub(crate) struct Lanes {
+    pub(crate) log: RaftLog,
     pub(crate) raft: Raft,
     pub(crate) forward: Arc<ForwardServer>,
     pub(crate) votes: Arc<VoteServer>,
@@ -86,14 +89,16 @@ impl Lanes {
     /// answer, because the requests after it assume a different log.
     async fn serve_appends(&self, caller: u64, reader: FrameReader, writer: FrameWriter) {
         let _open = self.append_connections.open(caller);
-        // openraft reads the requests in its own task, which ends when this future drops the channel.
+        // Reads ahead of the core, so that a closed connection is noticed even if its requests wait for the disk.
         let (requests, received) = mpsc::channel(APPENDS_MAX);
         let received = stream::unfold(received, |mut received| async { Some((received.recv().await?, received)) });
-        // The leader sends its next heartbeat only after the response, which may have waited for a slow disk.
-        let answers = self.raft.stream_append(received).inspect(|answer| {
+        let answers = self.raft.stream_append(received).then(|answer| async {
+            self.wait_while_disk_hangs().await;
+            // The leader sends its next heartbeat only after the response, which may have waited for the disk.
             if matches!(answer, Ok(Ok(_))) {
                 self.lease.renew();
             }
+            answer
         });
         let receiving = self.receive_appends(caller, reader, requests);
         let answering = send_answers(writer, Box::pin(answers));
@@ -102,6 +107,14 @@ impl Lanes {
             ended = answering => ended,
         };
         log_end(Lane::Append, ended);
+    }
+
+    /// The core responds to heartbeats even if it can store nothing. The leader would then count on this node when it changes the
+    /// members, or restarts another node for an upgrade.
+    async fn wait_while_disk_hangs(&self) {
+        while self.log.sync_times().pending.is_some_and(|pending| pending > SYNC_MAX) {
+            sleep(SYNC_MAX / 20).await;
+        }
     }
 
     /// Returns only on an error.
@@ -164,7 +177,7 @@ type Appends = mpsc::Sender<openraft::raft::AppendEntriesRequest<TypeConfig>>;
 /// Answers that are ready at the same time share a write.
 async fn send_answers<S, E>(mut writer: FrameWriter, answers: S) -> Result<(), FrameError>
 where
-    S: futures_util::Stream<Item = Result<openraft::raft::StreamAppendResult<TypeConfig>, E>> + Unpin,
+    S: futures_util::Stream<Item = Result<openraft::raft::AppendResult<TypeConfig>, E>> + Unpin,
 {
     let mut answers = answers.fuse();
     while let Some(first) = answers.next().await {

@@ -8,6 +8,7 @@ use std::{
 };
 
 use bursar_domain::AuthorityNodeId;
+use bursar_macros::boxed;
 use bursar_net::{Address, CallError, Caller, DialError, Dialer, Lane, Link, RefusalCode, StoreId};
 use bursar_storage::log;
 use bytes::Bytes;
@@ -107,6 +108,7 @@ impl Peers {
     }
 
     /// Sends a request on a request/response lane.
+    #[boxed]
     pub(crate) async fn call(
         self: &Arc<Self>,
         id: u64,

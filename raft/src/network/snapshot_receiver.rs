@@ -3,13 +3,10 @@
 use std::{sync::Arc, time::Duration};
 
 use bursar_net::{Blocking, FrameReader, FrameWriter};
-use bursar_storage::{
-    ledger::{InstallError, Installer, Ledger, Manifest},
-    log::{LogPosition, RaftLog},
-};
+use bursar_storage::ledger::{InstallError, Installer, Ledger, Manifest};
 use bytes::Bytes;
 use tokio::{
-    sync::{Mutex, oneshot, watch},
+    sync::{Mutex, watch},
     time::timeout,
 };
 
@@ -34,7 +31,6 @@ const STEP_TIMEOUT: Duration = Duration::from_secs(60);
 /// Receives snapshots one at a time, because a newer install invalidates an older one.
 pub(crate) struct SnapshotReceiver {
     pub(crate) raft: Raft,
-    pub(crate) log: RaftLog,
     pub(crate) ledger: Ledger,
     pub(crate) blocking: Arc<dyn Blocking>,
     pub(crate) meter: Arc<Meter>,
@@ -100,7 +96,7 @@ impl SnapshotReceiver {
         let (vote, manifest) = self.offer(caller, &next_frame(reader).await?)?;
         let mut transfer = self.transfer_lock.begin();
         let guard = transfer.unless_superseded(Arc::clone(&self.transfer_lock.mutex).lock_owned()).await?;
-        let (meta, position) = (convert::snapshot_meta(&manifest.applied), manifest.applied.position);
+        let meta = convert::snapshot_meta(&manifest.applied);
         let ledger = self.ledger.clone();
         let created = self.blocking.run(move || ledger.installer(manifest)).await;
         let mut installer = created.map_err(|lost| ReceiveError::Stopped(lost.to_string()))?.map_err(ReceiveError::Install)?;
@@ -110,19 +106,9 @@ impl SnapshotReceiver {
         while let Some(part) = self.decode_part(&transfer.unless_superseded(next_frame(reader)).await??)? {
             installer = self.install_part(installer, part).await?;
         }
-        // openraft does not support a snapshot that ends within the log: its record of what is flushed would go backwards.
-        if let Some(position) = position
-            && has_entry(&self.log, position)
-        {
-            return if is_durable(&self.log).await {
-                Ok(self.own_vote())
-            } else {
-                Err(ReceiveError::Stopped("the log has failed".into()))
-            };
-        }
         let snapshot = openraft::Snapshot { meta, snapshot: SnapshotData::Received(Box::new(installer)) };
-        // openraft panics if it gets another snapshot while it installs one. So the lock is held until it has answered, even if
-        // this connection is dropped before.
+        // The next transfer would invalidate this install. So the lock is held until the core has responded, even if this
+        // connection is dropped before.
         let raft = self.raft.clone();
         let installing = bursar_net::tasks::spawn(async move {
             let _guard = guard;
@@ -201,23 +187,6 @@ impl Transfer {
             Ok(_) = self.offers.wait_for(|offers| *offers > self.number) => Err(ReceiveError::Sender("superseded".into())),
         }
     }
-}
-
-/// Whether the log has the entry at `position`, and so, by Raft's log matching property, all entries before it.
-fn has_entry(log: &RaftLog, position: LogPosition) -> bool {
-    let found = log.read(position.index..position.index + 1, 0);
-    found.is_ok_and(|entries| entries.first().is_some_and(|entry| entry.position == position))
-}
-
-/// Waits until all earlier appends are on disk; `false` if the log has failed.
-async fn is_durable(log: &RaftLog) -> bool {
-    let (sender, synced) = oneshot::channel();
-    let done = Box::new(move |outcome: Result<(), _>| {
-        // The receiver is gone if the connection was dropped meanwhile.
-        let _ = sender.send(outcome.is_ok());
-    });
-    log.append(Vec::new(), done);
-    synced.await.unwrap_or(false)
 }
 
 enum Part {

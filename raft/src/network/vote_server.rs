@@ -48,12 +48,17 @@ impl VoteServer {
             VoteLaneRequest::PreVote(_) => self.meter.pre_votes_received.increment(),
             VoteLaneRequest::TransferLeader(_) => self.meter.transfers_received.increment(),
         }
+        let own = self.log.vote().unwrap_or_default();
         Ok(match request {
             VoteLaneRequest::Vote(candidacy) | VoteLaneRequest::PreVote(candidacy) if !self.considers(&candidacy).await? => {
                 VoteLaneResponse::Ballot(Ballot::refusal(&self.log))
             }
-            VoteLaneRequest::Vote(candidacy) => VoteLaneResponse::Ballot(self.raft.vote(candidacy.into()).await?.into()),
-            VoteLaneRequest::PreVote(candidacy) => VoteLaneResponse::Ballot(self.raft.pre_vote(candidacy.into()).await?.into()),
+            VoteLaneRequest::Vote(candidacy) => {
+                VoteLaneResponse::Ballot(self.raft.vote(candidacy.into_request(own)).await?.into())
+            }
+            VoteLaneRequest::PreVote(candidacy) => {
+                VoteLaneResponse::Ballot(self.raft.pre_vote(candidacy.into_request(own)).await?.into())
+            }
             VoteLaneRequest::TransferLeader(transfer) if transfer.to == self.id && !self.repair.allows_campaign() => {
                 VoteLaneResponse::Stopped { detail: "its log is being repaired".to_owned() }
             }

@@ -1,4 +1,5 @@
-//! Starts elections and sends heartbeats. The timers of the Raft core cannot change while it runs, so they are not used.
+//! Starts elections and sends heartbeats. The timers of the Raft core cannot change while it runs, so they serve only a
+//! leader whose leadership transfer has failed.
 //!
 //! A voter campaigns when the leader's lease and the election delay have passed. If the leader's process has ended, its kernel
 //! closes its connections and refuses new ones; a follower that sees both campaigns at once.
@@ -10,7 +11,7 @@ use std::{sync::Arc, time::Duration};
 
 use bursar_domain::{AuthorityNodeId, Hash, plan::leadership::rank};
 use bursar_storage::log::RaftLog;
-use openraft::{ServerState, async_runtime::watch::WatchReceiver, error::Fatal};
+use openraft::{ServerState, error::Fatal};
 use tokio::time::{Instant, sleep, sleep_until};
 
 use crate::{
@@ -63,6 +64,7 @@ impl Elections {
             stopped = self.send_heartbeats() => stopped,
             stopped = self.campaign_after_timeouts() => stopped,
             stopped = self.campaign_after_crashes() => stopped,
+            stopped = self.campaign_after_failed_transfers() => stopped,
         };
     }
 
@@ -76,9 +78,9 @@ impl Elections {
 
     async fn campaign_after_timeouts(&self) -> Result<(), Stopped> {
         let mut changes = self.leadership.roles();
-        let (mut vote, mut not_before) = (changes.borrow_watched().vote, Instant::now());
+        let (mut vote, mut not_before) = (changes.current().vote, Instant::now());
         loop {
-            let (roles, timeouts) = (changes.borrow_and_update().clone(), self.timing.get());
+            let (roles, timeouts) = (changes.current(), self.timing.get());
             let Some(turn) = self.turn(&roles).filter(|_| roles.state != ServerState::Leader) else {
                 changes.changed().await.map_err(|_| Fatal::Stopped)?;
                 continue;
@@ -92,7 +94,7 @@ impl Elections {
             let due = not_before.max(self.lease.expires_at() + delay);
             if is_alone {
                 self.raft.trigger().elect(false).await?;
-                changes.changed().await.map_err(|_| Fatal::Stopped)?;
+                changes.clone().wait_for(|current| (*current != roles).then_some(())).await.ok_or(Fatal::Stopped)?;
             } else if due <= Instant::now() {
                 self.campaign().await?;
                 not_before = Instant::now() + timeouts.election_delay.max(step * turn.candidates);
@@ -117,6 +119,17 @@ impl Elections {
             }
         }
         Ok(())
+    }
+
+    /// A leader that has started a transfer refuses all requests until the next term. If the target does not take over, only the
+    /// core's election timer lets that leader campaign. The timer does nothing else on a leader.
+    async fn campaign_after_failed_transfers(&self) -> Result<(), Stopped> {
+        loop {
+            let term = self.leadership.wait_for_leadership().await;
+            self.raft.runtime_config().elect(true);
+            self.leadership.wait_for_leadership_loss(term).await;
+            self.raft.runtime_config().elect(false);
+        }
     }
 
     async fn has_ended(&self, leader: u64) -> bool {
@@ -183,6 +196,6 @@ impl Elections {
     }
 
     fn roles(&self) -> Roles {
-        self.leadership.roles().borrow_watched().clone()
+        self.leadership.roles().current()
     }
 }

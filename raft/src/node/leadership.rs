@@ -1,6 +1,6 @@
 //! The current leader, as known to this node.
 
-use openraft::{ServerState, alias::WatchReceiverOf, async_runtime::watch::WatchReceiver, metrics::RaftServerMetrics};
+use openraft::{ServerState, async_runtime::watch::WatchReceiver, metrics::RaftServerMetrics};
 use tokio::{
     sync::watch,
     time::{Instant, timeout_at},
@@ -8,8 +8,9 @@ use tokio::{
 
 use crate::{
     convert,
+    node::roles::RolesWatch,
     timing::Timing,
-    types::{Metrics, MetricsReceiver, Raft, RolesReceiver, TypeConfig},
+    types::{Metrics, MetricsReceiver, Raft, TypeConfig},
 };
 
 /// The leader, as known to this node.
@@ -43,9 +44,7 @@ pub(crate) struct Leadership {
     id: u64,
     /// Updated on every iteration of the core.
     metrics: MetricsReceiver,
-    /// Updated only when the term, the role or the members change, so that a task that waits for those does not wake on every
-    /// entry.
-    roles: RolesReceiver,
+    roles: RolesWatch,
     /// The node that last sent an append request, and when. Notifies only if it is a different node, or was silent before.
     last_append: watch::Sender<Option<(u64, Instant)>>,
     timing: Timing,
@@ -53,12 +52,13 @@ pub(crate) struct Leadership {
 
 impl Leadership {
     pub(crate) fn new(id: u64, raft: &Raft, timing: Timing) -> Self {
-        Self { id, metrics: raft.metrics(), roles: raft.server_metrics(), last_append: watch::Sender::default(), timing }
+        let roles = RolesWatch::start(raft.server_metrics());
+        Self { id, metrics: raft.metrics(), roles, last_append: watch::Sender::default(), timing }
     }
 
     /// Whether this node knows a later term.
     pub(crate) fn is_outdated(&self, term: u64) -> bool {
-        term < convert::vote_to_store(self.roles.borrow_watched().vote).term
+        term < convert::vote_to_store(self.roles.current().vote).term
     }
 
     /// Records an append request. Its sender is the leader, or a former leader that does not know of its successor yet.
@@ -75,13 +75,13 @@ impl Leadership {
     }
 
     pub(crate) fn leader(&self) -> Leader {
-        let roles = self.roles.borrow_watched();
+        let roles = self.roles.current();
         self.leader_of(roles.current_leader, roles.state)
     }
 
     /// The term in which this node currently leads.
     pub(crate) fn term(&self) -> Option<u64> {
-        self.own_term(&self.roles.borrow_watched())
+        self.own_term(&self.roles.current())
     }
 
     /// Current metrics of the core.
@@ -102,7 +102,7 @@ impl Leadership {
     /// Waits until this node leads and returns its term. Never returns if the core has stopped.
     pub(crate) async fn wait_for_leadership(&self) -> u64 {
         let own_term = |roles: &RaftServerMetrics<TypeConfig>| self.own_term(roles);
-        match wait_for_value(self.roles.clone(), own_term).await {
+        match self.roles().wait_for(own_term).await {
             Some(term) => term,
             None => std::future::pending().await,
         }
@@ -111,7 +111,7 @@ impl Leadership {
     /// Waits until this node no longer leads in `term`. Never returns if the core has stopped.
     pub(crate) async fn wait_for_leadership_loss(&self, term: u64) {
         let ended = |roles: &RaftServerMetrics<TypeConfig>| (self.own_term(roles) != Some(term)).then_some(());
-        if wait_for_value(self.roles.clone(), ended).await.is_none() {
+        if self.roles().wait_for(ended).await.is_none() {
             std::future::pending().await
         }
     }
@@ -138,11 +138,7 @@ impl Leadership {
         let (mut roles, mut last_append) = (self.roles.clone(), self.last_append.subscribe());
         loop {
             last_append.mark_unchanged();
-            let leader = {
-                let roles = roles.borrow_and_update();
-                self.leader_of(roles.current_leader, roles.state)
-            };
-            let found = wanted(leader);
+            let found = wanted(self.leader());
             if found.is_some() {
                 return found;
             }
@@ -155,7 +151,7 @@ impl Leadership {
     }
 
     /// Subscribes to the role changes of this node.
-    pub(crate) fn roles(&self) -> RolesReceiver {
+    pub(crate) fn roles(&self) -> RolesWatch {
         self.roles.clone()
     }
 
@@ -171,10 +167,7 @@ impl Leadership {
 }
 
 /// Waits until `wanted` returns a value for an update. `None` if the core stops first.
-async fn wait_for_value<V, T>(mut changes: WatchReceiverOf<TypeConfig, V>, mut wanted: impl FnMut(&V) -> Option<T>) -> Option<T>
-where
-    V: Send + Sync,
-{
+async fn wait_for_value<T>(mut changes: MetricsReceiver, mut wanted: impl FnMut(&Metrics) -> Option<T>) -> Option<T> {
     loop {
         let found = wanted(&changes.borrow_and_update());
         if found.is_some() {
@@ -186,10 +179,13 @@ where
 
 #[cfg(test)]
 mod tests {
+    use std::time::Duration;
+
     use openraft::{
         RaftMetrics,
         alias::WatchOf,
         async_runtime::watch::{Watch, WatchSender},
+        type_config::TypeConfigExt,
     };
 
     use super::*;
@@ -204,15 +200,31 @@ mod tests {
             vote: metrics.vote,
             state: ServerState::Follower,
             current_leader: leader,
+            last_leader_contact: None,
             membership_config: metrics.membership_config.clone(),
             committed_membership_config: metrics.membership_config,
         }
     }
 
     #[tokio::test(start_paused = true)]
+    async fn message_from_the_leader_is_no_change_of_roles() {
+        let (core, roles) = WatchOf::<TypeConfig>::channel(following(Some(2)));
+        let mut roles = RolesWatch::start(roles);
+        let last_leader_contact = Some(TypeConfig::now().into());
+        core.send(RaftServerMetrics { last_leader_contact, ..following(Some(2)) }).expect("the receiver is open");
+        assert!(timeout_at(Instant::now() + Duration::from_secs(1), roles.changed()).await.is_err());
+
+        core.send(following(Some(3))).expect("the receiver is open");
+        assert!(roles.changed().await.is_ok());
+        drop(core);
+        assert!(roles.changed().await.is_err());
+    }
+
+    #[tokio::test(start_paused = true)]
     async fn reported_leader_counts_after_its_first_append() {
         let (_metrics, metrics) = WatchOf::<TypeConfig>::channel(RaftMetrics::new_initial(OWN));
         let (core, roles) = WatchOf::<TypeConfig>::channel(following(None));
+        let roles = RolesWatch::start(roles);
         let timing = Timing::of(&crate::NodeConfig::new(bursar_domain::AuthorityNodeId(OWN), bursar_testing::node_facts(1)));
         let leadership = Leadership { id: OWN, metrics, roles, last_append: watch::Sender::default(), timing };
         leadership.record_append(2);

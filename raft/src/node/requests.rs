@@ -5,6 +5,7 @@
 use std::{collections::BTreeSet, pin::pin, sync::Arc};
 
 use bursar_domain::{AuthorityNodeId, Level, Revision, State, Submission, encoding::encode, plan::membership::MissingQuorum};
+use bursar_macros::boxed;
 use bytes::Bytes;
 use futures_util::{FutureExt, future::BoxFuture};
 use tokio::time::{Instant, timeout_at};
@@ -39,6 +40,7 @@ impl Node {
     ///
     /// # Errors
     /// See [`SubmitError`]. A rejected command is an outcome, not an error.
+    #[boxed]
     pub async fn submit(&self, submission: Submission, deadline: Instant) -> Result<Applied, SubmitError> {
         let submission = Bytes::from(encode(&submission));
         if let Err(error) = self.0.proposer.check_size(submission.len()) {
@@ -122,6 +124,7 @@ impl Node {
     ///
     /// # Errors
     /// See [`SubmitError`]. A rejected command is an outcome, not an error.
+    #[boxed]
     pub async fn submit_as_leader(&self, submission: &Submission, deadline: Instant) -> Result<Applied, SubmitError> {
         let began = Backoff::new(deadline);
         let unavailable = |reason, fate| Err(SubmitError::Unavailable { waited_ms: began.waited_ms(), reason, fate });
@@ -146,6 +149,7 @@ impl Node {
     ///
     /// # Errors
     /// See [`ReadError`].
+    #[boxed]
     pub async fn relay(&self, message: Bytes, deadline: Instant) -> Result<Bytes, ReadError> {
         let Inner { forwarder, forward, .. } = &*self.0;
         let own = || forward.answer_as_leader(message.clone(), deadline).boxed();
@@ -158,6 +162,7 @@ impl Node {
     ///
     /// # Errors
     /// See [`ReadError`].
+    #[boxed]
     pub async fn check_removal(&self, node: AuthorityNodeId, deadline: Instant) -> Result<Option<MissingQuorum>, ReadError> {
         let Inner { forwarder, forward, .. } = &*self.0;
         let own = || forward.check_removal_as_leader(node, deadline).boxed();
@@ -173,6 +178,7 @@ impl Node {
     ///
     /// # Errors
     /// See [`ReadError`].
+    #[boxed]
     pub async fn responding_nodes(&self, deadline: Instant) -> Result<BTreeSet<AuthorityNodeId>, ReadError> {
         let Inner { forwarder, forward, .. } = &*self.0;
         let own = || forward.responding_nodes_as_leader(deadline).boxed();
@@ -184,6 +190,7 @@ impl Node {
     ///
     /// # Errors
     /// See [`ReadError`].
+    #[boxed]
     pub async fn leader_status(&self, deadline: Instant) -> Result<LeaderStatus, ReadError> {
         let Inner { forwarder, forward, .. } = &*self.0;
         let own = || std::future::ready(forward.status_as_leader()).boxed();
@@ -243,6 +250,7 @@ impl Node {
     ///
     /// # Errors
     /// See [`ReadError`].
+    #[boxed]
     pub async fn read(
         &self,
         consistency: Consistency,
@@ -302,6 +310,7 @@ impl Node {
     ///
     /// # Errors
     /// See [`TransferError`].
+    #[boxed]
     pub async fn transfer_leadership(
         &self,
         to: Option<AuthorityNodeId>,

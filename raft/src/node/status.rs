@@ -164,7 +164,7 @@ pub(crate) fn node_status(
         purged: metrics.purged.map(|position| position.index),
         snapshot: metrics.snapshot.map(|position| position.index),
         voters: membership.voter_ids().map(AuthorityNodeId).collect(),
-        learners: membership.learner_ids().map(AuthorityNodeId).collect(),
+        learners: membership.non_write_voter_ids().map(AuthorityNodeId).collect(),
         next_voters: next_voters(metrics),
         peers: peers(metrics),
         quorum_last_ack_ms: quorum_last_ack_ms(metrics),
@@ -182,7 +182,7 @@ pub(crate) fn leader_status(metrics: &Metrics) -> Option<LeaderStatus> {
     (metrics.state == ServerState::Leader).then(|| LeaderStatus {
         id: AuthorityNodeId(metrics.id),
         voters: membership.voter_ids().map(AuthorityNodeId).collect(),
-        learners: membership.learner_ids().map(AuthorityNodeId).collect(),
+        learners: membership.non_write_voter_ids().map(AuthorityNodeId).collect(),
         next_voters: next_voters(metrics),
         peers: peers(metrics),
         quorum_last_ack_ms: quorum_last_ack_ms(metrics),

@@ -11,7 +11,7 @@ use bursar_domain::{
 use bursar_net::panic_message;
 use bursar_storage::log::RaftLog;
 use futures_util::FutureExt;
-use openraft::{async_runtime::watch::WatchReceiver, error::Fatal};
+use openraft::error::Fatal;
 use tokio::time::{Instant, sleep};
 
 use crate::{

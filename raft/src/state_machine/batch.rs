@@ -133,7 +133,7 @@ mod tests {
     use super::*;
     use crate::types::ProposalBytes;
 
-    fn entry(index: u64, payload: EntryPayload<ProposalBytes, u64, bursar_storage::log::Member>) -> Entry {
+    fn entry(index: u64, payload: EntryPayload<ProposalBytes, crate::types::Membership>) -> Entry {
         Entry::new(convert::log_id(LogPosition { term: 1, index }), payload)
     }
 

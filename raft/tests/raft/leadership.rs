@@ -139,6 +139,25 @@ async fn leadership_is_not_transferred_to_an_unreachable_node() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn leader_campaigns_again_after_a_failed_transfer() {
+    let cluster = Cluster::new(|_| {});
+    let (leader, nodes) = cluster.three_with_leader().await;
+    let term = leader.node.status().term;
+    // Neither the target nor the other follower can ask for votes.
+    for follower in &nodes {
+        cluster.partitions.mute(follower.node.id().0);
+    }
+
+    let target = nodes[0].node.id();
+    assert_eq!(leader.node.transfer_leadership(Some(target), soon()).await, Err(TransferError::Silent { node: target }));
+
+    let elected = leader.node.status_when(soon(), |status| status.role == RaftRole::Leader && status.term > term).await;
+    assert!(elected.is_some(), "the leader is still waiting for its successor");
+    cluster.create_site(&leader.node, "Bern").await.unwrap().outcome.unwrap();
+    stop_all(nodes.into_iter().chain([leader])).await;
+}
+
+#[tokio::test(start_paused = true)]
 async fn single_node_cannot_transfer_its_leadership() {
     let cluster = Cluster::new(|_| {});
     let first = cluster.found().await;

@@ -70,9 +70,8 @@ mod on_disk {
 /// Regression test for a panic in openraft: a snapshot that goes beyond entries which the log has not synced yet purges them
 /// before they are applied.
 mod snapshot_with_a_slow_log {
-    use std::{sync::Mutex, time::Duration};
+    use std::time::Duration;
 
-    use bursar_net::{Job, Worker};
     use bursar_raft::SnapshotData;
     use bursar_storage::log::Member;
     use futures_util::stream;
@@ -83,38 +82,13 @@ mod snapshot_with_a_slow_log {
         error::{RPCError, ReplicationClosed, StreamingError, Unreachable},
         impls::leader_id_std::LeaderId,
         network::RPCOption,
-        raft::{AppendEntriesRequest, AppendEntriesResponse, SnapshotResponse, VoteRequest, VoteResponse},
+        raft::{AppendEntriesRequest, AppendResult, SnapshotResponse, VoteRequest, VoteResponse},
         storage::RaftStateMachine,
         vote::leader_id_std::CommittedLeaderId,
     };
 
     use super::*;
-
-    /// A worker that queues its jobs while it is held.
-    struct Gate {
-        worker: Arc<dyn Worker>,
-        held: Mutex<Option<Vec<Job>>>,
-    }
-
-    impl Worker for Gate {
-        fn submit(&self, job: Job) {
-            match &mut *self.held.lock().expect("no panic") {
-                Some(held) => held.push(job),
-                None => self.worker.submit(job),
-            }
-        }
-    }
-
-    impl Gate {
-        fn hold(&self) {
-            *self.held.lock().expect("no panic") = Some(Vec::new());
-        }
-
-        fn release(&self) {
-            let mut held = self.held.lock().expect("no panic");
-            held.take().into_iter().flatten().for_each(|job| self.worker.submit(job));
-        }
-    }
+    use crate::gate::Gate;
 
     /// A network that reaches no node.
     struct UnreachableNetwork;
@@ -138,7 +112,7 @@ mod snapshot_with_a_slow_log {
             &mut self,
             _request: AppendEntriesRequest<TypeConfig>,
             _option: RPCOption,
-        ) -> Result<AppendEntriesResponse<TypeConfig>, RPCError<TypeConfig>> {
+        ) -> Result<AppendResult<TypeConfig>, RPCError<TypeConfig>> {
             Err(unreachable().into())
         }
 
@@ -203,14 +177,14 @@ mod snapshot_with_a_slow_log {
         let engines = [MemoryEngine::new(), MemoryEngine::new()].map(|engine| -> Arc<dyn Engine> { Arc::new(engine) });
         RaftLog::create(&*engines[0], STORE).expect("an empty engine");
         Ledger::create(&*engines[1], STORE).expect("an empty engine");
-        let gate = Arc::new(Gate { worker: blocking.worker("raft-log"), held: Mutex::default() });
+        let gate = Gate::open(blocking.worker("raft-log"));
         let log = RaftLog::open(Arc::clone(&engines[0]), STORE, Arc::clone(&gate) as _, 1 << 20).expect("the log is empty");
         let (ledger, recovered) = Ledger::open(Arc::clone(&engines[1]), STORE).expect("the ledger is empty");
         let state_machine = StateMachine::new(ledger, recovered, Level::SUPPORTED, blocking, stop.clone());
         let config = Config { enable_elect: false, snapshot_policy: SnapshotPolicy::Never, ..Config::default() };
         let store = LogStore::new(1, log, stop);
         let raft = Raft::new(1, Arc::new(config), UnreachableNetwork, store, state_machine).await.expect("the core starts");
-        raft.append_entries(append(1, 0..=100, 0)).await.expect("the log is synced");
+        raft.append_entries(append(1, 0..=100, 0)).await.expect("the log is synced").expect("the entries are accepted");
 
         // The next leader sends the same entries again, and then a snapshot, while the log is blocked.
         gate.hold();
@@ -226,10 +200,10 @@ mod snapshot_with_a_slow_log {
         }
         gate.release();
         for answer in again {
-            answer.await.expect("no panic").expect("the core continues");
+            answer.await.expect("no panic").expect("the core continues").expect("the entries are accepted");
         }
         installed.await.expect("no panic").expect("the snapshot is installed");
-        raft.append_entries(append(2, 201..=210, 210)).await.expect("the core continues");
+        raft.append_entries(append(2, 201..=210, 210)).await.expect("the core continues").expect("the entries are accepted");
         raft.wait(Some(Duration::from_secs(60))).applied_index(Some(210), "all entries are applied").await.expect("no timeout");
         raft.shutdown().await.expect("a clean shutdown");
     }

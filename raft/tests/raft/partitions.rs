@@ -24,6 +24,7 @@ pub struct Partitions {
 #[derive(Default)]
 struct Map {
     isolated: BTreeSet<u64>,
+    muted: BTreeSet<u64>,
     /// Cut links, as pairs with the smaller id first.
     cut_links: BTreeSet<(u64, u64)>,
     by_port: BTreeMap<u16, u64>,
@@ -36,6 +37,11 @@ impl Partitions {
 
     pub fn isolate(&self, id: u64) {
         self.map.lock().unwrap().isolated.insert(id);
+    }
+
+    /// The node still responds, but its own requests fail.
+    pub fn mute(&self, id: u64) {
+        self.map.lock().unwrap().muted.insert(id);
     }
 
     pub fn heal(&self, id: u64) {
@@ -59,7 +65,7 @@ impl Partitions {
         let to = map.by_port.get(&port);
         let is_cut = to.is_some_and(|to| map.cut_links.contains(&(from.min(*to), from.max(*to))));
         let is_partitioned = is_cut || [Some(&from), to].into_iter().flatten().any(|end| map.isolated.contains(end));
-        if is_partitioned { Err(io::ErrorKind::ConnectionReset.into()) } else { Ok(()) }
+        if is_partitioned || map.muted.contains(&from) { Err(io::ErrorKind::ConnectionReset.into()) } else { Ok(()) }
     }
 }
 

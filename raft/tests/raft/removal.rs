@@ -84,6 +84,26 @@ async fn removal_waits_while_the_remaining_voters_lack_a_quorum() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn removal_waits_while_the_disk_of_another_voter_hangs() {
+    let cluster = Cluster::new(|_| {});
+    let (leader, nodes) = cluster.three_with_leader().await;
+    let [healthy, hung] = <[RunningNode; 2]>::try_from(nodes).ok().expect("two followers");
+    hung.log_writer.hold();
+
+    let removal = cluster.submit(&leader.node, ADMINISTRATOR, remove(&healthy)).await.unwrap();
+    assert_eq!(leader.node.responding_nodes(soon()).await, Ok([leader.node.id(), healthy.node.id()].into()));
+    let removal = OperationId(created_id(&removal.outcome));
+    let obstacle = |state: &State| Some(state.operations().get(removal)?.waiting_on.first()?.object);
+    let names_hung = |state: &State| (obstacle(state)? == ObjectRef::from(hung.node.id())).then_some(());
+    until_state(&leader.node, "the operation to name the hung node", names_hung).await;
+    cluster.create_site(&leader.node, "Bern").await.unwrap().outcome.unwrap();
+
+    hung.log_writer.release();
+    assert_eq!(tokio::time::timeout(TIMEOUT, healthy.node.stopped()).await.unwrap(), StopReason::Removed);
+    stop_all([healthy, hung, leader]).await;
+}
+
+#[tokio::test(start_paused = true)]
 async fn removed_leader_transfers_its_leadership_first() {
     let cluster = Cluster::new(|_| {});
     let (leader, nodes) = cluster.three_with_leader().await;

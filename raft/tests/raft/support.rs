@@ -21,7 +21,7 @@ use bursar_testing::{ClusterCa, Founding, TaskBlocking, TestClock, admit, init_l
 use bytes::Bytes;
 use tokio::{task::JoinHandle, time::Instant};
 
-use crate::partitions::Partitions;
+use crate::{gate::Gate, partitions::Partitions};
 
 /// Sufficient for every step on a busy machine. No test waits for it to elapse.
 pub const TIMEOUT: Duration = Duration::from_secs(60);
@@ -67,7 +67,7 @@ pub struct RunningNode {
     pub address: Address,
     trigger: ShutdownTrigger,
     serving: JoinHandle<()>,
-    log_writer: Arc<dyn Worker>,
+    pub log_writer: Arc<Gate>,
 }
 
 impl RunningNode {
@@ -90,8 +90,9 @@ impl RunningNode {
         self.serving.await.expect("the server does not panic");
         // The log may still be writing a group, and have a purge queued behind it. RocksDB stays locked until both are done, but
         // a store in memory could be opened again meanwhile.
+        let log_writer: Arc<dyn Worker> = self.log_writer;
         for _group in 0..2 {
-            let _ = self.log_writer.run(|| ()).await;
+            let _ = log_writer.run(|| ()).await;
         }
         self.disk
     }
@@ -181,9 +182,8 @@ impl Cluster {
         config.overrides.clone_from(&self.overrides);
         (self.configure)(&mut config);
         let dialer = Arc::new(self.dialer(id, disk.store));
-        let log_writer = TaskBlocking.worker("raft-log");
-        let parts =
-            disk.open(self.clock(id), Arc::new(TaskBlocking), Arc::clone(&log_writer), dialer, Arc::new(AppendNodeId(id)));
+        let log_writer = Gate::open(TaskBlocking.worker("raft-log"));
+        let parts = disk.open(self.clock(id), Arc::new(TaskBlocking), log_writer.clone(), dialer, Arc::new(AppendNodeId(id)));
         let node = Node::start(config, parts).await?;
         let me = self.ca.local_node(Member::authority(id), disk.store);
         let (trigger, serving) = self.ca.serve(listener, &self.credentials(id), me, node.admission(), node.lanes());

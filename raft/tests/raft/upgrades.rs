@@ -1,4 +1,4 @@
-//! Announcements of a node that an upgrade restarts.
+//! A node that an upgrade restarts.
 
 use bursar_domain::{
     Actor, AuthorityNodeId, Command, Duty, Hash, Level, Name, ReleaseId, ReleaseKeyId, Revision, State, Submission, UpgradeId,
@@ -40,13 +40,13 @@ fn add_release() -> release::Command {
     release::Command::Add { version: RELEASED.parse().unwrap(), manifest, signature, key: ReleaseKeyId(1), terms }
 }
 
-fn start_upgrade() -> upgrade::Command {
+fn start_upgrade(responding: Vec<AuthorityNodeId>) -> upgrade::Command {
     upgrade::Command::Start {
         release: ReleaseId(1),
         options: Options::default(),
         accept: vec![(Check::FaultTolerance, "a test".into()), (Check::Backup, "a test".into())],
         exclude: Vec::new(),
-        observed: Observed { responding: vec![NODE], ..Observed::default() },
+        observed: Observed { responding, ..Observed::default() },
         plan: Revision(u64::MAX),
     }
 }
@@ -56,21 +56,56 @@ async fn submit(running: &RunningNode, actor: Actor, command: impl Into<Command>
     running.node.submit(submission, soon()).await.unwrap().outcome.unwrap();
 }
 
+/// Starts an upgrade in which `node` switches first.
+async fn order_to_switch(leader: &RunningNode, node: AuthorityNodeId) {
+    let members: Vec<_> = leader.node.status().voters.into_iter().collect();
+    let have_platforms = |state: &State| state.authority_nodes().iter().all(|row| row.platform.is_some()).then_some(());
+    until_state(&leader.node, "the platforms of the nodes", have_platforms).await;
+    let key = release_key::Command::Add { name: "Publisher".into(), public_key: "RW".repeat(28) };
+    submit(leader, ADMINISTRATOR, key).await;
+    submit(leader, ADMINISTRATOR, add_release()).await;
+    submit(leader, ADMINISTRATOR, start_upgrade(members.clone())).await;
+    for member in members {
+        let machine = Machine::AuthorityNode(member);
+        let prepared = upgrade::Command::Report { upgrade: UPGRADE, machine, report: Report::Prepared };
+        submit(leader, Actor::AuthorityNode(member), prepared).await;
+    }
+    let machine = Machine::AuthorityNode(node);
+    submit(leader, Actor::Duty(Duty::Upgrade), upgrade::Command::Order { upgrade: UPGRADE, machine }).await;
+}
+
+/// Over a slow link, a snapshot can take longer than the new version has to become ready.
+#[tokio::test(start_paused = true)]
+async fn node_that_switches_needs_no_snapshot() {
+    let cluster = Cluster::new(|config| {
+        former_version(config);
+        config.checkpoint_every = 10;
+        config.log_kept = 0;
+    });
+    let (leader, mut nodes) = cluster.three_with_leader().await;
+    let switching = nodes.remove(0);
+    let id = switching.node.id();
+    order_to_switch(&leader, id).await;
+    let disk = switching.stop().await;
+    // The restart takes half a minute, with one change in each second.
+    let mut seconds = tokio::time::interval(std::time::Duration::from_secs(1));
+    for number in 0..30 {
+        seconds.tick().await;
+        cluster.create_site(&leader.node, &format!("site {number}")).await.unwrap().outcome.unwrap();
+    }
+
+    let switched = cluster.start(id.0, disk).await;
+    until_state(&switched.node, "all sites", |state: &State| (state.sites().len() == 30).then_some(())).await;
+    assert_eq!(switched.node.counters().snapshots_installed, 0);
+    stop_all(nodes.into_iter().chain([leader, switched])).await;
+}
+
 /// The leader confirms that a version works only if its node has not restarted for a while.
 #[tokio::test(start_paused = true)]
 async fn each_restart_on_probation_is_announced() {
     let mut cluster = Cluster::new(former_version);
     let mut running = cluster.found().await;
-    let platform = |state: &State| state.authority_nodes().get(NODE)?.platform.clone();
-    until_state(&running.node, "the platform of the node", platform).await;
-    let machine = Machine::AuthorityNode(NODE);
-    let key = release_key::Command::Add { name: "Publisher".into(), public_key: "RW".repeat(28) };
-    submit(&running, ADMINISTRATOR, key).await;
-    submit(&running, ADMINISTRATOR, add_release()).await;
-    submit(&running, ADMINISTRATOR, start_upgrade()).await;
-    let prepared = upgrade::Command::Report { upgrade: UPGRADE, machine, report: Report::Prepared };
-    submit(&running, Actor::AuthorityNode(NODE), prepared).await;
-    submit(&running, Actor::Duty(Duty::Upgrade), upgrade::Command::Order { upgrade: UPGRADE, machine }).await;
+    order_to_switch(&running, NODE).await;
 
     cluster.configure = released_version;
     let mut last = running.node.latest().revision();

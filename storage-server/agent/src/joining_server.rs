@@ -12,6 +12,7 @@ use std::{fmt::Display, sync::Arc, time::Duration};
 
 use async_trait::async_trait;
 use bursar_domain::{Hash, Timestamp};
+use bursar_macros::boxed;
 use bursar_net::{
     Acceptor, Connection, ConnectionHandler, ConnectionLimits, ConnectionMeter, answer, frame, frame::frames, serve,
     shutdown_channel,
@@ -61,6 +62,7 @@ impl JoiningServer {
     ///
     /// # Errors
     /// Fails if a listener stops. Dropping the future closes all connections.
+    #[boxed]
     pub async fn wait(self, ports: Ports, acceptor: Arc<dyn Acceptor>) -> Result<(), TaskStopped> {
         let (trigger, shutdown) = shutdown_channel();
         let adoption = Arc::new(Adoption { joining_server: self, adopted: Arc::default(), is_member: watch::Sender::new(false) });

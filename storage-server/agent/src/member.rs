@@ -36,6 +36,7 @@ use std::{convert::Infallible, future::pending, sync::Arc, time::Duration};
 use bursar_archives::{ArchiveService, Mirrors, Repositories};
 use bursar_domain::encoding::DecodeError;
 use bursar_installer::{MachineUpgrade, Programs};
+use bursar_macros::boxed;
 use bursar_net::{
     Acceptor, ActiveCredentials, Admission, CertificateFiles, Cloned, ConnectionHandler, ConnectionLimits, ConnectionMeter,
     Dialer, FRAME_BYTES_MAX, HostCertificate, Instance, LaneHandler, PeerPort, Shutdown, serve, shutdown_channel,
@@ -128,6 +129,7 @@ pub enum MemberError {
 
 impl Member {
     /// Runs the server until it cannot continue. Dropping the future at any time is safe for the data on disk.
+    #[boxed]
     pub async fn run(self, ports: Ports) -> MemberError {
         let Self { directory, server, membership, environment, .. } = &self;
         let file = Arc::new(directory.projection_file(server));

@@ -4,6 +4,7 @@ use std::{io, sync::Arc};
 
 use blake3::Hasher;
 use bursar_domain::{Hash, ServerId};
+use bursar_macros::boxed;
 use bursar_net::{
     Address, CertificateError, ClusterId, DeviceDialer, DialError, FrameError, Member, Network, PeerIdentity, Transport,
 };
@@ -177,6 +178,7 @@ impl ArchiveClient {
         Err(first_error.map_or(ClientError::NoAddress, ClientError::Dial))
     }
 
+    #[boxed]
     async fn request(&mut self, operation: ArchiveOperation) -> Result<Channel, ClientError> {
         let mut channel = self.channel().await?;
         channel.sender.send(&DeviceRequest { ticket: self.ticket.clone(), operation }).await?;

@@ -8,6 +8,7 @@ use bursar_domain::{
     archive::{CopyId, Location},
     store_point::Quota,
 };
+use bursar_macros::boxed;
 use bursar_net::Folder;
 use bursar_protocol::{ArchiveRefusal, ArchiveRefusalCode as Code, Listing, ObjectInfo, PAGE_OBJECTS_MAX};
 
@@ -55,6 +56,7 @@ impl ArchiveStore {
 }
 
 /// Succeeds if the home has no damage, and has just read each object of the leftover from its disk, unless the device has deleted it.
+#[boxed]
 pub async fn read_back(pair: Pair, home: Source, leftover: &ArchiveStore) -> Result<(), ClientError> {
     let Some(folder) = leftover.open_leftover(pair.leftover.copy).await? else { return Ok(()) };
     let names = leftover.run(move |_| Ok(object_names(&*folder, OBJECT)?)).await?;
@@ -71,6 +73,7 @@ pub async fn read_back(pair: Pair, home: Source, leftover: &ArchiveStore) -> Res
 
 /// Replaces the damaged and missing objects of the home that the leftover has intact, and returns their number. An object is
 /// accepted only with the hash that the home's inventory has for it.
+#[boxed]
 pub async fn repair(pair: Pair, leftover: Source, home: &ArchiveStore) -> Result<u64, ClientError> {
     let (mut leftover, copy) = (SourceClient::of_pair(leftover, pair, pair.leftover), pair.home.copy);
     let available = leftover.list_leftover().await?.objects;

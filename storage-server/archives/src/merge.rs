@@ -10,6 +10,7 @@ use bursar_domain::{
     archive::{CopyId, Generation},
     store_point::Quota,
 };
+use bursar_macros::boxed;
 use bursar_protocol::{
     ArchiveRefusal, ArchiveRefusalCode as Code, Listing, MergeTerms, OBJECT_NAME_BYTES_MAX, ObjectInfo, ObjectKey, ObjectName,
 };
@@ -25,6 +26,7 @@ use crate::{
 };
 
 /// Seals the leftover, and has the home take over its objects. It can be repeated.
+#[boxed]
 pub async fn merge(pair: Pair, terms: MergeTerms, home: Source, leftover: &ArchiveStore) -> Result<(), ClientError> {
     leftover.seal_leftover(pair.leftover.copy, terms.fence).await?;
     match home {

@@ -23,6 +23,7 @@ use bursar_domain::{
     mirror::{Link, Pairing},
     server::Addresses,
 };
+use bursar_macros::boxed;
 use bursar_net::{Address, Dialer, WallClock};
 use bursar_protocol::{ArchiveRefusal, ArchiveRefusalCode as Code, Comparison, MirrorOperation};
 use tokio::sync::Semaphore;
@@ -122,6 +123,7 @@ impl Mirrors {
     }
 
     /// For a source: compares the two copies by their digests, and has the inventory record removals from now on.
+    #[boxed]
     pub async fn compare(&self, copy: CopyId) -> Result<Comparison, ClientError> {
         let own = self.linked(copy).await?;
         // Before the audits, so that retries cause no work on the disk.
@@ -136,6 +138,7 @@ impl Mirrors {
     }
 
     /// For a source: has the mirror make a pass. Call [`compare`](Self::compare) once before.
+    #[boxed]
     pub async fn send(&self, copy: CopyId) -> Result<Comparison, ClientError> {
         let own = self.linked(copy).await?;
         // A move has sealed the copy, so another one may be the home.
@@ -144,6 +147,7 @@ impl Mirrors {
     }
 
     /// For a source: adds the objects that only the mirror has. That also rebuilds a new home.
+    #[boxed]
     pub async fn take_back(&self, copy: CopyId) -> Result<(), ClientError> {
         let own = self.linked(copy).await?;
         own.store().record_removals(copy, true).await?;
@@ -152,6 +156,7 @@ impl Mirrors {
 
     /// Replaces the damaged and missing objects of a copy that the other one has intact. An object is accepted only with the hash
     /// that the own inventory has for it, unless that is unknown.
+    #[boxed]
     pub async fn repair(&self, copy: CopyId) -> Result<Repaired, ClientError> {
         let own = self.linked(copy).await?;
         own.store().prepare_merge(copy).await?;

@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use bursar_macros::boxed;
 use bytes::Bytes;
 use http_body_util::BodyExt;
 use hyper::{body::Incoming, client::conn::http1};
@@ -51,6 +52,7 @@ impl Client {
         Err(failures.into_error(&call))
     }
 
+    #[boxed]
     async fn start_download(&self, index: usize, call: &Call, until: Instant) -> Result<Download, Attempt> {
         let temporary = |failure| Attempt::Temporary { failure, retry_after: None };
         let node = self.nodes()[index].clone();

@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use bursar_domain::Cursor;
+use bursar_macros::boxed;
 use bytes::{Buf, Bytes, BytesMut};
 use http_body_util::BodyExt;
 use hyper::{
@@ -172,6 +173,7 @@ impl EventReader {
         Ok(item)
     }
 
+    #[boxed]
     async fn connect(&mut self, until: Instant, failures: &mut Failures) -> Result<Stream, ClientError> {
         let since = self.position.map(|position| position.to_string()).or_else(|| self.query.since.clone());
         let query = EventsQuery { since, ..self.query.clone() };

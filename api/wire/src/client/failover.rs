@@ -6,6 +6,7 @@ use std::{
     time::Duration,
 };
 
+use bursar_macros::boxed;
 use hyper::header::{ETAG, LOCATION, RETRY_AFTER};
 use tokio::time::{Instant, sleep, timeout_at};
 
@@ -28,6 +29,7 @@ const QUORUM_ROUND_MIN: Duration = Duration::from_secs(1);
 
 impl Client {
     /// Tries the nodes in turn until one returns a final response or the request times out.
+    #[boxed]
     pub(super) async fn send_with_failover(&self, call: &Call) -> Result<Answer, ClientError> {
         let deadline = Instant::now() + self.shared.config.timeout;
         let mut failures = Failures::default();

@@ -9,6 +9,7 @@ use bursar_backup::{BackupReader, Contents, Header, SecretKeys};
 use bursar_domain::{AuthorityNodeId, Revision, Version, cluster};
 use bursar_fleet::IssueError;
 use bursar_host::World;
+use bursar_macros::boxed;
 use bursar_net::{Files, Member, NodeKey};
 use bursar_raft::StoppedNode;
 use bursar_storage::ledger::{Applied, Recovered};
@@ -49,6 +50,7 @@ pub struct Restored {
 
 /// Creates a node with the base and all records of a backup, in a new epoch. The node exists only once the whole backup is verified and stored,
 /// so an attempt that fails or is interrupted can be repeated.
+#[boxed]
 pub async fn restore(world: &World, restoring: Restoring<'_>) -> Result<Restored, RecoveryError> {
     let Restoring { backup, keys, directory: root, config, with_setup_secret } = restoring;
     let unusable = |source| RecoveryError::Backup { file: backup.to_owned(), source };

@@ -5,6 +5,7 @@ use std::{path::Path, time::Duration};
 use bursar_domain::{AuthorityNodeId, Cursor, Revision, ServerId, State, cluster};
 use bursar_fleet::{ServerPosition, server_positions};
 use bursar_host::World;
+use bursar_macros::boxed;
 use bursar_net::{DialError, Dialer, Lane};
 use bursar_raft::StoppedNode;
 use bursar_storage::log::LogPosition;
@@ -43,11 +44,13 @@ pub struct RecoveryOptions {
 }
 
 /// Finds out what a recovery would keep and lose. Changes nothing.
+#[boxed]
 pub async fn survey(world: &World, root: &Path) -> Result<Survey, RecoveryError> {
     Ok(open_and_survey(world, &DataDirectory::examine(world, root)?).await?.1)
 }
 
 /// Makes the node the only member of its cluster, in a new epoch. If this is interrupted, the node is either unchanged or recovered.
+#[boxed]
 pub async fn recover(world: &World, root: &Path, options: RecoveryOptions) -> Result<(Survey, NewEpoch), RecoveryError> {
     let directory = DataDirectory::open(world, root)?;
     let (mut node, survey) = open_and_survey(world, &directory).await?;

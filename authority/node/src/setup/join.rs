@@ -4,6 +4,7 @@ use std::{path::Path, sync::Arc, time::Duration};
 
 use bursar_domain::{AuthorityNodeId, authority_node::Facts};
 use bursar_host::World;
+use bursar_macros::boxed;
 use bursar_net::{Address, CertificateError, ClusterKey, DialError, FrameError, JoinDialer, SealError};
 use bursar_raft::net_store;
 use bursar_wire::invitation::Invitation;
@@ -67,6 +68,7 @@ pub enum JoinError {
 
 /// Joins this machine to a cluster as an authority node. Tries the nodes that the invitation names until one admits it. After an
 /// interruption it can be repeated with the same invitation.
+#[boxed]
 pub async fn join(joining: Joining<'_>) -> Result<AuthorityNodeId, JoinError> {
     let directory = DataDirectory::create(joining.world, joining.directory)?;
     let joiner = directory.prepare_joining(&*joining.world.entropy)?;

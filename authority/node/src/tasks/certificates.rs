@@ -12,6 +12,7 @@ use bursar_domain::{
     would_change_at,
 };
 use bursar_fleet::{CertificateStep, IssueError, Issuer, submit_certificate_command};
+use bursar_macros::boxed;
 use bursar_net::{ActiveCredentials, AuthorityFacts, Blocking, CertificateError, Fingerprint, JobLost, Member, SubjectName};
 use bursar_protocol::InstalledCertificate;
 use bursar_raft::Node;
@@ -72,6 +73,7 @@ impl Renewal {
         }
     }
 
+    #[boxed]
     pub(crate) async fn run(self, node: &Node, blocking: &dyn Blocking) -> Infallible {
         let renewal = Arc::new(self);
         let mut is_new = false;
@@ -152,6 +154,7 @@ fn log_renewal(renewed: &Result<Timestamp, RenewalError>) {
 }
 
 /// A task of the leader: reports when certificates come close to their expiry, and when a rotation is complete.
+#[boxed]
 pub(crate) async fn check_certificates(node: &Node) -> Infallible {
     let (mut parsed_pem, mut parsed_expiry) = (String::new(), None);
     let mut idle_with = None;

@@ -13,6 +13,7 @@ use bursar_domain::{
     plan::confirmations::{due, is_in_use},
 };
 use bursar_host::World;
+use bursar_macros::boxed;
 use bursar_net::{ClusterKey, TaskSet};
 use bursar_oidc::{Parts, Provider};
 use bursar_protocol::cluster_key_at;
@@ -52,6 +53,7 @@ struct Attempt {
 }
 
 impl Confirmer {
+    #[boxed]
     pub(crate) async fn run(&self) -> Infallible {
         self.node.while_leading(|| self.lead()).await
     }

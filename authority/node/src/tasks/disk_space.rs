@@ -10,12 +10,14 @@ use std::{
 
 use bursar_domain::authority_node::disk_shortage;
 use bursar_host::World;
+use bursar_macros::boxed;
 use bursar_net::{Space, Volumes};
 use bursar_raft::Node;
 use tokio::time::sleep;
 
 const CHECK_INTERVAL: Duration = Duration::from_secs(10);
 
+#[boxed]
 pub(crate) async fn run(world: &World, node: &Node, directory: &Path) -> Infallible {
     loop {
         sleep(CHECK_INTERVAL).await;

@@ -4,6 +4,7 @@
 use std::{convert::Infallible, time::Duration};
 
 use bursar_domain::{Actor, Hash, Rejection, RequestId, State, Submission, authority_node, cluster};
+use bursar_macros::boxed;
 use bursar_raft::{AddressOverride, Applied, Node, StartError, internal_submission};
 use tokio::time::{Instant, sleep};
 use tracing::{debug, info, warn};
@@ -18,6 +19,7 @@ const SUBMIT_TIMEOUT: Duration = Duration::from_secs(10);
 const RETRY_DELAY: Duration = Duration::from_millis(200);
 
 /// Runs the remaining tasks. Returns only if the cluster cannot be initialised.
+#[boxed]
 pub(crate) async fn finish_initialisation(
     directory: &DataDirectory,
     founding: Option<Submission>,

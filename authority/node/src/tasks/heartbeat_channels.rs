@@ -5,6 +5,7 @@
 use std::{collections::BTreeMap, convert::Infallible, sync::Arc, time::Duration};
 
 use bursar_domain::ChannelId;
+use bursar_macros::boxed;
 use bursar_net::TaskSet;
 use bursar_notify::render::Renderer;
 use bursar_protocol::cluster_key_at;
@@ -15,6 +16,7 @@ use super::notifications::Notifier;
 
 const CHECK_INTERVAL: Duration = Duration::from_secs(1);
 
+#[boxed]
 pub(crate) async fn run(notifier: &Notifier) -> Infallible {
     notifier.node.while_leading(|| lead(notifier)).await
 }

@@ -10,6 +10,7 @@ use bursar_domain::{
     },
 };
 use bursar_fleet::submit_certificate_command;
+use bursar_macros::boxed;
 use bursar_net::{ClusterKey, Entropy};
 use bursar_protocol::{TicketSigner, all_cluster_keys_at};
 use bursar_raft::Node;
@@ -18,6 +19,7 @@ use tracing::debug;
 
 const CHECK_INTERVAL: Duration = Duration::from_secs(1);
 
+#[boxed]
 pub(crate) async fn run(node: &Node, stored: &ClusterKey, entropy: &dyn Entropy) -> Infallible {
     loop {
         sleep(CHECK_INTERVAL).await;

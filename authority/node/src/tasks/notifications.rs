@@ -7,6 +7,7 @@ use bursar_domain::{
     notification::{AttemptDetails, AttemptResult, Command},
     plan::notification as plan,
 };
+use bursar_macros::boxed;
 use bursar_net::{ClusterKey, TaskSet};
 use bursar_notify::{Sender, render::Renderer};
 use bursar_protocol::cluster_key_at;
@@ -26,6 +27,7 @@ pub(crate) struct Notifier {
 
 impl Notifier {
     /// Losing the leadership cancels running attempts. The next leader repeats them.
+    #[boxed]
     pub(crate) async fn run(&self) -> Infallible {
         self.node.while_leading(|| self.lead()).await
     }

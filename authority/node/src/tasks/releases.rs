@@ -11,6 +11,7 @@ use std::{
 use bursar_artifacts::{Artifact, TransferError};
 use bursar_domain::{Hash, State, release::Release};
 use bursar_fleet::is_needed;
+use bursar_macros::boxed;
 use tokio::time::sleep;
 use tracing::warn;
 
@@ -40,6 +41,7 @@ impl Retention {
 }
 
 /// Fetches the missing files whenever other ones are needed, and deletes those that are not needed any more.
+#[boxed]
 pub(crate) async fn replicate(store: &ReleaseStore) -> Infallible {
     // Before feature level 3 there are no releases. From then on, all nodes know `Lane::Files`.
     let mut retention = Retention::default();

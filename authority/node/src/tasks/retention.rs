@@ -5,6 +5,7 @@ mod planner;
 use std::{convert::Infallible, time::Duration};
 
 use bursar_domain::{Actor, Command, Duty, ObjectRef, Revision, State, cluster, would_change_at};
+use bursar_macros::boxed;
 use bursar_net::Blocking;
 use bursar_raft::{Node, internal_submission};
 use tokio::time::sleep;
@@ -17,6 +18,7 @@ const CHECK_INTERVAL: Duration = Duration::from_secs(1);
 const SUBMIT_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// Applies the policy while this node leads.
+#[boxed]
 pub(crate) async fn run(node: &Node, blocking: &dyn Blocking) -> Infallible {
     node.while_leading(|| apply_policy(node, blocking)).await
 }

@@ -19,6 +19,7 @@ use bursar_domain::{
 };
 use bursar_fleet::report_corruption;
 use bursar_host::World;
+use bursar_macros::boxed;
 use bursar_net::{ClusterKey, FileError, Files, JobLost, find_unmounted};
 use bursar_protocol::{MissingKey, all_cluster_keys_at};
 use bursar_raft::{Node, Proposed, internal_submission};
@@ -78,6 +79,7 @@ impl<'w> ScheduledBackups<'w> {
         Self { world, node, cluster_key, reserved, watchdog }
     }
 
+    #[boxed]
     pub(crate) async fn run(&self) -> Infallible {
         self.node.while_leading(|| self.lead()).await
     }

@@ -12,6 +12,7 @@ use bursar_domain::{
 };
 use bursar_fleet::{assignment, missing_release, report_corruption, signed_release, submit_certificate_command};
 use bursar_installer::{Coordinator, INSTALLED_CHECK_INTERVAL, MachineUpgrade, Programs};
+use bursar_macros::boxed;
 use bursar_protocol::{Assignment, SignedRelease};
 use bursar_raft::{Consistency, Node, internal_submission};
 use tokio::time::{Instant, sleep};
@@ -47,6 +48,7 @@ pub(crate) fn node_upgrade(
 
 /// Confirms that this version works after the node has been ready for the probation period without interruption: it had a quorum
 /// and everything that was committed.
+#[boxed]
 pub(crate) async fn confirm_program(node: &Node, programs: &dyn Programs, probation: Duration) -> Infallible {
     node.set_on_probation(true);
     while node.status_when(Instant::now() + CONFIRMATION_TIMEOUT, |status| status.confirmed).await.is_some() {
@@ -65,6 +67,7 @@ pub(crate) async fn confirm_program(node: &Node, programs: &dyn Programs, probat
 }
 
 /// Reports the version of the installed program, so that the status shows a newer one.
+#[boxed]
 pub(crate) async fn report_installed(node: &Node, programs: &dyn Programs) -> Infallible {
     let (actor, machine) = (Actor::AuthorityNode(node.id()), Machine::AuthorityNode(node.id()));
     loop {

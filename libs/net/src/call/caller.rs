@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, PoisonError};
 
+use bursar_macros::boxed;
 use bytes::Bytes;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
@@ -90,6 +91,7 @@ impl Caller {
     }
 
     /// Like [`Caller::call`], with encoded bodies. Dropping the future releases its slot.
+    #[boxed]
     pub async fn call_raw(&self, body: Bytes, deadline: Instant) -> Result<Bytes, CallError> {
         #[cfg(feature = "simulation")]
         return super::fault_injection::call(self, body, deadline).await;

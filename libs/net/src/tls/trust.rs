@@ -5,6 +5,7 @@ mod verifier;
 
 use std::{fmt, io, sync::Arc};
 
+use bursar_macros::boxed;
 use rustls::{
     ClientConfig, RootCertStore,
     crypto::ring,
@@ -62,6 +63,7 @@ impl Trust {
     }
 
     /// Performs the handshake of TLS 1.2 or 1.3 with `address` on a new connection.
+    #[boxed]
     pub async fn secure(&self, address: &Address, stream: BoxedStream) -> io::Result<BoxedStream> {
         let name = ServerName::try_from(address.host().to_owned()).map_err(io::Error::other)?;
         let explain = |error: io::Error| {

@@ -6,7 +6,7 @@ use bursar_storage::log::{self, LogPosition};
 use bytes::Bytes;
 use openraft::{
     EntryPayload,
-    raft::{AppendEntriesRequest, StreamAppendError, StreamAppendResult},
+    raft::{AppendEntriesRequest, AppendError, AppendResult},
 };
 use serde::{Deserialize, Serialize};
 
@@ -71,19 +71,20 @@ pub(crate) fn decode_request(frame: &Bytes) -> Result<AppendEntriesRequest<TypeC
     })
 }
 
-pub(crate) fn encode_answer(answer: &StreamAppendResult<TypeConfig>) -> Bytes {
+pub(crate) fn encode_answer(answer: &AppendResult<TypeConfig>) -> Bytes {
     encode(&match answer {
         Ok(matched) => AppendResponse::Matched(matched.map(convert::position)),
-        Err(StreamAppendError::Conflict(at)) => AppendResponse::Conflict(convert::position(*at)),
-        Err(StreamAppendError::HigherVote(vote)) => AppendResponse::HigherVote(convert::vote_to_store(*vote)),
+        // The protocol has no field for the hint. Without it, the leader finds the last common entry by a binary search.
+        Err(AppendError::Conflict { log_id, hint: _ }) => AppendResponse::Conflict(convert::position(*log_id)),
+        Err(AppendError::HigherVote(vote)) => AppendResponse::HigherVote(convert::vote_to_store(*vote)),
     })
 }
 
-pub(crate) fn decode_answer(frame: &[u8]) -> Result<StreamAppendResult<TypeConfig>, WireError> {
+pub(crate) fn decode_answer(frame: &[u8]) -> Result<AppendResult<TypeConfig>, WireError> {
     Ok(match decode(frame)? {
         AppendResponse::Matched(matched) => Ok(matched.map(convert::log_id)),
-        AppendResponse::Conflict(at) => Err(StreamAppendError::Conflict(convert::log_id(at))),
-        AppendResponse::HigherVote(vote) => Err(StreamAppendError::HigherVote(convert::vote(vote))),
+        AppendResponse::Conflict(at) => Err(AppendError::Conflict { log_id: convert::log_id(at), hint: None }),
+        AppendResponse::HigherVote(vote) => Err(AppendError::HigherVote(convert::vote(vote))),
     })
 }
 
@@ -141,7 +142,8 @@ mod tests {
     fn append_answers_round_trip() {
         let at = convert::log_id(LogPosition { term: 2, index: 7 });
         let vote = convert::vote(log::Vote { term: 3, leader: 2, committed: false });
-        let answers = [Ok(None), Ok(Some(at)), Err(StreamAppendError::Conflict(at)), Err(StreamAppendError::HigherVote(vote))];
+        let answers =
+            [Ok(None), Ok(Some(at)), Err(AppendError::Conflict { log_id: at, hint: None }), Err(AppendError::HigherVote(vote))];
         for answer in answers {
             assert_eq!(decode_answer(&encode_answer(&answer)), Ok(answer));
         }

@@ -10,7 +10,7 @@ use bursar_storage::log::{LogPosition, Member, Membership, Vote};
 use bytes::Bytes;
 use openraft::{
     EntryPayload,
-    raft::{AppendEntriesRequest, StreamAppendError, TransferLeaderRequest, VoteRequest, VoteResponse},
+    raft::{AppendEntriesRequest, AppendError, TransferLeaderRequest, VoteRequest, VoteResponse},
 };
 
 use super::{append, decode, encode, forward, snapshot, vote};
@@ -63,13 +63,13 @@ fn samples() -> BTreeMap<&'static str, Sample> {
     samples.insert("append.request", Sample { bytes: append_request(), again: request_again });
     for answer in [
         Ok(Some(log_id(7))),
-        Err(StreamAppendError::Conflict(log_id(6))),
-        Err(StreamAppendError::HigherVote(convert::vote(stored(4, false)))),
+        Err(AppendError::Conflict { log_id: log_id(6), hint: None }),
+        Err(AppendError::HigherVote(convert::vote(stored(4, false)))),
     ] {
         let name = match answer {
             Ok(_) => "append.matched",
-            Err(StreamAppendError::Conflict(_)) => "append.conflict",
-            Err(StreamAppendError::HigherVote(_)) => "append.higher_vote",
+            Err(AppendError::Conflict { .. }) => "append.conflict",
+            Err(AppendError::HigherVote(_)) => "append.higher_vote",
         };
         let again = |bytes: &Bytes| append::encode_answer(&append::decode_answer(bytes).expect("an answer"));
         samples.insert(name, Sample { bytes: append::encode_answer(&answer), again });
@@ -191,10 +191,10 @@ fn samples() -> BTreeMap<&'static str, Sample> {
 }
 
 fn vote_requests() -> Vec<vote::VoteLaneRequest> {
-    let candidacy = |leadership_transfer| VoteRequest {
+    let candidacy = |is_transfer: bool| VoteRequest {
         vote: convert::vote(stored(4, false)),
         last_log_id: Some(log_id(7)),
-        leadership_transfer,
+        leadership_transfer_from: is_transfer.then(|| convert::vote(stored(3, true))),
     };
     let transfer = TransferLeaderRequest::new(convert::vote(stored(3, true)), 2, Some(log_id(7)));
     vec![

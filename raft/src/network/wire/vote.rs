@@ -81,17 +81,22 @@ impl From<VoteRequest<TypeConfig>> for Candidacy {
         Self {
             vote: convert::vote_to_store(request.vote),
             last: request.last_log_id.map(convert::position),
-            leadership_transfer: request.leadership_transfer,
+            leadership_transfer: request.leadership_transfer_from.is_some(),
         }
     }
 }
 
-impl From<Candidacy> for VoteRequest<TypeConfig> {
-    fn from(candidacy: Candidacy) -> Self {
-        Self {
-            vote: convert::vote(candidacy.vote),
-            last_log_id: candidacy.last.map(convert::log_id),
-            leadership_transfer: candidacy.leadership_transfer,
+impl Candidacy {
+    /// The request for the core of a node whose vote is `own`.
+    ///
+    /// A leadership transfer overrides only the lease of the leader that has started it. The message does not name that leader,
+    /// but a term has only one, and its successor campaigns in the next term.
+    pub(crate) fn into_request(self, own: log::Vote) -> VoteRequest<TypeConfig> {
+        let is_successor = self.leadership_transfer && own.committed && own.term + 1 == self.vote.term;
+        VoteRequest {
+            vote: convert::vote(self.vote),
+            last_log_id: self.last.map(convert::log_id),
+            leadership_transfer_from: is_successor.then(|| convert::vote(own)),
         }
     }
 }
@@ -183,9 +188,19 @@ mod tests {
             let message = VoteLaneRequest::PreVote(Candidacy { vote, last: Some(position(4)), leadership_transfer });
             assert_eq!(decode::<VoteLaneRequest>(&encode(&message)), Ok(message.clone()));
             let VoteLaneRequest::PreVote(candidacy) = message else { unreachable!("created above") };
-            let request = VoteRequest::<TypeConfig>::from(candidacy.clone());
-            assert_eq!(request.leadership_transfer, leadership_transfer);
+            let request = candidacy.clone().into_request(log::Vote { term: 2, leader: 1, committed: true });
+            assert_eq!(request.leadership_transfer_from.is_some(), leadership_transfer);
             assert_eq!(Candidacy::from(request), candidacy);
+        }
+    }
+
+    #[test]
+    fn transfer_does_not_override_the_lease_of_another_leader() {
+        let vote = log::Vote { term: 3, leader: 2, committed: false };
+        for term in [1, 3, 4] {
+            let candidacy = Candidacy { vote, last: None, leadership_transfer: true };
+            let request = candidacy.into_request(log::Vote { term, leader: 1, committed: true });
+            assert_eq!(request.leadership_transfer_from, None, "following the leader of term {term}");
         }
     }
 

@@ -3,7 +3,7 @@
 use std::{collections::VecDeque, time::Duration};
 
 use bursar_domain::authority_node::RECENT_ELECTIONS_MS;
-use openraft::{ServerState, async_runtime::watch::WatchReceiver};
+use openraft::ServerState;
 use tokio::time::Instant;
 
 use crate::{convert, counters::Meter, node::leadership::Leadership};
@@ -31,12 +31,12 @@ fn is_recent(at: &Instant) -> bool {
 /// after the start of this node does not count.
 pub(super) async fn watch(leadership: &Leadership, meter: &Meter, replaced: impl Fn()) {
     let mut roles = leadership.roles();
-    let mut last_state = roles.borrow_and_update().state;
+    let mut last_state = roles.current().state;
     // The term of the last leader, and the number of transfers when it began.
     let mut last_leader = None;
     loop {
         let (state, vote) = {
-            let roles = roles.borrow_and_update();
+            let roles = roles.current();
             (roles.state, convert::vote_to_store(roles.vote))
         };
         count_own(meter, last_state, state);

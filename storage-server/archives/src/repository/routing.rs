@@ -7,6 +7,7 @@ use std::{collections::BTreeMap, sync::Mutex, time::Duration};
 
 use async_trait::async_trait;
 use bursar_domain::{RepositoryName, ServerId};
+use bursar_macros::boxed;
 use bursar_protocol::{ArchiveRefusal, ArchiveRefusalCode as Code, RepositoryOperation, RepositoryRequest};
 use bytes::Bytes;
 use futures_util::{StreamExt, stream};
@@ -82,6 +83,7 @@ const fn is_temporary(code: Code) -> bool {
 impl Repositories {
     /// Carries out a request, here or at the home. `body` has the data of a put. For a deletion, it must end only while the client
     /// is still waiting.
+    #[boxed]
     pub async fn execute(&self, request: &RepositoryRequest, body: &mut dyn Chunks) -> Result<Contents, ArchiveRefusal> {
         if matches!(request.operation, RepositoryOperation::Delete(_)) {
             // Its age is sent only once. The client decides whether to repeat it.

@@ -3,6 +3,7 @@
 use std::{collections::BTreeMap, io};
 
 use bursar_domain::archive::{CopyId, Damage};
+use bursar_macros::boxed;
 use bursar_net::Folder;
 use bursar_protocol::{ArchiveRefusal, ArchiveRefusalCode as Code, Listing, ObjectInfo, ObjectName};
 use bytes::Bytes;
@@ -79,6 +80,7 @@ impl ArchiveStore {
     }
 
     /// Checks all objects of a copy against their hashes.
+    #[boxed]
     pub async fn scrub(&self, copy: CopyId, bytes_per_second: Option<u64>) -> Result<Option<Damage>, ArchiveRefusal> {
         self.sweep().await;
         let scrub = async {

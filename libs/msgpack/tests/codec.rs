@@ -1,4 +1,4 @@
-//! The decoder reads whatever the encoder writes, and never disagrees with the decoder of rmp-serde.
+//! The decoder reads whatever the encoder writes, and neither disagrees with rmp-serde.
 
 use std::collections::BTreeMap;
 
@@ -66,9 +66,11 @@ fn value() -> impl Strategy<Value = Value> {
     })
 }
 
+/// Released versions encoded with rmp-serde, so every encoding in these tests is compared with it.
 fn encode(value: &impl Serialize) -> Vec<u8> {
     let mut bytes = Vec::new();
     encode_into(&mut bytes, value).expect("a value that can be encoded");
+    assert!(bytes == rmp_serde::to_vec_named(value).expect("rmp-serde can encode it"), "rmp-serde writes other bytes");
     bytes
 }
 
@@ -123,6 +125,32 @@ fn lengths_of_every_width_are_decoded() {
         ]);
         assert!(decode(&encode(&values)) == Ok(values), "length {length}");
     }
+}
+
+#[test]
+fn collections_of_unknown_length_get_their_header() {
+    struct EvenBelow(u32);
+    impl Serialize for EvenBelow {
+        fn serialize<S: serde::Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+            serializer.collect_seq((0..self.0).filter(|number| number % 2 == 0))
+        }
+    }
+    #[derive(Serialize)]
+    struct Flattened {
+        few: EvenBelow,
+        #[serde(flatten)]
+        others: BTreeMap<&'static str, EvenBelow>,
+    }
+    let bytes = encode(&Flattened { few: EvenBelow(3), others: [("many", EvenBelow(40))].into() });
+    let expected = BTreeMap::from([("few", vec![0, 2]), ("many", (0..40).step_by(2).collect())]);
+    assert_eq!(decode(&bytes), Ok(expected));
+}
+
+#[test]
+fn encoding_is_appended() {
+    let mut bytes = vec![1, 2];
+    encode_into(&mut bytes, &(u128::MAX, i128::MIN)).expect("a value that can be encoded");
+    assert_eq!(bytes, [vec![1, 2], encode(&(u128::MAX, i128::MIN))].concat());
 }
 
 #[test]
