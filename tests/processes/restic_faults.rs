@@ -14,8 +14,8 @@ use crate::support::{
     upgrades::NEXT,
 };
 
-struct BusyLaptop {
-    laptop: Laptop,
+pub struct BusyLaptop {
+    pub laptop: Laptop,
     process: Background,
     /// The indexes of the servers. The URL names the one that is not the home at first.
     home: usize,
@@ -23,7 +23,7 @@ struct BusyLaptop {
 }
 
 impl BusyLaptop {
-    async fn start(laptop: Laptop) -> Self {
+    pub async fn start(laptop: Laptop) -> Self {
         let (home, entry) = laptop.servers().await;
         let process = laptop.repeat(&laptop.through(entry, "laptop"), &back_up_and_prune(300_000));
         Self { laptop, process, home, entry }
@@ -39,7 +39,7 @@ impl BusyLaptop {
         .await;
     }
 
-    async fn until_next_command(&mut self) {
+    pub async fn until_next_command(&mut self) {
         let done = || fs::read_to_string(self.laptop.path("done")).unwrap_or_default();
         let before = done();
         until("restic ends a command", async || {
@@ -49,10 +49,11 @@ impl BusyLaptop {
         .await;
     }
 
-    async fn finish(mut self) {
+    pub async fn finish(mut self) -> Laptop {
         self.laptop.shell.output_of("touch stop");
         assert!(self.process.ended().await.success(), "{}", self.process.messages());
         self.laptop.assert_restores("laptop");
+        self.laptop
     }
 }
 

@@ -8,11 +8,13 @@ use bursar_domain::Level;
 use bursar_wire::servers::ServerCondition;
 
 use crate::{
+    restic_faults::BusyLaptop,
     support::{
         BURSAR, Fleet,
         archives::{Vault, assert_restorable, create_archive, fill},
         manual::Manual,
         recovery::BACKUPS_PAGE,
+        restic::Laptop,
         storage::StorageServer,
         traffic::{RetryPolicy, Traffic},
         upgrades::{INSTALLED, SHORT_PROBATION, copy_stripped, set_probation},
@@ -20,16 +22,13 @@ use crate::{
     upgrade_manual::{FIRST_RELEASE, RELEASES, UPGRADES, prepare_publisher, wait_for_files},
 };
 
-/// The version that 2c1c360 states.
-const RELEASED: &str = "0.1.0";
 /// The number of writes between two steps.
 const PROGRESS: u64 = 100;
 /// The sizes of the objects in each archive, in bytes.
 const OBJECT_SIZES: [usize; 4] = [0, 1, 4_096, 1_000_000];
 
-/// What a reader replaces in the commands and files of the pages about releases and upgrades.
+/// What a reader replaces in the commands and files of the pages about releases and upgrades, besides the released version.
 const REPLACEMENTS: &[(&str, &str)] = &[
-    ("4.2.0", RELEASED),
     ("4.3.5", INSTALLED),
     // Scripts use `--yes`, because there is no terminal for the prompt.
     ("bursar upgrade start", "bursar upgrade start --yes"),
@@ -73,13 +72,30 @@ async fn from_578b3ce() {
     fleet.stop_and_examine();
 }
 
-/// This release installs the new version by itself.
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "needs the released program: run `scripts/test-released 2c1c360`"]
 async fn from_2c1c360() {
     let mut vault = Vault::new(released_fleet(), 2, 1).await;
-    let (fleet, client) = (&vault.fleet, &vault.client);
-    fleet.assert_all_run(RELEASED).await;
+    upgrade_by_the_manual(&vault, "0.1.0").await;
+    vault.fleet.stop_and_examine();
+}
+
+/// A device with a credential of the release backs up and prunes all the time.
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs the released program: run `scripts/test-released 713f71b`"]
+async fn from_713f71b() {
+    let laptop = Laptop::in_vault(Vault::new(released_fleet(), 2, 1).await).await;
+    laptop.make_first_backup();
+    let mut busy = BusyLaptop::start(laptop).await;
+    upgrade_by_the_manual(&busy.laptop.vault, "0.2.0").await;
+    busy.until_next_command().await;
+    busy.finish().await.vault.fleet.stop_and_examine();
+}
+
+/// Upgrades a fleet of the version `released`, which installs the new version by itself.
+async fn upgrade_by_the_manual(vault: &Vault, released: &'static str) {
+    let Vault { fleet, client, .. } = vault;
+    fleet.assert_all_run(released).await;
     fleet.ids().into_iter().for_each(|id| set_probation(&fleet.node(id).dir, SHORT_PROBATION));
     vault.servers.iter().for_each(|server| set_probation(&server.dir, SHORT_PROBATION));
     let mut archives = Vec::new();
@@ -88,7 +104,7 @@ async fn from_2c1c360() {
         archives.push((archive, fill(client, archive, &OBJECT_SIZES).await));
     }
 
-    let mut manual = Manual::of(fleet, REPLACEMENTS);
+    let mut manual = Manual::of(fleet, [&[("4.2.0", released)], REPLACEMENTS].concat().leak());
     prepare_publisher(fleet.folder());
     copy_stripped(&fleet.folder().join("bursar"));
     manual.run_section(RELEASES, "Publish a release");
@@ -115,7 +131,6 @@ async fn from_2c1c360() {
     }
     traffic.progress(PROGRESS).await;
     traffic.end(fleet).await.assert_valid();
-    vault.fleet.stop_and_examine();
 }
 
 fn released_program() -> PathBuf {

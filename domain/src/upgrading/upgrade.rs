@@ -232,6 +232,12 @@ impl Machine {
     }
 }
 
+impl From<ServerId> for Machine {
+    fn from(server: ServerId) -> Self {
+        Self::Server(server)
+    }
+}
+
 impl From<Machine> for ObjectRef {
     fn from(machine: Machine) -> Self {
         match machine {

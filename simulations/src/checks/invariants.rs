@@ -93,7 +93,9 @@ pub trait FaultContext {
 
     /// Reports whether the disk for archives at `path` was full, and the data directory of its server was full or lost. Neither
     /// inventory may then have a deletion, and the object counts as missing.
-    fn both_inventories_ever_failed(&self, process: &str, path: &str) -> bool;
+    fn both_inventories_ever_failed(&self, _process: &str, _path: &str) -> bool {
+        false
+    }
 }
 
 /// The API clients whose observations are checked.

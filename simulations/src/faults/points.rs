@@ -35,6 +35,8 @@ pub(crate) const REBUILT: &str = "mirror.rebuilt";
 pub(crate) const CREATING_STORE_POINT: [&str; 3] = ["store-point.prepared", "store-point.recorded", "store-point.renamed"];
 
 /// All points: first those of authority nodes, then those of storage servers. No process passes both.
+///
+/// The length is part of the released type, so further points need a list with a new name.
 pub const POINTS: [&str; 29 + LEADING_ARCHIVES + WITH_MIRRORS + WITH_ARCHIVES] = [
     NOTIFICATION_SENT,
     SIGN_IN_VERIFIED,

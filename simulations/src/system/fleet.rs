@@ -422,8 +422,8 @@ impl Fleet {
     }
 
     /// Installs a version by hand, and restarts the machine's process.
-    pub async fn install_by_hand(&self, machine: Machine, version: &Version) {
-        let location = match machine {
+    pub async fn install_by_hand(&self, machine: impl Into<Machine>, version: &Version) {
+        let location = match machine.into() {
             Machine::Server(server) => Some(self.location_of(server)),
             Machine::AuthorityNode(id) => self.authority_nodes.iter().find(|node| node.id() == id.0).map(|node| &node.location),
         };

@@ -24,6 +24,7 @@ mod plans;
 mod points;
 mod production;
 mod regressions;
+mod released_programs;
 mod sequels;
 mod support;
 mod timeline;

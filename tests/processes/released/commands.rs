@@ -9,9 +9,11 @@ use clap::{CommandFactory, FromArgMatches};
 use super::Release;
 
 /// The flags without a value.
-const SWITCHES: &str = "--all --allow-cleartext-token --disable --dry-run --enable --force --help --json --new-setup-secret \
-                        --no-apps --no-schedule --no-server-ca --no-wait --off --offline --once --rehearse-upgrade --remove \
-                        --reset --service --stale --stop --supervise --version --wait --watch --wide --yes";
+const SWITCHES: &str = "--all --allow-cleartext-token --disable --dry-run --enable --force --help --in-place --json --mirror \
+                        --mirrors --new-second-factor --new-setup-secret --no-apps --no-authorization --no-client-secret \
+                        --no-mirror --no-schedule --no-server-ca --no-wait --non-voting --off --offline --once \
+                        --rehearse-upgrade --remove --reset --sample --service --stale --stop --supervise --unless-selected \
+                        --version --wait --watch --wide --without-delay --yes";
 
 /// A line of `cli.txt`.
 struct Command<'a> {
@@ -67,6 +69,16 @@ impl<'a> Command<'a> {
         if let Some(first) = choices.first().filter(|_| flag.is_none_or(|flag| !choices.contains(&flag))) {
             args.extend(self.flag_with_value(first));
         }
+        // The usage omits a required flag if another one can replace it.
+        let replaceable = match self.name {
+            "bursar cluster edit" => Some("--site"),
+            "bursar credential add" | "bursar device add" => Some("--out"),
+            "bursar identity-provider map" => Some("--grant"),
+            _ => None,
+        };
+        if let Some(required) = replaceable.filter(|required| Some(*required) != flag) {
+            args.extend(self.flag_with_value(required));
+        }
         let mut parts = usage.split_whitespace();
         while let Some(part) = parts.next() {
             match part {
@@ -99,7 +111,7 @@ impl<'a> Command<'a> {
             (_, "--token-name") => Some("--setup-secret-file=file"),
             (_, "--device-address") => Some("--listen-devices=0.0.0.0:4287"),
             (_, "--device-dir") => Some("--destination=1"),
-            ("bursar login", "--password-file") => Some("--user=ann"),
+            ("bursar login", "--password-file" | "--code" | "--new-second-factor") => Some("--user=ann"),
             ("bursar upgrade report", "--force") => Some("--out=file"),
             _ => None,
         };
@@ -124,16 +136,22 @@ impl<'a> Command<'a> {
             "--access" => "restore",
             "--allow" | "--deny" => "site.read",
             "--app" => "backup app=4.3.5",
+            "--at" | "--confirmation" | "--critical-after" | "--heartbeat" | "--mirror-lag-limit" | "--trash"
+            | "--warn-after" => "2h",
+            "--to" if self.name == "bursar archive rollback" => "2h",
+            "--format" => "slack",
+            "--parameter" => "prompt=consent",
+            "--require-second-factor" => "on",
             "--head" => "9297680d700a254e3e574e560ed0b2a814c4d251cf61b7028e3ea8b7f484eaf1",
             "--if-match" => "1-42",
             "--max-age" => "90d",
-            "--max-size" | "--quota" | "--rate" => "500GB",
+            "--max-size" | "--quota" | "--rate" | "--mirror-rate" => "500GB",
             "--ports" => "auto",
             "--range" => "0-99",
             "--security" => "tls",
             "--severity" => "warning",
             "--sort" => "-name",
-            "--window" => "22:00-06:00",
+            "--window" | "--mirror-window" => "22:00-06:00",
             _ => "5",
         })
     }
@@ -154,6 +172,7 @@ fn positional_value(name: &str) -> &'static str {
         "KIND" => "server_offline",
         "NODE=ADDRESS" => "2=node-2:4283",
         "SHELL" => "bash",
+        "SIZE" => "500GB",
         _ => "5",
     }
 }

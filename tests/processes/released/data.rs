@@ -14,8 +14,9 @@ use super::{
 };
 use crate::support::{site, until};
 
-/// The entry of `lists.json` that is not a list of the API.
+/// The entries of `lists.json` that are not lists of the API.
 pub const OBJECTS: &str = "objects";
+pub const REPOSITORIES: &str = "repositories";
 
 pub fn authority_data_is_healthy(release: &Release) {
     let Some(fleet) = ReleasedFleet::unpack(release) else { return };
@@ -55,13 +56,22 @@ pub fn lists(release: &Release) -> Map<String, Value> {
 
 /// Asserts that the API lists the same objects as the release did, as of a revision. Fields may have been added.
 pub async fn assert_lists_are_kept(release: &Release, client: &Client, revision: u64) {
-    for (noun, expected) in lists(release).iter().filter(|(noun, _)| *noun != OBJECTS) {
+    for (noun, expected) in lists(release).iter().filter(|(noun, _)| ![OBJECTS, REPOSITORIES].contains(&noun.as_str())) {
         let query = ListQuery { as_of: Some(revision.to_string()), ..ListQuery::default() };
         let listed = until(noun, async || client.get(noun, &query).await.ok()).await;
         // After a restore, cursors have a new epoch.
         let (epoch, _) = listed.revision.as_deref().and_then(|cursor| cursor.split_once('-')).expect("a cursor");
         let items = listed.json::<Value>().expect("JSON")["items"].to_string().replace(&format!("\"{epoch}-"), "\"1-");
-        assert_kept(noun, expected, &serde_json::from_str(&items).expect("JSON"));
+        let mut expected = expected.clone();
+        // The homes of the repositories have not confirmed that epoch yet.
+        if epoch != "1" {
+            for item in expected.as_array_mut().expect("a list") {
+                if let Some(pending) = item.pointer_mut("/repository/pending") {
+                    *pending = true.into();
+                }
+            }
+        }
+        assert_kept(noun, &expected, &serde_json::from_str(&items).expect("JSON"));
     }
 }
 

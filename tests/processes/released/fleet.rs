@@ -27,7 +27,6 @@ use crate::support::{
 };
 
 pub const AUTHORITY: [&str; 3] = ["authority-1", "authority-2", "authority-3"];
-const STORAGE: [&str; 2] = ["store-1", "store-2"];
 
 /// The data of a released fleet, unpacked into a temporary directory.
 pub struct ReleasedFleet<'a> {
@@ -82,9 +81,11 @@ impl<'a> ReleasedFleet<'a> {
 
     /// Starts the storage servers, and waits until the leader has heard from them: the ledger still has their former condition.
     pub async fn start_storage_servers(&mut self) {
-        STORAGE.into_iter().for_each(|name| self.start("storage-server", name));
-        let client = self.client();
         let lists = lists(self.release);
+        for name in self.shell.output_of("ls -d store-*/").lines() {
+            self.start("storage-server", name.trim_end_matches('/'));
+        }
+        let client = self.client();
         for noun in ["servers", "store-points"] {
             // One store point of the first release has lost its directory.
             let released = lists[noun].as_array().expect("a list").iter();

@@ -12,17 +12,11 @@ use super::{
 };
 use crate::support::{archives::read, site, stderr_of};
 
-/// The copy that a move has left on its source.
-const LEFTOVER_COPY: &str = "disk-1/CrashPlanArchive_m1x1/9f878465e7aa55e885860cc34a29dea9.1-60";
-/// The last revision in the backup. The only later event records the backup.
-const BACKUP_REVISION: u64 = 86;
-/// The number of events in the export, and the hash of the last one.
-const EXPORT: (u64, &str) = (87, "9297680d700a254e3e574e560ed0b2a814c4d251cf61b7028e3ea8b7f484eaf1");
-
 /// The archive of `laptop-1` was moved, and that of `laptop-3` is cold.
 pub fn objects_are_read_back(release: &Release) {
     ReleasedFleet::run(release, async |mut fleet| {
-        let hash_leftover = format!("sha256sum {LEFTOVER_COPY}/*.*");
+        let leftover_copy = release.operator().leftover_copy;
+        let hash_leftover = format!("sha256sum {leftover_copy}/*.*");
         let leftover = fleet.shell.output_of(&hash_leftover);
         fleet.start_authority().await;
         fleet.start_storage_servers().await;
@@ -41,9 +35,9 @@ pub fn objects_are_read_back(release: &Release) {
         }
 
         assert!(read::<Move>(&fleet.client(), "moves/1").await.cleanup_pending);
-        // Each copy has gained an inventory, and its other files are unchanged.
+        // Each copy has an inventory now, and its other files are unchanged.
         assert_eq!(fleet.shell.output_of(&hash_leftover), leftover);
-        fleet.shell.output_of(&format!("grep ' put file-0.bin ' {LEFTOVER_COPY}/inventory"));
+        fleet.shell.output_of(&format!("grep ' put file-0.bin ' {leftover_copy}/inventory"));
     });
 }
 
@@ -82,7 +76,7 @@ pub fn backup_is_verified(release: &Release) {
         fleet.start_authority().await;
         let verified: Value =
             fleet.json_of("bursar cluster backup verify operator/authority.backup --key-file operator/backup.key -o json");
-        assert_eq!(verified["revision"], format!("1-{BACKUP_REVISION}"));
+        assert_eq!(verified["revision"], format!("1-{}", release.operator().backup_revision));
         assert_eq!(verified["recorded"], true, "the cluster must confirm the history");
     });
 }
@@ -95,14 +89,14 @@ pub fn backup_is_restored(release: &Release) {
         fleet.assert_healthy("bursar doctor --json --dir restored");
         fleet.start("authority", "restored");
         let client = fleet.client_of(&["https://127.0.0.1:4285".to_owned()]);
-        assert_lists_are_kept(release, &client, BACKUP_REVISION).await;
+        assert_lists_are_kept(release, &client, release.operator().backup_revision).await;
         client.post("sites", &site("Bern"), Change::default()).await.expect("the restored cluster takes changes");
     });
 }
 
 pub fn export_is_verified(release: &Release) {
     let Some(fleet) = ReleasedFleet::unpack(release) else { return };
-    let (events, head) = EXPORT;
+    let head = release.operator().export_head;
     let verified: Value = fleet.json_of(&format!("bursar event verify operator/history.export --head {head} -o json"));
-    assert_eq!(verified["events"], events);
+    assert_eq!(verified["events"], release.operator().backup_revision + 1);
 }

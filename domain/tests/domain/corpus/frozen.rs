@@ -18,11 +18,11 @@ use super::{
 use crate::specimens;
 
 /// The newest level that a release supports.
-const FROZEN: Level = Level::FIFTH;
+const FROZEN: Level = Level::SIXTH;
 /// The corpus of that release: the first 16 digits of each file's BLAKE3 hash, and its path.
-const RELEASED_FILES: &str = include_str!("../../../../tests/released/2c1c360/corpus.txt");
+const RELEASED_FILES: &str = include_str!("../../../../tests/released/713f71b/corpus.txt");
 /// The commands of that release: the level of each specimen, and its name.
-const RELEASED_COMMANDS: &str = include_str!("../../../../tests/released/2c1c360/command_levels.txt");
+const RELEASED_COMMANDS: &str = include_str!("../../../../tests/released/713f71b/command_levels.txt");
 
 #[test]
 fn released_files_are_unchanged() {

@@ -139,10 +139,6 @@ mod tests {
         fn archive_disk_ever_failed(&self, process: &str, path: &str) -> bool {
             process == "storage-1" && path == "/srv/storage-1/disk-1"
         }
-
-        fn both_inventories_ever_failed(&self, _process: &str, _path: &str) -> bool {
-            false
-        }
     }
 
     const REVISION: Revision = Revision(7);

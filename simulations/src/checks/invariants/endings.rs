@@ -59,10 +59,6 @@ mod tests {
         fn archive_disk_ever_failed(&self, _process: &str, _path: &str) -> bool {
             true
         }
-
-        fn both_inventories_ever_failed(&self, _process: &str, _path: &str) -> bool {
-            false
-        }
     }
 
     fn failed() -> Exit {

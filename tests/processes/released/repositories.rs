@@ -1,0 +1,150 @@
+//! The restic repositories of a release keep their snapshots, trash and mirrors, and the files on their devices keep working.
+//!
+//! `restic-1` was pruned and moved. `restic-2` was pruned and rolled back.
+
+use std::{collections::BTreeMap, process::Output};
+
+use bursar_net::{SystemClock, WallClock};
+use serde::Deserialize;
+use serde_json::Value;
+
+use super::{
+    Release,
+    data::{REPOSITORIES, lists},
+    fleet::{ReleasedFleet, at_original_path},
+};
+use crate::support::{restic::restic_in_path, stderr_of, until};
+
+const DEVICES: [&str; 2] = ["restic-1", "restic-2"];
+const DAY_S: u64 = 24 * 60 * 60;
+
+/// The SHA-256 of the file `stdin` in each snapshot, by the snapshot's ID.
+type Snapshots = BTreeMap<String, String>;
+
+/// What the release has restored from a repository.
+#[derive(Deserialize)]
+struct Recorded {
+    snapshots: Snapshots,
+    before_prune: BeforePrune,
+}
+
+#[derive(Deserialize)]
+struct BeforePrune {
+    at: String,
+    snapshots: Snapshots,
+}
+
+pub fn devices_restore_with_their_files(release: &Release) {
+    with_running_fleet(release, async |fleet| {
+        for device in DEVICES {
+            assert_eq!(fleet.restore_all(&format!("operator/{device}")), recorded(release, device).snapshots, "{device}");
+        }
+    });
+}
+
+pub fn revoked_credential_stays_revoked(release: &Release) {
+    with_running_fleet(release, async |fleet| {
+        fleet.restic("operator/restic-2", "snapshots");
+        let refused = fleet.run_restic("operator/restic-2-revoked", "snapshots");
+        assert!(!refused.status.success() && stderr_of(&refused).contains("401"), "{refused:?}");
+    });
+}
+
+pub fn mirrors_have_all_snapshots(release: &Release) {
+    with_running_fleet(release, async |fleet| {
+        for device in DEVICES {
+            let credential = fleet.add_credential(device, "--mirror --access restore").await;
+            assert_eq!(fleet.restore_all(&credential), recorded(release, device).snapshots, "{device}");
+        }
+    });
+}
+
+pub fn new_backup_reaches_the_mirror(release: &Release) {
+    with_running_fleet(release, async |fleet| {
+        let mirror = fleet.add_credential("restic-1", "--mirror --access restore").await;
+        fleet.shell.output_of("echo 'Buy more disks.' >notes.txt");
+        fleet.restic("operator/restic-1", "backup --stdin --tag new <notes.txt");
+        until("the mirror has the new snapshot", async || {
+            let restored = fleet.run_restic(&mirror, "dump --no-lock --tag new latest stdin");
+            (restored.stdout == b"Buy more disks.\n").then_some(())
+        })
+        .await;
+    });
+}
+
+pub fn rollback_restores_pruned_snapshots(release: &Release) {
+    with_running_fleet(release, async |fleet| {
+        let before = recorded(release, "restic-1").before_prune;
+        fleet.shell.output_of(&format!("bursar archive rollback restic-1 --to {} --wait --yes", before.at));
+        let credential = fleet.add_credential("restic-1", "").await;
+        assert_eq!(fleet.restore_all(&credential), before.snapshots);
+    });
+}
+
+pub fn trash_expires_and_snapshots_stay(release: &Release) {
+    let a_month_later = Release { stopped_at_s: release.stopped_at_s + 32 * DAY_S, ..*release };
+    with_running_fleet(&a_month_later, async |fleet| {
+        until("the trash has expired", async || {
+            let archive: Value = fleet.json_of("bursar archive show restic-1 -o json");
+            (archive["repository"]["trash_bytes"] == 0).then_some(())
+        })
+        .await;
+        assert_eq!(fleet.restore_all("operator/restic-1"), recorded(release, "restic-1").snapshots);
+    });
+}
+
+fn recorded(release: &Release, device: &str) -> Recorded {
+    Recorded::deserialize(&lists(release)[REPOSITORIES][device]).expect("the snapshots of the device")
+}
+
+fn with_running_fleet(release: &Release, test: impl AsyncFnOnce(&ReleasedFleet) + Send) {
+    // This may install restic, which is impossible in the fleet's network.
+    let path = restic_in_path();
+    ReleasedFleet::run(release, async move |mut fleet| {
+        fleet.shell.export(&path);
+        fleet.shell.export("export RESTIC_PASSWORD=fixture");
+        fleet.start_authority().await;
+        fleet.start_storage_servers().await;
+        test(&fleet).await;
+    });
+}
+
+/// A *credential* is a directory with `restic.env`.
+impl ReleasedFleet<'_> {
+    /// Returns the new credential once the storage servers accept it.
+    async fn add_credential(&self, device: &str, options: &str) -> String {
+        let credential = format!("{device}-added");
+        self.shell.output_of(&format!("bursar credential add {device} {options} --out {credential}"));
+        until("the credential is accepted", async || {
+            self.run_restic(&credential, "cat config --no-lock").status.success().then_some(())
+        })
+        .await;
+        credential
+    }
+
+    /// Checks the repository, and restores each snapshot.
+    fn restore_all(&self, credential: &str) -> Snapshots {
+        self.restic(credential, "check --no-lock --read-data");
+        let mut snapshots = Snapshots::new();
+        for id in self.restic(credential, "list --no-lock --quiet snapshots").lines() {
+            self.restic(credential, &format!("dump --no-lock {id} stdin >restored"));
+            snapshots.insert(id.to_owned(), self.shell.output_of("sha256sum restored | head -c 64"));
+        }
+        snapshots
+    }
+
+    fn restic(&self, credential: &str, arguments: &str) -> String {
+        let output = self.run_restic(credential, arguments);
+        assert!(output.status.success(), "restic {arguments} with {credential}: {}", stderr_of(&output));
+        String::from_utf8(output.stdout).expect("UTF-8")
+    }
+
+    fn run_restic(&self, credential: &str, arguments: &str) -> Output {
+        // restic always reads the real clock, so it can verify the fleet's certificates only during their two years.
+        let validity = self.release.stopped_at_s..self.release.stopped_at_s + 690 * DAY_S;
+        let can_verify = validity.contains(&(SystemClock.now_unix_ms() / 1_000));
+        let trust = if can_verify { "--cacert $RESTIC_CACERT" } else { "--insecure-tls" };
+        let restic = at_original_path(&format!("restic --no-cache {trust} {arguments}"));
+        self.shell.run(&format!(". {credential}/restic.env && {restic}"))
+    }
+}
