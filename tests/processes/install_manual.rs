@@ -93,7 +93,11 @@ impl Machine {
         println!("$ {line}");
         match line.split(' ').collect::<Vec<_>>()[..] {
             ["make", "package"] => {
-                self.shell.output_of(&format!("DPKG_DEB_COMPRESSOR_TYPE=none '{SCRIPT}' '{BURSAR}' ."));
+                // Unlike the machine of the page, the one that builds the package has cargo.
+                let mut script = Command::new(SCRIPT);
+                script.arg(BURSAR).arg(self.folder.path()).env("DPKG_DEB_COMPRESSOR_TYPE", "none");
+                let built = script.output().expect("the script starts");
+                assert!(built.status.success(), "{}", stderr_of(&built));
             }
             ["apt-get", "install", "-y", package] => {
                 self.dpkg(&format!("--install {package}"));
@@ -147,6 +151,7 @@ impl Machine {
             ("usr/share/man/man1/bursar-authority-init.1.gz", r"\-\-peer\-address"),
             ("usr/share/man/man1/bursar-store-point-add.1.gz", r"\-\-url"),
             ("usr/share/doc/bursar/docs/operations/install.md", "# Install"),
+            ("usr/share/doc/bursar/third-party-licenses.txt", "The LevelDB Authors"),
         ] {
             assert!(self.shell.output_of(&format!("zcat --force root/{file}")).contains(text), "{file} must contain {text}");
         }
