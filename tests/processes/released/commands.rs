@@ -76,7 +76,7 @@ impl<'a> Command<'a> {
             "bursar identity-provider map" => Some("--grant"),
             _ => None,
         };
-        if let Some(required) = replaceable.filter(|required| Some(*required) != flag) {
+        if let Some(required) = replaceable.filter(|required| Some(*required) != flag && !usage.contains(required)) {
             args.extend(self.flag_with_value(required));
         }
         let mut parts = usage.split_whitespace();
