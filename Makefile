@@ -13,7 +13,7 @@ setup: ## Install what a build and the tests need; compile RocksDB once for this
 build: setup ## Build the release version of the program
 	cargo build --release --locked -p bursar
 
-optimized: setup ## Build target/optimized/bursar for daily measurements, in much less time than a release
+optimized: setup ## Build target/optimized/bursar for daily measurements: like a release, without LTO
 	cargo build --profile optimized --locked -p bursar
 
 PACKAGE_DIR = $${CARGO_TARGET_DIR:-target}/package
