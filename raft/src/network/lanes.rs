@@ -33,7 +33,9 @@ const VOTES_MAX: usize = 16;
 /// Maximum number of concurrent forwarded requests per node.
 const FORWARDS_MAX: usize = 4_096;
 /// A node whose sync of the log takes longer does not respond to the leader until that sync ends.
-const SYNC_MAX: Duration = Duration::from_secs(1);
+const SILENT_AFTER: Duration = Duration::from_secs(1);
+/// How often a silent node checks whether its sync has ended.
+const SYNC_CHECK_INTERVAL: Duration = Duration::from_millis(10);
 
 pub(crate) struct Lanes {
     pub(crate) log: RaftLog,
@@ -112,8 +114,8 @@ impl Lanes {
     /// The core responds to heartbeats even if it can store nothing. The leader would then count on this node when it changes the
     /// members, or restarts another node for an upgrade.
     async fn wait_while_disk_hangs(&self) {
-        while self.log.sync_times().pending.is_some_and(|pending| pending > SYNC_MAX) {
-            sleep(SYNC_MAX / 20).await;
+        while self.log.sync_times().pending > Some(SILENT_AFTER) {
+            sleep(SYNC_CHECK_INTERVAL).await;
         }
     }
 

@@ -14,6 +14,44 @@ use tokio::time::Instant;
 use crate::support::*;
 
 #[tokio::test(start_paused = true)]
+async fn slow_disks_delay_a_write_only_by_their_syncs() {
+    // Long enough that the followers stop responding to heartbeats.
+    const SYNC: Duration = Duration::from_millis(1_100);
+    let cluster = Cluster::new(|_| {});
+    let (leader, followers) = cluster.three_with_leader().await;
+    let release_followers = || {
+        for follower in &followers {
+            follower.log_writer.release();
+        }
+    };
+    let slow_syncs = async {
+        loop {
+            for follower in &followers {
+                follower.log_writer.hold();
+            }
+            tokio::time::sleep(SYNC).await;
+            release_followers();
+        }
+    };
+    let writes = async {
+        for number in 0..10 {
+            let started_at = Instant::now();
+            cluster.create_site(&leader.node, &format!("Site {number}")).await.unwrap().outcome.unwrap();
+            // It can miss the sync in progress, and is then part of the next one.
+            assert!(started_at.elapsed() < 2 * SYNC + SYNC / 10, "write {number} took {:?}", started_at.elapsed());
+        }
+    };
+    tokio::select! {
+        biased;
+        () = slow_syncs => {}
+        () = writes => {}
+    }
+    assert_eq!(leader.node.status().leader, Some(leader.node.id()));
+    release_followers();
+    stop_all(followers.into_iter().chain([leader])).await;
+}
+
+#[tokio::test(start_paused = true)]
 async fn without_a_quorum_only_stale_reads_succeed() {
     let cluster = Cluster::new(|_| {});
     let (leader, nodes) = cluster.three_with_leader().await;
