@@ -11,7 +11,7 @@ use crate::{node::status::peers, types::Metrics};
 /// The state of the replication when the leader began to wait for responses.
 pub(crate) struct MemberProbe {
     pub(crate) started_at: Instant,
-    last_entry: Option<u64>,
+    pub(crate) last_entry: Option<u64>,
     matched: BTreeMap<AuthorityNodeId, u64>,
 }
 

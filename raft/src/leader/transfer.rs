@@ -103,7 +103,6 @@ impl LeadershipTransfer {
     async fn target(&self, candidates: &[u64], deadline: Instant) -> Option<u64> {
         let probe = MemberProbe::start(&self.leadership.metrics());
         let timeouts = self.timing.get();
-        let last_entry = self.leadership.metrics().last_log_index;
         let responding = |metrics: &Metrics| {
             let responding = probe.responding(metrics);
             peers(metrics).into_iter().filter(move |peer| responding.contains(&peer.id) && candidates.contains(&peer.id.0))
@@ -112,7 +111,7 @@ impl LeadershipTransfer {
         let all = |metrics: &Metrics| (responding(metrics).count() == candidates.len()).then_some(());
         let _in_time = self.leadership.until(deadline.min(probe.started_at + timeouts.heartbeat * 2), all).await;
         let best = |metrics: &Metrics| {
-            most_up_to_date(responding(metrics).filter(|peer| peer.has_caught_up_with(last_entry)), candidates)
+            most_up_to_date(responding(metrics).filter(|peer| peer.has_caught_up_with(probe.last_entry)), candidates)
         };
         self.leadership.until(deadline.min(probe.started_at + timeouts.silence_max()), best).await
     }

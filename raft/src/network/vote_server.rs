@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use bursar_storage::log::RaftLog;
+use bursar_storage::log::{RaftLog, Vote};
 use openraft::error::{Fatal, RaftError};
 
 use crate::{
@@ -50,7 +50,9 @@ impl VoteServer {
         }
         let own = self.log.vote().unwrap_or_default();
         Ok(match request {
-            VoteLaneRequest::Vote(candidacy) | VoteLaneRequest::PreVote(candidacy) if !self.considers(&candidacy).await? => {
+            VoteLaneRequest::Vote(candidacy) | VoteLaneRequest::PreVote(candidacy)
+                if !self.considers(&candidacy, own).await? =>
+            {
                 VoteLaneResponse::Ballot(Ballot::refusal(&self.log))
             }
             VoteLaneRequest::Vote(candidacy) => {
@@ -66,7 +68,7 @@ impl VoteServer {
         })
     }
 
-    async fn considers(&self, candidacy: &Candidacy) -> Result<bool, Fatal<TypeConfig>> {
-        Ok(self.repair.allows_vote(candidacy) && (candidacy.leadership_transfer || self.lease.release_if_expired().await?))
+    async fn considers(&self, candidacy: &Candidacy, own: Vote) -> Result<bool, Fatal<TypeConfig>> {
+        Ok(self.repair.allows_vote(candidacy) && (candidacy.is_successor_of(own) || self.lease.release_if_expired().await?))
     }
 }

@@ -87,16 +87,18 @@ impl From<VoteRequest<TypeConfig>> for Candidacy {
 }
 
 impl Candidacy {
+    /// Whether the leader that a node with the vote `own` follows has asked this candidate to take over. Only that overrides its
+    /// lease. The message does not name the leader, but a term has only one, and its successor campaigns in the next term.
+    pub(crate) fn is_successor_of(&self, own: log::Vote) -> bool {
+        self.leadership_transfer && own.committed && own.term + 1 == self.vote.term
+    }
+
     /// The request for the core of a node whose vote is `own`.
-    ///
-    /// A leadership transfer overrides only the lease of the leader that has started it. The message does not name that leader,
-    /// but a term has only one, and its successor campaigns in the next term.
     pub(crate) fn into_request(self, own: log::Vote) -> VoteRequest<TypeConfig> {
-        let is_successor = self.leadership_transfer && own.committed && own.term + 1 == self.vote.term;
         VoteRequest {
             vote: convert::vote(self.vote),
             last_log_id: self.last.map(convert::log_id),
-            leadership_transfer_from: is_successor.then(|| convert::vote(own)),
+            leadership_transfer_from: self.is_successor_of(own).then(|| convert::vote(own)),
         }
     }
 }
