@@ -82,7 +82,6 @@ const EDIT_ATTEMPTS: usize = 8;
 
 impl Service {
     /// Submits a command, or runs it as a dry run, and responds with the object that it created or changed.
-    #[boxed]
     pub(crate) async fn change(&self, call: Call, command: Command) -> HandlerResult {
         let mutation_result = self.submit_or_dry_run(call, command).await?;
         self.respond(mutation_result)

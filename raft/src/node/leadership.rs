@@ -58,7 +58,7 @@ impl Leadership {
 
     /// Whether this node knows a later term.
     pub(crate) fn is_outdated(&self, term: u64) -> bool {
-        term < convert::vote_to_store(self.roles.current().vote).term
+        term < convert::vote_to_store(self.roles.with(|roles| roles.vote)).term
     }
 
     /// Records an append request. Its sender is the leader, or a former leader that does not know of its successor yet.
@@ -75,13 +75,12 @@ impl Leadership {
     }
 
     pub(crate) fn leader(&self) -> Leader {
-        let roles = self.roles.current();
-        self.leader_of(roles.current_leader, roles.state)
+        self.roles.with(|roles| self.leader_of(roles.current_leader, roles.state))
     }
 
     /// The term in which this node currently leads.
     pub(crate) fn term(&self) -> Option<u64> {
-        self.own_term(&self.roles.current())
+        self.roles.with(|roles| self.own_term(roles))
     }
 
     /// Current metrics of the core.

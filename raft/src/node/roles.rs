@@ -33,9 +33,13 @@ impl RolesWatch {
         Self { core, changes }
     }
 
-    /// Comes from the core itself, so it does not lag behind the other metrics.
+    /// Reads from the core itself, so the result does not lag behind the other metrics. The core waits while `read` runs.
+    pub(crate) fn with<T>(&self, read: impl FnOnce(&Roles) -> T) -> T {
+        read(&self.core.borrow_watched())
+    }
+
     pub(crate) fn current(&self) -> Roles {
-        self.core.borrow_watched().clone()
+        self.with(Roles::clone)
     }
 
     /// Waits for a change since this method last returned. Fails if the core has stopped.
