@@ -2,14 +2,14 @@
 //!
 //! `restic-1` was pruned and moved. `restic-2` was pruned and rolled back.
 
-use std::{collections::BTreeMap, process::Output};
+use std::{collections::BTreeMap, ops::Range, process::Output};
 
 use bursar_net::{SystemClock, WallClock};
 use serde::Deserialize;
 use serde_json::Value;
 
 use super::{
-    Release,
+    Release, THIRD,
     data::{REPOSITORIES, lists},
     fleet::{ReleasedFleet, at_original_path},
 };
@@ -17,6 +17,8 @@ use crate::support::{restic::restic_in_path, stderr_of, until};
 
 const DEVICES: [&str; 2] = ["restic-1", "restic-2"];
 const DAY_S: u64 = 24 * 60 * 60;
+/// restic always reads the real clock, so it can verify the fleet's certificates only during their two years.
+const CERTIFICATES_VALID_S: Range<u64> = THIRD.stopped_at_s..THIRD.stopped_at_s + 690 * DAY_S;
 
 /// The SHA-256 of the file `stdin` in each snapshot, by the snapshot's ID.
 type Snapshots = BTreeMap<String, String>;
@@ -140,9 +142,7 @@ impl ReleasedFleet<'_> {
     }
 
     fn run_restic(&self, credential: &str, arguments: &str) -> Output {
-        // restic always reads the real clock, so it can verify the fleet's certificates only during their two years.
-        let validity = self.release.stopped_at_s..self.release.stopped_at_s + 690 * DAY_S;
-        let can_verify = validity.contains(&(SystemClock.now_unix_ms() / 1_000));
+        let can_verify = CERTIFICATES_VALID_S.contains(&(SystemClock.now_unix_ms() / 1_000));
         let trust = if can_verify { "--cacert $RESTIC_CACERT" } else { "--insecure-tls" };
         let restic = at_original_path(&format!("restic --no-cache {trust} {arguments}"));
         self.shell.run(&format!(". {credential}/restic.env && {restic}"))
