@@ -64,7 +64,7 @@ pub(crate) async fn purge(raft: Raft, published: Arc<PublishedState>, kept: u64)
 }
 
 fn is_switching(state: &State, node: AuthorityNodeId) -> bool {
-    upgrade::current(state).is_some_and(|upgrade| upgrade.step_of(Machine::AuthorityNode(node)) == Some(&Step::Ordered))
+    upgrade::current(state).and_then(|upgrade| upgrade.step_of(Machine::AuthorityNode(node))).is_some_and(Step::is_open)
 }
 
 /// The log indexes that matter for purging.

@@ -77,6 +77,16 @@ async fn order_to_switch(leader: &RunningNode, node: AuthorityNodeId) {
 /// Over a slow link, a snapshot can take longer than the new version has to become ready.
 #[tokio::test(start_paused = true)]
 async fn node_that_switches_needs_no_snapshot() {
+    assert_eq!(snapshots_after_a_switch(None).await, 0);
+}
+
+#[tokio::test(start_paused = true)]
+async fn node_that_switches_needs_no_snapshot_after_an_abort() {
+    assert_eq!(snapshots_after_a_switch(Some(upgrade::Command::Abort { upgrade: UPGRADE })).await, 0);
+}
+
+/// The number of snapshots that a node installs after its restart. An administrator submits `meanwhile` when it is down.
+async fn snapshots_after_a_switch(meanwhile: Option<upgrade::Command>) -> u64 {
     let cluster = Cluster::new(|config| {
         former_version(config);
         config.checkpoint_every = 10;
@@ -87,6 +97,9 @@ async fn node_that_switches_needs_no_snapshot() {
     let id = switching.node.id();
     order_to_switch(&leader, id).await;
     let disk = switching.stop().await;
+    if let Some(command) = meanwhile {
+        submit(&leader, ADMINISTRATOR, command).await;
+    }
     // The restart takes half a minute, with one change in each second.
     let mut seconds = tokio::time::interval(std::time::Duration::from_secs(1));
     for number in 0..30 {
@@ -96,8 +109,9 @@ async fn node_that_switches_needs_no_snapshot() {
 
     let switched = cluster.start(id.0, disk).await;
     until_state(&switched.node, "all sites", |state: &State| (state.sites().len() == 30).then_some(())).await;
-    assert_eq!(switched.node.counters().snapshots_installed, 0);
+    let snapshots = switched.node.counters().snapshots_installed;
     stop_all(nodes.into_iter().chain([leader, switched])).await;
+    snapshots
 }
 
 /// The leader confirms that a version works only if its node has not restarted for a while.
