@@ -134,8 +134,10 @@ impl Leadership {
     /// The core can report a leader before this node has heard from it, because it learned the term from a third node. So both
     /// are watched.
     async fn wait_for_leader<T>(&self, mut wanted: impl FnMut(Leader) -> Option<T>) -> Option<T> {
-        let (mut roles, mut last_append) = (self.roles.clone(), self.last_append.subscribe());
+        let mut roles = self.roles();
+        let mut last_append = self.last_append.subscribe();
         loop {
+            roles.mark_unchanged();
             last_append.mark_unchanged();
             let found = wanted(self.leader());
             if found.is_some() {

@@ -42,6 +42,10 @@ impl RolesWatch {
         self.with(Roles::clone)
     }
 
+    pub(crate) fn mark_unchanged(&mut self) {
+        self.changes.mark_unchanged();
+    }
+
     /// Waits for a change since this method last returned. Fails if the core has stopped.
     pub(crate) async fn changed(&mut self) -> Result<(), RecvError> {
         self.changes.changed().await
