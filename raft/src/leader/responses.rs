@@ -23,7 +23,7 @@ pub(crate) struct ResponseCheck {
 }
 
 impl ResponseCheck {
-    /// The voters and learners that respond, including this node. Only responses to requests that are sent after this call count.
+    /// This node, and the voters and learners that [respond and store entries](MemberProbe::responding) after this call.
     pub(crate) async fn run(&self) -> Result<BTreeSet<AuthorityNodeId>, RoundError> {
         let probe = MemberProbe::start(&self.leadership.metrics());
         self.reads.round_as_leader().await?;

@@ -174,7 +174,8 @@ impl Node {
         }
     }
 
-    /// The members that respond to the leader, including the leader itself. Works on any node, from feature level 3 on.
+    /// The members that respond to the leader, including the leader itself. A member that lacks entries counts only if it stores
+    /// some meanwhile, so not while it receives a snapshot. Works on any node, from feature level 3 on.
     ///
     /// # Errors
     /// See [`ReadError`].
