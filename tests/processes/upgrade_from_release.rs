@@ -86,6 +86,9 @@ async fn from_2c1c360() {
 async fn from_713f71b() {
     let laptop = Laptop::in_vault(Vault::new(released_fleet(), 2, 1).await).await;
     laptop.make_first_backup();
+    // Otherwise the prunes delete most of the data, and the alert `mass_deletion` prevents the upgrade.
+    laptop.shell.output_of("head -c 30000000 /dev/urandom >files/lasting");
+    laptop.restic("laptop", "backup files");
     let mut busy = BusyLaptop::start(laptop).await;
     upgrade_by_the_manual(&busy.laptop.vault, "0.2.0").await;
     busy.until_next_command().await;
