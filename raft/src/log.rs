@@ -1,5 +1,6 @@
-//! The Raft log: storage for openraft, purging, and the repair of a damaged end.
+//! The Raft log: storage for openraft, reads for the state machine, purging, and the repair of a damaged end.
 
+pub(crate) mod committed;
 pub(crate) mod repair;
 pub(crate) mod retention;
 pub(crate) mod store;

@@ -142,7 +142,8 @@ impl Node {
         };
         #[cfg(feature = "simulation")]
         let network = crate::network::faults::FaultyNetwork(network);
-        let log_store = LogStore::new(id, log.clone(), stop.clone());
+        let mut log_store = LogStore::new(id, log.clone(), stop.clone());
+        let state_machine = state_machine.reading_from(log_store.defer_reads());
         let started = async {
             let raft = Raft::new(id, core_config, network, log_store, state_machine).await?;
             // The initial metrics have an empty membership. The core replaces them before it handles its first request.

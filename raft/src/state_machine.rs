@@ -2,8 +2,8 @@
 //!
 //! A batch is one write to the ledger, with all its records and the applied position. It runs directly on the task that openraft
 //! reserves for applying: the write does not sync, so RocksDB completes it in microseconds (median 5, 99th percentile 13), which
-//! is less than a switch to another thread would cost. The core has its own task and never waits for it. Checkpoints and installs
-//! take long and run on the blocking pool.
+//! is less than a switch to another thread would cost. The entries come from memory, or from the disk a megabyte at a time. The
+//! core has its own task and never waits for either. Checkpoints and installs take long and run on the blocking pool.
 
 pub(crate) mod batch;
 pub(crate) mod published;
@@ -28,13 +28,14 @@ use openraft::{
 use crate::{
     convert,
     counters::Meter,
+    log::committed::CommittedEntries,
     state_machine::{
         batch::Batch,
         published::PublishedState,
         snapshot::{SnapshotBuilder, SnapshotData, to_snapshot},
     },
     stop::{StopReason, StopSignal},
-    types::{LogId, SnapshotMeta, StoredMembership, TypeConfig},
+    types::{Entry, LogId, SnapshotMeta, StoredMembership, TypeConfig},
 };
 
 /// Bytes of records copied at a time from one ledger to another.
@@ -48,6 +49,8 @@ pub struct StateMachine {
     applied: ledger::Applied,
     /// The newest supported level.
     supported: Level,
+    /// Present if the core can pass placeholders instead of entries.
+    committed: Option<CommittedEntries>,
     ledger: Ledger,
     blocking: Arc<dyn Blocking>,
     published: Arc<PublishedState>,
@@ -60,7 +63,11 @@ impl StateMachine {
     pub fn new(ledger: Ledger, recovered: Recovered, supported: Level, blocking: Arc<dyn Blocking>, stop: StopSignal) -> Self {
         let Recovered { state, applied } = recovered;
         let published = Arc::new(PublishedState::new(state.clone(), applied.position.map(|position| position.index)));
-        Self { state, applied, supported, ledger, blocking, published, meter: Arc::default(), stop }
+        Self { state, applied, supported, committed: None, ledger, blocking, published, meter: Arc::default(), stop }
+    }
+
+    pub(crate) fn reading_from(self, committed: CommittedEntries) -> Self {
+        Self { committed: Some(committed), ..self }
     }
 
     pub(crate) fn published(&self) -> Arc<PublishedState> {
@@ -74,6 +81,14 @@ impl StateMachine {
     fn stopped(&self, reason: StopReason) -> io::Error {
         self.stop.stop(reason.clone());
         io::Error::other(reason)
+    }
+
+    /// The entry to apply for one that the core has passed.
+    fn resolve(&mut self, passed: Entry) -> io::Result<Entry> {
+        match &mut self.committed {
+            Some(committed) => committed.take(passed.log_id),
+            None => Ok(passed),
+        }
     }
 
     /// Writes a batch to the ledger, publishes the new state, then sends the answers.
@@ -129,7 +144,7 @@ impl RaftStateMachine<TypeConfig> for StateMachine {
             while !batch.is_full()
                 && let Some((entry, responder)) = entries.try_next().await?
             {
-                batch.apply(entry, responder).map_err(|reason| self.stopped(reason))?;
+                batch.apply(self.resolve(entry)?, responder).map_err(|reason| self.stopped(reason))?;
                 // The next entry may already be decided differently at the newer level.
                 StopReason::check_level(batch.state.level(), self.supported).map_err(|reason| self.stopped(reason))?;
             }

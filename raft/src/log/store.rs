@@ -11,6 +11,7 @@ use bursar_storage::{
     StorageError,
     log::{Done, RaftLog},
 };
+use futures_util::{Stream, StreamExt, stream};
 use openraft::{
     LogState, OptionalSend, RaftLogReader,
     storage::{IOFlushed, RaftLogStorage},
@@ -19,6 +20,7 @@ use tokio::sync::oneshot;
 
 use crate::{
     convert,
+    log::committed::{CommittedEntries, placeholders},
     stop::{StopReason, StopSignal},
     types::{Entry, LogId, TypeConfig, Vote},
 };
@@ -36,12 +38,24 @@ pub struct LogStore {
     id: u64,
     log: RaftLog,
     stop: StopSignal,
+    /// Whether the state machine reads the entries that it applies.
+    defers_reads: bool,
 }
 
 impl LogStore {
     /// Wraps the `log` of node `id`. Failures of the log are reported to `stop`.
     pub fn new(id: u64, log: RaftLog, stop: StopSignal) -> Self {
-        Self { id, log, stop }
+        Self { id, log, stop, defers_reads: false }
+    }
+
+    /// Gives the core placeholders for the entries to apply. The state machine must get the returned reader.
+    pub(crate) fn defer_reads(&mut self) -> CommittedEntries {
+        self.defers_reads = true;
+        CommittedEntries::new(self.clone())
+    }
+
+    pub(super) fn committed_index(&self) -> Option<u64> {
+        self.log.committed().map(|committed| committed.index)
     }
 
     fn failed(&self, error: &Arc<StorageError>) -> io::Error {
@@ -49,7 +63,7 @@ impl LogStore {
         io::Error::other(Arc::clone(error))
     }
 
-    fn read(&self, from: u64, to: u64, max_bytes: u64) -> io::Result<Vec<Entry>> {
+    pub(super) fn read(&self, from: u64, to: u64, max_bytes: u64) -> io::Result<Vec<Entry>> {
         let entries = self.log.read(from..to, max_bytes).map_err(|error| self.failed(&error))?;
         Ok(entries.into_iter().map(convert::entry).collect())
     }
@@ -66,6 +80,19 @@ impl RaftLogReader<TypeConfig> for LogStore {
 
     async fn limited_get_log_entries(&mut self, start: u64, end: u64) -> io::Result<Vec<Entry>> {
         self.read(start, end, APPEND_BYTES_MAX)
+    }
+
+    /// The core calls this only for entries to apply.
+    async fn entries_stream<RB>(&mut self, range: RB) -> impl Stream<Item = io::Result<Entry>> + OptionalSend
+    where
+        RB: RangeBounds<u64> + Clone + Debug + OptionalSend,
+    {
+        let (from, to) = index_range(&range);
+        let entries = if self.defers_reads { placeholders(self, from..to).await } else { self.read(from, to, u64::MAX) };
+        match entries {
+            Ok(entries) => stream::iter(entries).map(Ok).left_stream(),
+            Err(error) => stream::iter([Err(error)]).right_stream(),
+        }
     }
 
     async fn read_vote(&mut self) -> io::Result<Option<Vote>> {
