@@ -57,6 +57,10 @@ pub(crate) fn if_found<T>(result: io::Result<T>) -> io::Result<Option<T>> {
     }
 }
 
+pub(crate) fn is_full(error: &io::Error) -> bool {
+    matches!(error.kind(), io::ErrorKind::StorageFull | io::ErrorKind::QuotaExceeded)
+}
+
 /// Creates a directory unless it exists. It syncs in both cases: a killed process may have created it.
 pub(crate) fn create_durably(root: &dyn Folder, name: &str) -> io::Result<()> {
     match root.create(name) {
@@ -88,6 +92,7 @@ pub(crate) fn retire(root: &dyn Folder, copy: CopyId, name: &str) -> io::Result<
 pub(crate) fn remove_deleted(root: &dyn Folder, copy: CopyId) -> io::Result<()> {
     let deleted = format!("{copy}{DELETED}");
     let Some(folder) = if_found(root.open(&deleted))? else { return Ok(()) };
+    remove_incoming_name_again(root, copy)?;
     // A killed process may have left the rename unsynced. The copy must not come back without a part of its objects.
     root.sync()?;
     let mut has_foreign = false;
@@ -101,6 +106,20 @@ pub(crate) fn remove_deleted(root: &dyn Folder, copy: CopyId) -> io::Result<()> 
         }
     }
     if has_foreign { keep_foreign(root, copy, &deleted) } else { root.remove_empty(&deleted) }
+}
+
+/// A failed sync drops the rename of a discarded copy, which cannot be undone. The disk then keeps its former name although no
+/// program sees it, and a power failure brings it back.
+fn remove_incoming_name_again(root: &dyn Folder, copy: CopyId) -> io::Result<()> {
+    let incoming = incoming_name(copy);
+    match root.create(&incoming) {
+        Ok(()) => root.remove_empty(&incoming),
+        // A new attempt has the name now.
+        Err(error) if error.kind() == io::ErrorKind::AlreadyExists => Ok(()),
+        // A full disk must still take deletions.
+        Err(error) if is_full(&error) => Ok(()),
+        Err(error) => Err(error),
+    }
 }
 
 /// Entries of other programs, such as the `@eaDir` of a NAS, are not deleted, and must not keep a copy from being deleted.

@@ -40,7 +40,7 @@ use tracing::warn;
 use crate::{
     copy::{Manifest, OnDamage},
     inventory::Entry,
-    layout::{self, DELETED, INCOMING, OBJECT, PART, UPLOAD, file_name, if_found, incoming_name, object_names},
+    layout::{self, DELETED, INCOMING, OBJECT, PART, UPLOAD, file_name, if_found, incoming_name, is_full, object_names},
     object,
 };
 use accounts::{Account, Accounts};
@@ -83,10 +83,6 @@ impl From<StoreError> for ArchiveRefusal {
             StoreError::Disk(error) => Code::DiskError.because(format!("cannot access the store point: {error}")),
         }
     }
-}
-
-fn is_full(error: &io::Error) -> bool {
-    matches!(error.kind(), io::ErrorKind::StorageFull | io::ErrorKind::QuotaExceeded)
 }
 
 /// The copies of archives on one store point. Clones share their state. A store point must have only one store in a process.

@@ -1,8 +1,11 @@
 use std::collections::BTreeSet;
 use std::sync::atomic::{AtomicU64, Ordering};
 
+use bursar_archives::ArchiveStore;
+use bursar_domain::archive::CopyId;
 use bursar_net::{DiskFiles, DiskVolumes, FileError, Files, Volumes};
 use bursar_storage::engine::{Batch, Engine, Engines, Profile, Space};
+use bursar_testing::TaskBlocking;
 
 use super::*;
 use crate::runtime::random::RandomStreams;
@@ -324,6 +327,27 @@ async fn directory_is_recreated_after_a_failed_sync() {
     disks.power_off();
     disks.power_on();
     files(&disks).list(directory).unwrap();
+}
+
+#[tokio::test]
+async fn discarded_copy_stays_deleted_after_a_failed_sync() {
+    let disks = disks();
+    let path = Path::new("/srv/a");
+    let volumes = disks.volumes();
+    let root = volumes.open(path).unwrap();
+    let store = ArchiveStore::new(Arc::new(TaskBlocking), move || volumes.open(path));
+    let copy = CopyId::parse("ee3c44d7afc73f75bb6de66696fd1f6b.1-287").unwrap();
+    root.create(&format!("{copy}.incoming")).unwrap();
+    root.sync().unwrap();
+
+    // A move discards its copy, and the sync of that rename fails.
+    root.rename(&format!("{copy}.incoming"), &format!("{copy}.deleted")).unwrap();
+    disks.inject(path, DiskFault::Fails(DiskOperation::Sync));
+    store.delete(copy).await.unwrap_err();
+    disks.repair_all();
+    store.delete(copy).await.unwrap();
+
+    assert_eq!(disks.durable_entries(path), Some(BTreeMap::new()));
 }
 
 #[tokio::test]
