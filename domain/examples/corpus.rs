@@ -15,6 +15,8 @@ mod backup_history;
 #[path = "../tests/common/corpus.rs"]
 #[allow(dead_code, reason = "the tests use the functions for reading")]
 mod corpus;
+#[path = "../tests/common/device_files_history.rs"]
+mod device_files_history;
 #[path = "../tests/common/device_history.rs"]
 mod device_history;
 #[path = "../tests/common/finalization_history.rs"]
@@ -50,8 +52,8 @@ use std::{fs, io, path::Path};
 use bursar_domain::{Actor, Command, Hash, Proposal, RequestId, Submission, Timestamp};
 use bursar_testing::Ledger;
 use corpus::{
-    ADOPTION, ARCHIVES, BACKUPS, DEVICES, FINALIZATION, FREE_SPACE, INTEGRATIONS, MIRRORS, NOTIFICATIONS, RELEASES, REPOSITORIES,
-    RETENTION, SIGN_IN, SITES, UPGRADES, USERS, folder, joined, summary,
+    ADOPTION, ARCHIVES, BACKUPS, DEVICE_FILES, DEVICES, FINALIZATION, FREE_SPACE, INTEGRATIONS, MIRRORS, NOTIFICATIONS, RELEASES,
+    REPOSITORIES, RETENTION, SIGN_IN, SITES, UPGRADES, USERS, folder, joined, summary,
 };
 
 /// The time before the first command of a history.
@@ -82,6 +84,7 @@ fn main() -> io::Result<()> {
         (INTEGRATIONS, SECOND_MS, integration_history::commands()),
         (MIRRORS, SECOND_MS, mirror_history::commands()),
         (SIGN_IN, SECOND_MS, sign_in_history::commands()),
+        (DEVICE_FILES, SECOND_MS, device_files_history::commands()),
     ];
     for ([proposed, journal, led_to], step_ms, commands) in histories {
         if [proposed, journal, led_to].iter().all(|file| !folder.join(file).exists()) {

@@ -26,16 +26,15 @@ pub fn examine(world: &World, directory: &Path, certificate_file: &str, report: 
     }
 }
 
-/// Checks the operator's certificate for the API port.
-pub fn examine_own(world: &World, paths: &CertificatePaths, report: &mut Report) {
-    const CHECK: &str = "API certificate";
+/// Checks the operator's own certificate, which is named in a table of the settings.
+pub fn examine_own(world: &World, check: &'static str, table: &str, paths: &CertificatePaths, report: &mut Report) {
     let (path, now) = (&paths.certificate_file, Timestamp(world.clock.now_unix_ms()));
     let chain = world.files.read_text(path, FILE_BYTES_MAX).ok();
     report.add(match chain.and_then(|chain| HostCertificate::not_after_unix_s(&chain)) {
         Some(end) => {
-            finding(CHECK, Timestamp(u64::try_from(end).unwrap_or_default() * 1_000), now, &format!("Renew {}", path.display()))
+            finding(check, Timestamp(u64::try_from(end).unwrap_or_default() * 1_000), now, &format!("Renew {}", path.display()))
         }
-        None => Finding::failed(CHECK, format!("cannot read a certificate in {}. Check [api_certificate]", path.display())),
+        None => Finding::failed(check, format!("cannot read a certificate in {}. Check [{table}]", path.display())),
     });
 }
 

@@ -48,11 +48,14 @@ pub async fn run(world: &World, options: arguments::Doctor) -> ExitCode {
     } else if agent::DataDirectory::has_server_files(&*world.files, directory) {
         storage_server::examine(world, directory, &mut report).await;
         expiry::examine(world, directory, agent::CLUSTER_CERTIFICATE_FILE, &mut report);
+        if let Ok(Some(paths)) = agent::DataDirectory::device_certificate_in(&*world.files, directory) {
+            expiry::examine_own(world, "device certificate", "device_certificate", &paths, &mut report);
+        }
     } else if DataDirectory::may_have_node(world, directory) {
         authority_node(world, directory, &mut report).await;
         expiry::examine(world, directory, CERTIFICATE_FILE, &mut report);
         if let Ok(Some(paths)) = DataDirectory::api_certificate_in(&*world.files, directory) {
-            expiry::examine_own(world, &paths, &mut report);
+            expiry::examine_own(world, "API certificate", "api_certificate", &paths, &mut report);
         }
         disk_space::examine(world, directory, &mut report);
     } else {

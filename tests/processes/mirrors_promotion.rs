@@ -61,19 +61,20 @@ impl RunningBackup {
     }
 
     fn resume(self) -> Background {
+        self.process.signal(Signal::CONT);
         drop(self.input);
         self.process
     }
 }
 
 /// Debian's restic repeats a refused request for minutes, so only the full tier waits for the exit.
-async fn assert_refused(mut backup: Background) {
-    until("the backup is refused", async || backup.messages().contains("(401)").then_some(())).await;
+async fn assert_refused(backup: &mut Background, status: &str) {
+    until("the backup is refused", async || backup.messages().contains(status).then_some(())).await;
     if scaled(false, true) {
         let exit = until_with_backoff(Duration::MAX, "the backup ends", async || backup.exit_status());
         match timeout(2 * TIMEOUT, exit).await {
             Ok(status) => assert!(!status.success()),
-            Err(_) => assert_deadlocked(&mut backup).await,
+            Err(_) => assert_deadlocked(backup).await,
         }
     }
     assert!(!backup.messages().contains("saved"), "{}", backup.messages());
@@ -115,11 +116,6 @@ fn assert_restores_all(laptop: &Laptop, credential: &str, expected: &BTreeSet<St
     }
 }
 
-/// The URL of a credential without its user and secret.
-fn location(laptop: &Laptop, credential: &str) -> String {
-    laptop.shell.output_of(&format!(". {credential}/restic.env && echo \"${{RESTIC_REPOSITORY#*@}}\""))
-}
-
 async fn until_disk_is_missed(laptop: &Laptop, id: u64) {
     until("the store point is offline", async || {
         let condition = store_point(&laptop.vault.fleet, id).await?.store_point.condition;
@@ -138,28 +134,35 @@ async fn renew(laptop: &Laptop, archive: u64, options: &str) {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn lost_disk_is_rebuilt_under_the_same_url() {
+async fn stopped_backup_spoils_no_snapshot_of_the_rebuilt_home() {
     let (laptop, [home, mirror]) = Laptop::mirrored(2).await;
-    let (lost, (server, _)) = (laptop.until_in_force().await.home.store_point, laptop.servers().await);
-    // Without an address, a new credential names the server of the new home.
-    let address = laptop.vault.servers[server].transfer_address();
-    laptop.shell.output_of(&format!("bursar destination restic vault --address {address}"));
+    let lost = laptop.until_in_force().await.home.store_point;
     back_up_with_history(&laptop, &mirror).await;
     let running = RunningBackup::start(&laptop, &home).await;
+    running.process.signal(Signal::STOP);
 
     until("the directory is deleted", async || fs::remove_dir_all(&laptop.vault.directories[&lost]).ok()).await;
     until_disk_is_missed(&laptop, lost).await;
     let reached = snapshots_in(&mirror);
     let printed = laptop.vault.run("archive promote laptop --yes --wait");
-    assert!(printed.contains("loses the last"), "{printed}");
+    assert!(printed.contains("loses the last") && printed.contains("locks out 1 device (laptop)"), "{printed}");
+    laptop.until_alert("devices_locked_out").await;
+    // The stopped backup could continue under the lock of a new one.
+    let client = laptop.raw("laptop");
+    assert_eq!(client.list("locks").await, [""; 0]);
+    assert_eq!(client.put("locks", "of a new backup").await.1, 403);
 
-    assert_refused(running.resume()).await;
-    renew(&laptop, 1, "--out renewed").await;
-    assert_eq!(location(&laptop, "renewed"), location(&laptop, "laptop"));
-    assert_restores_all(&laptop, "renewed", &reached);
+    let mut continued = running.resume();
+    assert_refused(&mut continued, "(403)").await;
+    if continued.exit_status().is_none() {
+        continued.signal(Signal::INT);
+        continued.ended().await;
+    }
+    assert_restores_all(&laptop, "laptop", &reached);
 
     laptop.vault.mirror("--mirror-rate unlimited");
-    laptop.restic("renewed", "backup files");
+    laptop.restic("laptop", "backup files");
+    assert_eq!(client.put("index", "of a run that the former home has not reported").await.1, 403);
     let [_, same_mirror] = laptop.vault.until_mirrored(1).await;
     assert_eq!((snapshots_in(&mirror).len(), same_mirror), (reached.len() + 1, mirror));
 }
@@ -183,8 +186,7 @@ async fn former_home_that_returns_is_merged() {
     fs::rename(laptop.path("unmounted"), &disk).expect("the disk returns");
     until("the former home is deleted", async || (!home.exists()).then_some(())).await;
     assert_eq!(snapshots_in(&new_home), all);
-    renew(&laptop, 1, "--out renewed").await;
-    laptop.assert_restores("renewed");
+    laptop.assert_restores("laptop");
     laptop.vault.until_mirrored(1).await;
     assert_eq!(snapshots_in(&mirror), all);
 }
@@ -208,7 +210,7 @@ async fn mirror_restores_and_takes_over_after_a_lost_site() {
     assert!(printed.contains("the last") && printed.contains("1 archive promoted"), "{printed}");
     assert!(printed.contains("since its last report may be lost too"), "{printed}");
     renew(&laptop, mirror_id, "--destination offsite --out renewed").await;
-    assert_restores_all(&laptop, "renewed", &reached);
+    assert_restores_all(&laptop, "reader", &reached);
     laptop.restic("renewed", "backup files");
     assert_eq!(snapshots_in(&mirror).len(), reached.len() + 1);
 
@@ -217,7 +219,7 @@ async fn mirror_restores_and_takes_over_after_a_lost_site() {
     fs::rename(laptop.path("salvaged"), &disk).expect("the disk returns");
     laptop.vault.servers[0].start();
     laptop.until_in_force().await;
-    assert_refused(running.resume()).await;
+    assert_refused(&mut running.resume(), "(401)").await;
     assert!(object_files(&home).is_superset(&at_home));
     assert_eq!(object_files(&mirror), taken_over);
 }

@@ -1,4 +1,4 @@
-//! The console and the API with the operator's own certificate, and behind nginx and HAProxy with the shipped configurations.
+//! The console, the API and restic with the operator's own certificate, and behind nginx and HAProxy with the shipped configurations.
 
 use std::fs;
 
@@ -10,12 +10,14 @@ use crate::support::{
     free_addresses,
     members::NodeAddresses,
     pages::fences,
+    restic::Laptop,
     shell::Shell,
     stderr_of, until,
 };
 
 const PAGE: &str = include_str!("../../docs/operations/proxies.md");
 const NGINX: &str = include_str!("../../docs/proxy/nginx.conf");
+const NGINX_RESTIC: &str = include_str!("../../docs/proxy/nginx-restic.conf");
 const HAPROXY: &str = include_str!("../../docs/proxy/haproxy.cfg");
 const NAMES: &str = "-addext subjectAltName=DNS:bursar.example.com,DNS:localhost";
 
@@ -82,17 +84,43 @@ async fn console_and_api_work_behind_nginx() {
     let site = Site::new().await;
     let (folder, [address, bare, _]) = (site.fleet.folder(), free_addresses(site.fleet.folder()));
     let shipped = site.adapted(NGINX).replace("listen 443", &format!("listen {address}"));
-    let temporary =
-        ["client_body", "proxy", "fastcgi", "uwsgi", "scgi"].map(|kind| format!("{kind}_temp_path FOLDER/{kind};")).concat();
     // What people write without the manual.
     let shortest = format!("server {{ listen {bare}; location / {{ proxy_pass https://{}; }} }}", site.api);
-    let process = "daemon off; master_process off; pid FOLDER/nginx.pid; events {}";
-    write_settings(folder, "nginx.conf", &format!("{process} http {{ access_log off; {temporary}\n{shipped}{shortest} }}"));
-    let _nginx =
-        Counterpart::start(folder, &format!("usr/sbin/nginx -e stderr -c {}/nginx.conf", folder.display()), &address).await;
+    let _nginx = start_nginx(folder, &format!("{shipped}{shortest}"), &address).await;
     site.assert_works_through(&address);
     assert!(site.shell.output_of(&format!("curl -s http://{bare}/metrics")).contains("unauthenticated"));
     assert!(site.shell.output_of(&format!("curl -s --cacert ca.crt https://{}/metrics", site.api)).contains("bursar_ready"));
+}
+
+async fn start_nginx(folder: &std::path::Path, servers: &str, address: &str) -> Counterpart {
+    let temporary =
+        ["client_body", "proxy", "fastcgi", "uwsgi", "scgi"].map(|kind| format!("{kind}_temp_path FOLDER/{kind};")).concat();
+    let process = "daemon off; master_process off; pid FOLDER/nginx.pid; events {}";
+    write_settings(folder, "nginx.conf", &format!("{process} http {{ access_log off; {temporary}\n{servers} }}"));
+    Counterpart::start(folder, &format!("usr/sbin/nginx -e stderr -c {}/nginx.conf", folder.display()), address).await
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn restic_works_behind_nginx() {
+    let laptop = Laptop::new().await;
+    let folder = laptop.vault.fleet.folder();
+    let [address, ..] = free_addresses(folder);
+    let name = address.replace("127.0.0.1", "localhost");
+    self_signed(folder, "backup", "-addext subjectAltName=DNS:localhost");
+    laptop.shell.output_of(&format!(
+        "tr '\\n' '\\r' <backup.crt >old-mac.crt && cp laptop/ca.crt . && rm -r laptop && \
+         bursar destination restic vault --address {name} --device-ca-file old-mac.crt && bursar credential add laptop --out laptop"
+    ));
+    let mut shipped = NGINX_RESTIC.replace("listen 443", &format!("listen {address}")).replace("/etc/bursar", "FOLDER");
+    for server in &laptop.vault.servers {
+        shipped = shipped.replace(&format!("{}.example:4286", server.name), &server.transfer_address());
+    }
+    let _nginx = start_nginx(folder, &shipped.replace("backup.example.com", "localhost"), &address).await;
+
+    let probe = format!("curl -sf --cacert backup.crt https://{name}/readyz");
+    until("both servers are ready", async || (0..2).all(|_| laptop.shell.run(&probe).stdout == b"ok\n").then_some(())).await;
+    laptop.make_first_backup();
+    laptop.assert_restores("laptop");
 }
 
 #[tokio::test(flavor = "multi_thread")]

@@ -130,6 +130,7 @@ releases! {
         operator::backup_is_restored,
         operator::export_is_verified,
         repositories::devices_restore_with_their_files,
+        repositories::files_outlast_a_rotation_of_the_ca,
         repositories::revoked_credential_stays_revoked,
         repositories::mirrors_have_all_snapshots,
         repositories::new_backup_reaches_the_mirror,

@@ -223,6 +223,13 @@ async fn destination_has_its_own_name_and_certificate() {
     server.start();
     until("the server presents the operator's certificate", async || works(&laptop, "named")).await;
     assert!(works(&laptop, &laptop.through(other, "laptop")).is_some(), "earlier URLs stay valid");
+
+    laptop.shell.output_of(
+        "openssl req -x509 -key own.key -subj /CN=localhost -out renewed.crt -days 5 -addext subjectAltName=DNS:localhost && \
+         mv renewed.crt own.crt",
+    );
+    laptop.until_alert("own_certificate_expiring").await;
+    assert!(crate::support::program::doctor(&laptop.vault.servers[other].dir).of("device certificate").warning);
 }
 
 #[tokio::test(flavor = "multi_thread")]

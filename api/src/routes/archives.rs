@@ -65,6 +65,7 @@ impl Resource for Archive {
         }),
         Field::flag_in_state("home_unreadable", |archive, state| !archive.is_home_readable(state)),
         Field::flag("rebuilding", |archive| archive.rebuilds_from().is_some().to_string()),
+        Field::flag_in_state("locked_out", |archive, state| !domain::repository::lockout::of_archive(state, archive).is_empty()),
     ];
 
     const OMITTED: Option<&'static str> = Some("is_mirror");
@@ -103,8 +104,9 @@ impl Resource for Archive {
 /// Supported `filter` fields: `id`, `guid`, `device`, `destination`, `server` and `store_point` (their IDs), `device_name`,
 /// `state`
 /// (`creating`, `active`, `cold`, `expired`, `deleting` or `lost`), `damaged` and `moving` (`true` or `false`), `bytes`,
-/// `deletes_at` (for example `deletes_at~2031-05` for a month), `format` (`objects` or `restic`), `overdue`, `home_unreadable` and
-/// `rebuilding` (`true` or `false`), and `mirror` (`none`, `copying`, `in_sync`, `behind` or `damaged`). Supported `sort` fields: `id`.
+/// `deletes_at` (for example `deletes_at~2031-05` for a month), `format` (`objects` or `restic`), `overdue`, `home_unreadable`,
+/// `rebuilding` and `locked_out` (`true` or `false`), and `mirror` (`none`, `copying`, `in_sync`, `behind` or `damaged`).
+/// Supported `sort` fields: `id`.
 ///
 /// Mirrors are listed only if the filter begins with a condition on `is_mirror`. Another condition can follow after a comma, as in
 /// `is_mirror=true,store_point=3`.

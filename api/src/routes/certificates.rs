@@ -4,12 +4,14 @@ use std::time::Duration;
 
 use axum::extract::State;
 use bursar_domain::{
-    self as domain, Command, ObjectRef, Timestamp,
-    cluster::{self, Cluster, certificates::CA_LIFETIME_MS},
+    self as domain, Actor, Command, Hash, Level, ObjectRef, Timestamp, archive,
+    cluster::{self, Cluster, certificates::CA_LIFETIME_MS, device_ca::RequiredCa},
+    repository::lockout,
 };
 use bursar_net::{AuthorityFacts, CertificateAuthority, SEALED_CA_KEY};
 use bursar_wire::{
-    certificates::{Certificates, RenewCertificates, RetireCa, RotateCa, RotateKey},
+    certificates::{Certificates, RenewCertificates, RetireCa, RetireDeviceCa, RotateCa, RotateKey},
+    page::Warning,
     query::ReadQuery,
 };
 use utoipa_axum::{router::OpenApiRouter, routes};
@@ -22,10 +24,13 @@ use crate::{
     },
     http::{
         failure::Failure,
-        response::{HandlerResult, Representation},
+        response::{self, HandlerResult, Representation},
     },
     read::resource::ReadRequest,
-    write::mutation::{Call, Mutation},
+    write::{
+        lockouts,
+        mutation::{Call, Mutation},
+    },
 };
 
 pub(super) fn routes() -> OpenApiRouter<Service> {
@@ -34,6 +39,7 @@ pub(super) fn routes() -> OpenApiRouter<Service> {
         .routes(routes!(renew))
         .routes(routes!(rotate))
         .routes(routes!(retire))
+        .routes(routes!(retire_for_devices))
         .routes(routes!(rotate_key))
 }
 
@@ -60,7 +66,8 @@ async fn renew(State(service): State<Service>, mutation: Mutation<RenewCertifica
 
 /// Replace the certificate authority.
 ///
-/// The former one cross-signs the new one, and is retired when all machines have new certificates.
+/// The former one cross-signs the new one, and is retired when all machines have new certificates. From feature level 7 on, devices
+/// with restic keep getting certificates from it, until `retire_device_ca`.
 #[utoipa::path(post, path = "/api/v1/cluster/certificates/rotate-ca", tag = "cluster", operation_id = "rotate_ca",
     request_body = RotateCa,
     security(("token" = ["cluster.certificate.rotate"])),
@@ -70,7 +77,38 @@ async fn rotate(State(service): State<Service>, caller: Caller, mutation: Mutati
     caller.check_for_fleet(&state)?;
     let cluster = state.cluster().ok_or_else(|| Failure::not_founded(&state))?;
     let command = rotation(&service, cluster, state.time()).map_err(|error| Failure::unusable_ca(&*error))?;
-    change(&service, mutation.call, command).await
+    let actor = mutation.call.actor;
+    let mut result = service.submit_or_dry_run(mutation.call, command).await?;
+    result.warn(level_warning);
+    service.respond_with(result, |state| Ok(response::updated(state, show(state, |object| can_see(actor, object, state))?)))
+}
+
+fn level_warning(actor: Actor, state: &domain::State) -> Option<Warning> {
+    let archives = archive::repositories(state).filter(|archive| state.level() < Level::SEVENTH && lockout::is_in_use(archive));
+    let cause = "below feature level 7, their certificate authority cannot be kept";
+    lockouts::warning(
+        actor,
+        state,
+        archives.map(|archive| archive.device),
+        cause,
+        "Finalize the upgrade, or raise the level first.",
+    )
+}
+
+/// Retire the former certificate authority that is kept for devices.
+///
+/// Devices whose `ca.crt` lacks the present one can no longer connect. A dry run names them in a warning with the code
+/// `devices_locked_out`. The rotation must have ended. Requires feature level 7.
+#[utoipa::path(post, path = "/api/v1/cluster/certificates/retire-device-ca", tag = "cluster", operation_id = "retire_device_ca",
+    request_body = RetireDeviceCa,
+    security(("token" = ["cluster.certificate.rotate"])),
+    responses((status = 200, description = "The certificates.", body = Certificates)))]
+async fn retire_for_devices(State(service): State<Service>, mutation: Mutation<RetireDeviceCa>) -> HandlerResult {
+    let state = service.read_for_change(mutation.call.deadline).await?;
+    let cluster = state.cluster().ok_or_else(|| Failure::not_founded(&state))?;
+    let present = AuthorityFacts::from_pem(&cluster.ca_certificate).map_err(|error| Failure::unusable_ca(&error))?;
+    let successor = RequiredCa { number: cluster.certificates.ca(), fingerprint: Hash(*present.fingerprint.as_bytes()) };
+    change(&service, mutation.call, cluster::Command::RetireDeviceCa { successor }.into()).await
 }
 
 /// Retire the former certificate authority, and leave storage servers behind.

@@ -3,15 +3,18 @@ use std::sync::Arc;
 use axum::extract::State;
 use bursar_domain::{
     self as domain, Actor, Cursor, DestinationId, FieldFault, Level, Permission, Rejection, Rights,
+    archive::{self, Archive},
     destination::Destination,
+    repository::lockout,
     site::{self, Site},
     table::Table,
+    text,
 };
 use bursar_wire::{
     FieldError,
     archives::{ArchivePolicy, SetArchivePolicy},
     destinations::{self, CreateDestination, EditDestination},
-    page::Page,
+    page::{Page, Warning},
     query::{ListQuery, ReadQuery},
     repositories::{ResticSettings, SetResticSettings},
 };
@@ -27,6 +30,7 @@ use crate::{
     },
     read::resource::{Field, NameOf, ReadRequest, Resource, View},
     write::{
+        lockouts,
         mutation::{Bodiless, Call, Mutation},
         mutation_handler::Edit,
     },
@@ -208,7 +212,32 @@ async fn read_restic_settings(Id(id): Id, read_request: ReadRequest<ReadQuery>) 
 async fn set_restic_settings(State(service): State<Service>, Id(id): Id, mutation: Mutation<SetResticSettings>) -> HandlerResult {
     let destination = DestinationId(id);
     let show = |state: &Arc<_>| restic_settings(&View::current(Arc::clone(state), &service), destination);
-    service.change_settings(mutation.call, mutation.body.command(destination)?, show).await
+    let adds_ca = mutation.body.ca_certificate.is_some();
+    let address = mutation.body.address.as_deref().and_then(|address| text::Address::of_url(address.trim()));
+    let mut result = service.submit_or_dry_run(mutation.call, mutation.body.command(destination)?).await?;
+    result.warn(|actor, state| own_ca_warning(actor, state, destination, &address.filter(|_| adds_ca)?));
+    service.respond_with(result, |state| Ok(response::updated(state, show(state)?)))
+}
+
+/// `[device_certificate]` is set on the servers, without a preview. This setting precedes it.
+fn own_ca_warning(
+    actor: domain::Actor,
+    state: &domain::State,
+    destination: DestinationId,
+    address: &text::Address,
+) -> Option<Warning> {
+    let lacks_ca = |archive: &&Archive| {
+        let mut files = archive.repository.iter().flat_map(|repository| repository.files.values());
+        files.any(|files| files.address.host() == address.host() && !files.trusts_own_certificate)
+    };
+    let archives =
+        archive::repositories(state).filter(|archive| archive.destination == destination && lockout::is_in_use(archive));
+    let cause = format!(
+        "their ca.crt lacks this authority, which matters once the servers present your certificate for {}",
+        address.host()
+    );
+    let remedy = "Get the certificate for a new name, and set that with --address: the former one keeps working.";
+    lockouts::warning(actor, state, archives.filter(lacks_ca).map(|archive| archive.device), &cause, remedy)
 }
 
 fn restic_settings(view: &View, id: DestinationId) -> Result<Representation, Failure> {

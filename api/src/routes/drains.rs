@@ -4,11 +4,12 @@ use axum::extract::State;
 use bursar_domain::{
     self as domain, DrainId, Permission, Rejection,
     drain::{self, Drain, Storage},
+    repository::addresses,
     table::Table,
 };
 use bursar_wire::{
     drains::{self, StartDrain},
-    page::Page,
+    page::{Page, Warning},
     query::{ListQuery, ReadQuery},
 };
 use utoipa_axum::{router::OpenApiRouter, routes};
@@ -19,8 +20,8 @@ use crate::{
     http::{parameters::Id, response::HandlerResult},
     read::resource::{Field, ReadRequest, Resource, View},
     write::{
+        lockouts,
         mutation::{Bodiless, Mutation},
-        mutation_handler::OutcomeSource,
     },
 };
 
@@ -83,11 +84,10 @@ async fn start(State(service): State<Service>, mutation: Mutation<StartDrain>) -
     let command = body.command()?;
     let mut mutation_result = service.submit_or_dry_run(call, command.clone()).await?;
     if let domain::Command::Drain(drain::Command::Start { source, .. }) = command
-        && let OutcomeSource::Predicted { warnings, .. } = &mut mutation_result.source
         && body.retire
-        && mutation_result.outcome.is_ok()
     {
-        warnings.extend(retirement_warning(&mutation_result.state, source));
+        mutation_result.warn(|_, state| retirement_warning(state, source));
+        mutation_result.warn(|actor, state| address_warning(actor, state, source));
     }
     // The command has one field for both kinds of successors.
     if let Err(Rejection::InvalidField { field, .. }) = &mut mutation_result.outcome
@@ -117,4 +117,16 @@ async fn read(Id(id): Id, read_request: ReadRequest<ReadQuery>) -> HandlerResult
     responses((status = 200, description = "The updated drain.", body = drains::Drain)))]
 async fn cancel(State(service): State<Service>, Id(id): Id, Bodiless(call): Bodiless) -> HandlerResult {
     service.change(call, drains::cancel(DrainId(id))).await
+}
+
+/// The server is removed only at the end of its drain, so the dry run itself locks out no device.
+fn address_warning(actor: domain::Actor, state: &domain::State, source: drain::Storage) -> Option<Warning> {
+    let drain::Storage::Server(server) = source else { return None };
+    let server = state.servers().get(server)?;
+    let devices = addresses::naming_server(state, server).into_iter().map(|archive| archive.device);
+    let host = server.facts.addresses.primary.host();
+    let cause = format!("their URLs name {}, which ends with the drain", server.name);
+    let remedy =
+        format!("The other servers add {host} to their certificates, so let it lead to the successor, or to any of them.");
+    lockouts::warning(actor, state, devices, &cause, remedy)
 }

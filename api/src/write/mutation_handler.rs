@@ -22,7 +22,7 @@ use crate::{
         response::{self, HandlerResult, Representation},
     },
     read::resource::{Resource, View},
-    write::mutation::Call,
+    write::{lockouts, mutation::Call},
 };
 
 /// The result of a change request.
@@ -32,6 +32,15 @@ pub(crate) struct MutationResult {
     /// A version of the state that includes the outcome.
     pub(crate) state: Arc<State>,
     pub(crate) actor: Actor,
+}
+
+impl MutationResult {
+    /// Adds a warning to a dry run that has succeeded.
+    pub(crate) fn warn(&mut self, warning: impl FnOnce(Actor, &State) -> Option<Warning>) {
+        if let (Ok(_), OutcomeSource::Predicted { warnings, .. }) = (&self.outcome, &mut self.source) {
+            warnings.extend(warning(self.actor, &self.state));
+        }
+    }
 }
 
 /// Where an outcome comes from.
@@ -59,15 +68,21 @@ pub(crate) struct DryRunDecision {
     pub(crate) state: Arc<State>,
 }
 
-/// The response to a dry run. Its events have the names of the objects that they would create, too.
-pub(crate) fn dry_run(actor: Actor, state: &State, reply: Reply, records: &[Record], warnings: Vec<Warning>) -> DryRun {
+/// The response to a dry run. Its events have the names of the objects that they would create, too, and its warnings
+/// name the devices that it would lock out.
+pub(crate) fn dry_run(actor: Actor, state: &State, reply: Reply, records: &[Record], mut warnings: Vec<Warning>) -> DryRun {
     let (after, former) = index::preview(state, records);
+    let is_about_lockouts = |record: &Record| lockouts::is_about_lockouts(record, &after);
+    if records.iter().any(is_about_lockouts) {
+        warnings.extend(lockouts::caused(actor, state, &after));
+    }
+    let shown = records.iter().filter(|record| !is_about_lockouts(record) || can_name(actor, record.event.subject(), &after));
     let line = |record: &Record| {
         let is_visible = |object| can_name(actor, object, state) || can_name(actor, object, &after);
         let wording = Wording::of(&after).at(&former, record.revision).limited_to(&is_visible);
         EventLine::for_people(state, record, &wording)
     };
-    DryRun { events: records.iter().map(line).collect(), ..DryRun::of(state, reply, &[], warnings) }
+    DryRun { events: shown.map(line).collect(), ..DryRun::of(state, reply, &[], warnings) }
 }
 
 /// A command computed from the current version of its object.
@@ -104,7 +119,16 @@ impl Service {
         command: Command,
         respond: impl FnOnce(&Arc<State>) -> HandlerResult,
     ) -> HandlerResult {
-        let MutationResult { outcome, source, state, actor } = self.submit_or_dry_run(call, command).await?;
+        self.respond_with(self.submit_or_dry_run(call, command).await?, respond)
+    }
+
+    /// Like [`respond`](Self::respond). After a success, `respond` builds the response from the new state.
+    pub(crate) fn respond_with(
+        &self,
+        result: MutationResult,
+        respond: impl FnOnce(&Arc<State>) -> HandlerResult,
+    ) -> HandlerResult {
+        let MutationResult { outcome, source, state, actor } = result;
         match (outcome, source) {
             (Ok(_), OutcomeSource::Decided | OutcomeSource::Repeated) => respond(&state),
             (outcome, source) => self.respond(MutationResult { outcome, source, state, actor }),

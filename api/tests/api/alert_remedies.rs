@@ -111,11 +111,11 @@ async fn free_space_checks_show_the_current_space() {
     };
     *world.fleet.observations.lock().unwrap() = Ok(ServerObservations { by_server: BTreeMap::from([(ark.0, observed)]) });
     let shown = steps(&world, "free_space_low", "").await;
-    assert_eq!(statuses(&shown), "failed failed failed manual manual");
+    assert_eq!(statuses(&shown), "failed manual manual failed failed manual manual");
     assert_eq!(shown[0]["finding"], "7 % of the file system is free");
-    assert!(shown[3]["command"].as_str().unwrap().starts_with("bursar destination edit id:1 "), "{shown:?}");
+    assert!(shown[5]["command"].as_str().unwrap().starts_with("bursar destination edit id:1 "), "{shown:?}");
 
     world.store_point(ark, "attic");
     world.patch("/api/v1/store-points/1", &json!({ "accepting_new_archives": false })).send().await;
-    assert_eq!(statuses(&steps(&world, "free_space_low", "").await), "failed passed passed manual manual");
+    assert_eq!(statuses(&steps(&world, "free_space_low", "").await), "failed manual manual passed passed manual manual");
 }

@@ -25,10 +25,13 @@ async fn dry_run_says_what_the_device_loses() {
     let digest = world.digest();
     let plan = preview(&world, &json!({})).send().await.json()["promotion"].clone();
     assert_eq!((&plan["loss"]["extent"], &plan["loss"]["bytes"]), (&json!("changes"), &json!(300)), "{plan}");
-    assert_eq!((&plan["home"]["store_point"], &plan["revoked_credentials"]), (&json!(SPARE.0), &json!(1)));
+    assert_eq!((&plan["home"]["store_point"], &plan["revoked_credentials"]), (&json!(SPARE.0), &json!(0)));
 
     let warnings = world.warnings(preview(&world, &json!({}))).await;
-    assert_eq!(codes(&warnings), ["data_lost", "new_home", "credentials_revoked"]);
+    assert_eq!(codes(&warnings), ["data_lost", "new_home", "devices_locked_out", "devices_locked_out"]);
+    for cause in ["(laptop): the URL names ark, which is offline", "(laptop): the credential is suspended"] {
+        assert!(warnings.iter().any(|(_, detail)| detail.contains(cause)), "{warnings:?}");
+    }
     assert!(
         warnings[0].1.contains("“laptop” loses the last 10 min") && warnings[0].1.contains("“ark” is offline"),
         "{warnings:?}"
@@ -36,6 +39,7 @@ async fn dry_run_says_what_the_device_loses() {
     assert!(warnings[1].1.contains("cod / spare") && warnings[1].1.contains("repository stays."), "{warnings:?}");
     let in_place = world.warnings(preview(&world, &json!({ "in_place": true }))).await;
     assert!(in_place[1].1.contains("“vault 2”") && in_place[1].1.ends_with("changes."), "{in_place:?}");
+    assert_eq!(codes(&in_place), ["data_lost", "new_home", "credentials_revoked", "devices_locked_out"]);
     assert_eq!(world.digest(), digest);
 }
 

@@ -15,11 +15,11 @@ use bursar_installer::UpgradeSettings;
 use bursar_macros::boxed;
 use bursar_net::{
     Acceptor, ActiveCredentials, Address, CertificateError, CertificateFiles, CertificatePaths, ClusterKey, ConnectionLimits,
-    ConnectionMeter, Connector, Dialer, HostCertificate, Listener, PasswordHasher, PeerPort, Shutdown, TaskSet, serve_peers,
-    shutdown_channel,
+    ConnectionMeter, Connector, Dialer, HostCertificate, HostFacts, Listener, PasswordHasher, PeerPort, Shutdown, TaskSet,
+    serve_peers, shutdown_channel,
 };
 use bursar_raft::{LeaderRpc, Node, NodeConfig, Parts, StartError, StopReason};
-use tokio::{task::JoinError, time::Instant};
+use tokio::{sync::watch, task::JoinError, time::Instant};
 use tracing::{error, info, warn};
 
 use crate::{
@@ -135,11 +135,13 @@ async fn api_acceptor(
     world: &World,
     paths: Option<CertificatePaths>,
     credentials: &ActiveCredentials,
+    facts: watch::Sender<Option<HostFacts>>,
 ) -> Result<(Arc<dyn Acceptor>, Pin<Box<dyn Future<Output = Infallible> + Send>>), RunError> {
     let Some(paths) = paths else { return Ok((credentials.api_acceptor(), Box::pin(future::pending()))) };
     let (files, blocking, clock) = (Arc::clone(&world.files), Arc::clone(&world.blocking), Arc::clone(&world.clock));
     let files = CertificateFiles { paths, parse: HostCertificate::for_https, files, blocking, clock };
-    let (acceptor, reloading) = files.load(credentials.api_acceptor()).await.map_err(RunError::ApiCertificate)?;
+    let (acceptor, reloading) =
+        files.load_with_facts(credentials.api_acceptor(), facts).await.map_err(RunError::ApiCertificate)?;
     Ok((acceptor, Box::pin(reloading)))
 }
 
@@ -190,7 +192,9 @@ pub async fn run_extended(
     let observations = Arc::new(Observations::new(fleet_config, Arc::clone(&world.clock)));
     let parts = open(world, &directory, &identity, &dialer, &observations)?;
     directory.check_against(&parts.recovered.state)?;
+    let own_certificate = watch::Sender::default();
     let renewal = Renewal {
+        own: own_certificate.subscribe(),
         me: identity.node,
         names: advertised_names(&config.advertised),
         directory: Arc::clone(&directory),
@@ -259,7 +263,7 @@ pub async fn run_extended(
         let [peer, control, api] = ConnectionLimits::of_process(wanted, &*world.network);
         [peer, control, api, api]
     };
-    let (api_acceptor, certificate_reloading) = api_acceptor(world, certificate_paths, &credentials).await?;
+    let (api_acceptor, certificate_reloading) = api_acceptor(world, certificate_paths, &credentials, own_certificate).await?;
     let peer_server = serve_members(peer_listener, &credentials, peer_limits, peer_port, shutdown.clone());
     let control_server = serve_members(control_listener, &credentials, control_limits, control_port, shutdown.clone());
     let servers = StorageServers(fleet.clone());

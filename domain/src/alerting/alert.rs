@@ -40,8 +40,9 @@ pub use mute::{MUTE_SECONDS_MAX, Mute};
 pub use reason::Reason;
 pub(crate) use update::{
     ARCHIVE_KINDS, archive_changed, archives_changed, authority_changed, backups_changed, certificates_changed, channel_changed,
-    device_group_changed, identity_provider_changed, mirrors_changed, nodes_changed, raise_incident, repository_changed,
-    server_changed, server_changed_in, space_changed, store_point_changed, unknown_copies_changed, upgrade_changed,
+    device_group_changed, growth_changed, identity_provider_changed, lockouts_changed, mirrors_changed, nodes_changed,
+    raise_incident, repository_changed, server_changed, server_changed_in, space_changed, store_point_changed,
+    unknown_copies_changed, upgrade_changed,
 };
 
 /// The maximum number of alerts in one command.
@@ -245,6 +246,11 @@ pub enum Event {
     Unmuted {
         alerts: Vec<AlertId>,
     },
+    /// The text lists other objects than before. From feature level 7 on.
+    Reworded {
+        alert: AlertId,
+        text: String,
+    },
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -374,6 +380,7 @@ pub(crate) fn evolve(state: &mut State, event: &Event, stamp: Stamp) {
             change(state, alerts, stamp, |alert| alert.mute = Some(Mute { by: stamp.by, until: *until }));
         }
         Event::Unmuted { alerts } => change(state, alerts, stamp, |alert| alert.mute = None),
+        Event::Reworded { alert, text } => change(state, &[*alert], stamp, |alert| alert.text.clone_from(text)),
     }
 }
 

@@ -23,6 +23,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::{
     archive_move,
+    cluster::own_certificates::OwnCertificate,
     cursor::Cursor,
     decision::Outcome,
     draft::Draft,
@@ -32,7 +33,7 @@ use crate::{
     mirror::{self, IssuedLink, Mirror, Promotion},
     nouns::{ArchiveId, DestinationId, DeviceId, MoveId, ServerId, StorePointId},
     rejection::{Blocker, Rejection},
-    repository::{self, Issuance, Receipt, Repository, Usage},
+    repository::{self, ClientReport, Issuance, Receipt, Repository, Usage},
     state::{Stamp, State, advance_past},
     store_point::{Space, WriteObstacle},
     table::Row,
@@ -52,6 +53,7 @@ pub(crate) use placing::place;
 pub use placing::{ARCHIVES_PER_DEVICE_MAX, PlacementReason, placed};
 pub use policy::{DAY_MS, Policy};
 pub use reports::REPORTS_MAX;
+pub(crate) use reports::repository_at_home;
 pub use tasks::{Action, ArchiveTask, CleanupTask, MoveTask, Tasks};
 
 /// The maximum number of objects in an archive. It bounds the memory of a listing.
@@ -378,6 +380,10 @@ pub enum Report {
         copy: CopyId,
         report: mirror::Report,
     },
+    /// From feature level 7 on, like the variant below.
+    Client(ClientReport),
+    /// The certificate in `[device_certificate]`.
+    OwnCertificate(Option<OwnCertificate>),
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -467,6 +473,7 @@ impl Report {
             Self::Audited { .. } | Self::JobFailed { .. } | Self::Accessed { .. } => Level::SIXTH,
             Self::WriteObstacle { .. } | Self::DroppedStorePoints(_) => Level::SIXTH,
             Self::TermsStored(_) | Self::TermsLost { .. } | Self::Usage { .. } | Self::Mirror { .. } => Level::SIXTH,
+            Self::Client(_) | Self::OwnCertificate(_) => Level::SEVENTH,
         }
     }
 }
@@ -540,8 +547,14 @@ pub(crate) fn evolve(state: &mut State, event: &Event, stamp: Stamp) {
         }
         Event::Removed { archive, .. } => state.tables.remove_archive(*archive),
         Event::Measured { sizes } => {
+            let tracks_growth = state.level() >= Level::SEVENTH;
             for (archive, size) in sizes {
-                state.tables.change_archive(*archive, |row| row.size = *size);
+                state.tables.change_archive(*archive, |row| {
+                    if tracks_growth {
+                        repository::note_size(row, stamp.at);
+                    }
+                    row.size = *size;
+                });
             }
         }
         Event::Checked { archive, damage } => change(state, *archive, stamp, |row| {

@@ -6,16 +6,27 @@
 //! ```text
 //! credentials, quota, moves, trash ──> terms ──> home ──> usage ──> last backup, trash, alerts
 //! ```
+//!
+//! From feature level 7 on, the ledger also knows the [files on devices](DeviceFiles), and which of them are [locked out](lockout).
 
+pub mod addresses;
 mod alerts;
+mod consequences;
 mod credentials;
 mod display;
+mod files;
+mod growth;
+pub mod lockout;
 pub(crate) mod mirrored;
+mod reports;
+mod restriction;
 mod review;
 mod settings;
 mod terms;
 mod trash;
 mod usage;
+
+use std::{collections::BTreeMap, ops::Not};
 
 use serde::{Deserialize, Serialize};
 
@@ -28,6 +39,7 @@ use crate::{
     draft::Draft,
     hash::Hash,
     ids::RepositoryName,
+    level::Level,
     nouns::ArchiveId,
     rejection::{Rejection, check_range},
     state::{Stamp, State},
@@ -36,8 +48,16 @@ use crate::{
 };
 
 pub(crate) use alerts::{mass_deletion_status, overdue_status, quota_status};
+pub(crate) use consequences::record_consequences;
 pub use credentials::{Access, CREDENTIALS_MAX, Credential, Holder, Issuance, NewArchive};
-pub(crate) use credentials::{end_backups, issue, revoke_all, revoke_credentials};
+pub(crate) use credentials::{await_credential, end_backups, issue, revoke_all, revoke_credentials};
+pub use files::{DeviceFiles, Presented, Use};
+pub use growth::Baseline;
+pub(crate) use growth::{describe_growth, note_size};
+pub use reports::ClientReport;
+pub(crate) use reports::record_client_report;
+pub(crate) use restriction::fence_runs;
+pub use restriction::{REPORTED_LOCKS_MAX, Restriction};
 pub use review::due_for_review;
 pub(crate) use review::review;
 pub use settings::{BackupPolicy, DestinationSettings};
@@ -74,6 +94,23 @@ pub struct Repository {
     /// Set while the last backup is older than the device's group allows.
     pub overdue: Option<Severity>,
     pub trash: Trash,
+    /// By the ID of their credential. From feature level 7 on, like the fields below.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub files: BTreeMap<u32, DeviceFiles>,
+    /// See [`lockout::Cause::NeedsCredential`].
+    #[serde(default, skip_serializing_if = "Not::not")]
+    pub awaits_credential: bool,
+    /// The locks of the runs of restic, as the home has last reported.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub locks: Vec<Hash>,
+    /// Those at a former home, while [`Restriction::EarlierRuns`] waits for their runs.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub earlier_locks: Vec<Hash>,
+    /// The position of the last revocation.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub last_revocation: Option<Cursor>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub baseline: Option<Baseline>,
 }
 
 /// A command of an operator on one repository.
@@ -97,6 +134,8 @@ pub enum Command {
     EmptyTrash,
     /// Like [`archive::Command::Purge`], and overrides the delay of the trash.
     PurgeWithoutDelay,
+    /// Ends the suspension of its credentials. From feature level 7 on.
+    ResumeCredentials,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -151,6 +190,26 @@ pub enum Event {
         /// Ends with the objects that the rollback has moved to the trash.
         batch: Batch,
     },
+    /// The files of a credential were issued or used. From feature level 7 on, like the events below.
+    FilesRecorded {
+        credential: u32,
+        files: DeviceFiles,
+    },
+    /// See [`Repository::awaits_credential`].
+    CredentialNeeded,
+    CredentialsRestricted {
+        credentials: Vec<u32>,
+        restriction: Restriction,
+    },
+    CredentialsResumed {
+        credentials: Vec<u32>,
+        /// The position of this event.
+        at: Cursor,
+    },
+    /// See [`Repository::locks`].
+    LocksReported {
+        locks: Vec<Hash>,
+    },
 }
 
 impl RepositoryName {
@@ -180,6 +239,12 @@ impl Repository {
             last_backup_at: None,
             overdue: None,
             trash: Trash::EMPTY,
+            files: BTreeMap::new(),
+            awaits_credential: false,
+            locks: Vec::new(),
+            earlier_locks: Vec::new(),
+            last_revocation: None,
+            baseline: None,
         }
     }
 
@@ -252,6 +317,7 @@ pub(crate) fn decide(draft: &mut Draft<'_>, id: ArchiveId, command: Command) -> 
         Command::AcceptDeletions => {}
         Command::EmptyTrash => trash::empty(draft, id)?,
         Command::PurgeWithoutDelay => return trash::purge_without_delay(draft, id),
+        Command::ResumeCredentials => restriction::resume(draft, id, |_| true),
     }
     if !draft.is_empty() {
         refresh_terms(draft, id);
@@ -261,22 +327,36 @@ pub(crate) fn decide(draft: &mut Draft<'_>, id: ArchiveId, command: Command) -> 
 }
 
 pub(crate) fn evolve(state: &mut State, id: ArchiveId, event: &Event, stamp: Stamp) {
+    let is_revocation = matches!(event, Event::CredentialsRevoked { .. }) && state.level() >= Level::SEVENTH;
+    let revocation = is_revocation.then_some(Cursor { epoch: state.epoch(), revision: stamp.revision });
     state.tables.change_archive(id, |archive| {
         if let Event::Opened { name } = event {
             archive.repository = Some(Box::new(Repository::new(*name)));
         }
         if let Some(repository) = &mut archive.repository {
             apply(repository, event, stamp.at);
+            repository.last_revocation = revocation.or(repository.last_revocation);
         }
         // The routine work of a server and of the leader must not make `If-Match` fail.
-        let is_routine = matches!(
-            event,
-            Event::TermsIssued { .. } | Event::TermsStored { .. } | Event::Measured { .. } | Event::TrashExpired { .. }
-        );
-        if !is_routine {
+        if !event.is_routine_work() {
             archive.changed = stamp;
         }
     });
+}
+
+impl Event {
+    /// Whether a server or the leader causes it while all is well.
+    pub(crate) const fn is_routine_work(&self) -> bool {
+        matches!(
+            self,
+            Self::TermsIssued { .. }
+                | Self::TermsStored { .. }
+                | Self::Measured { .. }
+                | Self::TrashExpired { .. }
+                | Self::FilesRecorded { .. }
+                | Self::LocksReported { .. }
+        )
+    }
 }
 
 fn apply(repository: &mut Repository, event: &Event, now: Timestamp) {
@@ -287,7 +367,34 @@ fn apply(repository: &mut Repository, event: &Event, now: Timestamp) {
             repository.credentials.push(*credential);
             repository.last_credential = credential.id;
         }
-        Event::CredentialsRevoked { credentials } => repository.credentials.retain(|issued| !credentials.contains(&issued.id)),
+        Event::CredentialsRevoked { credentials } => {
+            repository.credentials.retain(|issued| !credentials.contains(&issued.id));
+            repository.files.retain(|id, _| !credentials.contains(id));
+        }
+        Event::FilesRecorded { credential, files } => {
+            let can_add = repository.credentials.iter().any(|issued| issued.id == *credential && issued.access.can_add());
+            if can_add && files.last_used_at.is_some() {
+                repository.awaits_credential = false;
+            }
+            repository.files.insert(*credential, files.clone());
+        }
+        Event::CredentialNeeded => repository.awaits_credential = true,
+        Event::CredentialsRestricted { credentials, restriction } => {
+            for credential in repository.credentials.iter_mut().filter(|issued| credentials.contains(&issued.id)) {
+                credential.restriction = Some(*restriction);
+            }
+            if *restriction == Restriction::EarlierRuns {
+                repository.earlier_locks.append(&mut repository.locks);
+            }
+        }
+        Event::CredentialsResumed { credentials, at } => {
+            for credential in repository.credentials.iter_mut().filter(|issued| credentials.contains(&issued.id)) {
+                credential.restriction = credential.restriction_after_resuming();
+                credential.resumed = Some(*at);
+            }
+            repository.earlier_locks.clear();
+        }
+        Event::LocksReported { locks } => repository.locks.clone_from(locks),
         Event::QuotaSet { quota } => repository.quota = *quota,
         Event::TermsIssued { terms } => (repository.terms, repository.awaits_receipt) = (Some(Terms::clone(terms)), true),
         Event::TermsStored { trash_horizon, .. } => {

@@ -5,11 +5,13 @@
 pub mod backups;
 pub mod certificates;
 mod clones;
+pub mod device_ca;
 mod display;
 mod epoch;
 pub mod installed;
 pub mod keys;
 mod levels;
+pub mod own_certificates;
 pub mod retention;
 mod setup;
 
@@ -23,7 +25,7 @@ use crate::{
     archive::TicketKey,
     authority_node::Facts,
     cursor::{Cursor, Epoch, Revision},
-    decision::Outcome,
+    decision::{Outcome, Reply},
     draft::Draft,
     encoding::{Encoded, Kind},
     hash::Hash,
@@ -41,7 +43,9 @@ use crate::{
 };
 use backups::{Backups, Overdue};
 use certificates::{Certificates, Expiring};
+use device_ca::RequiredCa;
 use keys::{Keys, NewKey, Recipient};
+use own_certificates::OwnCertificate;
 
 pub use epoch::EpochCause;
 pub(crate) use epoch::start as start_epoch;
@@ -252,6 +256,16 @@ pub enum Command {
     SetSignInPolicy {
         requires_second_factor: bool,
     },
+    /// Let devices get the same certificates as machines again. From feature level 7 on, like the command below.
+    RetireDeviceCa {
+        /// The present certificate authority.
+        successor: RequiredCa,
+    },
+    /// A node reports the certificate in `[api_certificate]`.
+    ReportOwnCertificate {
+        node: AuthorityNodeId,
+        certificate: Option<OwnCertificate>,
+    },
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -374,6 +388,15 @@ pub enum Event {
     SignInPolicySet {
         requires_second_factor: bool,
     },
+    /// The present certificate authority signs for devices also after its rotation. From feature level 7 on, like the events below.
+    DeviceCaKept,
+    DeviceCaRetired {
+        successor: RequiredCa,
+    },
+    OwnCertificateReported {
+        machine: Machine,
+        certificate: Option<OwnCertificate>,
+    },
 }
 
 pub(crate) fn decide(draft: &mut Draft<'_>, command: &Command) -> Outcome {
@@ -416,6 +439,11 @@ pub(crate) fn decide(draft: &mut Draft<'_>, command: &Command) -> Outcome {
         Command::RotateKey { rotations, key } => keys::rotate(draft, *rotations, key),
         Command::ReportInstalled { machine, version } => installed::report(draft, *machine, version),
         Command::SetSignInPolicy { requires_second_factor } => crate::second_factor::set_policy(draft, *requires_second_factor),
+        Command::RetireDeviceCa { successor } => device_ca::retire(draft, *successor),
+        Command::ReportOwnCertificate { node, certificate } => {
+            own_certificates::record(draft, Machine::AuthorityNode(*node), certificate.as_ref());
+            Ok(Reply::of(draft, ObjectRef::Cluster))
+        }
     }
 }
 
@@ -472,6 +500,11 @@ pub(crate) fn evolve(state: &mut State, event: &Event, stamp: Stamp) {
         Event::KeyRecipientReported { node, recipient } => keys::reported(state, *node, *recipient, stamp),
         Event::KeyRotated { key } => keys::rotated(state, key, stamp),
         Event::CandidateReported { machine, version } => installed::reported(state, *machine, version.as_ref()),
+        Event::DeviceCaKept => device_ca::kept(state, stamp),
+        Event::DeviceCaRetired { successor } => device_ca::retired(state, *successor, stamp),
+        Event::OwnCertificateReported { machine, certificate } => {
+            own_certificates::reported(state, *machine, certificate.as_ref())
+        }
         Event::SignInPolicySet { requires_second_factor } => {
             change(state, stamp, |cluster| cluster.requires_second_factor = *requires_second_factor);
         }
@@ -509,9 +542,9 @@ impl NounCommand for Command {
             | Self::SetRetention { .. }
             | Self::ApplyRetention { .. }
             | Self::Recover { .. } => Some(ObjectRef::Cluster),
-            Self::ReportCertificate { .. } | Self::ReportInstalled { .. } => None,
+            Self::ReportCertificate { .. } | Self::ReportInstalled { .. } | Self::ReportOwnCertificate { .. } => None,
             Self::ReportKeyRecipient { .. } | Self::RotateKey { .. } => None,
-            Self::RequestKeyRotation | Self::SetSignInPolicy { .. } => Some(ObjectRef::Cluster),
+            Self::RequestKeyRotation | Self::SetSignInPolicy { .. } | Self::RetireDeviceCa { .. } => Some(ObjectRef::Cluster),
             Self::RenewCertificates { .. } | Self::RotateCa { .. } | Self::RetireCa { .. } | Self::CheckCertificates { .. } => {
                 Some(ObjectRef::Cluster)
             }
@@ -535,14 +568,18 @@ impl NounCommand for Command {
             Self::ReplaceLicenseKey { .. } => Required::permission(Permission::ClusterLicenseReplace, Place::FLEET),
             Self::SetProvider { .. } => Required::permission(Permission::ClusterProviderEdit, Place::FLEET),
             Self::RenewCertificates { .. } => Required::permission(Permission::ClusterCertificateRenew, Place::FLEET),
-            Self::RotateCa { .. } | Self::RetireCa { .. } | Self::RequestKeyRotation => {
+            // The leader retires one that has expired.
+            Self::RetireDeviceCa { .. } if matches!(actor, Actor::AuthorityNode(_)) => Required::Actor(true),
+            Self::RotateCa { .. } | Self::RetireCa { .. } | Self::RetireDeviceCa { .. } | Self::RequestKeyRotation => {
                 Required::permission(Permission::ClusterCertificateRotate, Place::FLEET)
             }
             Self::ReportCertificate { machine, .. } | Self::ReportInstalled { machine, .. } => Required::Actor(match *machine {
                 Machine::AuthorityNode(node) => actor == Actor::AuthorityNode(node),
                 Machine::Server(server) => actor == Actor::Server(server),
             }),
-            Self::ReportKeyRecipient { node, .. } => Required::Actor(actor == Actor::AuthorityNode(*node)),
+            Self::ReportKeyRecipient { node, .. } | Self::ReportOwnCertificate { node, .. } => {
+                Required::Actor(actor == Actor::AuthorityNode(*node))
+            }
             Self::CheckCertificates { .. } | Self::RotateKey { .. } => Required::Actor(matches!(actor, Actor::AuthorityNode(_))),
         }
     }
@@ -571,6 +608,7 @@ impl NounCommand for Command {
             | Self::RotateKey { .. }
             | Self::SetSignInPolicy { .. }
             | Self::ReportInstalled { .. } => Level::SIXTH,
+            Self::RetireDeviceCa { .. } | Self::ReportOwnCertificate { .. } => Level::SEVENTH,
         }
     }
 }
@@ -602,6 +640,9 @@ impl NounEvent for Event {
         KeyRotated => "cluster.key_rotated",
         CandidateReported => "cluster.candidate_reported",
         SignInPolicySet => "cluster.sign_in_policy_set",
+        DeviceCaKept => "cluster.device_ca_kept",
+        DeviceCaRetired => "cluster.device_ca_retired",
+        OwnCertificateReported => "cluster.own_certificate_reported",
     }
 
     fn subject(&self) -> ObjectRef {

@@ -11,7 +11,7 @@ impl Event {
     /// Whether it is a measurement, or a step of a machine that has succeeded. A failure is never routine.
     pub const fn is_routine(&self) -> bool {
         match self {
-            Self::Alert(event) => matches!(event, alert::Event::Covered { .. }),
+            Self::Alert(event) => matches!(event, alert::Event::Covered { .. } | alert::Event::Reworded { .. }),
             Self::Archive(event) => is_routine_for_archives(event),
             Self::Cluster(event) => {
                 use cluster::Event::{CertificateReported, KeyRecipientReported, ObjectsExpired};
@@ -49,10 +49,7 @@ const fn is_routine_for_archives(event: &archive::Event) -> bool {
         TicketKeySet { .. } | Created { .. } | Measured { .. } | Audited { .. } => true,
         // Each backup with restic reads.
         Accessed { summary, .. } => summary.by.is_none() && summary.deleted.is_none(),
-        Repository { event, .. } => {
-            use repository::Event::{Measured, Opened, TermsIssued, TermsStored, TrashExpired};
-            matches!(event, Opened { .. } | TermsIssued { .. } | TermsStored { .. } | Measured { .. } | TrashExpired { .. })
-        }
+        Repository { event, .. } => event.is_routine_work() || matches!(event, repository::Event::Opened { .. }),
         Mirror { event, .. } => {
             use mirror::Event::{LinkIssued, LinkStored, Progressed};
             matches!(event, LinkIssued { .. } | LinkStored { .. } | Progressed { error: None, .. })

@@ -17,7 +17,7 @@ use crate::{
     nouns::{Command, Event, ObjectRef, decide_command},
     proposal::{Proposal, Submission},
     rejection::Rejection,
-    requests,
+    repository, requests,
     state::State,
     time::Timestamp,
 };
@@ -172,6 +172,9 @@ fn decide_at(now: Timestamp, rules: Rules, state: &State, submission: &Submissio
 
     let mut draft = Draft::new(state, submission.actor, now);
     let outcome = rules(&mut draft, &submission.command);
+    if outcome.is_ok() && state.level() >= Level::SEVENTH {
+        repository::record_consequences(&mut draft);
+    }
     let mut events = draft.into_events();
     // A command can have several steps, of which a later one is rejected. The rules of earlier levels check everything first.
     if outcome.is_err() && state.level() >= Level::SIXTH {

@@ -38,6 +38,15 @@ impl<'s> Draft<'s> {
         latest
     }
 
+    /// The state before the decision.
+    pub(crate) const fn base(&self) -> &'s State {
+        self.base
+    }
+
+    pub(crate) fn events(&self) -> &[Event] {
+        &self.events
+    }
+
     pub(crate) const fn actor(&self) -> Actor {
         self.actor
     }

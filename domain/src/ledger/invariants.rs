@@ -339,6 +339,8 @@ fn alerts(state: &State, found: &mut Vec<Violation>) {
     let subjects = subjects.chain(groups.map(|subject| (AlertKind::DeviceUpgradePaused, subject)));
     let subjects = subjects.chain([AlertKind::BackupOverdue, AlertKind::BackupUnverified].map(|kind| (kind, ObjectRef::Cluster)));
     let subjects = subjects.chain([AlertKind::CertificateExpiring, AlertKind::CaExpiring].map(|kind| (kind, ObjectRef::Cluster)));
+    let subjects =
+        subjects.chain([AlertKind::OwnCertificateExpiring, AlertKind::DevicesLockedOut].map(|kind| (kind, ObjectRef::Cluster)));
     let subjects = subjects.chain(state.channels().iter().map(|row| (AlertKind::ChannelFailing, ObjectRef::from(row.id))));
     let providers = state.identity_providers().iter().map(|row| ObjectRef::from(row.id));
     let subjects = subjects.chain(providers.map(|subject| (AlertKind::IdentityProviderFailing, subject)));

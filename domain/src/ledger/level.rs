@@ -24,8 +24,10 @@ impl Level {
     pub const FIFTH: Self = Self(5);
     /// The sixth level, with unknown copies, adoption and records of access.
     pub const SIXTH: Self = Self(6);
+    /// The seventh level, at which the ledger knows the files on devices.
+    pub const SEVENTH: Self = Self(7);
     /// The newest level that this program supports. New clusters start at it.
-    pub const SUPPORTED: Self = Self::SIXTH;
+    pub const SUPPORTED: Self = Self::SEVENTH;
 
     #[must_use]
     pub const fn next(self) -> Self {

@@ -18,6 +18,7 @@ use crate::{
     mirror::Schedule,
     nouns::{AuthorityNodeId, DestinationId, Event, ServerId, StorePointId},
     path::AbsolutePath,
+    repository,
     server::{self, Addresses, Intent},
     state::State,
     store_point::{self, Condition, Flags, Quota, Report},
@@ -161,6 +162,11 @@ impl Projection {
                 if *destination == self.destination =>
             {
                 self.tasks.mirror_schedule = Schedule::of(*settings);
+            }
+            Event::Destination(destination::Event::FormerAddressesSet { destination, addresses })
+                if *destination == self.destination =>
+            {
+                self.tasks.lost_addresses = repository::addresses::lost(addresses);
             }
             // Servers need no other objects.
             _ => {}

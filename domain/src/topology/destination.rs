@@ -21,7 +21,7 @@ use crate::{
     nouns::{DestinationId, ObjectRef, SiteId},
     permission::Permission,
     rejection::{Blocker, FieldFault, Rejection, check_range},
-    repository::DestinationSettings,
+    repository::{DestinationSettings, addresses::FormerAddress},
     server::{self, DestinationTotals, Server, ServerKey},
     site,
     state::{Stamp, State, advance_past},
@@ -52,6 +52,9 @@ pub struct Destination {
     pub restic: DestinationSettings,
     #[serde(default, skip_serializing_if = "Mirroring::is_default")]
     pub mirroring: Mirroring,
+    /// From feature level 7 on.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub former_addresses: Vec<FormerAddress>,
     /// The time and actor of the creation.
     pub created: Stamp,
     /// The time and actor of the last change.
@@ -281,6 +284,11 @@ pub enum Event {
         destination: DestinationId,
         findings: Findings,
     },
+    /// An address that devices may name was given up, or works again. From feature level 7 on.
+    FormerAddressesSet {
+        destination: DestinationId,
+        addresses: Vec<FormerAddress>,
+    },
 }
 
 pub(crate) fn decide(draft: &mut Draft<'_>, command: &Command) -> Outcome {
@@ -422,6 +430,7 @@ pub(crate) fn evolve(state: &mut State, event: &Event, stamp: Stamp) {
                 archive_policy: Policy::default(),
                 restic: DestinationSettings::default(),
                 mirroring: Mirroring::default(),
+                former_addresses: Vec::new(),
                 created: stamp,
                 changed: stamp,
             });
@@ -440,6 +449,9 @@ pub(crate) fn evolve(state: &mut State, event: &Event, stamp: Stamp) {
         Event::Removed { destination } => state.tables.destinations.remove(destination),
         Event::ResticSettingsSet { destination, settings } => {
             state.tables.destinations.change(destination, |current| (current.restic, current.changed) = (settings, stamp));
+        }
+        Event::FormerAddressesSet { destination, addresses } => {
+            state.tables.destinations.change(destination, |current| current.former_addresses = addresses);
         }
         Event::MirroringSet { destination, settings } => {
             state.tables.destinations.change(destination, |current| {
@@ -536,6 +548,7 @@ impl NounEvent for Event {
         Removed => "destination.removed",
         ArchivePolicySet => "destination.archive_policy_set",
         ResticSettingsSet => "destination.restic_settings_set",
+        FormerAddressesSet => "destination.former_addresses_set",
         MirroringSet => "destination.mirroring_set",
         MirrorsChecked => "destination.mirrors_checked",
     }
@@ -546,6 +559,7 @@ impl NounEvent for Event {
             | Self::Edited { destination, .. }
             | Self::Removed { destination }
             | Self::ResticSettingsSet { destination, .. }
+            | Self::FormerAddressesSet { destination, .. }
             | Self::MirroringSet { destination, .. }
             | Self::MirrorsChecked { destination, .. }
             | Self::ArchivePolicySet { destination, .. } => (*destination).into(),
@@ -554,9 +568,9 @@ impl NounEvent for Event {
 
     fn audience(&self) -> Audience {
         match self {
-            Self::ResticSettingsSet { destination, .. } | Self::MirroringSet { destination, .. } => {
-                Audience::Destination(*destination)
-            }
+            Self::ResticSettingsSet { destination, .. }
+            | Self::MirroringSet { destination, .. }
+            | Self::FormerAddressesSet { destination, .. } => Audience::Destination(*destination),
             _ => Audience::Administrators,
         }
     }

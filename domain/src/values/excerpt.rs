@@ -43,6 +43,14 @@ impl<T> Excerpt<T> {
     }
 }
 
+impl<T: fmt::Display> Excerpt<T> {
+    /// Like its `Display`, but with all listed items.
+    pub fn in_full(&self) -> String {
+        let listed = self.listed.iter().map(T::to_string).collect::<Vec<_>>().join(", ");
+        if self.unlisted() == 0 { listed } else { format!("{listed} and {} more", self.unlisted()) }
+    }
+}
+
 impl<T> FromIterator<T> for Excerpt<T> {
     fn from_iter<I: IntoIterator<Item = T>>(items: I) -> Self {
         let mut items = items.into_iter();

@@ -173,6 +173,17 @@ impl Address {
         }
     }
 
+    /// The address in an HTTPS URL, in a form that is equal for all its spellings.
+    pub fn of_url(authority: &str) -> Option<Self> {
+        let (host, port) = authority.rsplit_once(':').filter(|(_, port)| is_port(port)).unwrap_or((authority, "443"));
+        Self::parse("address", &format!("{}:{port}", host.trim_end_matches('.').to_ascii_lowercase())).ok()
+    }
+
+    /// An IPv6 address keeps its brackets.
+    pub fn host(&self) -> &str {
+        self.0.rsplit_once(':').map_or(&self.0, |(host, _)| host)
+    }
+
     pub fn as_str(&self) -> &str {
         &self.0
     }

@@ -96,6 +96,8 @@ pub(super) fn archives() -> Vec<Specimen> {
         "device_address": Report::DeviceAddress(_) => Report::DeviceAddress(Some("ark.example:4287".into())),
         "terms_stored": Report::TermsStored(_) => Report::TermsStored(repositories::receipt()),
         "terms_lost": Report::TermsLost { .. } => Report::TermsLost { copy: COPY },
+        "client": Report::Client(_) => Report::Client(bursar_domain::repository::ClientReport::EarlierRunsEnded { copy: COPY }),
+        "own_certificate": Report::OwnCertificate(_) => Report::OwnCertificate(Some(super::certificates::own())),
         "usage": Report::Usage { .. } => Report::Usage { copy: COPY, usage: repositories::USAGE },
         "mirror": Report::Mirror { .. } => Report::Mirror { copy: COPY, report: mirror::Report::LinkLost },
         "move": Report::Move { .. } => Report::Move { id: MOVE, generation: cursor(300), progress: Progress::Cleaned },

@@ -52,8 +52,11 @@ pub const INTEGRATIONS: [&str; 3] =
 pub const MIRRORS: [&str; 3] = ["mirrors.proposals.v1.bin", "mirrors.journal.v1.bin", "mirrors.journal.v1.txt"];
 /// A history of identity providers and second factors, which exist from [`Level::SIXTH`](bursar_domain::Level::SIXTH) on.
 pub const SIGN_IN: [&str; 3] = ["sign_in.proposals.v1.bin", "sign_in.journal.v1.bin", "sign_in.journal.v1.txt"];
+/// A history of the files on devices, which the ledger knows from [`Level::SEVENTH`](bursar_domain::Level::SEVENTH) on.
+pub const DEVICE_FILES: [&str; 3] =
+    ["device_files.proposals.v1.bin", "device_files.journal.v1.bin", "device_files.journal.v1.txt"];
 /// All histories, as (proposals, journal, summary).
-pub const HISTORIES: [[&str; 3]; 18] = [
+pub const HISTORIES: [[&str; 3]; 19] = [
     MIXED,
     FIRST_LEVEL,
     FREE_SPACE,
@@ -72,6 +75,7 @@ pub const HISTORIES: [[&str; 3]; 18] = [
     INTEGRATIONS,
     MIRRORS,
     SIGN_IN,
+    DEVICE_FILES,
 ];
 
 /// The directory of the corpus.

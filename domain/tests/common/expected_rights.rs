@@ -50,7 +50,10 @@ fn required(state: &State, client: Actor, command: &Command) -> Option<Required>
         Command::Cluster(cluster::Command::RecordBackup { .. }) => ("cluster.backup.create", vec![FLEET]),
         Command::Cluster(cluster::Command::RenewCertificates { .. }) => ("cluster.certificate.renew", vec![FLEET]),
         Command::Cluster(
-            cluster::Command::RotateCa { .. } | cluster::Command::RetireCa { .. } | cluster::Command::RequestKeyRotation,
+            cluster::Command::RotateCa { .. }
+            | cluster::Command::RetireCa { .. }
+            | cluster::Command::RetireDeviceCa { .. }
+            | cluster::Command::RequestKeyRotation,
         ) => ("cluster.certificate.rotate", vec![FLEET]),
         Command::Cluster(cluster::Command::ReplaceLicenseKey { .. }) => ("cluster.license.replace", vec![FLEET]),
         Command::Cluster(cluster::Command::SetRetention { .. }) => ("cluster.retention.edit", vec![FLEET]),
@@ -113,7 +116,9 @@ fn required(state: &State, client: Actor, command: &Command) -> Option<Required>
             return Some(Required::AllOf(permissions, of_destination(state, issuance.destination)));
         }
         Command::Archive(archive::Command::Repository { archive, command }) => match command {
-            repository::Command::RevokeCredential { .. } | repository::Command::SetQuota { .. } => ("device.edit", vec![FLEET]),
+            repository::Command::RevokeCredential { .. }
+            | repository::Command::SetQuota { .. }
+            | repository::Command::ResumeCredentials => ("device.edit", vec![FLEET]),
             _ => ("storage.archive.purge", at((*archive).into())),
         },
         Command::Move(archive_move::Command::Create { archive, .. }) => ("storage.archive.move", at((*archive).into())),

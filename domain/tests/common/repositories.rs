@@ -6,8 +6,8 @@ use bursar_domain::{
     archive,
     encoding::{DecodeError, decode, encode},
     repository::{
-        self, Access, BackupPolicy, Batch, Credential, DestinationSettings, Holder, Issuance, NewArchive, Receipt, Repository,
-        Rollback, Terms, Trash, Usage,
+        self, Access, BackupPolicy, Batch, ClientReport, Credential, DestinationSettings, DeviceFiles, Holder, Issuance,
+        NewArchive, Presented, Receipt, Repository, Restriction, Rollback, Terms, Trash, Usage, Use,
     },
     store_point::Quota,
 };
@@ -37,7 +37,9 @@ pub(super) const USAGE: Usage = Usage {
 };
 
 pub(super) fn variants() -> Vec<Specimen> {
-    use repository::Command::{AcceptDeletions, EmptyTrash, PurgeWithoutDelay, RevokeCredential, RollBack, SetQuota};
+    use repository::Command::{
+        AcceptDeletions, EmptyTrash, PurgeWithoutDelay, ResumeCredentials, RevokeCredential, RollBack, SetQuota,
+    };
     fn command(submission: &Submission) -> &repository::Command {
         let Command::Archive(archive::Command::Repository { command, .. }) = &submission.command else {
             panic!("another command")
@@ -52,6 +54,7 @@ pub(super) fn variants() -> Vec<Specimen> {
         "accept_deletions": AcceptDeletions => AcceptDeletions,
         "empty_trash": EmptyTrash => EmptyTrash,
         "purge_without_delay": PurgeWithoutDelay => PurgeWithoutDelay,
+        "resume_credentials": ResumeCredentials => ResumeCredentials,
     };
     fn access(record: &Record) -> &Access {
         let Event::Archive(archive::Event::Repository { event, .. }) = &record.event else { panic!("another event") };
@@ -77,7 +80,41 @@ pub(super) fn variants() -> Vec<Specimen> {
         "new_device": Holder::NewDevice { .. } =>
             Holder::NewDevice { guid: "5f0c".into(), name: "ann".into(), group: Some(DEVICE_GROUP) },
     };
-    [commands, accesses, holders].into_iter().flatten().collect()
+    fn restriction(record: &Record) -> &Restriction {
+        let Event::Archive(archive::Event::Repository { event, .. }) = &record.event else { panic!("another event") };
+        let repository::Event::CredentialsRestricted { restriction, .. } = event else { panic!("another event") };
+        restriction
+    }
+    let restricted =
+        |restriction| super::record(event(repository::Event::CredentialsRestricted { credentials: vec![300], restriction }));
+    let restrictions = family! { "credential_restriction": Restriction => Record, restricted, restriction;
+        "needs_lock": Restriction::NeedsLock => Restriction::NeedsLock,
+        "client_without_locks": Restriction::ClientWithoutLocks => Restriction::ClientWithoutLocks,
+        "earlier_runs": Restriction::EarlierRuns => Restriction::EarlierRuns,
+        "unknown_runs": Restriction::UnknownRuns => Restriction::UnknownRuns,
+        "unconfirmed": Restriction::Unconfirmed => Restriction::Unconfirmed,
+    };
+    fn report(submission: &Submission) -> &ClientReport {
+        let Command::Archive(archive::Command::Report { reports, .. }) = &submission.command else { panic!("another command") };
+        let [archive::Report::Client(report)] = &reports[..] else { panic!("another report") };
+        report
+    }
+    let reported = |report| {
+        submission(archive::Command::Report { server: HOME.server, reports: vec![archive::Report::Client(report)] }.into())
+    };
+    let used = |certificate| {
+        let address = address("backup.example:4287");
+        ClientReport::Used(Use { repository: NAME, secret: Hash([4; 32]), address, address_was_lost: true, certificate })
+    };
+    let reports = family! { "client_report": ClientReport => Submission, reported, report;
+        "used": ClientReport::Used(Use { certificate: Presented::Cluster(_), .. }) => used(Presented::Cluster(Hash([5; 32]))),
+        "used_with_own": ClientReport::Used(Use { certificate: Presented::Own, .. }) => used(Presented::Own),
+        "used_with_unknown": ClientReport::Used(Use { certificate: Presented::Unknown, .. }) => used(Presented::Unknown),
+        "locks": ClientReport::Locks { .. } => ClientReport::Locks { copy: HOME.copy, locks: vec![Hash([6; 32])] },
+        "earlier_runs_ended": ClientReport::EarlierRunsEnded { .. } => ClientReport::EarlierRunsEnded { copy: HOME.copy },
+        "run_without_lock": ClientReport::RunWithoutLock { .. } => ClientReport::RunWithoutLock { copy: HOME.copy, credential: 300 },
+    };
+    [commands, accesses, holders, restrictions, reports].into_iter().flatten().collect()
 }
 
 pub(super) fn issue(holder: Holder) -> Command {
@@ -91,7 +128,12 @@ pub(super) const fn event(event: repository::Event) -> Event {
 }
 
 pub(super) const fn credential(access: Access) -> Credential {
-    Credential { id: 300, access, secret: Hash([4; 32]), issued: cursor(42), issued_at: NOW }
+    Credential { id: 300, access, secret: Hash([4; 32]), issued: cursor(42), issued_at: NOW, restriction: None, resumed: None }
+}
+
+pub(super) fn files() -> DeviceFiles {
+    let address = address("backup.example:4287");
+    DeviceFiles { address, ca: 2, trusts_own_certificate: true, replaces: Some(299), last_used_at: Some(NOW) }
 }
 
 pub(super) fn settings() -> DestinationSettings {
@@ -114,11 +156,21 @@ pub(super) fn terms() -> Terms {
         last_deletion: LATER,
         accepted_until: NOW,
         rollback: Some(ROLLBACK),
+        earlier_locks: Vec::new(),
+        lost: Vec::new(),
     }
 }
 
 pub(super) fn receipt() -> Receipt {
-    Receipt { copy: HOME.copy, issued: cursor(301), credentials: vec![300], trash_horizon: NOW, last_deletion: LATER }
+    Receipt {
+        copy: HOME.copy,
+        issued: cursor(301),
+        credentials: vec![300],
+        trash_horizon: NOW,
+        last_deletion: LATER,
+        restrictions: Vec::new(),
+        lost: Vec::new(),
+    }
 }
 
 pub(super) fn repository() -> Repository {
@@ -141,5 +193,11 @@ pub(super) fn repository() -> Repository {
             accepted_until: NOW,
             protected_until: Some(LATER),
         },
+        files: Default::default(),
+        awaits_credential: false,
+        locks: Vec::new(),
+        earlier_locks: Vec::new(),
+        last_revocation: None,
+        baseline: None,
     }
 }

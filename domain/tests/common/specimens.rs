@@ -531,6 +531,10 @@ pub fn commands() -> Vec<Specimen> {
                 reasons: archives::reasons(),
                 ticket_key: archives::KEY,
             }),
+        "cluster.retire_device_ca": Command::Cluster(cluster::Command::RetireDeviceCa { .. }) =>
+            Command::Cluster(cluster::Command::RetireDeviceCa { successor: certificates::REQUIRED_CA }),
+        "cluster.report_own_certificate": Command::Cluster(cluster::Command::ReportOwnCertificate { .. }) =>
+            Command::Cluster(cluster::Command::ReportOwnCertificate { node: NODE, certificate: Some(certificates::own()) }),
         "cluster.set_sign_in_policy": Command::Cluster(cluster::Command::SetSignInPolicy { .. }) =>
             Command::Cluster(cluster::Command::SetSignInPolicy { requires_second_factor: true }),
         "token.sign_in_with_code": Command::Token(token::Command::SignInWithCode { .. }) =>
@@ -1181,6 +1185,30 @@ pub fn events() -> Vec<Specimen> {
             repositories::event(repository::Event::RollbackRequested { rollback: repositories::ROLLBACK }),
         "archive.rolled_back": Event::Archive(archive::Event::Repository { event: repository::Event::RolledBack { .. }, .. }) =>
             repositories::event(repository::Event::RolledBack { to: NOW, batch: repositories::BATCH }),
+        "archive.files_recorded": Event::Archive(archive::Event::Repository { event: repository::Event::FilesRecorded { .. }, .. }) =>
+            repositories::event(repository::Event::FilesRecorded { credential: 300, files: repositories::files() }),
+        "archive.credential_needed": Event::Archive(archive::Event::Repository { event: repository::Event::CredentialNeeded, .. }) =>
+            repositories::event(repository::Event::CredentialNeeded),
+        "archive.credentials_restricted": Event::Archive(archive::Event::Repository { event: repository::Event::CredentialsRestricted { .. }, .. }) =>
+            repositories::event(repository::Event::CredentialsRestricted {
+                credentials: vec![300], restriction: repository::Restriction::NeedsLock,
+            }),
+        "archive.credentials_resumed": Event::Archive(archive::Event::Repository { event: repository::Event::CredentialsResumed { .. }, .. }) =>
+            repositories::event(repository::Event::CredentialsResumed { credentials: vec![300], at: cursor(301) }),
+        "archive.locks_reported": Event::Archive(archive::Event::Repository { event: repository::Event::LocksReported { .. }, .. }) =>
+            repositories::event(repository::Event::LocksReported { locks: vec![Hash([6; 32])] }),
+        "destination.former_addresses_set": Event::Destination(destination::Event::FormerAddressesSet { .. }) =>
+            Event::Destination(destination::Event::FormerAddressesSet {
+                destination: DESTINATION,
+                addresses: vec![repository::addresses::FormerAddress { address: address("store.example:4286"), since: NOW, is_lost: true }],
+            }),
+        "cluster.device_ca_kept": Event::Cluster(cluster::Event::DeviceCaKept) => Event::Cluster(cluster::Event::DeviceCaKept),
+        "cluster.device_ca_retired": Event::Cluster(cluster::Event::DeviceCaRetired { .. }) =>
+            Event::Cluster(cluster::Event::DeviceCaRetired { successor: certificates::REQUIRED_CA }),
+        "cluster.own_certificate_reported": Event::Cluster(cluster::Event::OwnCertificateReported { .. }) =>
+            Event::Cluster(cluster::Event::OwnCertificateReported { machine: Machine::Server(SERVER), certificate: Some(certificates::own()) }),
+        "alert.reworded": Event::Alert(alert::Event::Reworded { .. }) =>
+            Event::Alert(alert::Event::Reworded { alert: ALERT, text: "Devices are locked out: ann".into() }),
         "archive.mirror_placed": Event::Archive(archive::Event::Mirror { event: mirror::Event::Placed { .. }, .. }) =>
             mirrors::event(mirror::Event::Placed { source: mirrors::PARTNER.copy.guid, device: DEVICE, destination: DESTINATION, home: archives::HOME }),
         "archive.link_issued": Event::Archive(archive::Event::Mirror { event: mirror::Event::LinkIssued { .. }, .. }) =>
@@ -1975,6 +2003,7 @@ fn destination(balancing: Balancing) -> Destination {
         archive_policy: archive::Policy::default(),
         restic: repository::DestinationSettings::default(),
         mirroring: mirror::Mirroring::default(),
+        former_addresses: Vec::new(),
         created: STAMP,
         changed: STAMP,
     }

@@ -88,8 +88,8 @@ pub use tasks::TaskSet;
 pub use tls::{
     Acceptor, ActiveCredentials, AuthorityFacts, CertificateAuthority, CertificateError, CertificateFacts, CertificateFiles,
     CertificatePaths, CertificateRequest, ClusterKey, Connector, Credentials, Fingerprint, HostAcceptor, HostCertificate,
-    IssuedCertificate, KeySignature, LeafProfile, NodeKey, PinnedConnector, PublicKey, SEALED_CA_KEY, SealError, Secured,
-    SelfSignedCertificate, SubjectName, TlsAcceptor, TlsConnector, TlsPinnedConnector, TlsTransport, Transport, Trust,
+    HostFacts, IssuedCertificate, KeySignature, LeafProfile, NodeKey, PinnedConnector, PublicKey, SEALED_CA_KEY, SealError,
+    Secured, SelfSignedCertificate, SubjectName, TlsAcceptor, TlsConnector, TlsPinnedConnector, TlsTransport, Transport, Trust,
     TrustError, VerifiedIdentity,
 };
 pub use totp::TotpKey;

@@ -31,7 +31,7 @@ pub use channel::{
     Acceptor, Connector, PinnedConnector, Secured, TlsAcceptor, TlsConnector, TlsPinnedConnector, VerifiedIdentity,
 };
 pub use credentials::{AuthorityFacts, CertificateFacts, Credentials};
-pub use host_certificate::{HostAcceptor, HostCertificate};
+pub use host_certificate::{HostAcceptor, HostCertificate, HostFacts};
 pub use key::{CertificateRequest, NodeKey};
 pub use pin::Fingerprint;
 pub use plaintext::TLS_REQUIRED_PROBLEM;

@@ -52,6 +52,8 @@ struct StatedIdentity {
     member: Option<(String, Vec<u8>)>,
     /// The certificate authority and those that it has replaced, or the self-signed certificate.
     signed_by: Vec<Fingerprint>,
+    /// The certificate authority that restic must trust. It does not follow cross certificates.
+    signed_for_devices: Option<Fingerprint>,
     #[serde(skip)]
     trusted: Vec<Fingerprint>,
 }
@@ -60,7 +62,12 @@ impl StatedIdentity {
     fn of(credentials: &Credentials) -> Self {
         let VerifiedIdentity { identity, public_key } = credentials.attested();
         let member = Some((identity.to_string(), public_key.as_der().to_vec()));
-        Self { member, signed_by: credentials.issuers(), trusted: credentials.trusted() }
+        Self {
+            member,
+            signed_by: credentials.issuers(),
+            signed_for_devices: Some(credentials.authority_for_devices()),
+            trusted: credentials.trusted(),
+        }
     }
 
     fn trusts(&self, other: &Self) -> bool {
@@ -101,15 +108,21 @@ impl Acceptor for StatedIdentity {
 
 #[async_trait]
 impl Connector for StatedIdentity {
-    async fn connect(&self, stream: BoxedStream, peer: &PeerIdentity) -> io::Result<BoxedStream> {
-        let (stream, actual) = self.connect_to_any(stream).await?;
-        require(actual == *peer, "the peer has another identity")?;
+    async fn connect(&self, mut stream: BoxedStream, peer: &PeerIdentity) -> io::Result<BoxedStream> {
+        let other = self.exchange(&mut stream).await?;
+        require(self.trusts(&other), "the peer belongs to another cluster")?;
+        require(other.attested()?.is_some_and(|actual| actual.identity == *peer), "the peer has another identity")?;
         Ok(stream)
     }
 
+    /// Of the clients without an identity, only restic connects to any server.
     async fn connect_to_any(&self, mut stream: BoxedStream) -> io::Result<(BoxedStream, PeerIdentity)> {
         let other = self.exchange(&mut stream).await?;
-        require(self.trusts(&other), "the peer belongs to another cluster")?;
+        let is_trusted = match self.member {
+            Some(_) => self.trusts(&other),
+            None => other.signed_for_devices.is_some_and(|authority| self.trusted.contains(&authority)),
+        };
+        require(is_trusted, "the peer belongs to another cluster")?;
         let actual = other.attested()?.ok_or_else(|| io::Error::other("the peer is not a member"))?;
         Ok((stream, actual.identity))
     }

@@ -36,6 +36,8 @@ pub struct Backups {
     /// Whether emergencies have begun, or a disk was abandoned. The ledger may then name a home that lacks objects, until operators
     /// have adopted all copies.
     pub(crate) has_emergencies: bool,
+    /// Whether the restic devices were added at a feature level at which no rotation changes their files.
+    pub(crate) keeps_device_files: bool,
     pub(crate) mirrors: Mirrors,
 }
 

@@ -285,12 +285,17 @@ impl DataDirectory {
     }
 
     pub(crate) fn device_certificate(&self) -> Result<Option<CertificatePaths>, DirectoryError> {
+        Self::device_certificate_in(&*self.base.files, &self.base.root)
+    }
+
+    /// The table `[device_certificate]` in the settings of a directory.
+    pub fn device_certificate_in(files: &dyn Files, root: &Path) -> Result<Option<CertificatePaths>, DirectoryError> {
         #[derive(serde::Deserialize)]
         struct Part {
             device_certificate: Option<CertificatePaths>,
         }
-        let part: Part = read_partial_settings::<_, SettingsFault>(&*self.base.files, &self.base.root)?;
-        Ok(part.device_certificate.map(|paths| paths.within(&self.base.root)))
+        let part: Part = read_partial_settings::<_, SettingsFault>(files, root)?;
+        Ok(part.device_certificate.map(|paths| paths.within(root)))
     }
 
     pub(crate) fn files(&self) -> Arc<dyn Files> {

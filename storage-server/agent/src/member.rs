@@ -39,7 +39,7 @@ use bursar_installer::{MachineUpgrade, Programs};
 use bursar_macros::boxed;
 use bursar_net::{
     Acceptor, ActiveCredentials, Admission, CertificateFiles, Cloned, ConnectionHandler, ConnectionLimits, ConnectionMeter,
-    Dialer, FRAME_BYTES_MAX, HostCertificate, Instance, LaneHandler, PeerPort, Shutdown, serve, shutdown_channel,
+    Dialer, FRAME_BYTES_MAX, HostCertificate, HostFacts, Instance, LaneHandler, PeerPort, Shutdown, serve, shutdown_channel,
 };
 use bursar_protocol::StatusUpdate;
 use bursar_restic::SharedPort;
@@ -60,7 +60,7 @@ use crate::{
 
 pub use self::search::dial_known_or_newer_node;
 use self::{
-    archives::{Archives, Reporter, Reports, Stores},
+    archives::{Archives, Clients, Outputs, Reporter, Reports, Stores},
     authority_connection::AuthorityConnection,
     clone_check::CloneCheck,
     control_port::{Lanes, RequestHandler},
@@ -159,12 +159,14 @@ impl Member {
             instance.clone(),
         ));
         let (reports, queries) = Reports::new();
+        let own_certificate = watch::Sender::default();
+        let clients = Clients::new(self.credentials.clone(), own_certificate.subscribe());
         let stores = Arc::new(Stores::new(
             self.owner(),
             environment.clone(),
             directory,
             self.dialer(FRAME_BYTES_MAX),
-            Arc::clone(&reports),
+            Outputs { reports: Arc::clone(&reports), clients },
             fleet_projection.subscribe(),
             Arc::clone(&disk_usage),
         ));
@@ -174,7 +176,7 @@ impl Member {
         let (service, repositories) =
             ArchiveService::with_repositories(membership.server, Arc::clone(&stores) as _, clock, terms);
         let service = (service.with_mirrors(mirrors.clone()), repositories);
-        if let Err(error) = self.listen(ports, handler, service, &shutdown, &mut tasks).await {
+        if let Err(error) = self.listen(ports, handler, service, own_certificate, &shutdown, &mut tasks).await {
             return error;
         }
         let store_points = StorePoints {
@@ -277,11 +279,12 @@ impl Member {
         ports: Ports,
         requests: Arc<RequestHandler>,
         (service, repositories): (ArchiveService, Repositories),
+        own_certificate: watch::Sender<Option<HostFacts>>,
         shutdown: &Shutdown,
         tasks: &mut Tasks<MemberError>,
     ) -> Result<(), MemberError> {
         let (members, network) = (self.credentials.member_acceptor(), &*self.environment.network);
-        let clients = self.device_acceptor(tasks).await?;
+        let clients = self.device_acceptor(own_certificate, tasks).await?;
         let usual = ConnectionLimits::default();
         let many = ConnectionLimits {
             max_connections: TRANSFER_CONNECTIONS_MAX,
@@ -313,15 +316,20 @@ impl Member {
     }
 
     /// For the ports that devices use. It also presents the operator's own certificate, if the settings name one.
-    async fn device_acceptor(&self, tasks: &mut Tasks<MemberError>) -> Result<Arc<dyn Acceptor>, MemberError> {
-        let (members, directory) = (self.credentials.member_acceptor(), Arc::clone(&self.directory));
+    async fn device_acceptor(
+        &self,
+        facts: watch::Sender<Option<HostFacts>>,
+        tasks: &mut Tasks<MemberError>,
+    ) -> Result<Arc<dyn Acceptor>, MemberError> {
+        let of_cluster = self.credentials.data_acceptor();
+        let directory = Arc::clone(&self.directory);
         let settings =
             self.environment.blocking.run(move || directory.device_certificate().map_err(|error| error.to_string())).await;
         let settings = settings.unwrap_or_else(|lost| Err(lost.to_string())).map_err(MemberError::DeviceCertificate)?;
-        let Some(paths) = settings else { return Ok(members) };
+        let Some(paths) = settings else { return Ok(of_cluster) };
         let (blocking, clock) = (Arc::clone(&self.environment.blocking), Arc::clone(&self.environment.clock));
         let files = CertificateFiles { paths, parse: HostCertificate::from_pem, files: self.directory.files(), blocking, clock };
-        let (acceptor, reloading) = files.load(members).await.map_err(MemberError::DeviceCertificate)?;
+        let (acceptor, reloading) = files.load_with_facts(of_cluster, facts).await.map_err(MemberError::DeviceCertificate)?;
         tasks.spawn("certificate for devices", async move { never(reloading.await) });
         Ok(acceptor)
     }

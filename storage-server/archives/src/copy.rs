@@ -1,14 +1,17 @@
 //! The target of a move.
 //!
 //! A pass lists the source and makes the incoming copy equal to that listing. Passes repeat while the archive accepts writes,
-//! until little is left. The last pass follows the seal.
+//! until what remains takes only a few seconds. The last pass follows the seal, which also blocks the reads of restic.
 
 mod batch;
 mod manifest;
 mod outgoing;
 mod source;
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    time::Duration,
+};
 
 use bursar_domain::{
     Hash, MoveId,
@@ -18,6 +21,7 @@ use bursar_domain::{
 };
 use bursar_net::Folder;
 use bursar_protocol::{ArchiveRefusal, ArchiveRefusalCode as Code, Listing, ObjectInfo, ObjectName, PAGE_OBJECTS_MAX};
+use tokio::time::Instant;
 
 use crate::{
     ArchiveStore, ClientError,
@@ -36,10 +40,10 @@ pub(crate) use outgoing::{Outgoing, Piece};
 pub use source::Source;
 pub(crate) use source::SourceClient;
 
-/// The source is sealed after this many passes, even if its device writes faster than the move copies.
-const PASSES_MAX: u32 = 4;
-/// The source is sealed after a pass that had at most this much to copy.
-const SETTLED_BYTES: u64 = 16 << 20;
+/// The source is sealed when the rest takes at most this long, at the rate of the last pass.
+const SEALED_DURATION: Duration = Duration::from_secs(5);
+/// The rate of a short pass is mostly latency, so a rest of this size is always small enough.
+const SETTLED_BYTES_MIN: u64 = 256 << 10;
 /// A batch ends with the object that reaches this size. After a crash, the batch is read again for its hashes.
 pub(crate) const BATCH_BYTES: u64 = 1 << 30;
 
@@ -122,20 +126,16 @@ pub async fn copy_with(
         source: SourceClient::new(source, id, route),
         target,
         copy,
-        limits: Limits { quota, reserve_percent: route.reserve_percent },
+        limits: Limits::of_transfer(quota, route.reserve_percent),
         present: listing.objects.into_iter().map(|object| (object.name.clone(), object)).collect(),
         progress: &progress,
         on_damage,
     };
     copier.remove(OBJECT, listing.unreadable).await?;
-    for _ in 0..PASSES_MAX {
-        if copier.pass().await?.1 <= SETTLED_BYTES {
-            break;
-        }
-    }
+    copier.copy_until_settled().await?;
     copier.source.seal().await?;
     bursar_net::point!("archive.copy.sealed");
-    let (manifest, _) = copier.pass().await?;
+    let Pass { manifest, .. } = copier.pass(None).await?;
     if !manifest.intact.iter().all(|object| copier.present.contains_key(&object.name)) {
         return Err(inconsistent("the sealed source did not send all its objects".to_owned()));
     }
@@ -208,14 +208,32 @@ struct Copier<'c> {
     on_damage: OnDamage,
 }
 
+struct Pass {
+    /// What the source holds.
+    manifest: Manifest,
+    /// `None` if so little was missing that the pass has left it.
+    copied_bytes: Option<u64>,
+}
+
 impl Copier<'_> {
-    /// Returns what the source holds, and how many bytes of that were missing.
-    async fn pass(&mut self) -> Result<(Manifest, u64), CopyError> {
-        match self.try_pass().await {
+    /// A device that writes faster than the move copies delays it, and is not delayed itself.
+    async fn copy_until_settled(&mut self) -> Result<(), CopyError> {
+        let mut settled_bytes = 0;
+        loop {
+            let began = Instant::now();
+            let Some(copied) = self.pass(Some(settled_bytes)).await?.copied_bytes else { return Ok(()) };
+            let within_limit = u128::from(copied) * SEALED_DURATION.as_millis() / began.elapsed().as_millis().max(1);
+            settled_bytes = u64::try_from(within_limit).unwrap_or(u64::MAX).max(SETTLED_BYTES_MIN);
+        }
+    }
+
+    /// Copies what is missing, unless that is at most `settled_bytes`.
+    async fn pass(&mut self, settled_bytes: Option<u64>) -> Result<Pass, CopyError> {
+        match self.try_pass(settled_bytes).await {
             Err(error) if error.failure == Failure::SourceDamaged && self.on_damage == OnDamage::Carry => {
                 self.find_all_damage().await?;
                 // The disk may have lost further objects since.
-                self.try_pass().await.map_err(|error| CopyError {
+                self.try_pass(settled_bytes).await.map_err(|error| CopyError {
                     is_retryable: error.is_retryable || error.failure == Failure::SourceDamaged,
                     ..error
                 })
@@ -245,7 +263,7 @@ impl Copier<'_> {
         Ok(())
     }
 
-    async fn try_pass(&mut self) -> Result<(Manifest, u64), CopyError> {
+    async fn try_pass(&mut self, settled_bytes: Option<u64>) -> Result<Pass, CopyError> {
         let listing = self.source.list().await?;
         let damaged = if self.on_damage == OnDamage::Carry { self.source.list_damaged().await? } else { Listing::default() };
         let manifest = match Manifest::of(listing, damaged) {
@@ -267,6 +285,9 @@ impl Copier<'_> {
         let resumed_bytes: u64 = resumed.values().map(Checksum::bytes).sum();
         let bytes = missing.iter().fold(0, |sum: u64, object| sum.saturating_add(object.size)) - resumed_bytes;
         let mut reservation = self.reserve(resumed_bytes, bytes).await?;
+        if settled_bytes.is_some_and(|settled| bytes <= settled) {
+            return Ok(Pass { manifest, copied_bytes: None });
+        }
         let mut missing = missing.into_iter().peekable();
         while missing.peek().is_some() {
             let (mut wanted, mut batch_bytes) = (Vec::new(), 0);
@@ -276,7 +297,7 @@ impl Copier<'_> {
             }
             reservation = self.transfer(wanted, reservation).await?;
         }
-        Ok((manifest, bytes))
+        Ok(Pass { manifest, copied_bytes: Some(bytes) })
     }
 
     /// Hashes the part of an object that an earlier attempt has left. `None` if it is of no use.

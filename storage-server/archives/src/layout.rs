@@ -12,6 +12,7 @@
 //! <copy>.incoming/part.<name>      the beginning of one
 //! <copy>.deleted/                  temporary
 //! <copy>.foreign-<number>/         what other programs have put into a copy that is now deleted
+//! ballast                          room for the locks of restores on a full disk
 //! ```
 //!
 //! A failed sync can lose a change that stays visible, and the next sync then succeeds. Such a change is therefore undone.

@@ -78,7 +78,7 @@ pub async fn repair(pair: Pair, leftover: Source, home: &ArchiveStore) -> Result
     let (mut leftover, copy) = (SourceClient::of_pair(leftover, pair, pair.leftover), pair.home.copy);
     let available = leftover.list_leftover().await?.objects;
     // The objects already count for the quota.
-    let (limits, mut repaired) = (Limits { quota: Quota::Unlimited, reserve_percent: 0 }, 0);
+    let (limits, mut repaired) = (Limits::of_transfer(Quota::Unlimited, 0), 0);
     for object in home.prepare_repair(copy, available).await? {
         match fetch(&mut leftover, object.clone(), (home, copy), object, Author::Repair, limits).await {
             Ok(()) => repaired += 1,

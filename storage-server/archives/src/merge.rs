@@ -49,8 +49,7 @@ pub(crate) async fn take_over(pair: Pair, terms: MergeTerms, leftover: Source, h
     let (own, offered) = (home.list(copy).await?, leftover.list_leftover().await?);
     check_same_repository(&own.objects, &offered.objects)?;
     // The objects are in the fleet already, so a quota must not keep them from their archive.
-    let (author, limits) =
-        (Author::Device { fence: terms.fence }, Limits { quota: Quota::Unlimited, reserve_percent: terms.reserve_percent });
+    let (author, limits) = (Author::Device { fence: terms.fence }, Limits::of_transfer(Quota::Unlimited, terms.reserve_percent));
     let unreadable = offered.unreadable.into_iter().filter(|name| !has_name(&own, name));
     let mut lost: Vec<_> = unreadable.map(|name| (name, Entry { size: 0, hash: None })).collect();
     for object in offered.objects {

@@ -11,7 +11,7 @@ use std::{
     sync::{Arc, Mutex},
 };
 
-use bursar_domain::{Cursor, Hash, archive::CopyId};
+use bursar_domain::{ArchiveGuid, Cursor, Epoch, Hash, Revision, archive::CopyId};
 use bursar_net::{Blocking, Folder, frame};
 use serde::{Serialize, de::DeserializeOwned};
 use tokio::sync::OnceCell;
@@ -135,6 +135,13 @@ impl<T: Issued> OwnFiles<T> {
     /// `None` also before [`load`](Self::load).
     pub fn of_copy(&self, copy: CopyId) -> Option<Arc<T>> {
         lock(&self.known).by_copy.get(&copy).cloned()
+    }
+
+    /// That of the newest copy of an archive.
+    pub(crate) fn of_archive(&self, guid: ArchiveGuid) -> Option<Arc<T>> {
+        let first = CopyId { guid, generation: Cursor { epoch: Epoch(0), revision: Revision::ZERO } };
+        let known = lock(&self.known);
+        known.by_copy.range(first..).take_while(|(copy, _)| copy.guid == guid).last().map(|(_, value)| Arc::clone(value))
     }
 
     /// Empty before [`load`](Self::load).

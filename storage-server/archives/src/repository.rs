@@ -16,6 +16,7 @@ mod home;
 mod quota;
 mod recent_puts;
 mod routing;
+mod runs;
 mod stored;
 mod terms_files;
 mod usage;
@@ -23,10 +24,11 @@ mod usage;
 use std::sync::Arc;
 
 use async_trait::async_trait;
-use bursar_domain::{DestinationId, Epoch, Hash, RepositoryName, ServerId};
+use bursar_domain::{DestinationId, Epoch, Hash, RepositoryName, ServerId, repository::ClientReport};
 use bursar_net::{Address, Dialer, WallClock};
 use bursar_protocol::{ArchiveRefusal, ArchiveRefusalCode as Code, RepositorySecret};
 use bytes::Bytes;
+use tokio::time::Instant;
 
 pub(crate) use catalogue::{Catalogue, Catalogues};
 pub use export::{ExportError, Exported, export};
@@ -55,6 +57,23 @@ pub trait RepositoryHost: Host {
 
     /// Asks the authority for the home in this destination. `Ok(None)` if there is no such repository.
     async fn find_home(&self, repository: RepositoryName) -> Result<Option<ServerId>, String>;
+
+    /// Passes on to the ledger what the home has seen of its clients.
+    fn report(&self, _report: ClientReport) {}
+
+    /// The home has accepted a request that a device has sent to this server.
+    fn record_visit(&self, _visit: Visit<'_>) {}
+}
+
+/// What a request shows of the files on a device.
+#[doc(hidden)]
+pub struct Visit<'r> {
+    pub repository: RepositoryName,
+    pub secret: &'r RepositorySecret,
+    /// The header `Host`.
+    pub authority: &'r str,
+    /// When the server has accepted the connection, before the handshake.
+    pub connected_at: Instant,
 }
 
 /// The repositories of a destination, as one of its servers offers them. Clones share their state.
@@ -156,6 +175,16 @@ impl Repositories {
             return Ok(());
         }
         Err(Code::TicketInvalid.because("the credential is incomplete, or belongs to another repository or destination"))
+    }
+
+    /// Whether the server has the state that it needs to route requests.
+    pub fn is_ready(&self) -> bool {
+        self.0.host.membership().is_some()
+    }
+
+    #[doc(hidden)]
+    pub fn record_visit(&self, visit: Visit<'_>) {
+        self.0.host.record_visit(visit);
     }
 
     pub(crate) fn terms(&self) -> &Arc<TermsFiles> {

@@ -12,6 +12,7 @@ mod merge_marker;
 mod mirroring;
 mod repair;
 mod repositories;
+mod reserve;
 mod seal;
 mod streamed;
 mod survey;
@@ -49,6 +50,7 @@ use indexes::{Index, Key};
 use inventories::Inventories;
 pub use mirroring::ChangedCopies;
 pub(crate) use mirroring::{Arrival, CopyState, Removals};
+pub(crate) use reserve::Priority;
 pub(crate) use streamed::StreamedUpload;
 pub(crate) use upload::Author;
 

@@ -12,8 +12,8 @@ use http_body_util::{BodyExt, Full, StreamBody, combinators::UnsyncBoxBody};
 use hyper::body::{Body, Frame, Incoming};
 use tokio::{task::yield_now, time::timeout};
 
-/// How long a client may pause within an upload.
-const READ_TIMEOUT: Duration = Duration::from_secs(60);
+/// How long a client may pause within an upload. With `--limit-upload`, the connections of restic take turns.
+const READ_TIMEOUT: Duration = Duration::from_secs(300);
 
 /// An error ends the connection, so that the client cannot take a part for the whole.
 pub(crate) type ResponseBody = UnsyncBoxBody<Bytes, ArchiveRefusal>;

@@ -4,6 +4,7 @@
 //! https://USER:SECRET@HOST:PORT/restic/NAME/config
 //!                                          /TYPE/        a listing
 //!                                          /TYPE/ID      an object
+//! https://HOST:PORT/livez, /readyz                        for load balancers
 //! ```
 //!
 //! It speaks only HTTP/1.1: restic never shows the body of an error, but it shows the reason phrase, and HTTP/2 has none.

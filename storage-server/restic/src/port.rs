@@ -3,20 +3,25 @@
 use std::{
     convert::Infallible,
     net::SocketAddr,
-    sync::{Arc, Mutex, PoisonError},
+    sync::{
+        Arc, Mutex, PoisonError,
+        atomic::{AtomicBool, Ordering::Relaxed},
+    },
     time::Duration,
 };
 
 use async_trait::async_trait;
-use bursar_archives::Repositories;
+use bursar_archives::{Repositories, Visit};
 use bursar_domain::RepositoryName;
-use bursar_net::{Activity, Connection, ConnectionHandler, PeerPort};
+use bursar_net::{Activity, Connection, ConnectionHandler, ConnectionLimits, PeerPort};
 use bursar_protocol::{ArchiveRefusal, ArchiveRefusalCode as Code, RepositoryRequest, RepositorySecret};
-use hyper::{Request, Response, body::Incoming, server::conn::http1, service::service_fn};
+use hyper::{
+    Method, Request, Response, body::Incoming, header::HOST, http::request::Parts, server::conn::http1, service::service_fn,
+};
 use hyper_util::rt::{TokioIo, TokioTimer};
 use tokio::{
     io::{AsyncBufReadExt, BufReader},
-    time::timeout_at,
+    time::{Instant, timeout_at},
 };
 use tracing::{debug, info};
 
@@ -55,8 +60,15 @@ impl ConnectionHandler for SharedPort {
 
 impl SharedPort {
     async fn serve_http(&self, connection: Connection) {
-        let Connection { stream, remote, shutdown, activity, .. } = connection;
-        let client = Arc::new(Client { repositories: self.repositories.clone(), remote, activity, signed: Mutex::default() });
+        let Connection { stream, remote, shutdown, activity, handshake_deadline, .. } = connection;
+        let client = Arc::new(Client {
+            repositories: self.repositories.clone(),
+            remote,
+            activity,
+            connected_at: handshake_deadline - ConnectionLimits::default().handshake_timeout,
+            signed: Mutex::default(),
+            is_visit_recorded: AtomicBool::new(false),
+        });
         let service = service_fn(move |request| {
             let client = Arc::clone(&client);
             async move { Ok::<_, Infallible>(client.respond(request).await) }
@@ -84,13 +96,19 @@ struct Client {
     repositories: Repositories,
     remote: SocketAddr,
     activity: Activity,
+    connected_at: Instant,
     /// The last credential with a valid signature, so that it is verified once.
     signed: Mutex<Option<(RepositoryName, RepositorySecret)>>,
+    /// For that credential. A proxy can send the requests of many devices on one connection.
+    is_visit_recorded: AtomicBool,
 }
 
 impl Client {
     async fn respond(&self, request: Request<Incoming>) -> Response<ResponseBody> {
         let (head, body) = request.into_parts();
+        if let Some(is_healthy) = self.health(&head) {
+            return response::health(is_healthy);
+        }
         let mut body = RequestBody::new(body);
         let parsed = request::parse(&head, body.size());
         let signed = parsed.and_then(|parsed| Ok(self.check_signature(&parsed.request).map(|()| parsed)?));
@@ -105,6 +123,9 @@ impl Client {
         let work = self.activity.work();
         let executed = self.repositories.execute(&parsed.request, &mut body).await;
         body.discard(DISCARDED_BYTES_MAX).await;
+        if executed.is_ok() && !self.is_visit_recorded.swap(true, Relaxed) {
+            self.record_visit(&head, &parsed.request);
+        }
         match executed {
             Ok(contents) => response::success(&parsed, contents, work),
             Err(refusal) => {
@@ -117,12 +138,30 @@ impl Client {
         }
     }
 
+    /// `None` unless the request is a health check. It needs no credential.
+    fn health(&self, head: &Parts) -> Option<bool> {
+        match head.uri.path() {
+            _ if head.method != Method::GET && head.method != Method::HEAD => None,
+            "/livez" => Some(true),
+            "/readyz" | "/healthz" => Some(self.repositories.is_ready()),
+            _ => None,
+        }
+    }
+
+    fn record_visit(&self, head: &Parts, request: &RepositoryRequest) {
+        if let Some(authority) = head.headers.get(HOST).and_then(|host| host.to_str().ok()) {
+            let RepositoryRequest { repository, secret, .. } = request;
+            self.repositories.record_visit(Visit { repository: *repository, secret, authority, connected_at: self.connected_at });
+        }
+    }
+
     fn check_signature(&self, request: &RepositoryRequest) -> Result<(), ArchiveRefusal> {
         let credential = Some((request.repository, request.secret.clone()));
         let mut signed = self.signed.lock().unwrap_or_else(PoisonError::into_inner);
         if *signed != credential {
             self.repositories.check_signature(request.repository, &request.secret)?;
             *signed = credential;
+            self.is_visit_recorded.store(false, Relaxed);
         }
         Ok(())
     }

@@ -64,6 +64,13 @@ pub(crate) fn refusal(Refused { status, reason }: &Refused) -> Response<Response
     response.body(body::text(format!("{reason}\n"))).expect("the headers are valid")
 }
 
+pub(crate) fn health(is_healthy: bool) -> Response<ResponseBody> {
+    if !is_healthy {
+        return refusal(&Code::ServerBusy.because("the server has not received the state of the fleet yet").into());
+    }
+    Response::builder().header(CONTENT_TYPE, "text/plain").body(body::text("ok\n".to_owned())).expect("the headers are valid")
+}
+
 pub(crate) fn success(parsed: &Parsed, Contents { size, length, chunks }: Contents, work: Work) -> Response<ResponseBody> {
     let response = Response::builder();
     match parsed.request.operation {

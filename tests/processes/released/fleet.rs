@@ -100,6 +100,12 @@ impl<'a> ReleasedFleet<'a> {
         }
     }
 
+    /// A server checks its certificate when it starts, and otherwise only once a minute.
+    pub async fn restart_storage_servers(&mut self) {
+        self.processes.truncate(AUTHORITY.len());
+        self.start_storage_servers().await;
+    }
+
     /// Starts the process of a data directory.
     pub fn start(&mut self, role: &str, name: &str) {
         let line = at_original_path(&format!("bursar {role} run --dir /srv/fleet/{name}"));

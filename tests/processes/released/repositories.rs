@@ -44,6 +44,31 @@ pub fn devices_restore_with_their_files(release: &Release) {
     });
 }
 
+/// The certificate authority of the release allows no intermediates, so restic does not follow its cross certificate.
+pub fn files_outlast_a_rotation_of_the_ca(release: &Release) {
+    with_running_fleet(release, async |fleet| {
+        let raise = "bursar cluster raise-level --to newest --yes";
+        until("the level is raised", async || fleet.shell.run(raise).status.success().then_some(())).await;
+        fleet.shell.output_of("bursar cluster certificates rotate-ca --yes");
+        fleet.restart_storage_servers().await;
+        until("the rotation has ended", async || {
+            fleet.json_of::<Value>("bursar cluster certificates -o json")["status"]["rotating_since"].is_null().then_some(())
+        })
+        .await;
+        assert_eq!(fleet.restore_all("operator/restic-1"), recorded(release, "restic-1").snapshots);
+        until("the ledger has learned the address", async || {
+            let listed: Value = fleet.json_of("bursar credential list restic-1 -o json");
+            listed[0]["files"]["address"].is_string().then_some(())
+        })
+        .await;
+        let preview = fleet.shell.output_of("bursar cluster certificates retire-device-ca --dry-run");
+        assert!(
+            preview.contains("locks out 5 devices (build-server, design-laptop, office-desktop, restic-1, restic-2)"),
+            "{preview}"
+        );
+    });
+}
+
 pub fn revoked_credential_stays_revoked(release: &Release) {
     with_running_fleet(release, async |fleet| {
         fleet.restic("operator/restic-2", "snapshots");
@@ -99,7 +124,7 @@ fn recorded(release: &Release, device: &str) -> Recorded {
     Recorded::deserialize(&lists(release)[REPOSITORIES][device]).expect("the snapshots of the device")
 }
 
-fn with_running_fleet(release: &Release, test: impl AsyncFnOnce(&ReleasedFleet) + Send) {
+fn with_running_fleet(release: &Release, test: impl AsyncFnOnce(&mut ReleasedFleet) + Send) {
     // This may install restic, which is impossible in the fleet's network.
     let path = restic_in_path();
     ReleasedFleet::run(release, async move |mut fleet| {
@@ -107,7 +132,7 @@ fn with_running_fleet(release: &Release, test: impl AsyncFnOnce(&ReleasedFleet) 
         fleet.shell.export("export RESTIC_PASSWORD=fixture");
         fleet.start_authority().await;
         fleet.start_storage_servers().await;
-        test(&fleet).await;
+        test(&mut fleet).await;
     });
 }
 

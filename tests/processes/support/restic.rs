@@ -94,7 +94,7 @@ impl Laptop {
     /// Restores a backup of the authority from before a move, and adds the credential `renewed`.
     pub async fn restore_authority_and_renew(&mut self) {
         self.vault.restore_authority().await;
-        self.until_repository("the former home revokes all credentials", |repository| repository.credentials.is_empty()).await;
+        self.until_alert("devices_locked_out").await;
         self.vault.run(&format!("credential add laptop --out {}", self.path("renewed").display()));
         self.until_in_force().await;
     }

@@ -56,6 +56,14 @@ impl StorageServer {
         Self::with_license(fleet, name, &fleet.node(1).dir.join("license.key"), &[])
     }
 
+    /// Like `new`, on another address of the loopback interface.
+    pub fn on_host(fleet: &Fleet, name: &str, host: &str) -> Self {
+        let [peer, transfer, control] = free_addresses(fleet.folder()).map(|address| address.replace("127.0.0.1", host));
+        let listen = ["--listen-control", &control, "--listen-peer", &peer, "--listen-transfer", &transfer];
+        let arguments = [&listen[..], &["--primary-address", &control]].concat();
+        Self::init(fleet, name, &fleet.node(1).dir.join("license.key"), &arguments, None)
+    }
+
     /// Like `new`, with another license key. The server advertises `other_addresses` before its own address.
     pub fn with_license(fleet: &Fleet, name: &str, license: &Path, other_addresses: &[&str]) -> Self {
         let [peer, transfer, control] = free_addresses(fleet.folder());

@@ -9,13 +9,12 @@ use bursar_domain::{
     hash::hex,
     mirror,
     plan::placement::Placement,
-    repository::{self, Access, DestinationSettings, Holder, Issuance, NewArchive},
-    text::Address,
+    repository::{self, Access, DestinationSettings, Holder, Issuance, NewArchive, addresses},
 };
 use bursar_protocol::RepositorySecret;
 use bursar_wire::{
     FieldError, Secret,
-    repositories::{AddDevice, Credential, IssuedCredential, RequestCredential},
+    repositories::{AddDevice, Credential, IssuedCredential, RequestCredential, normalized_pem},
 };
 use utoipa_axum::{router::OpenApiRouter, routes};
 
@@ -132,7 +131,7 @@ impl Service {
         let (row, repository) = repository::find(&state, id).ok_or_else(|| Failure::removed_since(object, &state))?;
         let credential = repository.credentials.iter().find(|credential| credential.secret == secret.hash());
         let credential = credential.ok_or_else(|| Failure::already_issued(object, &state))?;
-        let address = address(&state, row)
+        let address = addresses::for_new_files(&state, row)
             .ok_or_else(|| Failure::refused_for(call.actor, &Rejection::ArchiveUnavailable { archive: id }, &state))?;
         let own_ca = DestinationSettings::of(&state, destination).ca_certificate.as_deref();
         let issued = IssuedCredential {
@@ -142,26 +141,14 @@ impl Service {
                 credential.id,
                 secret.as_str()
             )),
+            // An earlier version has stored any line ends.
             ca_certificates: own_ca
+                .map(normalized_pem)
                 .into_iter()
-                .chain(state.cluster().into_iter().flat_map(|cluster| cluster.trusted_cas()))
+                .chain(state.cluster().map(|it| it.cas_for_clients()))
                 .collect(),
             archive: row.show(&View::current(Arc::clone(&state), self).after_change_by(call.actor)),
         };
         Ok(response::issued(&state, object, &issued))
     }
-}
-
-/// The address of the destination, or else one of the home whose host is in its certificate.
-fn address(state: &domain::State, archive: &Archive) -> Option<String> {
-    if let Some(address) = &DestinationSettings::of(state, archive.destination).address {
-        return Some(address.to_string());
-    }
-    let host = |address: &Address| address.as_str().rsplit_once(':').map(|(host, _)| host.to_owned());
-    let server = state.servers().get(archive.home.server)?;
-    let own = &server.facts.addresses;
-    let is_certified =
-        |address: &&Address| [&own.primary].into_iter().chain(&own.secondary).any(|own| host(own) == host(address));
-    let device_port = server.device_address.as_ref().filter(is_certified).map(ToString::to_string);
-    device_port.or_else(|| Some(format!("{}:{}", host(&own.primary)?, own.ports.transfer)))
 }

@@ -2,14 +2,16 @@
 
 use axum::extract::State;
 use bursar_domain::{
-    self as domain, ArchiveId, Rejection, StorePointId,
+    self as domain, Actor, ArchiveId, Rejection, StorePointId,
     mirror::{self, Target},
     plan::placement,
+    repository::{addresses, lockout::Remedy},
+    server::Condition,
 };
 use bursar_wire::{
     archives::Archive,
     mirrors::{self, Promote, PromotionPlan},
-    page::DryRun,
+    page::{DryRun, Warning},
 };
 use utoipa_axum::{router::OpenApiRouter, routes};
 
@@ -25,6 +27,7 @@ use crate::{
         response::{self, HandlerResult},
     },
     write::{
+        lockouts,
         mutation::{Call, Mutation},
         mutation_handler::{MutationResult, OutcomeSource, dry_run},
     },
@@ -37,9 +40,11 @@ pub(super) fn routes() -> OpenApiRouter<Service> {
 /// Replace the lost home of an archive with its mirror.
 ///
 /// The home must not be readable. It is rebuilt in its destination, where the URL of a repository stays, or the mirror takes over
-/// in place. The credentials that can write are revoked. A home that returns is merged or kept, and never deleted unseen. The
+/// in place. A rebuild keeps the credentials, and suspends them while a backup from before may be running. In place, and below
+/// feature level 7, those that can write are revoked. A home that returns is merged or kept, and never deleted unseen. The
 /// promotion has ended when `rebuilding`, `awaits_audit` and `repository.pending` are false. A dry run has the effects in
-/// `promotion`, and in warnings with the codes `data_lost`, `new_home` and `credentials_revoked`. Requires feature level 6.
+/// `promotion`, and in warnings with the codes `data_lost`, `new_home`, `credentials_revoked` and
+/// `devices_locked_out`. Requires feature level 6.
 #[utoipa::path(post, path = "/api/v1/archives/{id}/promote", tag = "archives", operation_id = "promote_archive",
     params(("id" = String, Path, description = "The ID or the GUID of the archive, or of a mirror that takes over in place.")),
     request_body = Promote, security(("token" = ["storage.archive.purge"])),
@@ -62,8 +67,20 @@ async fn promote(
     };
     let state = &result.state;
     let plan = state.archives().get(id).and_then(|row| PromotionPlan::of(state, row, records, service.authority.time()));
-    let dry_run = dry_run(result.actor, state, *reply, records, plan.iter().flat_map(PromotionPlan::warnings).collect());
+    let mut warnings: Vec<_> = plan.iter().flat_map(PromotionPlan::warnings).collect();
+    if plan.as_ref().is_some_and(|plan| !plan.in_place) {
+        warnings.extend(offline_address_warning(result.actor, state, id));
+    }
+    let dry_run = dry_run(result.actor, state, *reply, records, warnings);
     Ok(response::json(state, &DryRun { promotion: plan, ..dry_run }))
+}
+
+/// The promotion keeps the URL, but that may name the server which has failed.
+fn offline_address_warning(actor: Actor, state: &domain::State, id: ArchiveId) -> Option<Warning> {
+    let archive = state.archives().get(id)?;
+    let server = state.servers().get(archive.home.server).filter(|server| server.condition == Condition::Offline)?;
+    let device = addresses::names_server(archive, server).then_some(archive.device);
+    lockouts::warning(actor, state, device, &format!("the URL names {}, which is offline", server.name), Remedy::RedirectAddress)
 }
 
 impl Service {

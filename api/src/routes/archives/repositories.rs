@@ -1,16 +1,17 @@
-//! The changes of operators to one repository. All of them require feature level 6.
+//! The changes of operators to one repository. All of them require feature level 6 at least.
 
 use axum::{
     extract::{Path, State, rejection::PathRejection},
     http::Uri,
 };
 use bursar_domain::{
-    self as domain, ArchiveId,
+    self as domain, ArchiveId, Rejection,
     repository::{self, Command},
 };
 use bursar_wire::{
     archives::Archive,
-    repositories::{RollBack, SetQuota, command},
+    query::ReadQuery,
+    repositories::{CredentialList, RollBack, SetQuota, command},
 };
 use utoipa_axum::{router::OpenApiRouter, routes};
 
@@ -18,18 +19,56 @@ use super::{ArchiveRef, purge_warnings};
 use crate::{
     api::Service,
     auth::authentication::Caller,
-    http::{failure::Failure, parsing::abridged, response::HandlerResult},
+    http::{
+        failure::Failure,
+        parsing::abridged,
+        response::{self, HandlerResult},
+    },
+    read::resource::ReadRequest,
     write::mutation::{Bodiless, Call, Mutation},
 };
 
 pub(super) fn routes() -> OpenApiRouter<Service> {
     OpenApiRouter::new()
+        .routes(routes!(list_credentials))
+        .routes(routes!(resume_credentials))
         .routes(routes!(revoke_credential))
         .routes(routes!(set_quota))
         .routes(routes!(roll_back))
         .routes(routes!(accept_deletions))
         .routes(routes!(empty_trash))
         .routes(routes!(purge_without_delay))
+}
+
+/// List the credentials of a repository, with their addresses, their last use, and why their files do not work.
+#[utoipa::path(get, path = "/api/v1/archives/{id}/credentials", tag = "archives", operation_id = "list_credentials",
+    params(("id" = String, Path, description = "The ID or the GUID of the archive."), ReadQuery),
+    security(("token" = ["storage.store_point.read"])),
+    responses((status = 200, description = "The credentials.", body = CredentialList),
+        (status = 409, description = "The archive is not a restic repository.")))]
+async fn list_credentials(archive: ArchiveRef, read_request: ReadRequest<ReadQuery>) -> HandlerResult {
+    let view = read_request.view().await?;
+    let row = archive.find(&view)?;
+    let repository =
+        row.repository.as_deref().ok_or_else(|| Failure::refused(&Rejection::WrongFormat { archive: row.id }, &view))?;
+    Ok(response::json(&view, &CredentialList::of(&view, row, repository, view.ledger_time())))
+}
+
+/// Resume the suspended credentials of a repository. The files on the device stay valid.
+///
+/// No backup that began before the suspension must be running. Requires feature level 7.
+#[utoipa::path(post, path = "/api/v1/archives/{id}/resume-credentials", tag = "archives", operation_id = "resume_credentials",
+    params(("id" = String, Path, description = "The ID or the GUID of the archive.")),
+    security(("token" = ["device.edit"])),
+    responses((status = 200, description = "The updated archive.", body = Archive)))]
+async fn resume_credentials(
+    State(service): State<Service>,
+    archive: ArchiveRef,
+    caller: Caller,
+    Bodiless(call): Bodiless,
+) -> HandlerResult {
+    let id = archive.for_change(&service, caller, &call).await?;
+    service.change_repository(call, command(id, Command::ResumeCredentials)).await
 }
 
 /// Revoke a credential of a repository.

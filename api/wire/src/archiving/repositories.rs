@@ -19,8 +19,13 @@ use crate::{
     times::{rfc3339, timestamp},
 };
 
-pub use credentials::{AddDevice, Credential, CredentialAccess, IssuedCredential, RequestCredential};
-pub use settings::{BackupPolicy, ResticSettings, SetBackupPolicy, SetResticSettings};
+pub use credentials::{
+    AddDevice, Credential, CredentialAccess, CredentialList, CredentialStatus, IssuedCredential, RequestCredential,
+};
+pub use settings::{BackupPolicy, ResticSettings, SetBackupPolicy, SetResticSettings, normalized_pem};
+
+/// The code of the warnings in a dry run that name the devices whose files would no longer work.
+pub const DEVICES_LOCKED_OUT: &str = "devices_locked_out";
 
 /// The protocol with which a device writes its archive.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema, AsStr)]

@@ -53,6 +53,11 @@ pub struct ClusterKeyStatus {
 #[serde(deny_unknown_fields)]
 pub struct RotateKey {}
 
+/// A request to retire the certificate authority that is kept for devices. It has no fields.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[serde(deny_unknown_fields)]
+pub struct RetireDeviceCa {}
+
 /// Summary of all certificates.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 pub struct CertificateStatus {
@@ -90,12 +95,17 @@ impl Certificates {
         });
         Self {
             ca: cluster.certificates.ca(),
-            ca_certificate: cluster.trusted_cas().collect(),
+            ca_certificate: cluster.cas_for_clients(),
             status: CertificateStatus::of(state, cluster),
             cluster_key: (state.level() >= bursar_domain::Level::SIXTH).then(|| ClusterKeyStatus::of(state, cluster)),
             machines: machines.collect(),
             etag: etag(state, cluster.changed),
         }
+    }
+
+    /// Whether a rotation has ended, and devices still get certificates from a former certificate authority.
+    pub fn keeps_ca_for_devices(&self) -> bool {
+        self.status.rotating_since.is_none() && self.ca_certificate.matches("-----BEGIN ").count() > 1
     }
 }
 

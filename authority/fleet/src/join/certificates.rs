@@ -5,12 +5,12 @@ use std::{sync::Arc, time::Duration};
 use bursar_domain::{
     Level, ServerId, State, Timestamp,
     cluster::{self, certificates::Certificate},
-    repository::DestinationSettings,
+    repository::addresses,
     upgrade::Machine,
 };
 use bursar_net::{
-    Address, CertificateAuthority, CertificateError, CertificateRequest, ClusterKey, Entropy, Fingerprint, LeafProfile, Member,
-    PeerIdentity, SEALED_CA_KEY, SealError, SubjectName, WallClock,
+    Address, CertificateAuthority, CertificateError, CertificateRequest, ClusterKey, Credentials, Entropy, Fingerprint,
+    LeafProfile, Member, PeerIdentity, Role, SEALED_CA_KEY, SealError, SubjectName, WallClock,
 };
 use bursar_protocol::{CertificateFiles, InstalledCertificate, cluster_key_at};
 
@@ -53,19 +53,32 @@ impl Issuer {
         request: &CertificateRequest,
     ) -> Result<CertificateFiles, IssueError> {
         let cluster = state.cluster().ok_or(IssueError::NotFounded)?;
-        let key = cluster_key_at(&self.cluster_key, state).open(SEALED_CA_KEY, &cluster.sealed_ca_key)?;
-        let authority = CertificateAuthority::from_pem(&cluster.ca_certificate, &String::from_utf8_lossy(&key))?;
+        let authority = self.authority(state, &cluster.ca_certificate, &cluster.sealed_ca_key)?;
         let (clock_ms, ledger_ms) = (self.clock.now_unix_ms(), state.time().0);
         let profile = LeafProfile {
             identity: PeerIdentity { member, cluster: authority.cluster().clone() },
             further_names,
             lifetime: self.lifetime + Duration::from_millis(clock_ms.abs_diff(ledger_ms)),
         };
-        let issued = authority.issue(request, &profile, &FixedClock(clock_ms.min(ledger_ms)), self.entropy.as_ref())?;
-        Ok(CertificateFiles {
-            certificate: cluster.certificate_chain(issued.pem),
-            ca_certificate: cluster.trusted_cas().collect(),
-        })
+        let clock = FixedClock(clock_ms.min(ledger_ms));
+        let leaf = authority.issue(request, &profile, &clock, self.entropy.as_ref())?.pem;
+        let mut certificate = cluster.certificate_chain(leaf.clone());
+        let trust = &cluster.certificates.devices;
+        let serves_devices = member.role == Role::Server;
+        if serves_devices && let Some(kept) = &trust.kept {
+            let former = self.authority(state, &kept.certificate, &kept.sealed_key)?;
+            let issued = former.issue(request, &profile, &clock, self.entropy.as_ref())?;
+            certificate.push_str(&Credentials::section_for_devices(&issued.pem, &kept.certificate));
+        } else if serves_devices && trust.required.is_some() {
+            // Without the cross certificates, a request proves that the device no longer depends on the retired authority.
+            certificate.push_str(&Credentials::section_for_devices(&leaf, &cluster.ca_certificate));
+        }
+        Ok(CertificateFiles { certificate, ca_certificate: cluster.trusted_cas().collect() })
+    }
+
+    fn authority(&self, state: &State, certificate: &str, sealed_key: &[u8]) -> Result<CertificateAuthority, IssueError> {
+        let key = cluster_key_at(&self.cluster_key, state).open(SEALED_CA_KEY, sealed_key)?;
+        Ok(CertificateAuthority::from_pem(certificate, &String::from_utf8_lossy(&key))?)
     }
 
     /// What a machine with this certificate must do. `None` if nothing, or if the machine is not a member.
@@ -91,14 +104,15 @@ impl Issuer {
     }
 }
 
-/// The names under which devices reach a storage server: the hosts of its addresses, and that of its destination.
+/// The names under which devices reach a storage server: the hosts of its addresses, and those that its destination shares.
 ///
 /// An administrator has entered or accepted each. The device address is left out, because the server itself reports it, and could
 /// otherwise get a certificate for the name of the API.
 pub(crate) fn server_names(state: &State, server: ServerId) -> Vec<SubjectName> {
     let Some(row) = state.servers().get(server) else { return Vec::new() };
-    let (own, destination) = (&row.facts.addresses, &DestinationSettings::of(state, row.destination).address);
-    let addresses = [&own.primary].into_iter().chain(&own.secondary).chain(destination);
+    let own = &row.facts.addresses;
+    let shared = addresses::shared(state, row.destination);
+    let addresses = [&own.primary].into_iter().chain(&own.secondary).chain(&shared);
     let mut names = Vec::new();
     for address in addresses.filter_map(|address| address.as_str().parse::<Address>().ok()) {
         let name = SubjectName::from_host(address.host().trim_end_matches('.'));

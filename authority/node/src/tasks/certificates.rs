@@ -6,18 +6,25 @@
 use std::{convert::Infallible, sync::Arc, time::Duration};
 
 use bursar_domain::{
-    Actor, AuthorityNodeId, State, Timestamp,
-    cluster::{self, Cluster, certificates::Certificate},
+    Actor, AuthorityNodeId, Hash, Level, State, Timestamp,
+    cluster::{
+        self, Cluster,
+        certificates::Certificate,
+        device_ca::RequiredCa,
+        own_certificates::{self, OwnCertificate},
+    },
     upgrade::Machine,
     would_change_at,
 };
 use bursar_fleet::{CertificateStep, IssueError, Issuer, submit_certificate_command};
 use bursar_macros::boxed;
-use bursar_net::{ActiveCredentials, AuthorityFacts, Blocking, CertificateError, Fingerprint, JobLost, Member, SubjectName};
+use bursar_net::{
+    ActiveCredentials, AuthorityFacts, Blocking, CertificateError, Fingerprint, HostFacts, JobLost, Member, SubjectName,
+};
 use bursar_protocol::InstalledCertificate;
 use bursar_raft::Node;
 use bursar_storage::StorageError;
-use tokio::time::sleep;
+use tokio::{sync::watch, time::sleep};
 use tracing::{debug, info, warn};
 
 use crate::directory::{DataDirectory, DirectoryError};
@@ -36,6 +43,8 @@ pub(crate) struct Renewal {
     pub(crate) directory: Arc<DataDirectory>,
     pub(crate) issuer: Issuer,
     pub(crate) credentials: ActiveCredentials,
+    /// The certificate in `[api_certificate]`.
+    pub(crate) own: watch::Receiver<Option<HostFacts>>,
 }
 
 /// What the next step of the renewal depends on, besides the installed certificate. Comparing it needs no parsing.
@@ -44,6 +53,7 @@ struct Inputs {
     /// It also changes with the feature level.
     cluster: Option<Arc<Cluster>>,
     recorded: Option<Certificate>,
+    own: Option<HostFacts>,
     /// By this node's clock, and by the last record.
     minutes: [u64; 2],
 }
@@ -111,6 +121,7 @@ impl Renewal {
         Inputs {
             cluster: state.cluster().cloned(),
             recorded: Certificate::of(state, Machine::AuthorityNode(self.me)),
+            own: self.own.borrow().clone(),
             minutes: [self.issuer.clock.now_unix_ms(), state.time().0].map(|unix_ms| unix_ms / MINUTE_MS),
         }
     }
@@ -129,7 +140,14 @@ impl Renewal {
         if self.names.iter().any(|name| !credentials.facts().names.contains(name)) {
             return Some(CertificateStep::Renew);
         }
-        self.issuer.next_step(state, machine, &installed)
+        self.issuer.next_step(state, machine, &installed).or_else(|| self.report_of_own(state))
+    }
+
+    fn report_of_own(&self, state: &State) -> Option<CertificateStep> {
+        let certificate = self.own.borrow().as_ref().map(|own| OwnCertificate::new(&own.hosts, Timestamp(own.not_after_unix_ms)));
+        let is_recorded = own_certificates::of(state, Machine::AuthorityNode(self.me)) == certificate.as_ref();
+        let report = cluster::Command::ReportOwnCertificate { node: self.me, certificate };
+        (!is_recorded && state.level() >= Level::SEVENTH).then(|| CertificateStep::Report(Box::new(report)))
     }
 
     /// Issues and installs a certificate, and returns its expiry. It blocks.
@@ -153,7 +171,8 @@ fn log_renewal(renewed: &Result<Timestamp, RenewalError>) {
     }
 }
 
-/// A task of the leader: reports when certificates come close to their expiry, and when a rotation is complete.
+/// A task of the leader: reports when certificates come close to their expiry, and when a rotation is complete. Retires the
+/// certificate authority for devices when it has expired.
 #[boxed]
 pub(crate) async fn check_certificates(node: &Node) -> Infallible {
     let (mut parsed_pem, mut parsed_expiry) = (String::new(), None);
@@ -171,13 +190,23 @@ pub(crate) async fn check_certificates(node: &Node) -> Infallible {
             parsed_expiry = AuthorityFacts::from_pem(&parsed_pem).ok().map(|ca| Timestamp(ca.not_after_unix_s * 1_000));
         }
         let Some(ca_expires_at) = parsed_expiry else { continue };
-        let check = cluster::Command::CheckCertificates { ca_expires_at };
+        let check = retirement(cluster, now).unwrap_or(cluster::Command::CheckCertificates { ca_expires_at });
         if would_change_at(&state, now, Actor::AuthorityNode(node.id()), &check.clone().into()) {
             submit(node, &state, check).await;
         } else {
             idle_with = inputs;
         }
     }
+}
+
+/// Devices that have both authorities could not connect either if servers kept presenting the expired one.
+fn retirement(cluster: &Cluster, now: Timestamp) -> Option<cluster::Command> {
+    let certificates = &cluster.certificates;
+    if certificates.devices.kept.as_ref()?.expires_at > now || certificates.overlap_since.is_some() {
+        return None;
+    }
+    let fingerprint = Hash(*Fingerprint::from_pem(&cluster.ca_certificate).ok()?.as_bytes());
+    Some(cluster::Command::RetireDeviceCa { successor: RequiredCa { number: certificates.ca(), fingerprint } })
 }
 
 /// After a failure, the next check plans the command again.

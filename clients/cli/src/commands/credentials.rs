@@ -13,7 +13,11 @@ use bursar_wire::{
     destinations::Destination,
     device_groups::DeviceGroup,
     devices::Device,
-    repositories::{AddDevice, Credential, CredentialAccess, IssuedCredential, RequestCredential},
+    repositories::{
+        AddDevice, Credential, CredentialAccess, CredentialList, CredentialStatus, IssuedCredential, RequestCredential,
+        ResticSettings,
+    },
+    wording::counted,
 };
 use clap::{
     Args, Subcommand,
@@ -23,7 +27,7 @@ use serde::Serialize;
 use serde_json::json;
 
 use super::archives::{
-    lookup::{ArchiveReference, mirrors_of},
+    lookup::{ArchiveReference, matching, mirror_filter, mirrors_of},
     repositories::{parse_time, repository_of, warn_if_pending},
 };
 use crate::{
@@ -77,6 +81,24 @@ pub enum CredentialCommand {
         #[command(flatten)]
         options: ConfirmedOptions,
     },
+    /// Resume the credentials that a promotion or a restore of the authority has suspended; the files on the device stay valid
+    #[command(
+        after_help = "No backup that began before the promotion must be running on the device. After a restore of the authority, \
+                            first repeat the revocations that were lost."
+    )]
+    Resume {
+        /// GUID or ID of the archive, or its device: a name, or device:ID
+        #[arg(required_unless_present = "all", conflicts_with = "all")]
+        archive: Option<String>,
+        /// ID or name of the destination, if the device has archives in several
+        #[arg(long, conflicts_with = "all")]
+        destination: Option<String>,
+        /// Resume the credentials of all devices
+        #[arg(long, conflicts_with = "idempotency_key")]
+        all: bool,
+        #[command(flatten)]
+        options: ChangeOptions,
+    },
 }
 
 /// `bursar device add`
@@ -120,8 +142,46 @@ impl Add {
         let destination = session.find::<Destination>(&self.destination).await?.id;
         let group = session.find_optional::<DeviceGroup>(self.group.as_deref()).await?;
         let request = AddDevice { name: self.name, destination, group, access: self.options.access };
-        self.options.issue(session, Device::PATH, &request).await
+        self.options.issue(session, Device::PATH, &request).await?;
+        advise_address(session, destination).await
     }
+}
+
+/// The credential is issued, so a caller who may not read the settings gets no error.
+async fn advise_address(session: &mut Session<'_>, destination: u64) -> Result<(), Failure> {
+    match session.read(&format!("{}/{destination}/restic", Destination::PATH)).await {
+        Ok(ResticSettings { address: None, .. }) => session.console.eprintln(&format!(
+            "note: the URL names one server. Before you add more devices, give the destination a name for all its servers: bursar \
+             destination restic id:{destination} --address HOST:PORT"
+        )),
+        _ => Ok(()),
+    }
+}
+
+async fn resume(session: &mut Session<'_>, archives: Vec<Archive>, options: &ChangeOptions) -> Result<(), Failure> {
+    let mut resumed = Vec::new();
+    for archive in archives {
+        let credentials: CredentialList = session.read(&format!("{}/credentials", archive.api_path())).await?;
+        if !credentials.has_suspended() {
+            continue;
+        }
+        let answer = session.client.act(&format!("{}/resume-credentials", archive.api_path()), options.change()).await?;
+        let verb = if options.dry_run { "would resume" } else { "resumed" };
+        session.console.eprintln(&format!("{verb} the credentials of {}", archive.described()))?;
+        let archive = if options.dry_run { archive } else { answer.json()? };
+        warn_if_pending(session, &archive)?;
+        resumed.push(archive);
+    }
+    let count = counted(resumed.len() as u64, "archive");
+    session.show(&json!({ "items": resumed }), || format!("{count} with suspended credentials"))
+}
+
+/// The archives and mirrors whose devices are locked out.
+async fn locked_out(session: &Session<'_>) -> Result<Vec<Archive>, Failure> {
+    const CONDITION: &str = "locked_out=true";
+    let mut archives = matching(session, &VersionOptions::default(), CONDITION.to_owned()).await?;
+    archives.extend(matching(session, &VersionOptions::default(), mirror_filter(Some(CONDITION))).await?);
+    Ok(archives)
 }
 
 impl CredentialCommand {
@@ -130,7 +190,7 @@ impl CredentialCommand {
             Self::List { archive, mirror, version } => {
                 let archive = find(session, &archive, mirror, &version).await?;
                 let mirrors = mirrors_of(session, &version, &archive).await?;
-                show_credentials(session, &archive, &mirrors)?;
+                show_credentials(session, &version, &archive, &mirrors).await?;
                 session.show_version(&version)
             }
             Self::Add { device, destination, mirror, at, options } => {
@@ -167,7 +227,16 @@ impl CredentialCommand {
                 } else {
                     format!("{what} was already revoked")
                 })?;
-                show_credentials(session, &answer.json()?, &[])
+                show_credentials(session, &VersionOptions::default(), &answer.json()?, &[]).await
+            }
+            Self::Resume { archive, destination, options, .. } => {
+                let archives = match archive {
+                    Some(archive) => {
+                        vec![ArchiveReference { archive, destination }.find(session, &VersionOptions::default()).await?]
+                    }
+                    None => locked_out(session).await?,
+                };
+                resume(session, archives, &options).await
             }
         }
     }
@@ -202,23 +271,53 @@ struct Listed<'a> {
     /// The ID of the mirror that it opens.
     #[serde(skip_serializing_if = "Option::is_none")]
     mirror: Option<u64>,
+    /// `None` if the node is of an earlier release.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    files: Option<CredentialStatus>,
 }
 
-fn show_credentials(session: &mut Session<'_>, archive: &Archive, mirrors: &[Archive]) -> Result<(), Failure> {
+async fn statuses(session: &Session<'_>, version: &VersionOptions, archive: &Archive) -> Result<Vec<CredentialStatus>, Failure> {
+    let answer = session.client.get(&format!("{}/credentials", archive.api_path()), &version.query()).await;
+    match answer.map_err(Failure::from) {
+        Err(failure) if failure.exit == Exit::NotFound => Ok(Vec::new()),
+        answer => Ok(answer?.json::<CredentialList>()?.items),
+    }
+}
+
+async fn show_credentials(
+    session: &mut Session<'_>,
+    version: &VersionOptions,
+    archive: &Archive,
+    mirrors: &[Archive],
+) -> Result<(), Failure> {
     let mut listed = Vec::new();
     for row in [archive].into_iter().chain(mirrors) {
         let mirror = row.mirror_of.as_ref().map(|_| row.id);
-        listed.extend(repository_of(row)?.credentials.iter().map(|credential| Listed { credential, mirror }));
-        if row.id == archive.id || listed.iter().any(|it| it.mirror == mirror) {
+        let credentials = &repository_of(row)?.credentials;
+        let statuses = if credentials.is_empty() { Vec::new() } else { statuses(session, version, row).await? };
+        for credential in credentials {
+            let files = statuses.iter().find(|status| status.credential.id == credential.id).cloned();
+            listed.push(Listed { credential, mirror, files });
+        }
+        if row.id == archive.id || !credentials.is_empty() {
             warn_if_pending(session, row)?;
         }
     }
-    let heading = ["id", "access", "as of", "issued", "opens"];
+    for Listed { credential, files, .. } in &listed {
+        if let Some(detail) = files.as_ref().and_then(|files| files.detail.as_ref()) {
+            session.console.eprintln(&format!("warning: credential {} does not work: {detail}", credential.id))?;
+        }
+    }
+    let heading = ["id", "access", "as of", "issued", "address", "last used", "opens"];
     let columns = heading.len() - usize::from(listed.iter().all(|it| it.mirror.is_none()));
     let row = |listed: &Listed<'_>| {
         let Credential { id, access, at, issued_at } = listed.credential;
+        let address = or_dash(listed.files.as_ref().and_then(|files| files.address.as_ref()));
+        let last_used = or_dash(listed.files.as_ref().and_then(|files| files.last_used_at.as_ref()));
         let opens = listed.mirror.map_or_else(|| "archive".to_owned(), |mirror| format!("mirror {mirror}"));
-        [id.to_string(), access.as_str().to_owned(), or_dash(at.as_ref()), issued_at.clone(), opens][..columns].to_vec()
+        [id.to_string(), access.as_str().to_owned(), or_dash(at.as_ref()), issued_at.clone(), address, last_used, opens]
+            [..columns]
+            .to_vec()
     };
     session.show(&listed, || output::table(&heading[..columns], listed.iter().map(row)))
 }

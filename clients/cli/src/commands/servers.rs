@@ -5,6 +5,7 @@ mod observed;
 mod views;
 
 use bursar_wire::{
+    client::Change,
     destinations::Destination,
     drains::StartDrain,
     durations,
@@ -186,7 +187,7 @@ impl ServerCommand {
             Self::Edit { server, name, primary_address, secondary_address, options } => {
                 let secondary_address = secondary_address.map(|address| (address != "none").then_some(address));
                 let request = EditServer { name, primary_address, secondary_address };
-                session.edit::<Server>(&server, &request, &options).await
+                edit(session, &server, &request, &options).await
             }
             Self::Maintenance { server, span_seconds, until, reason, options } => {
                 maintain(session, &server, &MaintainServer { until, for_seconds: span_seconds, reason }, &options).await
@@ -211,6 +212,16 @@ impl ServerCommand {
             }
         }
     }
+}
+
+async fn edit(session: &mut Session<'_>, server: &str, request: &EditServer, options: &EditOptions) -> Result<(), Failure> {
+    if options.change.dry_run || (request.primary_address.is_none() && request.secondary_address.is_none()) {
+        return session.edit::<Server>(server, request, options).await;
+    }
+    let before: Server = session.find(server).await?;
+    let preview = session.client.patch(&before.api_path(), request, Change { dry_run: true, ..options.change() }).await?;
+    session.warn_of_lockouts(&preview)?;
+    session.edit_found(&before, request, options).await
 }
 
 async fn maintain(

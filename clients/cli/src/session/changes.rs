@@ -158,6 +158,13 @@ impl Session<'_> {
         output::warnings(warnings).iter().try_for_each(|warning| self.console.eprintln(warning))
     }
 
+    /// For a change without a prompt: names the devices that its dry run would lock out.
+    pub(crate) fn warn_of_lockouts(&mut self, dry_run: &Answer) -> Result<(), Failure> {
+        let DryRun { mut warnings, .. } = dry_run.json()?;
+        warnings.retain(|warning| warning.code == bursar_wire::repositories::DEVICES_LOCKED_OUT);
+        self.show_warnings(&warnings)
+    }
+
     pub fn confirm(&mut self, mut question: Confirmation, warnings: &[Warning]) -> Result<(), Failure> {
         if question.is_permanent {
             question.what.push_str(&format!(" ({})", self.described_cluster()));

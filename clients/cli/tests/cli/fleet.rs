@@ -513,9 +513,10 @@ unknown: server “boat” has not reported to the current leader yet
 #[tokio::test]
 async fn secondary_address_is_removed_and_replace_needs_yes() {
     let harness = Harness::start().await.expect(ARK, 200, page(vec![server("online")]));
+    let harness = harness.expect("PATCH /api/v1/servers/1?dry_run=true", 200, dry_run_response("changed", "server", 1));
     let harness = harness.expect("PATCH /api/v1/servers/1", 200, server("online"));
     let result = harness.run("server edit ark --secondary-address none").await;
-    assert_eq!((result.code, &harness.requests()[1]["body"]), (0, &json!({ "secondary_address": null })), "{}", result.err);
+    assert_eq!((result.code, &harness.requests()[2]["body"]), (0, &json!({ "secondary_address": null })), "{}", result.err);
     let result = Harness::start().await.run("server edit ark").await;
     assert_eq!((result.code, result.err.ends_with("next: bursar server edit --help\n")), (2, true));
 

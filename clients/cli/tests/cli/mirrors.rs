@@ -104,13 +104,15 @@ async fn credentials_of_the_mirror_are_listed_and_revoked() {
         let harness = Harness::start().await.expect("GET /api/v1/archives/7", 200, repository(archive(), "backup", false));
         harness.expect(MIRRORS_OF_LAPTOP, 200, page(vec![repository(mirror(), "restore", false)]))
     };
-    let result = start().await.run("credential list 7").await;
+    let files =
+        |harness: Harness, id| harness.expect(&format!("GET /api/v1/archives/{id}/credentials"), 200, json!({ "items": [] }));
+    let result = files(files(start().await, 7), 8).run("credential list 7").await;
     let rows: Vec<_> = result.out.lines().skip(1).collect();
     assert!(rows[0].ends_with("archive") && rows[1].contains("restore") && rows[1].ends_with("mirror 8"), "{result:?}");
     let ambiguous = start().await.run("credential revoke 7 1 --yes").await;
     assert!(ambiguous.code == 2 && ambiguous.err.contains("hint: Add --mirror"), "{ambiguous:?}");
     let harness = start().await.expect("DELETE /api/v1/archives/8/credentials/1", 200, repository(mirror(), "restore", false));
-    let result = harness.run("credential revoke 7 1 --mirror --yes").await;
+    let result = files(harness, 8).run("credential revoke 7 1 --mirror --yes").await;
     assert!(result.code == 0 && result.err.starts_with("revoked credential 1 of mirror 8"), "{result:?}");
 }
 

@@ -33,7 +33,7 @@ pub(super) const AREA: Area = Area {
             .needs(Permission::StorePointRead)
             .with_past()
             .shows("archive")
-            .covers(&[("read_archive", "archive show"), ("read_archive", "credential list")]),
+            .covers(&[("read_archive", "archive show"), ("list_credentials", "credential list")]),
     ],
     actions: &[&PLACE, &MOVE, &PURGE],
 };
@@ -124,7 +124,7 @@ async fn show(context: &Context) -> Result<Page> {
         .section(section)
         .optional_section(mirrors::of_archive(&archive))
         .optional_section(repositories::section(&archive))
-        .optional_section(repositories::credentials::section(&archive))
+        .optional_section(repositories::credentials::section(context, &archive).await?)
         .optional_section(moves::of_archive(context, id).await?))
 }
 

@@ -14,7 +14,7 @@ use crate::{
     routes::{Area, Route},
     view::{self, Cell, Facts, Page, Section, Table, Tone, count, parse_time},
 };
-use dialogs::{RENEW, RETIRE_CA, ROTATE_CA, ROTATE_KEY};
+use dialogs::{RENEW, RETIRE_CA, RETIRE_DEVICE_CA, ROTATE_CA, ROTATE_KEY};
 
 const PAGE: &str = "/authority/certificates";
 /// The certificates in the API.
@@ -28,7 +28,7 @@ pub(super) const AREA: Area = Area {
         ("", "cluster certificates list"),
         ("", "cluster certificates ca"),
     ])],
-    actions: &[&RENEW, &ROTATE_CA, &RETIRE_CA, &ROTATE_KEY],
+    actions: &[&RENEW, &ROTATE_CA, &RETIRE_CA, &RETIRE_DEVICE_CA, &ROTATE_KEY],
 };
 
 async fn show(context: &Context) -> Result<Page> {
@@ -67,6 +67,7 @@ fn ca_section(context: &Context, certificates: &Certificates) -> Section {
     let pem = view::copyable("CA certificate", certificates.ca_certificate.trim_end());
     Section::new("certificate-authority", "Certificate authority")
         .button(if status.rotating_since.is_some() { RETIRE_CA.button() } else { ROTATE_CA.button() })
+        .button_if(certificates.keeps_ca_for_devices(), RETIRE_DEVICE_CA.button())
         .facts(facts)
         .markup(html! { details #ca-certificate { summary { "Show the certificate for API clients" } (pem) } })
 }

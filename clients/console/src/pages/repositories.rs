@@ -23,6 +23,7 @@ pub(super) const AREA: Area = Area {
         &credentials::ADD_DEVICE,
         &credentials::ISSUE,
         &credentials::REVOKE,
+        &credentials::RESUME,
         &SET_QUOTA,
         &ROLL_BACK,
         &ACCEPT_DELETIONS,

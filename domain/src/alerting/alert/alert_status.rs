@@ -59,6 +59,8 @@ pub fn alert_status(state: &State, kind: Kind, subject: ObjectRef) -> AlertStatu
         (Kind::BackupUnverified, ObjectRef::Cluster) => backup_overdue(state, |overdue| overdue.verification),
         (Kind::CertificateExpiring, ObjectRef::Cluster) => expiring(state, |expiring| expiring.machines),
         (Kind::CaExpiring, ObjectRef::Cluster) => expiring(state, |expiring| expiring.ca),
+        (Kind::OwnCertificateExpiring, ObjectRef::Cluster) => expiring(state, |expiring| expiring.own),
+        (Kind::DevicesLockedOut, ObjectRef::Cluster) => repository::lockout::alert_status(state),
         (Kind::ChannelFailing, ObjectRef::Channel(id)) => crate::channel::alert_status(state, id),
         (Kind::IdentityProviderFailing, ObjectRef::IdentityProvider(id)) => identity_provider::alert_status(state, id),
         (Kind::ArchiveDamaged, ObjectRef::Archive(id)) => archive_damaged(state, id),

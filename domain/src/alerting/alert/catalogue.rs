@@ -7,7 +7,7 @@ mod step;
 
 use serde::{Deserialize, Serialize};
 
-use crate::level::Level;
+use crate::{level::Level, repository::lockout::Remedy};
 
 use super::Severity;
 
@@ -82,7 +82,13 @@ impl Kind {
 
     /// The lowest feature level at which commands and events can name the kind.
     pub const fn level(self) -> Level {
-        if self as usize > Self::ArchiveDamaged as usize { Level::SIXTH } else { Level::FIRST }
+        if self as usize > Self::IdentityProviderFailing as usize {
+            Level::SEVENTH
+        } else if self as usize > Self::ArchiveDamaged as usize {
+            Level::SIXTH
+        } else {
+            Level::FIRST
+        }
     }
 
     /// See [`Entry::is_incident`].
@@ -209,13 +215,16 @@ catalogue! {
         text: "Store point is running out of space: NAME",
         cause: "The free space of a store point's file system is below the warning threshold of its destination. Below the \
                 critical threshold, the alert is critical.",
-        effects: "Below the critical threshold, backups to the store point fail. Restores still work.",
+        effects: "Below the critical threshold, backups to the store point fail. Restores and prunes still work.",
         remedy: &[
             Step::checked(
                 Check::FreeSpace,
                 "Check that the file system has enough free space. If not, delete data or enlarge it.",
             )
             .with("bursar store-point show STORE_POINT"),
+            Step::manual("If a device has grown too much, limit it.").with("bursar archive quota ARCHIVE SIZE"),
+            Step::manual("A prune frees space only when the trash expires. If you cannot wait, empty it.")
+                .with("bursar archive empty-trash ARCHIVE"),
             Step::checked(
                 Check::SpaceElsewhere,
                 "Check that the destination has room for new archives. If not, add a store point on another file system.",
@@ -324,11 +333,14 @@ catalogue! {
     CaExpiring = "ca_expiring" => Entry {
         name: "Certificate authority expiring",
         text: "Certificate authority is expiring",
-        cause: "The certificate authority of the cluster expires within 30 days. Within 7 days, the alert is critical.",
+        cause: "The certificate authority of the cluster, or the former one that is kept for devices, expires within 30 days. \
+                Within 7 days, the alert is critical.",
         effects: "After it has expired, machines and clients cannot verify each other.",
         remedy: &[
             Step::checked(Check::Ended, "Replace the certificate authority.").with("bursar cluster certificates rotate-ca"),
             Step::manual("Give the new certificate to the clients.").with("bursar cluster certificates ca"),
+            Step::manual("When the devices have it too, retire the former one for them. That also happens when it expires.")
+                .with("bursar cluster certificates retire-device-ca"),
         ],
         ..WARNING
     },
@@ -630,6 +642,52 @@ catalogue! {
             Step::manual("Sign in as a test.").with("bursar identity-provider test IDENTITY_PROVIDER"),
             Step::manual("If the provider is no longer in use, disable it.")
                 .with("bursar identity-provider edit IDENTITY_PROVIDER --enabled off"),
+        ],
+        ..WARNING
+    },
+    DevicesLockedOut = "devices_locked_out" => Entry {
+        name: "Devices locked out",
+        text: "Devices are locked out: DEVICES",
+        cause: "An operation could not keep the restic files of these devices valid.",
+        effects: "The devices can neither back up nor restore with their files. Their backups are intact.",
+        remedy: &[
+            Step::manual("List the devices. `bursar credential list` shows the cause for each.")
+                .with("bursar archive list --filter locked_out=on"),
+            Step::checked(
+                Check::NoLockouts(Remedy::Resume),
+                "Check that no credential is suspended. If one is, resume it once no earlier backup of its device is running. \
+                 After a restore of the authority, first repeat the revocations that were lost.",
+            )
+            .with("bursar credential resume --all"),
+            Step::checked(
+                Check::NoLockouts(Remedy::RedirectAddress),
+                "Check that all URLs lead to a server. If not, let the former address lead to any server of the destination. One \
+                 request under it brings all its devices back.",
+            ),
+            Step::checked(
+                Check::NoLockouts(Remedy::ReplaceCaFile),
+                "Check that all devices trust their servers. If not, replace their ca.crt. Append the authority of your own \
+                 certificate, if you use one.",
+            )
+            .with("bursar cluster certificates ca"),
+            Step::checked(
+                Check::NoLockouts(Remedy::NewCredential),
+                "Check that all devices have a credential. If not, issue one, and back up with it. That also helps in the other cases.",
+            )
+            .with("bursar credential add DEVICE --out DIRECTORY"),
+            Step::manual("If a device is no longer in use, deactivate it.").with("bursar device deactivate DEVICE"),
+        ],
+        ..CRITICAL
+    },
+    OwnCertificateExpiring = "own_certificate_expiring" => Entry {
+        name: "Own certificate expiring",
+        text: "Own certificate is expiring: MACHINES",
+        cause: "A certificate in `[api_certificate]` or `[device_certificate]` expires within 21 days. Within 7 days, the alert is \
+                critical.",
+        effects: "After it has expired, browsers and devices that use one of its names cannot connect.",
+        remedy: &[
+            Step::checked(Check::Ended, "Renew the files. The machine reads them within 10 seconds. If it does not, check it there.")
+                .with(DOCTOR),
         ],
         ..WARNING
     },

@@ -58,6 +58,7 @@ impl fmt::Display for Event {
             }
             Self::Muted { alerts, until } => list(f, alerts).and_then(|()| write!(f, " muted until {until}")),
             Self::Unmuted { alerts } => list(f, alerts).and_then(|()| f.write_str(" unmuted")),
+            Self::Reworded { alert, text } => write!(f, "{alert} changed: {text}"),
         }
     }
 }

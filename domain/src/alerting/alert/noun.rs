@@ -62,6 +62,7 @@ impl Event {
             Self::Raised { alerts } => Box::new(alerts.iter().map(|raised| raised.alert)),
             Self::Covered { alerts } => Box::new(alerts.iter().map(|covered| covered.alert)),
             Self::Explained { alerts } => Box::new(alerts.iter().map(|explained| explained.alert)),
+            Self::Reworded { alert, .. } => Box::new(std::iter::once(*alert)),
             Self::Resolved { alerts }
             | Self::Worsened { alerts }
             | Self::Acknowledged { alerts, .. }
@@ -81,6 +82,7 @@ impl NounEvent for Event {
         Acknowledged => "alert.acknowledged",
         Muted => "alert.muted",
         Unmuted => "alert.unmuted",
+        Reworded => "alert.reworded",
     }
 
     /// The first alert in the event.
@@ -95,6 +97,7 @@ impl NounEvent for Event {
             Self::Raised { alerts } => Place::common(alerts.iter().map(|raised| state.place_of(raised.subject))),
             Self::Covered { alerts } => Place::common(alerts.iter().map(|covered| of(&covered.alert))),
             Self::Explained { alerts } => Place::common(alerts.iter().map(|explained| of(&explained.alert))),
+            Self::Reworded { alert, .. } => of(alert),
             Self::Resolved { alerts }
             | Self::Worsened { alerts }
             | Self::Acknowledged { alerts, .. }

@@ -8,6 +8,7 @@ use crate::{
     cluster::{backups::Backups, certificates::Certificate},
     destination,
     nouns::{AuthorityNodeId, ObjectRef, ServerId, StorePointId},
+    repository::lockout::{self, Remedy},
     server::{self, Server},
     state::State,
     store_point::{self, OfflineReason, StorePoint},
@@ -92,6 +93,7 @@ impl Checker<'_> {
             Check::ReleaseWorks => self.release_works(),
             Check::BackupsScheduled => self.backups().map(|backups| (backups.settings.directory.is_some(), None)),
             Check::BackupSucceeded => self.backup_succeeded(),
+            Check::NoLockouts(remedy) => Ok(self.lockouts(remedy)),
         }
     }
 
@@ -203,6 +205,13 @@ impl Checker<'_> {
         };
         let is_broken = upgrade.ok_or("the upgrade has ended")?.has_broken_release();
         Ok((!is_broken, is_broken.then(|| "the release failed its verification or its self-test on a machine".to_owned())))
+    }
+
+    /// The devices are what the alert is about, so it names them.
+    fn lockouts(&self, remedy: Remedy) -> (bool, Option<String>) {
+        let lockouts = lockout::all(self.state).filter(|lockout| lockout.cause.remedy() == remedy);
+        let names = lockout::device_names(self.state, lockouts.map(|lockout| lockout.archive.device));
+        (names.is_empty(), (!names.is_empty()).then(|| names.in_full()))
     }
 
     fn backup_succeeded(&self) -> CheckResult {

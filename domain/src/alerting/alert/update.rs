@@ -108,7 +108,37 @@ pub(crate) fn backups_changed(draft: &mut Draft<'_>) {
 
 /// Updates alerts after a certificate came close to its expiry, or was renewed.
 pub(crate) fn certificates_changed(draft: &mut Draft<'_>) {
-    update(draft, &[(Kind::CertificateExpiring, ObjectRef::Cluster), (Kind::CaExpiring, ObjectRef::Cluster)]);
+    let kinds = [Kind::CertificateExpiring, Kind::CaExpiring, Kind::OwnCertificateExpiring];
+    update(draft, &kinds.map(|kind| (kind, ObjectRef::Cluster)));
+}
+
+/// Updates the alert after a device was locked out, or is back. An acknowledgement does not cover further devices.
+pub(crate) fn lockouts_changed(draft: &mut Draft<'_>, has_new_devices: bool) {
+    let now = draft.now();
+    let alert = draft.state().alerts().find(&(Kind::DevicesLockedOut, ObjectRef::Cluster)).filter(|alert| alert.is_firing());
+    let silenced = alert.filter(|alert| alert.acknowledgement.is_some() || alert.is_muted(now)).map(|alert| alert.id);
+    update(draft, &[(Kind::DevicesLockedOut, ObjectRef::Cluster)]);
+    reword(draft, Kind::DevicesLockedOut, ObjectRef::Cluster);
+    if has_new_devices && let Some(alert) = silenced {
+        draft.emit(Event::Worsened { alerts: vec![alert] }.into());
+    }
+}
+
+/// Updates the texts of the alerts about the space of a store point, after a repository on it was measured.
+pub(crate) fn growth_changed(draft: &mut Draft<'_>, store_point: StorePointId) {
+    for kind in [Kind::FreeSpaceLow, Kind::StorePointUnwritable] {
+        reword(draft, kind, store_point.into());
+    }
+}
+
+fn reword(draft: &mut Draft<'_>, kind: Kind, subject: ObjectRef) {
+    let state = draft.state();
+    let Some(alert) = state.alerts().find(&(kind, subject)).filter(|alert| alert.is_firing()) else { return };
+    let text = text(state, kind, subject);
+    if text != alert.text {
+        let event = Event::Reworded { alert: alert.id, text };
+        draft.emit(event.into());
+    }
 }
 
 /// Raises the alert for an [incident](Kind::is_incident).

@@ -176,9 +176,11 @@ pub fn repositories(state: &State) -> impl Iterator<Item = &Archive> {
     state.tables.archive_index.repositories.iter().filter_map(|(_, id)| row(state, *id))
 }
 
-/// The repositories of one device, in all destinations.
+/// The repositories of one device, in all destinations. A mirror that has taken over also keeps the name that it had.
 pub fn with_repository_name(state: &State, name: RepositoryName) -> impl Iterator<Item = &Archive> {
-    of_key(&state.tables.archive_index.repositories, name).filter_map(|id| row(state, id))
+    let is_renamed = move |archive: &&Archive| archive.repository.as_ref().is_some_and(|repository| repository.name != name);
+    let former_mirror = with_guid(state, ArchiveGuid(name.0)).filter(is_renamed);
+    of_key(&state.tables.archive_index.repositories, name).filter_map(|id| row(state, id)).chain(former_mirror)
 }
 
 /// The repositories whose terms a server has yet to store.

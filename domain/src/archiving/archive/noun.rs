@@ -50,7 +50,10 @@ impl NounCommand for Command {
                 Place::of_destination(state, issuance.destination),
             ),
             Self::Repository {
-                command: repository::Command::RevokeCredential { .. } | repository::Command::SetQuota { .. },
+                command:
+                    repository::Command::RevokeCredential { .. }
+                    | repository::Command::SetQuota { .. }
+                    | repository::Command::ResumeCredentials,
                 ..
             } => Required::permission(Permission::DeviceEdit, Place::FLEET),
             Self::Purge { archive }
@@ -67,6 +70,7 @@ impl NounCommand for Command {
         match self {
             Self::Place { .. } | Self::Purge { .. } | Self::Advance { .. } => Level::FIFTH,
             Self::Report { reports, .. } => reports.iter().map(Report::level).fold(Level::FIFTH, Level::max),
+            Self::Repository { command: repository::Command::ResumeCredentials, .. } => Level::SEVENTH,
             Self::IssueCredential(_) | Self::Repository { .. } | Self::Review { .. } | Self::Mirror(_) => Level::SIXTH,
         }
     }
@@ -101,6 +105,11 @@ impl NounEvent for Event {
         Repository(RepositoryEvent::DelayOverridden) => "archive.delay_overridden",
         Repository(RepositoryEvent::RollbackRequested) => "archive.rollback_requested",
         Repository(RepositoryEvent::RolledBack) => "archive.rolled_back",
+        Repository(RepositoryEvent::FilesRecorded) => "archive.files_recorded",
+        Repository(RepositoryEvent::CredentialNeeded) => "archive.credential_needed",
+        Repository(RepositoryEvent::CredentialsRestricted) => "archive.credentials_restricted",
+        Repository(RepositoryEvent::CredentialsResumed) => "archive.credentials_resumed",
+        Repository(RepositoryEvent::LocksReported) => "archive.locks_reported",
         Mirror(MirrorEvent::Placed) => "archive.mirror_placed",
         Mirror(MirrorEvent::LinkIssued) => "archive.link_issued",
         Mirror(MirrorEvent::LinkStored) => "archive.link_stored",

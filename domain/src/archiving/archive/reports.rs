@@ -7,6 +7,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use crate::{
     alert, archive_move,
+    cluster::own_certificates,
     decision::{EVENTS_MAX, Outcome, Reply},
     draft::Draft,
     ids::ArchiveGuid,
@@ -18,6 +19,7 @@ use crate::{
     store_point,
     text::{Address, Text},
     unknown_copy,
+    upgrade::Machine,
 };
 
 use super::{AccessSummary, Archive, CopyId, Damage, Event, Report, Status, device_changed, lifecycle, with_guid};
@@ -93,6 +95,8 @@ pub(super) fn record(draft: &mut Draft<'_>, server: ServerId, reports: &[Report]
                     repositories.insert(archive);
                 }
             }
+            Report::Client(report) => repository::record_client_report(draft, server, report),
+            Report::OwnCertificate(certificate) => own_certificates::record(draft, Machine::Server(server), certificate.as_ref()),
             Report::Mirror { copy, report } => {
                 if let Some(archive) = at_home(draft.state(), server, *copy).filter(|row| row.status.is_stored()).cloned() {
                     mirror::record(draft, &archive, report);
@@ -116,7 +120,7 @@ fn is_filled(archive: &Archive) -> bool {
     archive.status.is_stored() && archive.rebuilds_from().is_none()
 }
 
-fn repository_at_home(state: &State, server: ServerId, copy: CopyId) -> Option<ArchiveId> {
+pub(crate) fn repository_at_home(state: &State, server: ServerId, copy: CopyId) -> Option<ArchiveId> {
     at_home(state, server, copy).filter(|row| row.status.is_stored() && row.repository.is_some()).map(|row| row.id)
 }
 

@@ -12,7 +12,7 @@ use crate::{
     hash::Hash,
     mirror::{self, Link, Schedule, Settings},
     nouns::{ArchiveId, MoveId, ServerId},
-    repository::{self, DestinationSettings, Terms},
+    repository::{self, DestinationSettings, Terms, addresses},
     server::Server,
     state::State,
     text::Address,
@@ -46,6 +46,9 @@ pub struct Tasks {
     pub links: BTreeMap<ArchiveId, Link>,
     #[serde(default, skip_serializing_if = "Schedule::is_default")]
     pub mirror_schedule: Schedule,
+    /// The addresses in the URLs of devices that no server of the destination has any more. From feature level 7 on.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub lost_addresses: Vec<Address>,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -114,6 +117,7 @@ impl Tasks {
                 .filter_map(|archive| Some((archive.id, archive.link.as_ref()?.link.clone())))
                 .collect(),
             mirror_schedule: Schedule::of(Settings::of(state, server.destination)),
+            lost_addresses: addresses::lost(addresses::former(state, server.destination)),
         }
     }
 

@@ -15,6 +15,7 @@ use crate::{
     destination,
     draft::Draft,
     ids::RepositoryName,
+    level::Level,
     nouns::{ArchiveId, StorePointId},
     permission::Permission,
     plan::placement,
@@ -125,7 +126,7 @@ fn rebuild(draft: &mut Draft<'_>, archive: &Archive, mirror: &Archive, store_poi
     let may_return = !store_point::is_retired(state, former.store_point);
 
     unknown_copy::end_move_of_former_home(draft, archive);
-    repository::end_backups(draft, id);
+    repository::fence_runs(draft, id);
     let copy = CopyId { guid, generation: archive::next_generation(draft.state()) };
     emit(draft, id, Event::Promoted { destination, home: Location { server, store_point, copy }, mirror: mirror.id });
     if may_return {
@@ -148,9 +149,13 @@ fn take_over(draft: &mut Draft<'_>, named: ArchiveId, mirror: &Archive) -> Outco
     let name = mirror.repository.as_ref().and(state.devices().get(*device)).map(|device| RepositoryName::of(&device.guid));
     let source = source_of(state, mirror).cloned();
 
-    // They are signed for the name of the mirror.
-    repository::revoke_credentials(draft, *id);
+    // They are signed for the name of the mirror, which only newer servers still accept.
+    if state.level() < Level::SEVENTH {
+        repository::revoke_credentials(draft, *id);
+    }
     emit(draft, *id, Event::TookOver { name });
+    // The credentials of the source are signed for its destination.
+    repository::await_credential(draft, *id);
     if let Some(source) = &source {
         repository::end_backups(draft, source.id);
         if source.rebuilds_from().is_some() {

@@ -11,13 +11,15 @@ use crate::{
     draft::Draft,
     hash::Hash,
     ids::ArchiveGuid,
+    level::Level,
     nouns::{ArchiveId, DestinationId, DeviceGroupId, DeviceId, StorePointId},
     permission::Permission,
     rejection::{Rejection, check_count},
+    state::State,
     time::Timestamp,
 };
 
-use super::{Event, emit, existing, find, next_cursor, open, refresh_terms, trash};
+use super::{Event, Restriction, emit, existing, files, find, next_cursor, open, refresh_terms, trash};
 
 /// The maximum number of valid credentials of a repository.
 pub const CREDENTIALS_MAX: u32 = 16;
@@ -60,6 +62,12 @@ pub struct Credential {
     /// The position of its event. Unlike the ID, it is not reused after a restore of the authority.
     pub issued: Cursor,
     pub issued_at: Timestamp,
+    /// From feature level 7 on, like the field below.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub restriction: Option<Restriction>,
+    /// The position at which it was last resumed.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub resumed: Option<Cursor>,
 }
 
 /// The request for a credential.
@@ -158,15 +166,23 @@ pub(crate) fn issue(draft: &mut Draft<'_>, issuance: &Issuance) -> Outcome {
         secret,
         issued: next_cursor(state),
         issued_at: now,
+        restriction: None,
+        resumed: None,
     };
     emit(draft, id, Event::CredentialIssued { credential });
+    files::record_issued(draft, id, &credential);
     refresh_terms(draft, id);
     Ok(if placed.is_some() { Reply::changed(id) } else { Reply::created(id) })
 }
 
+/// The IDs of some valid credentials.
+pub(super) fn ids(state: &State, id: ArchiveId, selects: impl Fn(&Credential) -> bool) -> Vec<u32> {
+    let valid = find(state, id).into_iter().flat_map(|(_, repository)| &repository.credentials);
+    valid.filter(|credential| selects(credential)).map(|credential| credential.id).collect()
+}
+
 pub(super) fn revoke(draft: &mut Draft<'_>, id: ArchiveId, is_revoked: impl Fn(&Credential) -> bool) {
-    let valid = find(draft.state(), id).into_iter().flat_map(|(_, repository)| &repository.credentials);
-    let credentials: Vec<_> = valid.filter(|credential| is_revoked(credential)).map(|credential| credential.id).collect();
+    let credentials = ids(draft.state(), id, is_revoked);
     if !credentials.is_empty() {
         emit(draft, id, Event::CredentialsRevoked { credentials });
     }
@@ -176,6 +192,35 @@ pub(super) fn revoke(draft: &mut Draft<'_>, id: ArchiveId, is_revoked: impl Fn(&
 /// store an index for packs that are gone.
 pub(crate) fn end_backups(draft: &mut Draft<'_>, id: ArchiveId) {
     revoke(draft, id, |credential| credential.access.can_add());
+}
+
+/// Counts the device as locked out if an operation has left it without a credential that can write.
+pub(crate) fn await_credential(draft: &mut Draft<'_>, id: ArchiveId) {
+    let state = draft.state();
+    let Some((archive, repository)) = find(state, id).filter(|_| state.level() >= Level::SEVENTH) else { return };
+    let can_write = repository.credentials.iter().any(|credential| credential.access.can_add());
+    if !can_write && !repository.awaits_credential && !archive.is_mirror() {
+        emit(draft, id, Event::CredentialNeeded);
+    }
+}
+
+/// Takes over a credential that was issued in records which the ledger has lost. Its revocation may be lost too. A later revocation
+/// in the ledger has either named it, or would have done so in a rollback or after a hijack.
+pub(super) fn recover(draft: &mut Draft<'_>, id: ArchiveId, lost: &Credential) {
+    let state = draft.state();
+    let Some((_, repository)) = find(state, id) else { return };
+    let is_unknown =
+        repository.last_revocation < Some(lost.issued) && repository.credentials.iter().all(|it| it.secret != lost.secret);
+    if is_unknown && repository.credentials.len() < CREDENTIALS_MAX as usize {
+        let credential = Credential {
+            id: lost.id.max(repository.last_credential.saturating_add(1)),
+            issued: next_cursor(state),
+            restriction: Some(Restriction::Unconfirmed),
+            resumed: None,
+            ..*lost
+        };
+        emit(draft, id, Event::CredentialIssued { credential });
+    }
 }
 
 pub(crate) fn revoke_credentials(draft: &mut Draft<'_>, id: ArchiveId) {

@@ -4,7 +4,25 @@ use std::fmt;
 
 use crate::{alert::Severity, nouns::ArchiveId, store_point::Quota, wording};
 
-use super::{Access, Command, Event};
+use super::{Access, Command, Event, Restriction};
+
+impl fmt::Display for Restriction {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(match self {
+            Self::NeedsLock => "fenced against backups that began before the promotion",
+            Self::ClientWithoutLocks => "suspended after a promotion, because the client takes no locks",
+            Self::EarlierRuns => "suspended until the backup that began before the promotion has ended",
+            Self::UnknownRuns => "suspended, because a backup may be running that the former server has not reported",
+            Self::Unconfirmed => "suspended, because the restored authority may lack a revocation",
+        })
+    }
+}
+
+/// For instance `credentials 1, 3`.
+fn listed(credentials: &[u32]) -> String {
+    let ids: Vec<_> = credentials.iter().map(u32::to_string).collect();
+    format!("credential{} {}", if ids.len() == 1 { "" } else { "s" }, ids.join(", "))
+}
 
 impl fmt::Display for Access {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
@@ -24,6 +42,7 @@ impl Command {
             Self::AcceptDeletions => write!(f, "accept the deletions in {archive}"),
             Self::EmptyTrash => write!(f, "empty the trash of {archive}"),
             Self::PurgeWithoutDelay => write!(f, "purge {archive} without the delay of its trash"),
+            Self::ResumeCredentials => write!(f, "resume the credentials of {archive}"),
         }
     }
 }
@@ -35,9 +54,18 @@ impl Event {
             Self::CredentialIssued { credential } => {
                 write!(f, "credential {} of {archive} issued for {}", credential.id, credential.access)
             }
-            Self::CredentialsRevoked { credentials } => {
-                let ids: Vec<_> = credentials.iter().map(u32::to_string).collect();
-                write!(f, "credential{} {} of {archive} revoked", if ids.len() == 1 { "" } else { "s" }, ids.join(", "))
+            Self::CredentialsRevoked { credentials } => write!(f, "{} of {archive} revoked", listed(credentials)),
+            Self::CredentialsRestricted { credentials, restriction } => {
+                write!(f, "{} of {archive} {restriction}", listed(credentials))
+            }
+            Self::CredentialsResumed { credentials, .. } => write!(f, "{} of {archive} resumed", listed(credentials)),
+            Self::CredentialNeeded => write!(f, "the device of {archive} needs a new credential"),
+            Self::FilesRecorded { credential, files } => {
+                let verb = if files.last_used_at.is_some() { "was used at" } else { "names" };
+                write!(f, "credential {credential} of {archive} {verb} {}", files.address)
+            }
+            Self::LocksReported { locks } => {
+                write!(f, "{archive} has {} lock{}", locks.len(), if locks.len() == 1 { "" } else { "s" })
             }
             Self::QuotaSet { quota: None } => write!(f, "{archive} has the quota of its device group"),
             Self::QuotaSet { quota: Some(Quota::Unlimited) } => write!(f, "{archive} has no quota"),

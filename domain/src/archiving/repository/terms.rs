@@ -9,7 +9,9 @@ use crate::{
     archive::{self, Archive, CopyId, Generation, Location, Status, TASKS_MAX},
     cursor::Cursor,
     draft::Draft,
+    hash::Hash,
     ids::RepositoryName,
+    level::Level,
     nouns::{ArchiveId, ServerId},
     state::State,
     store_point::Quota,
@@ -17,7 +19,7 @@ use crate::{
     unknown_copy,
 };
 
-use super::{Batch, Credential, Event, Repository, Rollback, credentials, emit, find, next_cursor};
+use super::{Batch, Credential, Event, Repository, Restriction, Rollback, credentials, emit, find, next_cursor, restriction};
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
@@ -44,6 +46,12 @@ pub struct Terms {
     /// See [`Trash::accepted_until`](super::Trash::accepted_until).
     pub accepted_until: Timestamp,
     pub rollback: Option<Rollback>,
+    /// See [`Repository::earlier_locks`]. From feature level 7 on, like the field below.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub earlier_locks: Vec<Hash>,
+    /// Only the home sets it: see [`Receipt::lost`].
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub lost: Vec<Credential>,
 }
 
 /// A home has stored terms, and has carried them out.
@@ -58,18 +66,29 @@ pub struct Receipt {
     pub trash_horizon: Timestamp,
     /// The time of the latest deletion in the trash.
     pub last_deletion: Timestamp,
+    /// The restrictions that the home enforces, by the ID of their credential. From feature level 7 on, like the field below.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub restrictions: Vec<(u32, Restriction)>,
+    /// The credentials that the home had in an earlier epoch, and that these terms lack.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub lost: Vec<Credential>,
 }
 
 impl Terms {
     /// The terms that a home stores if it had `former` until now.
     ///
-    /// A restored ledger can lack what `former` already reflects: a revocation, a finished rollback, the expiry of the trash.
+    /// A restored ledger can lack what `former` already reflects: a revocation, a restriction, a finished rollback, the
+    /// expiry of the trash.
     #[must_use]
     pub fn after(mut self, former: &Self) -> Self {
         let is_valid = |credential: &Credential| {
             credential.issued > former.issued || former.credentials.iter().any(|known| known.secret == credential.secret)
         };
         self.credentials.retain(is_valid);
+        for credential in self.credentials.iter_mut().filter(|credential| credential.resumed <= Some(former.issued)) {
+            let known = former.credentials.iter().find(|known| known.secret == credential.secret);
+            credential.restriction = credential.restriction.max(known.and_then(|known| known.restriction));
+        }
         self.rollback = self.rollback.filter(|rollback| rollback.requested > former.issued || former.rollback == Some(*rollback));
         if self.home.copy.guid == former.home.copy.guid {
             self.trash_horizon = self.trash_horizon.max(former.trash_horizon);
@@ -92,6 +111,8 @@ impl Terms {
             last_deletion: repository.trash.last_deletion(),
             accepted_until: repository.trash.accepted_until,
             rollback: repository.rollback,
+            earlier_locks: repository.earlier_locks.clone(),
+            lost: Vec::new(),
         }
     }
 }
@@ -167,8 +188,20 @@ pub(crate) fn record_receipt(draft: &mut Draft<'_>, id: ArchiveId, receipt: &Rec
     if let Some(Rollback { to, .. }) = rollback {
         emit(draft, id, Event::RolledBack { to, batch });
     }
-    credentials::revoke(draft, id, |credential| {
-        credential.issued < receipt.issued && !receipt.credentials.contains(&credential.id)
-    });
+    let is_dropped =
+        |credential: &Credential| credential.issued < receipt.issued && !receipt.credentials.contains(&credential.id);
+    let loses_writer = !credentials::ids(draft.state(), id, |it| is_dropped(it) && it.access.can_add()).is_empty();
+    credentials::revoke(draft, id, is_dropped);
+    if draft.state().level() >= Level::SEVENTH {
+        for &(credential, restriction) in &receipt.restrictions {
+            restriction::restrict(draft, id, restriction, |it| it.id == credential && it.resumed < Some(receipt.issued));
+        }
+        for lost in &receipt.lost {
+            credentials::recover(draft, id, lost);
+        }
+    }
+    if loses_writer {
+        credentials::await_credential(draft, id);
+    }
     refresh_terms(draft, id);
 }

@@ -155,6 +155,7 @@ pub(super) fn roll_back(draft: &mut Draft<'_>, id: ArchiveId, to: Timestamp) -> 
     }
     let moving = archive.moving;
     credentials::end_backups(draft, id);
+    credentials::await_credential(draft, id);
     let rollback = Rollback { to, requested: next_cursor(draft.state()) };
     emit(draft, id, Event::RollbackRequested { rollback });
     // The move would copy most objects again, under their new names.

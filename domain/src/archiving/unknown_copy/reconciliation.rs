@@ -167,6 +167,7 @@ pub(super) fn give_to_device(
         draft.emit(archive::Event::Adopted { archive, device, destination, home: location, size }.into());
         if is_repository {
             repository::open(draft, archive);
+            repository::await_credential(draft, archive);
         }
         archive::device_changed(draft, device);
     }

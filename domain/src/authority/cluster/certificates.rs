@@ -7,7 +7,12 @@ use std::{collections::BTreeSet, fmt, iter, mem};
 
 use serde::{Deserialize, Serialize};
 
-use super::{Cluster, Command, Event, change, existing_cluster};
+use super::{
+    Cluster, Command, Event, change,
+    device_ca::{self, DeviceTrust},
+    existing_cluster,
+    own_certificates::{self, OwnCertificate},
+};
 use crate::{
     alert,
     decision::{Outcome, Reply},
@@ -45,6 +50,12 @@ pub struct Certificates {
     pub overlap_since: Option<Timestamp>,
     /// The result of the last check.
     pub expiring: Expiring,
+    /// From feature level 7 on, like the field below.
+    #[serde(default, skip_serializing_if = "DeviceTrust::is_default")]
+    pub devices: DeviceTrust,
+    /// Read them with [`own_certificates::all`].
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub own: Vec<(Machine, OwnCertificate)>,
 }
 
 /// A CA that was replaced.
@@ -74,7 +85,11 @@ pub struct Certificate {
 pub struct Expiring {
     /// The certificate of a machine that expires first.
     pub machines: Option<Urgency>,
+    /// The CA, or the one that is kept for devices.
     pub ca: Option<Urgency>,
+    /// The operator's own certificate that expires first. From feature level 7 on.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub own: Option<Urgency>,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -216,6 +231,7 @@ pub(super) fn rotate(
     if certificates.overlap_since.is_some() || certificates.ca() != replaces {
         return Err(Rejection::RotationActive);
     }
+    device_ca::keep(draft);
     let event = Event::CaRotated {
         ca_certificate: ca_certificate.to_owned(),
         cross_certificate: cross_certificate.to_owned(),
@@ -248,7 +264,13 @@ pub(super) fn check(draft: &mut Draft<'_>, ca_expires_at: Timestamp) -> Outcome 
     let cluster = existing_cluster(state)?;
     let is_complete = cluster.certificates.overlap_since.is_some() && with_former_ca(state).next().is_none();
     let first_expiry = Certificate::all(state).map(|(_, certificate)| certificate.expires_at).min();
-    let expiring = Expiring { machines: first_expiry.and_then(|at| Urgency::of(at, now)), ca: Urgency::of(ca_expires_at, now) };
+    let first_ca_expiry =
+        cluster.certificates.devices.kept.as_ref().map_or(ca_expires_at, |kept| kept.expires_at.min(ca_expires_at));
+    let expiring = Expiring {
+        machines: first_expiry.and_then(|at| Urgency::of(at, now)),
+        ca: Urgency::of(first_ca_expiry, now),
+        own: own_certificates::highest_urgency(state, now),
+    };
     let has_changed = expiring != cluster.certificates.expiring || !is_close(cluster.ca_expires_at(), ca_expires_at);
     if is_complete {
         draft.emit(Event::CaRetired { left_behind: Vec::new() }.into());
@@ -325,6 +347,7 @@ impl fmt::Display for Expiring {
             (Some(_), Some(_)) => "certificates of machines and the certificate authority expire soon",
             (Some(_), None) => "certificates of machines expire soon",
             (None, Some(_)) => "the certificate authority expires soon",
+            (None, None) if self.own.is_some() => "an own certificate expires soon",
             (None, None) => "no certificate expires soon",
         })
     }
@@ -337,6 +360,8 @@ pub(super) fn describe_command(command: &Command, f: &mut fmt::Formatter<'_>) ->
         Command::ReportCertificate { machine, .. } => write!(f, "report the certificate of {machine}"),
         Command::RotateCa { .. } => f.write_str("rotate the certificate authority"),
         Command::RetireCa { .. } => f.write_str("retire the former certificate authority"),
+        Command::RetireDeviceCa { .. } => f.write_str("retire the certificate authority that is kept for devices"),
+        Command::ReportOwnCertificate { node, .. } => write!(f, "report the own certificate of {node}"),
         Command::CheckCertificates { .. } => f.write_str("check the certificates"),
         _ => unreachable!("only commands about certificates are dispatched here"),
     }
@@ -353,6 +378,12 @@ pub(super) fn describe_event(event: &Event, f: &mut fmt::Formatter<'_>) -> fmt::
         Event::CaRetired { left_behind } if left_behind.is_empty() => f.write_str("former certificate authority retired"),
         Event::CaRetired { left_behind } => {
             write!(f, "former certificate authority retired, left behind: {}", left_behind.iter().collect::<Excerpt<_>>())
+        }
+        Event::DeviceCaKept => f.write_str("certificate authority kept for devices"),
+        Event::DeviceCaRetired { successor } => write!(f, "devices must trust certificate authority {}", successor.number),
+        Event::OwnCertificateReported { machine, certificate: None } => write!(f, "{machine} has no own certificate"),
+        Event::OwnCertificateReported { machine, certificate: Some(certificate) } => {
+            write!(f, "{machine} has an own certificate until {}", certificate.expires_at)
         }
         Event::CertificatesChecked { expiring, .. } => write!(f, "{expiring}"),
         _ => unreachable!("only events about certificates are dispatched here"),

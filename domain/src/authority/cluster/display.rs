@@ -29,6 +29,8 @@ impl fmt::Display for Command {
             | Self::ReportCertificate { .. }
             | Self::RotateCa { .. }
             | Self::RetireCa { .. }
+            | Self::RetireDeviceCa { .. }
+            | Self::ReportOwnCertificate { .. }
             | Self::CheckCertificates { .. } => certificates::describe_command(self, f),
             Self::ReportClone { machine, .. } => clones::describe_report(*machine, f),
             Self::ReplaceLicenseKey { .. } => f.write_str("replace the master license key"),
@@ -69,6 +71,9 @@ impl fmt::Display for Event {
             | Self::CertificateReported { .. }
             | Self::CaRotated { .. }
             | Self::CaRetired { .. }
+            | Self::DeviceCaKept
+            | Self::DeviceCaRetired { .. }
+            | Self::OwnCertificateReported { .. }
             | Self::CertificatesChecked { .. } => certificates::describe_event(self, f),
             Self::LicenseKeyReplaced { .. } => f.write_str("master license key replaced"),
         }

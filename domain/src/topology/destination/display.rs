@@ -59,6 +59,13 @@ impl fmt::Display for Event {
             }
             Self::MirroringSet { destination, settings: None } => write!(f, "{destination} is no longer mirrored"),
             Self::MirrorsChecked { destination, findings } => write!(f, "{destination}: {findings}"),
+            Self::FormerAddressesSet { destination, addresses } if addresses.is_empty() => {
+                write!(f, "{destination} keeps no former address")
+            }
+            Self::FormerAddressesSet { destination, addresses } => {
+                let kept: crate::excerpt::Excerpt<_> = addresses.iter().map(|former| &former.address).collect();
+                write!(f, "{destination} keeps former addresses for devices: {kept}")
+            }
             Self::ResticSettingsSet { destination, settings } => {
                 write!(f, "restic settings of {destination} set: trash for {}", wording::seconds(settings.trash_seconds.into()))?;
                 settings.address.as_ref().map_or(Ok(()), |address| write!(f, ", address {address}"))

@@ -7,6 +7,7 @@ use crate::{
     hash::Hash,
     nouns::{Command, Event, ObjectRef},
     proposal::{Proposal, Submission},
+    repository::addresses,
     request_id::RequestId,
     state::State,
     store_point,
@@ -116,11 +117,26 @@ const fn remedy(effect: StopEffect) -> Option<&'static str> {
 /// The maximum number of store points listed by name.
 const NAMED_MAX: usize = 8;
 
-/// Every archive is stored in a single store point, so the archives of a stopped server are unavailable.
 fn pauses(state: &State, server: &Server) -> Option<String> {
     if server.condition != Condition::Online {
         return None;
     }
+    let paused: Vec<_> = paused_store_points(state, server).into_iter().chain(paused_urls(state, server)).collect();
+    (!paused.is_empty()).then(|| paused.join("; "))
+}
+
+/// A URL that names the server needs it, wherever the archive is. It only counts them, because the caller may not see devices.
+fn paused_urls(state: &State, server: &Server) -> Option<String> {
+    let name = &server.name;
+    match addresses::naming_server(state, server).len() {
+        0 => None,
+        1 => Some(format!("the URL of 1 restic repository names {name}, and fails without it")),
+        count => Some(format!("the URLs of {count} restic repositories name {name}, and fail without it")),
+    }
+}
+
+/// Every archive is stored in a single store point, so the archives of a stopped server are unavailable.
+fn paused_store_points(state: &State, server: &Server) -> Option<String> {
     let names: Vec<_> = usable_store_points(state, server).map(|row| format!("“{}”", row.name)).collect();
     let noun = match names.len() {
         0 => return None,

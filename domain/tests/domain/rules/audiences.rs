@@ -27,7 +27,9 @@ fn servers_read_only_events_that_concern_them() {
         "archive.terms_issued" | "archive.terms_stored" => Audience::Server(SERVER),
         "archive.adopted" | "destination.restic_settings_set" => Audience::Destination(DESTINATION),
         "archive.mirror_placed" | "archive.link_issued" | "archive.link_stored" | "archive.rebuilt" => Audience::Server(SERVER),
-        "archive.promoted" | "destination.mirroring_set" => Audience::Destination(DESTINATION),
+        "archive.promoted" | "destination.mirroring_set" | "destination.former_addresses_set" => {
+            Audience::Destination(DESTINATION)
+        }
         _ => Audience::Administrators,
     };
     for specimen in specimens::events() {

@@ -40,7 +40,8 @@ fn check() -> Command {
 }
 
 fn checked_as(machines: Option<Urgency>) -> Event {
-    cluster::Event::CertificatesChecked { ca_expires_at: CA_EXPIRY, expiring: Expiring { machines, ca: None } }.into()
+    cluster::Event::CertificatesChecked { ca_expires_at: CA_EXPIRY, expiring: Expiring { machines, ..Expiring::default() } }
+        .into()
 }
 
 fn expiring(kind: Kind, text: &str) -> Event {
@@ -102,7 +103,7 @@ rules! {
     }
 
     fn expiring_ca_has_its_own_alert() {
-        let (ca_expires_at, expiring_ca) = (START.plus_ms(20 * DAY_MS), Expiring { machines: None, ca: Some(Urgency::Soon) });
+        let (ca_expires_at, expiring_ca) = (START.plus_ms(20 * DAY_MS), Expiring { ca: Some(Urgency::Soon), ..Expiring::default() });
         a_fleet().when(LEADER, cluster::Command::CheckCertificates { ca_expires_at }.into()).then([
             cluster::Event::CertificatesChecked { ca_expires_at, expiring: expiring_ca }.into(),
             expiring(Kind::CaExpiring, "Certificate authority is expiring"),

@@ -331,7 +331,7 @@ rules! {
         assert_ne!(fleet.repository(MIRROR).name, fleet.repository(ARCHIVE).name);
         assert!(!fleet.repository(MIRROR).terms.as_ref().expect("terms").accepts_backups);
         when(&fleet, ADMINISTRATOR, mirror_credential(&fleet, Access::Restore))
-            .then_kinds(&["archive.credential_issued", "archive.terms_issued"]);
+            .then_kinds(&["archive.credential_issued", "archive.files_recorded", "archive.terms_issued"]);
         when(&fleet, ADMINISTRATOR, mirror_credential(&fleet, Access::Append)).refused("is_mirror");
         for command in [repository::Command::SetQuota { quota: None }, repository::Command::RollBack { to: fleet.now }] {
             when(&fleet, ADMINISTRATOR, Fleet::on_repository(MIRROR, command)).refused("is_mirror");

@@ -12,6 +12,7 @@ mod cluster_key;
 mod credentials;
 mod destinations;
 mod detection;
+mod device_files;
 mod devices;
 mod drains;
 mod epochs;
@@ -58,6 +59,7 @@ fn every_event_and_rejection_has_a_case() {
         cluster_key::CASES,
         credentials::CASES,
         destinations::CASES,
+        device_files::CASES,
         devices::CASES,
         drains::CASES,
         epochs::CASES,

@@ -179,7 +179,8 @@ fn permissions_are_enforced_for_every_command() {
         "cluster.issue_setup_secret" | "cluster.report_lost_history" | "cluster.report_clone" => vec!["node", "another node"],
         "cluster.record_backup" => vec!["administrator", "backup duty"],
         "cluster.report_backup_failure" | "cluster.check_backups" => vec!["backup duty"],
-        "cluster.report_key_recipient" => vec!["node"],
+        "cluster.report_key_recipient" | "cluster.report_own_certificate" => vec!["node"],
+        "cluster.retire_device_ca" => vec!["administrator", "node", "another node"],
         "cluster.report_certificate" | "cluster.report_installed" => vec!["server"],
         "cluster.check_certificates" | "cluster.rotate_key" => vec!["node", "another node"],
         "identity_provider.sign_in"

@@ -264,6 +264,7 @@ rules! {
             "archive.placed",
             "archive.repository_opened",
             "archive.credential_issued",
+            "archive.files_recorded",
         ]);
     }
 
@@ -287,13 +288,25 @@ rules! {
         let mut fleet = a_repository();
         when_ordered(&fleet, Command::RollBack { to: fleet.now.plus_ms(1) }).refused("outside_trash");
         let rollback = Command::RollBack { to: fleet.now };
-        when_ordered(&fleet, rollback)
-            .then_kinds(&["archive.credentials_revoked", "archive.rollback_requested", "archive.terms_issued"]);
+        when_ordered(&fleet, rollback).then_kinds(&[
+            "archive.credentials_revoked",
+            "archive.credential_needed",
+            "archive.rollback_requested",
+            "archive.terms_issued",
+        ]);
         fleet.run(ADMINISTRATOR, Fleet::on_repository(ARCHIVE, rollback));
         when_ordered(&fleet, Command::EmptyTrash).refused("rollback_running");
         let terms = fleet.repository(ARCHIVE).terms.clone().expect("terms");
         let (copy, issued, trash_horizon) = (terms.home.copy, terms.issued, terms.trash_horizon);
-        let receipt = Receipt { copy, issued, credentials: Vec::new(), trash_horizon, last_deletion: fleet.now };
+        let receipt = Receipt {
+            copy,
+            issued,
+            credentials: Vec::new(),
+            trash_horizon,
+            last_deletion: fleet.now,
+            restrictions: Vec::new(),
+            lost: Vec::new(),
+        };
         when_reported(&fleet, ServerId(1), [Report::TermsStored(receipt)])
             .then_kinds(&["archive.terms_stored", "archive.rolled_back", "archive.terms_issued"]);
     }

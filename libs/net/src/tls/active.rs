@@ -4,8 +4,9 @@ use std::io;
 use std::sync::{Arc, PoisonError, RwLock};
 
 use async_trait::async_trait;
+use tokio::time::Instant;
 
-use super::{Acceptor, CertificateError, Connector, Credentials, PinnedConnector, Secured, Transport};
+use super::{Acceptor, CertificateError, Connector, Credentials, Fingerprint, PinnedConnector, Secured, Transport};
 use crate::{BoxedStream, PeerIdentity};
 
 /// The credentials that a running machine uses for new connections. Open connections are not affected by a replacement. Clones
@@ -19,16 +20,20 @@ pub struct ActiveCredentials {
 struct Configured {
     credentials: Credentials,
     member_acceptor: Arc<dyn Acceptor>,
+    data_acceptor: Arc<dyn Acceptor>,
     api_acceptor: Arc<dyn Acceptor>,
     connector: Arc<dyn Connector>,
+    since: Instant,
 }
 
 impl Configured {
     fn new(transport: &dyn Transport, credentials: Credentials) -> Result<Arc<Self>, CertificateError> {
         Ok(Arc::new(Self {
             member_acceptor: transport.accept_members(&credentials)?,
+            data_acceptor: transport.accept_members_and_devices(&credentials)?,
             api_acceptor: transport.accept_api_clients(&credentials)?,
             connector: transport.connect_to_members(&credentials)?,
+            since: Instant::now(),
             credentials,
         }))
     }
@@ -54,6 +59,17 @@ impl ActiveCredentials {
     /// See [`Transport::accept_members`].
     pub fn member_acceptor(&self) -> Arc<dyn Acceptor> {
         Arc::new(ActiveAcceptor { active: self.clone(), select: |configured| Arc::clone(&configured.member_acceptor) })
+    }
+
+    /// See [`Transport::accept_members_and_devices`].
+    pub fn data_acceptor(&self) -> Arc<dyn Acceptor> {
+        Arc::new(ActiveAcceptor { active: self.clone(), select: |configured| Arc::clone(&configured.data_acceptor) })
+    }
+
+    /// The authority of the certificate that a device has got which connected at that time. `None` if it was replaced since.
+    pub fn authority_for_devices(&self, connected_at: Instant) -> Option<Fingerprint> {
+        let configured = self.configured();
+        (configured.since <= connected_at).then(|| configured.credentials.authority_for_devices())
     }
 
     /// See [`Transport::accept_api_clients`].

@@ -89,7 +89,8 @@ impl CertificateAuthority {
         let key = NodeKey::generate()?;
         let mut params = parameters(lifetime, clock, entropy)?;
         params.distinguished_name.push(DnType::CommonName, authority_name(cluster));
-        params.is_ca = IsCa::Ca(BasicConstraints::Constrained(0));
+        // Go counts the cross certificates of later rotations against the length of the path.
+        params.is_ca = IsCa::Ca(BasicConstraints::Unconstrained);
         params.key_usages = vec![KeyUsagePurpose::KeyCertSign, KeyUsagePurpose::CrlSign];
         let certificate =
             params.self_signed(&key.pair).map_err(|error| CertificateError::unusable("sign the authority", error))?;
@@ -133,7 +134,7 @@ impl CertificateAuthority {
     /// Certifies the key of the authority that replaces this one, for `lifetime` from now. Returns the cross certificate as PEM.
     ///
     /// Both authorities have the same name. The certificate is therefore self-issued, and does not count against the path length
-    /// of this authority (RFC 5280, section 4.2.1.9).
+    /// of this authority (RFC 5280, section 4.2.1.9), which was 0 up to version 0.2.0. Go counts it all the same.
     pub fn cross_sign(
         &self,
         successor: &Self,

@@ -8,10 +8,10 @@ use std::{
 };
 
 use serde::Deserialize;
-use tokio::time::sleep;
+use tokio::{sync::watch, time::sleep};
 use tracing::{info, warn};
 
-use super::{Acceptor, CertificateError, HostAcceptor, HostCertificate};
+use super::{Acceptor, CertificateError, HostAcceptor, HostCertificate, HostFacts};
 use crate::{Blocking, Files, WallClock, text::decode_lossy};
 
 const FILE_BYTES_MAX: usize = 256 << 10;
@@ -51,16 +51,33 @@ impl CertificateFiles {
         self,
         others: Arc<dyn Acceptor>,
     ) -> Result<(Arc<dyn Acceptor>, impl Future<Output = Infallible> + use<>), String> {
+        self.load_with_facts(others, watch::Sender::default()).await
+    }
+
+    /// Like [`Self::load`]. `facts` always describes the certificate that is in use.
+    #[doc(hidden)]
+    pub async fn load_with_facts(
+        self,
+        others: Arc<dyn Acceptor>,
+        facts: watch::Sender<Option<HostFacts>>,
+    ) -> Result<(Arc<dyn Acceptor>, impl Future<Output = Infallible> + use<>), String> {
         let contents = self.contents().await?;
-        let acceptor = Arc::new(HostAcceptor::new(self.certificate(&contents)?, others));
+        let certificate = self.certificate(&contents)?;
+        facts.send_replace(certificate.facts());
+        let acceptor = Arc::new(HostAcceptor::new(certificate, others));
         // The machine must start nevertheless.
         if let Err(error) = self.check_expiry(&contents) {
             warn!(error, "clients will refuse the certificate");
         }
-        Ok((Arc::clone(&acceptor) as Arc<dyn Acceptor>, self.follow(acceptor, Ok(contents))))
+        Ok((Arc::clone(&acceptor) as Arc<dyn Acceptor>, self.follow(acceptor, facts, Ok(contents))))
     }
 
-    async fn follow(self, acceptor: Arc<HostAcceptor>, mut former: Result<[String; 2], String>) -> Infallible {
+    async fn follow(
+        self,
+        acceptor: Arc<HostAcceptor>,
+        facts: watch::Sender<Option<HostFacts>>,
+        mut former: Result<[String; 2], String>,
+    ) -> Infallible {
         loop {
             sleep(CHECK_INTERVAL).await;
             let contents = self.contents().await;
@@ -69,6 +86,7 @@ impl CertificateFiles {
             }
             match contents.clone().and_then(|contents| self.check_expiry(&contents).and_then(|()| self.certificate(&contents))) {
                 Ok(certificate) => {
+                    facts.send_replace(certificate.facts());
                     acceptor.replace(certificate);
                     info!(file = %self.paths.certificate_file.display(), "certificate reloaded");
                 }

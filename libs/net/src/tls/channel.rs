@@ -14,7 +14,7 @@ use rustls::{
 use super::{
     CertificateError, Credentials, Fingerprint, NodeKey, PublicKey, SelfSignedCertificate,
     configuration::{
-        any_peer_client, device_clients, https_server, joining_client, peer_client, peer_server, self_signed_client,
+        any_peer_client, data_server, device_clients, https_server, joining_client, peer_client, peer_server, self_signed_client,
         self_signed_server,
     },
     credentials::{CertificateFacts, certificates_from_pem},
@@ -75,6 +75,10 @@ impl TlsAcceptor {
     /// For the port between nodes. Client certificates are verified if presented, but not required.
     pub fn for_peers(credentials: &Credentials, clock: Arc<dyn WallClock>) -> Result<Self, CertificateError> {
         Ok(Self::new(peer_server(credentials, clock)?))
+    }
+
+    pub(super) fn for_data(credentials: &Credentials, clock: Arc<dyn WallClock>) -> Result<Self, CertificateError> {
+        Ok(Self::new(data_server(credentials, clock)?))
     }
 
     /// For the API port: HTTPS without client certificates.

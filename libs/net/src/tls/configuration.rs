@@ -13,7 +13,11 @@ use rustls::{
         },
     },
     pki_types::{CertificateDer, PrivateKeyDer, UnixTime},
-    server::{NoServerSessionStorage, ParsedCertificate, WebPkiClientVerifier},
+    server::{
+        ClientHello, NoServerSessionStorage, ParsedCertificate, ResolvesServerCert, WebPkiClientVerifier,
+        danger::ClientCertVerifier,
+    },
+    sign::CertifiedKey,
     version::{TLS12, TLS13},
 };
 
@@ -22,33 +26,64 @@ use super::{
     pin::{Pin, Pinned},
     verifier_cache::CachingVerifier,
 };
-use crate::{WallClock, clock::CertificateTime};
+use crate::{WallClock, clock::CertificateTime, identity::IDENTITY_SUFFIX};
 
 /// Accepts nodes of the cluster, and clients without a certificate, which the hello restricts to the join and archive lanes.
 pub(super) fn peer_server(credentials: &Credentials, clock: Arc<dyn WallClock>) -> Result<ServerConfig, CertificateError> {
-    let verifier = WebPkiClientVerifier::builder_with_provider(roots(&credentials.authorities)?.into(), provider())
-        .allow_unauthenticated()
-        .build()
-        .map_err(|error| CertificateError::unusable("trust the authority", error))?;
     let mut config = ServerConfig::builder_with_details(provider(), Arc::new(CertificateTime(clock)))
         .with_protocol_versions(&[&TLS13])
         .expect("the provider speaks TLS 1.3")
-        .with_client_cert_verifier(Arc::new(CachingVerifier::new(verifier, credentials.known_issuers())))
+        .with_client_cert_verifier(member_verifier(credentials)?)
         .with_single_cert(credentials.chain(), credentials.key())
         .map_err(unusable_key)?;
     forbid_resumption(&mut config);
     Ok(config)
 }
 
-/// Accepts all clients with HTTP/2 or HTTP/1.1. It also accepts TLS 1.2, the only version that many proxies use for backends.
+fn member_verifier(credentials: &Credentials) -> Result<Arc<dyn ClientCertVerifier>, CertificateError> {
+    let verifier = WebPkiClientVerifier::builder_with_provider(roots(&credentials.authorities)?.into(), provider())
+        .allow_unauthenticated()
+        .build()
+        .map_err(|error| CertificateError::unusable("trust the authority", error))?;
+    Ok(Arc::new(CachingVerifier::new(verifier, credentials.known_issuers())))
+}
+
+/// Like [`peer_server`], for a port that also serves restic, directly or behind a proxy.
+pub(super) fn data_server(credentials: &Credentials, clock: Arc<dyn WallClock>) -> Result<ServerConfig, CertificateError> {
+    let provider = provider_for_proxies();
+    let certified = |chain| CertifiedKey::from_der(chain, credentials.key(), &provider).map(Arc::new).map_err(unusable_key);
+    let certificates =
+        ByClient { for_members: certified(credentials.chain())?, for_devices: certified(credentials.chain_for_devices())? };
+    let mut config = ServerConfig::builder_with_details(provider, Arc::new(CertificateTime(clock)))
+        .with_protocol_versions(&[&TLS13, &TLS12])
+        .expect("the provider supports these versions")
+        .with_client_cert_verifier(member_verifier(credentials)?)
+        .with_cert_resolver(Arc::new(certificates));
+    forbid_resumption(&mut config);
+    Ok(config)
+}
+
+/// Members and clients with tickets ask for the identity of the server, and restic for the host of its URL.
+#[derive(Debug)]
+struct ByClient {
+    for_members: Arc<CertifiedKey>,
+    for_devices: Arc<CertifiedKey>,
+}
+
+impl ResolvesServerCert for ByClient {
+    fn resolve(&self, hello: ClientHello<'_>) -> Option<Arc<CertifiedKey>> {
+        let asks_for_identity = hello.server_name().is_some_and(|name| name.ends_with(IDENTITY_SUFFIX));
+        Some(Arc::clone(if asks_for_identity { &self.for_members } else { &self.for_devices }))
+    }
+}
+
+/// Accepts all clients with HTTP/2 or HTTP/1.1.
 pub(super) fn https_server(
     chain: Vec<CertificateDer<'static>>,
     key: PrivateKeyDer<'static>,
     clock: Arc<dyn WallClock>,
 ) -> Result<ServerConfig, CertificateError> {
-    let mut provider = Arc::unwrap_or_clone(provider());
-    provider.cipher_suites.extend(ring::DEFAULT_CIPHER_SUITES.iter().filter(|suite| suite.tls13().is_none()));
-    let mut config = without_client_authentication(Arc::new(provider), &[&TLS13, &TLS12], chain, key, clock)?;
+    let mut config = anonymous_server(chain, key, clock)?;
     config.alpn_protocols = vec![b"h2".to_vec(), b"http/1.1".to_vec()];
     Ok(config)
 }
@@ -59,7 +94,7 @@ pub(super) fn self_signed_server(
     key: &NodeKey,
     clock: Arc<dyn WallClock>,
 ) -> Result<ServerConfig, CertificateError> {
-    anonymous_server(vec![certificate.der().clone()], key.to_der(), clock)
+    without_client_authentication(provider(), &[&TLS13], vec![certificate.der().clone()], key.to_der(), clock)
 }
 
 /// Asks no client for a certificate.
@@ -68,7 +103,7 @@ pub(super) fn anonymous_server(
     key: PrivateKeyDer<'static>,
     clock: Arc<dyn WallClock>,
 ) -> Result<ServerConfig, CertificateError> {
-    without_client_authentication(provider(), &[&TLS13], chain, key, clock)
+    without_client_authentication(provider_for_proxies(), &[&TLS13, &TLS12], chain, key, clock)
 }
 
 fn without_client_authentication(
@@ -178,6 +213,13 @@ pub(super) fn verify_signature(
 fn provider() -> Arc<CryptoProvider> {
     let cipher_suites = vec![TLS13_AES_128_GCM_SHA256, TLS13_AES_256_GCM_SHA384, TLS13_CHACHA20_POLY1305_SHA256];
     Arc::new(CryptoProvider { cipher_suites, ..ring::default_provider() })
+}
+
+/// Also has the cipher suites of TLS 1.2, the only version that many proxies use for backends.
+fn provider_for_proxies() -> Arc<CryptoProvider> {
+    let mut provider = Arc::unwrap_or_clone(provider());
+    provider.cipher_suites.extend(ring::DEFAULT_CIPHER_SUITES.iter().filter(|suite| suite.tls13().is_none()));
+    Arc::new(provider)
 }
 
 fn roots(authorities: &[CertificateDer<'static>]) -> Result<RootCertStore, CertificateError> {

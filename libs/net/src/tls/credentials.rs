@@ -17,6 +17,10 @@ use super::{CertificateError, Fingerprint, NodeKey, PublicKey, SubjectName, Veri
 use crate::PeerIdentity;
 use crate::identity::IDENTITY_SUFFIX;
 
+/// Marks the chain for devices in a certificate file. Other readers of the file skip it.
+const DEVICE_LABEL: &str = " DEVICE CERTIFICATE-----";
+const LABEL: &str = " CERTIFICATE-----";
+
 /// A node's certificate and key, and the authorities that it trusts.
 #[derive(Clone)]
 pub struct Credentials {
@@ -25,6 +29,8 @@ pub struct Credentials {
     issuers: Vec<CertificateDer<'static>>,
     /// The trusted authorities: two while one replaces the other, else one.
     pub(super) authorities: Vec<CertificateDer<'static>>,
+    /// A second certificate for the same key, and the former authority that signed it. Empty if devices get the first one.
+    for_devices: Vec<CertificateDer<'static>>,
     /// The authority that signed the certificate.
     signer: Fingerprint,
     key: Arc<PrivateKeyDer<'static>>,
@@ -51,7 +57,22 @@ impl Credentials {
             configuration::verify_signature(&certificate, &[], slice::from_ref(*issuer), facts.not_before_unix_s).is_ok()
         });
         let signer = Fingerprint::of(signer.unwrap_or(&authorities[0]));
-        Ok(Self { certificate, issuers, authorities, signer, key: Arc::new(key.to_der()), facts, public_key: key.public_key() })
+        let for_devices = match certificate_pem.find(&format!("-----BEGIN{DEVICE_LABEL}")) {
+            Some(start) => certificates_from_pem(&certificate_pem[start..].replace(DEVICE_LABEL, LABEL))?,
+            None => Vec::new(),
+        };
+        let public_key = key.public_key();
+        Ok(Self { certificate, issuers, authorities, for_devices, signer, key: Arc::new(key.to_der()), facts, public_key })
+    }
+
+    /// The end of a certificate file that has a second certificate for devices. Both arguments are PEM.
+    pub fn section_for_devices(certificate: &str, authority: &str) -> String {
+        [certificate, authority].concat().replace(LABEL, DEVICE_LABEL)
+    }
+
+    /// The fingerprint of the authority that devices must trust.
+    pub fn authority_for_devices(&self) -> Fingerprint {
+        self.for_devices.last().map_or(self.signer, Fingerprint::of)
     }
 
     /// Checks that a trusted authority signed the certificate, directly or through cross certificates; otherwise every peer would
@@ -101,6 +122,10 @@ impl Credentials {
 
     pub(super) fn chain(&self) -> Vec<CertificateDer<'static>> {
         [&self.certificate].into_iter().chain(&self.issuers).cloned().collect()
+    }
+
+    pub(super) fn chain_for_devices(&self) -> Vec<CertificateDer<'static>> {
+        if self.for_devices.is_empty() { self.chain() } else { self.for_devices.clone() }
     }
 
     pub(super) fn key(&self) -> PrivateKeyDer<'static> {

@@ -1,7 +1,7 @@
 //! An operator's own certificate, beside the one of the cluster.
 //!
 //! A client gets it if it asks for a name that the certificate has. Members and clients with other names still get the cluster's,
-//! and so does a client that says that it trusts only other authorities. So no URL stops working when a certificate is added.
+//! and so does a client that says that it trusts only other authorities. restic does not say that.
 
 use std::{
     io::{self, Cursor},
@@ -16,6 +16,7 @@ use rustls::{
     server::ParsedCertificate,
 };
 use tokio::io::AsyncReadExt;
+use x509_parser::extensions::GeneralName;
 
 use super::{Acceptor, CertificateError, Secured, TlsAcceptor, configuration, credentials::certificates_from_pem};
 use crate::{BoxedStream, WallClock, identity::IDENTITY_SUFFIX};
@@ -26,6 +27,14 @@ const HELLO_BYTES_MAX: usize = 16 << 10;
 pub struct HostCertificate {
     chain: Vec<CertificateDer<'static>>,
     acceptor: TlsAcceptor,
+}
+
+/// What the ledger learns of an operator's own certificate.
+#[doc(hidden)]
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct HostFacts {
+    pub hosts: Vec<String>,
+    pub not_after_unix_ms: u64,
 }
 
 /// What a client asks for in its hello.
@@ -55,6 +64,14 @@ impl HostCertificate {
     pub fn not_after_unix_s(chain_pem: &str) -> Option<i64> {
         let chain = certificates_from_pem(chain_pem).ok()?;
         Some(x509_parser::parse_x509_certificate(&chain[0]).ok()?.1.validity().not_after.timestamp())
+    }
+
+    pub(super) fn facts(&self) -> Option<HostFacts> {
+        let (_, certificate) = x509_parser::parse_x509_certificate(&self.chain[0]).ok()?;
+        let names = certificate.subject_alternative_name().ok()?.into_iter().flat_map(|extension| &extension.value.general_names);
+        let hosts = names.filter_map(|name| if let GeneralName::DNSName(name) = name { Some((*name).to_owned()) } else { None });
+        let not_after_unix_s = u64::try_from(certificate.validity().not_after.timestamp()).unwrap_or_default();
+        Some(HostFacts { hosts: hosts.collect(), not_after_unix_ms: not_after_unix_s.saturating_mul(1_000) })
     }
 
     fn suits(&self, hello: &Hello) -> bool {

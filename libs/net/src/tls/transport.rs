@@ -17,6 +17,14 @@ pub trait Transport: Send + Sync + 'static {
     /// Fails if the credentials cannot be used.
     fn accept_members(&self, credentials: &Credentials) -> Result<Arc<dyn Acceptor>, CertificateError>;
 
+    /// For a port of a storage server that serves both members and devices.
+    ///
+    /// # Errors
+    /// Fails if the credentials cannot be used.
+    fn accept_members_and_devices(&self, credentials: &Credentials) -> Result<Arc<dyn Acceptor>, CertificateError> {
+        self.accept_members(credentials)
+    }
+
     /// For the API port, whose clients present no certificate.
     ///
     /// # Errors
@@ -67,6 +75,10 @@ impl TlsTransport {
 impl Transport for TlsTransport {
     fn accept_members(&self, credentials: &Credentials) -> Result<Arc<dyn Acceptor>, CertificateError> {
         Ok(Arc::new(TlsAcceptor::for_peers(credentials, self.clock())?))
+    }
+
+    fn accept_members_and_devices(&self, credentials: &Credentials) -> Result<Arc<dyn Acceptor>, CertificateError> {
+        Ok(Arc::new(TlsAcceptor::for_data(credentials, self.clock())?))
     }
 
     fn accept_api_clients(&self, credentials: &Credentials) -> Result<Arc<dyn Acceptor>, CertificateError> {

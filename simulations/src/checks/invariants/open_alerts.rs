@@ -109,7 +109,7 @@ impl OpenAlerts {
             alert::Event::Acknowledged { alerts, .. } => {
                 alerts.iter().for_each(|id| change(*id, &|alert| alert.is_acknowledged = true));
             }
-            alert::Event::Muted { .. } | alert::Event::Unmuted { .. } => {}
+            alert::Event::Muted { .. } | alert::Event::Unmuted { .. } | alert::Event::Reworded { .. } => {}
         }
     }
 

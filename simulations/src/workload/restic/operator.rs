@@ -8,7 +8,9 @@ use bursar_domain::{ArchiveId, Timestamp};
 use bursar_wire::certificates::Certificates;
 use bursar_wire::client::{Answer, ClientError};
 use bursar_wire::query::ReadQuery;
-use bursar_wire::repositories::{AddDevice, CredentialAccess, IssuedCredential, RequestCredential, RollBack, SetResticSettings};
+use bursar_wire::repositories::{
+    AddDevice, CredentialAccess, CredentialList, IssuedCredential, RequestCredential, RollBack, SetResticSettings,
+};
 use bursar_wire::times::rfc3339;
 use serde_json::json;
 use tokio::time::{Instant, sleep};
@@ -35,6 +37,9 @@ impl Worker {
             let device = AddDevice { name: format!("restic-{number}"), destination: DESTINATION, group: None, access: None };
             let change = self.next_change();
             let (issued, credential) = self.credential_in(&self.client.post("devices", &device, change).await?);
+            let path = format!("archives/{}/credentials", issued.archive.id);
+            let known: CredentialList = self.client.get(&path, &ReadQuery::default()).await?.json()?;
+            self.shared.backups().keeps_device_files = known.items.iter().any(|status| status.address.is_some());
             let repository = Repository::new(ArchiveId(issued.archive.id), issued.archive.device, credential);
             self.shared.backups().repositories.push(repository);
         }
@@ -53,8 +58,12 @@ impl Worker {
         self.client.put(&format!("archives/{}/quota", archive.0), &quota, change).await.map(drop)
     }
 
-    /// Gives the clients of all repositories the present certificate authorities, if the cluster responds.
+    /// Gives the clients of all repositories the present certificate authorities, if the cluster responds. That is necessary only in a
+    /// cluster that has begun below feature level 7: otherwise devices keep their first file.
     pub(crate) async fn distribute_ca(&self) {
+        if self.shared.backups().keeps_device_files {
+            return;
+        }
         let response = self.client.get("cluster/certificates", &ReadQuery::default()).await;
         let Ok(Certificates { ca_certificate, .. }) = response.and_then(|answer| answer.json()) else { return };
         for credential in self.shared.backups().repositories.iter_mut().filter_map(|repository| repository.credential.as_mut()) {

@@ -11,6 +11,7 @@
 mod access_log;
 mod accounting;
 mod cleanup;
+mod clients;
 mod jobs;
 mod keyed_tasks;
 mod links;
@@ -37,6 +38,7 @@ use tracing::warn;
 
 use crate::{member::AgreedLevel, settings::Settings};
 
+pub(super) use self::{clients::Clients, stores::Outputs};
 use self::{jobs::Job, keyed_tasks::KeyedTasks};
 pub(super) use self::{
     reporter::{Reporter, Reports},
@@ -62,6 +64,7 @@ impl Archives {
             biased;
             never = Arc::clone(&self).follow_projection() => never,
             never = access_log::run(&self) => never,
+            never = clients::run(&self) => never,
             never = self.report_dropped_store_points() => never,
         }
     }

@@ -227,10 +227,18 @@ impl Renewal {
     }
 }
 
-type Names = (Option<(Addresses, Option<text::Address>)>, Level);
+#[derive(PartialEq, Eq)]
+struct Names {
+    own: Option<Addresses>,
+    /// The address of the destination, and those that its servers have lost.
+    shared: Vec<text::Address>,
+    level: Level,
+}
 
 fn names(current: &FleetProjection, level: Level) -> Names {
-    (current.fleet().map(|fleet| (fleet.addresses.clone(), fleet.tasks.destination_address.clone())), level)
+    let tasks = current.fleet().into_iter().map(|fleet| &fleet.tasks);
+    let shared = tasks.flat_map(|tasks| tasks.destination_address.iter().chain(&tasks.lost_addresses)).cloned().collect();
+    Names { own: current.fleet().map(|fleet| fleet.addresses.clone()), shared, level }
 }
 
 /// Returns `false` if the server is shutting down.

@@ -291,6 +291,8 @@ async fn ticket_cannot_change_a_repository() {
         last_deletion: Timestamp(0),
         accepted_until: Timestamp(0),
         rollback: None,
+        earlier_locks: Vec::new(),
+        lost: Vec::new(),
     };
     server.publish(|tasks| tasks.terms = [(ArchiveId(1), terms)].into()).await;
     server.until(|report| matches!(report, Report::TermsStored(_)).then_some(())).await;

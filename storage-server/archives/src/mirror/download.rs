@@ -59,9 +59,9 @@ impl Linked {
     async fn begin_batch(&self, wanted: Vec<Checksum>, is_repair: bool) -> Result<Batch, ArchiveRefusal> {
         // Damaged objects already count for the quota.
         let limits = if is_repair {
-            Limits { quota: Quota::Unlimited, reserve_percent: 0 }
+            Limits::of_transfer(Quota::Unlimited, 0)
         } else {
-            Limits { quota: self.hosted.quota, reserve_percent: self.pairing.reserve_percent }
+            Limits::of_transfer(self.hosted.quota, self.pairing.reserve_percent)
         };
         self.store().prepare_for(limits.quota).await?;
         let (copy, bytes) = (self.copy(), wanted.iter().map(Checksum::remaining).fold(0, u64::saturating_add));

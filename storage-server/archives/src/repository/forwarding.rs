@@ -1,6 +1,6 @@
 //! Both ends of a forwarded request: the server that the client has reached, and the home.
 
-use std::{collections::VecDeque, convert::Infallible, sync::Mutex};
+use std::{collections::VecDeque, convert::Infallible, sync::Mutex, time::Duration};
 
 use async_trait::async_trait;
 use bursar_domain::ServerId;
@@ -9,6 +9,7 @@ use bursar_protocol::{
     ArchiveRefusal, ArchiveRefusalCode as Code, ArchiveResponse, DATA_BYTES_MAX, RepositoryOperation, RepositoryRequest,
 };
 use bytes::Bytes;
+use tokio::time::timeout;
 
 use super::{Chunks, Contents, Repositories, home::Begun};
 use crate::{
@@ -19,6 +20,10 @@ use crate::{
 };
 
 const IDLE_CONNECTIONS_MAX: usize = 64;
+/// How long received data waits for more before it is sent on.
+const FLUSH_DELAY: Duration = Duration::from_millis(100);
+/// The home waits a minute for the next frame. A home of version 0.2.0 also ends the upload at a keep-alive, so that comes late.
+const KEEP_ALIVE_INTERVAL: Duration = Duration::from_secs(57);
 
 /// The connections to other servers that no request uses, oldest first.
 #[derive(Default)]
@@ -133,7 +138,7 @@ impl Repositories {
 
 async fn send_data(sender: &mut Sender, body: &mut dyn Chunks) -> Result<(), ClientError> {
     let mut unsent = 0;
-    while let Some(bytes) = body.next().await? {
+    while let Some(bytes) = next_of_client(sender, body).await? {
         unsent += bytes.len().max(DATA_BYTES_MAX / 16);
         sender.feed_data(bytes)?;
         if unsent >= DATA_BYTES_MAX {
@@ -142,6 +147,21 @@ async fn send_data(sender: &mut Sender, body: &mut dyn Chunks) -> Result<(), Cli
         }
     }
     Ok(())
+}
+
+/// Keeps the home from timing out while a slow client sends.
+async fn next_of_client(sender: &mut Sender, body: &mut dyn Chunks) -> Result<Option<Bytes>, ClientError> {
+    let mut next = body.next();
+    if let Ok(bytes) = timeout(FLUSH_DELAY, &mut next).await {
+        return Ok(bytes?);
+    }
+    loop {
+        sender.flush().await?;
+        match timeout(KEEP_ALIVE_INTERVAL, &mut next).await {
+            Ok(bytes) => return Ok(bytes?),
+            Err(_elapsed) => sender.feed(&ArchiveResponse::Working)?,
+        }
+    }
 }
 
 /// Returns if the home ends an upload before all of it is sent. Cancel safe.
@@ -161,11 +181,14 @@ struct Received<'r>(&'r mut Receiver);
 #[async_trait]
 impl Chunks for Received<'_> {
     async fn next(&mut self) -> Result<Option<Bytes>, ArchiveRefusal> {
-        match self.0.frame().await {
-            Ok(Frame::Data(bytes)) => Ok(Some(bytes)),
-            Ok(Frame::Message(ArchiveResponse::Done)) => Ok(None),
-            Ok(Frame::Message(_)) => Err(Code::InvalidRequest.because("expected data")),
-            Err(error) => Err(Code::ServerBusy.because(format!("the forwarded request was interrupted: {error}"))),
+        loop {
+            return match self.0.frame().await {
+                Ok(Frame::Message(ArchiveResponse::Working)) => continue,
+                Ok(Frame::Data(bytes)) => Ok(Some(bytes)),
+                Ok(Frame::Message(ArchiveResponse::Done)) => Ok(None),
+                Ok(Frame::Message(_)) => Err(Code::InvalidRequest.because("expected data")),
+                Err(error) => Err(Code::ServerBusy.because(format!("the forwarded request was interrupted: {error}"))),
+            };
         }
     }
 }

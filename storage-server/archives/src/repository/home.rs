@@ -10,14 +10,17 @@ mod writes;
 use std::sync::Arc;
 
 use bursar_domain::{
-    Hash, RepositoryName, Timestamp,
+    ArchiveGuid, Hash, RepositoryName, Timestamp,
     archive::{AccessSummary, CopyId, ObjectSummary},
-    repository::{Access, Credential, Terms},
+    repository::{Access, ClientReport, Credential, Restriction, Terms},
 };
 use bursar_net::Folder;
 use bursar_protocol::{ArchiveRefusal, ArchiveRefusalCode as Code, ObjectKey, RepositoryOperation, RepositoryRequest};
 
-use super::{Contents, Repositories};
+use super::{
+    Catalogue, Contents, Repositories,
+    runs::{Fence, Finding, Runs},
+};
 use crate::{ArchiveStore, HostedStorePoint, store::StoreError};
 pub(super) use writes::Write;
 
@@ -73,7 +76,9 @@ impl Repositories {
     /// After a restore of the authority, the ledger may have another home.
     fn current_terms(&self, repository: RepositoryName) -> Option<Arc<Terms>> {
         let (_, epoch) = self.0.host.membership()?;
-        self.0.terms.get(repository).filter(|terms| terms.issued.epoch == epoch && terms.home.server == self.0.server)
+        // A mirror is named after its GUID. Its credentials stay valid when it takes over, and gets the name of its source.
+        let terms = self.0.terms.get(repository).or_else(|| self.0.terms.of_archive(ArchiveGuid(repository.0)));
+        terms.filter(|terms| terms.issued.epoch == epoch && terms.home.server == self.0.server)
     }
 
     pub(super) async fn begin(&self, request: &RepositoryRequest) -> Result<Begun, ArchiveRefusal> {
@@ -115,6 +120,9 @@ impl Gate {
         let Some(&credential) = terms.credentials.iter().find(|credential| credential.secret == self.secret) else {
             return Err(Code::TicketInvalid.because("the credential was revoked, or is not in force yet"));
         };
+        if credential.restriction == Some(Restriction::Unconfirmed) {
+            return Err(Code::TicketInvalid.because(format!("the credential is {}", Restriction::Unconfirmed)));
+        }
         if terms.rollback.is_some() {
             return Err(Code::ServerBusy.because("the repository is being rolled back"));
         }
@@ -124,6 +132,25 @@ impl Gate {
             }
             _ => Ok(Pass { terms, credential }),
         }
+    }
+
+    fn report(&self, pass: &Pass, finding: Finding) {
+        self.repositories.0.host.report(match finding {
+            Finding::EarlierRunsEnded => ClientReport::EarlierRunsEnded { copy: self.copy },
+            Finding::RunWithoutLock => ClientReport::RunWithoutLock { copy: self.copy, credential: pass.credential.id },
+        });
+    }
+
+    fn report_locks(&self, folder: &dyn Folder) -> Result<(), StoreError> {
+        let locks = self.store().with_catalogue(self.copy, folder, |catalogue, session| session.runs.locks(catalogue))?;
+        self.repositories.0.host.report(ClientReport::Locks { copy: self.copy, locks });
+        Ok(())
+    }
+
+    /// `None` if the credential has no restriction.
+    fn fence<'p>(&self, pass: &'p Pass, catalogue: &Catalogue, runs: &Runs) -> Option<Fence<'p>> {
+        let restriction = pass.credential.restriction?;
+        Some(Fence { restriction, earlier_locks: &pass.terms.earlier_locks, is_locked: runs.is_locked(catalogue, self.now()) })
     }
 
     fn record_access(&self, pass: &Pass, read: Option<ObjectKey>, deleted: Option<ObjectKey>) {

@@ -7,7 +7,7 @@
 use bursar_domain::{repository::LOCKS_MAX, store_point::Quota, wording};
 use bursar_protocol::{ArchiveRefusal, ArchiveRefusalCode as Code, OBJECT_BYTES_MAX, OBJECTS_MAX, ObjectKind};
 
-use super::{Catalogue, recent_puts::RecentPuts};
+use super::{Catalogue, recent_puts::RecentPuts, runs::Runs};
 
 const LOCK_BYTES_MAX: u64 = 64 << 10;
 /// The room for an index, and for the packs that a prune reads from its cache, as a fraction of the quota.
@@ -15,6 +15,8 @@ const MARGIN_FRACTION: u64 = 10;
 const MARGIN_BYTES_MIN: u64 = 64 << 10;
 /// A repository and its trash together can take this many times the quota.
 const TRASH_FACTOR: u64 = 4;
+/// The unfinished uploads of a repository together can take this many times the room of one.
+const UNFINISHED_FACTOR: u64 = 8;
 const PRUNE: &str = "Run restic forget --prune --max-repack-size 0";
 
 /// What the clients of a repository have recently done. It is not stored.
@@ -29,6 +31,7 @@ pub(crate) struct Session {
     /// See [`Usage::needed_quota`](bursar_domain::repository::Usage::needed_quota).
     pub(crate) needed_quota: Option<u64>,
     pub(super) recent_puts: RecentPuts,
+    pub(super) runs: Runs,
 }
 
 /// The most bytes that a new object can have, and the reason.
@@ -103,6 +106,14 @@ impl Room {
                 wording::size(quota)
             )),
         })
+    }
+
+    /// Unfinished uploads are on the disk, but do not count for the quota yet.
+    pub(super) fn check_unfinished(self, bytes: u64) -> Result<(), ArchiveRefusal> {
+        if bytes > self.bytes.saturating_mul(UNFINISHED_FACTOR) {
+            return Err(Code::ServerBusy.because(format!("the repository has {} of unfinished uploads", wording::size(bytes))));
+        }
+        Ok(())
     }
 
     /// The quota with which an object that does not fit would have fitted.

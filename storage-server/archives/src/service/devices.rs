@@ -110,7 +110,7 @@ impl ArchiveService {
 
 async fn put(hosted: &HostedStorePoint, ticket: &Ticket, object: ObjectInfo, channel: &mut Channel) -> Result<(), End> {
     let (store, Channel { receiver, sender }) = (&hosted.store, channel);
-    let limits = Limits { quota: hosted.quota, reserve_percent: ticket.reserve_percent };
+    let limits = Limits::of_transfer(hosted.quota, ticket.reserve_percent);
     let mut remaining = object.size;
     let mut upload =
         sender.during(store.begin_upload(ticket.home.copy, Author::Device { fence: ticket.fence }, object, limits)).await??;

@@ -13,7 +13,7 @@ use bursar_domain::{
 use bursar_net::Space;
 use bursar_protocol::{ArchiveRefusal, ArchiveRefusalCode as Code, ObjectName};
 
-use super::{ArchiveStore, ChangedCopies, indexes::Indexes, inventories::Tails};
+use super::{ArchiveStore, ChangedCopies, Priority, indexes::Indexes, inventories::Tails};
 use crate::{
     inventory::Entry,
     repository::{Catalogue, Catalogues, Session},
@@ -48,6 +48,8 @@ impl Account {
 pub(crate) struct Accounts {
     /// Whether the sums include all copies on the disk.
     pub(super) is_scanned: bool,
+    /// Whether the ballast file is known to exist.
+    pub(super) has_ballast: bool,
     /// The number of the last temporary file.
     pub(super) last_upload: u64,
     /// The temporary files of uploads that have ended without a commit.
@@ -191,7 +193,7 @@ impl Accounts {
 
     pub(crate) fn check_room(&self, bytes: u64, limits: Limits, space: Space) -> Result<(), ArchiveRefusal> {
         self.check_quota(bytes, limits.quota)?;
-        let reserve = (space.total / 100).saturating_mul(limits.reserve_percent.into());
+        let reserve = limits.reserve(space);
         if space.free < reserve.saturating_add(self.unwritten_bytes).saturating_add(bytes) {
             let [bytes, free, reserve] = [bytes, space.free.saturating_sub(self.unwritten_bytes), reserve].map(wording::size);
             let detail = format!("cannot store {bytes}: {free} are free, and {reserve} must stay free");
@@ -205,6 +207,13 @@ impl Accounts {
 pub(crate) struct Limits {
     pub(crate) quota: Quota,
     pub(crate) reserve_percent: u8,
+    pub(crate) priority: Priority,
+}
+
+impl Limits {
+    pub(crate) const fn of_transfer(quota: Quota, reserve_percent: u8) -> Self {
+        Self { quota, reserve_percent, priority: Priority::Transfer }
+    }
 }
 
 /// Room for a transfer, so that concurrent ones do not exceed the limits together.
@@ -230,6 +239,17 @@ impl Reservation {
             (self.bytes, self.unwritten) = (self.bytes + bytes, self.unwritten + bytes);
             Ok(())
         })
+    }
+
+    /// Gives back the room beyond these bytes. Nothing must have been written.
+    pub(super) fn shrink_to(&mut self, bytes: u64) {
+        let excess = self.bytes.saturating_sub(bytes);
+        self.store.account(|accounts| {
+            accounts.reserved_bytes -= excess;
+            accounts.unwritten_bytes -= excess;
+        });
+        self.bytes -= excess;
+        self.unwritten -= excess;
     }
 
     /// Adds the bytes of an interrupted transfer, which are on the disk but in no account.

@@ -54,7 +54,7 @@ impl ArchiveStore {
     /// It replaces an existing one, which can be damaged, or unsynced after a kill.
     pub(crate) fn put_merge_marker(&self, copy: CopyId, folder: &dyn Folder, fence: Generation) -> Result<(), StoreError> {
         let marker = ObjectInfo::of(Stored::MERGE_MARKER.name(), &[]);
-        let reservation = self.reserve(0, Limits { quota: Quota::Unlimited, reserve_percent: 0 }, folder)?;
+        let reservation = self.reserve(0, Limits::of_transfer(Quota::Unlimited, 0), folder)?;
         let temporary = self.temporary(copy, folder)?;
         ObjectWriter::open(folder, &temporary.name, Checksum::new(marker.clone()))?.file.sync()?;
         self.install(folder, temporary, reservation, Author::Device { fence }, &marker)

@@ -12,6 +12,9 @@ use ring::digest::{Context, SHA256};
 use super::{ArchiveStore, Author, Limits, Reservation, StoreError, upload::Temporary};
 use crate::object::header;
 
+/// Clients that announce large objects and send slowly must not take the room of others.
+const RESERVED_BYTES_MAX: u64 = 1 << 20;
+
 pub(crate) struct StreamedUpload {
     temporary: Temporary,
     folder: Box<dyn Folder>,
@@ -43,7 +46,7 @@ impl StreamedUpload {
 }
 
 impl ArchiveStore {
-    /// Reserves room for `bytes`, and for further ones as they arrive. It blocks, and needs the lock of the copy.
+    /// Checks that there is room for `bytes`, and reserves it as they arrive. It blocks, and needs the lock of the copy.
     pub(crate) fn begin_streamed(
         &self,
         copy: CopyId,
@@ -51,7 +54,18 @@ impl ArchiveStore {
         bytes: u64,
         limits: Limits,
     ) -> Result<StreamedUpload, StoreError> {
-        let reservation = self.reserve(bytes, limits, folder)?;
+        self.with_ballast(limits.priority, || self.create_streamed(copy, folder, bytes, limits))
+    }
+
+    fn create_streamed(
+        &self,
+        copy: CopyId,
+        folder: &dyn Folder,
+        bytes: u64,
+        limits: Limits,
+    ) -> Result<StreamedUpload, StoreError> {
+        let mut reservation = self.reserve(bytes, limits, folder)?;
+        reservation.shrink_to(RESERVED_BYTES_MAX);
         let temporary = self.temporary(copy, folder)?;
         let mut file = folder.append_file(&temporary.name)?;
         file.append(&header(0, Hash::ZERO))?;

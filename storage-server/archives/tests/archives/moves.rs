@@ -96,6 +96,22 @@ async fn writes_during_a_copy_are_not_lost() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn source_is_sealed_only_when_little_remains() {
+    let server = Server::start().await;
+    server.put("a", 200_000).await.unwrap();
+    let (progress, mut seen) = watch::channel(0);
+    // Each of the large objects takes ten seconds, and arrives while the one before it is copied.
+    let writes = async {
+        for (copied_before, name) in [(0, "b"), (200_000, "c"), (1_200_000, "d")] {
+            seen.wait_for(|copied| *copied >= copied_before + 50_000).await.unwrap();
+            server.put(name, 1_000_000).await.unwrap();
+        }
+    };
+    let (copied, ()) = tokio::join!(server.copy_to(&server.target.store, SLOW, |bytes| _ = progress.send(bytes)), writes);
+    assert_moved(&server, copied.unwrap(), &["a", "b", "c", "d"]).await;
+}
+
+#[tokio::test(start_paused = true)]
 async fn put_that_began_before_the_seal_is_refused() {
     let server = Server::start().await;
     let pending = server.begin_put("late", 10).await;

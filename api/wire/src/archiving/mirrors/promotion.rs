@@ -4,6 +4,7 @@ use bursar_domain::{
     ArchiveId, Command, Event, LedgerTime, Record, State, StorePointId,
     archive::{self, Archive},
     mirror::{self, Target},
+    repository,
     server::Condition,
 };
 use bursar_wire_macros::omit_none;
@@ -81,9 +82,12 @@ impl PromotionPlan {
             _ => None,
         })?;
         let source = if named.is_mirror() { mirror::source_of(state, named) } else { Some(named) };
-        let writers = source.into_iter().flat_map(|row| &row.repository).flat_map(|repository| &repository.credentials);
-        let writers = writers.filter(|credential| credential.access.can_add()).count();
-        let revoked = |of_mirror: usize| (writers + if in_place { of_mirror } else { 0 }) as u64;
+        let revoked = records.iter().map(|record| match &record.event {
+            Event::Archive(archive::Event::Repository {
+                event: repository::Event::CredentialsRevoked { credentials }, ..
+            }) => credentials.len() as u64,
+            _ => 0,
+        });
         Some(Self {
             archive: named.id.0,
             device: named.device.0,
@@ -94,7 +98,7 @@ impl PromotionPlan {
             destination: destination.0,
             destination_name: state.name_of(destination.into()),
             home: ArchiveLocation::of(state, home),
-            revoked_credentials: copy.repository.as_ref().map(|repository| revoked(repository.credentials.len())),
+            revoked_credentials: copy.repository.is_some().then(|| revoked.sum()),
         })
     }
 
@@ -121,12 +125,9 @@ impl PromotionPlan {
             let url = if is_repository { URL_STAYS } else { "" };
             format!("The home is rebuilt from the mirror on {at} in destination “{destination}”.{url}")
         };
-        let revoked = self.revoked_credentials.map(|count| {
-            let which = if self.in_place { "can write, and those of the mirror," } else { "can write" };
+        let revoked = self.revoked_credentials.filter(|count| self.in_place || *count > 0).map(|count| {
             let count = counted(count, "credential");
-            format!(
-                "The credentials that {which} are revoked ({count}), so that running backups end. The device needs a new one."
-            )
+            format!("Credentials are revoked ({count}), so that running backups end. The device needs a new one.")
         });
         [("data_lost", Some(loss)), ("new_home", Some(home)), ("credentials_revoked", revoked)]
             .into_iter()

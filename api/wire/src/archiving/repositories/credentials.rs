@@ -1,8 +1,8 @@
 //! The credentials of repositories.
 
 use bursar_domain::{
-    LedgerTime,
-    repository::{self, Access},
+    LedgerTime, State, archive,
+    repository::{self, Access, lockout},
 };
 use bursar_net::shell::quoted;
 use bursar_wire_macros::{AsStr, omit_none};
@@ -63,6 +63,56 @@ impl Credential {
             Access::RestoreAt(time) => (CredentialAccess::Restore, Some(rfc3339(time))),
         };
         Self { id: credential.id, access, at, issued_at: rfc3339(now.to_clock_time(credential.issued_at)) }
+    }
+}
+
+/// The credentials of a repository, with what Bursar knows of their files on devices.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[non_exhaustive]
+pub struct CredentialList {
+    /// The credentials that are not revoked; at most 16.
+    pub items: Vec<CredentialStatus>,
+    /// Whether an operation has revoked the credentials that can write, and the device has not used a new one yet.
+    pub needs_credential: bool,
+}
+
+/// A credential, and its files on a device.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[non_exhaustive]
+pub struct CredentialStatus {
+    /// The credential.
+    pub credential: Credential,
+    /// The host and the port in its URL; null if it was issued before feature level 7, and has not been used since.
+    pub address: Option<String>,
+    /// Number of the newest certificate authority of the cluster in its `ca.crt`; null if that is not known.
+    pub ca: Option<u32>,
+    /// Its last use, RFC 3339 in UTC, accurate to two hours; null if none is known.
+    pub last_used_at: Option<String>,
+    /// Why its files do not work: `suspended`, `address_lost`, `ca_retired` or `own_certificate`; null if they do.
+    pub locked_out: Option<String>,
+    /// The same cause in words.
+    pub detail: Option<String>,
+}
+
+impl CredentialList {
+    pub fn of(state: &State, archive: &archive::Archive, repository: &repository::Repository, now: LedgerTime) -> Self {
+        let status = |credential| {
+            let files = repository.files_of(credential);
+            let cause = lockout::cause_of(state, archive, credential);
+            CredentialStatus {
+                credential: Credential::of(credential, now),
+                address: files.map(|files| files.address.to_string()),
+                ca: files.map(|files| files.ca).filter(|ca| *ca > 0),
+                last_used_at: files.and_then(|files| files.last_used_at).map(|at| rfc3339(now.to_clock_time(at))),
+                locked_out: cause.map(|cause| cause.code().to_owned()),
+                detail: cause.map(|cause| cause.to_string()),
+            }
+        };
+        Self { items: repository.credentials.iter().map(status).collect(), needs_credential: repository.awaits_credential }
+    }
+
+    pub fn has_suspended(&self) -> bool {
+        self.items.iter().any(|status| status.locked_out.as_deref() == Some("suspended"))
     }
 }
 

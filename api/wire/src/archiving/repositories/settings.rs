@@ -8,7 +8,7 @@ use bursar_domain::{
     store_point::Quota,
     text,
 };
-use bursar_net::{Address, AuthorityFacts, SubjectName};
+use bursar_net::{Address, AuthorityFacts, Fingerprint, SubjectName};
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
@@ -69,13 +69,25 @@ fn parse_address(text: &str) -> Result<text::Address, FieldError> {
     address.ok_or_else(|| FieldError::new("/address", "must be a host and a port, for example backup.example.org:4286"))
 }
 
+/// restic finds a certificate only at the start of a line that ends with a line feed. Files that were joined can have several byte
+/// order marks, and lack the line break in between.
+#[doc(hidden)]
+pub fn normalized_pem(pem: &str) -> String {
+    let pem = pem.replace('\u{feff}', "").replace("----------BEGIN", "-----\n-----BEGIN");
+    pem.split(['\r', '\n']).map(str::trim).filter(|line| !line.is_empty()).flat_map(|line| [line, "\n"]).collect()
+}
+
 fn parse_certificates(pem: &str) -> Result<String, FieldError> {
     let invalid = |fault| Err(FieldError::new("/ca_certificate", fault));
-    let pem = format!("{}\n", pem.trim_start_matches('\u{feff}').trim().replace("\r\n", "\n"));
+    let pem = normalized_pem(pem);
     if pem.contains("PRIVATE KEY") {
         return invalid("must not contain a private key, because every device gets it");
     }
-    if AuthorityFacts::from_pem(&pem).is_ok() { Ok(pem) } else { invalid("must be a certificate in PEM format") }
+    if AuthorityFacts::from_pem(&pem).is_ok() && Fingerprint::all_from_pem(&pem).is_ok() {
+        Ok(pem)
+    } else {
+        invalid("must be a certificate in PEM format")
+    }
 }
 
 /// The quota and the expected backups of the devices of a group.

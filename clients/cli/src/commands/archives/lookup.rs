@@ -133,7 +133,7 @@ async fn matching_mirrors(session: &Session<'_>, version: &VersionOptions, condi
     }
 }
 
-pub(super) async fn matching(session: &Session<'_>, version: &VersionOptions, filter: String) -> Result<Vec<Archive>, Failure> {
+pub(crate) async fn matching(session: &Session<'_>, version: &VersionOptions, filter: String) -> Result<Vec<Archive>, Failure> {
     let options = ListOptions { filter: Some(filter), version: version.clone(), ..ListOptions::default() };
     Ok(session.list(&options).await?.0)
 }

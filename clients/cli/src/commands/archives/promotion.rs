@@ -9,6 +9,7 @@ use bursar_wire::{
     mirrors::{Promote, PromotionPlan},
     page::DryRun,
     query::ReadQuery,
+    repositories::CredentialAccess,
     store_points::StorePoint,
 };
 use clap::Args;
@@ -147,6 +148,19 @@ fn next_steps(session: &mut Session<'_>, promoted: &[Archive]) -> Result<(), Fai
     }
     if repositories.iter().any(|archive| archive.mirror.is_some()) {
         session.console.eprintln("Prunes are refused until the former store point is online again, or is abandoned.")?;
+    }
+    let can_write = |archive: &&Archive| {
+        archive.repository.iter().flat_map(|repository| &repository.credentials).any(|it| it.access != CredentialAccess::Restore)
+    };
+    let (kept, repositories): (Vec<_>, Vec<_>) = repositories.into_iter().partition(can_write);
+    if !kept.is_empty() {
+        session
+            .console
+            .eprintln("The files on the devices stay valid. A backup that was running fails, and the next one passes.")?;
+        session.console.eprintln("The alert `devices_locked_out` lists the devices that have to wait for that.")?;
+    }
+    if repositories.is_empty() {
+        return Ok(());
     }
     session.console.eprintln("Issue a new credential to each device, and run `restic check` with it before the next backup.")?;
     repositories.iter().try_for_each(|Archive { device, destination, .. }| {

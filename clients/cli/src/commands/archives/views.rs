@@ -157,7 +157,7 @@ impl ApiObject for Archive {
         Fields::one_of(&["format"], ArchiveFormat::NAMES),
         Fields::switch(&["overdue", "is_mirror"]),
         Fields::one_of(&["mirror"], &["none", "copying", "in_sync", "behind", "damaged"]),
-        Fields::switch(&["home_unreadable", "rebuilding"]),
+        Fields::switch(&["home_unreadable", "rebuilding", "locked_out"]),
     ];
     const OPTIONAL_COLUMNS: &'static [&'static str] = &["guid", "objects", "deletion", "received", "home", "mirror"];
 

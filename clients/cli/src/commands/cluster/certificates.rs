@@ -2,7 +2,7 @@
 
 use bursar_wire::{
     Client,
-    certificates::{Certificates, MachineCertificate, RenewCertificates, RetireCa, RotateCa, RotateKey},
+    certificates::{Certificates, MachineCertificate, RenewCertificates, RetireCa, RetireDeviceCa, RotateCa, RotateKey},
     servers::Server,
     wording::counted,
 };
@@ -46,6 +46,8 @@ enum CertificatesSubcommand {
         #[command(flatten)]
         options: ConfirmedOptions,
     },
+    /// Retire the former certificate authority for devices too; those whose ca.crt lacks the present one can no longer connect
+    RetireDeviceCa(ConfirmedOptions),
 }
 
 /// `bursar cluster certificates renew`
@@ -81,6 +83,7 @@ impl CertificatesCommand {
             CertificatesSubcommand::RotateCa(options) => rotate(session, &options).await,
             CertificatesSubcommand::RotateKey(options) => rotate_key(session, &options).await,
             CertificatesSubcommand::RetireCa { leave_behind, options } => retire(session, &leave_behind, &options).await,
+            CertificatesSubcommand::RetireDeviceCa(options) => retire_for_devices(session, &options).await,
         }
     }
 }
@@ -149,6 +152,21 @@ async fn retire(session: &mut Session<'_>, servers: &[String], options: &Confirm
     session.show(&certificates, || summary(&certificates))
 }
 
+async fn retire_for_devices(session: &mut Session<'_>, options: &ConfirmedOptions) -> Result<(), Failure> {
+    let question = Confirmation::permanent(
+        "Retire the former certificate authority for devices",
+        "bursar cluster certificates retire-device-ca",
+    );
+    let path = format!("{PATH}/retire-device-ca");
+    let retire_ca = async |client: &Client, change| Ok(client.post(&path, &RetireDeviceCa {}, change).await?);
+    let answer = session.confirmed(question, options, retire_ca).await?;
+    if options.dry_run() {
+        return session.show_dry_run(&answer);
+    }
+    let certificates: Certificates = answer.json()?;
+    session.show(&certificates, || summary(&certificates))
+}
+
 fn summary(certificates: &Certificates) -> String {
     let Certificates { ca, status, .. } = certificates;
     let waiting = counted(status.with_former_ca, "machine");
@@ -164,7 +182,9 @@ fn summary(certificates: &Certificates) -> String {
         ("cluster key", format!("{}{}", key.number, rotation.unwrap_or_default()))
     });
     let authority = [("certificate authority", format!("{ca}, expires {}", status.ca_expires_at)), ("rotation", rotation)];
-    output::details(authority.into_iter().chain(key))
+    let kept = "trust a former one, until `bursar cluster certificates retire-device-ca`";
+    let devices = certificates.keeps_ca_for_devices().then(|| ("devices", kept.to_owned()));
+    output::details(authority.into_iter().chain(devices).chain(key))
 }
 
 fn table(certificates: &Certificates) -> String {

@@ -26,7 +26,8 @@ const CERTIFICATE_BYTES_MAX: usize = 256 << 10;
 
 /// `bursar destination restic`
 #[derive(Args, Clone, Debug)]
-#[command(after_help = "Without an option, the settings are shown. The address and the certificate apply to new credentials.")]
+#[command(after_help = "Without an option, the settings are shown. The address and the certificate apply to new credentials; \
+                        a former address keeps working.")]
 pub struct ResticCommand {
     /// ID or name of the destination
     destination: String,
@@ -56,7 +57,12 @@ impl ResticCommand {
         };
         // The request repeats the other settings, so it must not undo a concurrent change.
         let change = Change { if_match: self.options.if_match.or(Some(before.etag)), ..self.options.change.change() };
-        let answer = session.client.put(&format!("{}/{PART}", destination.api_path()), &request, change).await?;
+        let path = format!("{}/{PART}", destination.api_path());
+        if self.device_ca_file.is_some() && !change.dry_run {
+            let preview = session.client.put(&path, &request, Change { dry_run: true, ..change.clone() }).await?;
+            session.warn_of_lockouts(&preview)?;
+        }
+        let answer = session.client.put(&path, &request, change).await?;
         if self.options.change.dry_run { session.show_dry_run(&answer) } else { show(session, &answer.json()?) }
     }
 }

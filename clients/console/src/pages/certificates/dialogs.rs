@@ -26,6 +26,10 @@ pub(super) const ROTATE_KEY: Action = Action::new("rotate-key", "Rotate key", |c
 pub(super) const RETIRE_CA: Action = Action::new("retire-ca", "Retire former CA", |context| Box::pin(retire_ca(context)))
     .needs(Permission::ClusterCertificateRotate)
     .covers(&[("retire_ca", "cluster certificates retire-ca")]);
+pub(super) const RETIRE_DEVICE_CA: Action =
+    Action::new("retire-device-ca", "Retire former CA for devices", |context| Box::pin(retire_device_ca(context)))
+        .needs(Permission::ClusterCertificateRotate)
+        .covers(&[("retire_device_ca", "cluster certificates retire-device-ca")]);
 
 const ALL_MACHINES: &str = "all";
 
@@ -96,6 +100,13 @@ async fn retire_ca(context: &Context) -> Result<Dialog> {
     Ok(dialog("Retire the former certificate authority", "retire-ca")
         .description("Ends the rotation without waiting for the selected servers. Authority nodes cannot be left behind.")
         .field(leave_behind)
+        .destructive())
+}
+
+async fn retire_device_ca(_: &Context) -> Result<Dialog> {
+    Ok(dialog("Retire the former certificate authority for devices", "retire-device-ca")
+        .description("Devices whose ca.crt lacks the present certificate authority can no longer connect.")
+        .body(json!({}))
         .destructive())
 }
 

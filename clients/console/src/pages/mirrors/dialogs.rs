@@ -80,8 +80,8 @@ async fn promote(context: &Context) -> Result<Dialog> {
     let (path, back) = (format!("archives/{id}/promote"), format!("{}/{id}", archives::LIST));
     let dialog = Dialog::new(format!("Promote the mirror{owner}"), Method::POST, path, back)
         .description(
-            "Only for a home that is not expected to return. If it does return, it is merged or kept. Afterwards, give a restic \
-             repository a new credential, and run restic check.",
+            "Only for a home that is not expected to return. If it does return, it is merged or kept. A restic repository that \
+             is promoted in place needs a new credential.",
         )
         .argument(id)
         .body(json!({}))

@@ -6,7 +6,7 @@ use bursar_wire::{
     archives::Archive,
     destinations::Destination,
     devices::Device,
-    repositories::{Credential, IssuedCredential},
+    repositories::{Credential, CredentialList, IssuedCredential},
 };
 use hyper::Method;
 use maud::{Markup, html};
@@ -21,7 +21,7 @@ use crate::{
         device_groups,
     },
     routes::Action,
-    view::{self, Cell, Section, Table, capitalized},
+    view::{self, Cell, Section, Table, Tone, capitalized},
 };
 
 pub(in crate::pages) const ADD_DEVICE: Action = Action::new("add-device", "Add device", |context| Box::pin(add_device(context)))
@@ -34,17 +34,44 @@ pub(in crate::pages) const ISSUE: Action = Action::new("issue-credential", "Add 
 pub(super) const REVOKE: Action = Action::new("revoke-credential", "Revoke credential", |context| Box::pin(revoke(context)))
     .needs(Permission::DeviceEdit)
     .covers(&[("revoke_credential", "credential revoke")]);
+pub(super) const RESUME: Action = Action::new("resume-credentials", "Resume", |context| Box::pin(resume(context)))
+    .needs(Permission::DeviceEdit)
+    .covers(&[("resume_credentials", "credential resume")]);
 
-pub(in crate::pages) fn section(archive: &Archive) -> Option<Section> {
-    let credentials = &archive.repository.as_ref()?.credentials;
-    let table = Table::of(credentials, |credential| u64::from(credential.id))
-        .column("ID", |credential| credential.id.to_string())
-        .column("Access", |credential| capitalized(credential.access.as_str()))
-        .column("As of", |credential| credential.at.as_deref().map(Cell::time))
-        .column("Issued", |credential| Cell::time(&credential.issued_at))
+pub(in crate::pages) async fn section(context: &Context, archive: &Archive) -> Result<Option<Section>> {
+    if archive.repository.is_none() {
+        return Ok(None);
+    }
+    let credentials: CredentialList = context.read(format!("archives/{}/credentials", archive.id)).await?;
+    let table = Table::of(&credentials.items, |status| u64::from(status.credential.id))
+        .column("ID", |status| status.credential.id.to_string())
+        .column("Access", |status| capitalized(status.credential.access.as_str()))
+        .column("As of", |status| status.credential.at.as_deref().map(Cell::time))
+        .column("Issued", |status| Cell::time(&status.credential.issued_at))
+        .column("Address", |status| status.address.clone())
+        .column("Last used", |status| status.last_used_at.as_deref().map(Cell::time))
+        .column("Problem", |status| {
+            status.detail.as_ref().map(|detail| Cell::status(Tone::Bad, "Locked out").line(detail.clone()))
+        })
         .when_empty(if archive.mirror_of.is_some() { "No credentials." } else { "No credentials. The device cannot back up." });
-    let section = Section::new("credentials", "Credentials").button(ISSUE.on(archive.device));
-    Some(section.button_if(!credentials.is_empty(), REVOKE.on(archive.id)).table(table))
+    let section = Section::new("credentials", "Credentials")
+        .notice(Tone::Bad, credentials.needs_credential.then_some("The device is locked out until it uses a new credential."))
+        .button(ISSUE.on(archive.device))
+        .button_if(credentials.has_suspended(), RESUME.on(archive.id))
+        .button_if(!credentials.items.is_empty(), REVOKE.on(archive.id));
+    Ok(Some(section.table(table)))
+}
+
+async fn resume(context: &Context) -> Result<Dialog> {
+    let archive = read(context).await?;
+    let id = archive.id;
+    let title = format!("Resume the credentials of {}", crate::pages::archives::described(&archive));
+    Ok(Dialog::new(title, Method::POST, format!("archives/{id}/resume-credentials"), format!("{LIST}/{id}"))
+        .description(
+            "No backup that began before the promotion must be running on the device. After a restore of the authority, first \
+             repeat the revocations that were lost.",
+        )
+        .argument(id))
 }
 
 async fn add_device(context: &Context) -> Result<Dialog> {

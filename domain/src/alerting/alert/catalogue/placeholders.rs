@@ -1,8 +1,11 @@
 //! Fills in the placeholders of the catalogue's texts and commands.
 
 use crate::{
+    cluster::own_certificates,
+    excerpt::Excerpt,
     level::Level,
     nouns::{AuthorityNodeId, ObjectRef},
+    repository::{self, lockout},
     state::State,
     upgrade::{self, Machine},
 };
@@ -12,7 +15,7 @@ use super::Kind;
 /// The text of an alert. It is part of the event, so all replicas must produce the same one. Changing it needs a new feature
 /// level.
 pub(in crate::alerting::alert) fn text(state: &State, kind: Kind, subject: ObjectRef) -> String {
-    fill(kind.entry().text, &|placeholder| match placeholder {
+    let text = fill(kind.entry().text, &|placeholder| match placeholder {
         "NAME" if kind.entry().text.ends_with("archive NAME") && state.level() >= Level::SIXTH => {
             Some(owner(state, subject).map_or_else(|| subject.number().to_string(), |owner| format!("of {owner}")))
         }
@@ -21,8 +24,21 @@ pub(in crate::alerting::alert) fn text(state: &State, kind: Kind, subject: Objec
         "VERSION" => Some(version(state, subject).unwrap_or_default()),
         "MACHINE" => Some(first_failure(state, subject).unwrap_or_default().0),
         "FAILURE" => Some(first_failure(state, subject).unwrap_or_default().1),
+        "DEVICES" => Some(lockout::device_names(state, lockout::all(state).map(|it| it.archive.device)).to_string()),
+        "MACHINES" => Some(with_expiring_own_certificate(state).to_string()),
         _ => None,
-    })
+    });
+    match (kind, subject) {
+        (Kind::FreeSpaceLow | Kind::StorePointUnwritable, ObjectRef::StorePoint(id)) if state.level() >= Level::SEVENTH => {
+            repository::describe_growth(state, id).map(|growth| format!("{text} ({growth})")).unwrap_or(text)
+        }
+        _ => text,
+    }
+}
+
+fn with_expiring_own_certificate(state: &State) -> Excerpt<String> {
+    let expiring = own_certificates::all(state).filter(|(_, certificate)| certificate.urgency(state.time()).is_some());
+    expiring.map(|(machine, _)| name(state, machine.into()).unwrap_or_else(|| machine.to_string())).collect()
 }
 
 /// The store point, the server and the destination that `subject` belongs to, in this order.

@@ -1,6 +1,6 @@
 //! The steps of remedies.
 
-use crate::{nouns::ObjectRef, state::State};
+use crate::{nouns::ObjectRef, repository::lockout::Remedy, state::State};
 
 use super::placeholders;
 
@@ -50,6 +50,8 @@ pub enum Check {
     BackupsScheduled,
     /// The last scheduled backup succeeded.
     BackupSucceeded,
+    /// No device is locked out for a cause that has this remedy.
+    NoLockouts(Remedy),
 }
 
 impl Step {

@@ -44,7 +44,7 @@ rules! {
         let mut fleet = a_mirrored_repository();
         let former_name = name(&fleet, ARCHIVE);
         fleet.set_damage(ARCHIVE, Some(Damage::Missing));
-        when_promoted(&fleet, ARCHIVE, REBUILD).then_kinds(&["archive.credentials_revoked", "archive.promoted", "move.recovered"]);
+        when_promoted(&fleet, ARCHIVE, REBUILD).then_kinds(&["archive.credentials_restricted", "archive.promoted", "move.recovered"]);
         promote(&mut fleet, REBUILD);
         assert_eq!((pairing(&fleet, ARCHIVE).role, pairing(&fleet, MIRROR).partner.store_point), (Role::Rebuilding, TARGET));
         assert_eq!(fleet.repository(ARCHIVE).terms, None, "it serves no client yet");
@@ -109,8 +109,8 @@ rules! {
         }
         assert_eq!(mirror::default_target(fleet.state(), fleet.archive(ARCHIVE)), Ok(Target::InPlace));
         when_promoted(&fleet, ARCHIVE, Target::InPlace).then_kinds(&[
-            "archive.credentials_revoked",
             "archive.took_over",
+            "archive.credential_needed",
             "archive.credentials_revoked",
             "archive.superseded",
             "archive.link_issued",

@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use bursar_domain::archive::{self, Archive};
 use bursar_domain::store_point::StorePoint;
-use bursar_domain::{ArchiveId, DestinationId, mirror, server};
+use bursar_domain::{ArchiveId, DestinationId, Level, mirror, server};
 use bursar_net::Volumes;
 use bursar_wire::repositories::CredentialAccess;
 use bursar_wire::times::rfc3339;
@@ -181,8 +181,25 @@ impl Operator<'_> {
         self.until(&format!("the check of {} succeeds", remainder.mirror), is_checked).await
     }
 
-    /// A backup from before the promotion must not continue.
+    /// The clients keep their credential. The backups from before the promotion have ended, so a suspension may be lifted.
     async fn renew_credentials(&self, lost: &[Remainder]) -> Attempt {
+        if self.state().level() < Level::SEVENTH {
+            return self.replace_revoked_credentials(lost).await;
+        }
+        for Remainder { source, .. } in lost {
+            let Some(number) = self.repository_of(source.id) else { continue };
+            if self.is_firing("devices_locked_out").await? {
+                let resumed = self.act(&format!("archives/{}/resume-credentials", source.id.0)).await;
+                resumed.map_err(|error| format!("cannot resume the credentials of {}: {error:?}", source.id))?;
+            }
+            let is_checked = async || Ok(self.run_restic(number, Action::CheckRepository).await == OperationOutcome::Done);
+            self.until(&format!("the check of {} succeeds with its first credential", source.id), is_checked).await?;
+        }
+        Ok(())
+    }
+
+    /// A backup from before the promotion must not continue.
+    async fn replace_revoked_credentials(&self, lost: &[Remainder]) -> Attempt {
         for number in lost.iter().filter_map(|remainder| self.repository_of(remainder.source.id)) {
             if self.run_restic(number, Action::BackUp).await == OperationOutcome::Done {
                 return Err(format!("repository {number} accepts a backup with a credential from before its promotion").into());

@@ -13,11 +13,11 @@ use std::{
 };
 
 use bursar_domain::{
-    Actor, ArchiveGuid, ArchiveId, MoveId, RepositoryName, ServerId, StorePointId,
+    Actor, ArchiveGuid, ArchiveId, Hash, MoveId, RepositoryName, ServerId, StorePointId,
     archive::{CopyId, Generation, REPORTS_MAX, Report},
     hash::hex,
     mirror,
-    repository::Receipt,
+    repository::{ClientReport, Receipt},
     unknown_copy::{Label, Survey},
 };
 use bursar_net::{Caller, Entropy, Lane};
@@ -51,8 +51,11 @@ pub(in crate::member) struct Reports {
 
 /// The subject of a report, in sending order.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-enum Subject {
+pub(super) enum Subject {
     DeviceAddress,
+    OwnCertificate,
+    // Early, because a promotion goes by it.
+    Locks(CopyId),
     Space(StorePointId),
     WriteObstacle(StorePointId),
     DroppedStorePoints,
@@ -72,6 +75,21 @@ enum Subject {
     Access(ArchiveGuid, Option<Actor>, Option<u32>),
     Terms(CopyId),
     Usage(CopyId),
+    EarlierRunsEnded(CopyId),
+    RunWithoutLock(CopyId, u32),
+    /// With the hash of the secret.
+    Use(Hash),
+}
+
+impl Subject {
+    pub(super) const fn of_client(report: &ClientReport) -> Self {
+        match *report {
+            ClientReport::Used(ref used) => Self::Use(used.secret),
+            ClientReport::Locks { copy, .. } => Self::Locks(copy),
+            ClientReport::EarlierRunsEnded { copy } => Self::EarlierRunsEnded(copy),
+            ClientReport::RunWithoutLock { copy, credential } => Self::RunWithoutLock(copy, credential),
+        }
+    }
 }
 
 impl Reports {
@@ -102,6 +120,8 @@ impl Reports {
             },
             Report::WriteObstacle { store_point, .. } => Subject::WriteObstacle(store_point),
             Report::DroppedStorePoints(_) => Subject::DroppedStorePoints,
+            Report::Client(ref report) => Subject::of_client(report),
+            Report::OwnCertificate(_) => Subject::OwnCertificate,
         };
         let mut unsent = self.unsent();
         match (unsent.remove(&subject), &mut report) {

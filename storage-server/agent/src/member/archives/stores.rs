@@ -9,11 +9,14 @@ use std::{
 };
 
 use async_trait::async_trait;
-use bursar_archives::{ArchiveStore, Host, HostedStorePoint, LinkFiles, MirrorHost, Pair, RepositoryHost, Source, TermsFiles};
+use bursar_archives::{
+    ArchiveStore, Host, HostedStorePoint, LinkFiles, MirrorHost, Pair, RepositoryHost, Source, TermsFiles, Visit,
+};
 use bursar_domain::{
     ArchiveGuid, DestinationId, Epoch, MoveId, Projection, RepositoryName, ServerId, StorePointId,
     archive::{AccessSummary, CopyId, Generation, Location, TicketKey},
     archive_move::Route,
+    repository::ClientReport,
     server::Addresses,
 };
 use bursar_net::{Address, Dialer, Files, Folder, Volumes};
@@ -23,7 +26,7 @@ use tokio::{
     time::timeout,
 };
 
-use super::{Reports, access_log::AccessLog, repair::pair_of};
+use super::{Clients, Reports, access_log::AccessLog, repair::pair_of};
 use crate::{
     directory::DataDirectory,
     environment::Environment,
@@ -65,10 +68,17 @@ pub(in crate::member) struct Stores {
     pub(in crate::member) terms: Arc<TermsFiles>,
     pub(in crate::member) links: Arc<LinkFiles>,
     pub(super) access_log: AccessLog,
+    pub(super) clients: Clients,
     pub(super) fleet_projection: watch::Receiver<FleetProjection>,
     pub(super) disk_usage: Arc<DiskUsage>,
     /// A store holds the locks of its copies, so it is kept while its store point is offline.
     stores: Mutex<BTreeMap<StorePointId, Arc<LocalStore>>>,
+}
+
+/// The ways from the data path to the ledger.
+pub(in crate::member) struct Outputs {
+    pub reports: Arc<Reports>,
+    pub clients: Clients,
 }
 
 /// A store with the permits for its jobs.
@@ -88,7 +98,7 @@ impl Stores {
         environment: Environment,
         directory: &DataDirectory,
         dialer: Dialer,
-        reports: Arc<Reports>,
+        Outputs { reports, clients }: Outputs,
         fleet_projection: watch::Receiver<FleetProjection>,
         disk_usage: Arc<DiskUsage>,
     ) -> Self {
@@ -103,6 +113,7 @@ impl Stores {
             dialer,
             reports,
             access_log: AccessLog::default(),
+            clients,
             fleet_projection,
             disk_usage,
             stores: Mutex::default(),
@@ -227,6 +238,14 @@ impl RepositoryHost for Stores {
 
     async fn find_home(&self, repository: RepositoryName) -> Result<Option<ServerId>, String> {
         self.reports.repository_home(repository).await
+    }
+
+    fn report(&self, report: ClientReport) {
+        self.clients.report(report);
+    }
+
+    fn record_visit(&self, visit: Visit<'_>) {
+        self.clients.record_visit(&visit, &self.fleet_projection.borrow());
     }
 }
 

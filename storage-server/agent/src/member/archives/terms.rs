@@ -3,9 +3,9 @@
 use std::{convert::Infallible, future::pending, sync::Arc};
 
 use bursar_domain::{
-    ArchiveId, Cursor, Timestamp,
+    ArchiveId, Cursor, Level, Timestamp,
     archive::Report,
-    repository::{Receipt, Terms},
+    repository::{CREDENTIALS_MAX, Credential, Receipt, Restriction, Terms},
 };
 use tracing::{info, warn};
 
@@ -28,21 +28,48 @@ pub(super) async fn run(archives: Arc<Archives>, id: ArchiveId, issued: Cursor, 
     }
 }
 
-/// Whether a move has sealed the copy since it was the home in an earlier epoch. Another home may then have taken revocations.
-async fn was_replaced(archives: &Archives, terms: &Terms) -> Result<bool, JobError> {
+/// The ledger may be at a lower level than before its restore, and the level is known only after a heartbeat.
+async fn can_suspend(archives: &Archives) -> bool {
+    archives.level.wait_for(Level::SIXTH).await;
+    archives.level.get() >= Level::SEVENTH
+}
+
+/// Adds what the home knows of the credentials, and a restored ledger may lack.
+async fn correct_credentials(archives: &Archives, terms: &mut Terms) -> Result<(), JobError> {
     archives.stores.terms.load().await?;
-    let former = archives.stores.terms.of_copy(terms.home.copy);
-    let Some(former) = former.filter(|former| former.issued.epoch < terms.issued.epoch) else { return Ok(false) };
+    let Some(former) = archives.stores.terms.of_copy(terms.home.copy) else { return Ok(()) };
+    let epoch = terms.issued.epoch;
+    terms.lost.clone_from(&former.lost);
+    if former.issued.epoch < epoch {
+        let was_replaced = was_replaced(archives, terms, &former).await?;
+        if was_replaced {
+            warn!(copy = %terms.home.copy, "the restored ledger may lack revocations for a repository, refusing its credentials");
+        }
+        let may_be_revoked = |credential: &Credential| was_replaced && credential.issued.epoch != epoch;
+        if can_suspend(archives).await {
+            terms.lost.extend(&former.credentials);
+            for credential in terms.credentials.iter_mut().filter(|credential| may_be_revoked(credential)) {
+                credential.restriction = Some(Restriction::Unconfirmed);
+            }
+        } else {
+            let is_restricted = |secret| former.credentials.iter().any(|it| it.secret == secret && it.restriction.is_some());
+            terms.credentials.retain(|credential| !may_be_revoked(credential) && !is_restricted(credential.secret));
+            terms.lost.clear();
+        }
+    }
+    terms.lost.retain(|lost| terms.credentials.iter().all(|known| known.secret != lost.secret));
+    terms.lost.truncate(CREDENTIALS_MAX as usize);
+    Ok(())
+}
+
+/// Whether a move has sealed the copy since it was the home in an earlier epoch. Another home may then have taken revocations.
+async fn was_replaced(archives: &Archives, terms: &Terms, former: &Terms) -> Result<bool, JobError> {
     let local = archives.stores.get(terms.home.store_point).ok_or("the store point was removed")?;
     Ok(local.store.describe(terms.home.copy).await?.is_some_and(|contents| contents.seal >= Some(former.fence)))
 }
 
 async fn attempt(archives: &Archives, mut terms: Terms, may_delete: bool) -> Result<Receipt, JobError> {
-    if was_replaced(archives, &terms).await? {
-        warn!(copy = %terms.home.copy, "the restored ledger may lack revocations for a repository, revoking its credentials");
-        let epoch = terms.issued.epoch;
-        terms.credentials.retain(|credential| credential.issued.epoch == epoch);
-    }
+    correct_credentials(archives, &mut terms).await?;
     // A revocation is in force from here on, whatever the state of the store point is.
     let mut terms = archives.stores.terms.store(terms).await?;
     let (copy, local) = (terms.home.copy, archives.stores.get(terms.home.store_point).ok_or("the store point was removed")?);
@@ -64,5 +91,7 @@ async fn attempt(archives: &Archives, mut terms: Terms, may_delete: bool) -> Res
     let last_deletion = local.store.usage(&terms).await?.last_deletion.unwrap_or(terms.trash_horizon);
     local.store.note_usage(copy);
     let credentials = terms.credentials.iter().map(|credential| credential.id).collect();
-    Ok(Receipt { copy, issued: terms.issued, credentials, trash_horizon: terms.trash_horizon, last_deletion })
+    let restrictions = terms.credentials.iter().filter_map(|it| Some((it.id, it.restriction?))).collect();
+    let trash_horizon = terms.trash_horizon;
+    Ok(Receipt { copy, issued: terms.issued, credentials, trash_horizon, last_deletion, restrictions, lost: terms.lost.clone() })
 }

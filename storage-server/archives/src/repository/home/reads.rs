@@ -8,10 +8,10 @@ use bytes::Bytes;
 
 use super::{Gate, Pass};
 use crate::{
-    ArchiveStore, REPOSITORY_CHUNK_BYTES,
+    ArchiveStore,
     object::ObjectReader,
     repository::{Chunks, Contents, ENTRY_BYTES, Stored},
-    service::Permit,
+    service::{ChunkSize, Permit},
     store::StoreError,
 };
 
@@ -31,7 +31,12 @@ impl Gate {
     pub(super) async fn list(&self, kind: ObjectKind) -> Result<Contents, ArchiveRefusal> {
         let list = async |entries_max| {
             let list = move |gate: &Self, folder: &dyn Folder, pass: Pass| {
-                Ok(gate.store().with_catalogue(gate.copy, folder, |catalogue, _| catalogue.list(kind, pass.at(), entries_max))?)
+                Ok(gate.store().with_catalogue(gate.copy, folder, |catalogue, session| {
+                    if let Some(fence) = gate.fence(&pass, catalogue, &session.runs) {
+                        session.runs.listed(kind, fence);
+                    }
+                    catalogue.list(kind, pass.at(), entries_max)
+                })?)
             };
             self.enter(list).await
         };
@@ -47,8 +52,10 @@ impl Gate {
     }
 
     pub(super) async fn get(&self, key: ObjectKey, range: ByteRange) -> Result<Contents, ArchiveRefusal> {
-        let permit = self.transfer_permit(key).await?;
         let open = move |gate: &Self, folder: &dyn Folder, pass: Pass| {
+            if key.kind == ObjectKind::Locks && pass.credential.restriction.is_some() {
+                gate.store().with_catalogue(gate.copy, folder, |_, session| session.runs.lock_read())?;
+            }
             let name = gate.find(folder, &pass, key)?.0.name();
             let mut reader = match gate.store().open_checked(gate.copy, folder, &name, ObjectReader::open)? {
                 Ok(reader) => reader,
@@ -73,19 +80,12 @@ impl Gate {
             Err((name, error)) => return Err(never_absent(self.store().diagnose(self.copy, &name, error).await)),
         };
         let (size, length) = (reader.info.size, reader.remaining());
+        let chunk_size = self.repositories.0.permits.for_download();
         let mut download =
-            Download { store: self.store().clone(), copy: self.copy, reader: Some(reader), first: None, _permit: permit };
+            Download { store: self.store().clone(), copy: self.copy, reader: Some(reader), first: None, chunk_size };
         // Damage in a small object then gets a status, and does not just end the connection.
         download.first = download.next().await?;
         Ok(Contents { size, length, chunks: Box::new(download) })
-    }
-
-    /// Locks are small, and a client that cannot refresh its lock in time aborts.
-    pub(super) async fn transfer_permit(&self, key: ObjectKey) -> Result<Option<Permit>, ArchiveRefusal> {
-        if key.kind == ObjectKind::Locks {
-            return Ok(None);
-        }
-        self.repositories.0.permits.for_repository_transfer(self.copy.guid).await.map(Some)
     }
 }
 
@@ -117,7 +117,7 @@ struct Download {
     copy: CopyId,
     reader: Option<ObjectReader>,
     first: Option<Bytes>,
-    _permit: Option<Permit>,
+    chunk_size: ChunkSize,
 }
 
 #[async_trait]
@@ -127,7 +127,7 @@ impl Chunks for Download {
             return Ok(Some(first));
         }
         let Some(reader) = self.reader.take().filter(|reader| reader.remaining() > 0) else { return Ok(None) };
-        let (reader, bytes) = self.store.read(self.copy, reader, REPOSITORY_CHUNK_BYTES).await.map_err(never_absent)?;
+        let (reader, bytes) = self.store.read(self.copy, reader, self.chunk_size.next()).await.map_err(never_absent)?;
         self.reader = Some(reader);
         Ok(Some(bytes))
     }

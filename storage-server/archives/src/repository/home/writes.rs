@@ -14,10 +14,8 @@ use tokio::time::Instant;
 
 use super::{Gate, Pass};
 use crate::{
-    REPOSITORY_CHUNK_BYTES,
     repository::{Catalogue, Chunks, Contents, Session, Stored, quota::Room},
-    service::Permit,
-    store::{Limits, StoreError, StreamedUpload},
+    store::{Limits, Priority, StoreError, StreamedUpload},
 };
 
 /// A request that waits for the data of its client.
@@ -33,7 +31,6 @@ enum Step {
     Put {
         upload: Box<StreamedUpload>,
         room: Room,
-        _permit: Option<Permit>,
     },
     /// The past cannot change, so its readers need no lock. restic stores one all the same.
     DiscardLock,
@@ -55,9 +52,21 @@ impl Gate {
         }
     }
 
+    fn check_restriction(&self, folder: &dyn Folder, pass: &Pass, key: ObjectKey) -> Result<(), StoreError> {
+        let checked = self.store().with_catalogue(self.copy, folder, |catalogue, session| {
+            self.fence(pass, catalogue, &session.runs).map_or(Ok(()), |fence| session.runs.check_write(fence, key))
+        })?;
+        let Err(fenced) = checked else { return Ok(()) };
+        if let Some(finding) = fenced.finding {
+            self.report(pass, finding);
+        }
+        Err(fenced.refusal.into())
+    }
+
     /// Checks that an object of this size may be put. Returns how large it could be, and its name if it exists.
     fn admit(&self, folder: &dyn Folder, pass: &Pass, key: ObjectKey, size: u64) -> Result<(Room, Option<Stored>), StoreError> {
         self.check_write(pass, key, Access::can_add)?;
+        self.check_restriction(folder, pass, key)?;
         let admitted = self.store().with_catalogue(self.copy, folder, |catalogue, session| {
             let existing = catalogue.find(key, None).map(|(stored, _)| stored);
             let room = match existing {
@@ -71,21 +80,26 @@ impl Gate {
     }
 
     pub(super) async fn begin_put(self, key: ObjectKey, size: Option<u64>) -> Result<Write, ArchiveRefusal> {
-        let (begun, permit) = (Instant::now(), self.transfer_permit(key).await?);
+        let begun = Instant::now();
         self.store().prepare_for(self.hosted.quota).await?;
         let begin = move |gate: &Self, folder: &dyn Folder, pass: Pass| {
             if key.kind == ObjectKind::Locks && pass.at().is_some() {
                 return Ok(Step::DiscardLock);
             }
             let (room, existing) = gate.admit(folder, &pass, key, size.unwrap_or(0))?;
-            let limits = match (key.kind, existing) {
-                // Without a lock, a full repository could be neither restored nor pruned.
-                (ObjectKind::Locks, _) => Limits { quota: Quota::Unlimited, reserve_percent: 0 },
-                (_, Some(_)) => Limits { quota: Quota::Unlimited, reserve_percent: pass.terms.reserve_percent },
-                (_, None) => Limits { quota: gate.hosted.quota, reserve_percent: pass.terms.reserve_percent },
+            let priority = match key.kind {
+                ObjectKind::Locks => Priority::Lock,
+                ObjectKind::Index => Priority::Index,
+                ObjectKind::Data if gate.store().with_catalogue(gate.copy, folder, |_, session| session.has_deleted)? => {
+                    Priority::Repack
+                }
+                _ => Priority::Backup,
             };
+            // Without a lock, a full repository could be neither restored nor pruned.
+            let quota = if key.kind == ObjectKind::Locks || existing.is_some() { Quota::Unlimited } else { gate.hosted.quota };
+            let limits = Limits { quota, reserve_percent: pass.terms.reserve_percent, priority };
             let upload = Box::new(gate.store().begin_streamed(gate.copy, folder, size.unwrap_or(0), limits)?);
-            Ok(Step::Put { upload, room, _permit: permit })
+            Ok(Step::Put { upload, room })
         };
         let step = self.enter(begin).await?;
         Ok(Write { gate: self, key, begun, step })
@@ -99,13 +113,19 @@ impl Gate {
         room: Room,
         body: &mut dyn Chunks,
     ) -> Result<(), ArchiveRefusal> {
-        let (mut size, mut is_complete) = (0, false);
-        let mut chunk = receive(body, &mut size, &mut is_complete).await?;
-        while !is_complete && room.check(size).is_ok() {
-            let (written, received) =
-                tokio::join!(biased; self.store().write_streamed(upload, chunk), receive(body, &mut size, &mut is_complete));
-            (upload, chunk) = (written?, received?);
+        let permits = &self.repositories.0.permits;
+        let mut chunk_size = permits.for_upload();
+        let mut unfinished = permits.count_unfinished(self.copy.guid);
+        let mut received = Received::default();
+        let mut chunk = received.next(body, chunk_size.next()).await?;
+        while !received.is_complete && room.check(received.bytes).is_ok() {
+            room.check_unfinished(unfinished.set(received.bytes))?;
+            let (written, next) =
+                tokio::join!(biased; self.store().write_streamed(upload, chunk), received.next(body, chunk_size.next()));
+            upload = written?;
+            chunk = next?;
         }
+        let size = received.bytes;
         if let Err(refusal) = room.check(size) {
             // This records the refusal for the alert.
             return Err(self
@@ -135,9 +155,26 @@ impl Gate {
             if matches!(key.kind, ObjectKind::Config | ObjectKind::Snapshots) {
                 store.note_usage(gate.copy);
             }
-            store.commit_streamed(folder, upload, stored.name(), pass.terms.fence)
+            store.commit_streamed(folder, upload, stored.name(), pass.terms.fence)?;
+            if key.kind == ObjectKind::Locks {
+                let can_write = pass.credential.access.can_add();
+                store.with_catalogue(gate.copy, folder, |_, session| session.runs.lock_stored(key.id, can_write))?;
+                gate.report_locks(folder)?;
+            }
+            Ok(())
         };
         self.enter(commit).await
+    }
+
+    fn note_lock_deletion(&self, folder: &dyn Folder, pass: &Pass, lock: ObjectKey, was_stored: bool) -> Result<(), StoreError> {
+        let deleted = |catalogue: &mut Catalogue, session: &mut Session| {
+            let fence = self.fence(pass, catalogue, &session.runs)?;
+            session.runs.lock_deleted(fence, lock.id, was_stored)
+        };
+        if let Some(finding) = self.store().with_catalogue(self.copy, folder, deleted)? {
+            self.report(pass, finding);
+        }
+        Ok(())
     }
 
     /// The names that a deletion affects, if it is allowed.
@@ -148,6 +185,7 @@ impl Gate {
         if !visible.is_empty() {
             self.check_write(pass, key, |access| access == Access::Backup)?;
             if key.kind != ObjectKind::Locks {
+                self.check_restriction(folder, pass, key)?;
                 self.check_knows_all_snapshots(folder, pass)?;
             }
         }
@@ -177,6 +215,9 @@ impl Gate {
     /// `age` was measured after `begun`, so the time that follows from both is never too late.
     fn delete(&self, folder: &dyn Folder, pass: &Pass, key: ObjectKey, age: Duration, begun: Instant) -> Result<(), StoreError> {
         let (store, copy, visible) = (self.store(), self.copy, self.deletable(folder, pass, key)?);
+        if key.kind == ObjectKind::Locks {
+            self.note_lock_deletion(folder, pass, key, !visible.is_empty())?;
+        }
         if visible.is_empty() {
             // A killed process may have left the deletion unsynced.
             return Ok(folder.sync()?);
@@ -188,11 +229,12 @@ impl Gate {
         store.note_usage(copy);
         if key.kind == ObjectKind::Locks {
             store.remove_objects(copy, folder, &visible.into_iter().map(Stored::name).collect::<Vec<_>>())?;
-            return Ok(store.with_catalogue(copy, folder, |catalogue, session| {
+            store.with_catalogue(copy, folder, |catalogue, session| {
                 if !catalogue.has_locks() {
                     session.read_bytes = 0;
                 }
-            })?);
+            })?;
+            return self.report_locks(folder);
         }
         let renames: Vec<_> = store.with_catalogue(copy, folder, |catalogue, session| {
             (session.has_deleted, session.needed_quota) = (true, None);
@@ -209,7 +251,7 @@ impl Write {
     pub(in crate::repository) async fn finish(self, body: &mut dyn Chunks) -> Result<Contents, ArchiveRefusal> {
         let Self { gate, key, begun, step } = self;
         match step {
-            Step::Put { upload, room, _permit } => {
+            Step::Put { upload, room } => {
                 let stored = gate.put(key, begun, *upload, room, body).await;
                 gate.store().sweep().await;
                 stored?;
@@ -224,23 +266,35 @@ impl Write {
     }
 }
 
-/// Collects the data for one job of the disk.
-async fn receive(body: &mut dyn Chunks, size: &mut u64, is_complete: &mut bool) -> Result<Vec<Bytes>, ArchiveRefusal> {
-    // A piece keeps the whole buffer of its connection alive, so small ones are copied.
-    const SHARED_BYTES_MIN: usize = 4 << 10;
-    let (mut chunk, mut small, end) = (Vec::new(), Vec::new(), *size + REPOSITORY_CHUNK_BYTES as u64);
-    while *size < end && !*is_complete {
-        let bytes = body.next().await?.unwrap_or_default();
-        (*size, *is_complete) = (*size + bytes.len() as u64, bytes.is_empty());
-        if bytes.len() < SHARED_BYTES_MIN {
-            small.extend_from_slice(&bytes);
-        } else {
-            chunk.extend((!small.is_empty()).then(|| Bytes::from(std::mem::take(&mut small))));
-            chunk.push(bytes);
+/// How much of an upload has arrived.
+#[derive(Default)]
+struct Received {
+    bytes: u64,
+    is_complete: bool,
+}
+
+impl Received {
+    /// Collects the data for one job of the disk.
+    async fn next(&mut self, body: &mut dyn Chunks, chunk_bytes: usize) -> Result<Vec<Bytes>, ArchiveRefusal> {
+        // A piece keeps the whole buffer of its connection alive, so small ones are copied.
+        const SHARED_BYTES_MIN: usize = 4 << 10;
+        let end = self.bytes + chunk_bytes as u64;
+        let mut chunk = Vec::new();
+        let mut small = Vec::new();
+        while self.bytes < end && !self.is_complete {
+            let bytes = body.next().await?.unwrap_or_default();
+            self.bytes += bytes.len() as u64;
+            self.is_complete = bytes.is_empty();
+            if bytes.len() < SHARED_BYTES_MIN {
+                small.extend_from_slice(&bytes);
+            } else {
+                chunk.extend((!small.is_empty()).then(|| Bytes::from(std::mem::take(&mut small))));
+                chunk.push(bytes);
+            }
         }
+        chunk.extend((!small.is_empty()).then(|| Bytes::from(small)));
+        Ok(chunk)
     }
-    chunk.extend((!small.is_empty()).then(|| Bytes::from(small)));
-    Ok(chunk)
 }
 
 async fn receive_age(body: &mut dyn Chunks) -> Result<Duration, ArchiveRefusal> {

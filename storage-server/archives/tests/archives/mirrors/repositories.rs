@@ -45,13 +45,23 @@ fn terms(home: Location, access: Access) -> Terms {
         fence: ROUTE.to.copy.generation,
         accepts_backups: access.can_add(),
         refuses_deletions: false,
-        credentials: vec![Credential { id: 1, access, secret: secret().hash(), issued, issued_at: never }],
+        credentials: vec![Credential {
+            restriction: None,
+            resumed: None,
+            id: 1,
+            access,
+            secret: secret().hash(),
+            issued,
+            issued_at: never,
+        }],
         quota: Quota::Unlimited,
         reserve_percent: 0,
         trash_horizon: never,
         last_deletion: never,
         accepted_until: never,
         rollback: None,
+        earlier_locks: Vec::new(),
+        lost: Vec::new(),
     }
 }
 

@@ -6,7 +6,8 @@ use bursar_wire::{
     archives::Archive,
     client::Change,
     mirrors::{Promote, PromotionPlan},
-    page::DryRun,
+    page::{DryRun, Warning},
+    repositories::DEVICES_LOCKED_OUT,
     wording::counted,
 };
 use clap::Args;
@@ -64,7 +65,8 @@ impl PromoteAll {
         let (request, filter) = (self.how.request(session).await?, format!("{}={}", N::KIND, holder.id()));
         let archives = matching(session, &VersionOptions::default(), filter.clone()).await?;
         let (lost, others): (Vec<_>, Vec<_>) = archives.into_iter().partition(has_lost_home);
-        let (planned, mut refusals) = plan(session, lost, request).await?;
+        let Previews { planned, mut refusals, lockouts } = preview(session, lost, request).await?;
+        session.show_warnings(&lockouts)?;
         let plans: Vec<_> = planned.iter().map(|(_, plan)| plan).collect();
         let list = format!("{} --filter {filter}", Archive::LIST);
         if self.dry_run {
@@ -110,19 +112,26 @@ impl PromoteAll {
     }
 }
 
-async fn plan(
-    session: &Session<'_>,
-    archives: Vec<Archive>,
-    request: Promote,
-) -> Result<(Vec<(Archive, PromotionPlan)>, Vec<Refusal>), Failure> {
-    let (mut planned, mut refusals) = (Vec::new(), Vec::new());
+#[derive(Default)]
+struct Previews {
+    planned: Vec<(Archive, PromotionPlan)>,
+    refusals: Vec<Refusal>,
+    lockouts: Vec<Warning>,
+}
+
+async fn preview(session: &Session<'_>, archives: Vec<Archive>, request: Promote) -> Result<Previews, Failure> {
+    let mut previews = Previews::default();
     for archive in archives {
         match session.client.post(&path(&archive), &request, Change { dry_run: true, ..Change::default() }).await {
-            Ok(answer) => planned.extend(answer.json::<DryRun>()?.promotion.map(|plan| (archive, plan))),
-            Err(error) => refusals.push(Refusal::of(&archive, error.into())?),
+            Ok(answer) => {
+                let DryRun { promotion, warnings, .. } = answer.json()?;
+                previews.planned.extend(promotion.map(|plan| (archive, plan)));
+                previews.lockouts.extend(warnings.into_iter().filter(|warning| warning.code == DEVICES_LOCKED_OUT));
+            }
+            Err(error) => previews.refusals.push(Refusal::of(&archive, error.into())?),
         }
     }
-    Ok((planned, refusals))
+    Ok(previews)
 }
 
 fn plan_text(plans: &[&PromotionPlan], request: Promote) -> String {
@@ -144,7 +153,7 @@ fn plan_text(plans: &[&PromotionPlan], request: Promote) -> String {
     if request.store_point.is_none() && plans.iter().filter(|plan| !plan.in_place).count() > 1 {
         lines.push("The store point is chosen again for each archive, so the archives spread as the disks fill.".to_owned());
     }
-    if plans.iter().any(|plan| plan.revoked_credentials.is_some()) {
+    if plans.iter().any(|plan| plan.revoked_credentials > Some(0)) {
         lines.push("The credentials that can write are revoked, so that running backups end.".to_owned());
     }
     lines.join("\n")

@@ -1,0 +1,104 @@
+//! The last step of each decision from feature level 7 on: what it means for the files on devices.
+//!
+//! It goes by the events of the decision, so a new operation needs no code to raise the alert about locked-out devices.
+
+use std::collections::BTreeSet;
+
+use crate::{
+    alert, archive, cluster, destination,
+    draft::Draft,
+    nouns::{ArchiveId, DestinationId, DeviceId, Event, ObjectRef, ServerId, StorePointId},
+    server,
+    state::State,
+    store_point,
+};
+
+use super::{addresses, lockout};
+
+/// What the events of a decision have touched.
+#[derive(Default)]
+struct Touched {
+    /// Their addresses may have changed.
+    servers: BTreeSet<ServerId>,
+    destinations: BTreeSet<DestinationId>,
+    archives: BTreeSet<ArchiveId>,
+    /// Their size or their trash has changed.
+    measured: BTreeSet<ArchiveId>,
+    /// Whether any repository can be affected.
+    all_archives: bool,
+}
+
+impl Touched {
+    fn add(&mut self, event: &Event) {
+        use server::Event::{Added, DeviceAddressReported, Edited, JoinFailed, Removed, Replaced, Withdrawn};
+        match event {
+            Event::Server(
+                event @ (Added { .. }
+                | Replaced { .. }
+                | JoinFailed { .. }
+                | Edited { addresses: Some(_), .. }
+                | DeviceAddressReported { .. }
+                | Removed { .. }
+                | Withdrawn { .. }),
+            ) => _ = self.servers.insert(event.server()),
+            Event::Destination(destination::Event::ResticSettingsSet { destination, .. }) => {
+                self.destinations.insert(*destination);
+            }
+            Event::Destination(destination::Event::FormerAddressesSet { .. })
+            | Event::StorePoint(store_point::Event::Intended { intent: store_point::Intent::Retired, .. })
+            | Event::Cluster(
+                cluster::Event::EpochStarted { .. }
+                | cluster::Event::DeviceCaRetired { .. }
+                | cluster::Event::OwnCertificateReported { .. },
+            ) => self.all_archives = true,
+            Event::Archive(archive::Event::Measured { sizes }) => self.measured.extend(sizes.iter().map(|(id, _)| *id)),
+            Event::Archive(archive::Event::Repository { archive, event: super::Event::Measured { .. } }) => {
+                self.measured.insert(*archive);
+            }
+            Event::Archive(_) => {
+                if let ObjectRef::Archive(id) = event.subject() {
+                    self.archives.insert(id);
+                }
+            }
+            _ => {}
+        }
+    }
+}
+
+pub(crate) fn record_consequences(draft: &mut Draft<'_>) {
+    let before = draft.base();
+    if archive::repositories(before).next().is_none() && !draft.events().iter().any(|event| matches!(event, Event::Archive(_))) {
+        return;
+    }
+    let mut touched = Touched::default();
+    for event in draft.events() {
+        touched.add(event);
+    }
+    for server in &touched.servers {
+        let row = draft.state().servers().get(*server).or_else(|| before.servers().get(*server));
+        touched.destinations.extend(row.map(|row| row.destination));
+    }
+    for destination in &touched.destinations {
+        addresses::record_changes(draft, *destination);
+    }
+    let is_locked_out =
+        |state: &State, id: ArchiveId| state.archives().get(id).is_some_and(|row| !lockout::of_archive(state, row).is_empty());
+    if touched.all_archives || !touched.destinations.is_empty() {
+        let has_new_devices = !locked_out_devices(draft.state()).is_subset(&locked_out_devices(before));
+        alert::lockouts_changed(draft, has_new_devices);
+    } else {
+        touched.archives.retain(|id| is_locked_out(before, *id) != is_locked_out(draft.state(), *id));
+        if !touched.archives.is_empty() {
+            alert::lockouts_changed(draft, touched.archives.iter().any(|id| !is_locked_out(before, *id)));
+        }
+    }
+    let home = |id: &ArchiveId| before.archives().get(*id).filter(|row| row.repository.is_some()).map(|row| row.home.store_point);
+    let store_points: BTreeSet<StorePointId> = touched.measured.iter().filter_map(home).collect();
+    for store_point in store_points {
+        alert::growth_changed(draft, store_point);
+    }
+}
+
+fn locked_out_devices(state: &State) -> BTreeSet<DeviceId> {
+    lockout::all(state).map(|lockout| lockout.archive.device).collect()
+}

@@ -1,0 +1,171 @@
+//! The devices whose files do not work.
+//!
+//! An operation keeps the files on devices valid. If it cannot, its preview names the devices, and one critical alert lists them
+//! until they are back. No operation has its own code for that: both follow from [`all`], before and after its decision.
+
+use std::{collections::BTreeSet, fmt};
+
+use crate::{
+    alert::{AlertStatus, Extent, Reason},
+    archive::{self, Archive, Status},
+    cluster::{device_ca, own_certificates},
+    excerpt::Excerpt,
+    nouns::DeviceId,
+    state::State,
+    text::Address,
+};
+
+use super::{Credential, Repository, Restriction, addresses};
+
+/// Files that do not work, or that a device lacks.
+#[derive(Clone, Copy, Debug)]
+pub struct Lockout<'s> {
+    pub archive: &'s Archive,
+    /// `None` for [`Cause::NeedsCredential`].
+    pub credential: Option<&'s Credential>,
+    pub cause: Cause<'s>,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Cause<'s> {
+    /// An operation has revoked the credentials that can write, and the device has not used a new one.
+    NeedsCredential,
+    Suspended(Restriction),
+    /// The URL names this address, which no server has any more.
+    AddressLost(&'s Address),
+    /// The URL is not known, and may name this address.
+    AddressMaybeLost(&'s Address),
+    /// `ca.crt` lacks the certificate authority that signs the certificates for devices.
+    CaRetired,
+    /// `ca.crt` lacks the authority of the operator's own certificate, which a server presents for the host of the URL.
+    OwnCertificate,
+}
+
+/// What ends a lockout.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Remedy {
+    Resume,
+    RedirectAddress,
+    ReplaceCaFile,
+    NewCredential,
+}
+
+impl Cause<'_> {
+    pub const fn code(self) -> &'static str {
+        match self {
+            Self::NeedsCredential => "needs_credential",
+            Self::Suspended(_) => "suspended",
+            Self::AddressLost(_) | Self::AddressMaybeLost(_) => "address_lost",
+            Self::CaRetired => "ca_retired",
+            Self::OwnCertificate => "own_certificate",
+        }
+    }
+
+    pub const fn remedy(self) -> Remedy {
+        match self {
+            Self::NeedsCredential => Remedy::NewCredential,
+            Self::Suspended(_) => Remedy::Resume,
+            Self::AddressLost(_) | Self::AddressMaybeLost(_) => Remedy::RedirectAddress,
+            Self::CaRetired | Self::OwnCertificate => Remedy::ReplaceCaFile,
+        }
+    }
+}
+
+/// All lockouts. It visits all repositories.
+pub fn all(state: &State) -> impl Iterator<Item = Lockout<'_>> {
+    archive::repositories(state).flat_map(|archive| of_archive(state, archive))
+}
+
+/// A credential no longer counts when the device has taken over its replacement.
+pub fn of_archive<'s>(state: &'s State, archive: &'s Archive) -> Vec<Lockout<'s>> {
+    let mut lockouts = Vec::new();
+    let Some(repository) = archive.repository.as_deref().filter(|_| is_in_use(archive)) else { return lockouts };
+    if repository.awaits_credential {
+        lockouts.push(Lockout { archive, credential: None, cause: Cause::NeedsCredential });
+    }
+    for credential in &repository.credentials {
+        // A credential that only restores may lie in a safe for years.
+        let is_taken_over = |successor: &Credential| {
+            !successor.access.can_add() || repository.files_of(successor).is_some_and(|it| it.last_used_at.is_some())
+        };
+        if let Some(cause) = cause_of(state, archive, credential)
+            && !replacements(repository, credential).any(is_taken_over)
+        {
+            lockouts.push(Lockout { archive, credential: Some(credential), cause });
+        }
+    }
+    lockouts
+}
+
+/// Why the files of a credential do not work.
+pub fn cause_of<'s>(state: &'s State, archive: &Archive, credential: &Credential) -> Option<Cause<'s>> {
+    if let Some(restriction) = credential.restriction.filter(|restriction| restriction.suspends()) {
+        return Some(Cause::Suspended(restriction));
+    }
+    let files = archive.repository.as_ref()?.files_of(credential);
+    let former = addresses::former(state, archive.destination);
+    if let Some(lost) = former.iter().find(|former| former.is_lost && former.may_be_in(credential, files)) {
+        return Some(if files.is_some() { Cause::AddressLost(&lost.address) } else { Cause::AddressMaybeLost(&lost.address) });
+    }
+    if let Some(files) = files.filter(|files| own_certificates::is_presented_at(state, archive.destination, &files.address)) {
+        return (!files.trusts_own_certificate).then_some(Cause::OwnCertificate);
+    }
+    (files.map_or(0, |files| files.ca) < device_ca::oldest_accepted(state)).then_some(Cause::CaRetired)
+}
+
+/// Whether a device is expected to use the archive. A mirror that has taken over replaces its source.
+pub fn is_in_use(archive: &Archive) -> bool {
+    let is_superseded = archive.promotion.as_ref().is_some_and(|promotion| promotion.former == archive.home.copy);
+    matches!(archive.status, Status::Creating | Status::Active) && !is_superseded
+}
+
+fn replacements<'r>(repository: &'r Repository, credential: &Credential) -> impl Iterator<Item = &'r Credential> {
+    let id = Some(credential.id);
+    repository.credentials.iter().filter(move |other| repository.files_of(other).is_some_and(|files| files.replaces == id))
+}
+
+/// The credential that a new one replaces: one of its kind that is locked out, and preferably has no replacement yet.
+pub(super) fn replaced_by(state: &State, archive: &Archive, new: &Credential) -> Option<u32> {
+    let repository = archive.repository.as_deref()?;
+    let locked_out = of_archive(state, archive).into_iter().filter_map(|lockout| lockout.credential);
+    let candidates = locked_out.filter(|old| old.id != new.id && old.access.can_add() == new.access.can_add());
+    candidates.min_by_key(|old| replacements(repository, old).count()).map(|old| old.id)
+}
+
+/// The names of devices, sorted, and each once.
+pub fn device_names(state: &State, devices: impl IntoIterator<Item = DeviceId>) -> Excerpt<String> {
+    let name = |device: DeviceId| state.name_of(device.into()).unwrap_or_else(|| device.to_string());
+    let names: BTreeSet<_> = devices.into_iter().map(name).collect();
+    names.into_iter().collect()
+}
+
+pub(crate) fn alert_status(state: &State) -> AlertStatus {
+    match all(state).next() {
+        Some(_) => AlertStatus::Fires { reason: Reason::FilesInvalid, extent: Extent::Whole, inhibited_by: None },
+        None => AlertStatus::Inactive,
+    }
+}
+
+impl fmt::Display for Cause<'_> {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::NeedsCredential => f.write_str("a new credential is needed"),
+            Self::Suspended(restriction) => write!(f, "the credential is {restriction}"),
+            Self::AddressLost(address) => write!(f, "the URL names {address}, which no server has any more"),
+            Self::AddressMaybeLost(address) => write!(f, "the URL may name {address}, which no server has any more"),
+            Self::CaRetired => f.write_str("ca.crt lacks the present certificate authority"),
+            Self::OwnCertificate => f.write_str("ca.crt lacks the authority of the certificate in [device_certificate]"),
+        }
+    }
+}
+
+impl fmt::Display for Remedy {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(match self {
+            Self::Resume => "Run `bursar credential resume`; the files stay valid.",
+            Self::RedirectAddress => "Let the address lead to another server of the destination, or issue new credentials.",
+            Self::ReplaceCaFile => "Replace ca.crt on the devices, or issue new credentials.",
+            Self::NewCredential => "Issue it with `bursar credential add`.",
+        })
+    }
+}

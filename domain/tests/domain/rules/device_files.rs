@@ -1,0 +1,381 @@
+//! An operation keeps the files on devices valid, or one critical alert lists the devices until they are back.
+
+use bursar_domain::{
+    Actor, ArchiveId, Cursor, Duty, Epoch, Hash, ObjectRef, Revision, ServerId, StorePointId, Timestamp,
+    alert::{self, Alert, Kind, Severity},
+    archive::{self, DAY_MS, Report},
+    cluster::{self, device_ca::RequiredCa, own_certificates::OwnCertificate},
+    destination, device, invariants,
+    mirror::{self, Target},
+    repository::{
+        self, Access, ClientReport, Credential, DestinationSettings, Holder, Presented, Restriction, Terms, addresses, lockout,
+    },
+    server, store_point,
+    text::Address,
+};
+use bursar_testing::{ADMINISTRATOR, Fleet};
+
+use super::{
+    archives::{when, when_reported},
+    fleet::MISSING,
+    notation::rules,
+};
+
+const FIRST: ArchiveId = ArchiveId(1);
+const SECOND: ArchiveId = ArchiveId(2);
+
+/// `laptop-1` names the first server, and `laptop-2` the second.
+fn two_laptops() -> Fleet {
+    let mut fleet = Fleet::new(2, 1);
+    fleet.add_repository(StorePointId(1));
+    fleet.add_repository(StorePointId(2));
+    fleet
+}
+
+fn firing(fleet: &Fleet, kind: Kind, subject: ObjectRef) -> Option<&Alert> {
+    assert_eq!(invariants::violations(fleet.state()), []);
+    fleet.state().alerts().find(&(kind, subject)).map(|alert| &**alert).filter(|alert| alert.is_firing())
+}
+
+/// The names in the alert.
+fn locked_out(fleet: &Fleet) -> &str {
+    let Some(alert) = firing(fleet, Kind::DevicesLockedOut, ObjectRef::Cluster) else { return "" };
+    assert_eq!(alert.severity, Severity::Critical);
+    alert.text.strip_prefix("Devices are locked out: ").expect("the text of the catalogue")
+}
+
+fn move_server(fleet: &mut Fleet, server: u64, address: &str) {
+    let change = server::Change { primary_address: Some(address.into()), ..server::Change::default() };
+    fleet.run(ADMINISTRATOR, server::Command::Edit { server: ServerId(server), change });
+}
+
+fn set_address(fleet: &mut Fleet, address: &str) {
+    let settings = DestinationSettings { address: Address::of_url(address), ..DestinationSettings::default() };
+    fleet.run(ADMINISTRATOR, destination::Command::SetResticSettings { destination: Fleet::DESTINATION, settings });
+}
+
+fn add_credential(fleet: &mut Fleet, archive: ArchiveId) -> u32 {
+    let row = fleet.archive(archive);
+    fleet.run(ADMINISTRATOR, fleet.issuance(Holder::Device(row.device), row.home.store_point, Access::Backup));
+    fleet.repository(archive).last_credential
+}
+
+fn report_own_certificate(fleet: &mut Fleet, host: &str, days: u64) {
+    let certificate = OwnCertificate::new(&[host.into()], fleet.now.plus_ms(days * DAY_MS));
+    fleet.report(ServerId(1), Report::OwnCertificate(Some(certificate)));
+    let ca_expires_at = fleet.state().cluster().expect("a cluster").ca_expires_at();
+    fleet.run(Fleet::NODE, cluster::Command::CheckCertificates { ca_expires_at });
+}
+
+#[test]
+fn one_request_under_a_lost_address_brings_all_back() {
+    let mut fleet = two_laptops();
+    fleet.add_repository(StorePointId(1));
+    let former = fleet.repository(FIRST).files[&1].address.clone();
+    move_server(&mut fleet, 1, "moved.example:4288");
+    assert_eq!(locked_out(&fleet), "laptop-1, laptop-3");
+    assert_eq!(addresses::shared(fleet.state(), Fleet::DESTINATION), std::slice::from_ref(&former));
+
+    fleet.use_credential(FIRST, 1, Presented::Unknown);
+    assert_eq!(locked_out(&fleet), "");
+    assert_eq!(addresses::shared(fleet.state(), Fleet::DESTINATION), [former]);
+}
+
+#[test]
+fn server_that_gets_its_address_back_ends_the_alert() {
+    let mut fleet = two_laptops();
+    let former = fleet.state().servers().get(ServerId(1)).expect("a server").facts.addresses.primary.to_string();
+    move_server(&mut fleet, 1, "moved.example:4288");
+    move_server(&mut fleet, 1, &former);
+    assert_eq!(locked_out(&fleet), "");
+    assert_eq!(addresses::shared(fleet.state(), Fleet::DESTINATION), []);
+}
+
+#[test]
+fn device_is_back_when_it_uses_its_replacement() {
+    let mut fleet = two_laptops();
+    move_server(&mut fleet, 1, "moved.example:4288");
+    let replacement = add_credential(&mut fleet, FIRST);
+    assert_eq!(locked_out(&fleet), "laptop-1");
+    fleet.use_credential(FIRST, replacement, Presented::Unknown);
+    assert_eq!(locked_out(&fleet), "");
+}
+
+#[test]
+fn acknowledgement_does_not_cover_further_devices() {
+    let mut fleet = two_laptops();
+    move_server(&mut fleet, 1, "one.example:4288");
+    let alerts = vec![firing(&fleet, Kind::DevicesLockedOut, ObjectRef::Cluster).expect("the alert").id];
+    fleet.run(ADMINISTRATOR, alert::Command::Acknowledge { alerts, note: String::new(), unnoted_only: false });
+    move_server(&mut fleet, 2, "two.example:4288");
+    assert_eq!(locked_out(&fleet), "laptop-1, laptop-2");
+    assert_eq!(firing(&fleet, Kind::DevicesLockedOut, ObjectRef::Cluster).expect("the alert").acknowledgement, None);
+
+    fleet.run(ADMINISTRATOR, device::Command::Deactivate { device: fleet.archive(FIRST).device });
+    assert_eq!(locked_out(&fleet), "laptop-2");
+}
+
+#[test]
+fn former_address_of_a_destination_stays_while_it_is_named() {
+    let mut fleet = Fleet::new(2, 1);
+    set_address(&mut fleet, "unused.example:4286");
+    set_address(&mut fleet, "first.example:4286");
+    fleet.add_repository(StorePointId(1));
+    set_address(&mut fleet, "second.example:4286");
+    move_server(&mut fleet, 1, "moved.example:4288");
+    let shared: Vec<_> = addresses::shared(fleet.state(), Fleet::DESTINATION).iter().map(Address::to_string).collect();
+    assert_eq!(shared, ["second.example:4286", "first.example:4286"]);
+    assert_eq!(locked_out(&fleet), "");
+}
+
+#[test]
+fn request_corrects_the_address_of_a_credential() {
+    let mut fleet = two_laptops();
+    let edited = Address::of_url("Proxy.Example.").expect("an address");
+    fleet.use_credential_at(FIRST, 1, edited, Presented::Unknown);
+    assert_eq!(fleet.repository(FIRST).files[&1].address.as_str(), "proxy.example:443");
+    move_server(&mut fleet, 1, "moved.example:4288");
+    assert_eq!(locked_out(&fleet), "");
+}
+
+#[test]
+fn repeated_use_is_recorded_once_an_hour() {
+    let mut fleet = two_laptops();
+    fleet.use_credential(FIRST, 1, Presented::Unknown);
+    let revision = fleet.state().revision();
+    fleet.wait_ms(3_000_000);
+    fleet.use_credential(FIRST, 1, Presented::Unknown);
+    assert_eq!(fleet.state().revision(), revision);
+    fleet.wait_ms(1_000_000);
+    fleet.use_credential(FIRST, 1, Presented::Unknown);
+    assert_eq!(fleet.state().revision(), revision.next());
+}
+
+#[test]
+fn devices_keep_their_ca_until_an_operator_retires_it() {
+    let mut fleet = two_laptops();
+    fleet.rotate_ca();
+    fleet.rotate_ca();
+    fleet.add_repository(StorePointId(1));
+    assert_eq!(fleet.state().cluster().and_then(|it| it.certificates.devices.kept.as_ref()).map(|kept| kept.number), Some(1));
+    assert_eq!(locked_out(&fleet), "");
+
+    fleet.retire_device_ca();
+    assert_eq!(locked_out(&fleet), "laptop-1, laptop-2");
+    fleet.use_credential(FIRST, 1, Presented::Cluster(Fleet::fingerprint(1)));
+    assert_eq!(locked_out(&fleet), "laptop-1, laptop-2", "the server has not renewed yet");
+    fleet.use_credential(FIRST, 1, Presented::Cluster(Fleet::fingerprint(3)));
+    assert_eq!(locked_out(&fleet), "laptop-2");
+}
+
+#[test]
+fn own_certificate_locks_out_the_earlier_devices_of_its_names() {
+    let mut fleet = two_laptops();
+    set_address(&mut fleet, "backup.example.com:4286");
+    let earlier = fleet.add_repository(StorePointId(1));
+    report_own_certificate(&mut fleet, "*.Example.com", 90);
+    fleet.add_repository(StorePointId(1));
+    assert_eq!(locked_out(&fleet), "laptop-3");
+    fleet.use_credential(earlier, 1, Presented::Own);
+    assert_eq!(locked_out(&fleet), "");
+}
+
+#[test]
+fn own_certificate_has_an_alert_before_it_expires() {
+    let mut fleet = two_laptops();
+    for (days, severity) in [(29, None), (20, Some(Severity::Warning)), (6, Some(Severity::Critical)), (90, None)] {
+        report_own_certificate(&mut fleet, "backup.example.com", days);
+        assert_eq!(
+            firing(&fleet, Kind::OwnCertificateExpiring, ObjectRef::Cluster).map(|alert| alert.severity),
+            severity,
+            "{days}"
+        );
+    }
+}
+
+#[test]
+fn rollback_revokes_and_waits_for_the_new_credential() {
+    let mut fleet = two_laptops();
+    fleet.run(ADMINISTRATOR, Fleet::on_repository(SECOND, repository::Command::RollBack { to: Timestamp(1_500) }));
+    fleet.store_terms(SECOND);
+    assert_eq!(fleet.repository(SECOND).credentials, []);
+    let renewed = add_credential(&mut fleet, SECOND);
+    assert_eq!(locked_out(&fleet), "laptop-2");
+    fleet.use_credential(SECOND, renewed, Presented::Unknown);
+    assert_eq!(locked_out(&fleet), "");
+}
+
+/// The first repository has so many runs when its disk is lost.
+fn lost_home(runs: u8) -> Fleet {
+    let locks = (0..runs).map(|run| Hash([run; 32])).collect();
+    let mut fleet = two_laptops();
+    fleet.add_offsite(1);
+    fleet.run(ADMINISTRATOR, Fleet::mirroring(Fleet::DESTINATION, Some(Fleet::OFFSITE)));
+    fleet.settle();
+    fleet.catch_up(FIRST, None);
+    fleet.report(ServerId(1), Report::Client(ClientReport::Locks { copy: fleet.archive(FIRST).home.copy, locks }));
+    fleet.set_condition(StorePointId(1), MISSING);
+    fleet
+}
+
+fn rebuild(fleet: &mut Fleet) -> Option<Restriction> {
+    fleet.run(ADMINISTRATOR, Fleet::promotion(FIRST, Target::StorePoint(StorePointId(2))));
+    fleet.settle();
+    fleet.report_on_mirror(FIRST, mirror::Report::Rebuilt);
+    restriction(fleet)
+}
+
+fn restriction(fleet: &Fleet) -> Option<Restriction> {
+    fleet.repository(FIRST).terms.as_ref().expect("terms").credentials[0].restriction
+}
+
+#[test]
+fn promotion_only_fences_an_idle_device() {
+    let mut fleet = lost_home(0);
+    assert_eq!(rebuild(&mut fleet), Some(Restriction::NeedsLock));
+    assert_eq!(locked_out(&fleet), "");
+}
+
+#[test]
+fn promotion_suspends_until_the_running_backup_has_ended() {
+    let mut fleet = lost_home(1);
+    assert_eq!(rebuild(&mut fleet), Some(Restriction::EarlierRuns));
+    assert_eq!(locked_out(&fleet), "laptop-1");
+    fleet.report(ServerId(2), Report::Client(ClientReport::EarlierRunsEnded { copy: fleet.archive(FIRST).home.copy }));
+    assert_eq!(restriction(&fleet), Some(Restriction::NeedsLock));
+    assert_eq!(locked_out(&fleet), "");
+}
+
+#[test]
+fn only_an_operator_resumes_after_an_offline_server() {
+    let mut fleet = lost_home(0);
+    fleet.run(Actor::Duty(Duty::FailureDetection), server::Command::WentOffline { server: ServerId(1) });
+    assert_eq!(rebuild(&mut fleet), Some(Restriction::UnknownRuns));
+    fleet.report(ServerId(2), Report::Client(ClientReport::EarlierRunsEnded { copy: fleet.archive(FIRST).home.copy }));
+    assert_eq!(locked_out(&fleet), "laptop-1");
+    fleet.run(ADMINISTRATOR, Fleet::on_repository(FIRST, repository::Command::ResumeCredentials));
+    assert_eq!(restriction(&fleet), Some(Restriction::NeedsLock));
+    assert_eq!(locked_out(&fleet), "");
+}
+
+#[test]
+fn client_without_locks_is_resumed_without_a_fence() {
+    let mut fleet = lost_home(0);
+    rebuild(&mut fleet);
+    let copy = fleet.archive(FIRST).home.copy;
+    fleet.report(ServerId(2), Report::Client(ClientReport::RunWithoutLock { copy, credential: 1 }));
+    assert_eq!(locked_out(&fleet), "laptop-1");
+    fleet.run(ADMINISTRATOR, Fleet::on_repository(FIRST, repository::Command::ResumeCredentials));
+    assert_eq!(restriction(&fleet), None);
+}
+
+#[test]
+fn promotion_in_place_keeps_the_credential_of_the_mirror() {
+    let mut fleet = lost_home(0);
+    let mirror = fleet.mirror_of(FIRST);
+    let former_name = fleet.repository(mirror).name;
+    let mut command = fleet.issuance(Holder::Mirror(mirror), fleet.archive(mirror).home.store_point, Access::Restore);
+    if let archive::Command::IssueCredential(issuance) = &mut command {
+        issuance.destination = Fleet::OFFSITE;
+    }
+    fleet.run(ADMINISTRATOR, command);
+    fleet.run(ADMINISTRATOR, Fleet::promotion(FIRST, Target::InPlace));
+    assert_eq!(fleet.repository(mirror).credentials.len(), 1);
+    assert_eq!(archive::with_repository_name(fleet.state(), former_name).map(|row| row.id).collect::<Vec<_>>(), [mirror]);
+    let causes: Vec<_> = lockout::all(fleet.state()).map(|it| (it.archive.id, it.cause)).collect();
+    assert_eq!(causes, [(mirror, lockout::Cause::NeedsCredential)]);
+}
+
+#[test]
+fn home_keeps_a_suspension_until_it_is_resumed() {
+    let fleet = two_laptops();
+    let issued = fleet.repository(FIRST).terms.clone().expect("terms");
+    let at = |revision| Cursor { epoch: Epoch(2), revision: Revision(revision) };
+    let terms = |position, restriction, resumed| Terms {
+        issued: at(position),
+        credentials: vec![Credential { restriction, resumed, ..issued.credentials[0] }],
+        ..issued.clone()
+    };
+    let stored = terms(100, Some(Restriction::Unconfirmed), None);
+    assert_eq!(terms(102, None, None).after(&stored).credentials[0].restriction, Some(Restriction::Unconfirmed));
+    assert_eq!(terms(102, None, Some(at(99))).after(&stored).credentials[0].restriction, Some(Restriction::Unconfirmed));
+    assert_eq!(terms(102, None, Some(at(101))).after(&stored).credentials[0].restriction, None);
+}
+
+/// The home reports a credential of a lost history, which has the ID of one in the ledger.
+fn report_lost_credential(fleet: &mut Fleet, issued: Cursor) {
+    add_credential(fleet, FIRST);
+    let terms = fleet.repository(FIRST).terms.clone().expect("terms");
+    let receipt = repository::Receipt {
+        copy: terms.home.copy,
+        issued: terms.issued,
+        credentials: terms.credentials.iter().map(|credential| credential.id).collect(),
+        trash_horizon: terms.trash_horizon,
+        last_deletion: terms.last_deletion,
+        restrictions: Vec::new(),
+        lost: vec![Credential { secret: Hash::of(b"lost"), issued, ..terms.credentials[0] }],
+    };
+    fleet.report(ServerId(1), Report::TermsStored(receipt));
+}
+
+#[test]
+fn lost_credential_returns_suspended_unless_a_revocation_followed() {
+    let mut fleet = two_laptops();
+    let issued = fleet.state().cursor();
+    report_lost_credential(&mut fleet, issued);
+    let recovered = fleet.repository(FIRST).credentials[2];
+    assert_eq!((recovered.id, recovered.restriction), (3, Some(Restriction::Unconfirmed)));
+    assert_eq!(locked_out(&fleet), "laptop-1");
+
+    fleet.run(ADMINISTRATOR, Fleet::on_repository(FIRST, repository::Command::RevokeCredential { credential: 3 }));
+    report_lost_credential(&mut fleet, issued);
+    assert_eq!(locked_out(&fleet), "");
+}
+
+#[test]
+fn alert_about_space_names_the_growth_and_the_trash() {
+    let mut fleet = two_laptops();
+    let neighbour = fleet.add_repository(StorePointId(1));
+    fleet.set_size(neighbour, 1 << 20);
+    let obstacle = Some(store_point::WriteObstacle::NoSpace);
+    fleet.report(ServerId(1), Report::WriteObstacle { store_point: StorePointId(1), obstacle });
+    fleet.set_size(FIRST, 3 << 30);
+    fleet.report_usage(neighbour, repository::Usage { trash_bytes: 2 << 20, ..repository::Usage::EMPTY });
+    let text = &firing(&fleet, Kind::StorePointUnwritable, StorePointId(1).into()).expect("the alert").text;
+    assert!(text.ends_with("(grown most: laptop-1 by 3 GiB, laptop-3 by 1 MiB; trash: 2 MiB)"), "{text}");
+}
+
+rules! {
+    fn changed_address_is_remembered() {
+        let mut fleet = two_laptops();
+        move_server(&mut fleet, 1, "one.example:4288");
+        let change = server::Change { primary_address: Some("two.example:4288".into()), ..server::Change::default() };
+        when(&fleet, ADMINISTRATOR, server::Command::Edit { server: ServerId(2), change })
+            .then_kinds(&["server.edited", "destination.former_addresses_set"]);
+    }
+
+    fn rotation_keeps_the_ca_until_it_is_retired() {
+        let mut fleet = two_laptops();
+        let retirement = cluster::Command::RetireDeviceCa { successor: RequiredCa { number: 2, fingerprint: Fleet::fingerprint(2) } };
+        when(&fleet, ADMINISTRATOR, retirement.clone()).then([]);
+        when(&fleet, ADMINISTRATOR, fleet.ca_rotation()).then_kinds(&["cluster.device_ca_kept", "cluster.ca_rotated"]);
+        fleet.rotate_ca();
+        when(&fleet, ADMINISTRATOR, retirement).then_kinds(&["cluster.device_ca_retired", "cluster.certificate_renewal_requested"]);
+    }
+
+    fn reports_of_servers_are_recorded() {
+        let fleet = two_laptops();
+        let certificate = OwnCertificate::new(&["backup.example.com".into()], fleet.now.plus_ms(90 * DAY_MS));
+        let locks = ClientReport::Locks { copy: fleet.archive(FIRST).home.copy, locks: vec![Hash::ZERO] };
+        when_reported(&fleet, ServerId(1), [Report::OwnCertificate(Some(certificate)), Report::Client(locks)])
+            .then_kinds(&["cluster.own_certificate_reported", "archive.locks_reported"]);
+    }
+
+    fn only_suspended_credentials_are_resumed() {
+        let mut fleet = lost_home(1);
+        rebuild(&mut fleet);
+        when(&fleet, ADMINISTRATOR, Fleet::on_repository(SECOND, repository::Command::ResumeCredentials)).then([]);
+        when(&fleet, ADMINISTRATOR, Fleet::on_repository(FIRST, repository::Command::ResumeCredentials))
+            .then_kinds(&["archive.credentials_resumed", "archive.terms_issued"]);
+    }
+}

@@ -1,0 +1,285 @@
+//! The procedures of the manual that concern restic devices. Each returns when it has taken effect on the servers.
+
+use std::fs;
+
+use bursar_domain::Timestamp;
+use bursar_net::{SystemClock, WallClock};
+use bursar_wire::{
+    archives::Archive, certificates::Certificates, moves::MoveStage, servers::ServerCondition, store_points::StorePointCondition,
+    times::rfc3339,
+};
+
+use super::fleet::{DEVICES, Life};
+use crate::support::{
+    archives::{list, read},
+    recovery::take_backup,
+    storage::{StorageServer, until_offline, until_store_point},
+    until,
+};
+
+#[derive(Clone, Copy, Debug)]
+pub enum Procedure {
+    RotateCa,
+    RotateKey,
+    ChangeDestinationAddress,
+    RetireServer,
+    RetireStorePoint,
+    Promote,
+    LoseServer,
+    ReplaceServer,
+    MoveServer,
+    RetireDeviceCa,
+    RollBack,
+    /// It gives the node another ID and directory, so it comes last.
+    RestoreAuthority,
+}
+
+pub struct Done {
+    /// What the dry run has printed.
+    pub preview: String,
+    pub remedy: Remedy,
+}
+
+/// What the alert says to do.
+pub enum Remedy {
+    None,
+    Redirect(String),
+    ReplaceCaFile,
+    NewCredential,
+    Resume,
+    RedirectAndResume(String),
+}
+
+impl Done {
+    pub fn names(&self, device: &str) -> bool {
+        self.preview.lines().any(|line| line.contains("locks out") && line.contains(device))
+    }
+}
+
+impl Remedy {
+    pub async fn carry_out(self, life: &mut Life, devices: &[&str]) {
+        match self {
+            Self::None => assert_eq!(devices, [""; 0], "the procedure must keep all files valid"),
+            Self::Redirect(address) => life.redirect(&address).await,
+            Self::Resume => drop(life.laptop.vault.run("credential resume --all")),
+            Self::RedirectAndResume(address) => {
+                life.redirect(&address).await;
+                life.bursar("credential resume --all");
+            }
+            Self::ReplaceCaFile => {
+                for device in devices {
+                    life.laptop.shell.output_of(&format!("bursar cluster certificates ca >{device}/ca.crt"));
+                }
+            }
+            Self::NewCredential => {
+                for device in devices {
+                    life.laptop.shell.output_of(&format!("rm -r {device} && bursar credential add {device} --out {device}"));
+                }
+            }
+        }
+    }
+}
+
+impl Procedure {
+    pub const REPEATABLE: [Self; 11] = [
+        Self::RotateCa,
+        Self::RotateKey,
+        Self::ChangeDestinationAddress,
+        Self::RetireServer,
+        Self::RetireStorePoint,
+        Self::Promote,
+        Self::LoseServer,
+        Self::ReplaceServer,
+        Self::MoveServer,
+        Self::RetireDeviceCa,
+        Self::RollBack,
+    ];
+
+    pub async fn carry_out(self, life: &mut Life) -> Done {
+        match self {
+            Self::RotateCa => life.change_certificates("cluster certificates rotate-ca", Remedy::None).await,
+            Self::RotateKey => life.change_certificates("cluster certificates rotate-key", Remedy::None).await,
+            Self::RetireDeviceCa => {
+                life.change_certificates("cluster certificates retire-device-ca", Remedy::ReplaceCaFile).await
+            }
+            Self::ChangeDestinationAddress => life.change_destination_address().await,
+            Self::RetireServer => life.retire_server().await,
+            Self::RetireStorePoint => life.retire_store_point().await,
+            Self::Promote => life.promote().await,
+            Self::LoseServer => life.lose_server().await,
+            Self::ReplaceServer => life.replace_server().await,
+            Self::MoveServer => life.move_server().await,
+            Self::RollBack => {
+                let to = rfc3339(Timestamp(SystemClock.now_unix_ms()));
+                Done {
+                    preview: life.confirm(&format!("archive rollback laptop --to {to}"), "--yes --wait"),
+                    remedy: Remedy::NewCredential,
+                }
+            }
+            Self::RestoreAuthority => life.restore_authority().await,
+        }
+    }
+}
+
+impl Life {
+    /// Returns the preview of the command.
+    fn confirm(&self, command: &str, options: &str) -> String {
+        let preview = self.bursar(&format!("{command} --dry-run"));
+        self.bursar(&format!("{command} {options}"));
+        preview
+    }
+
+    async fn change_certificates(&self, command: &str, remedy: Remedy) -> Done {
+        let preview = self.confirm(command, "--yes");
+        self.until_renewed().await;
+        Done { preview, remedy }
+    }
+
+    async fn until_renewed(&self) {
+        until("all machines have new certificates", async || {
+            let certificates: Certificates = read(&self.laptop.vault.client, "cluster/certificates").await;
+            let has_key = certificates.cluster_key.is_some_and(|key| key.rotating_since.is_none());
+            let is_renewed = certificates.machines.iter().all(|machine| !machine.renewal_requested);
+            (has_key && is_renewed && certificates.status.rotating_since.is_none()).then_some(())
+        })
+        .await;
+    }
+
+    async fn change_destination_address(&mut self) -> Done {
+        let address = self.new_name().await;
+        let preview = self.confirm(&format!("destination restic vault --address {address}"), "");
+        self.bursar("cluster certificates renew --all");
+        self.until_renewed().await;
+        Done { preview, remedy: Remedy::None }
+    }
+
+    async fn home_of_laptop(&self) -> (Archive, usize) {
+        let archive = self.laptop.until_in_force().await;
+        let index = self.laptop.vault.servers.iter().position(|server| server.id == archive.home.server);
+        (archive, index.expect("the server of the home"))
+    }
+
+    fn new_machine(&mut self) -> StorageServer {
+        let host = self.new_host();
+        let mut server = StorageServer::on_host(&self.laptop.vault.fleet, &format!("store-{host}"), &host);
+        server.start();
+        server
+    }
+
+    async fn retire_server(&mut self) -> Done {
+        let (_, index) = self.home_of_laptop().await;
+        self.add_server().await;
+        let servers = &self.laptop.vault.servers;
+        let command = format!("server retire {} --successor {}", servers[index].id, servers.last().expect("the new server").id);
+        let preview = self.confirm(&command, "--yes");
+        let mut retired = self.laptop.vault.servers.remove(index);
+        retired.kill();
+        Done { preview, remedy: Remedy::Redirect(retired.transfer_address()) }
+    }
+
+    /// A new server keeps the destination at two store points.
+    async fn retire_store_point(&mut self) -> Done {
+        let (archive, _) = self.home_of_laptop().await;
+        self.add_server().await;
+        Done {
+            preview: self.confirm(&format!("store-point retire id:{}", archive.home.store_point), "--yes"),
+            remedy: Remedy::None,
+        }
+    }
+
+    /// The server never returns, and neither do its disks.
+    async fn lose_server(&mut self) -> Done {
+        let (archive, index) = self.home_of_laptop().await;
+        self.add_server().await;
+        self.until_all_are_mirrored().await;
+        let mut lost = self.laptop.vault.servers.remove(index);
+        lost.kill();
+        lost.wait_for_condition(&self.laptop.vault.fleet, ServerCondition::Offline).await;
+        let mut preview = self.confirm(&format!("server promote {}", lost.id), "--yes --wait");
+        self.bursar(&format!("store-point abandon id:{} --yes", archive.home.store_point));
+        preview += &self.confirm(&format!("server remove {}", lost.id), "--yes");
+        Done { preview, remedy: Remedy::RedirectAndResume(lost.transfer_address()) }
+    }
+
+    /// The names lead to it from now on.
+    async fn add_server(&mut self) {
+        let mut server = self.new_machine();
+        server.join_fleet(&self.laptop.vault.fleet).await;
+        self.lead_names_to(&server);
+        self.laptop.vault.add_server(server, 1).await;
+    }
+
+    async fn until_all_are_mirrored(&self) {
+        let vault = &self.laptop.vault;
+        for archive in list::<Archive>(&vault.client, "archives", None).await {
+            vault.until_mirrored(archive.id).await;
+        }
+    }
+
+    async fn replace_server(&mut self) -> Done {
+        let (archive, index) = self.home_of_laptop().await;
+        let mut failed = self.laptop.vault.servers.remove(index);
+        failed.kill();
+        failed.wait_for_condition(&self.laptop.vault.fleet, ServerCondition::Offline).await;
+        let mut machine = self.new_machine();
+        machine.wait_until_joinable().await;
+        fs::write(self.laptop.path("machine.string"), &machine.string).expect("the connection string");
+        let preview = self.confirm(&format!("server replace {} --file machine.string", failed.id), "--yes --wait");
+        machine.id = failed.id;
+        self.lead_names_to(&machine);
+        self.laptop.vault.servers.push(machine);
+        until_store_point(&self.laptop.vault.fleet, archive.home.store_point, &StorePointCondition::Online).await;
+        Done { preview, remedy: Remedy::Redirect(failed.transfer_address()) }
+    }
+
+    async fn move_server(&mut self) -> Done {
+        let (_, index) = self.home_of_laptop().await;
+        let host = self.new_host();
+        let server = &mut self.laptop.vault.servers[index];
+        let former = server.transfer_address();
+        let (former_host, _) = former.split_once(':').expect("a port");
+        server.restart_with_settings(|settings| settings.replace(&format!("\"{former_host}:"), &format!("\"{host}:")));
+        let settings: toml::Table =
+            fs::read_to_string(server.dir.join("bursar.toml")).expect("the settings").parse().expect("TOML");
+        let command = format!(
+            "server edit {} --primary-address {}",
+            server.id,
+            settings["listen"]["control"].as_str().expect("an address")
+        );
+        self.lead_names_to(&self.laptop.vault.servers[index]);
+        let preview = self.confirm(&command, "");
+        self.bursar("cluster certificates renew --all");
+        self.until_renewed().await;
+        Done { preview, remedy: Remedy::Redirect(former) }
+    }
+
+    /// No backup is running. The disk returns afterwards, so that the destination keeps two store points.
+    async fn promote(&mut self) -> Done {
+        let (archive, _) = self.home_of_laptop().await;
+        self.until_all_are_mirrored().await;
+        let vault = &self.laptop.vault;
+        let lost = archive.home.store_point;
+        fs::rename(&vault.directories[&lost], self.laptop.path("unmounted")).expect("the disk is gone");
+        until_offline(&vault.fleet, lost, "missing").await;
+        let preview = self.confirm(&format!("store-point promote id:{lost}"), "--yes --wait");
+        fs::rename(self.laptop.path("unmounted"), &vault.directories[&lost]).expect("the disk returns");
+        until("the former home is merged", async || (!vault.directory_of(&archive).exists()).then_some(())).await;
+        Done { preview, remedy: Remedy::None }
+    }
+
+    /// The archive of the laptop has moved since the backup, so its former home cannot know which credentials were revoked.
+    async fn restore_authority(&mut self) -> Done {
+        let (archive, index) = self.home_of_laptop().await;
+        self.add_server().await;
+        let vault = &mut self.laptop.vault;
+        let (&target, _) = vault.directories.last_key_value().expect("the new store point");
+        vault.run("destination archive-policy vault --cleanup-delay 1h");
+        take_backup(&self.laptop.shell);
+        vault.until_stage(vault.start_move(archive.id, target).await, MoveStage::Switched).await;
+        vault.servers.last_mut().expect("the new home").kill();
+        vault.restore_authority().await;
+        self.lead_names_to(&self.laptop.vault.servers[index]);
+        // A restore has no preview: the manual says which devices it affects.
+        Done { preview: format!("locks out {}", DEVICES[0]), remedy: Remedy::Resume }
+    }
+}
