@@ -104,8 +104,9 @@ async fn credentials_of_the_mirror_are_listed_and_revoked() {
         let harness = Harness::start().await.expect("GET /api/v1/archives/7", 200, repository(archive(), "backup", false));
         harness.expect(MIRRORS_OF_LAPTOP, 200, page(vec![repository(mirror(), "restore", false)]))
     };
-    let files =
-        |harness: Harness, id| harness.expect(&format!("GET /api/v1/archives/{id}/credentials"), 200, json!({ "items": [] }));
+    let files = |harness: Harness, id| {
+        harness.expect(&format!("GET /api/v1/archives/{id}/credentials"), 200, json!({ "items": [], "needs_credential": false }))
+    };
     let result = files(files(start().await, 7), 8).run("credential list 7").await;
     let rows: Vec<_> = result.out.lines().skip(1).collect();
     assert!(rows[0].ends_with("archive") && rows[1].contains("restore") && rows[1].ends_with("mirror 8"), "{result:?}");

@@ -225,7 +225,9 @@ impl Planner<'_> {
 pub(super) fn repairs(own: &CopyState, other: &CopyState, is_repository: bool) -> (Vec<Fetch>, bool) {
     let by_hash: BTreeMap<Hash, usize> = other.intact.iter().enumerate().map(|(index, object)| (object.hash, index)).collect();
     let by_name = |name: &ObjectName| other.intact.binary_search_by(|object| object.name.cmp(name)).ok();
-    let damaged = own.damaged.iter().map(|object| {
+    // The next pass deletes what the source has removed, so that needs no repair.
+    let is_removed = |object: &ObjectInfo| other.removals.contains(object) && !by_hash.contains_key(&object.hash);
+    let damaged = own.damaged.iter().filter(|object| !is_removed(object)).map(|object| {
         let same = by_name(&object.name).filter(|index| other.intact[*index].hash == object.hash);
         Some((same.or(by_hash.get(&object.hash).copied())?, Arrival::Repair(object.name.clone())))
     });

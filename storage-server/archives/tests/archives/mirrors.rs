@@ -179,6 +179,18 @@ async fn each_copy_repairs_what_the_other_has_intact() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn damaged_object_that_was_deleted_needs_no_repair() {
+    let sites = Sites::with(&["deleted", "kept"]).await;
+    let mirror = &sites.mirror;
+    mirror.disk.damage(&path(mirror, "deleted"), 60);
+    assert_eq!(mirror.disk.store.scrub(mirror.home(), None).await.unwrap(), damaged(1, "deleted"));
+    sites.source.delete("deleted").await.unwrap();
+    assert_eq!(mirror.mirrors.repair(mirror.home()).await.unwrap(), Repaired { objects: None, is_stuck: false });
+    sites.sync().await;
+    assert_eq!(mirror.damage().await, None);
+}
+
+#[tokio::test(start_paused = true)]
 async fn damage_at_the_source_never_reaches_the_mirror_as_data() {
     let sites = Sites::start(false).await;
     for name in ["a", "b", "c"] {
