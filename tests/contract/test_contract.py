@@ -161,7 +161,8 @@ def test_reads_of_a_fleet_get_declared_responses(fleet, query):
             assert get(fleet, path, query=taken).status_code == 200, path
             continue
         for each in get(fleet, collection).json()["items"]:
-            assert get(fleet, path, id=each["id"], query=taken).status_code == 200, path
+            needs_repository = path == "/api/v1/archives/{id}/credentials" and not each.get("repository")
+            assert get(fleet, path, id=each["id"], query=taken).status_code == (409 if needs_repository else 200), path
             shown += 1
     assert shown > 10
 
