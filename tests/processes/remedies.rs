@@ -27,6 +27,7 @@ const NOT_APPLICABLE: &[(&str, &str)] = &[
     ("bursar archive rollback", "not a restic repository"),
     ("bursar archive accept-deletions", "not a restic repository"),
     ("bursar archive empty-trash", "not a restic repository"),
+    ("bursar credential add", "(wrong_format)"),
     ("bursar destination edit id:1 --mirror-", "is not mirrored"),
     ("bursar identity-provider test", "The test has failed"),
     ("bursar select-version", "Stop it"),
@@ -69,7 +70,7 @@ async fn commands_of_all_remedies_run() {
     let mut failures = Vec::new();
     for (number, command) in commands.into_iter().enumerate() {
         let words = command.split(' ').map(|word| match word {
-            "FILE" if command.contains("--out") => format!("out-{number}"),
+            "FILE" | "DIRECTORY" if command.contains("--out") => format!("out-{number}"),
             "FILE" if command.contains("verify") => "taken".into(),
             "FILE" => "secret".into(),
             "KEY" => "backup.key".into(),
