@@ -264,8 +264,8 @@ impl Plan {
     /// Reports whether certificates may expire or be replaced.
     pub fn affects_certificates(&self) -> bool {
         let replaces = |operation: &Operation| matches!(operation.action, Action::RenewCertificates | Action::RotateCa);
-        let passes_days = self.sequels.iter().any(|sequel| matches!(sequel, Sequel::DaysPass { .. }));
-        passes_days || !self.time_steps.is_empty() || self.operations.iter().any(replaces)
+        let has_sequel = self.sequels.iter().any(|sequel| matches!(sequel, Sequel::DaysPass { .. } | Sequel::RetiredDeviceCa));
+        has_sequel || !self.time_steps.is_empty() || self.operations.iter().any(replaces)
     }
 
     /// Reports whether devices use archives.

@@ -3,7 +3,10 @@
 use std::path::Path;
 
 use bursar_backup::{SecretKeys, mistaken_key_file};
+use bursar_domain::{State, repository::lockout};
 use bursar_net::shell::quoted_path;
+use bursar_node::recovery::restore_with_state;
+use bursar_wire::wording::counted;
 
 use super::{CA_FILE, DataDirectory, commands::config};
 use crate::{
@@ -27,7 +30,7 @@ pub async fn restore_command(world: &World, arguments: &Restore) -> Result<(), R
     let keys = text.and_then(|text| text.parse::<SecretKeys>().map_err(unusable));
     let keys = keys.map_err(|error| mistaken_key_file(&*world.files, key_file).map_or(error, unusable))?;
     let restoring = Restoring { backup: from, keys: &keys, directory: dir, config, with_setup_secret: *new_setup_secret };
-    let Restored { backup, started, expected_addresses } = restore(world, restoring).await?;
+    let (Restored { backup, started, expected_addresses }, state) = restore_with_state(world, restoring).await?;
     println!("Cluster {} restored from its backup of {}. All later changes are lost.", backup.cluster, backup.taken_at);
     println!("Make sure that no former node runs: a majority of them would continue as a second cluster.");
     println!("Later backups of devices are still on the disks. When the storage servers are back, run `bursar archive copies`.");
@@ -39,6 +42,7 @@ pub async fn restore_command(world: &World, arguments: &Restore) -> Result<(), R
             expected_addresses.join(", ")
         );
     }
+    warn_of_lockouts(&state);
     print_next_steps(world, dir, &started)
 }
 
@@ -46,12 +50,15 @@ pub async fn restore_command(world: &World, arguments: &Restore) -> Result<(), R
 pub async fn recover_command(world: &World, arguments: &Recover) -> Result<(), RecoveryError> {
     let Recover { dir, dry_run, yes, force, new_setup_secret } = arguments;
     if *dry_run || !*yes {
-        print!("{}", survey(world, dir).await?);
+        let survey = survey(world, dir).await?;
+        print!("{survey}");
+        warn_of_lockouts(&survey.state);
         return if *dry_run { Ok(()) } else { Err(RecoveryError::Unconfirmed { with_setup_secret: *new_setup_secret }) };
     }
     let options = RecoveryOptions { with_setup_secret: *new_setup_secret, ignores_later_epoch: *force };
     let (survey, started) = recover(world, dir, options).await?;
     print!("{survey}");
+    warn_of_lockouts(&survey.state);
     print_next_steps(world, dir, &started)
 }
 
@@ -64,6 +71,19 @@ pub fn new_setup_secret_command(world: &World, dir: &Path) -> Result<(), Recover
     );
     println!("Next, start the node, then create an administrator with the setup secret:");
     print_start(world, dir, Some(&file))
+}
+
+/// Only the storage servers know which devices the lost events have concerned.
+fn warn_of_lockouts(state: &State) {
+    let devices = lockout::device_names(state, lockout::with_credentials(state));
+    if devices.total() > 0 {
+        eprintln!(
+            "warning: This may lock out {} ({}), if lost events have moved the archive, or changed the credentials or the certificate \
+             authority. When the storage servers are back, the alert `devices_locked_out` lists those that are affected.",
+            counted(devices.total(), "device"),
+            devices.in_full()
+        );
+    }
 }
 
 fn print_next_steps(world: &World, dir: &Path, started: &NewEpoch) -> Result<(), RecoveryError> {

@@ -14,80 +14,118 @@ use bursar_net::{SystemClock, WallClock};
 use bursar_testing::scaled;
 use clap::{Command, CommandFactory};
 
-use fleet::Life;
-use procedures::Procedure;
+pub use fleet::Life;
+pub use procedures::Procedure;
 
-/// The commands that ask for a confirmation and belong to no procedure here, with the reason.
+/// The commands that change something and belong to no procedure here, with the reason. A noun stands for all its commands.
 const OTHER_COMMANDS: &[(&str, &[&str])] = &[
     (
-        "they end the access of a device on purpose",
-        &["archive delete", "archive purge", "credential revoke", "device deactivate", "device remove"],
+        "they concern people and their messages",
+        &["alert", "channel", "identity-provider", "logout", "notification", "role", "site", "token", "user"],
     ),
-    ("they remove only what is empty", &["destination remove", "device-group remove", "site remove", "store-point remove"]),
-    ("they change only the trash", &["archive accept-deletions", "archive empty-trash"]),
-    ("they are a procedure here for other objects", &["archive promote", "destination promote", "store-point replace"]),
-    ("they end a procedure here early", &["cluster certificates retire-ca", "operation cancel"]),
     (
         "devices do not connect to the authority",
         &[
-            "authority recover",
-            "channel remove",
+            "cluster backup configure",
+            "cluster edit",
+            "cluster invite",
+            "cluster leader-sites",
+            "cluster provider",
             "cluster remove",
-            "cluster replace-license-key",
             "cluster retention",
             "cluster revoke-invitation",
             "cluster transfer-leadership",
-            "identity-provider remove",
-            "logout",
-            "role remove",
-            "token remove",
-            "user remove",
+        ],
+    ),
+    ("the life of a released fleet begins with an upgrade", &["cluster raise-level", "release", "release-key", "upgrade"]),
+    (
+        "they end the access of a device on purpose",
+        &["archive purge", "credential revoke", "device deactivate", "device remove", "device revoke-secret"],
+    ),
+    ("they are not for restic", &["archive delete", "archive place", "archive put", "device replace-secret"]),
+    (
+        "they change no address, certificate or credential",
+        &[
+            "archive accept-deletions",
+            "archive empty-trash",
+            "archive quota",
+            "destination edit",
+            "device edit",
+            "device reactivate",
+            "device-group",
+            "store-point edit",
+        ],
+    ),
+    ("they remove only what is empty", &["destination remove", "store-point remove"]),
+    (
+        "they are steps of a procedure here",
+        &[
+            "archive move",
+            "archive promote",
+            "destination add",
+            "destination balance",
+            "server add",
+            "server drain",
+            "store-point add",
+            "store-point drain",
         ],
     ),
     (
-        "the tests of released versions run restic with their files after an upgrade",
-        &["cluster raise-level", "release withdraw", "release-key remove", "upgrade abort", "upgrade finalize", "upgrade start"],
+        "they end a procedure here early",
+        &["cluster certificates retire-ca", "drain cancel", "move cancel", "operation cancel", "store-point activate"],
     ),
 ];
 
 #[tokio::test(flavor = "multi_thread")]
 async fn devices_outlast_the_procedures_of_the_manual() {
     let mut life = Life::begin().await;
-    for procedure in Procedure::REPEATABLE {
+    for procedure in Procedure::MAIN {
         life.go_through(procedure).await;
     }
     life.go_through(Procedure::RestoreAuthority).await;
 }
 
-/// `BURSAR_TEST_SEED` repeats an order.
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "slow: runs in make test-full"]
 async fn devices_outlast_the_procedures_in_any_order() {
-    let seed = std::env::var("BURSAR_TEST_SEED").unwrap_or_else(|_| SystemClock.now_unix_ms().to_string());
-    println!("seed {seed}");
-    let mut order: Vec<_> = Procedure::REPEATABLE.repeat(scaled(1, 2)).into_iter().enumerate().collect();
-    order.sort_by_key(|(number, _)| Hash::of(format!("{seed} {number}").as_bytes()));
     let mut life = Life::begin().await;
-    for (_, procedure) in order {
-        life.go_through(procedure).await;
-    }
+    life.go_through_all_in_any_order(scaled(1, 2)).await;
     life.go_through(Procedure::RestoreAuthority).await;
 }
 
+impl Life {
+    /// `BURSAR_TEST_SEED` repeats an order.
+    pub async fn go_through_all_in_any_order(&mut self, rounds: usize) {
+        let seed = std::env::var("BURSAR_TEST_SEED").unwrap_or_else(|_| SystemClock.now_unix_ms().to_string());
+        println!("seed {seed}");
+        let procedures = [Procedure::MAIN.repeat(rounds), Procedure::FURTHER.to_vec()].concat();
+        let mut order: Vec<_> = procedures.into_iter().enumerate().collect();
+        order.sort_by_key(|(number, _)| Hash::of(format!("{seed} {number}").as_bytes()));
+        for (_, procedure) in order {
+            self.go_through(procedure).await;
+        }
+        self.go_through(Procedure::AddOwnCertificate).await;
+    }
+}
+
 #[test]
-fn each_confirmed_command_is_in_a_procedure() {
-    fn confirmed(command: &Command, path: &str, found: &mut BTreeSet<String>) {
-        if command.get_arguments().any(|argument| argument.get_long() == Some("yes")) {
+fn each_command_that_changes_something_is_in_a_procedure() {
+    fn collect(command: &Command, path: &str, found: &mut BTreeSet<String>) {
+        if command.get_arguments().any(|argument| matches!(argument.get_long(), Some("yes" | "dry-run"))) {
             found.insert(path.trim_start().to_owned());
         }
         for subcommand in command.get_subcommands() {
-            confirmed(subcommand, &format!("{path} {}", subcommand.get_name()), found);
+            collect(subcommand, &format!("{path} {}", subcommand.get_name()), found);
         }
     }
     let mut commands = BTreeSet::new();
-    confirmed(&Arguments::command(), "", &mut commands);
-    let others: BTreeSet<_> = OTHER_COMMANDS.iter().flat_map(|(_, commands)| *commands).map(|name| (*name).to_owned()).collect();
-    let procedures = include_str!("device_life/procedures.rs");
-    commands.retain(|command| !procedures.contains(&format!("\"{command}")));
-    assert_eq!(commands, others, "add the command to a procedure, or say why it leaves the files of restic alone");
+    collect(&Arguments::command(), "", &mut commands);
+    let life = [include_str!("device_life/procedures.rs"), include_str!("device_life/fleet.rs")].concat();
+    commands.retain(|command| ![format!("\"{command}"), format!("\"bursar {command}")].iter().any(|call| life.contains(call)));
+    for other in OTHER_COMMANDS.iter().flat_map(|(_, others)| *others) {
+        let count = commands.len();
+        commands.retain(|command| command != other && !command.starts_with(&format!("{other} ")));
+        assert!(commands.len() < count, "`{other}` needs no reason");
+    }
+    assert!(commands.is_empty(), "add {commands:?} to a procedure, or say why the files of restic stay valid");
 }

@@ -10,7 +10,7 @@ use crate::support::{
     leftovers,
     manual::Manual,
     pages::{fences, sections},
-    restic::{Laptop, restic, restic_in_path},
+    restic::{Laptop, OWN_CERTIFICATE_FOR_LOCALHOST, restic, restic_in_path},
     shell::Shell,
     stderr_of, until,
 };
@@ -204,23 +204,9 @@ async fn destination_has_its_own_name_and_certificate() {
     };
     until("the certificate of the server has the name", async || works(&laptop, "named")).await;
 
-    laptop.shell.output_of(
-        "set -e; umask 077; new='openssl req -x509 -newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes'
-         $new -subj /CN=Own -keyout ca.key -out own-ca.crt
-         $new -subj /CN=localhost -keyout own.key -out own.crt -CA own-ca.crt -CAkey ca.key \\
-             -addext subjectAltName=DNS:localhost -addext basicConstraints=CA:FALSE
-         cp own-ca.crt named/ca.crt",
-    );
-    let table = format!(
-        "[device_certificate]\ncertificate_file = {:?}\nkey_file = {:?}\n",
-        laptop.path("own.crt"),
-        laptop.path("own.key")
-    );
-    let server = &mut laptop.vault.servers[other];
-    server.kill();
-    let settings = server.dir.join("bursar.toml");
-    fs::write(&settings, fs::read_to_string(&settings).expect("the settings") + "\n" + &table).expect("the settings");
-    server.start();
+    laptop.shell.output_of(&format!("{OWN_CERTIFICATE_FOR_LOCALHOST} cp own-ca.crt named/ca.crt"));
+    let table = laptop.own_certificate_table();
+    laptop.vault.servers[other].restart_with_settings(|settings| settings + &table);
     until("the server presents the operator's certificate", async || works(&laptop, "named")).await;
     assert!(works(&laptop, &laptop.through(other, "laptop")).is_some(), "earlier URLs stay valid");
 

@@ -8,6 +8,7 @@ use bursar_domain::Level;
 use bursar_wire::servers::ServerCondition;
 
 use crate::{
+    device_life::{Life, Procedure},
     restic_faults::BusyLaptop,
     support::{
         BURSAR, Fleet,
@@ -93,6 +94,19 @@ async fn from_713f71b() {
     upgrade_by_the_manual(&busy.laptop.vault, "0.2.0").await;
     busy.until_next_command().await;
     busy.finish().await.vault.fleet.stop_and_examine();
+}
+
+/// The release has set the devices up, and nobody touches their files unless an alert says so.
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs the released program: run `scripts/test-released 713f71b`"]
+async fn from_713f71b_through_the_life_of_a_fleet() {
+    let mut life = Life::begin_in(released_fleet()).await;
+    upgrade_by_the_manual(&life.laptop.vault, "0.2.0").await;
+    life.use_the_new_program();
+    // The ledger has not seen a request of the devices yet.
+    life.go_through(Procedure::RotateCa).await;
+    life.go_through_all_in_any_order(1).await;
+    life.go_through(Procedure::LoseSite).await;
 }
 
 /// Upgrades a fleet of the version `released`, which installs the new version by itself.

@@ -4,8 +4,8 @@ use std::time::Duration;
 
 use axum::extract::State;
 use bursar_domain::{
-    self as domain, Actor, Command, Hash, Level, ObjectRef, Timestamp, archive,
-    cluster::{self, Cluster, certificates::CA_LIFETIME_MS, device_ca::RequiredCa},
+    self as domain, Actor, Command, Level, ObjectRef, Timestamp,
+    cluster::{self, Cluster, certificates::CA_LIFETIME_MS},
     repository::lockout,
 };
 use bursar_net::{AuthorityFacts, CertificateAuthority, SEALED_CA_KEY};
@@ -84,15 +84,9 @@ async fn rotate(State(service): State<Service>, caller: Caller, mutation: Mutati
 }
 
 fn level_warning(actor: Actor, state: &domain::State) -> Option<Warning> {
-    let archives = archive::repositories(state).filter(|archive| state.level() < Level::SEVENTH && lockout::is_in_use(archive));
+    let devices = lockout::with_credentials(state).filter(|_| state.level() < Level::SEVENTH);
     let cause = "below feature level 7, their certificate authority cannot be kept";
-    lockouts::warning(
-        actor,
-        state,
-        archives.map(|archive| archive.device),
-        cause,
-        "Finalize the upgrade, or raise the level first.",
-    )
+    lockouts::warning(actor, state, devices, cause, "Finalize the upgrade, or raise the level first.")
 }
 
 /// Retire the former certificate authority that is kept for devices.
@@ -104,11 +98,7 @@ fn level_warning(actor: Actor, state: &domain::State) -> Option<Warning> {
     security(("token" = ["cluster.certificate.rotate"])),
     responses((status = 200, description = "The certificates.", body = Certificates)))]
 async fn retire_for_devices(State(service): State<Service>, mutation: Mutation<RetireDeviceCa>) -> HandlerResult {
-    let state = service.read_for_change(mutation.call.deadline).await?;
-    let cluster = state.cluster().ok_or_else(|| Failure::not_founded(&state))?;
-    let present = AuthorityFacts::from_pem(&cluster.ca_certificate).map_err(|error| Failure::unusable_ca(&error))?;
-    let successor = RequiredCa { number: cluster.certificates.ca(), fingerprint: Hash(*present.fingerprint.as_bytes()) };
-    change(&service, mutation.call, cluster::Command::RetireDeviceCa { successor }.into()).await
+    change(&service, mutation.call, cluster::Command::RetireDeviceCa.into()).await
 }
 
 /// Retire the former certificate authority, and leave storage servers behind.

@@ -16,7 +16,7 @@ use bursar_wire::{
     destinations::{self, CreateDestination, EditDestination},
     page::{Page, Warning},
     query::{ListQuery, ReadQuery},
-    repositories::{ResticSettings, SetResticSettings},
+    repositories::{ResticSettings, SetResticSettings, normalized_pem},
 };
 use utoipa_axum::{router::OpenApiRouter, routes};
 
@@ -212,10 +212,10 @@ async fn read_restic_settings(Id(id): Id, read_request: ReadRequest<ReadQuery>) 
 async fn set_restic_settings(State(service): State<Service>, Id(id): Id, mutation: Mutation<SetResticSettings>) -> HandlerResult {
     let destination = DestinationId(id);
     let show = |state: &Arc<_>| restic_settings(&View::current(Arc::clone(state), &service), destination);
-    let adds_ca = mutation.body.ca_certificate.is_some();
+    let new_ca = mutation.body.ca_certificate.as_deref().map(normalized_pem);
     let address = mutation.body.address.as_deref().and_then(|address| text::Address::of_url(address.trim()));
     let mut result = service.submit_or_dry_run(mutation.call, mutation.body.command(destination)?).await?;
-    result.warn(|actor, state| own_ca_warning(actor, state, destination, &address.filter(|_| adds_ca)?));
+    result.warn(|actor, state| own_ca_warning(actor, state, destination, &address?, &new_ca?));
     service.respond_with(result, |state| Ok(response::updated(state, show(state)?)))
 }
 
@@ -225,15 +225,22 @@ fn own_ca_warning(
     state: &domain::State,
     destination: DestinationId,
     address: &text::Address,
+    new_ca: &str,
 ) -> Option<Warning> {
+    let settings = &state.destinations().get(destination)?.restic;
+    if settings.ca_certificate.as_deref().map(normalized_pem).as_deref() == Some(new_ca) {
+        return None;
+    }
+    let present = settings.address.as_ref();
     let lacks_ca = |archive: &&Archive| {
-        let mut files = archive.repository.iter().flat_map(|repository| repository.files.values());
-        files.any(|files| files.address.host() == address.host() && !files.trusts_own_certificate)
+        let Some(repository) = &archive.repository else { return false };
+        let mut files = repository.credentials.iter().map(|credential| repository.files_of(credential));
+        files.any(|files| files.map(|files| &files.address).or(present).is_some_and(|it| it.host() == address.host()))
     };
     let archives =
         archive::repositories(state).filter(|archive| archive.destination == destination && lockout::is_in_use(archive));
     let cause = format!(
-        "their ca.crt lacks this authority, which matters once the servers present your certificate for {}",
+        "their ca.crt may lack this authority, which matters once the servers present your certificate for {}",
         address.host()
     );
     let remedy = "Get the certificate for a new name, and set that with --address: the former one keeps working.";

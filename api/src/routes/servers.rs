@@ -7,6 +7,7 @@ use bursar_domain::{
     self as domain, Permission, ServerId,
     archive::Archive,
     mirror::Scope,
+    repository::addresses,
     server::{Intent, Server},
     table::Table,
 };
@@ -27,6 +28,7 @@ use crate::{
         response::{self, HandlerResult},
     },
     read::resource::{Field, NameOf, PRESENT, ReadRequest, Resource, View},
+    write::lockouts,
     write::mutation::{Bodiless, Mutation},
 };
 
@@ -181,7 +183,12 @@ async fn ok_to_stop(
     read_request: ReadRequest<ReadQuery>,
 ) -> HandlerResult {
     let (view, server) = (read_request.view().await?, ServerId(id));
-    let check = OkToStop::of(&view, view.existing::<Server>(server)?);
+    let row = view.existing::<Server>(server)?;
+    let mut check = OkToStop::of(&view, row);
+    let devices: Vec<_> = addresses::naming_server(&view, row).into_iter().map(|archive| archive.device).collect();
+    if let Some(pauses) = &mut check.pauses {
+        pauses.push_str(&lockouts::names_in_parentheses(caller.actor(), &view, devices));
+    }
     // The permission of the route does not show archives.
     let visibility = Visibility::of(Caller { permission: None, ..caller }, service.authority.latest());
     let work = move || {

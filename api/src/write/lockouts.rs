@@ -27,7 +27,7 @@ pub(super) fn caused(actor: Actor, before: &State, after: &State) -> Vec<Warning
     by_cause.into_iter().filter_map(|((remedy, cause), devices)| warning(actor, after, devices, &cause, remedy)).collect()
 }
 
-/// `None` without devices. It names them only if the caller may see them.
+/// `None` without devices.
 pub(crate) fn warning(
     actor: Actor,
     state: &State,
@@ -36,12 +36,21 @@ pub(crate) fn warning(
     remedy: impl std::fmt::Display,
 ) -> Option<Warning> {
     let devices: BTreeSet<_> = devices.into_iter().collect();
+    if devices.is_empty() {
+        return None;
+    }
     let count = counted(devices.len() as u64, "device");
+    let names = names_in_parentheses(actor, state, devices);
+    Some(Warning { code: DEVICES_LOCKED_OUT.to_owned(), detail: format!("This locks out {count}{names}: {cause}. {remedy}") })
+}
+
+/// It begins with a space. Empty without devices, or if the caller may not see them.
+pub(crate) fn names_in_parentheses(actor: Actor, state: &State, devices: impl IntoIterator<Item = DeviceId>) -> String {
+    let mut devices = devices.into_iter().peekable();
     // Devices belong to no site, so a caller sees all or none.
-    let names = if can_name(actor, ObjectRef::from(*devices.first()?), state) {
+    if devices.peek().is_some_and(|device| can_name(actor, ObjectRef::from(*device), state)) {
         format!(" ({})", lockout::device_names(state, devices).in_full())
     } else {
         String::new()
-    };
-    Some(Warning { code: DEVICES_LOCKED_OUT.to_owned(), detail: format!("This locks out {count}{names}: {cause}. {remedy}") })
+    }
 }

@@ -23,7 +23,7 @@ use crate::{
 };
 
 pub use error::RecoveryError;
-pub use restore::{Restored, Restoring, restore};
+pub use restore::{Restored, Restoring, restore, restore_with_state};
 pub use survivor::{RecoveryOptions, Survey, recover, survey};
 
 /// The result of a restore or a recovery.

@@ -469,6 +469,7 @@ impl Report {
         match self {
             Self::Created { .. } | Self::Deleted { .. } | Self::Size { .. } | Self::Integrity { .. } => Level::FIFTH,
             Self::Move { progress: archive_move::Progress::Merged, .. } => Level::SIXTH,
+            Self::Move { progress: archive_move::Progress::Failed(archive_move::Failure::SourceBusy), .. } => Level::SEVENTH,
             Self::Space { .. } | Self::DeviceAddress(_) | Self::Move { .. } => Level::FIFTH,
             Self::Audited { .. } | Self::JobFailed { .. } | Self::Accessed { .. } => Level::SIXTH,
             Self::WriteObstacle { .. } | Self::DroppedStorePoints(_) => Level::SIXTH,

@@ -133,6 +133,8 @@ pub enum Failure {
     DigestMismatch,
     /// The authority was restored or recovered. The lost history may have switched the home, so both copies are kept.
     Restored,
+    /// The device keeps writing faster than the move copies. From feature level 7 on.
+    SourceBusy,
 }
 
 /// The deletion of the leftover copy.

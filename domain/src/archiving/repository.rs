@@ -50,7 +50,8 @@ use crate::{
 pub(crate) use alerts::{mass_deletion_status, overdue_status, quota_status};
 pub(crate) use consequences::record_consequences;
 pub use credentials::{Access, CREDENTIALS_MAX, Credential, Holder, Issuance, NewArchive};
-pub(crate) use credentials::{await_credential, end_backups, issue, revoke_all, revoke_credentials};
+pub(crate) use credentials::{await_credential, end_backups, inherit_credentials, issue, revoke_all, revoke_credentials};
+pub(crate) use files::forget_cas;
 pub use files::{DeviceFiles, Presented, Use};
 pub use growth::Baseline;
 pub(crate) use growth::{describe_growth, note_size};
@@ -60,7 +61,7 @@ pub(crate) use restriction::fence_runs;
 pub use restriction::{REPORTED_LOCKS_MAX, Restriction};
 pub use review::due_for_review;
 pub(crate) use review::review;
-pub use settings::{BackupPolicy, DestinationSettings};
+pub use settings::{BackupPolicy, DestinationSettings, SettingsChanges};
 pub use terms::{Receipt, Terms, is_pending};
 pub(crate) use terms::{record_lost_terms, record_receipt, refresh_terms, reissue_terms};
 pub(crate) use trash::protected_until;
@@ -103,7 +104,7 @@ pub struct Repository {
     /// The locks of the runs of restic, as the home has last reported.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub locks: Vec<Hash>,
-    /// Those at a former home, while [`Restriction::EarlierRuns`] waits for their runs.
+    /// Those at a former home, while the credentials are suspended.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub earlier_locks: Vec<Hash>,
     /// The position of the last revocation.
@@ -365,7 +366,7 @@ fn apply(repository: &mut Repository, event: &Event, now: Timestamp) {
         Event::Opened { .. } => {}
         Event::CredentialIssued { credential } => {
             repository.credentials.push(*credential);
-            repository.last_credential = credential.id;
+            repository.last_credential = repository.last_credential.max(credential.id);
         }
         Event::CredentialsRevoked { credentials } => {
             repository.credentials.retain(|issued| !credentials.contains(&issued.id));
@@ -383,7 +384,7 @@ fn apply(repository: &mut Repository, event: &Event, now: Timestamp) {
             for credential in repository.credentials.iter_mut().filter(|issued| credentials.contains(&issued.id)) {
                 credential.restriction = Some(*restriction);
             }
-            if *restriction == Restriction::EarlierRuns {
+            if matches!(restriction, Restriction::EarlierRuns | Restriction::UnknownRuns) {
                 repository.earlier_locks.append(&mut repository.locks);
             }
         }

@@ -257,10 +257,7 @@ pub enum Command {
         requires_second_factor: bool,
     },
     /// Let devices get the same certificates as machines again. From feature level 7 on, like the command below.
-    RetireDeviceCa {
-        /// The present certificate authority.
-        successor: RequiredCa,
-    },
+    RetireDeviceCa,
     /// A node reports the certificate in `[api_certificate]`.
     ReportOwnCertificate {
         node: AuthorityNodeId,
@@ -439,7 +436,7 @@ pub(crate) fn decide(draft: &mut Draft<'_>, command: &Command) -> Outcome {
         Command::RotateKey { rotations, key } => keys::rotate(draft, *rotations, key),
         Command::ReportInstalled { machine, version } => installed::report(draft, *machine, version),
         Command::SetSignInPolicy { requires_second_factor } => crate::second_factor::set_policy(draft, *requires_second_factor),
-        Command::RetireDeviceCa { successor } => device_ca::retire(draft, *successor),
+        Command::RetireDeviceCa => device_ca::retire(draft),
         Command::ReportOwnCertificate { node, certificate } => {
             own_certificates::record(draft, Machine::AuthorityNode(*node), certificate.as_ref());
             Ok(Reply::of(draft, ObjectRef::Cluster))
@@ -544,7 +541,7 @@ impl NounCommand for Command {
             | Self::Recover { .. } => Some(ObjectRef::Cluster),
             Self::ReportCertificate { .. } | Self::ReportInstalled { .. } | Self::ReportOwnCertificate { .. } => None,
             Self::ReportKeyRecipient { .. } | Self::RotateKey { .. } => None,
-            Self::RequestKeyRotation | Self::SetSignInPolicy { .. } | Self::RetireDeviceCa { .. } => Some(ObjectRef::Cluster),
+            Self::RequestKeyRotation | Self::SetSignInPolicy { .. } | Self::RetireDeviceCa => Some(ObjectRef::Cluster),
             Self::RenewCertificates { .. } | Self::RotateCa { .. } | Self::RetireCa { .. } | Self::CheckCertificates { .. } => {
                 Some(ObjectRef::Cluster)
             }
@@ -569,8 +566,8 @@ impl NounCommand for Command {
             Self::SetProvider { .. } => Required::permission(Permission::ClusterProviderEdit, Place::FLEET),
             Self::RenewCertificates { .. } => Required::permission(Permission::ClusterCertificateRenew, Place::FLEET),
             // The leader retires one that has expired.
-            Self::RetireDeviceCa { .. } if matches!(actor, Actor::AuthorityNode(_)) => Required::Actor(true),
-            Self::RotateCa { .. } | Self::RetireCa { .. } | Self::RetireDeviceCa { .. } | Self::RequestKeyRotation => {
+            Self::RetireDeviceCa if matches!(actor, Actor::AuthorityNode(_)) => Required::Actor(true),
+            Self::RotateCa { .. } | Self::RetireCa { .. } | Self::RetireDeviceCa | Self::RequestKeyRotation => {
                 Required::permission(Permission::ClusterCertificateRotate, Place::FLEET)
             }
             Self::ReportCertificate { machine, .. } | Self::ReportInstalled { machine, .. } => Required::Actor(match *machine {
@@ -608,7 +605,7 @@ impl NounCommand for Command {
             | Self::RotateKey { .. }
             | Self::SetSignInPolicy { .. }
             | Self::ReportInstalled { .. } => Level::SIXTH,
-            Self::RetireDeviceCa { .. } | Self::ReportOwnCertificate { .. } => Level::SEVENTH,
+            Self::RetireDeviceCa | Self::ReportOwnCertificate { .. } => Level::SEVENTH,
         }
     }
 }

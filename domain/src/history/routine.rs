@@ -30,8 +30,8 @@ impl Event {
             Self::Operation(event) => matches!(event, operation::Event::Advanced { .. } | operation::Event::Waiting { .. }),
             Self::Server(event) => matches!(event, server::Event::Introduced { .. } | server::Event::Welcomed { .. }),
             Self::StorePoint(event) => {
-                use store_point::Event::{Sampled, SpaceMeasured, Surveyed};
-                matches!(event, SpaceMeasured { .. } | Sampled { .. } | Surveyed { .. })
+                use store_point::Event::{LocksKnown, Sampled, SpaceMeasured, Surveyed};
+                matches!(event, SpaceMeasured { .. } | Sampled { .. } | Surveyed { .. } | LocksKnown { .. })
             }
             Self::Token(event) => matches!(event, token::Event::Renewed { .. }),
             Self::Upgrade(event) => {

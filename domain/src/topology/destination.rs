@@ -21,7 +21,7 @@ use crate::{
     nouns::{DestinationId, ObjectRef, SiteId},
     permission::Permission,
     rejection::{Blocker, FieldFault, Rejection, check_range},
-    repository::{DestinationSettings, addresses::FormerAddress},
+    repository::{DestinationSettings, SettingsChanges, addresses::FormerAddress},
     server::{self, DestinationTotals, Server, ServerKey},
     site,
     state::{Stamp, State, advance_past},
@@ -52,9 +52,11 @@ pub struct Destination {
     pub restic: DestinationSettings,
     #[serde(default, skip_serializing_if = "Mirroring::is_default")]
     pub mirroring: Mirroring,
-    /// From feature level 7 on.
+    /// From feature level 7 on, like the field below.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub former_addresses: Vec<FormerAddress>,
+    #[serde(default, skip_serializing_if = "SettingsChanges::is_default")]
+    pub restic_changes: SettingsChanges,
     /// The time and actor of the creation.
     pub created: Stamp,
     /// The time and actor of the last change.
@@ -431,6 +433,7 @@ pub(crate) fn evolve(state: &mut State, event: &Event, stamp: Stamp) {
                 restic: DestinationSettings::default(),
                 mirroring: Mirroring::default(),
                 former_addresses: Vec::new(),
+                restic_changes: SettingsChanges::default(),
                 created: stamp,
                 changed: stamp,
             });
@@ -448,7 +451,14 @@ pub(crate) fn evolve(state: &mut State, event: &Event, stamp: Stamp) {
         }
         Event::Removed { destination } => state.tables.destinations.remove(destination),
         Event::ResticSettingsSet { destination, settings } => {
-            state.tables.destinations.change(destination, |current| (current.restic, current.changed) = (settings, stamp));
+            let knows_device_files = state.level() >= Level::SEVENTH;
+            state.tables.destinations.change(destination, |current| {
+                if knows_device_files {
+                    current.restic_changes.record(&current.restic, &settings, stamp.at);
+                }
+                current.restic = settings;
+                current.changed = stamp;
+            });
         }
         Event::FormerAddressesSet { destination, addresses } => {
             state.tables.destinations.change(destination, |current| current.former_addresses = addresses);

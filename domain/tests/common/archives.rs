@@ -172,6 +172,7 @@ pub(super) fn moves() -> Vec<Specimen> {
         "source_damaged": Failure::SourceDamaged => Failure::SourceDamaged,
         "digest_mismatch": Failure::DigestMismatch => Failure::DigestMismatch,
         "restored": Failure::Restored => Failure::Restored,
+        "source_busy": Failure::SourceBusy => Failure::SourceBusy,
     };
     let switched = |cleanup| Move { stage: Stage::Switched, cleanup: Some(cleanup), ..planned() };
     let cleanups = family! { "move_cleanup": Cleanup => Move, switched, |row| row.cleanup.as_ref().expect("a cleanup");

@@ -46,8 +46,9 @@ pub(super) fn new_key() -> NewKey {
     NewKey { envelopes: vec![Envelope { recipient: RECIPIENT, sealed: vec![0xfe; 40] }], ticket_key: super::archives::KEY }
 }
 
-pub(super) const REQUIRED_CA: RequiredCa = RequiredCa { number: 2, fingerprint: Hash([5; 32]) };
+pub(super) const REQUIRED_CA: RequiredCa =
+    RequiredCa { number: 2, fingerprint: Hash([5; 32]), lost_successor: Some(Hash([6; 32])) };
 
 pub(super) fn own() -> OwnCertificate {
-    OwnCertificate { hosts: vec!["*.backup.example".into()], expires_at: LATER }
+    OwnCertificate { hosts: vec!["*.backup.example".into()], issuer: Hash([7; 32]), expires_at: LATER }
 }

@@ -23,6 +23,7 @@ pub fn commands() -> Vec<(Actor, Command)> {
     fleet.catch_up(promoted, None);
     let copy = fleet.archive(promoted).home.copy;
     fleet.report(ServerId(1), Report::Client(ClientReport::Locks { copy, locks: vec![Hash([6; 32])] }));
+    fleet.report(ServerId(1), Report::Client(ClientReport::LocksKnown { store_point: StorePointId(1), are_known: false }));
     fleet.set_condition(StorePointId(1), store_point::Report::Offline(OfflineReason::Missing));
     fleet.run(ADMINISTRATOR, Fleet::promotion(promoted, Target::StorePoint(StorePointId(2))));
     fleet.run(ADMINISTRATOR, Fleet::on_repository(rolled_back, repository::Command::RollBack { to: Timestamp(1_500) }));
@@ -31,7 +32,7 @@ pub fn commands() -> Vec<(Actor, Command)> {
     let change = server::Change { primary_address: Some("moved.example:4288".into()), ..server::Change::default() };
     fleet.run(ADMINISTRATOR, server::Command::Edit { server: ServerId(1), change });
     fleet.use_credential(promoted, 1, Presented::Unknown);
-    let own = OwnCertificate::new(&["backup.example".into()], Timestamp(4_000_000_000_000));
+    let own = OwnCertificate::new(&["backup.example".into()], Hash([7; 32]), Timestamp(4_000_000_000_000));
     fleet.report(ServerId(2), Report::OwnCertificate(Some(own)));
     fleet.rotate_ca();
     fleet.retire_device_ca();

@@ -52,7 +52,7 @@ fn required(state: &State, client: Actor, command: &Command) -> Option<Required>
         Command::Cluster(
             cluster::Command::RotateCa { .. }
             | cluster::Command::RetireCa { .. }
-            | cluster::Command::RetireDeviceCa { .. }
+            | cluster::Command::RetireDeviceCa
             | cluster::Command::RequestKeyRotation,
         ) => ("cluster.certificate.rotate", vec![FLEET]),
         Command::Cluster(cluster::Command::ReplaceLicenseKey { .. }) => ("cluster.license.replace", vec![FLEET]),

@@ -108,9 +108,13 @@ pub(super) fn variants() -> Vec<Specimen> {
     };
     let reports = family! { "client_report": ClientReport => Submission, reported, report;
         "used": ClientReport::Used(Use { certificate: Presented::Cluster(_), .. }) => used(Presented::Cluster(Hash([5; 32]))),
-        "used_with_own": ClientReport::Used(Use { certificate: Presented::Own, .. }) => used(Presented::Own),
+        "used_with_own": ClientReport::Used(Use { certificate: Presented::Own(_), .. }) => used(Presented::Own(Hash([7; 32]))),
         "used_with_unknown": ClientReport::Used(Use { certificate: Presented::Unknown, .. }) => used(Presented::Unknown),
         "locks": ClientReport::Locks { .. } => ClientReport::Locks { copy: HOME.copy, locks: vec![Hash([6; 32])] },
+        "locks_known": ClientReport::LocksKnown { .. } => ClientReport::LocksKnown { store_point: HOME.store_point, are_known: false },
+        "former_credentials": ClientReport::FormerCredentials { .. } =>
+            ClientReport::FormerCredentials { guid: HOME.copy.guid, credentials: vec![credential(Access::Backup)] },
+        "device_ca": ClientReport::DeviceCa(_) => ClientReport::DeviceCa(Hash([5; 32])),
         "earlier_runs_ended": ClientReport::EarlierRunsEnded { .. } => ClientReport::EarlierRunsEnded { copy: HOME.copy },
         "run_without_lock": ClientReport::RunWithoutLock { .. } => ClientReport::RunWithoutLock { copy: HOME.copy, credential: 300 },
     };
@@ -133,7 +137,7 @@ pub(super) const fn credential(access: Access) -> Credential {
 
 pub(super) fn files() -> DeviceFiles {
     let address = address("backup.example:4287");
-    DeviceFiles { address, ca: 2, trusts_own_certificate: true, replaces: Some(299), last_used_at: Some(NOW) }
+    DeviceFiles { address, ca: 2, own_issuers: vec![Hash([7; 32])], replaces: Some(299), last_used_at: Some(NOW) }
 }
 
 pub(super) fn settings() -> DestinationSettings {

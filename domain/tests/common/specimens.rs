@@ -531,8 +531,8 @@ pub fn commands() -> Vec<Specimen> {
                 reasons: archives::reasons(),
                 ticket_key: archives::KEY,
             }),
-        "cluster.retire_device_ca": Command::Cluster(cluster::Command::RetireDeviceCa { .. }) =>
-            Command::Cluster(cluster::Command::RetireDeviceCa { successor: certificates::REQUIRED_CA }),
+        "cluster.retire_device_ca": Command::Cluster(cluster::Command::RetireDeviceCa) =>
+            Command::Cluster(cluster::Command::RetireDeviceCa),
         "cluster.report_own_certificate": Command::Cluster(cluster::Command::ReportOwnCertificate { .. }) =>
             Command::Cluster(cluster::Command::ReportOwnCertificate { node: NODE, certificate: Some(certificates::own()) }),
         "cluster.set_sign_in_policy": Command::Cluster(cluster::Command::SetSignInPolicy { .. }) =>
@@ -1202,6 +1202,8 @@ pub fn events() -> Vec<Specimen> {
                 destination: DESTINATION,
                 addresses: vec![repository::addresses::FormerAddress { address: address("store.example:4286"), since: NOW, is_lost: true }],
             }),
+        "store_point.locks_known": Event::StorePoint(store_point::Event::LocksKnown { .. }) =>
+            Event::StorePoint(store_point::Event::LocksKnown { store_point: STORE_POINT, are_known: false }),
         "cluster.device_ca_kept": Event::Cluster(cluster::Event::DeviceCaKept) => Event::Cluster(cluster::Event::DeviceCaKept),
         "cluster.device_ca_retired": Event::Cluster(cluster::Event::DeviceCaRetired { .. }) =>
             Event::Cluster(cluster::Event::DeviceCaRetired { successor: certificates::REQUIRED_CA }),
@@ -2004,6 +2006,7 @@ fn destination(balancing: Balancing) -> Destination {
         restic: repository::DestinationSettings::default(),
         mirroring: mirror::Mirroring::default(),
         former_addresses: Vec::new(),
+        restic_changes: Default::default(),
         created: STAMP,
         changed: STAMP,
     }

@@ -1,7 +1,7 @@
 //! Renewal of a storage server's certificate. Used from [`bursar_domain::Level::FIFTH`] on.
 
-use bursar_domain::Timestamp;
-use bursar_net::{CertificateRequest, Credentials, Fingerprint};
+use bursar_domain::{Hash, Timestamp, cluster::own_certificates::OwnCertificate};
+use bursar_net::{CertificateRequest, Credentials, Fingerprint, HostFacts};
 use serde::{Deserialize, Serialize};
 
 /// A storage server asks whether it needs a new certificate.
@@ -42,6 +42,12 @@ impl InstalledCertificate {
             hosts: None,
         }
     }
+}
+
+/// What a machine reports of the operator's own certificate.
+#[doc(hidden)]
+pub fn own_certificate(facts: &HostFacts) -> OwnCertificate {
+    OwnCertificate::new(&facts.hosts, Hash::of(&facts.issuer), Timestamp(facts.not_after_unix_ms))
 }
 
 /// The response to a [`CertificateCheck`].

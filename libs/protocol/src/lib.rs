@@ -41,7 +41,7 @@ pub use archives::{
     ArchiveOperation, ArchiveRefusal, ArchiveRefusalCode, ArchiveResponse, ByteRange, CopyOperation, CopyRequest, DATA_BYTES_MAX,
     DeviceRequest, Listing, OBJECT_BYTES_MAX, OBJECT_NAME_BYTES_MAX, OBJECTS_MAX, ObjectInfo, ObjectName, PAGE_OBJECTS_MAX,
 };
-pub use certificates::{CertificateCheck, CertificateFiles, CertificateResponse, InstalledCertificate};
+pub use certificates::{CertificateCheck, CertificateFiles, CertificateResponse, InstalledCertificate, own_certificate};
 pub use checks::{AuthorityRequest, AuthorityResponse, Examined, PathWarning};
 pub use cluster_keys::{MissingKey, all_cluster_keys_at, cluster_key_at};
 pub use feed::{FeedItem, Follow};

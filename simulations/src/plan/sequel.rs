@@ -24,6 +24,10 @@ pub enum Sequel {
     AbandonedDisk { choice: u64 },
     /// Operators deactivate the device of a repository, and purge it.
     PurgedRepository,
+    /// Operators rotate the certificate authority, and retire the former one for devices.
+    RetiredDeviceCa,
+    /// A storage server gets an own certificate that expires soon, and then its renewal. It needs TLS.
+    OwnCertificate { choice: u64 },
     /// A new storage server is added with wrong and outdated connection strings, and never joins.
     StrayServer,
     /// New authority nodes use revoked and used join tokens. One is admitted, but never starts.

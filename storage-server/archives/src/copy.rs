@@ -42,6 +42,11 @@ pub(crate) use source::SourceClient;
 
 /// The source is sealed when the rest takes at most this long, at the rate of the last pass.
 const SEALED_DURATION: Duration = Duration::from_secs(5);
+/// After so many passes that were hardly smaller than the one before, the rest may take [`SEALED_DURATION_MAX`]. After twice as
+/// many, the move fails.
+const SETBACKS_MAX: u32 = 4;
+/// A server holds the requests of restic for twice as long.
+const SEALED_DURATION_MAX: Duration = Duration::from_secs(60);
 /// The rate of a short pass is mostly latency, so a rest of this size is always small enough.
 const SETTLED_BYTES_MIN: u64 = 256 << 10;
 /// A batch ends with the object that reaches this size. After a crash, the batch is read again for its hashes.
@@ -216,15 +221,24 @@ struct Pass {
 }
 
 impl Copier<'_> {
-    /// A device that writes faster than the move copies delays it, and is not delayed itself.
+    /// A device that keeps writing faster than the move copies makes it fail, and does not fail itself.
     async fn copy_until_settled(&mut self) -> Result<(), CopyError> {
         let mut settled_bytes = 0;
-        loop {
+        let mut last_pass_bytes = u64::MAX;
+        let mut setbacks = 0;
+        while setbacks < 2 * SETBACKS_MAX {
             let began = Instant::now();
             let Some(copied) = self.pass(Some(settled_bytes)).await?.copied_bytes else { return Ok(()) };
-            let within_limit = u128::from(copied) * SEALED_DURATION.as_millis() / began.elapsed().as_millis().max(1);
+            if copied > last_pass_bytes - last_pass_bytes / 10 {
+                setbacks += 1;
+            }
+            last_pass_bytes = copied;
+            let limit = if setbacks < SETBACKS_MAX { SEALED_DURATION } else { SEALED_DURATION_MAX };
+            let within_limit = u128::from(copied) * limit.as_millis() / began.elapsed().as_millis().max(1);
             settled_bytes = u64::try_from(within_limit).unwrap_or(u64::MAX).max(SETTLED_BYTES_MIN);
         }
+        let detail = format!("the device keeps writing faster than the move copies: {last_pass_bytes} bytes during one pass");
+        Err(CopyError { failure: Failure::SourceBusy, is_retryable: false, detail })
     }
 
     /// Copies what is missing, unless that is at most `settled_bytes`.

@@ -336,7 +336,7 @@ impl ArchiveStore {
             Some(true) => return Ok(()),
             Some(false) => {}
             // A read-only disk can still be restored from.
-            None => _ = layout::remove_files(folder, UPLOAD),
+            None => _ = remove_temporary_files(folder),
         }
         self.audit(copy, folder).map(drop)
     }
@@ -425,4 +425,13 @@ fn measure(folder: &dyn Folder, prefix: &str) -> io::Result<u64> {
     object_names(folder, prefix)?.iter().try_fold(0, |sum: u64, name| {
         Ok(sum.saturating_add(object::stored_bytes(folder, &file_name(prefix, name))?.unwrap_or(0)))
     })
+}
+
+/// One of them can be a deleted object, whose rename a killed process has not synced. Its room is free only after that.
+fn remove_temporary_files(folder: &dyn Folder) -> io::Result<()> {
+    if folder.names(UPLOAD)?.is_empty() {
+        return Ok(());
+    }
+    layout::remove_files(folder, UPLOAD)?;
+    folder.sync()
 }

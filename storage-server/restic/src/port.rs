@@ -65,6 +65,7 @@ impl SharedPort {
             repositories: self.repositories.clone(),
             remote,
             activity,
+            // The ports for devices have the default timeout.
             connected_at: handshake_deadline - ConnectionLimits::default().handshake_timeout,
             signed: Mutex::default(),
             is_visit_recorded: AtomicBool::new(false),

@@ -8,9 +8,9 @@ use tokio::{
     task::JoinSet,
 };
 
-use super::Procedure;
+use super::{Procedure, procedures::Naming};
 use crate::support::{
-    Fleet,
+    BURSAR, Fleet,
     archives::Vault,
     free_addresses,
     restic::{Laptop, restic},
@@ -19,7 +19,7 @@ use crate::support::{
     until,
 };
 
-/// The URL of the first names a server, and that of the second the destination.
+/// The URL of the first names a server, and that of the second the destination, as `localhost`.
 pub const DEVICES: [&str; 2] = ["laptop", "desktop"];
 
 pub struct Life {
@@ -33,7 +33,11 @@ pub struct Life {
 
 impl Life {
     pub async fn begin() -> Self {
-        let mut vault = Vault::new(Fleet::single_node_with_window(detection_window_ms()).await, 0, 0).await;
+        Self::begin_in(Fleet::single_node_with_window(detection_window_ms()).await).await
+    }
+
+    pub async fn begin_in(fleet: Fleet) -> Self {
+        let mut vault = Vault::new(fleet, 0, 0).await;
         for number in [2, 3] {
             let mut server = StorageServer::on_host(&vault.fleet, &format!("store-{number}"), &format!("127.0.0.{number}"));
             server.start();
@@ -46,8 +50,9 @@ impl Life {
         vault.mirror("");
         let target = Arc::new(Mutex::new(vault.servers[0].transfer_address()));
         let mut life = Self { laptop: Laptop::in_vault(vault).await, counter: 3, target, forwarders: JoinSet::new() };
-        let address = life.new_name().await;
-        life.bursar(&format!("destination restic vault --address {address}"));
+        let [address, ..] = free_addresses(life.laptop.vault.fleet.folder());
+        life.redirect(&address).await;
+        life.bursar(&format!("destination restic vault --address {}", address.replace("127.0.0.1", "localhost")));
         life.bursar("device add desktop --destination vault --out desktop");
         for device in DEVICES {
             until("the repository is created", async || {
@@ -57,6 +62,14 @@ impl Life {
             life.assert_works(device);
         }
         life
+    }
+
+    /// For the machines that start from now on, after an upgrade.
+    pub fn use_the_new_program(&mut self) {
+        let fleet = &mut self.laptop.vault.fleet;
+        for id in fleet.ids() {
+            fleet.node_mut(id).program = BURSAR.into();
+        }
     }
 
     /// Both outputs of a command, which must succeed.
@@ -99,10 +112,21 @@ impl Life {
         let done = procedure.carry_out(self).await;
         let mut locked_out = Vec::new();
         for device in DEVICES {
-            if done.names(device) {
-                until(&format!("the alert lists {device}"), async || self.alert().await.contains(device).then_some(())).await;
-                assert!(self.back_up(device).is_err(), "{device} was named without a cause: {}", done.preview);
-                locked_out.push(device);
+            match done.naming_of(device) {
+                Naming::None => {}
+                Naming::Certain => {
+                    until(&format!("the alert lists {device}"), async || self.is_listed(device).await.then_some(())).await;
+                    assert!(self.back_up(device).is_err(), "{device} was named without a cause: {}", done.preview);
+                    locked_out.push(device);
+                }
+                Naming::Possible => {
+                    let outcome = async || {
+                        if self.is_listed(device).await { Some(true) } else { self.back_up(device).ok().map(|()| false) }
+                    };
+                    if until(&format!("{device} works, or the alert lists it"), outcome).await {
+                        locked_out.push(device);
+                    }
+                }
             }
         }
         std::thread::scope(|scope| {
@@ -116,6 +140,10 @@ impl Life {
             until(&format!("{device} is back"), async || self.back_up(device).ok()).await;
         }
         until("no device is locked out", async || self.alert().await.is_empty().then_some(())).await;
+    }
+
+    async fn is_listed(&self, device: &str) -> bool {
+        self.alert().await.contains(device)
     }
 
     /// The text of the critical alert about locked-out devices; empty if it does not fire.

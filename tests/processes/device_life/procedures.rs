@@ -8,11 +8,13 @@ use bursar_wire::{
     archives::Archive, certificates::Certificates, moves::MoveStage, servers::ServerCondition, store_points::StorePointCondition,
     times::rfc3339,
 };
+use tokio::net::TcpStream;
 
-use super::fleet::{DEVICES, Life};
+use super::fleet::Life;
 use crate::support::{
     archives::{list, read},
     recovery::take_backup,
+    restic::OWN_CERTIFICATE_FOR_LOCALHOST,
     storage::{StorageServer, until_offline, until_store_point},
     until,
 };
@@ -30,8 +32,17 @@ pub enum Procedure {
     MoveServer,
     RetireDeviceCa,
     RollBack,
-    /// It gives the node another ID and directory, so it comes last.
+    ReplaceStorePoint,
+    AttachDisk,
+    AdoptLeftover,
+    MaintainServer,
+    ReplaceLicenseKey,
+    RecoverAuthority,
+    /// It can be done once.
+    AddOwnCertificate,
+    /// It gives the node another ID and directory, so only [`Self::LoseSite`] can follow.
     RestoreAuthority,
+    LoseSite,
 }
 
 pub struct Done {
@@ -45,14 +56,31 @@ pub enum Remedy {
     None,
     Redirect(String),
     ReplaceCaFile,
-    NewCredential,
+    AppendOwnCa,
+    /// With the name of the destination.
+    NewCredential(&'static str),
     Resume,
     RedirectAndResume(String),
 }
 
+/// What a preview says of a device.
+pub enum Naming {
+    None,
+    Certain,
+    /// It depends on events that the authority has lost.
+    Possible,
+}
+
 impl Done {
-    pub fn names(&self, device: &str) -> bool {
-        self.preview.lines().any(|line| line.contains("locks out") && line.contains(device))
+    pub fn naming_of(&self, device: &str) -> Naming {
+        let says = |words| self.preview.lines().any(|line| line.contains(words) && line.contains(device));
+        if says("This locks out") {
+            Naming::Certain
+        } else if says("This may lock out") {
+            Naming::Possible
+        } else {
+            Naming::None
+        }
     }
 }
 
@@ -71,9 +99,15 @@ impl Remedy {
                     life.laptop.shell.output_of(&format!("bursar cluster certificates ca >{device}/ca.crt"));
                 }
             }
-            Self::NewCredential => {
+            Self::AppendOwnCa => {
                 for device in devices {
-                    life.laptop.shell.output_of(&format!("rm -r {device} && bursar credential add {device} --out {device}"));
+                    life.laptop.shell.output_of(&format!("cat own-ca.crt >>{device}/ca.crt"));
+                }
+            }
+            Self::NewCredential(destination) => {
+                for device in devices {
+                    let add = format!("bursar credential add {device} --destination {destination} --out {device}");
+                    life.laptop.shell.output_of(&format!("rm -r {device} && {add}"));
                 }
             }
         }
@@ -81,7 +115,8 @@ impl Remedy {
 }
 
 impl Procedure {
-    pub const REPEATABLE: [Self; 11] = [
+    /// The repeatable ones that the quick tier goes through.
+    pub const MAIN: [Self; 11] = [
         Self::RotateCa,
         Self::RotateKey,
         Self::ChangeDestinationAddress,
@@ -93,6 +128,15 @@ impl Procedure {
         Self::MoveServer,
         Self::RetireDeviceCa,
         Self::RollBack,
+    ];
+    /// The others that can be repeated.
+    pub const FURTHER: [Self; 6] = [
+        Self::ReplaceStorePoint,
+        Self::AttachDisk,
+        Self::AdoptLeftover,
+        Self::MaintainServer,
+        Self::ReplaceLicenseKey,
+        Self::RecoverAuthority,
     ];
 
     pub async fn carry_out(self, life: &mut Life) -> Done {
@@ -113,10 +157,18 @@ impl Procedure {
                 let to = rfc3339(Timestamp(SystemClock.now_unix_ms()));
                 Done {
                     preview: life.confirm(&format!("archive rollback laptop --to {to}"), "--yes --wait"),
-                    remedy: Remedy::NewCredential,
+                    remedy: Remedy::NewCredential("vault"),
                 }
             }
+            Self::ReplaceStorePoint => life.replace_store_point().await,
+            Self::AttachDisk => life.attach_disk().await,
+            Self::AdoptLeftover => life.adopt_leftover().await,
+            Self::MaintainServer => life.maintain_server().await,
+            Self::ReplaceLicenseKey => life.replace_license_key(),
+            Self::RecoverAuthority => life.recover_authority().await,
+            Self::AddOwnCertificate => life.add_own_certificate().await,
             Self::RestoreAuthority => life.restore_authority().await,
+            Self::LoseSite => life.lose_site().await,
         }
     }
 }
@@ -154,8 +206,18 @@ impl Life {
     }
 
     async fn home_of_laptop(&self) -> (Archive, usize) {
-        let archive = self.laptop.until_in_force().await;
-        let index = self.laptop.vault.servers.iter().position(|server| server.id == archive.home.server);
+        self.home_of_laptop_after(|_| true).await
+    }
+
+    /// Waits for a home on such a store point. An attached disk gives the archive another ID.
+    async fn home_of_laptop_after(&self, is_awaited: impl Fn(u64) -> bool) -> (Archive, usize) {
+        let vault = &self.laptop.vault;
+        let archive = until("the home has the credentials", async || {
+            let archive = list::<Archive>(&vault.client, "archives", Some("device_name=laptop")).await.pop()?;
+            (is_awaited(archive.home.store_point) && !archive.repository.as_ref()?.pending).then_some(archive)
+        })
+        .await;
+        let index = vault.servers.iter().position(|server| server.id == archive.home.server);
         (archive, index.expect("the server of the home"))
     }
 
@@ -211,7 +273,7 @@ impl Life {
 
     async fn until_all_are_mirrored(&self) {
         let vault = &self.laptop.vault;
-        for archive in list::<Archive>(&vault.client, "archives", None).await {
+        for archive in list::<Archive>(&vault.client, "archives", Some("format=restic")).await {
             vault.until_mirrored(archive.id).await;
         }
     }
@@ -271,15 +333,127 @@ impl Life {
     async fn restore_authority(&mut self) -> Done {
         let (archive, index) = self.home_of_laptop().await;
         self.add_server().await;
+        take_backup(&self.laptop.shell);
+        self.move_to_the_newest_server(&archive).await;
         let vault = &mut self.laptop.vault;
+        vault.servers.last_mut().expect("the new home").kill();
+        let preview = vault.restore_authority().await;
+        vault.servers.pop();
+        self.lead_names_to(&self.laptop.vault.servers[index]);
+        Done { preview, remedy: Remedy::Resume }
+    }
+
+    async fn replace_store_point(&mut self) -> Done {
+        let (archive, _) = self.home_of_laptop().await;
+        self.add_server().await;
+        let (successor, _) = self.laptop.vault.directories.last_key_value().expect("the new store point");
+        let command = format!("store-point replace id:{} --with id:{successor}", archive.home.store_point);
+        Done { preview: self.confirm(&command, "--yes"), remedy: Remedy::None }
+    }
+
+    /// The disk was given up, and returns.
+    async fn attach_disk(&mut self) -> Done {
+        let (archive, index) = self.home_of_laptop().await;
+        let lost = archive.home.store_point;
+        let directory = self.laptop.vault.directories[&lost].clone();
+        fs::rename(&directory, self.laptop.path("unmounted")).expect("the disk is gone");
+        until_offline(&self.laptop.vault.fleet, lost, "missing").await;
+        let mut preview = self.confirm(&format!("store-point abandon id:{lost}"), "--yes");
+        fs::rename(self.laptop.path("unmounted"), &directory).expect("the disk returns");
+        let server = self.laptop.vault.servers[index].id;
+        preview += &self
+            .confirm(&format!("store-point attach after-{lost} --server id:{server} --directory {}", directory.display()), "");
+        let (attached, _) = self.home_of_laptop_after(|home| home != lost).await;
+        self.laptop.vault.directories.insert(attached.home.store_point, directory);
+        Done { preview, remedy: Remedy::None }
+    }
+
+    /// The new home of a move is lost, and the copy that the move has left behind replaces it.
+    async fn adopt_leftover(&mut self) -> Done {
+        let (archive, _) = self.home_of_laptop().await;
+        self.add_server().await;
+        let target = self.move_to_the_newest_server(&archive).await;
+        let vault = &self.laptop.vault;
+        fs::remove_dir_all(&vault.directories[&target]).expect("the disk is gone");
+        until_offline(&vault.fleet, target, "missing").await;
+        let mut preview = self.confirm(&format!("store-point abandon id:{target}"), "--yes");
+        preview += &self.confirm(&format!("archive adopt {}", archive.home.directory), "");
+        self.laptop.vault.set_policy(365, 900).await;
+        self.home_of_laptop_after(|home| home != target).await;
+        Done { preview, remedy: Remedy::Resume }
+    }
+
+    /// Returns the new store point. The former copy stays.
+    async fn move_to_the_newest_server(&self, archive: &Archive) -> u64 {
+        let vault = &self.laptop.vault;
         let (&target, _) = vault.directories.last_key_value().expect("the new store point");
         vault.run("destination archive-policy vault --cleanup-delay 1h");
-        take_backup(&self.laptop.shell);
         vault.until_stage(vault.start_move(archive.id, target).await, MoveStage::Switched).await;
-        vault.servers.last_mut().expect("the new home").kill();
-        vault.restore_authority().await;
-        self.lead_names_to(&self.laptop.vault.servers[index]);
-        // A restore has no preview: the manual says which devices it affects.
-        Done { preview: format!("locks out {}", DEVICES[0]), remedy: Remedy::Resume }
+        target
+    }
+
+    async fn maintain_server(&mut self) -> Done {
+        let (_, index) = self.home_of_laptop().await;
+        let id = self.laptop.vault.servers[index].id;
+        let mut preview = self.confirm(&format!("server maintenance id:{id} --for 1h"), "");
+        self.laptop.vault.servers[index].restart_with_settings(|settings| settings);
+        preview += &self.confirm(&format!("server activate id:{id}"), "");
+        self.until_all_serve().await;
+        Done { preview, remedy: Remedy::None }
+    }
+
+    /// New servers read the key from the directory of the first node.
+    fn replace_license_key(&self) -> Done {
+        let preview = self.bursar("cluster replace-license-key --out new-license.key --yes");
+        fs::rename(self.laptop.path("new-license.key"), self.laptop.vault.fleet.node(1).dir.join("license.key"))
+            .expect("the key");
+        Done { preview, remedy: Remedy::None }
+    }
+
+    async fn recover_authority(&mut self) -> Done {
+        let fleet = &mut self.laptop.vault.fleet;
+        fleet.kill_all();
+        for lost in fleet.others(1) {
+            fleet.remove_node(lost);
+        }
+        let command = format!("authority recover --dir {}", fleet.node(1).dir.display());
+        let preview = self.confirm(&command, "--yes --force");
+        self.laptop.vault.fleet.restart(1);
+        self.laptop.vault.fleet.wait_until_ready(1).await;
+        self.home_of_laptop().await;
+        Done { preview, remedy: Remedy::None }
+    }
+
+    /// For the name that the desktop uses, against the advice of the manual.
+    async fn add_own_certificate(&mut self) -> Done {
+        self.laptop.shell.output_of(OWN_CERTIFICATE_FOR_LOCALHOST);
+        let preview = self.confirm("destination restic vault --address localhost:443 --device-ca-file own-ca.crt", "");
+        let table = self.laptop.own_certificate_table();
+        for server in &mut self.laptop.vault.servers {
+            server.restart_with_settings(|settings| settings + &table);
+        }
+        self.until_all_serve().await;
+        self.change_destination_address().await;
+        Done { preview, remedy: Remedy::AppendOwnCa }
+    }
+
+    async fn lose_site(&mut self) -> Done {
+        self.until_all_are_mirrored().await;
+        let vault = &mut self.laptop.vault;
+        for server in vault.servers.iter_mut().filter(|server| !server.name.starts_with("offsite")) {
+            server.kill();
+            server.wait_for_condition(&vault.fleet, ServerCondition::Offline).await;
+        }
+        Done {
+            preview: self.confirm("destination promote vault --in-place", "--yes --wait"),
+            remedy: Remedy::NewCredential("offsite"),
+        }
+    }
+
+    /// restic 0.14 gives up if its first request finds no server.
+    async fn until_all_serve(&self) {
+        for server in &self.laptop.vault.servers {
+            until("the server listens", async || TcpStream::connect(server.transfer_address()).await.ok()).await;
+        }
     }
 }

@@ -58,16 +58,17 @@ impl Fleet {
 }
 
 impl Vault {
-    /// Loses the only authority node, and restores the backup of [`take_backup`].
-    pub async fn restore_authority(&mut self) {
+    /// Loses the only authority node, and restores the backup of [`take_backup`]. Returns what the command has printed.
+    pub async fn restore_authority(&mut self) -> String {
         let (shell, addresses) = (Manual::of(&self.fleet, &[]).shell, self.fleet.addresses_of(1));
         self.fleet.kill_all();
         fs::remove_dir_all(self.fleet.remove_node(1).dir).expect("the data is lost");
         let dir = self.fleet.folder().join("restored");
-        shell.output_of(&commands_of(RECOVERY_PAGE, "Restore a backup", &dir, &addresses)[0]);
+        let printed = shell.output_of(&format!("{} 2>&1", commands_of(RECOVERY_PAGE, "Restore a backup", &dir, &addresses)[0]));
         let restored = self.fleet.add_node(Node::member(addresses, &dir));
         self.fleet.wait_until_ready(restored).await;
         self.client = self.fleet.client();
+        printed
     }
 }
 

@@ -35,6 +35,14 @@ while [ ! -e stop ]; do
 done
 "#;
 
+/// Writes `own.crt`, `own.key` and `own-ca.crt`.
+pub const OWN_CERTIFICATE_FOR_LOCALHOST: &str = "
+set -e; umask 077; new='openssl req -x509 -newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes'
+$new -subj /CN=Own -keyout ca.key -out own-ca.crt
+$new -subj /CN=localhost -keyout own.key -out own.crt -CA own-ca.crt -CAkey ca.key \\
+    -addext subjectAltName=DNS:localhost -addext basicConstraints=CA:FALSE
+";
+
 /// A round for [`Laptop::repeat`].
 pub fn back_up_and_prune(new_bytes: usize) -> String {
     format!("head -c {new_bytes} /dev/urandom >files/changing; run backup files; run forget --keep-last 1 --prune")
@@ -97,6 +105,11 @@ impl Laptop {
         self.until_alert("devices_locked_out").await;
         self.vault.run(&format!("credential add laptop --out {}", self.path("renewed").display()));
         self.until_in_force().await;
+    }
+
+    /// The settings of a server for [`OWN_CERTIFICATE_FOR_LOCALHOST`].
+    pub fn own_certificate_table(&self) -> String {
+        format!("\n[device_certificate]\ncertificate_file = {:?}\nkey_file = {:?}\n", self.path("own.crt"), self.path("own.key"))
     }
 
     pub fn path(&self, name: &str) -> PathBuf {

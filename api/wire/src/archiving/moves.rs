@@ -37,7 +37,7 @@ pub struct Move {
     /// Current stage of the move.
     pub stage: MoveStage,
     /// Why the move was cancelled or has failed; otherwise null. The codes are `cancelled`, `obsolete`, `target_full`,
-    /// `target_unavailable`, `source_unavailable`, `source_damaged`, `digest_mismatch` and `restored`.
+    /// `target_unavailable`, `source_unavailable`, `source_damaged`, `source_busy`, `digest_mismatch` and `restored`.
     pub end: Option<CodedReason>,
     /// Size of the archive in bytes when the move was planned, later that of the verified copy.
     pub bytes: u64,

@@ -43,6 +43,11 @@ impl DryRun {
         let events = records.iter().map(|record| EventLine::of(state, record)).collect();
         Self { events, outcome: reply.into(), warnings, promotion: None }
     }
+
+    /// Its warnings about devices whose files would no longer work.
+    pub fn into_lockouts(self) -> Vec<Warning> {
+        self.warnings.into_iter().filter(|warning| warning.code == crate::repositories::DEVICES_LOCKED_OUT).collect()
+    }
 }
 
 /// A warning that does not prevent a change.

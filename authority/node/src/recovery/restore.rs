@@ -6,7 +6,7 @@ use std::{
 };
 
 use bursar_backup::{BackupReader, Contents, Header, SecretKeys};
-use bursar_domain::{AuthorityNodeId, Revision, Version, cluster};
+use bursar_domain::{AuthorityNodeId, Revision, State, Version, cluster};
 use bursar_fleet::IssueError;
 use bursar_host::World;
 use bursar_macros::boxed;
@@ -52,6 +52,13 @@ pub struct Restored {
 /// so an attempt that fails or is interrupted can be repeated.
 #[boxed]
 pub async fn restore(world: &World, restoring: Restoring<'_>) -> Result<Restored, RecoveryError> {
+    Ok(restore_with_state(world, restoring).await?.0)
+}
+
+/// Like [`restore`]. It also returns the state of the new node.
+#[doc(hidden)]
+#[boxed]
+pub async fn restore_with_state(world: &World, restoring: Restoring<'_>) -> Result<(Restored, State), RecoveryError> {
     let Restoring { backup, keys, directory: root, config, with_setup_secret } = restoring;
     let unusable = |source| RecoveryError::Backup { file: backup.to_owned(), source };
     let file = BufReader::with_capacity(READ_BYTES, FileReader { files: &*world.files, path: backup, offset: 0 });
@@ -102,7 +109,7 @@ pub async fn restore(world: &World, restoring: Restoring<'_>) -> Result<Restored
         key: &key,
         cluster_key: &cluster_key,
     })?;
-    Ok(Restored { backup: header, started, expected_addresses })
+    Ok((Restored { backup: header, started, expected_addresses }, state))
 }
 
 /// Reads a file from its start to its end.

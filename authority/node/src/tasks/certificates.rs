@@ -6,13 +6,8 @@
 use std::{convert::Infallible, sync::Arc, time::Duration};
 
 use bursar_domain::{
-    Actor, AuthorityNodeId, Hash, Level, State, Timestamp,
-    cluster::{
-        self, Cluster,
-        certificates::Certificate,
-        device_ca::RequiredCa,
-        own_certificates::{self, OwnCertificate},
-    },
+    Actor, AuthorityNodeId, Level, State, Timestamp,
+    cluster::{self, Cluster, certificates::Certificate, own_certificates},
     upgrade::Machine,
     would_change_at,
 };
@@ -21,7 +16,7 @@ use bursar_macros::boxed;
 use bursar_net::{
     ActiveCredentials, AuthorityFacts, Blocking, CertificateError, Fingerprint, HostFacts, JobLost, Member, SubjectName,
 };
-use bursar_protocol::InstalledCertificate;
+use bursar_protocol::{InstalledCertificate, own_certificate};
 use bursar_raft::Node;
 use bursar_storage::StorageError;
 use tokio::{sync::watch, time::sleep};
@@ -144,7 +139,7 @@ impl Renewal {
     }
 
     fn report_of_own(&self, state: &State) -> Option<CertificateStep> {
-        let certificate = self.own.borrow().as_ref().map(|own| OwnCertificate::new(&own.hosts, Timestamp(own.not_after_unix_ms)));
+        let certificate = self.own.borrow().as_ref().map(own_certificate);
         let is_recorded = own_certificates::of(state, Machine::AuthorityNode(self.me)) == certificate.as_ref();
         let report = cluster::Command::ReportOwnCertificate { node: self.me, certificate };
         (!is_recorded && state.level() >= Level::SEVENTH).then(|| CertificateStep::Report(Box::new(report)))
@@ -202,11 +197,8 @@ pub(crate) async fn check_certificates(node: &Node) -> Infallible {
 /// Devices that have both authorities could not connect either if servers kept presenting the expired one.
 fn retirement(cluster: &Cluster, now: Timestamp) -> Option<cluster::Command> {
     let certificates = &cluster.certificates;
-    if certificates.devices.kept.as_ref()?.expires_at > now || certificates.overlap_since.is_some() {
-        return None;
-    }
-    let fingerprint = Hash(*Fingerprint::from_pem(&cluster.ca_certificate).ok()?.as_bytes());
-    Some(cluster::Command::RetireDeviceCa { successor: RequiredCa { number: certificates.ca(), fingerprint } })
+    let is_due = certificates.devices.kept.as_ref()?.expires_at <= now && certificates.overlap_since.is_none();
+    is_due.then_some(cluster::Command::RetireDeviceCa)
 }
 
 /// After a failure, the next check plans the command again.

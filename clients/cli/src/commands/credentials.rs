@@ -93,7 +93,7 @@ pub enum CredentialCommand {
         /// ID or name of the destination, if the device has archives in several
         #[arg(long, conflicts_with = "all")]
         destination: Option<String>,
-        /// Resume the credentials of all devices
+        /// Resume the credentials of all devices, except those whose backup was running
         #[arg(long, conflicts_with = "idempotency_key")]
         all: bool,
         #[command(flatten)]
@@ -158,11 +158,19 @@ async fn advise_address(session: &mut Session<'_>, destination: u64) -> Result<(
     }
 }
 
-async fn resume(session: &mut Session<'_>, archives: Vec<Archive>, options: &ChangeOptions) -> Result<(), Failure> {
+async fn resume(session: &mut Session<'_>, archives: Vec<Archive>, all: bool, options: &ChangeOptions) -> Result<(), Failure> {
     let mut resumed = Vec::new();
     for archive in archives {
         let credentials: CredentialList = session.read(&format!("{}/credentials", archive.api_path())).await?;
         if !credentials.has_suspended() {
+            continue;
+        }
+        if all && credentials.backup_was_running {
+            session.console.eprintln(&format!(
+                "skipped {}: a backup was running before the promotion. When it has ended, run: bursar credential resume {}",
+                archive.described(),
+                archive.guid
+            ))?;
             continue;
         }
         let answer = session.client.act(&format!("{}/resume-credentials", archive.api_path()), options.change()).await?;
@@ -173,7 +181,7 @@ async fn resume(session: &mut Session<'_>, archives: Vec<Archive>, options: &Cha
         resumed.push(archive);
     }
     let count = counted(resumed.len() as u64, "archive");
-    session.show(&json!({ "items": resumed }), || format!("{count} with suspended credentials"))
+    session.show(&json!({ "items": resumed }), || format!("{count} {}", if options.dry_run { "to resume" } else { "resumed" }))
 }
 
 /// The archives and mirrors whose devices are locked out.
@@ -229,14 +237,14 @@ impl CredentialCommand {
                 })?;
                 show_credentials(session, &VersionOptions::default(), &answer.json()?, &[]).await
             }
-            Self::Resume { archive, destination, options, .. } => {
+            Self::Resume { archive, destination, all, options } => {
                 let archives = match archive {
                     Some(archive) => {
                         vec![ArchiveReference { archive, destination }.find(session, &VersionOptions::default()).await?]
                     }
                     None => locked_out(session).await?,
                 };
-                resume(session, archives, &options).await
+                resume(session, archives, all, &options).await
             }
         }
     }

@@ -160,9 +160,7 @@ impl Session<'_> {
 
     /// For a change without a prompt: names the devices that its dry run would lock out.
     pub(crate) fn warn_of_lockouts(&mut self, dry_run: &Answer) -> Result<(), Failure> {
-        let DryRun { mut warnings, .. } = dry_run.json()?;
-        warnings.retain(|warning| warning.code == bursar_wire::repositories::DEVICES_LOCKED_OUT);
-        self.show_warnings(&warnings)
+        self.show_warnings(&dry_run.json::<DryRun>()?.into_lockouts())
     }
 
     pub fn confirm(&mut self, mut question: Confirmation, warnings: &[Warning]) -> Result<(), Failure> {

@@ -41,6 +41,7 @@ impl Failure {
             Self::SourceDamaged => "source_damaged",
             Self::DigestMismatch => "digest_mismatch",
             Self::Restored => "restored",
+            Self::SourceBusy => "source_busy",
         }
     }
 }
@@ -54,6 +55,7 @@ impl fmt::Display for Failure {
             Self::SourceDamaged => "the archive is damaged or missing",
             Self::DigestMismatch => "the two copies differ",
             Self::Restored => "the authority was restored or recovered; both copies are kept",
+            Self::SourceBusy => "the device writes faster than the move copies; raise the rate",
         })
     }
 }

@@ -9,7 +9,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::{
     archive::{self, Archive},
-    destination,
+    destination::{self, Destination},
     draft::Draft,
     drain::{self, Storage},
     nouns::DestinationId,
@@ -88,6 +88,22 @@ pub fn names_server(archive: &Archive, server: &Server) -> bool {
         let own = FormerAddress { address, since: server.created.at, is_lost: false };
         repository.credentials.iter().any(|credential| own.may_be_in(credential, repository.files_of(credential)))
     })
+}
+
+pub(super) fn belongs_to(address: &Address, server: &Server) -> bool {
+    of_server(server).any(|own| own == *address)
+}
+
+/// A name that no server of the destination has can lead to any of them.
+pub(super) fn leads_to(state: &State, address: &Address, server: &Server) -> bool {
+    belongs_to(address, server) || !destination::servers(state, server.destination).any(|other| belongs_to(address, other))
+}
+
+/// The addresses under which a credential from this time may reach a server.
+pub(super) fn of_time(destination: &Destination, server: &Server, issued_at: Timestamp) -> impl Iterator<Item = Address> {
+    let present = destination.restic.address.iter().filter(move |_| destination.restic_changes.address <= Some(issued_at));
+    let shared = destination.former_addresses.iter().map(|former| &former.address).chain(present).cloned();
+    shared.chain(of_server(server).filter(move |_| server.created.at <= issued_at))
 }
 
 /// The addresses of a destination's servers, with the time from which each can be in a URL.

@@ -5,21 +5,21 @@ use serde::{Deserialize, Serialize};
 use crate::{
     access::{Place, Required, check_required},
     archive::{self, PlacementReason, TicketKey},
-    cursor::Cursor,
+    cursor::{Cursor, Epoch},
     decision::{Outcome, Reply},
     device,
     draft::Draft,
     hash::Hash,
     ids::ArchiveGuid,
     level::Level,
-    nouns::{ArchiveId, DestinationId, DeviceGroupId, DeviceId, StorePointId},
+    nouns::{ArchiveId, DestinationId, DeviceGroupId, DeviceId, ServerId, StorePointId},
     permission::Permission,
     rejection::{Rejection, check_count},
     state::State,
     time::Timestamp,
 };
 
-use super::{Event, Restriction, emit, existing, files, find, next_cursor, open, refresh_terms, trash};
+use super::{Event, Repository, Restriction, emit, existing, files, find, next_cursor, open, refresh_terms, restriction, trash};
 
 /// The maximum number of valid credentials of a repository.
 pub const CREDENTIALS_MAX: u32 = 16;
@@ -204,14 +204,53 @@ pub(crate) fn await_credential(draft: &mut Draft<'_>, id: ArchiveId) {
     }
 }
 
-/// Takes over a credential that was issued in records which the ledger has lost. Its revocation may be lost too. A later revocation
-/// in the ledger has either named it, or would have done so in a rollback or after a hijack.
+/// Gives the credentials of a lost repository to the archive that continues it, with the same copy or with an older one.
+pub(crate) fn inherit_credentials(draft: &mut Draft<'_>, id: ArchiveId, lost: &Repository, is_older_copy: bool) {
+    if draft.state().level() < Level::SEVENTH {
+        return;
+    }
+    // A server can still have terms with these, which must not bring them back.
+    let is_revoked = |id: &u32| lost.credentials.iter().all(|valid| valid.id != *id);
+    let revoked: Vec<_> = (1..=lost.last_credential).rev().filter(is_revoked).take(CREDENTIALS_MAX as usize).collect();
+    if !revoked.is_empty() {
+        emit(draft, id, Event::CredentialsRevoked { credentials: revoked });
+    }
+    for credential in &lost.credentials {
+        emit(draft, id, Event::CredentialIssued { credential: *credential });
+        if let Some(files) = lost.files_of(credential) {
+            emit(draft, id, Event::FilesRecorded { credential: credential.id, files: files.clone() });
+        }
+    }
+    if is_older_copy {
+        restriction::restrict(draft, id, Restriction::UnknownRuns, |credential| credential.access.can_add());
+    }
+    suspend_if_missed_by_revocation(draft, id);
+    refresh_terms(draft, id);
+}
+
+/// Below feature level 7, the revocation of a device's secret has left the credentials of its lost archives alone.
+pub(super) fn suspend_if_missed_by_revocation(draft: &mut Draft<'_>, id: ArchiveId) {
+    let state = draft.state();
+    let Some((archive, repository)) = find(state, id) else { return };
+    if state.devices().get(archive.device).is_some_and(|device| device.revocation.is_some()) {
+        let unused_since = ids(state, id, |credential| repository.files_of(credential).is_none());
+        restriction::restrict(draft, id, Restriction::Unconfirmed, |credential| unused_since.contains(&credential.id));
+    }
+}
+
+/// Takes over a credential that was issued in records which the ledger has lost. Its revocation may be lost too.
+///
+/// A later revocation in the ledger has either named it, or would have done so in a rollback or after a hijack.
 pub(super) fn recover(draft: &mut Draft<'_>, id: ArchiveId, lost: &Credential) {
     let state = draft.state();
-    let Some((_, repository)) = find(state, id) else { return };
-    let is_unknown =
-        repository.last_revocation < Some(lost.issued) && repository.credentials.iter().all(|it| it.secret != lost.secret);
-    if is_unknown && repository.credentials.len() < CREDENTIALS_MAX as usize {
+    let Some((archive, repository)) = find(state, id) else { return };
+    let is_known = repository.credentials.iter().any(|known| known.secret == lost.secret);
+    // Below feature level 7, a revocation has left only a gap in the IDs.
+    let is_in_gap = lost.id <= repository.last_credential && repository.credentials.iter().all(|known| known.id != lost.id);
+    if is_known || (is_in_gap && repository.last_revocation.is_none()) {
+        return;
+    }
+    if repository.last_revocation < Some(lost.issued) && repository.credentials.len() < CREDENTIALS_MAX as usize {
         let credential = Credential {
             id: lost.id.max(repository.last_credential.saturating_add(1)),
             issued: next_cursor(state),
@@ -220,6 +259,35 @@ pub(super) fn recover(draft: &mut Draft<'_>, id: ArchiveId, lost: &Credential) {
             ..*lost
         };
         emit(draft, id, Event::CredentialIssued { credential });
+    } else if lost.access.can_add() && !archive.is_mirror() && may_depend_on_lost_credential(repository, state.epoch()) {
+        emit(draft, id, Event::CredentialNeeded);
+    }
+}
+
+/// Whether a revocation has followed the restore, and nothing shows that the device has other files. An epoch is named after its
+/// start.
+fn may_depend_on_lost_credential(repository: &Repository, epoch: Epoch) -> bool {
+    let Some(revocation) = repository.last_revocation.filter(|revocation| revocation.epoch == epoch) else { return false };
+    let is_on_device = |credential: &Credential| {
+        let last_used_at = repository.files_of(credential).and_then(|files| files.last_used_at);
+        credential.access.can_add() && (credential.issued > revocation || last_used_at >= Some(Timestamp(epoch.0)))
+    };
+    !repository.awaits_credential && !repository.credentials.iter().any(is_on_device)
+}
+
+/// The lost records can have moved an archive, and only the home of that time has its later credentials.
+pub(super) fn recover_from_former_home(draft: &mut Draft<'_>, server: ServerId, guid: ArchiveGuid, former: &[Credential]) {
+    let state = draft.state();
+    let destination = state.servers().get(server).map(|server| server.destination);
+    let archive = archive::with_guid(state, guid).filter(|archive| Some(archive.destination) == destination);
+    let Some(id) = archive.filter(|archive| archive.status.is_stored()).map(|archive| archive.id) else { return };
+    let epoch = state.epoch();
+    let revision = state.revision();
+    for credential in former.iter().filter(|credential| credential.issued.epoch < epoch).take(CREDENTIALS_MAX as usize) {
+        recover(draft, id, credential);
+    }
+    if draft.state().revision() != revision {
+        refresh_terms(draft, id);
     }
 }
 
@@ -231,7 +299,11 @@ pub(crate) fn revoke_credentials(draft: &mut Draft<'_>, id: ArchiveId) {
 pub(crate) fn revoke_all(draft: &mut Draft<'_>, device: DeviceId) {
     let state = draft.state();
     let archives = archive::of_device(state, device).chain(archive::mirrors_of_device(state, device));
-    for id in archives.map(|archive| archive.id).collect::<Vec<_>>() {
+    // A promotion or a returning disk brings a lost archive back with its credentials.
+    let lost = archive::repositories(state).filter(|archive| {
+        archive.device == device && matches!(archive.status, archive::Status::Lost { .. }) && state.level() >= Level::SEVENTH
+    });
+    for id in archives.chain(lost).map(|archive| archive.id).collect::<Vec<_>>() {
         revoke_credentials(draft, id);
         refresh_terms(draft, id);
     }

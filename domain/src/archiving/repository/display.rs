@@ -12,8 +12,8 @@ impl fmt::Display for Restriction {
             Self::NeedsLock => "fenced against backups that began before the promotion",
             Self::ClientWithoutLocks => "suspended after a promotion, because the client takes no locks",
             Self::EarlierRuns => "suspended until the backup that began before the promotion has ended",
-            Self::UnknownRuns => "suspended, because a backup may be running that the former server has not reported",
-            Self::Unconfirmed => "suspended, because the restored authority may lack a revocation",
+            Self::UnknownRuns => "suspended, because a backup may be running that Bursar does not know",
+            Self::Unconfirmed => "suspended, because the ledger may lack its revocation",
         })
     }
 }

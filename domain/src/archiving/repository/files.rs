@@ -7,7 +7,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::{
     archive::{self, Archive},
-    cluster::{device_ca, own_certificates},
+    cluster::device_ca,
     draft::Draft,
     hash::Hash,
     ids::RepositoryName,
@@ -18,10 +18,11 @@ use crate::{
     time::Timestamp,
 };
 
-use super::{Credential, DestinationSettings, Event, Repository, addresses, emit, find, lockout};
+use super::{Credential, Event, Repository, addresses, emit, find, lockout};
 
 /// A later use of unchanged files is not worth a record within this time.
 const USE_PRECISION_MS: u64 = 3_600_000;
+const OWN_ISSUERS_MAX: usize = 4;
 
 /// The files of one credential.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -31,8 +32,9 @@ pub struct DeviceFiles {
     pub address: Address,
     /// The number of the newest certificate authority of the cluster that the device trusts. 0 if it is not known.
     pub ca: u32,
-    /// Whether the device trusts the operator's own certificate.
-    pub trusts_own_certificate: bool,
+    /// The [issuers](crate::cluster::own_certificates::OwnCertificate::issuer) of the operator's own certificates that the device
+    /// has accepted, oldest first.
+    pub own_issuers: Vec<Hash>,
     /// The credential that was locked out when this one was issued.
     pub replaces: Option<u32>,
     pub last_used_at: Option<Timestamp>,
@@ -55,10 +57,11 @@ pub struct Use {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case", deny_unknown_fields)]
 pub enum Presented {
-    /// With the fingerprint of the certificate authority that has signed it.
+    /// The one for devices, with the [fingerprint](device_ca::fingerprint) of the certificate authority that has signed it.
     Cluster(Hash),
-    Own,
-    /// The server has replaced its certificate during the handshake.
+    /// With its issuer.
+    Own(Hash),
+    /// The one that machines get, or one that the server has replaced during the handshake.
     Unknown,
 }
 
@@ -74,11 +77,9 @@ pub(super) fn record_issued(draft: &mut Draft<'_>, id: ArchiveId, credential: &C
     let state = draft.state();
     let Some((archive, _)) = find(state, id).filter(|_| state.level() >= Level::SEVENTH) else { return };
     let Some(address) = addresses::for_new_files(state, archive).as_deref().and_then(Address::of_url) else { return };
-    let has_own_ca = DestinationSettings::of(state, archive.destination).ca_certificate.is_some();
     let files = DeviceFiles {
         ca: state.cluster().map_or(0, |cluster| cluster.certificates.ca()),
-        // A public authority may have signed the certificate that is in use already.
-        trusts_own_certificate: has_own_ca || own_certificates::is_presented_at(state, archive.destination, &address),
+        own_issuers: Vec::new(),
         replaces: lockout::replaced_by(state, archive, credential),
         last_used_at: None,
         address,
@@ -101,15 +102,18 @@ pub(super) fn record_use(draft: &mut Draft<'_>, server: ServerId, used: &Use) {
     let mut files = known.cloned().unwrap_or(DeviceFiles {
         address: address.clone(),
         ca: 0,
-        trusts_own_certificate: false,
+        own_issuers: Vec::new(),
         replaces: None,
         last_used_at: None,
     });
     files.address = address.clone();
     match used.certificate {
         Presented::Cluster(signer) => files.ca = files.ca.max(device_ca::required_number(state, signer).unwrap_or(0)),
-        Presented::Own => files.trusts_own_certificate = true,
-        Presented::Unknown => {}
+        Presented::Own(issuer) if !files.own_issuers.contains(&issuer) => files.own_issuers.push(issuer),
+        Presented::Own(_) | Presented::Unknown => {}
+    }
+    if files.own_issuers.len() > OWN_ISSUERS_MAX {
+        files.own_issuers.remove(0);
     }
     let is_recent = files.last_used_at.is_some_and(|at| now.since_ms(at) < USE_PRECISION_MS);
     let is_awaited = repository.awaits_credential && credential.access.can_add();
@@ -125,6 +129,17 @@ pub(super) fn record_use(draft: &mut Draft<'_>, server: ServerId, used: &Use) {
 
 fn with_secret(archive: &Archive, secret: Hash) -> Option<&Credential> {
     archive.repository.as_ref()?.credentials.iter().find(|credential| credential.secret == secret)
+}
+
+/// Forgets which certificate authority each device has.
+pub(crate) fn forget_cas(state: &mut State) {
+    for id in archive::repositories(state).map(|archive| archive.id).collect::<Vec<_>>() {
+        state.tables.change_archive(id, |archive| {
+            for files in archive.repository.iter_mut().flat_map(|repository| repository.files.values_mut()) {
+                files.ca = 0;
+            }
+        });
+    }
 }
 
 /// The valid credentials of all repositories, with their files.

@@ -1,18 +1,25 @@
 //! The devices whose files do not work.
 //!
 //! An operation keeps the files on devices valid. If it cannot, its preview names the devices, and one critical alert lists them
-//! until they are back. No operation has its own code for that: both follow from [`all`], before and after its decision.
+//! until they are back. Both follow from [`all`], before and after the decision. Only a lockout that begins later, as at the end of a
+//! drain, needs a preview of its own.
 
 use std::{collections::BTreeSet, fmt};
 
 use crate::{
     alert::{AlertStatus, Extent, Reason},
     archive::{self, Archive, Status},
-    cluster::{device_ca, own_certificates},
+    cluster::{
+        device_ca,
+        own_certificates::{self, OwnCertificate},
+    },
+    destination::{self, Destination},
     excerpt::Excerpt,
     nouns::DeviceId,
+    server::Server,
     state::State,
     text::Address,
+    upgrade::Machine,
 };
 
 use super::{Credential, Repository, Restriction, addresses};
@@ -37,7 +44,7 @@ pub enum Cause<'s> {
     AddressMaybeLost(&'s Address),
     /// `ca.crt` lacks the certificate authority that signs the certificates for devices.
     CaRetired,
-    /// `ca.crt` lacks the authority of the operator's own certificate, which a server presents for the host of the URL.
+    /// `ca.crt` may lack the authority of the operator's own certificate, which a server presents for the host of the URL.
     OwnCertificate,
 }
 
@@ -107,10 +114,38 @@ pub fn cause_of<'s>(state: &'s State, archive: &Archive, credential: &Credential
     if let Some(lost) = former.iter().find(|former| former.is_lost && former.may_be_in(credential, files)) {
         return Some(if files.is_some() { Cause::AddressLost(&lost.address) } else { Cause::AddressMaybeLost(&lost.address) });
     }
-    if let Some(files) = files.filter(|files| own_certificates::is_presented_at(state, archive.destination, &files.address)) {
-        return (!files.trusts_own_certificate).then_some(Cause::OwnCertificate);
+    let destination = state.destinations().get(archive.destination)?;
+    let is_trusted = |certificate: &OwnCertificate| match files.map(|files| &files.own_issuers) {
+        Some(issuers) if !issuers.is_empty() => issuers.contains(&certificate.issuer),
+        _ => has_own_ca(destination, credential),
+    };
+    let may_get = |server: &Server, certificate: &OwnCertificate| match files {
+        Some(files) => certificate.covers(&files.address) && addresses::leads_to(state, &files.address, server),
+        None => addresses::of_time(destination, server, credential.issued_at).any(|address| certificate.covers(&address)),
+    };
+    let mut own = own_certificates::in_destination(state, destination.id);
+    if own.any(|(server, certificate)| !is_trusted(certificate) && may_get(server, certificate)) {
+        return Some(Cause::OwnCertificate);
     }
-    (files.map_or(0, |files| files.ca) < device_ca::oldest_accepted(state)).then_some(Cause::CaRetired)
+    let lacks_ca = files.map_or(0, |files| files.ca) < device_ca::oldest_accepted(state);
+    (lacks_ca && files.is_none_or(|files| !gets_only_own_certificates(state, destination, &files.address)))
+        .then_some(Cause::CaRetired)
+}
+
+fn gets_only_own_certificates(state: &State, destination: &Destination, address: &Address) -> bool {
+    if own_certificates::in_destination(state, destination.id).next().is_none() {
+        return false;
+    }
+    let has_own =
+        |server: &Server| own_certificates::of(state, Machine::Server(server.id)).is_some_and(|own| own.covers(address));
+    let servers = || destination::servers(state, destination.id);
+    let mut named = servers().filter(|server| addresses::belongs_to(address, server));
+    named.next().map_or_else(|| servers().all(has_own), has_own)
+}
+
+/// Whether the files of a credential have the present [`ca_certificate`](super::DestinationSettings::ca_certificate).
+fn has_own_ca(destination: &Destination, credential: &Credential) -> bool {
+    destination.restic.ca_certificate.is_some() && destination.restic_changes.ca_certificate <= Some(credential.issued_at)
 }
 
 /// Whether a device is expected to use the archive. A mirror that has taken over replaces its source.
@@ -139,6 +174,14 @@ pub fn device_names(state: &State, devices: impl IntoIterator<Item = DeviceId>) 
     names.into_iter().collect()
 }
 
+/// The devices that have a credential which is expected to work.
+pub fn with_credentials(state: &State) -> impl Iterator<Item = DeviceId> {
+    let has_credential = |archive: &Archive| archive.repository.as_ref().is_some_and(|it| !it.credentials.is_empty());
+    archive::repositories(state)
+        .filter(move |archive| is_in_use(archive) && has_credential(archive))
+        .map(|archive| archive.device)
+}
+
 pub(crate) fn alert_status(state: &State) -> AlertStatus {
     match all(state).next() {
         Some(_) => AlertStatus::Fires { reason: Reason::FilesInvalid, extent: Extent::Whole, inhibited_by: None },
@@ -154,7 +197,7 @@ impl fmt::Display for Cause<'_> {
             Self::AddressLost(address) => write!(f, "the URL names {address}, which no server has any more"),
             Self::AddressMaybeLost(address) => write!(f, "the URL may name {address}, which no server has any more"),
             Self::CaRetired => f.write_str("ca.crt lacks the present certificate authority"),
-            Self::OwnCertificate => f.write_str("ca.crt lacks the authority of the certificate in [device_certificate]"),
+            Self::OwnCertificate => f.write_str("ca.crt may lack the authority of the certificate in [device_certificate]"),
         }
     }
 }

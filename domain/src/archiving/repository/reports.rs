@@ -4,46 +4,62 @@ use serde::{Deserialize, Serialize};
 
 use crate::{
     archive::{self, CopyId},
+    cluster::device_ca,
     draft::Draft,
     hash::Hash,
-    nouns::ServerId,
+    ids::ArchiveGuid,
+    nouns::{ServerId, StorePointId},
+    store_point,
 };
 
-use super::{Restriction, Use, files, refresh_terms, restriction};
+use super::{Credential, Restriction, Use, credentials, files, refresh_terms, restriction};
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case", deny_unknown_fields)]
 pub enum ClientReport {
-    /// From the server that the device has connected to. The other reports are from the home.
+    /// From the server that the device has connected to.
     Used(Use),
-    /// The locks of the runs that can write.
+    /// From the home: the locks of the runs that can write.
     Locks { copy: CopyId, locks: Vec<Hash> },
-    /// The runs of [`Restriction::EarlierRuns`] have ended.
+    /// Whether the server has reported the locks of all repositories on a store point since it has started.
+    LocksKnown { store_point: StorePointId, are_known: bool },
+    /// From the home: the runs of [`Restriction::EarlierRuns`] have ended.
     EarlierRunsEnded { copy: CopyId },
-    /// A credential with [`Restriction::NeedsLock`] has begun a run without a lock.
+    /// From the home: a credential with [`Restriction::NeedsLock`] has begun a run without a lock.
     RunWithoutLock { copy: CopyId, credential: u32 },
+    /// From a server that was the home in an earlier epoch: the credentials that it has accepted then.
+    FormerCredentials { guid: ArchiveGuid, credentials: Vec<Credential> },
+    /// The certificate authority of the server's certificate for devices. See [`device_ca::fingerprint`].
+    DeviceCa(Hash),
 }
 
 pub(crate) fn record_client_report(draft: &mut Draft<'_>, server: ServerId, report: &ClientReport) {
-    let copy = match *report {
-        ClientReport::Used(ref used) => return files::record_use(draft, server, used),
-        ClientReport::Locks { copy, .. }
-        | ClientReport::EarlierRunsEnded { copy }
-        | ClientReport::RunWithoutLock { copy, .. } => copy,
-    };
-    let Some(id) = archive::repository_at_home(draft.state(), server, copy) else { return };
     match *report {
-        ClientReport::Used(_) => {}
-        ClientReport::Locks { ref locks, .. } => restriction::record_locks(draft, id, locks),
-        ClientReport::EarlierRunsEnded { .. } => {
-            restriction::resume(draft, id, |restriction| restriction == Restriction::EarlierRuns);
-            refresh_terms(draft, id);
+        ClientReport::Used(ref used) => files::record_use(draft, server, used),
+        ClientReport::Locks { copy, ref locks } => {
+            if let Some(id) = archive::repository_at_home(draft.state(), server, copy) {
+                restriction::record_locks(draft, id, locks);
+            }
         }
-        ClientReport::RunWithoutLock { credential, .. } => {
-            restriction::restrict(draft, id, Restriction::ClientWithoutLocks, |it| {
-                it.id == credential && it.restriction.is_some()
-            });
-            refresh_terms(draft, id);
+        ClientReport::LocksKnown { store_point, are_known } => {
+            store_point::record_locks_known(draft, server, store_point, are_known);
         }
+        ClientReport::EarlierRunsEnded { copy } => {
+            if let Some(id) = archive::repository_at_home(draft.state(), server, copy) {
+                restriction::resume(draft, id, |restriction| restriction == Restriction::EarlierRuns);
+                refresh_terms(draft, id);
+            }
+        }
+        ClientReport::RunWithoutLock { copy, credential } => {
+            if let Some(id) = archive::repository_at_home(draft.state(), server, copy) {
+                let is_fenced = |it: &Credential| it.id == credential && it.restriction.is_some();
+                restriction::restrict(draft, id, Restriction::ClientWithoutLocks, is_fenced);
+                refresh_terms(draft, id);
+            }
+        }
+        ClientReport::FormerCredentials { guid, ref credentials } => {
+            credentials::recover_from_former_home(draft, server, guid, credentials);
+        }
+        ClientReport::DeviceCa(authority) => device_ca::compare(draft, authority),
     }
 }

@@ -6,7 +6,7 @@
 
 use serde::{Deserialize, Serialize};
 
-use crate::{draft::Draft, hash::Hash, level::Level, nouns::ArchiveId, server::Condition};
+use crate::{archive::Status, draft::Draft, hash::Hash, level::Level, nouns::ArchiveId, server::Condition};
 
 use super::{Credential, Event, credentials, emit, find};
 
@@ -23,7 +23,7 @@ pub enum Restriction {
     ClientWithoutLocks,
     /// Runs held a lock at the former home.
     EarlierRuns,
-    /// The server of the former home was offline, or has not reported all locks.
+    /// The ledger may not know all locks of the former home.
     UnknownRuns,
     /// A restored ledger may lack its revocation. It allows nothing.
     Unconfirmed,
@@ -55,12 +55,19 @@ pub(crate) fn fence_runs(draft: &mut Draft<'_>, id: ArchiveId) {
     }
     let Some((archive, repository)) = find(state, id) else { return };
     let is_online = state.servers().get(archive.home.server).is_some_and(|server| server.condition == Condition::Online);
+    let is_reported = state.store_points().get(archive.home.store_point).is_some_and(|row| !row.inventory.has_unknown_locks);
     let restriction = match repository.locks.len() {
-        locks if !is_online || locks + repository.earlier_locks.len() >= REPORTED_LOCKS_MAX => Restriction::UnknownRuns,
+        locks if !is_online || !is_reported || locks + repository.earlier_locks.len() >= REPORTED_LOCKS_MAX => {
+            Restriction::UnknownRuns
+        }
         0 => Restriction::NeedsLock,
         _ => Restriction::EarlierRuns,
     };
+    let is_lost = matches!(archive.status, Status::Lost { .. });
     restrict(draft, id, restriction, |credential| credential.access.can_add());
+    if is_lost {
+        credentials::suspend_if_missed_by_revocation(draft, id);
+    }
     record_locks(draft, id, &[]);
 }
 

@@ -10,6 +10,7 @@ use crate::{
     state::State,
     store_point::Quota,
     text::Address,
+    time::Timestamp,
 };
 
 const DAY_SECONDS: u32 = (DAY_MS / 1_000) as u32;
@@ -28,6 +29,14 @@ pub struct DestinationSettings {
     pub ca_certificate: Option<String>,
     /// How long deleted objects stay in the trash. A change applies to later deletions.
     pub trash_seconds: u32,
+}
+
+/// When the settings that go into the files on devices have last changed. `None` if that was before feature level 7.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct SettingsChanges {
+    pub address: Option<Timestamp>,
+    pub ca_certificate: Option<Timestamp>,
 }
 
 /// The settings of a device group.
@@ -70,6 +79,21 @@ impl DestinationSettings {
             return Err(Rejection::InvalidField { field: "ca_certificate".into(), fault });
         }
         check_range("trash_seconds", self.trash_seconds.into(), 0, SECONDS_MAX)
+    }
+}
+
+impl SettingsChanges {
+    pub(crate) fn record(&mut self, before: &DestinationSettings, after: &DestinationSettings, now: Timestamp) {
+        if before.address != after.address {
+            self.address = Some(now);
+        }
+        if before.ca_certificate != after.ca_certificate {
+            self.ca_certificate = Some(now);
+        }
+    }
+
+    pub(crate) fn is_default(&self) -> bool {
+        *self == Self::default()
     }
 }
 

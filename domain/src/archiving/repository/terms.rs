@@ -191,15 +191,16 @@ pub(crate) fn record_receipt(draft: &mut Draft<'_>, id: ArchiveId, receipt: &Rec
     let is_dropped =
         |credential: &Credential| credential.issued < receipt.issued && !receipt.credentials.contains(&credential.id);
     let loses_writer = !credentials::ids(draft.state(), id, |it| is_dropped(it) && it.access.can_add()).is_empty();
-    credentials::revoke(draft, id, is_dropped);
     if draft.state().level() >= Level::SEVENTH {
         for &(credential, restriction) in &receipt.restrictions {
             restriction::restrict(draft, id, restriction, |it| it.id == credential && it.resumed < Some(receipt.issued));
         }
+        // Before the revocation, because these can have replaced the dropped ones.
         for lost in &receipt.lost {
             credentials::recover(draft, id, lost);
         }
     }
+    credentials::revoke(draft, id, is_dropped);
     if loses_writer {
         credentials::await_credential(draft, id);
     }

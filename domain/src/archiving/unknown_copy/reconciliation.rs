@@ -150,11 +150,12 @@ pub(super) fn give_to_device(
     let size = contents.size;
     claim(draft, location);
     let (mut leftovers, mut is_repository) = (Vec::new(), contents.is_repository);
-    if let Some(lost) = archive::with_guid(draft.state(), location.copy.guid).cloned() {
+    let lost = archive::with_guid(draft.state(), location.copy.guid).cloned();
+    if let Some(lost) = &lost {
         // The disk may have lost the files by which a survey recognises a repository.
         is_repository |= lost.repository.is_some();
-        leftovers = keep_leftovers(draft, &lost);
-        archive::forget(draft, &lost);
+        leftovers = keep_leftovers(draft, lost);
+        archive::forget(draft, lost);
     }
     let state = draft.state();
     let current = state.archives().find(&(device, destination));
@@ -167,6 +168,11 @@ pub(super) fn give_to_device(
         draft.emit(archive::Event::Adopted { archive, device, destination, home: location, size }.into());
         if is_repository {
             repository::open(draft, archive);
+            // Credentials are signed for one device and one destination.
+            let continued = lost.filter(|lost| lost.device == device && lost.destination == destination && !lost.is_mirror());
+            if let Some(Archive { repository: Some(former), home, .. }) = continued {
+                repository::inherit_credentials(draft, archive, &former, home.copy != location.copy);
+            }
             repository::await_credential(draft, archive);
         }
         archive::device_changed(draft, device);

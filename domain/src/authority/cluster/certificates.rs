@@ -360,7 +360,7 @@ pub(super) fn describe_command(command: &Command, f: &mut fmt::Formatter<'_>) ->
         Command::ReportCertificate { machine, .. } => write!(f, "report the certificate of {machine}"),
         Command::RotateCa { .. } => f.write_str("rotate the certificate authority"),
         Command::RetireCa { .. } => f.write_str("retire the former certificate authority"),
-        Command::RetireDeviceCa { .. } => f.write_str("retire the certificate authority that is kept for devices"),
+        Command::RetireDeviceCa => f.write_str("retire the certificate authority that is kept for devices"),
         Command::ReportOwnCertificate { node, .. } => write!(f, "report the own certificate of {node}"),
         Command::CheckCertificates { .. } => f.write_str("check the certificates"),
         _ => unreachable!("only commands about certificates are dispatched here"),

@@ -29,7 +29,7 @@ impl fmt::Display for Command {
             | Self::ReportCertificate { .. }
             | Self::RotateCa { .. }
             | Self::RetireCa { .. }
-            | Self::RetireDeviceCa { .. }
+            | Self::RetireDeviceCa
             | Self::ReportOwnCertificate { .. }
             | Self::CheckCertificates { .. } => certificates::describe_command(self, f),
             Self::ReportClone { machine, .. } => clones::describe_report(*machine, f),

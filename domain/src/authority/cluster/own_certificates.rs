@@ -11,10 +11,10 @@ use super::{
 };
 use crate::{
     archive::DAY_MS,
-    destination,
     draft::Draft,
+    hash::Hash,
     nouns::DestinationId,
-    repository::addresses,
+    server::Server,
     state::State,
     text::{Address, Text},
     time::Timestamp,
@@ -31,21 +31,23 @@ const HOST_CHARACTERS_MAX: usize = 253;
 pub struct OwnCertificate {
     /// Its DNS names. One can begin with `*.`.
     pub hosts: Vec<String>,
+    /// Identifies the authority at the end of its chain, which clients must trust.
+    pub issuer: Hash,
     pub expires_at: Timestamp,
 }
 
 impl OwnCertificate {
     /// The names come from a file, so they can be any text.
-    pub fn new(hosts: &[String], expires_at: Timestamp) -> Self {
+    pub fn new(hosts: &[String], issuer: Hash, expires_at: Timestamp) -> Self {
         let sanitize = |host: &String| Text::of_output(host, HOST_CHARACTERS_MAX).as_str().to_ascii_lowercase();
-        Self { hosts: hosts.iter().take(HOSTS_MAX).map(sanitize).collect(), expires_at }
+        Self { hosts: hosts.iter().take(HOSTS_MAX).map(sanitize).collect(), issuer, expires_at }
     }
 
     /// Whether a client that asks for the host of this address gets it.
     pub fn covers(&self, address: &Address) -> bool {
-        let host = address.host();
+        let host = address.host().trim_end_matches('.').to_ascii_lowercase();
         let parent = host.split_once('.').map(|(_, parent)| parent);
-        self.hosts.iter().any(|name| name.strip_prefix("*.").map_or(name == host, |domain| Some(domain) == parent))
+        self.hosts.iter().any(|name| name.strip_prefix("*.").map_or(*name == host, |domain| Some(domain) == parent))
     }
 
     pub const fn urgency(&self, now: Timestamp) -> Option<Urgency> {
@@ -65,13 +67,10 @@ pub fn of(state: &State, machine: Machine) -> Option<&OwnCertificate> {
     all(state).find(|(other, _)| *other == machine).map(|(_, certificate)| certificate)
 }
 
-/// Whether a device that connects to this address can get an own certificate. Any server of the destination can be behind an
-/// address that none of them has.
-pub(crate) fn is_presented_at(state: &State, destination: DestinationId, address: &Address) -> bool {
-    let has_address = |server| addresses::of_server(server).any(|own| own == *address);
-    all(state).filter(|(_, certificate)| certificate.covers(address)).any(|(machine, _)| {
-        let server = machine.server().and_then(|id| state.servers().get(id)).filter(|row| row.destination == destination);
-        server.is_some_and(|server| has_address(server) || !destination::servers(state, destination).any(has_address))
+pub(crate) fn in_destination(state: &State, destination: DestinationId) -> impl Iterator<Item = (&Server, &OwnCertificate)> {
+    all(state).filter_map(move |(machine, certificate)| {
+        let server = state.servers().get(machine.server()?).filter(|server| server.destination == destination)?;
+        Some((&**server, certificate))
     })
 }
 
@@ -80,7 +79,7 @@ pub(super) fn highest_urgency(state: &State, now: Timestamp) -> Option<Urgency> 
 }
 
 pub(crate) fn record(draft: &mut Draft<'_>, machine: Machine, certificate: Option<&OwnCertificate>) {
-    let certificate = certificate.map(|reported| OwnCertificate::new(&reported.hosts, reported.expires_at));
+    let certificate = certificate.map(|reported| OwnCertificate::new(&reported.hosts, reported.issuer, reported.expires_at));
     if of(draft.state(), machine) != certificate.as_ref() {
         draft.emit(Event::OwnCertificateReported { machine, certificate }.into());
     }

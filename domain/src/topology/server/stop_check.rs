@@ -125,7 +125,7 @@ fn pauses(state: &State, server: &Server) -> Option<String> {
     (!paused.is_empty()).then(|| paused.join("; "))
 }
 
-/// A URL that names the server needs it, wherever the archive is. It only counts them, because the caller may not see devices.
+/// A URL that names the server needs it, wherever the archive is. The API adds the names, if the caller may see them.
 fn paused_urls(state: &State, server: &Server) -> Option<String> {
     let name = &server.name;
     match addresses::naming_server(state, server).len() {

@@ -125,6 +125,9 @@ impl fmt::Display for Event {
                 write!(f, "{store_point:#} refuses backups: {obstacle}")
             }
             Self::WriteObstacleChanged { store_point, obstacle: None } => write!(f, "{store_point:#} takes backups again"),
+            Self::LocksKnown { store_point, are_known } => {
+                write!(f, "the running backups on {store_point:#} are {}", if *are_known { "known again" } else { "not known" })
+            }
             Self::Annotated { store_point, .. } => write!(f, "notes of {store_point} changed"),
             Self::Edited { store_point, name, flags, quota, .. } => {
                 write!(f, "{store_point:#} edited")?;

@@ -40,6 +40,9 @@ pub struct Inventory {
     pub awaits_survey: bool,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub write_obstacle: Option<WriteObstacle>,
+    /// Whether a restart of its server may have lost a report of the locks of restic. From feature level 7 on.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub has_unknown_locks: bool,
 }
 
 /// Why a store point that is online refuses backups.
@@ -120,6 +123,13 @@ pub(crate) fn record_write_obstacle(
     if own.is_some_and(|row| row.inventory.write_obstacle != obstacle) {
         draft.emit(Event::WriteObstacleChanged { store_point, obstacle }.into());
         alert::store_point_changed(draft, store_point);
+    }
+}
+
+pub(crate) fn record_locks_known(draft: &mut Draft<'_>, server: ServerId, store_point: StorePointId, are_known: bool) {
+    let own = draft.state().store_points().get(store_point).filter(|row| row.is_present() && row.server == server);
+    if own.is_some_and(|row| row.inventory.has_unknown_locks == are_known) {
+        draft.emit(Event::LocksKnown { store_point, are_known }.into());
     }
 }
 

@@ -79,6 +79,7 @@ impl NounEvent for Event {
         Attached => "store_point.attached",
         Surveyed => "store_point.surveyed",
         WriteObstacleChanged => "store_point.write_obstacle_changed",
+        LocksKnown => "store_point.locks_known",
     }
 
     fn subject(&self) -> ObjectRef {
@@ -93,7 +94,7 @@ impl NounEvent for Event {
             | Self::Edited { server, .. }
             | Self::Intended { server, .. }
             | Self::Reported { server, .. } => Audience::Server(*server),
-            Self::Surveyed { .. } | Self::WriteObstacleChanged { .. } => Audience::Administrators,
+            Self::Surveyed { .. } | Self::WriteObstacleChanged { .. } | Self::LocksKnown { .. } => Audience::Administrators,
             Self::Annotated { .. } | Self::SpaceChanged { .. } | Self::SpaceMeasured { .. } | Self::Sampled { .. } => {
                 Audience::Administrators
             }
@@ -113,6 +114,7 @@ impl Event {
             | Self::Attached { store_point, .. }
             | Self::Surveyed { store_point }
             | Self::WriteObstacleChanged { store_point, .. }
+            | Self::LocksKnown { store_point, .. }
             | Self::Annotated { store_point, .. }
             | Self::Edited { store_point, .. }
             | Self::Intended { store_point, .. }

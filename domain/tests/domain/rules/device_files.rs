@@ -1,10 +1,10 @@
 //! An operation keeps the files on devices valid, or one critical alert lists the devices until they are back.
 
 use bursar_domain::{
-    Actor, ArchiveId, Cursor, Duty, Epoch, Hash, ObjectRef, Revision, ServerId, StorePointId, Timestamp,
+    Actor, ArchiveId, AuthorityNodeId, Cursor, Duty, Epoch, Hash, Level, ObjectRef, Revision, ServerId, StorePointId, Timestamp,
     alert::{self, Alert, Kind, Severity},
     archive::{self, DAY_MS, Report},
-    cluster::{self, device_ca::RequiredCa, own_certificates::OwnCertificate},
+    cluster::{self, device_ca, own_certificates::OwnCertificate},
     destination, device, invariants,
     mirror::{self, Target},
     repository::{
@@ -23,6 +23,7 @@ use super::{
 
 const FIRST: ArchiveId = ArchiveId(1);
 const SECOND: ArchiveId = ArchiveId(2);
+const ISSUER: Hash = Hash([7; 32]);
 
 /// `laptop-1` names the first server, and `laptop-2` the second.
 fn two_laptops() -> Fleet {
@@ -60,8 +61,8 @@ fn add_credential(fleet: &mut Fleet, archive: ArchiveId) -> u32 {
     fleet.repository(archive).last_credential
 }
 
-fn report_own_certificate(fleet: &mut Fleet, host: &str, days: u64) {
-    let certificate = OwnCertificate::new(&[host.into()], fleet.now.plus_ms(days * DAY_MS));
+fn report_own_certificate(fleet: &mut Fleet, host: &str, issuer: Hash, days: u64) {
+    let certificate = OwnCertificate::new(&[host.into()], issuer, fleet.now.plus_ms(days * DAY_MS));
     fleet.report(ServerId(1), Report::OwnCertificate(Some(certificate)));
     let ca_expires_at = fleet.state().cluster().expect("a cluster").ca_expires_at();
     fleet.run(Fleet::NODE, cluster::Command::CheckCertificates { ca_expires_at });
@@ -173,10 +174,87 @@ fn own_certificate_locks_out_the_earlier_devices_of_its_names() {
     let mut fleet = two_laptops();
     set_address(&mut fleet, "backup.example.com:4286");
     let earlier = fleet.add_repository(StorePointId(1));
-    report_own_certificate(&mut fleet, "*.Example.com", 90);
-    fleet.add_repository(StorePointId(1));
+    report_own_certificate(&mut fleet, "*.Example.com", ISSUER, 90);
     assert_eq!(locked_out(&fleet), "laptop-3");
-    fleet.use_credential(earlier, 1, Presented::Own);
+    fleet.use_credential(earlier, 1, Presented::Own(ISSUER));
+    assert_eq!(locked_out(&fleet), "");
+
+    report_own_certificate(&mut fleet, "backup.example.com", ISSUER, 180);
+    assert_eq!(locked_out(&fleet), "", "a renewal");
+    report_own_certificate(&mut fleet, "backup.example.com", Hash::of(b"another issuer"), 180);
+    assert_eq!(locked_out(&fleet), "laptop-3");
+    fleet.use_credential(earlier, 1, Presented::Own(Hash::of(b"another issuer")));
+    report_own_certificate(&mut fleet, "backup.example.com", ISSUER, 180);
+    assert_eq!(locked_out(&fleet), "", "it has accepted both");
+}
+
+/// The credential of `laptop-1` was issued with this address at feature level 6, and has not been used since.
+fn with_unknown_files(address: &str) -> Fleet {
+    let mut fleet = Fleet::at_level(Level::SIXTH, 2, 1);
+    set_address(&mut fleet, address);
+    fleet.add_repository(StorePointId(1));
+    fleet.wait_ms(1_000);
+    fleet.run(ADMINISTRATOR, cluster::Command::RaiseLevel { level: Level::SEVENTH });
+    fleet
+}
+
+#[test]
+fn own_certificate_locks_out_unknown_files_of_its_names() {
+    let mut fleet = with_unknown_files("first.example.com:4286");
+    set_address(&mut fleet, "second.example.com:4286");
+    report_own_certificate(&mut fleet, "second.example.com", ISSUER, 90);
+    assert_eq!(locked_out(&fleet), "");
+    report_own_certificate(&mut fleet, "*.example.com", ISSUER, 90);
+    assert_eq!(locked_out(&fleet), "laptop-1");
+}
+
+fn recover(fleet: &mut Fleet) {
+    let epoch = Epoch(fleet.state().epoch().0 + 1);
+    fleet.run(Actor::Founder, cluster::Command::Recover { epoch, survivor: AuthorityNodeId(1), setup_secret: None });
+}
+
+#[test]
+fn lost_retirement_is_repeated() {
+    let mut fleet = two_laptops();
+    fleet.rotate_ca();
+    recover(&mut fleet);
+    let kept = fleet.state().cluster().and_then(|it| it.certificates.devices.kept.clone()).expect("the first CA");
+    fleet.report(ServerId(1), Report::Client(ClientReport::DeviceCa(device_ca::fingerprint(&kept.certificate))));
+    assert_eq!(locked_out(&fleet), "");
+    fleet.report(ServerId(1), Report::Client(ClientReport::DeviceCa(Fleet::fingerprint(2))));
+    assert_eq!(locked_out(&fleet), "laptop-1, laptop-2");
+}
+
+#[test]
+fn lost_ca_locks_devices_out_until_they_connect() {
+    let mut fleet = two_laptops();
+    recover(&mut fleet);
+    let lost = Report::Client(ClientReport::DeviceCa(Fleet::fingerprint(2)));
+    fleet.report(ServerId(1), lost.clone());
+    assert_eq!(locked_out(&fleet), "laptop-1, laptop-2");
+    let present = device_ca::fingerprint(&fleet.state().cluster().expect("a cluster").ca_certificate);
+    fleet.use_credential(FIRST, 1, Presented::Cluster(present));
+    fleet.report(ServerId(2), lost);
+    assert_eq!(locked_out(&fleet), "laptop-2");
+}
+
+#[test]
+fn home_of_a_lost_history_returns_its_credentials() {
+    let mut fleet = two_laptops();
+    let known = fleet.repository(FIRST).credentials[0];
+    let lost = Credential { id: 2, secret: Hash::of(b"lost"), issued: fleet.state().cursor(), ..known };
+    recover(&mut fleet);
+    let report = ClientReport::FormerCredentials { guid: fleet.archive(FIRST).guid, credentials: vec![known, lost] };
+    fleet.report(ServerId(2), Report::Client(report.clone()));
+    let restrictions: Vec<_> = fleet.repository(FIRST).credentials.iter().map(|it| it.restriction).collect();
+    assert_eq!(restrictions, [None, Some(Restriction::Unconfirmed)]);
+
+    fleet.run(ADMINISTRATOR, Fleet::on_repository(FIRST, repository::Command::RevokeCredential { credential: 2 }));
+    fleet.report(ServerId(2), Report::Client(report.clone()));
+    assert_eq!(fleet.repository(FIRST).credentials, [known]);
+    assert_eq!(locked_out(&fleet), "laptop-1", "it may have no other files");
+    fleet.use_credential(FIRST, 1, Presented::Unknown);
+    fleet.report(ServerId(2), Report::Client(report));
     assert_eq!(locked_out(&fleet), "");
 }
 
@@ -184,7 +262,7 @@ fn own_certificate_locks_out_the_earlier_devices_of_its_names() {
 fn own_certificate_has_an_alert_before_it_expires() {
     let mut fleet = two_laptops();
     for (days, severity) in [(29, None), (20, Some(Severity::Warning)), (6, Some(Severity::Critical)), (90, None)] {
-        report_own_certificate(&mut fleet, "backup.example.com", days);
+        report_own_certificate(&mut fleet, "backup.example.com", ISSUER, days);
         assert_eq!(
             firing(&fleet, Kind::OwnCertificateExpiring, ObjectRef::Cluster).map(|alert| alert.severity),
             severity,
@@ -256,6 +334,27 @@ fn only_an_operator_resumes_after_an_offline_server() {
     fleet.run(ADMINISTRATOR, Fleet::on_repository(FIRST, repository::Command::ResumeCredentials));
     assert_eq!(restriction(&fleet), Some(Restriction::NeedsLock));
     assert_eq!(locked_out(&fleet), "");
+}
+
+#[test]
+fn restart_with_a_dead_disk_leaves_the_runs_unknown() {
+    let mut fleet = lost_home(1);
+    fleet.report(ServerId(1), Report::Client(ClientReport::LocksKnown { store_point: StorePointId(1), are_known: false }));
+    assert_eq!(rebuild(&mut fleet), Some(Restriction::UnknownRuns));
+    assert_eq!(fleet.repository(FIRST).earlier_locks.len(), 1);
+}
+
+#[test]
+fn secret_is_revoked_in_a_lost_archive_too() {
+    let mut fleet = lost_home(0);
+    fleet.run(ADMINISTRATOR, store_point::Command::Abandon { store_point: StorePointId(1) });
+    fleet.settle();
+    assert!(matches!(fleet.archive(FIRST).status, archive::Status::Lost { .. }));
+    fleet.run(
+        ADMINISTRATOR,
+        device::Command::RevokeSecret { device: fleet.archive(FIRST).device, revocation: device::Revocation::Final },
+    );
+    assert_eq!(fleet.repository(FIRST).credentials, []);
 }
 
 #[test]
@@ -356,7 +455,7 @@ rules! {
 
     fn rotation_keeps_the_ca_until_it_is_retired() {
         let mut fleet = two_laptops();
-        let retirement = cluster::Command::RetireDeviceCa { successor: RequiredCa { number: 2, fingerprint: Fleet::fingerprint(2) } };
+        let retirement = cluster::Command::RetireDeviceCa;
         when(&fleet, ADMINISTRATOR, retirement.clone()).then([]);
         when(&fleet, ADMINISTRATOR, fleet.ca_rotation()).then_kinds(&["cluster.device_ca_kept", "cluster.ca_rotated"]);
         fleet.rotate_ca();
@@ -365,10 +464,11 @@ rules! {
 
     fn reports_of_servers_are_recorded() {
         let fleet = two_laptops();
-        let certificate = OwnCertificate::new(&["backup.example.com".into()], fleet.now.plus_ms(90 * DAY_MS));
+        let certificate = OwnCertificate::new(&["backup.example.com".into()], ISSUER, fleet.now.plus_ms(90 * DAY_MS));
         let locks = ClientReport::Locks { copy: fleet.archive(FIRST).home.copy, locks: vec![Hash::ZERO] };
-        when_reported(&fleet, ServerId(1), [Report::OwnCertificate(Some(certificate)), Report::Client(locks)])
-            .then_kinds(&["cluster.own_certificate_reported", "archive.locks_reported"]);
+        let unknown = ClientReport::LocksKnown { store_point: StorePointId(1), are_known: false };
+        when_reported(&fleet, ServerId(1), [Report::OwnCertificate(Some(certificate)), Report::Client(locks), Report::Client(unknown)])
+            .then_kinds(&["cluster.own_certificate_reported", "archive.locks_reported", "store_point.locks_known"]);
     }
 
     fn only_suspended_credentials_are_resumed() {

@@ -6,7 +6,7 @@ use std::sync::{Arc, PoisonError, RwLock};
 use async_trait::async_trait;
 use tokio::time::Instant;
 
-use super::{Acceptor, CertificateError, Connector, Credentials, Fingerprint, PinnedConnector, Secured, Transport};
+use super::{Acceptor, CertificateError, Connector, Credentials, PinnedConnector, Secured, Transport};
 use crate::{BoxedStream, PeerIdentity};
 
 /// The credentials that a running machine uses for new connections. Open connections are not affected by a replacement. Clones
@@ -66,10 +66,12 @@ impl ActiveCredentials {
         Arc::new(ActiveAcceptor { active: self.clone(), select: |configured| Arc::clone(&configured.data_acceptor) })
     }
 
-    /// The authority of the certificate that a device has got which connected at that time. `None` if it was replaced since.
-    pub fn authority_for_devices(&self, connected_at: Instant) -> Option<Fingerprint> {
+    /// The authority that has signed the separate certificate for devices, DER. `None` without such a certificate, or if it is newer
+    /// than a connection from `connected_at`.
+    pub fn authority_for_devices(&self, connected_at: Instant) -> Option<Vec<u8>> {
         let configured = self.configured();
-        (configured.since <= connected_at).then(|| configured.credentials.authority_for_devices())
+        let authority = configured.credentials.for_devices.last().filter(|_| configured.since <= connected_at)?;
+        Some(authority.to_vec())
     }
 
     /// See [`Transport::accept_api_clients`].

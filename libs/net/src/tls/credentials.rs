@@ -29,8 +29,8 @@ pub struct Credentials {
     issuers: Vec<CertificateDer<'static>>,
     /// The trusted authorities: two while one replaces the other, else one.
     pub(super) authorities: Vec<CertificateDer<'static>>,
-    /// A second certificate for the same key, and the former authority that signed it. Empty if devices get the first one.
-    for_devices: Vec<CertificateDer<'static>>,
+    /// A second certificate for the same key, and the authority that signed it. Empty if devices get the first one.
+    pub(super) for_devices: Vec<CertificateDer<'static>>,
     /// The authority that signed the certificate.
     signer: Fingerprint,
     key: Arc<PrivateKeyDer<'static>>,

@@ -16,7 +16,7 @@ use rustls::{
     server::ParsedCertificate,
 };
 use tokio::io::AsyncReadExt;
-use x509_parser::extensions::GeneralName;
+use x509_parser::extensions::{GeneralName, ParsedExtension};
 
 use super::{Acceptor, CertificateError, Secured, TlsAcceptor, configuration, credentials::certificates_from_pem};
 use crate::{BoxedStream, WallClock, identity::IDENTITY_SUFFIX};
@@ -34,6 +34,8 @@ pub struct HostCertificate {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct HostFacts {
     pub hosts: Vec<String>,
+    /// The name and the key identifier of the authority at the end of the chain.
+    pub issuer: Vec<u8>,
     pub not_after_unix_ms: u64,
 }
 
@@ -71,7 +73,22 @@ impl HostCertificate {
         let names = certificate.subject_alternative_name().ok()?.into_iter().flat_map(|extension| &extension.value.general_names);
         let hosts = names.filter_map(|name| if let GeneralName::DNSName(name) = name { Some((*name).to_owned()) } else { None });
         let not_after_unix_s = u64::try_from(certificate.validity().not_after.timestamp()).unwrap_or_default();
-        Some(HostFacts { hosts: hosts.collect(), not_after_unix_ms: not_after_unix_s.saturating_mul(1_000) })
+        Some(HostFacts {
+            hosts: hosts.collect(),
+            issuer: self.last_issuer()?,
+            not_after_unix_ms: not_after_unix_s.saturating_mul(1_000),
+        })
+    }
+
+    /// It is the same whether or not the chain includes its root.
+    fn last_issuer(&self) -> Option<Vec<u8>> {
+        let chain: Vec<_> = self.chain.iter().filter_map(|der| Some(x509_parser::parse_x509_certificate(der).ok()?.1)).collect();
+        let last = chain.iter().rfind(|certificate| certificate.issuer() != certificate.subject()).or(chain.first())?;
+        let key = last.extensions().iter().find_map(|extension| match extension.parsed_extension() {
+            ParsedExtension::AuthorityKeyIdentifier(authority) => authority.key_identifier.as_ref(),
+            _ => None,
+        });
+        Some([last.issuer().as_raw(), key.map(|key| key.0).unwrap_or_default()].concat())
     }
 
     fn suits(&self, hello: &Hello) -> bool {

@@ -1,4 +1,5 @@
-//! What happens after the recovery. Days pass in each such plan, and each other sequel occurs in half of them.
+//! What happens after the recovery. Days pass in each such plan, there is an own certificate in each with TLS, and each other sequel occurs in
+//! half of them.
 
 use crate::faults::points::{CREATING_STORE_POINT, Crash};
 use crate::plan::{Plan, Sequel};
@@ -29,9 +30,13 @@ pub(super) fn add_to(plan: &mut Plan, rng: &mut RandomStream) {
         Sequel::LastAdministrator,
         Sequel::SingleSignOn { crash },
         Sequel::SecondFactor,
+        Sequel::RetiredDeviceCa,
     ];
     sequels.retain(|_| rng.happens(CERTAIN / 2));
     plan.sequels.extend(sequels);
+    if plan.knobs.tls {
+        plan.sequels.push(Sequel::OwnCertificate { choice });
+    }
     plan.sequels.push(Sequel::DaysPass { days: FEW_DAYS });
     plan.sequels.sort();
     if plan.sequels.contains(&Sequel::DaysPass { days: DECADE }) {

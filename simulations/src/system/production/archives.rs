@@ -69,6 +69,8 @@ impl Production {
                 if outcome == OperationOutcome::Done {
                     break;
                 }
+                let operator = self.special_worker(simulation, REPOSITORY_OPERATOR);
+                self.checking(simulation, async { operator.lock().await.follow_lockout_alert().await }).await?;
                 if Instant::now() >= deadline {
                     let detail = format_args!("without faults, the check of repository {client} is {outcome}");
                     return Err(InvariantViolation::new("repositories-serve", detail));

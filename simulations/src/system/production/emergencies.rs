@@ -202,7 +202,7 @@ impl Production {
             ));
         }
         self.fleet().add_other_nodes(&self.operator(OPERATOR), process).await.map_err(not_repaired)?;
-        self.special_worker(simulation, EMERGENCY_OPERATOR).lock().await.replace_credentials().await;
+        self.special_worker(simulation, EMERGENCY_OPERATOR).lock().await.bring_devices_back().await;
         Ok(())
     }
 

@@ -3,6 +3,7 @@
 //! Unless a sequel [ends them](Sequel::ends_invariants), the other invariants are checked meanwhile, and the fleet must converge
 //! after it.
 
+mod certificates;
 mod credentials;
 mod disks;
 mod machines;
@@ -14,7 +15,7 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
-use bursar_domain::{ServerId, State};
+use bursar_domain::{Level, ServerId, State};
 use bursar_wire::Secret;
 use bursar_wire::alerts::{Alert, AlertCondition};
 use bursar_wire::client::{Answer, Change, Client, ClientError};
@@ -75,6 +76,13 @@ impl Operator<'_> {
             Sequel::NewDisk { .. } | Sequel::NewPackage { .. } | Sequel::OlderCopies => self.server(0).is_some(),
             Sequel::AbandonedDisk { .. } => self.state().store_points().iter().any(|row| row.is_present()),
             Sequel::PurgedRepository => !self.system.workload().backups().repositories.is_empty(),
+            Sequel::RetiredDeviceCa => {
+                let backups = self.system.workload().backups();
+                backups.keeps_device_files && !backups.repositories.is_empty()
+            }
+            Sequel::OwnCertificate { .. } => {
+                self.simulation.plan.knobs.tls && self.server(0).is_some() && self.state().level() >= Level::SEVENTH
+            }
             Sequel::LostBackupDirectory => self.simulation.plan.has_backups(),
             _ => true,
         }
@@ -89,6 +97,8 @@ impl Operator<'_> {
             Sequel::NewDisk { choice, point, crash } => self.add_disk_with_crash(*choice, point, *crash).await,
             Sequel::AbandonedDisk { choice } => self.abandon_disk(*choice).await,
             Sequel::PurgedRepository => self.purge_repository().await,
+            Sequel::RetiredDeviceCa => self.retire_device_ca().await,
+            Sequel::OwnCertificate { choice } => self.renew_own_certificate(*choice).await,
             Sequel::StrayServer => self.add_stray_server().await,
             Sequel::StrayNodes => self.join_stray_nodes().await,
             Sequel::NewPackage { choice } => self.install_package(*choice).await,

@@ -5,11 +5,13 @@ use std::time::Duration;
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use bursar_domain::{ArchiveId, Timestamp};
+use bursar_wire::alerts::{Alert, AlertCondition};
 use bursar_wire::certificates::Certificates;
 use bursar_wire::client::{Answer, ClientError};
-use bursar_wire::query::ReadQuery;
+use bursar_wire::query::{ListQuery, ReadQuery};
 use bursar_wire::repositories::{
-    AddDevice, CredentialAccess, CredentialList, IssuedCredential, RequestCredential, RollBack, SetResticSettings,
+    AddDevice, CredentialAccess, CredentialList, CredentialStatus, IssuedCredential, RequestCredential, RollBack,
+    SetResticSettings,
 };
 use bursar_wire::times::rfc3339;
 use serde_json::json;
@@ -18,7 +20,7 @@ use tokio::time::{Instant, sleep};
 use super::acknowledged::{Credential, Repository};
 use super::{Attempt, REPOSITORIES};
 use crate::workload::moves::DESTINATION;
-use crate::workload::{OFFSITE, OperationOutcome, Worker};
+use crate::workload::{OperationOutcome, Worker};
 
 /// The trash expires during a plan.
 const TRASH_SECONDS: u32 = 15;
@@ -33,8 +35,8 @@ impl Worker {
             let change = self.next_change();
             self.client.put(&format!("{path}/restic"), &settings, change).await?;
         }
-        for number in 0..REPOSITORIES {
-            let device = AddDevice { name: format!("restic-{number}"), destination: DESTINATION, group: None, access: None };
+        for number in 0..REPOSITORIES as usize {
+            let device = AddDevice { name: device_name(number), destination: DESTINATION, group: None, access: None };
             let change = self.next_change();
             let (issued, credential) = self.credential_in(&self.client.post("devices", &device, change).await?);
             let path = format!("archives/{}/credentials", issued.archive.id);
@@ -61,24 +63,67 @@ impl Worker {
     /// Gives the clients of all repositories the present certificate authorities, if the cluster responds. That is necessary only in a
     /// cluster that has begun below feature level 7: otherwise devices keep their first file.
     pub(crate) async fn distribute_ca(&self) {
-        if self.shared.backups().keeps_device_files {
-            return;
+        if !self.shared.backups().keeps_device_files {
+            let count = self.shared.backups().repositories.len();
+            for number in 0..count {
+                self.replace_ca(number).await;
+            }
         }
+    }
+
+    async fn replace_ca(&self, number: usize) {
         let response = self.client.get("cluster/certificates", &ReadQuery::default()).await;
         let Ok(Certificates { ca_certificate, .. }) = response.and_then(|answer| answer.json()) else { return };
-        for credential in self.shared.backups().repositories.iter_mut().filter_map(|repository| repository.credential.as_mut()) {
-            credential.ca_certificates.clone_from(&ca_certificate);
+        if let Some(credential) = &mut self.shared.backups().repositories[number].credential {
+            credential.ca_certificates = ca_certificate;
         }
     }
 
-    /// Gives the clients of all repositories new credentials. A restore of the authority can revoke the former ones.
-    pub(crate) async fn replace_credentials(&mut self) {
-        self.issue_credentials(|_| true).await;
+    /// After a procedure that can lock devices out. Below feature level 7 no alert names them, so all get new credentials.
+    pub(crate) async fn bring_devices_back(&mut self) {
+        if self.shared.backups().keeps_device_files {
+            self.follow_lockout_alert().await;
+        } else {
+            self.issue_credentials(|_| true).await;
+        }
     }
 
-    /// For the repositories whose mirror has taken over.
-    pub(crate) async fn replace_offsite_credentials(&mut self) {
-        self.issue_credentials(|repository| repository.destination == OFFSITE).await;
+    /// Carries out the remedy for the devices that the alert lists. All others must keep working with the files that they have.
+    pub(crate) async fn follow_lockout_alert(&mut self) {
+        let count = self.shared.backups().repositories.len();
+        for number in 0..count {
+            if self.is_listed_as_locked_out(number).await {
+                let _repeated_later = self.remedy_lockout(number).await;
+            }
+        }
+    }
+
+    pub(crate) async fn is_listed_as_locked_out(&self, number: usize) -> bool {
+        let query = ListQuery { filter: Some("kind=devices_locked_out".into()), ..ListQuery::default() };
+        let Ok(alerts) = self.client.page::<Alert>("alerts", &query).await else { return false };
+        let mut firing = alerts.items.iter().filter(|alert| !matches!(alert.condition, AlertCondition::Resolved { .. }));
+        firing.any(|alert| alert.text.contains(&device_name(number)))
+    }
+
+    async fn remedy_lockout(&mut self, number: usize) -> Result<(), ClientError> {
+        let archive = self.shared.backups().repositories[number].archive.0;
+        let known: CredentialList =
+            self.client.get(&format!("archives/{archive}/credentials"), &ReadQuery::default()).await?.json()?;
+        let has_cause = |code: &str| known.items.iter().any(|status| status.locked_out.as_deref() == Some(code));
+        if known.has_suspended() {
+            let change = self.next_change();
+            self.client.act(&format!("archives/{archive}/resume-credentials"), change).await?;
+        }
+        if has_cause("ca_retired") {
+            self.replace_ca(number).await;
+        }
+        // The alert stays until a new credential is used.
+        let is_unused =
+            |status: &CredentialStatus| status.credential.access == CredentialAccess::Backup && status.last_used_at.is_none();
+        if known.needs_credential && !known.items.last().is_some_and(is_unused) {
+            self.replace_credential(number, None).await;
+        }
+        Ok(())
     }
 
     /// A client has no credential if a rollback has lasted longer than the operator has waited.
@@ -180,6 +225,10 @@ impl Worker {
         };
         (issued, credential)
     }
+}
+
+fn device_name(number: usize) -> String {
+    format!("restic-{number}")
 }
 
 fn request_for(destination: u64, access: Option<CredentialAccess>) -> RequestCredential {

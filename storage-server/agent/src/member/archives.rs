@@ -146,7 +146,12 @@ impl Archives {
     async fn supervise(self: Arc<Self>, id: StorePointId, epoch: Epoch, has_archives: bool) -> Infallible {
         // Without a store, the store point was removed and this task is about to be stopped.
         let Some(local) = self.stores.get(id) else { return pending().await };
+        self.stores.clients.forget_reported_locks(id);
         loop {
+            self.stores.disk_usage.wait_for_check(id).await;
+            if has_archives && !self.stores.disk_usage.is_readable(id) {
+                self.stores.clients.note_unreadable(id);
+            }
             self.stores.disk_usage.wait_for_readable(id, true).await;
             let (round_started, damage_found) = (Notify::new(), watch::Sender::new(()));
             tokio::select! {

@@ -84,6 +84,11 @@ impl DiskUsage {
         }
     }
 
+    pub(super) async fn wait_for_check(&self, store_point: StorePointId) {
+        // `self` holds the sender, so waiting cannot fail.
+        let _ = self.readable.subscribe().wait_for(|checked| checked.contains_key(&store_point)).await;
+    }
+
     pub(super) async fn wait_for_readable(&self, store_point: StorePointId, expected: bool) {
         // `self` holds the sender, so waiting cannot fail.
         let _ = self.readable.subscribe().wait_for(|checked| (checked.get(&store_point) == Some(&true)) == expected).await;

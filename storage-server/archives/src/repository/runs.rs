@@ -95,7 +95,7 @@ impl Runs {
         fresh.map(|lock| lock.key.id).filter(|lock| !self.locks_of_readers.contains(lock))
     }
 
-    /// A client that finds locks reads them. Its look after its own lock reads only those of others.
+    /// restic lists the locks again after it has stored its own, which is not the start of a run.
     pub(super) fn listed(&mut self, kind: ObjectKind, fence: Fence<'_>) {
         match kind {
             _ if fence.is_locked => {}
@@ -106,6 +106,7 @@ impl Runs {
         }
     }
 
+    /// A new run reads the locks of the others before it stores its own.
     pub(super) fn lock_read(&mut self) {
         self.opened_at = Some(Instant::now());
     }

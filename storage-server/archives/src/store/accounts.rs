@@ -59,7 +59,7 @@ pub(crate) struct Accounts {
     /// The repositories whose usage is to be reported.
     pub(super) changed_usage: BTreeSet<CopyId>,
     pub(super) changed_copies: ChangedCopies,
-    /// The size of the last object that was checked against the quota, if it did not fit.
+    /// The room that the last object needed which was checked against the quota, if it did not fit.
     pub(super) refused_bytes: Option<u64>,
     copies: BTreeMap<CopyId, Account>,
     /// With whether the duplicate of the inventory exists. It does not if the copy was deleted here, or never created.
@@ -179,20 +179,23 @@ impl Accounts {
         damage.chain(mem::take(&mut self.changed_sizes).into_iter().map(|(copy, size)| Report::Size { copy, size })).collect()
     }
 
-    fn check_quota(&self, bytes: u64, quota: Quota) -> Result<(), ArchiveRefusal> {
+    fn check_quota(&self, bytes: u64, quota: Quota, reserve: u64) -> Result<(), ArchiveRefusal> {
         let used = self.used_bytes();
         if let Quota::Bytes(quota) = quota
-            && used.saturating_add(bytes) > quota
+            && used.saturating_add(bytes) > quota - reserve
         {
             let [bytes, used, quota] = [bytes, used, quota].map(wording::size);
-            let detail = format!("cannot store {bytes}: {used} of {quota} are used, including leftover copies of moves");
+            let mut detail = format!("cannot store {bytes}: {used} of {quota} are used, including leftover copies of moves");
+            if reserve > 0 {
+                detail.push_str(&format!(", and {} must stay free for prunes", wording::size(reserve)));
+            }
             return Err(Code::QuotaReached.because(detail));
         }
         Ok(())
     }
 
     pub(crate) fn check_room(&self, bytes: u64, limits: Limits, space: Space) -> Result<(), ArchiveRefusal> {
-        self.check_quota(bytes, limits.quota)?;
+        self.check_quota(bytes, limits.quota, limits.reserve_of_quota())?;
         let reserve = limits.reserve(space);
         if space.free < reserve.saturating_add(self.unwritten_bytes).saturating_add(bytes) {
             let [bytes, free, reserve] = [bytes, space.free.saturating_sub(self.unwritten_bytes), reserve].map(wording::size);
@@ -254,7 +257,7 @@ impl Reservation {
 
     /// Adds the bytes of an interrupted transfer, which are on the disk but in no account.
     pub(crate) fn add_written(&mut self, bytes: u64, quota: Quota) -> Result<(), ArchiveRefusal> {
-        self.store.account(|accounts| accounts.check_quota(bytes, quota).map(|()| accounts.reserved_bytes += bytes))?;
+        self.store.account(|accounts| accounts.check_quota(bytes, quota, 0).map(|()| accounts.reserved_bytes += bytes))?;
         self.bytes += bytes;
         Ok(())
     }

@@ -2,6 +2,7 @@
 //!
 //! Backups leave a reserve free. Another program can take that, so a ballast file holds a last part of it.
 
+use bursar_domain::store_point::Quota;
 use bursar_net::{Folder, Space};
 use bursar_protocol::ArchiveRefusalCode as Code;
 use tracing::{debug, warn};
@@ -33,7 +34,18 @@ fn ballast_bytes(space: Space) -> u64 {
 }
 
 impl Limits {
-    /// The bytes that must stay free.
+    /// The bytes of the quota that must stay free. Locks do not count for it.
+    pub(super) fn reserve_of_quota(self) -> u64 {
+        let Quota::Bytes(quota) = self.quota else { return 0 };
+        let for_backups = RESERVE_BYTES_MIN.min(quota / SMALL_FRACTION);
+        match self.priority {
+            Priority::Backup => for_backups,
+            Priority::Repack => for_backups / 2,
+            Priority::Transfer | Priority::Index | Priority::Lock => 0,
+        }
+    }
+
+    /// The bytes of the file system that must stay free.
     pub(super) fn reserve(self, space: Space) -> u64 {
         let critical = (space.total / 100).saturating_mul(self.reserve_percent.into());
         let for_backups = critical.max(RESERVE_BYTES_MIN.min(space.total / SMALL_FRACTION));

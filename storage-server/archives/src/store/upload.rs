@@ -122,7 +122,7 @@ impl ArchiveStore {
         let reservation = Reservation::new(self, bytes, limits, folder.space()?);
         if limits.quota != Quota::Unlimited {
             let is_refused = reservation.as_ref().is_err_and(|refusal| refusal.code == Code::QuotaReached);
-            self.account(|accounts| accounts.refused_bytes = is_refused.then_some(bytes));
+            self.account(|accounts| accounts.refused_bytes = is_refused.then(|| bytes.saturating_add(limits.reserve_of_quota())));
         }
         Ok(reservation?)
     }

@@ -111,6 +111,34 @@ async fn source_is_sealed_only_when_little_remains() {
     assert_moved(&server, copied.unwrap(), &["a", "b", "c", "d"]).await;
 }
 
+/// During each pass of a copy, the device stores an object that takes so many seconds to copy.
+async fn copy_beside_a_busy_device(seconds: u64) -> Result<Copied, CopyError> {
+    const RATE: u64 = 20_000;
+    let server = Server::start().await;
+    let bytes = seconds * RATE;
+    server.put("0", bytes as usize).await.unwrap();
+    let (progress, mut seen) = watch::channel(0);
+    let writes = async {
+        for pass in 0.. {
+            seen.wait_for(|copied| *copied > pass * bytes).await.unwrap();
+            if server.put(&(pass + 1).to_string(), bytes as usize).await.is_err() {
+                return std::future::pending().await;
+            }
+        }
+    };
+    let route = Route { rate_bytes_per_second: Some(RATE), ..ROUTE };
+    tokio::select! {
+        copied = server.copy_to(&server.target.store, route, |bytes| _ = progress.send(bytes)) => copied,
+        () = writes => unreachable!("the device never stops"),
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn copy_ends_although_the_device_never_stops() {
+    assert_eq!(copy_beside_a_busy_device(20).await.unwrap().size.objects, 6);
+    assert_eq!(failure(copy_beside_a_busy_device(70).await), (Failure::SourceBusy, false));
+}
+
 #[tokio::test(start_paused = true)]
 async fn put_that_began_before_the_seal_is_refused() {
     let server = Server::start().await;

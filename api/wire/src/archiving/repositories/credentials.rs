@@ -74,6 +74,9 @@ pub struct CredentialList {
     pub items: Vec<CredentialStatus>,
     /// Whether an operation has revoked the credentials that can write, and the device has not used a new one yet.
     pub needs_credential: bool,
+    /// Whether they are suspended, and a backup was running at the former home.
+    #[serde(default)]
+    pub backup_was_running: bool,
 }
 
 /// A credential, and its files on a device.
@@ -108,7 +111,11 @@ impl CredentialList {
                 detail: cause.map(|cause| cause.to_string()),
             }
         };
-        Self { items: repository.credentials.iter().map(status).collect(), needs_credential: repository.awaits_credential }
+        Self {
+            items: repository.credentials.iter().map(status).collect(),
+            needs_credential: repository.awaits_credential,
+            backup_was_running: !repository.earlier_locks.is_empty(),
+        }
     }
 
     pub fn has_suspended(&self) -> bool {

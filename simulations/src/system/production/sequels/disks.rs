@@ -117,7 +117,7 @@ impl Operator<'_> {
                 repository.archive = returned().ok_or("a repository is lost again")?;
             }
         }
-        self.system.special_worker(self.simulation, REPOSITORY_OPERATOR).lock().await.replace_credentials().await;
+        self.system.special_worker(self.simulation, REPOSITORY_OPERATOR).lock().await.bring_devices_back().await;
         // An empty repository may have come back later, or been replaced by the new credential.
         let after = self.state();
         for repository in &mut self.system.workload().backups().repositories {

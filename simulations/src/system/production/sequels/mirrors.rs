@@ -159,7 +159,7 @@ impl Operator<'_> {
             self.until(&format!("{} has taken over", remainder.mirror), has_taken_over).await?;
             self.check_files(remainder.mirror, &remainder.files)?;
         }
-        self.system.special_worker(self.simulation, REPOSITORY_OPERATOR).lock().await.replace_offsite_credentials().await;
+        self.system.special_worker(self.simulation, REPOSITORY_OPERATOR).lock().await.bring_devices_back().await;
         self.let_clients_work().await;
         hosts.iter().for_each(|host| host.power_on());
         self.until_caught_up().await
@@ -188,10 +188,7 @@ impl Operator<'_> {
         }
         for Remainder { source, .. } in lost {
             let Some(number) = self.repository_of(source.id) else { continue };
-            if self.is_firing("devices_locked_out").await? {
-                let resumed = self.act(&format!("archives/{}/resume-credentials", source.id.0)).await;
-                resumed.map_err(|error| format!("cannot resume the credentials of {}: {error:?}", source.id))?;
-            }
+            self.system.special_worker(self.simulation, REPOSITORY_OPERATOR).lock().await.follow_lockout_alert().await;
             let is_checked = async || Ok(self.run_restic(number, Action::CheckRepository).await == OperationOutcome::Done);
             self.until(&format!("the check of {} succeeds with its first credential", source.id), is_checked).await?;
         }
@@ -210,7 +207,7 @@ impl Operator<'_> {
         Ok(())
     }
 
-    async fn run_restic(&self, repository: usize, action: Action) -> OperationOutcome {
+    pub(super) async fn run_restic(&self, repository: usize, action: Action) -> OperationOutcome {
         let is_its_client = |client: &u32| ((self.simulation.plan.knobs.clients + client) % REPOSITORIES) as usize == repository;
         let client = RESTIC_CLIENTS.into_iter().find(is_its_client).expect("each repository has clients");
         self.system.carry_out_special(self.simulation, client, action, 0).await

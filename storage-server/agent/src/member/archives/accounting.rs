@@ -3,7 +3,7 @@
 use std::{
     collections::BTreeMap,
     convert::Infallible,
-    sync::{Mutex, MutexGuard, PoisonError},
+    sync::{Arc, Mutex, MutexGuard, PoisonError},
     time::Duration,
 };
 
@@ -12,6 +12,7 @@ use bursar_domain::{
     StorePointId,
     archive::{CopyId, Report, Size},
     mirror,
+    repository::ClientReport,
     store_point::Space,
 };
 use bursar_protocol::{ArchiveRefusalCode, ListedArchive};
@@ -150,6 +151,7 @@ impl Accounting<'_> {
             }
         }
         self.compare_repositories(&listed).await?;
+        self.report_locks(&listed).await;
         self.compare_links(&listed).await?;
         for ListedArchive { copy, damage: recorded, .. } in listed {
             match self.store.damage(copy).await {
@@ -174,6 +176,20 @@ impl Accounting<'_> {
             self.store.note_usage(copy);
         }
         Ok(())
+    }
+
+    /// A restart or a restore of the authority can have lost a report of them.
+    async fn report_locks(&self, listed: &[ListedArchive]) {
+        let files = &self.archives.stores.terms;
+        let mut are_known = files.load().await.is_ok();
+        // New terms can be on their way, and a replaced machine has none.
+        let repositories = listed.iter().filter(|archive| archive.terms.is_some() || files.of_copy(archive.copy).is_some());
+        for &ListedArchive { copy, .. } in repositories {
+            let stores = Arc::clone(&self.archives.stores);
+            let report = move |locks| stores.clients.report(ClientReport::Locks { copy, locks });
+            are_known &= self.store.report_locks(copy, report).await.is_ok();
+        }
+        self.archives.stores.clients.report_locks_known(self.id, are_known);
     }
 
     async fn compare_links(&self, listed: &[ListedArchive]) -> Result<(), String> {

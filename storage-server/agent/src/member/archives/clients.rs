@@ -3,7 +3,7 @@
 //! A credential is reported when its first request arrives, when something about it changes, and then once per period.
 
 use std::{
-    collections::BTreeMap,
+    collections::{BTreeMap, BTreeSet},
     convert::Infallible,
     future::pending,
     mem,
@@ -13,19 +13,21 @@ use std::{
 
 use bursar_archives::Visit;
 use bursar_domain::{
-    Epoch, Hash, Level, Timestamp,
+    Epoch, Hash, Level, StorePointId,
     archive::Report,
     cluster::own_certificates::OwnCertificate,
     repository::{ClientReport, Presented, Use},
     text::Address,
 };
 use bursar_net::{ActiveCredentials, HostFacts};
+use bursar_protocol::own_certificate;
 use tokio::{
     sync::{Notify, watch},
     time::{Instant, sleep},
 };
+use tracing::warn;
 
-use super::{Archives, reporter::Subject};
+use super::{Archives, Stores, reporter::Subject};
 use crate::member::FleetProjection;
 
 /// A device that stores and deletes locks in a loop must not fill the log.
@@ -37,44 +39,62 @@ const USES_PER_PERIOD_MAX: usize = 8;
 pub(in crate::member) struct Clients {
     credentials: ActiveCredentials,
     own_certificate: watch::Receiver<Option<HostFacts>>,
-    /// They wait for feature level 7.
-    unreported: Mutex<BTreeMap<Subject, ClientReport>>,
     added: Notify,
-    /// By the hash of the secret.
-    periods: Mutex<BTreeMap<Hash, Period>>,
+    records: Mutex<Records>,
 }
 
-/// The reported uses of one credential.
+#[derive(Default)]
+struct Records {
+    /// They wait for feature level 7.
+    unreported: BTreeMap<Subject, ClientReport>,
+    /// The store points whose locks this process has reported completely.
+    with_known_locks: BTreeSet<StorePointId>,
+    /// The uses that were reported in the period, by the hash of the secret.
+    uses: BTreeMap<Hash, Vec<Use>>,
+    period: Option<Period>,
+}
+
 struct Period {
     began: Instant,
-    /// A restored ledger can lack them.
+    /// A restored ledger can lack the uses.
     epoch: Epoch,
-    uses: Vec<Use>,
-}
-
-fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    // Every statement leaves the entries consistent, so a poisoned lock can be used.
-    mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
 impl Clients {
     pub(in crate::member) fn new(credentials: ActiveCredentials, own_certificate: watch::Receiver<Option<HostFacts>>) -> Self {
-        Self { credentials, own_certificate, unreported: Mutex::default(), added: Notify::new(), periods: Mutex::default() }
+        Self { credentials, own_certificate, added: Notify::new(), records: Mutex::default() }
     }
 
     pub(super) fn report(&self, report: ClientReport) {
-        lock(&self.unreported).insert(Subject::of_client(&report), report);
+        self.records().unreported.insert(Subject::of_client(&report), report);
         self.added.notify_one();
+    }
+
+    pub(super) fn report_locks_known(&self, store_point: StorePointId, are_known: bool) {
+        if are_known {
+            self.records().with_known_locks.insert(store_point);
+        }
+        self.report(ClientReport::LocksKnown { store_point, are_known });
+    }
+
+    /// A restored ledger can lack the reports.
+    pub(super) fn forget_reported_locks(&self, store_point: StorePointId) {
+        self.records().with_known_locks.remove(&store_point);
+    }
+
+    /// An earlier process can have ended before it has reported a lock, and only the disk could tell.
+    pub(super) fn note_unreadable(&self, store_point: StorePointId) {
+        if !self.records().with_known_locks.contains(&store_point) {
+            self.report_locks_known(store_point, false);
+        }
     }
 
     pub(super) fn record_visit(&self, visit: &Visit<'_>, current: &FleetProjection) {
         let Some((fleet, position)) = &current.projection else { return };
         let Some(address) = Address::of_url(visit.authority) else { return };
-        let certificate = if self.own_certificate().is_some_and(|own| own.covers(&address)) {
-            Presented::Own
-        } else {
-            let authority = self.credentials.authority_for_devices(visit.connected_at);
-            authority.map_or(Presented::Unknown, |authority| Presented::Cluster(Hash(*authority.as_bytes())))
+        let certificate = match self.own_certificate().filter(|own| own.covers(&address)) {
+            Some(own) => Presented::Own(own.issuer),
+            None => self.device_ca(visit.connected_at).map_or(Presented::Unknown, Presented::Cluster),
         };
         let address_was_lost = fleet.tasks.lost_addresses.contains(&address);
         let used = Use { repository: visit.repository, secret: visit.secret.hash(), address, address_was_lost, certificate };
@@ -84,30 +104,43 @@ impl Clients {
     }
 
     fn is_news(&self, used: &Use, epoch: Epoch) -> bool {
-        let mut periods = lock(&self.periods);
-        if periods.get(&used.secret).is_none_or(|period| period.began.elapsed() >= PERIOD || period.epoch != epoch) {
-            periods.retain(|_, period| period.began.elapsed() < PERIOD && period.epoch == epoch);
+        let mut records = self.records();
+        if records.period.as_ref().is_none_or(|period| period.began.elapsed() >= PERIOD || period.epoch != epoch) {
+            records.period = Some(Period { began: Instant::now(), epoch });
+            records.uses.clear();
         }
-        let period = periods.entry(used.secret).or_insert_with(|| Period { began: Instant::now(), epoch, uses: Vec::new() });
-        let is_news = period.uses.last() != Some(used) && period.uses.len() < USES_PER_PERIOD_MAX;
+        let uses = records.uses.entry(used.secret).or_default();
+        let is_news = uses.last() != Some(used) && uses.len() < USES_PER_PERIOD_MAX;
         if is_news {
-            period.uses.push(used.clone());
+            uses.push(used.clone());
         }
         is_news
     }
 
     fn own_certificate(&self) -> Option<OwnCertificate> {
-        self.own_certificate.borrow().as_ref().map(|own| OwnCertificate::new(&own.hosts, Timestamp(own.not_after_unix_ms)))
+        self.own_certificate.borrow().as_ref().map(own_certificate)
+    }
+
+    fn device_ca(&self, connected_at: Instant) -> Option<Hash> {
+        self.credentials.authority_for_devices(connected_at).map(|authority| Hash::of(&authority))
+    }
+
+    fn records(&self) -> MutexGuard<'_, Records> {
+        // Every statement leaves the entries consistent, so a poisoned lock can be used.
+        self.records.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
 pub(super) async fn run(archives: &Archives) -> Infallible {
-    archives.level.wait_for(Level::SEVENTH).await;
     let clients = &archives.stores.clients;
+    // If a restore has lost a rotation, the server replaces its certificate as soon as it has connected.
+    let first_device_ca = clients.device_ca(Instant::now());
+    archives.level.wait_for(Level::SEVENTH).await;
     let forward = async {
         loop {
             clients.added.notified().await;
-            for report in mem::take(&mut *lock(&clients.unreported)).into_values() {
+            let unreported = mem::take(&mut clients.records().unreported);
+            for report in unreported.into_values() {
                 archives.reports.queue(Report::Client(report));
             }
             sleep(INTERVAL_MIN).await;
@@ -117,6 +150,7 @@ pub(super) async fn run(archives: &Archives) -> Infallible {
         biased;
         never = forward => never,
         never = report_own_certificate(archives) => never,
+        never = report_to_restored_ledgers(archives, first_device_ca) => never,
     }
 }
 
@@ -140,6 +174,32 @@ async fn report_own_certificate(archives: &Archives) -> Infallible {
             Ok(()) = certificates.changed() => {}
             Ok(()) = projections.changed() => {}
             else => return pending().await,
+        }
+    }
+}
+
+/// Reports what devices may have got in records that a restore of the authority has lost.
+async fn report_to_restored_ledgers(archives: &Archives, mut first_device_ca: Option<Hash>) -> Infallible {
+    let Stores { clients, terms, fleet_projection, .. } = &*archives.stores;
+    let mut projections = fleet_projection.clone();
+    let mut reported = Epoch::FIRST;
+    loop {
+        let epoch = projections.borrow_and_update().projection.as_ref().map(|(_, position)| position.epoch);
+        if let Some(epoch) = epoch.filter(|epoch| *epoch > reported) {
+            reported = epoch;
+            for authority in first_device_ca.take().into_iter().chain(clients.device_ca(Instant::now())) {
+                clients.report(ClientReport::DeviceCa(authority));
+            }
+            if let Err(error) = terms.load().await {
+                warn!(%error, "cannot read the credentials of repositories");
+            }
+            for former in terms.all().iter().filter(|terms| terms.issued.epoch < epoch) {
+                let credentials = former.credentials.clone();
+                clients.report(ClientReport::FormerCredentials { guid: former.home.copy.guid, credentials });
+            }
+        }
+        if projections.changed().await.is_err() {
+            return pending().await;
         }
     }
 }

@@ -7,7 +7,6 @@ use std::{
     collections::BTreeMap,
     convert::Infallible,
     future::pending,
-    iter::from_fn,
     sync::{Arc, Mutex, MutexGuard, PoisonError},
     time::Duration,
 };
@@ -54,8 +53,10 @@ pub(in crate::member) struct Reports {
 pub(super) enum Subject {
     DeviceAddress,
     OwnCertificate,
+    DeviceCa(Hash),
     // Early, because a promotion goes by it.
     Locks(CopyId),
+    LocksKnown(StorePointId),
     Space(StorePointId),
     WriteObstacle(StorePointId),
     DroppedStorePoints,
@@ -75,6 +76,7 @@ pub(super) enum Subject {
     Access(ArchiveGuid, Option<Actor>, Option<u32>),
     Terms(CopyId),
     Usage(CopyId),
+    FormerCredentials(ArchiveGuid),
     EarlierRunsEnded(CopyId),
     RunWithoutLock(CopyId, u32),
     /// With the hash of the secret.
@@ -86,6 +88,9 @@ impl Subject {
         match *report {
             ClientReport::Used(ref used) => Self::Use(used.secret),
             ClientReport::Locks { copy, .. } => Self::Locks(copy),
+            ClientReport::LocksKnown { store_point, .. } => Self::LocksKnown(store_point),
+            ClientReport::FormerCredentials { guid, .. } => Self::FormerCredentials(guid),
+            ClientReport::DeviceCa(authority) => Self::DeviceCa(authority),
             ClientReport::EarlierRunsEnded { copy } => Self::EarlierRunsEnded(copy),
             ClientReport::RunWithoutLock { copy, credential } => Self::RunWithoutLock(copy, credential),
         }
@@ -208,14 +213,29 @@ impl Reports {
         let mut unsent = self.unsent();
         // A ledger that was restored to a lower level refuses a whole batch because of one newer report.
         let level = unsent.values().next().map(Report::level);
-        from_fn(|| unsent.first_entry().filter(|first| Some(first.get().level()) == level).map(|first| first.remove()))
-            .take(REPORTS_MAX as usize)
-            .collect()
+        let mut batch = Vec::new();
+        let mut room = REPORTS_MAX as usize;
+        while room > 0
+            && let Some(first) = unsent.first_entry().filter(|first| Some(first.get().level()) == level)
+        {
+            let report = first.remove();
+            room = room.saturating_sub(weight(&report));
+            batch.push(report);
+        }
+        batch
     }
 
     fn unsent(&self) -> MutexGuard<'_, BTreeMap<Subject, Report>> {
         // Every statement leaves the entries consistent, so a poisoned lock can be used.
         self.unsent.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+/// How much of a batch a report takes. Each credential can cause an event, and the events of a decision are limited.
+fn weight(report: &Report) -> usize {
+    match report {
+        Report::Client(ClientReport::FormerCredentials { credentials, .. }) => 1 + credentials.len(),
+        _ => 1,
     }
 }
 

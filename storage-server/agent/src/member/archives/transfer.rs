@@ -41,7 +41,8 @@ pub(super) async fn run(archives: &Archives, target: &LocalStore, id: MoveId, ro
         }
         Err(CopyError { failure, detail, .. }) => {
             warn!(%id, copy = %route.to.copy, ?failure, detail, "move failed");
-            Progress::Failed(failure)
+            let is_too_new = failure == Failure::SourceBusy && archives.level.get() < Level::SEVENTH;
+            Progress::Failed(if is_too_new { Failure::SourceUnavailable } else { failure })
         }
     }
 }

@@ -1,7 +1,7 @@
 //! Carries out what the terms of a repository order: a rollback, and the expiry of the trash. Both can be repeated.
 
 use bursar_domain::{
-    Timestamp,
+    Hash, Timestamp,
     archive::CopyId,
     repository::{Terms, Usage},
 };
@@ -9,6 +9,7 @@ use bursar_protocol::{ArchiveRefusal, ObjectKind, ObjectName};
 
 use crate::{
     ArchiveStore,
+    layout::OBJECT,
     repository::{Catalogue, Stored},
 };
 
@@ -58,6 +59,24 @@ impl ArchiveStore {
         self.remove_all(terms, &expired).await?;
         self.note_usage(terms.home.copy);
         Ok(expired.len())
+    }
+
+    /// Passes on the locks of the runs in a repository. It holds the lock of the copy, so no newer report is overtaken.
+    pub async fn report_locks(
+        &self,
+        copy: CopyId,
+        report: impl FnOnce(Vec<Hash>) + Send + 'static,
+    ) -> Result<(), ArchiveRefusal> {
+        self.in_copy(copy, move |store, folder| {
+            // Most repositories are idle, and need no catalogue for this.
+            if folder.names(&format!("{OBJECT}{}.", ObjectKind::Locks.name()))?.is_empty() {
+                report(Vec::new());
+            } else {
+                report(store.with_catalogue(copy, &*folder, |catalogue, session| session.runs.locks(catalogue))?);
+            }
+            Ok(())
+        })
+        .await
     }
 
     pub async fn usage(&self, terms: &Terms) -> Result<Usage, ArchiveRefusal> {

@@ -7,7 +7,6 @@ use bursar_wire::{
     client::Change,
     mirrors::{Promote, PromotionPlan},
     page::{DryRun, Warning},
-    repositories::DEVICES_LOCKED_OUT,
     wording::counted,
 };
 use clap::Args;
@@ -124,9 +123,9 @@ async fn preview(session: &Session<'_>, archives: Vec<Archive>, request: Promote
     for archive in archives {
         match session.client.post(&path(&archive), &request, Change { dry_run: true, ..Change::default() }).await {
             Ok(answer) => {
-                let DryRun { promotion, warnings, .. } = answer.json()?;
-                previews.planned.extend(promotion.map(|plan| (archive, plan)));
-                previews.lockouts.extend(warnings.into_iter().filter(|warning| warning.code == DEVICES_LOCKED_OUT));
+                let mut dry_run: DryRun = answer.json()?;
+                previews.planned.extend(dry_run.promotion.take().map(|plan| (archive, plan)));
+                previews.lockouts.extend(dry_run.into_lockouts());
             }
             Err(error) => previews.refusals.push(Refusal::of(&archive, error.into())?),
         }

@@ -1,0 +1,67 @@
+//! Sequels with the certificates that devices get.
+
+use std::time::Duration;
+
+use bursar_wire::certificates::Certificates;
+use bursar_wire::client::Change;
+use bursar_wire::page::DryRun;
+use serde_json::json;
+
+use super::{Attempt, NO_TARGET, Operator};
+use crate::plan::clients::REPOSITORY_OPERATOR;
+use crate::plan::{Action, FaultKind};
+use crate::workload::OperationOutcome;
+
+/// Servers check their certificates every four detection windows.
+const RENEWED_WITHIN: Duration = Duration::from_secs(600);
+const RETIRE: &str = "cluster/certificates/retire-device-ca";
+
+impl Operator<'_> {
+    /// A device still works afterwards, or both the preview and the alert have named it.
+    pub(super) async fn retire_device_ca(&self) -> Attempt {
+        self.until_renewed().await?;
+        if !self.certificates().await?.keeps_ca_for_devices() {
+            self.post("cluster/certificates/rotate-ca", json!({})).await?;
+            self.until_renewed().await?;
+        }
+        let preview: DryRun =
+            self.client.post(RETIRE, &json!({}), Change { dry_run: true, ..Change::default() }).await?.json()?;
+        let warnings = preview.into_lockouts();
+        self.post(RETIRE, json!({})).await?;
+        self.until_renewed().await?;
+        let operator = self.system.special_worker(self.simulation, REPOSITORY_OPERATOR);
+        let count = self.system.workload().backups().repositories.len();
+        for number in 0..count {
+            let is_named = warnings.iter().any(|warning| warning.detail.contains(&format!("restic-{number}")));
+            let is_explained = async || {
+                let works = self.run_restic(number, Action::CheckRepository).await == OperationOutcome::Done;
+                Ok(works || (is_named && operator.lock().await.is_listed_as_locked_out(number).await))
+            };
+            self.until(&format!("repository {number} works, or was named and is in the alert"), is_explained).await?;
+        }
+        Ok(())
+    }
+
+    pub(super) async fn renew_own_certificate(&self, choice: u64) -> Attempt {
+        let server = self.server(choice).ok_or(NO_TARGET)?;
+        let location = self.fleet.location_of(server);
+        let _active_fault = self.simulation.fault_log.begin(&FaultKind::Kill { process: location.process.clone() });
+        self.fleet.install_own_certificate(server, 10)?;
+        location.host.kill(&location.process);
+        self.until_alert("own_certificate_expiring").await?;
+        self.fleet.install_own_certificate(server, 20 * 365)?;
+        self.until("the renewal ends the alert", async || Ok(!self.is_firing("own_certificate_expiring").await?)).await
+    }
+
+    async fn certificates(&self) -> Attempt<Certificates> {
+        Ok(serde_json::from_value(self.get("cluster/certificates").await?)?)
+    }
+
+    async fn until_renewed(&self) -> Attempt {
+        let is_renewed = async || {
+            let Certificates { status, machines, .. } = self.certificates().await?;
+            Ok(status.rotating_since.is_none() && machines.iter().all(|machine| !machine.renewal_requested))
+        };
+        self.until_within(RENEWED_WITHIN, "all machines have new certificates", is_renewed).await
+    }
+}
