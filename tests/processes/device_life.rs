@@ -14,6 +14,7 @@ use bursar_net::{SystemClock, WallClock};
 use bursar_testing::scaled;
 use clap::{Command, CommandFactory};
 
+use crate::support::recovery::take_backup;
 pub use fleet::Life;
 pub use procedures::Procedure;
 
@@ -91,6 +92,21 @@ async fn devices_outlast_the_procedures_in_any_order() {
     let mut life = Life::begin().await;
     life.go_through_all_in_any_order(scaled(1, 2)).await;
     life.go_through(Procedure::RestoreAuthority).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "slow: runs in make test-full"]
+async fn restore_keeps_the_retirement_of_the_device_ca() {
+    let mut life = Life::begin().await;
+    life.go_through(Procedure::RotateCa).await;
+    take_backup(&life.laptop.shell);
+    life.go_through(Procedure::RetireDeviceCa).await;
+    life.laptop.vault.restore_authority().await;
+    life.laptop.until_alert("devices_locked_out").await;
+    let fleet = &life.laptop.vault.fleet;
+    life.bursar(&format!("login --url {} --ca-file restored/ca.crt --token-file token", fleet.node(fleet.ids()[0]).api));
+    // The devices have only the new certificate authority, and are back with their next request.
+    life.go_through(Procedure::ChangeDestinationAddress).await;
 }
 
 impl Life {

@@ -148,6 +148,7 @@ async fn stopped_backup_spoils_no_snapshot_of_the_rebuilt_home() {
     assert!(printed.contains("loses the last") && printed.contains("locks out 1 device (laptop)"), "{printed}");
     laptop.until_alert("devices_locked_out").await;
     // The stopped backup could continue under the lock of a new one.
+    assert!(laptop.vault.run("credential resume --all").contains("skipped"));
     let client = laptop.raw("laptop");
     assert_eq!(client.list("locks").await, [""; 0]);
     assert_eq!(client.put("locks", "of a new backup").await.1, 403);

@@ -194,7 +194,8 @@ async fn expired_trash_leaves_the_disk() {
 #[tokio::test(flavor = "multi_thread")]
 async fn destination_has_its_own_name_and_certificate() {
     let mut laptop = Laptop::with_backup().await;
-    let (_, other) = laptop.servers().await;
+    let (home, other) = laptop.servers().await;
+    assert!(laptop.vault.run(&format!("server ok-to-stop id:{}", home + 1)).contains("fails without it (laptop)"));
     let address = laptop.vault.servers[other].transfer_address().replace("127.0.0.1", "localhost");
     laptop.shell.output_of(&format!("bursar destination restic vault --address {address}"));
     laptop.shell.output_of("bursar credential add laptop --out named && grep -q @localhost: named/restic.env");

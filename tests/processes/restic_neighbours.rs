@@ -130,3 +130,17 @@ async fn full_disk_can_be_pruned_and_restored() {
     laptop.shell.output_of(&format!("timeout 20 {}", restic("laptop", "restore latest --target restored")));
     laptop.shell.output_of("diff -r files restored/files");
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn full_quota_of_a_store_point_takes_the_index_of_a_prune() {
+    const QUOTA_BYTES: usize = 64 << 10;
+    let laptop = Laptop::new().await;
+    let home = laptop.until_in_force().await.home.store_point;
+    let client = laptop.raw("laptop");
+    assert_eq!(client.put("data", &"x".repeat(QUOTA_BYTES - 2_000)).await.1, 200);
+    laptop.vault.patch(&format!("store-points/{home}"), json!({ "quota_bytes": QUOTA_BYTES })).await;
+    let mut packs = 0..;
+    let is_refused = async || (client.put("data", &format!("{:?}", packs.next())).await.1 == 507).then_some(());
+    until("a pack that fits into the quota is refused", is_refused).await;
+    assert_eq!(client.put("index", &"x".repeat(678)).await.1, 200);
+}

@@ -100,7 +100,11 @@ async fn from_713f71b() {
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "needs the released program: run `scripts/test-released 713f71b`"]
 async fn from_713f71b_through_the_life_of_a_fleet() {
-    let mut life = Life::begin_in(released_fleet()).await;
+    let mut fleet = released_fleet();
+    fleet.restart_for_outages().await;
+    let vault = Vault::in_first_destination(fleet, 0, 0).await;
+    vault.run("destination edit id:1 --name vault");
+    let mut life = Life::begin_in(vault).await;
     upgrade_by_the_manual(&life.laptop.vault, "0.2.0").await;
     life.use_the_new_program();
     // The ledger has not seen a request of the devices yet.

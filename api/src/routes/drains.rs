@@ -126,7 +126,6 @@ fn address_warning(actor: domain::Actor, state: &domain::State, source: drain::S
     let devices = addresses::naming_server(state, server).into_iter().map(|archive| archive.device);
     let host = server.facts.addresses.primary.host();
     let cause = format!("their URLs name {}, which ends with the drain", server.name);
-    let remedy =
-        format!("The other servers add {host} to their certificates, so let it lead to the successor, or to any of them.");
+    let remedy = format!("The other servers add {host} to their certificates, so let it lead to one of them.");
     lockouts::warning(actor, state, devices, &cause, remedy)
 }

@@ -29,7 +29,7 @@ async fn dry_run_says_what_the_device_loses() {
 
     let warnings = world.warnings(preview(&world, &json!({}))).await;
     assert_eq!(codes(&warnings), ["data_lost", "new_home", "devices_locked_out", "devices_locked_out"]);
-    for cause in ["(laptop): the URL names ark, which is offline", "(laptop): the credential is suspended"] {
+    for cause in ["(laptop): the URL names ark.example:4286, whose server is gone", "(laptop): the credential is suspended"] {
         assert!(warnings.iter().any(|(_, detail)| detail.contains(cause)), "{warnings:?}");
     }
     assert!(

@@ -33,11 +33,11 @@ pub struct Life {
 
 impl Life {
     pub async fn begin() -> Self {
-        Self::begin_in(Fleet::single_node_with_window(detection_window_ms()).await).await
+        Self::begin_in(Vault::new(Fleet::single_node_with_window(detection_window_ms()).await, 0, 0).await).await
     }
 
-    pub async fn begin_in(fleet: Fleet) -> Self {
-        let mut vault = Vault::new(fleet, 0, 0).await;
+    /// The destination must have the name `vault`, and no servers.
+    pub async fn begin_in(mut vault: Vault) -> Self {
         for number in [2, 3] {
             let mut server = StorageServer::on_host(&vault.fleet, &format!("store-{number}"), &format!("127.0.0.{number}"));
             server.start();
@@ -142,7 +142,7 @@ impl Life {
         until("no device is locked out", async || self.alert().await.is_empty().then_some(())).await;
     }
 
-    async fn is_listed(&self, device: &str) -> bool {
+    pub(super) async fn is_listed(&self, device: &str) -> bool {
         self.alert().await.contains(device)
     }
 

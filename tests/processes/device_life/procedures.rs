@@ -358,14 +358,21 @@ impl Life {
         let directory = self.laptop.vault.directories[&lost].clone();
         fs::rename(&directory, self.laptop.path("unmounted")).expect("the disk is gone");
         until_offline(&self.laptop.vault.fleet, lost, "missing").await;
-        let mut preview = self.confirm(&format!("store-point abandon id:{lost}"), "--yes");
+        self.abandon(lost).await;
         fs::rename(self.laptop.path("unmounted"), &directory).expect("the disk returns");
         let server = self.laptop.vault.servers[index].id;
-        preview += &self
+        let preview = self
             .confirm(&format!("store-point attach after-{lost} --server id:{server} --directory {}", directory.display()), "");
         let (attached, _) = self.home_of_laptop_after(|home| home != lost).await;
         self.laptop.vault.directories.insert(attached.home.store_point, directory);
         Done { preview, remedy: Remedy::None }
+    }
+
+    /// The laptop's home is on that store point.
+    async fn abandon(&self, store_point: u64) {
+        let done =
+            Done { preview: self.confirm(&format!("store-point abandon id:{store_point}"), "--yes"), remedy: Remedy::None };
+        assert!(matches!(done.naming_of("laptop"), Naming::Certain) && self.is_listed("laptop").await, "{}", done.preview);
     }
 
     /// The new home of a move is lost, and the copy that the move has left behind replaces it.
@@ -376,8 +383,8 @@ impl Life {
         let vault = &self.laptop.vault;
         fs::remove_dir_all(&vault.directories[&target]).expect("the disk is gone");
         until_offline(&vault.fleet, target, "missing").await;
-        let mut preview = self.confirm(&format!("store-point abandon id:{target}"), "--yes");
-        preview += &self.confirm(&format!("archive adopt {}", archive.home.directory), "");
+        self.abandon(target).await;
+        let preview = self.confirm(&format!("archive adopt {}", archive.home.directory), "");
         self.laptop.vault.set_policy(365, 900).await;
         self.home_of_laptop_after(|home| home != target).await;
         Done { preview, remedy: Remedy::Resume }

@@ -40,6 +40,11 @@ pub struct Vault {
 impl Vault {
     pub async fn new(fleet: Fleet, servers: usize, store_points_each: usize) -> Self {
         fleet.create_destination().await;
+        Self::in_first_destination(fleet, servers, store_points_each).await
+    }
+
+    /// For a fleet that has a destination, as a demo does.
+    pub async fn in_first_destination(fleet: Fleet, servers: usize, store_points_each: usize) -> Self {
         let mut vault = Self { servers: Vec::new(), client: fleet.client(), fleet, directories: BTreeMap::new() };
         vault.prepare_destination(1).await;
         vault.client.post("device-groups", &json!({ "name": "laptops" }), Change::default()).await.expect("a group");

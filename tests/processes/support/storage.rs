@@ -219,15 +219,19 @@ impl Fleet {
     /// Like [`Fleet::start`], with the window of [`detection_window_ms`].
     pub async fn start_for_outages() -> Self {
         let mut fleet = Self::start();
-        fleet.kill_all();
-        for id in fleet.ids() {
-            fleet.set_detection_window(id, detection_window_ms());
-            fleet.restart(id);
-        }
-        for id in fleet.ids() {
-            fleet.wait_until_ready(id).await;
-        }
+        fleet.restart_for_outages().await;
         fleet
+    }
+
+    pub async fn restart_for_outages(&mut self) {
+        self.kill_all();
+        for id in self.ids() {
+            self.set_detection_window(id, detection_window_ms());
+            self.restart(id);
+        }
+        for id in self.ids() {
+            self.wait_until_ready(id).await;
+        }
     }
 
     /// Creates the first site and the first destination.

@@ -2,16 +2,14 @@
 
 use axum::extract::State;
 use bursar_domain::{
-    self as domain, Actor, ArchiveId, Rejection, StorePointId,
+    self as domain, ArchiveId, Rejection, StorePointId,
     mirror::{self, Target},
     plan::placement,
-    repository::{addresses, lockout::Remedy},
-    server::Condition,
 };
 use bursar_wire::{
     archives::Archive,
     mirrors::{self, Promote, PromotionPlan},
-    page::{DryRun, Warning},
+    page::DryRun,
 };
 use utoipa_axum::{router::OpenApiRouter, routes};
 
@@ -27,7 +25,6 @@ use crate::{
         response::{self, HandlerResult},
     },
     write::{
-        lockouts,
         mutation::{Call, Mutation},
         mutation_handler::{MutationResult, OutcomeSource, dry_run},
     },
@@ -67,20 +64,8 @@ async fn promote(
     };
     let state = &result.state;
     let plan = state.archives().get(id).and_then(|row| PromotionPlan::of(state, row, records, service.authority.time()));
-    let mut warnings: Vec<_> = plan.iter().flat_map(PromotionPlan::warnings).collect();
-    if plan.as_ref().is_some_and(|plan| !plan.in_place) {
-        warnings.extend(offline_address_warning(result.actor, state, id));
-    }
-    let dry_run = dry_run(result.actor, state, *reply, records, warnings);
+    let dry_run = dry_run(result.actor, state, *reply, records, plan.iter().flat_map(PromotionPlan::warnings).collect());
     Ok(response::json(state, &DryRun { promotion: plan, ..dry_run }))
-}
-
-/// The promotion keeps the URL, but that may name the server which has failed.
-fn offline_address_warning(actor: Actor, state: &domain::State, id: ArchiveId) -> Option<Warning> {
-    let archive = state.archives().get(id)?;
-    let server = state.servers().get(archive.home.server).filter(|server| server.condition == Condition::Offline)?;
-    let device = addresses::names_server(archive, server).then_some(archive.device);
-    lockouts::warning(actor, state, device, &format!("the URL names {}, which is offline", server.name), Remedy::RedirectAddress)
 }
 
 impl Service {

@@ -284,12 +284,26 @@ struct Listed<'a> {
     files: Option<CredentialStatus>,
 }
 
-async fn statuses(session: &Session<'_>, version: &VersionOptions, archive: &Archive) -> Result<Vec<CredentialStatus>, Failure> {
+async fn statuses(
+    session: &mut Session<'_>,
+    version: &VersionOptions,
+    archive: &Archive,
+) -> Result<Vec<CredentialStatus>, Failure> {
     let answer = session.client.get(&format!("{}/credentials", archive.api_path()), &version.query()).await;
-    match answer.map_err(Failure::from) {
-        Err(failure) if failure.exit == Exit::NotFound => Ok(Vec::new()),
-        answer => Ok(answer?.json::<CredentialList>()?.items),
+    let list: CredentialList = match answer.map_err(Failure::from) {
+        Err(failure) if failure.exit == Exit::NotFound => return Ok(Vec::new()),
+        answer => answer?.json()?,
+    };
+    if list.is_lost {
+        session
+            .console
+            .eprintln("warning: the repository is lost. Promote its mirror, attach its disk, or issue a new credential")?;
+    } else if list.needs_credential {
+        session
+            .console
+            .eprintln("warning: the device is locked out until it uses a new credential from `bursar credential add`")?;
     }
+    Ok(list.items)
 }
 
 async fn show_credentials(
@@ -302,12 +316,13 @@ async fn show_credentials(
     for row in [archive].into_iter().chain(mirrors) {
         let mirror = row.mirror_of.as_ref().map(|_| row.id);
         let credentials = &repository_of(row)?.credentials;
-        let statuses = if credentials.is_empty() { Vec::new() } else { statuses(session, version, row).await? };
+        let is_shown = row.id == archive.id || !credentials.is_empty();
+        let statuses = if is_shown { statuses(session, version, row).await? } else { Vec::new() };
         for credential in credentials {
             let files = statuses.iter().find(|status| status.credential.id == credential.id).cloned();
             listed.push(Listed { credential, mirror, files });
         }
-        if row.id == archive.id || !credentials.is_empty() {
+        if is_shown {
             warn_if_pending(session, row)?;
         }
     }

@@ -649,10 +649,15 @@ catalogue! {
         name: "Devices locked out",
         text: "Devices are locked out: DEVICES",
         cause: "An operation could not keep the restic files of these devices valid.",
-        effects: "The devices can neither back up nor restore with their files. Their backups are intact.",
+        effects: "The devices cannot back up. With a credential that a promotion has suspended, they can restore with --no-lock.",
         remedy: &[
             Step::manual("List the devices. `bursar credential list` shows the cause for each.")
                 .with("bursar archive list --filter locked_out=on"),
+            Step::checked(
+                Check::NoLockouts(Remedy::ReplaceArchive),
+                "Check that no repository is lost. If one is, promote its mirror, or attach its disk. If neither is possible, issue \
+                 a new credential, and run `restic init` with it.",
+            ),
             Step::checked(
                 Check::NoLockouts(Remedy::Resume),
                 "Check that no credential is suspended. If one is, resume it once no earlier backup of its device is running. \

@@ -98,7 +98,7 @@ reasons! {
     NodesDiffer = "nodes_differ" => "no upgrade explains the difference",
     LagAboveLimit = "lag_above_limit" => "the mirror of an archive has lacked a change for longer than the lag limit",
     ConfirmationFailed = "confirmation_failed" => "the leader's requests to the provider keep failing",
-    FilesInvalid = "files_invalid" => "their URL, their credential or their ca.crt does not work",
+    FilesInvalid = "files_invalid" => "they cannot back up with their files",
 }
 
 impl Reason {

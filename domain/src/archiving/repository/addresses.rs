@@ -3,7 +3,7 @@
 //! A destination remembers an address that it has given up, for as long as the files of a device may name it. Its servers keep the
 //! host in their certificates, so the URL works again as soon as the name leads to any of them.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use serde::{Deserialize, Serialize};
 
@@ -12,8 +12,8 @@ use crate::{
     destination::{self, Destination},
     draft::Draft,
     drain::{self, Storage},
-    nouns::DestinationId,
-    server::Server,
+    nouns::{DestinationId, ServerId},
+    server::{Condition, Server},
     state::State,
     text::Address,
     time::Timestamp,
@@ -81,7 +81,7 @@ pub fn naming_server<'s>(state: &'s State, server: &Server) -> Vec<&'s Archive> 
     archive::repositories(state).filter(|archive| names_server(archive, server)).collect()
 }
 
-pub fn names_server(archive: &Archive, server: &Server) -> bool {
+fn names_server(archive: &Archive, server: &Server) -> bool {
     let is_affected = archive.destination == server.destination && lockout::is_in_use(archive);
     let Some(repository) = archive.repository.as_deref().filter(|_| is_affected) else { return false };
     of_server(server).any(|address| {
@@ -106,22 +106,22 @@ pub(super) fn of_time(destination: &Destination, server: &Server, issued_at: Tim
     shared.chain(of_server(server).filter(move |_| server.created.at <= issued_at))
 }
 
-/// The addresses of a destination's servers, with the time from which each can be in a URL.
-fn of_servers(state: &State, destination: DestinationId) -> BTreeMap<Address, Timestamp> {
-    let servers = destination::servers(state, destination);
+/// The addresses of some servers of a destination, with the time from which each can be in a URL.
+fn of_servers(state: &State, destination: DestinationId, selects: impl Fn(&Server) -> bool) -> BTreeMap<Address, Timestamp> {
+    let servers = destination::servers(state, destination).filter(|server| selects(server));
     servers.flat_map(|server| of_server(server).map(|address| (address, server.created.at))).collect()
 }
 
-/// Records the addresses that the decision has taken from a destination or from its servers.
-pub(super) fn record_changes(draft: &mut Draft<'_>, destination: DestinationId) {
+/// Records the addresses that the decision has taken from a destination or from its servers. `given_up` are offline servers whose
+/// archives were promoted: their addresses count as lost until they return.
+pub(super) fn record_changes(draft: &mut Draft<'_>, destination: DestinationId, given_up: &BTreeSet<ServerId>) {
     let before = draft.base();
     let state = draft.state();
     let Some(row) = state.destinations().get(destination) else { return };
-    let present = of_servers(state, destination);
+    let kept = of_servers(state, destination, |server| !given_up.contains(&server.id));
     let mut addresses = row.former_addresses.clone();
-    for (address, since) in of_servers(before, destination) {
-        if !present.contains_key(&address) {
-            addresses.retain(|former| former.address != address);
+    for (address, since) in of_servers(before, destination, |_| true) {
+        if !kept.contains_key(&address) && addresses.iter().all(|former| former.address != address) {
             addresses.push(FormerAddress { address, since, is_lost: true });
         }
     }
@@ -133,7 +133,8 @@ pub(super) fn record_changes(draft: &mut Draft<'_>, destination: DestinationId) 
     {
         addresses.push(FormerAddress { address, since: row.created.at, is_lost: false });
     }
-    addresses.retain(|former| !present.contains_key(&former.address) && is_named(state, destination, former));
+    let reachable = of_servers(state, destination, |server| server.condition != Condition::Offline);
+    addresses.retain(|former| !reachable.contains_key(&former.address) && is_named(state, destination, former));
     set(draft, destination, addresses);
 }
 

@@ -2,13 +2,15 @@
 //!
 //! It goes by the events of the decision, so a new operation needs no code to raise the alert about locked-out devices.
 
-use std::collections::BTreeSet;
+use std::{collections::BTreeSet, sync::Arc};
 
 use crate::{
-    alert, archive, cluster, destination,
+    alert::{self, Kind},
+    archive, cluster, destination, device,
     draft::Draft,
+    mirror,
     nouns::{ArchiveId, DestinationId, DeviceId, Event, ObjectRef, ServerId, StorePointId},
-    server,
+    server::{self, Condition, Server},
     state::State,
     store_point,
 };
@@ -20,6 +22,8 @@ use super::{addresses, lockout};
 struct Touched {
     /// Their addresses may have changed.
     servers: BTreeSet<ServerId>,
+    /// They are offline, and an archive of theirs was promoted.
+    given_up: BTreeSet<ServerId>,
     destinations: BTreeSet<DestinationId>,
     archives: BTreeSet<ArchiveId>,
     /// Their size or their trash has changed.
@@ -29,7 +33,7 @@ struct Touched {
 }
 
 impl Touched {
-    fn add(&mut self, event: &Event) {
+    fn add(&mut self, before: &State, event: &Event) {
         use server::Event::{Added, DeviceAddressReported, Edited, JoinFailed, Removed, Replaced, Withdrawn};
         match event {
             Event::Server(
@@ -41,6 +45,30 @@ impl Touched {
                 | Removed { .. }
                 | Withdrawn { .. }),
             ) => _ = self.servers.insert(event.server()),
+            Event::Server(event @ server::Event::CameOnline { .. }) => {
+                let server = before.servers().get(event.server());
+                let was_given_up = |server: &&Arc<Server>| {
+                    addresses::former(before, server.destination)
+                        .iter()
+                        .any(|former| addresses::belongs_to(&former.address, server))
+                };
+                self.servers.extend(server.filter(was_given_up).map(|server| server.id));
+            }
+            Event::Archive(archive::Event::Mirror { archive, event: mirror::Event::Promoted { .. } }) => {
+                let former = before.archives().get(*archive).and_then(|archive| before.servers().get(archive.home.server));
+                let offline = former.filter(|server| server.condition == Condition::Offline).map(|server| server.id);
+                self.given_up.extend(offline);
+                self.servers.extend(offline);
+                self.archives.insert(*archive);
+            }
+            // These decide whether a device still needs an archive that is lost.
+            Event::Device(device::Event::Reactivated { .. }) => self.all_archives = true,
+            Event::Device(device::Event::Deactivated { .. } | device::Event::Removed { .. }) => {
+                self.all_archives |= is_firing(before)
+            }
+            Event::Archive(archive::Event::Placed { .. } | archive::Event::Adopted { .. }) if is_firing(before) => {
+                self.all_archives = true
+            }
             Event::Destination(destination::Event::ResticSettingsSet { destination, .. }) => {
                 self.destinations.insert(*destination);
             }
@@ -72,14 +100,14 @@ pub(crate) fn record_consequences(draft: &mut Draft<'_>) {
     }
     let mut touched = Touched::default();
     for event in draft.events() {
-        touched.add(event);
+        touched.add(before, event);
     }
     for server in &touched.servers {
         let row = draft.state().servers().get(*server).or_else(|| before.servers().get(*server));
         touched.destinations.extend(row.map(|row| row.destination));
     }
     for destination in &touched.destinations {
-        addresses::record_changes(draft, *destination);
+        addresses::record_changes(draft, *destination, &touched.given_up);
     }
     let is_locked_out =
         |state: &State, id: ArchiveId| state.archives().get(id).is_some_and(|row| !lockout::of_archive(state, row).is_empty());
@@ -97,6 +125,10 @@ pub(crate) fn record_consequences(draft: &mut Draft<'_>) {
     for store_point in store_points {
         alert::growth_changed(draft, store_point);
     }
+}
+
+fn is_firing(state: &State) -> bool {
+    state.alerts().find(&(Kind::DevicesLockedOut, ObjectRef::Cluster)).is_some_and(|alert| alert.is_firing())
 }
 
 fn locked_out_devices(state: &State) -> BTreeSet<DeviceId> {

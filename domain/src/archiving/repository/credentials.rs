@@ -204,7 +204,8 @@ pub(crate) fn await_credential(draft: &mut Draft<'_>, id: ArchiveId) {
     }
 }
 
-/// Gives the credentials of a lost repository to the archive that continues it, with the same copy or with an older one.
+/// Gives the credentials of a lost repository to the archive that continues it, with the same copy or with an older one. The
+/// leader issues the terms later, when the other copies are known.
 pub(crate) fn inherit_credentials(draft: &mut Draft<'_>, id: ArchiveId, lost: &Repository, is_older_copy: bool) {
     if draft.state().level() < Level::SEVENTH {
         return;
@@ -225,7 +226,6 @@ pub(crate) fn inherit_credentials(draft: &mut Draft<'_>, id: ArchiveId, lost: &R
         restriction::restrict(draft, id, Restriction::UnknownRuns, |credential| credential.access.can_add());
     }
     suspend_if_missed_by_revocation(draft, id);
-    refresh_terms(draft, id);
 }
 
 /// Below feature level 7, the revocation of a device's secret has left the credentials of its lost archives alone.

@@ -12,7 +12,7 @@ impl fmt::Display for Restriction {
             Self::NeedsLock => "fenced against backups that began before the promotion",
             Self::ClientWithoutLocks => "suspended after a promotion, because the client takes no locks",
             Self::EarlierRuns => "suspended until the backup that began before the promotion has ended",
-            Self::UnknownRuns => "suspended, because a backup may be running that Bursar does not know",
+            Self::UnknownRuns => "suspended, because an earlier backup may still be running",
             Self::Unconfirmed => "suspended, because the ledger may lack its revocation",
         })
     }

@@ -18,27 +18,30 @@ use crate::{
     nouns::DeviceId,
     server::Server,
     state::State,
+    store_point,
     text::Address,
     upgrade::Machine,
 };
 
-use super::{Credential, Repository, Restriction, addresses};
+use super::{Credential, DeviceFiles, Repository, Restriction, addresses};
 
 /// Files that do not work, or that a device lacks.
 #[derive(Clone, Copy, Debug)]
 pub struct Lockout<'s> {
     pub archive: &'s Archive,
-    /// `None` for [`Cause::NeedsCredential`].
+    /// `None` if the cause concerns the whole repository.
     pub credential: Option<&'s Credential>,
     pub cause: Cause<'s>,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Cause<'s> {
+    /// Its store point was abandoned, and the device has no other archive in the destination.
+    ArchiveLost,
     /// An operation has revoked the credentials that can write, and the device has not used a new one.
     NeedsCredential,
     Suspended(Restriction),
-    /// The URL names this address, which no server has any more.
+    /// The URL names this address, whose server is gone.
     AddressLost(&'s Address),
     /// The URL is not known, and may name this address.
     AddressMaybeLost(&'s Address),
@@ -51,6 +54,7 @@ pub enum Cause<'s> {
 /// What ends a lockout.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Remedy {
+    ReplaceArchive,
     Resume,
     RedirectAddress,
     ReplaceCaFile,
@@ -60,6 +64,7 @@ pub enum Remedy {
 impl Cause<'_> {
     pub const fn code(self) -> &'static str {
         match self {
+            Self::ArchiveLost => "archive_lost",
             Self::NeedsCredential => "needs_credential",
             Self::Suspended(_) => "suspended",
             Self::AddressLost(_) | Self::AddressMaybeLost(_) => "address_lost",
@@ -70,6 +75,7 @@ impl Cause<'_> {
 
     pub const fn remedy(self) -> Remedy {
         match self {
+            Self::ArchiveLost => Remedy::ReplaceArchive,
             Self::NeedsCredential => Remedy::NewCredential,
             Self::Suspended(_) => Remedy::Resume,
             Self::AddressLost(_) | Self::AddressMaybeLost(_) => Remedy::RedirectAddress,
@@ -86,6 +92,9 @@ pub fn all(state: &State) -> impl Iterator<Item = Lockout<'_>> {
 /// A credential no longer counts when the device has taken over its replacement.
 pub fn of_archive<'s>(state: &'s State, archive: &'s Archive) -> Vec<Lockout<'s>> {
     let mut lockouts = Vec::new();
+    if is_lost(state, archive) {
+        return vec![Lockout { archive, credential: None, cause: Cause::ArchiveLost }];
+    }
     let Some(repository) = archive.repository.as_deref().filter(|_| is_in_use(archive)) else { return lockouts };
     if repository.awaits_credential {
         lockouts.push(Lockout { archive, credential: None, cause: Cause::NeedsCredential });
@@ -95,25 +104,42 @@ pub fn of_archive<'s>(state: &'s State, archive: &'s Archive) -> Vec<Lockout<'s>
         let is_taken_over = |successor: &Credential| {
             !successor.access.can_add() || repository.files_of(successor).is_some_and(|it| it.last_used_at.is_some())
         };
-        if let Some(cause) = cause_of(state, archive, credential)
-            && !replacements(repository, credential).any(is_taken_over)
-        {
-            lockouts.push(Lockout { archive, credential: Some(credential), cause });
+        let causes = causes_of(state, archive, credential);
+        if !causes.is_empty() && !replacements(repository, credential).any(is_taken_over) {
+            lockouts.extend(causes.into_iter().map(|cause| Lockout { archive, credential: Some(credential), cause }));
         }
     }
     lockouts
 }
 
-/// Why the files of a credential do not work.
-pub fn cause_of<'s>(state: &'s State, archive: &Archive, credential: &Credential) -> Option<Cause<'s>> {
-    if let Some(restriction) = credential.restriction.filter(|restriction| restriction.suspends()) {
-        return Some(Cause::Suspended(restriction));
-    }
-    let files = archive.repository.as_ref()?.files_of(credential);
+/// See [`Cause::ArchiveLost`].
+pub fn is_lost(state: &State, archive: &Archive) -> bool {
+    let Archive { id, device, destination, .. } = *archive;
+    store_point::is_retired(state, archive.home.store_point)
+        && archive.repository.as_ref().is_some_and(|repository| repository.credentials.iter().any(|it| it.access.can_add()))
+        && archive.status != Status::Deleting
+        && state.devices().get(device).is_some_and(|device| !device.deactivated)
+        && state.archives().find(&(device, destination)).is_none_or(|other| other.id == id)
+}
+
+/// Why the files of a credential do not work. Each cause needs its own remedy.
+pub fn causes_of<'s>(state: &'s State, archive: &Archive, credential: &Credential) -> Vec<Cause<'s>> {
+    let mut causes = Vec::from_iter(credential.restriction.filter(|restriction| restriction.suspends()).map(Cause::Suspended));
+    let files = archive.repository.as_ref().and_then(|repository| repository.files_of(credential));
     let former = addresses::former(state, archive.destination);
     if let Some(lost) = former.iter().find(|former| former.is_lost && former.may_be_in(credential, files)) {
-        return Some(if files.is_some() { Cause::AddressLost(&lost.address) } else { Cause::AddressMaybeLost(&lost.address) });
+        causes.push(if files.is_some() { Cause::AddressLost(&lost.address) } else { Cause::AddressMaybeLost(&lost.address) });
     }
+    causes.extend(lack_of_trust(state, archive, credential, files));
+    causes
+}
+
+fn lack_of_trust(
+    state: &State,
+    archive: &Archive,
+    credential: &Credential,
+    files: Option<&DeviceFiles>,
+) -> Option<Cause<'static>> {
     let destination = state.destinations().get(archive.destination)?;
     let is_trusted = |certificate: &OwnCertificate| match files.map(|files| &files.own_issuers) {
         Some(issuers) if !issuers.is_empty() => issuers.contains(&certificate.issuer),
@@ -192,10 +218,11 @@ pub(crate) fn alert_status(state: &State) -> AlertStatus {
 impl fmt::Display for Cause<'_> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
+            Self::ArchiveLost => f.write_str("the repository is lost"),
             Self::NeedsCredential => f.write_str("a new credential is needed"),
             Self::Suspended(restriction) => write!(f, "the credential is {restriction}"),
-            Self::AddressLost(address) => write!(f, "the URL names {address}, which no server has any more"),
-            Self::AddressMaybeLost(address) => write!(f, "the URL may name {address}, which no server has any more"),
+            Self::AddressLost(address) => write!(f, "the URL names {address}, whose server is gone"),
+            Self::AddressMaybeLost(address) => write!(f, "the URL may name {address}, whose server is gone"),
             Self::CaRetired => f.write_str("ca.crt lacks the present certificate authority"),
             Self::OwnCertificate => f.write_str("ca.crt may lack the authority of the certificate in [device_certificate]"),
         }
@@ -205,7 +232,10 @@ impl fmt::Display for Cause<'_> {
 impl fmt::Display for Remedy {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(match self {
-            Self::Resume => "Run `bursar credential resume`; the files stay valid.",
+            Self::ReplaceArchive => {
+                "Promote its mirror, or attach its disk. Otherwise run `bursar credential add`, and `restic init`."
+            }
+            Self::Resume => "Run `bursar credential resume DEVICE`; the files stay valid.",
             Self::RedirectAddress => "Let the address lead to another server of the destination, or issue new credentials.",
             Self::ReplaceCaFile => "Replace ca.crt on the devices, or issue new credentials.",
             Self::NewCredential => "Issue it with `bursar credential add`.",

@@ -76,6 +76,7 @@ fn reason(effect: StopEffect, state: &State, server: &Server) -> String {
         ),
         (StopEffect::OthersOnline { others: 1 }, _) => format!("{destination} has another server online"),
         (StopEffect::OthersOnline { others }, _) => format!("{destination} has {others} other servers online"),
+        (StopEffect::Idle, _) if paused_urls(state, server).is_some() => format!("{name} stores no archives that can be read"),
         (StopEffect::Idle, _) if has_store_points => {
             format!("{name} is not in use: none of its store points can be read")
         }

@@ -333,6 +333,22 @@ fn only_an_operator_resumes_after_an_offline_server() {
     assert_eq!(locked_out(&fleet), "laptop-1");
     fleet.run(ADMINISTRATOR, Fleet::on_repository(FIRST, repository::Command::ResumeCredentials));
     assert_eq!(restriction(&fleet), Some(Restriction::NeedsLock));
+    assert_eq!(locked_out(&fleet), "laptop-1", "its URL names the server");
+    fleet.run(Actor::Duty(Duty::FailureDetection), server::Command::CameOnline { server: ServerId(1) });
+    assert_eq!(locked_out(&fleet), "");
+}
+
+#[test]
+fn abandoned_disk_locks_out_until_the_device_starts_again() {
+    let mut fleet = two_laptops();
+    fleet.add_repository(StorePointId(1));
+    fleet.set_condition(StorePointId(1), MISSING);
+    fleet.run(ADMINISTRATOR, store_point::Command::Abandon { store_point: StorePointId(1) });
+    fleet.settle();
+    assert_eq!(locked_out(&fleet), "laptop-1, laptop-3");
+    fleet.run(ADMINISTRATOR, fleet.issuance(Holder::Device(fleet.archive(FIRST).device), StorePointId(2), Access::Backup));
+    assert_eq!(locked_out(&fleet), "laptop-3");
+    fleet.run(ADMINISTRATOR, device::Command::Deactivate { device: fleet.archive(ArchiveId(3)).device });
     assert_eq!(locked_out(&fleet), "");
 }
 

@@ -74,6 +74,9 @@ pub struct CredentialList {
     pub items: Vec<CredentialStatus>,
     /// Whether an operation has revoked the credentials that can write, and the device has not used a new one yet.
     pub needs_credential: bool,
+    /// Whether the store point of the repository was abandoned, and the device has no other archive in the destination.
+    #[serde(default)]
+    pub is_lost: bool,
     /// Whether they are suspended, and a backup was running at the former home.
     #[serde(default)]
     pub backup_was_running: bool,
@@ -93,7 +96,7 @@ pub struct CredentialStatus {
     pub last_used_at: Option<String>,
     /// Why its files do not work: `suspended`, `address_lost`, `ca_retired` or `own_certificate`; null if they do.
     pub locked_out: Option<String>,
-    /// The same cause in words.
+    /// That cause in words, and any further ones.
     pub detail: Option<String>,
 }
 
@@ -101,19 +104,21 @@ impl CredentialList {
     pub fn of(state: &State, archive: &archive::Archive, repository: &repository::Repository, now: LedgerTime) -> Self {
         let status = |credential| {
             let files = repository.files_of(credential);
-            let cause = lockout::cause_of(state, archive, credential);
+            let causes = lockout::causes_of(state, archive, credential);
+            let details: Vec<_> = causes.iter().map(ToString::to_string).collect();
             CredentialStatus {
                 credential: Credential::of(credential, now),
                 address: files.map(|files| files.address.to_string()),
                 ca: files.map(|files| files.ca).filter(|ca| *ca > 0),
                 last_used_at: files.and_then(|files| files.last_used_at).map(|at| rfc3339(now.to_clock_time(at))),
-                locked_out: cause.map(|cause| cause.code().to_owned()),
-                detail: cause.map(|cause| cause.to_string()),
+                locked_out: causes.first().map(|cause| cause.code().to_owned()),
+                detail: (!details.is_empty()).then(|| details.join("; ")),
             }
         };
         Self {
             items: repository.credentials.iter().map(status).collect(),
             needs_credential: repository.awaits_credential,
+            is_lost: lockout::is_lost(state, archive),
             backup_was_running: !repository.earlier_locks.is_empty(),
         }
     }

@@ -154,10 +154,10 @@ fn next_steps(session: &mut Session<'_>, promoted: &[Archive]) -> Result<(), Fai
     };
     let (kept, repositories): (Vec<_>, Vec<_>) = repositories.into_iter().partition(can_write);
     if !kept.is_empty() {
-        session
-            .console
-            .eprintln("The files on the devices stay valid. A backup that was running fails, and the next one passes.")?;
-        session.console.eprintln("The alert `devices_locked_out` lists the devices that have to wait for that.")?;
+        session.console.eprintln(
+            "The devices keep their files. The alert `devices_locked_out` lists those that cannot back up yet, with the remedy.",
+        )?;
+        session.console.eprintln(&format!("next: bursar archive list --filter locked_out=on{}", session.connection))?;
     }
     if repositories.is_empty() {
         return Ok(());

@@ -164,6 +164,7 @@ async fn retire_for_devices(session: &mut Session<'_>, options: &ConfirmedOption
         return session.show_dry_run(&answer);
     }
     let certificates: Certificates = answer.json()?;
+    session.console.eprintln("A server presents the former certificate until it has renewed it, usually within a minute.")?;
     session.show(&certificates, || summary(&certificates))
 }
 

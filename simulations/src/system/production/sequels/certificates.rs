@@ -48,6 +48,7 @@ impl Operator<'_> {
         let _active_fault = self.simulation.fault_log.begin(&FaultKind::Kill { process: location.process.clone() });
         self.fleet.install_own_certificate(server, 10)?;
         location.host.kill(&location.process);
+        location.host.revive(&location.process);
         self.until_alert("own_certificate_expiring").await?;
         self.fleet.install_own_certificate(server, 20 * 365)?;
         self.until("the renewal ends the alert", async || Ok(!self.is_firing("own_certificate_expiring").await?)).await

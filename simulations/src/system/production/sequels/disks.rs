@@ -117,15 +117,20 @@ impl Operator<'_> {
                 repository.archive = returned().ok_or("a repository is lost again")?;
             }
         }
-        self.system.special_worker(self.simulation, REPOSITORY_OPERATOR).lock().await.bring_devices_back().await;
-        // An empty repository may have come back later, or been replaced by the new credential.
-        let after = self.state();
-        for repository in &mut self.system.workload().backups().repositories {
-            if let Some(lost) = held.iter().find(|lost| lost.id == repository.archive) {
-                repository.archive =
-                    after.archives().find(&(lost.device, lost.destination)).ok_or("a device has no repository")?.id;
-            }
+        let operator = self.system.special_worker(self.simulation, REPOSITORY_OPERATOR);
+        let count = self.system.workload().backups().repositories.len();
+        for number in 0..count {
+            let id = self.system.workload().backups().repositories[number].archive;
+            let Some(empty) = held.iter().find(|lost| lost.id == id) else { continue };
+            // It may come back later, so its device starts again.
+            operator.lock().await.replace_credential(number, None).await;
+            let has_successor =
+                async || Ok(self.state().archives().find(&(empty.device, empty.destination)).is_some_and(|row| row.id != id));
+            self.until("the device has a repository", has_successor).await?;
+            let successor = self.state().archives().find(&(empty.device, empty.destination)).map(|row| row.id);
+            self.system.workload().backups().repositories[number].archive = successor.ok_or("a repository is lost again")?;
         }
+        operator.lock().await.bring_devices_back().await;
         Ok(())
     }
 

@@ -120,12 +120,15 @@ struct Previews {
 
 async fn preview(session: &Session<'_>, archives: Vec<Archive>, request: Promote) -> Result<Previews, Failure> {
     let mut previews = Previews::default();
+    let mut shown = BTreeSet::new();
     for archive in archives {
         match session.client.post(&path(&archive), &request, Change { dry_run: true, ..Change::default() }).await {
             Ok(answer) => {
                 let mut dry_run: DryRun = answer.json()?;
                 previews.planned.extend(dry_run.promotion.take().map(|plan| (archive, plan)));
-                previews.lockouts.extend(dry_run.into_lockouts());
+                // The address of a server concerns the same devices in each preview.
+                let lockouts = dry_run.into_lockouts().into_iter().filter(|warning| shown.insert(warning.detail.clone()));
+                previews.lockouts.extend(lockouts);
             }
             Err(error) => previews.refusals.push(Refusal::of(&archive, error.into())?),
         }
