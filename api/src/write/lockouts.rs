@@ -17,8 +17,12 @@ pub(super) fn is_about_lockouts(record: &Record, after: &State) -> bool {
     matches!(&record.event, Event::Alert(event) if event.alerts().any(lists_devices))
 }
 
-/// One warning for each cause that is new for a device. It visits all repositories.
+/// One warning for each cause that is new for a device, even if the alert lists it already. While that fires, it visits all
+/// repositories.
 pub(super) fn caused(actor: Actor, before: &State, after: &State) -> Vec<Warning> {
+    if !after.alerts().find(&(Kind::DevicesLockedOut, ObjectRef::Cluster)).is_some_and(|alert| alert.is_firing()) {
+        return Vec::new();
+    }
     let known: BTreeSet<_> = lockout::all(before).map(|it| (it.archive.device, it.cause.remedy())).collect();
     let mut by_cause: BTreeMap<(Remedy, String), BTreeSet<DeviceId>> = BTreeMap::new();
     for lockout in lockout::all(after).filter(|it| !known.contains(&(it.archive.device, it.cause.remedy()))) {

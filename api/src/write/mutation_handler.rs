@@ -73,9 +73,7 @@ pub(crate) struct DryRunDecision {
 pub(crate) fn dry_run(actor: Actor, state: &State, reply: Reply, records: &[Record], mut warnings: Vec<Warning>) -> DryRun {
     let (after, former) = index::preview(state, records);
     let is_about_lockouts = |record: &Record| lockouts::is_about_lockouts(record, &after);
-    if records.iter().any(is_about_lockouts) {
-        warnings.extend(lockouts::caused(actor, state, &after));
-    }
+    warnings.extend(lockouts::caused(actor, state, &after));
     let shown = records.iter().filter(|record| !is_about_lockouts(record) || can_name(actor, record.event.subject(), &after));
     let line = |record: &Record| {
         let is_visible = |object| can_name(actor, object, state) || can_name(actor, object, &after);

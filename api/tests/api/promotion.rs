@@ -43,6 +43,16 @@ async fn dry_run_says_what_the_device_loses() {
     assert_eq!(world.digest(), digest);
 }
 
+#[tokio::test(start_paused = true)]
+async fn dry_run_names_a_device_that_the_alert_lists_already() {
+    let (world, _) = World::mirrored(true).await;
+    let moved = world.patch("/api/v1/servers/1", &json!({ "primary_address": "moved.example:4288" })).send().await;
+    assert_eq!(moved.json()["primary_address"], "moved.example:4288");
+    world.mark_offline(ServerId(1));
+    let warnings = world.warnings(preview(&world, &json!({}))).await;
+    assert!(warnings.iter().any(|(_, detail)| detail.contains("(laptop): the credential is suspended")), "{warnings:?}");
+}
+
 #[tokio::test]
 async fn rebuilding_archive_gets_no_ticket() {
     let (world, _) = World::mirrored(false).await;
