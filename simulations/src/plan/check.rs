@@ -242,7 +242,7 @@ impl Plan {
         if self.knobs.first_release == 0 && !self.sequels.is_empty() {
             refuse!("knobs.first_release is 0, and must be at least 1 for sequels");
         }
-        if let Some(pair) = self.sequels.windows(2).find(|pair| pair[0] > pair[1]) {
+        if let Some(pair) = self.sequels.windows(2).find(|pair| pair[0].order() > pair[1].order()) {
             refuse!("the sequel {} must come before {}", json!(pair[1]), json!(pair[0]));
         }
         for sequel in &self.sequels {

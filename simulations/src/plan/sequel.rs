@@ -6,7 +6,8 @@ use super::Side;
 use crate::faults::points::Crash;
 
 /// A situation whose outcome can be judged only in a working fleet, or that no request in progress would survive. It meets the state
-/// that the faults have left. Sequels happen in the order of this list; a `choice` selects a machine or a disk, and wraps around.
+/// that the faults have left. Sequels happen in the order of this list unless they say otherwise; a `choice`
+/// selects a machine or a disk, and wraps around.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case", deny_unknown_fields)]
 pub enum Sequel {
@@ -24,10 +25,6 @@ pub enum Sequel {
     AbandonedDisk { choice: u64 },
     /// Operators deactivate the device of a repository, and purge it.
     PurgedRepository,
-    /// Operators rotate the certificate authority, and retire the former one for devices.
-    RetiredDeviceCa,
-    /// A storage server gets an own certificate that expires soon, and then its renewal. It needs TLS.
-    OwnCertificate { choice: u64 },
     /// A new storage server is added with wrong and outdated connection strings, and never joins.
     StrayServer,
     /// New authority nodes use revoked and used join tokens. One is admitted, but never starts.
@@ -48,9 +45,24 @@ pub enum Sequel {
     OlderCopies,
     /// Operators revoke their token, and try to remove the last administrator. The invariants end before this.
     LastAdministrator,
+    /// Operators rotate the certificate authority, and retire the former one for devices. It follows `PurgedRepository`.
+    RetiredDeviceCa,
+    /// A storage server gets an own certificate that expires soon, and then its renewal. It needs TLS, and follows
+    /// `RetiredDeviceCa`.
+    OwnCertificate { choice: u64 },
 }
 
 impl Sequel {
+    /// Sequels happen in this order. New variants go to the end of the enum, because released programs depend on its numbering.
+    pub(crate) fn order(&self) -> impl Ord + use<> {
+        let phase = match self {
+            Self::RetiredDeviceCa | Self::OwnCertificate { .. } => 1,
+            _ if *self <= Self::PurgedRepository => 0,
+            _ => 2,
+        };
+        (phase, self.clone())
+    }
+
     /// Reports whether the history or the credentials that the invariants rely on are gone afterwards.
     pub const fn ends_invariants(&self) -> bool {
         matches!(self, Self::OlderCopies | Self::LastAdministrator)

@@ -38,7 +38,7 @@ pub(super) fn add_to(plan: &mut Plan, rng: &mut RandomStream) {
         plan.sequels.push(Sequel::OwnCertificate { choice });
     }
     plan.sequels.push(Sequel::DaysPass { days: FEW_DAYS });
-    plan.sequels.sort();
+    plan.sequels.sort_by_key(Sequel::order);
     if plan.sequels.contains(&Sequel::DaysPass { days: DECADE }) {
         // Servers renew their certificates within four windows.
         plan.knobs.detection_window_ms = 8_000;
