@@ -25,6 +25,8 @@ mod finalization_history;
 mod free_space;
 #[path = "../tests/common/integration_history.rs"]
 mod integration_history;
+#[path = "../tests/common/loss_history.rs"]
+mod loss_history;
 #[path = "../tests/common/mirror_history.rs"]
 mod mirror_history;
 #[path = "../tests/common/notification_history.rs"]
@@ -52,8 +54,8 @@ use std::{fs, io, path::Path};
 use bursar_domain::{Actor, Command, Hash, Proposal, RequestId, Submission, Timestamp};
 use bursar_testing::Ledger;
 use corpus::{
-    ADOPTION, ARCHIVES, BACKUPS, DEVICE_FILES, DEVICES, FINALIZATION, FREE_SPACE, INTEGRATIONS, MIRRORS, NOTIFICATIONS, RELEASES,
-    REPOSITORIES, RETENTION, SIGN_IN, SITES, UPGRADES, USERS, folder, joined, summary,
+    ADOPTION, ARCHIVES, BACKUPS, DEVICE_FILES, DEVICES, FINALIZATION, FREE_SPACE, INTEGRATIONS, LOSSES, MIRRORS, NOTIFICATIONS,
+    RELEASES, REPOSITORIES, RETENTION, SIGN_IN, SITES, UPGRADES, USERS, folder, joined, summary,
 };
 
 /// The time before the first command of a history.
@@ -85,6 +87,7 @@ fn main() -> io::Result<()> {
         (MIRRORS, SECOND_MS, mirror_history::commands()),
         (SIGN_IN, SECOND_MS, sign_in_history::commands()),
         (DEVICE_FILES, SECOND_MS, device_files_history::commands()),
+        (LOSSES, SECOND_MS, loss_history::commands()),
     ];
     for ([proposed, journal, led_to], step_ms, commands) in histories {
         if [proposed, journal, led_to].iter().all(|file| !folder.join(file).exists()) {

@@ -190,6 +190,19 @@ def delete_all_backups(fleet, device):
     wait_for("the held trash", lambda: fleet.get(f"archives/{issued['archive']['id']}")["repository"]["trash_held"])
 
 
+def lose_pack(fleet, device):
+    """Stores a pack in the repository of a device, removes its file, and has the server notice that."""
+    issued = fleet.post(f"devices/{device}/credentials", destination=MAIN)
+    repository = issued["repository_url"].removeprefix("rest:")
+    pack = hashlib.sha256(b"pack").hexdigest()
+    options = {"verify": fleet.folder / "restic-ca.crt", "timeout": TIMEOUT_SECONDS}
+    options["verify"].write_text(issued["ca_certificates"])
+    requests.post(f"{repository}data/{pack}", data=b"pack", **options).raise_for_status()
+    next(fleet.folder.rglob(f"object.data.{pack}.*")).unlink()
+    assert requests.get(f"{repository}data/{pack}", **options).status_code == 403
+    wait_for("the damage", lambda: fleet.get(f"archives/{issued['archive']['id']}")["damage"])
+
+
 def add_archives(fleet):
     """Adds active and cold archives to the ordinary fleet, with finished moves and a drain that waits for their cleanup.
 

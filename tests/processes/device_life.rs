@@ -48,6 +48,7 @@ const OTHER_COMMANDS: &[(&str, &[&str])] = &[
         "they change no address, certificate or credential",
         &[
             "archive accept-deletions",
+            "archive accept-loss",
             "archive empty-trash",
             "archive quota",
             "destination edit",
@@ -59,18 +60,10 @@ const OTHER_COMMANDS: &[(&str, &[&str])] = &[
     ),
     ("they remove only what is empty", &["destination remove", "store-point remove"]),
     (
-        "they are steps of a procedure here",
-        &[
-            "archive move",
-            "archive promote",
-            "destination add",
-            "destination balance",
-            "server add",
-            "server drain",
-            "store-point add",
-            "store-point drain",
-        ],
+        "a procedure here has the same effect, through the API or for a whole store point",
+        &["archive move", "archive promote", "destination add", "server add", "store-point add"],
     ),
+    ("they only move archives, as a retirement does", &["destination balance", "server drain", "store-point drain"]),
     (
         "they end a procedure here early",
         &["cluster certificates retire-ca", "drain cancel", "move cancel", "operation cancel", "store-point activate"],

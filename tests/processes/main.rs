@@ -61,6 +61,7 @@ mod recovery_interrupted;
 mod released;
 mod remedies;
 mod restic;
+mod restic_damage;
 mod restic_faults;
 mod restic_neighbours;
 mod restic_traps;

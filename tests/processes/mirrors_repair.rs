@@ -19,11 +19,13 @@ use crate::support::{
 
 /// The number of damaged objects on each side.
 const DAMAGED: usize = 100;
+const HEADER_BYTES: u64 = 56;
 
-/// The bit can also be in the header of the file.
+/// A copy repairs its headers by itself, so the bit is in the contents.
 fn flip_a_bit(path: &Path, dice: &mut Dice) {
     let file = fs::File::options().read(true).write(true).open(path).expect("the file of an object");
-    let (offset, mut byte) = (dice.below(file.metadata().expect("its size").len()), [0]);
+    let offset = HEADER_BYTES + dice.below(file.metadata().expect("its size").len() - HEADER_BYTES);
+    let mut byte = [0];
     file.read_exact_at(&mut byte, offset).expect("a byte");
     file.write_all_at(&[byte[0] ^ (1 << dice.below(8))], offset).expect("the object is damaged");
 }

@@ -4,7 +4,8 @@ use std::collections::BTreeSet;
 
 use bursar_domain::{
     ArchiveId, AuthorityNodeId, ChannelId, DestinationId, DeviceGroupId, DeviceId, IdentityProviderId, ObjectRef, ServerId,
-    StorePointId, UpgradeId, alert::Kind,
+    StorePointId, UpgradeId,
+    alert::{Kind, Situation},
 };
 use serde_json::json;
 
@@ -13,33 +14,60 @@ use crate::support::{
     archives::{Vault, create_archive},
     manual::Manual,
     receivers::WebhookReceiver,
+    restic::Laptop,
     stderr_of,
 };
 
-/// Commands that need a situation which this fleet is not in, and how they say so. The tests of upgrades, replaced
-/// servers, adoption, restic, mirrors and single sign-on run them in that situation.
+/// Commands that need a situation which no fleet here is in, and how they say so. The tests of upgrades, replaced
+/// servers, adoption, promotions and single sign-on run them in that situation.
 const NOT_APPLICABLE: &[(&str, &str)] = &[
     ("bursar upgrade exclude", "No upgrade is in progress"),
     ("bursar upgrade", "Not found: upgrade"),
     ("bursar release download", "Not found: release"),
     ("bursar store-point attach", "must be the directory of a former store point"),
-    ("bursar archive quota", "not a restic repository"),
-    ("bursar archive rollback", "not a restic repository"),
-    ("bursar archive accept-deletions", "not a restic repository"),
-    ("bursar archive empty-trash", "not a restic repository"),
-    ("bursar credential add", "(wrong_format)"),
-    ("bursar destination edit id:1 --mirror-", "is not mirrored"),
+    ("bursar archive promote", "its home is readable"),
     ("bursar identity-provider test", "The test has failed"),
     ("bursar select-version", "Stop it"),
     ("bursar server replace", "connection string"),
 ];
 
+const ARCHIVE_KINDS: &[Situation] = &[Situation::Objects, Situation::Restic, Situation::Mirror, Situation::HasMirror];
+/// The alerts that only a restic repository can raise.
+const OF_REPOSITORIES: &[Kind] =
+    &[Kind::DeviceBackupOverdue, Kind::ArchiveQuota, Kind::MassDeletion, Kind::DevicesLockedOut, Kind::SnapshotsVanished];
+const OF_MIRRORS: &[Kind] = &[Kind::MirrorBehind, Kind::PromotionNeeded];
+
 #[tokio::test(flavor = "multi_thread")]
-async fn commands_of_all_remedies_run() {
+async fn commands_of_all_remedies_run_for_objects() {
     let vault = Vault::new(Fleet::start(), 1, 2).await;
     // The first store point stays empty, so that it could be removed.
     vault.patch("store-points/1", json!({ "accepting_new_archives": false })).await;
     create_archive(&vault.client, 1).await;
+    run_remedies(&vault, &[Situation::Objects], &[OF_REPOSITORIES, OF_MIRRORS].concat()).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn commands_of_all_remedies_run_for_a_repository() {
+    let vault = Vault::new(Fleet::start(), 1, 2).await;
+    vault.patch("store-points/1", json!({ "accepting_new_archives": false })).await;
+    let laptop = Laptop::in_vault(vault).await;
+    laptop.make_first_backup();
+    run_remedies(&laptop.vault, &[Situation::Restic], OF_MIRRORS).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn commands_of_all_remedies_run_for_a_mirrored_repository() {
+    let vault = Vault::with_offsite(2, 1).await;
+    vault.patch("store-points/1", json!({ "accepting_new_archives": false })).await;
+    let laptop = Laptop::in_vault(vault).await;
+    laptop.vault.mirror("");
+    laptop.make_first_backup();
+    laptop.vault.until_mirrored(1).await;
+    run_remedies(&laptop.vault, &[Situation::Restic, Situation::HasMirror], &[]).await;
+}
+
+/// Runs the steps that are offered for the first archive, which is in these situations. `restic_damage` runs those for restic itself.
+async fn run_remedies(vault: &Vault, situations: &[Situation], impossible: &[Kind]) {
     vault.patch("destinations/1", json!({ "free_space": { "warning_percent": 10, "critical_percent": 5 } })).await;
     let (fleet, server) = (&vault.fleet, &vault.servers[0]);
     let (_receiver, address) = WebhookReceiver::start().await;
@@ -65,8 +93,12 @@ async fn commands_of_all_remedies_run() {
         StorePointId(1).into(),
         UpgradeId(1).into(),
     ];
-    let steps = Kind::ALL.iter().flat_map(|kind| kind.entry().remedy);
-    let commands: BTreeSet<_> = steps.filter_map(|step| step.command_with(ObjectRef::Cluster, &objects)).collect();
+    let holds = |situation: &Situation| situations.contains(situation) || !ARCHIVE_KINDS.contains(situation);
+    let steps = Kind::ALL.iter().filter(|kind| !impossible.contains(kind)).flat_map(|kind| kind.entry().remedy);
+    let steps = steps.filter(|step| step.situations.iter().all(holds));
+    let mut commands: BTreeSet<_> = steps.filter_map(|step| step.command_with(ObjectRef::Cluster, &objects)).collect();
+    commands.retain(|command| !command.starts_with("restic "));
+    commands.retain(|command| fleet.ids().len() > 1 || !command.starts_with("bursar cluster remove"));
     let mut failures = Vec::new();
     for (number, command) in commands.into_iter().enumerate() {
         let words = command.split(' ').map(|word| match word {

@@ -46,7 +46,7 @@ async fn vanished_snapshot_stays_listed_and_keeps_its_data() {
 
     assert_eq!(raw.list("snapshots").await, snapshots);
     let prune = laptop.shell.start(&restic("laptop", "prune"), "prune.log");
-    until("restic shows the cause", async || prune.messages().contains("500 object_damaged").then_some(())).await;
+    until("restic shows the cause", async || prune.messages().contains("403 object_damaged").then_some(())).await;
     assert_eq!(raw.list("data").await, packs);
 }
 

@@ -96,7 +96,7 @@ async fn from_713f71b() {
     busy.finish().await.vault.fleet.stop_and_examine();
 }
 
-/// The release has set the devices up, and nobody touches their files unless an alert says so.
+/// The released version adds the devices. Their files change only as the remedy of an alert.
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "needs the released program: run `scripts/test-released 713f71b`"]
 async fn from_713f71b_through_the_life_of_a_fleet() {

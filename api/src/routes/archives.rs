@@ -10,7 +10,7 @@ mod tickets;
 use axum::extract::State;
 use bursar_domain::{self as domain, ArchiveId, DestinationId, DeviceId, Permission, archive::Archive, mirror, table::Table};
 use bursar_wire::{
-    archives::{self, PlaceArchive},
+    archives::{self, ArchiveIntegrity, PlaceArchive},
     mirrors::ArchiveMirror,
     objects::NamedObject,
     page::{Page, Warning},
@@ -25,7 +25,7 @@ use super::unknown_copies::other_copies;
 use crate::{
     api::Service,
     auth::authentication::Caller,
-    http::response::HandlerResult,
+    http::response::{self, HandlerResult},
     read::resource::{Field, ReadRequest, Resource, View},
     write::mutation::{Bodiless, Mutation},
 };
@@ -51,7 +51,7 @@ impl Resource for Archive {
         Field::one_of("state", &["creating", "active", "cold", "expired", "deleting", "lost"], |archive| {
             archive.status.code().to_owned()
         }),
-        Field::flag("damaged", |archive| archive.damage.is_some().to_string()),
+        Field::flag("damaged", |archive| (archive.damage.is_some() || archive.is_unsound()).to_string()),
         Field::flag("moving", |archive| archive.moving.is_some().to_string()),
         Field::number("bytes", |archive| archive.size.bytes.to_string()),
         Field::text_in_state("deletes_at", |archive, state| archive.deletion_time(state).map(rfc3339).unwrap_or_default()),
@@ -78,6 +78,7 @@ impl Resource for Archive {
         OpenApiRouter::new()
             .routes(routes!(list, place))
             .routes(routes!(read))
+            .routes(routes!(read_integrity))
             .routes(routes!(purge))
             .merge(tickets::routes())
             .merge(credentials::routes())
@@ -138,6 +139,16 @@ async fn place(State(service): State<Service>, mutation: Mutation<PlaceArchive>)
     responses((status = 200, description = "The archive.", body = archives::Archive)))]
 async fn read(archive: ArchiveRef, read_request: ReadRequest<ReadQuery>) -> HandlerResult {
     read_request.found(|view| Ok(archive.find(view)?.id.into())).await
+}
+
+/// Get the time at which the scrub has last verified an archive.
+#[utoipa::path(get, path = "/api/v1/archives/{id}/integrity", tag = "archives", operation_id = "read_archive_integrity",
+    params(("id" = String, Path, description = "The ID or the GUID of the archive."), ReadQuery),
+    security(("token" = ["storage.store_point.read"])),
+    responses((status = 200, description = "What the scrub has done.", body = ArchiveIntegrity)))]
+async fn read_integrity(archive: ArchiveRef, read_request: ReadRequest<ReadQuery>) -> HandlerResult {
+    let view = read_request.view().await?;
+    Ok(response::json(&view, &ArchiveIntegrity::of(archive.find(&view)?, view.ledger_time())))
 }
 
 /// Delete an archive now that is cold, expired, missing or lost.

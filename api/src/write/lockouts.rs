@@ -20,7 +20,7 @@ pub(super) fn is_about_lockouts(record: &Record, after: &State) -> bool {
 /// One warning for each cause that is new for a device, even if the alert lists it already. While that fires, it visits all
 /// repositories.
 pub(super) fn caused(actor: Actor, before: &State, after: &State) -> Vec<Warning> {
-    if !after.alerts().find(&(Kind::DevicesLockedOut, ObjectRef::Cluster)).is_some_and(|alert| alert.is_firing()) {
+    if lockout::firing_alert(after).is_none() {
         return Vec::new();
     }
     let known: BTreeSet<_> = lockout::all(before).map(|it| (it.archive.device, it.cause.remedy())).collect();

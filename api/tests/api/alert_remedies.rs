@@ -49,13 +49,13 @@ async fn store_point_checks_follow_the_report_of_its_server() {
     let world = World::new().await;
     let ark = world.server(world.vault().await, "ark");
     let shelf = world.store_point(ark, "shelf");
-    // Inbound backup, server, directory present, own, writable, volume, promotion, online again, acknowledgement.
+    // Inbound backup, server, directory present, own, writable, volume, online again, acknowledgement. No mirror can be promoted.
     for (report, expected) in [
-        (Report::Offline(OfflineReason::Missing), "passed passed failed unknown unknown unknown manual failed manual"),
-        (Report::Offline(OfflineReason::ForeignIdentity), "passed passed passed failed unknown passed manual failed manual"),
-        (Report::Offline(OfflineReason::ReadOnly), "passed passed passed passed failed passed manual failed manual"),
-        (Report::Offline(OfflineReason::IoFailing), "passed passed unknown unknown unknown failed manual failed manual"),
-        (Report::Online, "passed passed passed passed passed passed manual passed manual"),
+        (Report::Offline(OfflineReason::Missing), "passed passed failed unknown unknown unknown failed manual"),
+        (Report::Offline(OfflineReason::ForeignIdentity), "passed passed passed failed unknown passed failed manual"),
+        (Report::Offline(OfflineReason::ReadOnly), "passed passed passed passed failed passed failed manual"),
+        (Report::Offline(OfflineReason::IoFailing), "passed passed unknown unknown unknown failed failed manual"),
+        (Report::Online, "passed passed passed passed passed passed passed manual"),
     ] {
         world.report(ark, shelf, report);
         assert_eq!(statuses(&steps(&world, "store_point_offline", "").await), expected);
@@ -64,10 +64,10 @@ async fn store_point_checks_follow_the_report_of_its_server() {
     world.mark_offline(ark);
     world.post("/api/v1/alerts/acknowledge", &json!({ "ids": [1] })).send().await;
     let shown = steps(&world, "store_point_offline", "").await;
-    assert_eq!(statuses(&shown), "failed failed unknown unknown unknown unknown manual failed passed");
+    assert_eq!(statuses(&shown), "failed failed unknown unknown unknown unknown failed passed");
     assert_eq!(shown[0]["command"], "bursar store-point edit id:1 --accepting-data on");
     assert_eq!(shown[1]["command"], "bursar server show id:1");
-    assert_eq!(shown[8]["command"], "bursar alert acknowledge 1");
+    assert_eq!(shown[7]["command"], "bursar alert acknowledge 1");
     world.get("/api/v1/alerts/99/remedy").send().await.refuses(404, "not_found");
 }
 
@@ -111,11 +111,11 @@ async fn free_space_checks_show_the_current_space() {
     };
     *world.fleet.observations.lock().unwrap() = Ok(ServerObservations { by_server: BTreeMap::from([(ark.0, observed)]) });
     let shown = steps(&world, "free_space_low", "").await;
-    assert_eq!(statuses(&shown), "failed manual manual failed failed manual manual");
+    assert_eq!(statuses(&shown), "failed failed failed manual manual");
     assert_eq!(shown[0]["finding"], "7 % of the file system is free");
-    assert!(shown[5]["command"].as_str().unwrap().starts_with("bursar destination edit id:1 "), "{shown:?}");
+    assert!(shown[3]["command"].as_str().unwrap().starts_with("bursar destination edit id:1 "), "{shown:?}");
 
     world.store_point(ark, "attic");
     world.patch("/api/v1/store-points/1", &json!({ "accepting_new_archives": false })).send().await;
-    assert_eq!(statuses(&steps(&world, "free_space_low", "").await), "failed manual manual passed passed manual manual");
+    assert_eq!(statuses(&steps(&world, "free_space_low", "").await), "failed passed passed manual manual");
 }

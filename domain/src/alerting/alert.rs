@@ -34,7 +34,7 @@ use crate::{
 
 pub use alert_status::{AlertStatus, alert_status};
 pub(crate) use catalogue::parents;
-pub use catalogue::{Check, Entry, Kind, Step};
+pub use catalogue::{Check, Entry, Kind, Situation, Step};
 pub use flapping::{CALM_MS, FLAPPING_FIRINGS, Series};
 pub use mute::{MUTE_SECONDS_MAX, Mute};
 pub use reason::Reason;

@@ -99,6 +99,9 @@ pub struct Archive {
     pub repair_until: Option<Timestamp>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub promotion: Option<Box<Promotion>>,
+    /// When the scrub last finished reading it, to within an hour. From feature level 7 on.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub verified_at: Option<Timestamp>,
     /// The time and actor of the creation.
     pub created: Stamp,
     /// The time and actor of the last change.
@@ -224,6 +227,7 @@ impl Archive {
             link: None,
             repair_until: None,
             promotion: None,
+            verified_at: None,
             created: stamp,
             changed: stamp,
         }
@@ -380,10 +384,19 @@ pub enum Report {
         copy: CopyId,
         report: mirror::Report,
     },
-    /// From feature level 7 on, like the variant below.
+    /// From feature level 7 on, like the variants below.
     Client(ClientReport),
     /// The certificate in `[device_certificate]`.
     OwnCertificate(Option<OwnCertificate>),
+    /// The scrub has read all objects, and has reported the damaged ones.
+    Verified {
+        copy: CopyId,
+    },
+    /// Whether the scrub has completed no round for two of its intervals.
+    ScrubOverdue {
+        store_point: StorePointId,
+        is_overdue: bool,
+    },
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -461,6 +474,10 @@ pub enum Event {
         archive: ArchiveId,
         event: mirror::Event,
     },
+    /// See [`Archive::verified_at`].
+    Verified {
+        archive: ArchiveId,
+    },
 }
 
 impl Report {
@@ -474,7 +491,7 @@ impl Report {
             Self::Audited { .. } | Self::JobFailed { .. } | Self::Accessed { .. } => Level::SIXTH,
             Self::WriteObstacle { .. } | Self::DroppedStorePoints(_) => Level::SIXTH,
             Self::TermsStored(_) | Self::TermsLost { .. } | Self::Usage { .. } | Self::Mirror { .. } => Level::SIXTH,
-            Self::Client(_) | Self::OwnCertificate(_) => Level::SEVENTH,
+            Self::Client(_) | Self::OwnCertificate(_) | Self::Verified { .. } | Self::ScrubOverdue { .. } => Level::SEVENTH,
         }
     }
 }
@@ -524,6 +541,7 @@ pub(crate) fn evolve(state: &mut State, event: &Event, stamp: Stamp) {
                 (row.home, row.size, row.damage, row.awaits_audit, row.job_error) = (*home, *size, None, true, None);
                 // The rest of a rebuild reaches an adopted home like any object that only the mirror has.
                 row.promotion = None;
+                row.verified_at = None;
                 row.forget_issued();
                 if row.status == Status::Creating {
                     row.status = Status::Active;
@@ -534,6 +552,7 @@ pub(crate) fn evolve(state: &mut State, event: &Event, stamp: Stamp) {
         Event::Audited { archive, .. } => change(state, *archive, stamp, |row| (row.awaits_audit, row.job_error) = (false, None)),
         Event::JobFailed { archive, detail } => state.tables.change_archive(*archive, |row| row.job_error = Some(detail.clone())),
         Event::Accessed { .. } => {}
+        Event::Verified { archive } => state.tables.change_archive(*archive, |row| row.verified_at = Some(stamp.at)),
         Event::Created { archive, .. } => {
             change(state, *archive, stamp, |row| (row.status, row.job_error) = (Status::Active, None))
         }

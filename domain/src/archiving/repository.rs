@@ -17,6 +17,7 @@ mod display;
 mod files;
 mod growth;
 pub mod lockout;
+mod loss;
 pub(crate) mod mirrored;
 mod reports;
 mod restriction;
@@ -50,11 +51,12 @@ use crate::{
 pub(crate) use alerts::{mass_deletion_status, overdue_status, quota_status};
 pub(crate) use consequences::record_consequences;
 pub use credentials::{Access, CREDENTIALS_MAX, Credential, Holder, Issuance, NewArchive};
-pub(crate) use credentials::{await_credential, end_backups, inherit_credentials, issue, revoke_all, revoke_credentials};
+pub(crate) use credentials::{await_credential, continue_from, end_backups, issue, revoke_all, revoke_credentials};
 pub(crate) use files::forget_cas;
 pub use files::{DeviceFiles, Presented, Use};
 pub use growth::Baseline;
 pub(crate) use growth::{describe_growth, note_size};
+pub use loss::{Acceptance, Healing, Loss};
 pub use reports::ClientReport;
 pub(crate) use reports::record_client_report;
 pub(crate) use restriction::fence_runs;
@@ -66,8 +68,8 @@ pub use terms::{Receipt, Terms, is_pending};
 pub(crate) use terms::{record_lost_terms, record_receipt, refresh_terms, reissue_terms};
 pub(crate) use trash::protected_until;
 pub use trash::{Batch, Rollback, Trash};
-pub use usage::Usage;
 pub(crate) use usage::record_usage;
+pub use usage::{Reporter, Usage};
 
 /// The maximum number of locks. So much of the [limit of objects](archive::OBJECTS_MAX) is reserved for locks and indexes.
 pub const LOCKS_MAX: u64 = 1_000;
@@ -112,6 +114,14 @@ pub struct Repository {
     pub last_revocation: Option<Cursor>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub baseline: Option<Baseline>,
+    /// Set until the home has carried it out.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub acceptance: Option<Acceptance>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub loss: Option<Loss>,
+    /// The origin of `usage`. `None` if the next report cannot be compared with it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub measured_by: Option<Reporter>,
 }
 
 /// A command of an operator on one repository.
@@ -135,8 +145,10 @@ pub enum Command {
     EmptyTrash,
     /// Like [`archive::Command::Purge`], and overrides the delay of the trash.
     PurgeWithoutDelay,
-    /// Ends the suspension of its credentials. From feature level 7 on.
+    /// Ends the suspension of its credentials. From feature level 7 on, like the command below.
     ResumeCredentials,
+    /// Gives up its damaged objects.
+    AcceptLoss,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -211,6 +223,13 @@ pub enum Event {
     LocksReported {
         locks: Vec<Hash>,
     },
+    LossAccepted {
+        acceptance: Acceptance,
+    },
+    /// The home has dropped lost objects, or restic has repaired the index since.
+    LossRecorded {
+        loss: Loss,
+    },
 }
 
 impl RepositoryName {
@@ -246,6 +265,9 @@ impl Repository {
             earlier_locks: Vec::new(),
             last_revocation: None,
             baseline: None,
+            acceptance: None,
+            loss: None,
+            measured_by: None,
         }
     }
 
@@ -319,6 +341,7 @@ pub(crate) fn decide(draft: &mut Draft<'_>, id: ArchiveId, command: Command) -> 
         Command::EmptyTrash => trash::empty(draft, id)?,
         Command::PurgeWithoutDelay => return trash::purge_without_delay(draft, id),
         Command::ResumeCredentials => restriction::resume(draft, id, |_| true),
+        Command::AcceptLoss => loss::accept(draft, id)?,
     }
     if !draft.is_empty() {
         refresh_terms(draft, id);
@@ -328,15 +351,23 @@ pub(crate) fn decide(draft: &mut Draft<'_>, id: ArchiveId, command: Command) -> 
 }
 
 pub(crate) fn evolve(state: &mut State, id: ArchiveId, event: &Event, stamp: Stamp) {
-    let is_revocation = matches!(event, Event::CredentialsRevoked { .. }) && state.level() >= Level::SEVENTH;
-    let revocation = is_revocation.then_some(Cursor { epoch: state.epoch(), revision: stamp.revision });
+    let epoch = state.epoch();
+    let is_seventh = state.level() >= Level::SEVENTH;
     state.tables.change_archive(id, |archive| {
         if let Event::Opened { name } = event {
             archive.repository = Some(Box::new(Repository::new(*name)));
         }
         if let Some(repository) = &mut archive.repository {
             apply(repository, event, stamp.at);
-            repository.last_revocation = revocation.or(repository.last_revocation);
+            match event {
+                Event::CredentialsRevoked { .. } if is_seventh => {
+                    repository.last_revocation = Some(Cursor { epoch, revision: stamp.revision });
+                }
+                Event::Measured { .. } if is_seventh => {
+                    repository.measured_by = Some(Reporter { copy: archive.home.copy, epoch })
+                }
+                _ => {}
+            }
         }
         // The routine work of a server and of the leader must not make `If-Match` fail.
         if !event.is_routine_work() {
@@ -396,10 +427,14 @@ fn apply(repository: &mut Repository, event: &Event, now: Timestamp) {
             repository.earlier_locks.clear();
         }
         Event::LocksReported { locks } => repository.locks.clone_from(locks),
+        Event::LossAccepted { acceptance } => repository.acceptance = Some(*acceptance),
+        Event::LossRecorded { loss } => repository.loss = Some(*loss),
         Event::QuotaSet { quota } => repository.quota = *quota,
         Event::TermsIssued { terms } => (repository.terms, repository.awaits_receipt) = (Some(Terms::clone(terms)), true),
         Event::TermsStored { trash_horizon, .. } => {
             repository.awaits_receipt = false;
+            let carried_out = repository.terms.as_ref().and_then(|terms| terms.acceptance);
+            repository.acceptance.take_if(|pending| Some(*pending) == carried_out);
             trash.expire(*trash_horizon);
         }
         Event::Measured { usage, batch } => {
@@ -420,8 +455,12 @@ fn apply(repository: &mut Repository, event: &Event, now: Timestamp) {
         Event::DelayOverridden => trash.protected_until = None,
         Event::RollbackRequested { rollback } => repository.rollback = Some(*rollback),
         // A hold stays: only a client with the password can tell whether the rollback went back far enough.
-        Event::RolledBack { batch, .. } => {
+        Event::RolledBack { to, batch } => {
             repository.rollback = None;
+            repository.measured_by = None;
+            if let Some(loss) = &mut repository.loss {
+                loss.roll_back(*to);
+            }
             trash.restart(*batch);
         }
     }

@@ -44,9 +44,9 @@ impl Event {
 }
 
 const fn is_routine_for_archives(event: &archive::Event) -> bool {
-    use archive::Event::{Accessed, Audited, Created, Measured, Mirror, Repository, TicketKeySet};
+    use archive::Event::{Accessed, Audited, Created, Measured, Mirror, Repository, TicketKeySet, Verified};
     match event {
-        TicketKeySet { .. } | Created { .. } | Measured { .. } | Audited { .. } => true,
+        TicketKeySet { .. } | Created { .. } | Measured { .. } | Audited { .. } | Verified { .. } => true,
         // Each backup with restic reads.
         Accessed { summary, .. } => summary.by.is_none() && summary.deleted.is_none(),
         Repository { event, .. } => event.is_routine_work() || matches!(event, repository::Event::Opened { .. }),

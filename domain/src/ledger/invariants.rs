@@ -320,6 +320,7 @@ fn alerts(state: &State, found: &mut Vec<Violation>) {
     let subjects = subjects.chain(store_points().map(|subject| (AlertKind::FreeSpaceLow, subject)));
     let subjects = subjects.chain(store_points().map(|subject| (AlertKind::UnknownCopies, subject)));
     let subjects = subjects.chain(store_points().map(|subject| (AlertKind::StorePointUnwritable, subject)));
+    let subjects = subjects.chain(store_points().map(|subject| (AlertKind::ScrubOverdue, subject)));
     let subjects = subjects.chain(destinations.map(|subject| (AlertKind::DestinationOffline, subject)));
     let subjects = subjects.chain(servers().map(|subject| (AlertKind::ServerOffline, subject)));
     let subjects = subjects.chain(servers().map(|subject| (AlertKind::VersionConflict, subject)));

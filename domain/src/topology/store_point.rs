@@ -25,7 +25,7 @@ use crate::{
 
 pub(crate) use attachment::record_dropped;
 pub use inventory::{Inventory, SAMPLE_INTERVAL_MS, SAMPLED_MAX, Sample, Space, WriteObstacle, is_surveyed};
-pub(crate) use inventory::{history_lost, record_locks_known, record_space, record_write_obstacle};
+pub(crate) use inventory::{history_lost, record_locks_known, record_scrub_overdue, record_space, record_write_obstacle};
 pub(crate) use rules::{decide, existing_owner};
 pub use space::{LowSpace, Shortage};
 pub(crate) use space::{first_on_file_system, space_change};
@@ -355,8 +355,10 @@ pub enum Event {
     Surveyed { store_point: StorePointId },
     /// It has stopped taking writes, or takes them again.
     WriteObstacleChanged { store_point: StorePointId, obstacle: Option<WriteObstacle> },
-    /// See [`Inventory::has_unknown_locks`]. From feature level 7 on.
+    /// See [`Inventory::has_unknown_locks`]. From feature level 7 on, like the event below.
     LocksKnown { store_point: StorePointId, are_known: bool },
+    /// See [`Report::ScrubOverdue`](crate::archive::Report::ScrubOverdue).
+    ScrubOverdueChanged { store_point: StorePointId, is_overdue: bool },
 }
 
 pub(crate) fn evolve(state: &mut State, event: &Event, stamp: Stamp) {
@@ -404,6 +406,9 @@ pub(crate) fn evolve(state: &mut State, event: &Event, stamp: Stamp) {
         }
         Event::LocksKnown { are_known, .. } => {
             state.tables.change_store_point(store_point, |row| row.inventory.has_unknown_locks = !are_known);
+        }
+        Event::ScrubOverdueChanged { is_overdue, .. } => {
+            state.tables.change_store_point(store_point, |row| row.inventory.is_scrub_overdue = *is_overdue);
         }
         Event::Reported { report, .. } => change(state, store_point, stamp, |row| row.condition = (*report).into()),
         Event::SpaceChanged { others, space, .. } => {

@@ -55,8 +55,10 @@ pub const SIGN_IN: [&str; 3] = ["sign_in.proposals.v1.bin", "sign_in.journal.v1.
 /// A history of the files on devices, which the ledger knows from [`Level::SEVENTH`](bursar_domain::Level::SEVENTH) on.
 pub const DEVICE_FILES: [&str; 3] =
     ["device_files.proposals.v1.bin", "device_files.journal.v1.bin", "device_files.journal.v1.txt"];
+/// A history of accepted losses and of the scrub, from [`Level::SEVENTH`](bursar_domain::Level::SEVENTH) on.
+pub const LOSSES: [&str; 3] = ["losses.proposals.v1.bin", "losses.journal.v1.bin", "losses.journal.v1.txt"];
 /// All histories, as (proposals, journal, summary).
-pub const HISTORIES: [[&str; 3]; 19] = [
+pub const HISTORIES: [[&str; 3]; 20] = [
     MIXED,
     FIRST_LEVEL,
     FREE_SPACE,
@@ -76,6 +78,7 @@ pub const HISTORIES: [[&str; 3]; 19] = [
     MIRRORS,
     SIGN_IN,
     DEVICE_FILES,
+    LOSSES,
 ];
 
 /// The directory of the corpus.

@@ -38,7 +38,7 @@ pub(super) const USAGE: Usage = Usage {
 
 pub(super) fn variants() -> Vec<Specimen> {
     use repository::Command::{
-        AcceptDeletions, EmptyTrash, PurgeWithoutDelay, ResumeCredentials, RevokeCredential, RollBack, SetQuota,
+        AcceptDeletions, AcceptLoss, EmptyTrash, PurgeWithoutDelay, ResumeCredentials, RevokeCredential, RollBack, SetQuota,
     };
     fn command(submission: &Submission) -> &repository::Command {
         let Command::Archive(archive::Command::Repository { command, .. }) = &submission.command else {
@@ -55,6 +55,7 @@ pub(super) fn variants() -> Vec<Specimen> {
         "empty_trash": EmptyTrash => EmptyTrash,
         "purge_without_delay": PurgeWithoutDelay => PurgeWithoutDelay,
         "resume_credentials": ResumeCredentials => ResumeCredentials,
+        "accept_loss": AcceptLoss => AcceptLoss,
     };
     fn access(record: &Record) -> &Access {
         let Event::Archive(archive::Event::Repository { event, .. }) = &record.event else { panic!("another event") };
@@ -115,6 +116,7 @@ pub(super) fn variants() -> Vec<Specimen> {
         "former_credentials": ClientReport::FormerCredentials { .. } =>
             ClientReport::FormerCredentials { guid: HOME.copy.guid, credentials: vec![credential(Access::Backup)] },
         "device_ca": ClientReport::DeviceCa(_) => ClientReport::DeviceCa(Hash([5; 32])),
+        "index_repaired": ClientReport::IndexRepaired { .. } => ClientReport::IndexRepaired { copy: HOME.copy, at: LATER },
         "earlier_runs_ended": ClientReport::EarlierRunsEnded { .. } => ClientReport::EarlierRunsEnded { copy: HOME.copy },
         "run_without_lock": ClientReport::RunWithoutLock { .. } => ClientReport::RunWithoutLock { copy: HOME.copy, credential: 300 },
     };
@@ -162,6 +164,8 @@ pub(super) fn terms() -> Terms {
         rollback: Some(ROLLBACK),
         earlier_locks: Vec::new(),
         lost: Vec::new(),
+        acceptance: None,
+        loss: None,
     }
 }
 
@@ -174,6 +178,7 @@ pub(super) fn receipt() -> Receipt {
         last_deletion: LATER,
         restrictions: Vec::new(),
         lost: Vec::new(),
+        loss: None,
     }
 }
 
@@ -203,5 +208,8 @@ pub(super) fn repository() -> Repository {
         earlier_locks: Vec::new(),
         last_revocation: None,
         baseline: None,
+        acceptance: None,
+        loss: None,
+        measured_by: None,
     }
 }

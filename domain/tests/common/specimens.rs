@@ -1197,6 +1197,13 @@ pub fn events() -> Vec<Specimen> {
             repositories::event(repository::Event::CredentialsResumed { credentials: vec![300], at: cursor(301) }),
         "archive.locks_reported": Event::Archive(archive::Event::Repository { event: repository::Event::LocksReported { .. }, .. }) =>
             repositories::event(repository::Event::LocksReported { locks: vec![Hash([6; 32])] }),
+        "archive.loss_accepted": Event::Archive(archive::Event::Repository { event: repository::Event::LossAccepted { .. }, .. }) =>
+            repositories::event(repository::Event::LossAccepted { acceptance: repository::Acceptance { objects: 2, requested: cursor(301) } }),
+        "archive.loss_recorded": Event::Archive(archive::Event::Repository { event: repository::Event::LossRecorded { .. }, .. }) =>
+            repositories::event(repository::Event::LossRecorded { loss: repository::Loss { until: NOW, needs_index_repair: true } }),
+        "archive.verified": Event::Archive(archive::Event::Verified { .. }) => Event::Archive(archive::Event::Verified { archive: ARCHIVE }),
+        "store_point.scrub_overdue_changed": Event::StorePoint(store_point::Event::ScrubOverdueChanged { .. }) =>
+            Event::StorePoint(store_point::Event::ScrubOverdueChanged { store_point: STORE_POINT, is_overdue: true }),
         "destination.former_addresses_set": Event::Destination(destination::Event::FormerAddressesSet { .. }) =>
             Event::Destination(destination::Event::FormerAddressesSet {
                 destination: DESTINATION,

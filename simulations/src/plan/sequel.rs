@@ -50,13 +50,15 @@ pub enum Sequel {
     /// A storage server gets an own certificate that expires soon, and then its renewal. It needs TLS, and follows
     /// `RetiredDeviceCa`.
     OwnCertificate { choice: u64 },
+    /// A repository without a mirror loses a pack. Operators accept the loss, and the device heals it. It follows `OwnCertificate`.
+    LostPack { choice: u64 },
 }
 
 impl Sequel {
     /// Sequels happen in this order. New variants go to the end of the enum, because released programs depend on its numbering.
     pub(crate) fn order(&self) -> impl Ord + use<> {
         let phase = match self {
-            Self::RetiredDeviceCa | Self::OwnCertificate { .. } => 1,
+            Self::RetiredDeviceCa | Self::OwnCertificate { .. } | Self::LostPack { .. } => 1,
             _ if *self <= Self::PurgedRepository => 0,
             _ => 2,
         };

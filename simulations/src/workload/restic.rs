@@ -18,6 +18,7 @@ use crate::runtime::random::RandomStreams;
 use backend::Backend;
 
 pub use acknowledged::{Repository, Snapshot};
+pub(crate) use operator::device_name;
 
 /// The clients take turns between them.
 pub const REPOSITORIES: u32 = 2;
@@ -106,7 +107,7 @@ impl Backend<'_> {
         let snapshots = self.snapshots().await?;
         let (indexes, packs) = (self.list(ObjectKind::Index).await?, self.list(ObjectKind::Data).await?);
         let used = self.packs_of(&snapshots);
-        self.store(ObjectKind::Index, &used & &self.packs_of(&indexes), 0).await?;
+        self.store(ObjectKind::Index, &(&used & &packs) & &self.packs_of(&indexes), 0).await?;
         for unused in indexes.into_iter().chain(&packs - &used) {
             self.delete(unused).await?;
         }

@@ -51,6 +51,16 @@ fn all_sequels_take_effect_one_after_the_other() {
 }
 
 #[test]
+fn repository_heals_after_the_loss_of_a_pack() {
+    let mut plan = plan_with(vec![Sequel::LostPack { choice: 0 }]);
+    plan.knobs.quota_bytes = u64::MAX >> 8;
+    let (output, trace_file) = replay("lost-pack", &plan);
+    assert!(output.succeeded, "{}", output.error);
+    let trace = fs::read_to_string(trace_file).unwrap();
+    assert!(trace.contains(" archive.loss_accepted ") && trace.contains(" archive.loss_recorded "));
+}
+
+#[test]
 fn sequels_in_the_wrong_order_are_refused() {
     let plan = plan_with(vec![Sequel::OlderCopies, Sequel::StrayServer]);
     let error = Plan::from_json(&plan.to_json()).unwrap_err().to_string();

@@ -20,7 +20,7 @@ use bursar_domain::{
     store_point::Quota,
 };
 use bursar_net::Folder;
-use bursar_protocol::{ArchiveRefusal, ArchiveRefusalCode as Code, Listing, ObjectInfo, ObjectName, PAGE_OBJECTS_MAX};
+use bursar_protocol::{ArchiveRefusal, ArchiveRefusalCode as Code, Listing, ObjectInfo, ObjectName};
 use tokio::time::Instant;
 
 use crate::{
@@ -305,7 +305,9 @@ impl Copier<'_> {
         let mut missing = missing.into_iter().peekable();
         while missing.peek().is_some() {
             let (mut wanted, mut batch_bytes) = (Vec::new(), 0);
-            while let Some(object) = missing.next_if(|_| wanted.len() < PAGE_OBJECTS_MAX && batch_bytes < BATCH_BYTES) {
+            while let Some(object) =
+                missing.next_if(|_| wanted.len() < self.target.batching().objects && batch_bytes < BATCH_BYTES)
+            {
                 batch_bytes += object.size;
                 wanted.push(resumed.remove(&object.name).unwrap_or_else(|| Checksum::new(object.clone())));
             }
@@ -373,7 +375,7 @@ impl Copier<'_> {
     }
 
     async fn remove(&mut self, prefix: &'static str, names: Vec<ObjectName>) -> Result<(), ArchiveRefusal> {
-        for names in names.chunks(PAGE_OBJECTS_MAX) {
+        for names in names.chunks(self.target.batching().objects) {
             let files: Vec<String> = names.iter().map(|name| file_name(prefix, name)).collect();
             self.in_incoming(move |_, folder| Ok(files.iter().try_for_each(|file| folder.remove(file))?)).await?;
         }

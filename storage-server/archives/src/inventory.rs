@@ -27,7 +27,7 @@ use bursar_protocol::{OBJECTS_MAX, ObjectInfo, ObjectName};
 
 use crate::{
     CHUNK_BYTES,
-    layout::{REPLACEMENT, if_found},
+    layout::{INVENTORY, REPLACEMENT, if_found},
     repository::Stored,
 };
 
@@ -268,7 +268,12 @@ impl InventoryFile<'_> {
                 .and_then(|()| self.folder.rename(&temporary, self.name))
                 .inspect_err(|_| drop(self.folder.remove(&temporary)))?;
         }
-        Ok(Tail { offset: text.len() as u64, is_name_durable: false })
+        // Each change of a copy syncs its directory. If one of those syncs failed, it could lose this name unnoticed.
+        let is_in_copy = self.name == INVENTORY;
+        if is_in_copy {
+            self.folder.sync()?;
+        }
+        Ok(Tail { offset: text.len() as u64, is_name_durable: is_in_copy })
     }
 
     /// Fails if the file does not end at `tail`, as on a disk that has returned in an older state.

@@ -5,6 +5,7 @@
 //! <copy>/inventory                 the objects that the copy must hold
 //! <copy>/label                     the device that it belongs to
 //! <copy>/damaged.<name>            empty: the object was found damaged
+//! <copy>/lost.<name>               what is left of an object whose loss an operator has accepted
 //! <copy>/seal.<generation>         empty: a move has sealed the copy
 //! <copy>/upload.<anything>         temporary
 //! <copy>/part.<name>               the beginning of an object from the other copy of a mirrored archive
@@ -29,10 +30,11 @@ pub(crate) const OBJECT: &str = "object.";
 pub(crate) const INVENTORY: &str = "inventory";
 pub(crate) const LABEL: &str = "label";
 pub(crate) const DAMAGED: &str = "damaged.";
+pub(crate) const LOST: &str = "lost.";
 pub(crate) const SEAL: &str = "seal.";
 pub(crate) const UPLOAD: &str = "upload.";
 pub(crate) const PART: &str = "part.";
-const OWN_PREFIXES: [&str; 5] = [OBJECT, DAMAGED, SEAL, UPLOAD, PART];
+const OWN_PREFIXES: [&str; 6] = [OBJECT, DAMAGED, LOST, SEAL, UPLOAD, PART];
 pub(crate) const REPLACEMENT: &str = ".new";
 pub(crate) const INCOMING: &str = ".incoming";
 pub(crate) const DELETED: &str = ".deleted";

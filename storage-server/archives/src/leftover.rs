@@ -10,7 +10,7 @@ use bursar_domain::{
 };
 use bursar_macros::boxed;
 use bursar_net::Folder;
-use bursar_protocol::{ArchiveRefusal, ArchiveRefusalCode as Code, Listing, ObjectInfo, PAGE_OBJECTS_MAX};
+use bursar_protocol::{ArchiveRefusal, ArchiveRefusalCode as Code, Listing, ObjectInfo};
 
 use crate::{
     ArchiveStore, ClientError, Source,
@@ -64,7 +64,7 @@ pub async fn read_back(pair: Pair, home: Source, leftover: &ArchiveStore) -> Res
         return Ok(());
     }
     let mut home = SourceClient::of_pair(home, pair, pair.home);
-    for page in names.chunks(PAGE_OBJECTS_MAX) {
+    for page in names.chunks(leftover.batching().objects) {
         home.read_back(page).await?;
     }
     // Objects can have vanished since they were read.

@@ -26,9 +26,11 @@ pub use leftover::{Pair, read_back, repair};
 pub use merge::merge;
 pub use mirror::{LinkFiles, MirrorHost, Mirrors, Repaired};
 pub use own_files::{Issued, OwnFiles};
-pub use repository::{Chunks, Contents, Entry, ExportError, Exported, Repositories, RepositoryHost, TermsFiles, Visit, export};
+pub use repository::{
+    Chunks, Contents, DamagedFile, Entry, ExportError, Exported, Repositories, RepositoryHost, TermsFiles, Visit, export,
+};
 pub use service::{ArchiveService, Host, HostedStorePoint};
-pub use store::{ArchiveStore, ChangedCopies};
+pub use store::{ArchiveStore, Batching, ChangedCopies, Scrubber};
 
 /// How much one blocking job reads or writes for a device or a scrub. A transfer holds two chunks: one for the disk and one for the network.
 const CHUNK_BYTES: usize = 1 << 20;

@@ -131,7 +131,7 @@ impl Mirrors {
         let mut partner = Partner::connect(&own).await?;
         own.store().record_removals(copy, true).await?;
         let state = own.state().await?;
-        match partner.compare(MirrorOperation::Compare(plan::digest(&state, own.pairing.is_repository))).await? {
+        match partner.compare(MirrorOperation::Compare(plan::digest(&state))).await? {
             Comparison::Equal { .. } => own.acknowledge(Comparison::Equal { removals_until: state.removals.until() }).await,
             different => Ok(different),
         }
@@ -159,8 +159,12 @@ impl Mirrors {
     #[boxed]
     pub async fn repair(&self, copy: CopyId) -> Result<Repaired, ClientError> {
         let own = self.linked(copy).await?;
-        own.store().prepare_merge(copy).await?;
-        Pull::begin(own).await?.repair().await
+        let store = own.store().clone();
+        store.prepare_merge(copy).await?;
+        let damaged = store.damaged_names(copy);
+        let repaired = async { Pull::begin(own).await?.repair().await }.await;
+        store.note_repair_attempt(copy, damaged, repaired.is_ok());
+        repaired
     }
 
     /// For a mirror: has the source compare the two copies.

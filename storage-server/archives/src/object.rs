@@ -14,6 +14,7 @@ use bytes::Bytes;
 use crate::{
     inventory::Entry,
     layout::{OBJECT, file_name, if_found},
+    pacer::BLOCK_BYTES,
 };
 
 const FORMAT: &[u8; 8] = b"bursar\0\x01";
@@ -21,6 +22,9 @@ const HEADER_BYTES: u64 = 56;
 /// The errors for a bad sector (`EIO`), and for metadata with a wrong checksum (`EBADMSG`) or structure (`EUCLEAN`). They have no
 /// [`io::ErrorKind`].
 const MEDIUM_ERRORS: [i32; 3] = [5, 74, 117];
+/// The causes of damage that leave no byte to read.
+pub(crate) const FILE_MISSING: &str = "its file is missing";
+pub(crate) const FILE_UNREADABLE: &str = "cannot open its file";
 
 pub(crate) fn header(size: u64, hash: Hash) -> Vec<u8> {
     let fields = [FORMAT.as_slice(), &size.to_be_bytes(), &hash.0].concat();
@@ -37,9 +41,36 @@ pub(crate) fn is_damage(error: &io::Error) -> bool {
         || error.raw_os_error().is_some_and(|code| MEDIUM_ERRORS.contains(&code))
 }
 
+/// A file with wrong permissions is damaged too, and so is a symbolic link.
+fn open_file(folder: &dyn Folder, file: &str) -> io::Result<Box<dyn OpenFile>> {
+    folder.open_file(file).map_err(|error| {
+        if is_damage(&error) || matches!(error.kind(), io::ErrorKind::PermissionDenied | io::ErrorKind::NotADirectory) {
+            damage(&format!("{FILE_UNREADABLE}: {error}"))
+        } else {
+            error
+        }
+    })
+}
+
+/// Whether a file has contents behind a header that is invalid.
+pub(crate) fn has_invalid_header(folder: &dyn Folder, name: &ObjectName) -> io::Result<bool> {
+    let Ok(file) = open_file(folder, &file_name(OBJECT, name)) else { return Ok(false) };
+    Ok(file.size()? >= HEADER_BYTES && ObjectReader::open_part(file, name).is_err_and(|error| is_damage(&error)))
+}
+
+/// Durably gives a file the header of its contents. Returns `false` if it has another length.
+pub(crate) fn rewrite_header(folder: &dyn Folder, object: &ObjectInfo) -> io::Result<bool> {
+    let name = file_name(OBJECT, &object.name);
+    if stored_bytes(folder, &name)? != Some(object.size) {
+        return Ok(false);
+    }
+    folder.overwrite(&name, &header(object.size, object.hash))?;
+    open_file(folder, &name)?.sync().map(|()| true)
+}
+
 /// The bytes after the header of a file, even if it is damaged. `None` if it is absent.
 pub(crate) fn stored_bytes(folder: &dyn Folder, file: &str) -> io::Result<Option<u64>> {
-    match if_found(folder.open_file(file).and_then(|file| file.size())) {
+    match if_found(open_file(folder, file).and_then(|file| file.size())) {
         Err(error) if is_damage(&error) => Ok(Some(0)),
         size => Ok(size?.map(|size| size.saturating_sub(HEADER_BYTES))),
     }
@@ -48,7 +79,7 @@ pub(crate) fn stored_bytes(folder: &dyn Folder, file: &str) -> io::Result<Option
 /// What the file of an object says about it, even if it is damaged. `None` if it is absent.
 pub(crate) fn read_entry(folder: &dyn Folder, name: &ObjectName) -> io::Result<Option<Entry>> {
     let file = file_name(OBJECT, name);
-    match if_found(folder.open_file(&file).and_then(|file| ObjectReader::open_part(file, name))) {
+    match if_found(open_file(folder, &file).and_then(|file| ObjectReader::open_part(file, name))) {
         Err(error) if is_damage(&error) => Ok(stored_bytes(folder, &file)?.map(|size| Entry { size, hash: None })),
         opened => Ok(opened?.map(|reader| Entry::from(&reader.info))),
     }
@@ -81,18 +112,20 @@ pub(crate) struct ObjectReader {
     end: u64,
     /// `None` if the contents are not checked.
     hasher: Option<Box<Hasher>>,
+    /// Whether bytes that cannot be read are returned as zeros.
+    fills_gaps: bool,
 }
 
 impl ObjectReader {
     /// Opens an object to read and check all of it.
     pub(crate) fn open(folder: &dyn Folder, name: &ObjectName) -> io::Result<Self> {
-        let reader = Self::open_part(folder.open_file(&file_name(OBJECT, name))?, name)?;
+        let reader = Self::open_part(open_file(folder, &file_name(OBJECT, name))?, name)?;
         if reader.end == reader.info.size { Ok(reader) } else { Err(damage("its file is truncated")) }
     }
 
     /// Like [`open`](Self::open), without the page cache, which can hide what the disk has lost.
     pub(crate) fn open_uncached(folder: &dyn Folder, name: &ObjectName) -> io::Result<Self> {
-        folder.open_file(&file_name(OBJECT, name))?.drop_cache();
+        open_file(folder, &file_name(OBJECT, name))?.drop_cache();
         Self::open(folder, name)
     }
 
@@ -105,7 +138,25 @@ impl ObjectReader {
         if found != header(size, hash) || end > size {
             return Err(damage("its header is invalid"));
         }
-        Ok(Self { info: ObjectInfo { name: name.clone(), size, hash }, file, offset: 0, end, hasher: Some(Box::default()) })
+        Ok(Self { end, ..Self::of(file, ObjectInfo { name: name.clone(), size, hash }) })
+    }
+
+    /// Ignores the header, and checks the contents against what the inventory has.
+    pub(crate) fn open_as(folder: &dyn Folder, info: ObjectInfo) -> io::Result<Self> {
+        Ok(Self::of(open_file(folder, &file_name(OBJECT, &info.name))?, info))
+    }
+
+    fn of(file: Box<dyn OpenFile>, info: ObjectInfo) -> Self {
+        Self { end: info.size, info, file, offset: 0, hasher: Some(Box::default()), fills_gaps: false }
+    }
+
+    pub(crate) fn rewound(self) -> Self {
+        Self::of(self.file, self.info)
+    }
+
+    /// Reads what is left of a damaged file, for a client that can tell which bytes are right.
+    pub(crate) fn salvaging(self) -> Self {
+        Self { hasher: None, fills_gaps: true, ..self }
     }
 
     /// Reads only this range, which must be within the object, and does not check it.
@@ -120,7 +171,10 @@ impl ObjectReader {
     /// The read of the last bytes fails if the contents do not match the hash.
     pub(crate) fn read(&mut self, bytes_max: usize) -> io::Result<Bytes> {
         let length = self.remaining().min(bytes_max as u64);
-        let bytes = self.file.read_at(HEADER_BYTES + self.offset, length as usize)?;
+        let bytes = match self.file.read_at(HEADER_BYTES + self.offset, length as usize) {
+            Err(error) if self.fills_gaps && is_damage(&error) => self.read_blocks(length)?,
+            read => read?,
+        };
         self.offset += length;
         if let Some(hasher) = &mut self.hasher {
             hasher.update(&bytes);
@@ -129,6 +183,23 @@ impl ObjectReader {
             }
         }
         Ok(bytes.into())
+    }
+
+    fn read_blocks(&self, length: u64) -> io::Result<Vec<u8>> {
+        let start = HEADER_BYTES + self.offset;
+        let end = (start + length).min(self.file.size()?);
+        let mut bytes = Vec::with_capacity(length as usize);
+        let mut offset = start;
+        while offset < end {
+            let block = ((offset + 1).next_multiple_of(BLOCK_BYTES as u64).min(end) - offset) as usize;
+            match self.file.read_at(offset, block) {
+                Err(error) if is_damage(&error) => bytes.resize(bytes.len() + block, 0),
+                read => bytes.extend(read?),
+            }
+            offset += block as u64;
+        }
+        bytes.resize(length as usize, 0);
+        Ok(bytes)
     }
 
     /// Continues after the bytes that were read and hashed.

@@ -7,7 +7,7 @@ use tokio::time::{Instant, sleep_until};
 /// An object counts at least as much as a block of the disk.
 pub(crate) const BLOCK_BYTES: usize = 4 << 10;
 /// A move overlaps its disk work with the network chunk by chunk. With chunks of 1 MiB, it took about a fifth longer.
-const MOVE_CHUNK_BYTES: usize = 4 << 20;
+pub(crate) const MOVE_CHUNK_BYTES: usize = 4 << 20;
 /// How much lost time can be made up at full speed.
 const BURST: Duration = Duration::from_millis(250);
 

@@ -10,6 +10,7 @@
 //! snapshots" would delete all data.
 
 mod catalogue;
+mod damaged_file;
 mod export;
 mod forwarding;
 mod home;
@@ -24,13 +25,14 @@ mod usage;
 use std::sync::Arc;
 
 use async_trait::async_trait;
-use bursar_domain::{DestinationId, Epoch, Hash, RepositoryName, ServerId, repository::ClientReport};
+use bursar_domain::{DestinationId, Epoch, Hash, RepositoryName, ServerId, archive::CopyId, repository::ClientReport};
 use bursar_net::{Address, Dialer, WallClock};
 use bursar_protocol::{ArchiveRefusal, ArchiveRefusalCode as Code, RepositorySecret};
 use bytes::Bytes;
 use tokio::time::Instant;
 
 pub(crate) use catalogue::{Catalogue, Catalogues};
+pub use damaged_file::DamagedFile;
 pub use export::{ExportError, Exported, export};
 pub(crate) use quota::Session;
 pub(crate) use stored::Stored;
@@ -60,6 +62,11 @@ pub trait RepositoryHost: Host {
 
     /// Passes on to the ledger what the home has seen of its clients.
     fn report(&self, _report: ClientReport) {}
+
+    /// Whether the server tries to repair the damage of this copy from another one.
+    fn has_other_copy(&self, _copy: CopyId) -> bool {
+        false
+    }
 
     /// The home has accepted a request that a device has sent to this server.
     fn record_visit(&self, _visit: Visit<'_>) {}

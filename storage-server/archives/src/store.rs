@@ -8,14 +8,17 @@ mod audit;
 mod indexes;
 mod integrity;
 mod inventories;
+mod local_repair;
 mod merge_marker;
 mod mirroring;
 mod repair;
 mod repositories;
 mod reserve;
+mod scrub;
 mod seal;
 mod streamed;
 mod survey;
+mod unchecked;
 mod upload;
 
 use std::{
@@ -43,6 +46,7 @@ use crate::{
     inventory::Entry,
     layout::{self, DELETED, INCOMING, OBJECT, PART, UPLOAD, file_name, if_found, incoming_name, is_full, object_names},
     object,
+    pacer::MOVE_CHUNK_BYTES,
 };
 use accounts::{Account, Accounts};
 pub(crate) use accounts::{Limits, Reservation};
@@ -51,6 +55,7 @@ use inventories::Inventories;
 pub use mirroring::ChangedCopies;
 pub(crate) use mirroring::{Arrival, CopyState, Removals};
 pub(crate) use reserve::Priority;
+pub use scrub::Scrubber;
 pub(crate) use streamed::StreamedUpload;
 pub(crate) use upload::Author;
 
@@ -87,6 +92,20 @@ impl From<StoreError> for ArchiveRefusal {
     }
 }
 
+/// How much one job of a store takes on at most. Other requests get the disk and the lock of the copy in between.
+#[doc(hidden)]
+#[derive(Clone, Copy)]
+pub struct Batching {
+    pub bytes: usize,
+    pub objects: usize,
+}
+
+impl Default for Batching {
+    fn default() -> Self {
+        Self { bytes: MOVE_CHUNK_BYTES, objects: PAGE_OBJECTS_MAX }
+    }
+}
+
 /// The copies of archives on one store point. Clones share their state. A store point must have only one store in a process.
 #[derive(Clone)]
 pub struct ArchiveStore(Arc<Shared>);
@@ -97,12 +116,14 @@ struct Shared {
     blocking: Arc<dyn Blocking>,
     open: OpenFolder,
     open_duplicates: Option<OpenFolder>,
+    batching: Batching,
     jobs: Arc<Semaphore>,
     locks: CopyLocks,
     accounts: Mutex<Accounts>,
     has_changes: watch::Sender<bool>,
     usage_changed: Notify,
     copies_changed: Notify,
+    range_served: Notify,
 }
 
 impl ArchiveStore {
@@ -126,13 +147,25 @@ impl ArchiveStore {
             blocking,
             open,
             open_duplicates,
+            batching: Batching::default(),
             jobs: Arc::new(Semaphore::new(JOBS_MAX)),
             locks: CopyLocks::default(),
             accounts: Mutex::default(),
             has_changes: watch::Sender::new(false),
             usage_changed: Notify::new(),
             copies_changed: Notify::new(),
+            range_served: Notify::new(),
         }))
+    }
+
+    #[doc(hidden)]
+    #[must_use]
+    pub fn with_batching(self, batching: Batching) -> Self {
+        Self(Arc::new(Shared { batching, ..Arc::into_inner(self.0).expect("the store is new") }))
+    }
+
+    pub(crate) fn batching(&self) -> Batching {
+        self.0.batching
     }
 
     /// Durably creates an empty copy, unless it exists.
@@ -169,6 +202,16 @@ impl ArchiveStore {
     pub async fn inventory(&self) -> Result<BTreeMap<CopyId, Size>, ArchiveRefusal> {
         self.scan().await?;
         Ok(self.account(|accounts| accounts.sizes()))
+    }
+
+    /// Notices the directories that are gone, also those of copies that no client uses. It reads only the list of directories.
+    #[doc(hidden)]
+    pub async fn notice_missing(&self) -> Result<(), ArchiveRefusal> {
+        let names: BTreeSet<String> = self.run(|store| Ok(store.root()?.names("")?)).await?.into_iter().collect();
+        for copy in self.account(|accounts| accounts.sizes()).into_keys().filter(|copy| !names.contains(&copy.to_string())) {
+            self.locked(copy, move |store| store.discover(copy)).await?;
+        }
+        Ok(())
     }
 
     /// Has each copy compared with its inventory before its next use. A disk that was offline can return in another state.
@@ -224,10 +267,14 @@ impl ArchiveStore {
         copy: CopyId,
         on_damage: OnDamage,
     ) -> Result<Result<Manifest, ObjectName>, ArchiveRefusal> {
-        let listing = self.list(copy).await?;
+        let mut listing = self.list(copy).await?;
+        let mut has_repaired = false;
         for name in &listing.unreadable {
             // This records the damage, which keeps the other copy of the move from being deleted.
-            let _recorded = self.verify(copy, name).await;
+            has_repaired |= self.verify(copy, name).await.is_ok();
+        }
+        if has_repaired {
+            listing = self.list(copy).await?;
         }
         let carries_damage = on_damage == OnDamage::Carry && !listing.unreadable.is_empty();
         Ok(Manifest::of(listing, if carries_damage { self.list_damaged(copy).await? } else { Listing::default() }))
@@ -268,8 +315,8 @@ impl ArchiveStore {
         let (mut names, mut folder) = self.run(|_| Ok((object_names(&*folder, OBJECT)?.into_iter(), folder))).await?;
         let mut listing = Listing::default();
         while names.len() > 0 {
-            let page = move |_: &Self| {
-                object::list(&*folder, names.by_ref().take(PAGE_OBJECTS_MAX), &mut listing)?;
+            let page = move |store: &Self| {
+                object::list(&*folder, names.by_ref().take(store.batching().objects), &mut listing)?;
                 Ok((names, folder, listing))
             };
             (names, folder, listing) = self.run(page).await?;

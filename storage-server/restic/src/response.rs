@@ -38,6 +38,8 @@ impl From<ArchiveRefusal> for Refused {
                 return Self::new(StatusCode::UNAUTHORIZED, "credential_invalid", &detail);
             }
             Code::AccessDenied | Code::InboundBackupOff | Code::ObjectExists => StatusCode::FORBIDDEN,
+            // restic would repeat a 5xx for 15 minutes. With a 404, a prune would delete the data of a damaged snapshot.
+            Code::ObjectDamaged => StatusCode::FORBIDDEN,
             Code::ObjectNotFound => StatusCode::NOT_FOUND,
             Code::HashMismatch | Code::InvalidName | Code::InvalidRequest => StatusCode::BAD_REQUEST,
             Code::ObjectTooLarge => StatusCode::PAYLOAD_TOO_LARGE,
@@ -46,7 +48,7 @@ impl From<ArchiveRefusal> for Refused {
             Code::ArchiveMoving | Code::ArchiveNotHere | Code::StorePointOffline | Code::ServerBusy => {
                 StatusCode::SERVICE_UNAVAILABLE
             }
-            Code::ObjectDamaged | Code::DiskError => StatusCode::INTERNAL_SERVER_ERROR,
+            Code::DiskError => StatusCode::INTERNAL_SERVER_ERROR,
         };
         Self::new(status, code.name(), &detail)
     }

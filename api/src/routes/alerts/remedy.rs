@@ -62,7 +62,7 @@ async fn read(
         CheckedStep { text: step.text.into(), status, finding, command: step.command_for(&view, alert.subject) }
     };
     let entry = alert.kind.entry();
-    let steps = entry.remedy.iter().map(checked).chain([acknowledgement(alert)]).collect();
+    let steps = alert.kind.steps_for(&view, alert.subject).map(checked).chain([acknowledgement(alert)]).collect();
     Ok(response::json(&view, &AlertRemedy { cause: entry.cause.into(), effects: entry.effects.into(), steps }))
 }
 

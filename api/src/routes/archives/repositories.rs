@@ -5,11 +5,12 @@ use axum::{
     http::Uri,
 };
 use bursar_domain::{
-    self as domain, ArchiveId, Rejection,
+    self as domain, ArchiveId, Rejection, mirror,
     repository::{self, Command},
 };
 use bursar_wire::{
     archives::Archive,
+    page::Warning,
     query::ReadQuery,
     repositories::{CredentialList, RollBack, SetQuota, command},
 };
@@ -36,6 +37,7 @@ pub(super) fn routes() -> OpenApiRouter<Service> {
         .routes(routes!(set_quota))
         .routes(routes!(roll_back))
         .routes(routes!(accept_deletions))
+        .routes(routes!(accept_loss))
         .routes(routes!(empty_trash))
         .routes(routes!(purge_without_delay))
 }
@@ -138,6 +140,36 @@ async fn accept_deletions(
 ) -> HandlerResult {
     let id = archive.for_change(&service, caller, &call).await?;
     service.change_repository(call, command(id, Command::AcceptDeletions)).await
+}
+
+/// Give up the damaged objects of a repository, so that restic can repair it.
+///
+/// The server drops them, except for the configuration and the last key. If it has found more than the `damage` of the archive
+/// shows, it drops none. A dry run warns with the code `other_copy` if a mirror that cannot be read may have the objects. Requires
+/// feature level 7.
+#[utoipa::path(post, path = "/api/v1/archives/{id}/accept-loss", tag = "archives", operation_id = "accept_loss",
+    params(("id" = String, Path, description = "The ID or the GUID of the archive.")),
+    security(("token" = ["storage.archive.purge"])),
+    responses((status = 200, description = "The updated archive. Its `damage` has the next step.", body = Archive)))]
+async fn accept_loss(
+    State(service): State<Service>,
+    archive: ArchiveRef,
+    caller: Caller,
+    Bodiless(call): Bodiless,
+) -> HandlerResult {
+    let id = archive.for_change(&service, caller, &call).await?;
+    let mut result = service.submit_or_dry_run(call.clone(), command(id, Command::AcceptLoss)).await?;
+    result.warn(|_, state| unasked_copy(state, id));
+    service.respond(service.wait_for_server(result, &call, has_pending_terms).await)
+}
+
+fn unasked_copy(state: &domain::State, id: ArchiveId) -> Option<Warning> {
+    let archive = state.archives().get(id).filter(|archive| archive.damage.is_some())?;
+    let other = mirror::partner(state, archive)?;
+    (archive.repair_until.is_some() || !other.is_home_readable(state)).then(|| Warning {
+        code: "other_copy".to_owned(),
+        detail: "Its other copy may have these objects, and repairs them as soon as it can be read.".to_owned(),
+    })
 }
 
 /// Empty the trash of a repository before the end of its delay. This cannot be undone.

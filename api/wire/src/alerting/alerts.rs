@@ -185,7 +185,7 @@ fn remedy_text(state: &State, alert: &alert::Alert) -> String {
         Some(command) => format!("{} `{command}`", step.text),
         None => step.text.to_owned(),
     };
-    alert.kind.entry().remedy.iter().map(line).collect::<Vec<_>>().join("\n")
+    alert.kind.steps_for(state, alert.subject).map(line).collect::<Vec<_>>().join("\n")
 }
 
 /// The server of the subject, and its directory there.

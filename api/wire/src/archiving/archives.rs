@@ -1,10 +1,11 @@
 //! Archives: the backups of one device in one destination.
 
 mod holdings;
+mod integrity;
 mod policy;
 mod tickets;
 
-use bursar_domain::{ArchiveId, Command, LedgerTime, State, archive, mirror};
+use bursar_domain::{ArchiveId, Command, LedgerTime, State, archive, mirror, repository::Healing};
 use bursar_wire_macros::AsStr;
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
@@ -17,6 +18,7 @@ use crate::{
 };
 
 pub use holdings::{ArchiveAmount, ArchiveTotals, Holdings};
+pub use integrity::ArchiveIntegrity;
 pub use policy::{ArchivePolicy, SetArchivePolicy};
 pub use tickets::{ArchiveTicket, RequestDeviceTicket, RequestTicket, TicketAccess};
 
@@ -47,14 +49,15 @@ pub struct Archive {
     pub bytes: u64,
     /// Number of objects, as last reported by the server. Changes of it do not change `etag`.
     pub objects: u64,
-    /// Damage that the server has found; null if there is none.
+    /// Damage that the server has found, or a loss from which a restic repository has not healed; null if there is neither.
     pub damage: Option<ArchiveDamage>,
     /// ID of the move that is copying the archive; null if there is none.
     pub moving: Option<u64>,
     /// The protocol with which its device writes it.
     #[serde(default)]
     pub format: ArchiveFormat,
-    /// When its newest snapshot arrived, RFC 3339 in UTC; null if it has none, or has the format `objects`.
+    /// When its newest snapshot arrived, RFC 3339 in UTC; null if it has none, has the format `objects`, or has damage that no
+    /// mirror is repairing.
     #[serde(default)]
     pub last_backup_at: Option<String>,
     /// Null unless the format is `restic`. Changes of its sizes and of `pending` do not change `etag`.
@@ -130,11 +133,12 @@ pub enum ArchiveState {
 /// Damage of an archive.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 pub struct ArchiveDamage {
-    /// Stable code: `missing` if the directory does not exist, or `objects`.
+    /// Stable code: `missing` if the directory does not exist, or `objects`. After the acceptance of a loss, the next step:
+    /// `awaits_removal`, `needs_index_repair` or `needs_backup`.
     pub code: String,
     /// Description of the damage.
     pub detail: String,
-    /// Number of damaged objects; null if the directory is missing.
+    /// Number of damaged objects; null unless the code is `objects`.
     pub objects: Option<u64>,
 }
 
@@ -173,6 +177,17 @@ impl From<&archive::Damage> for ArchiveDamage {
             archive::Damage::Objects { count, .. } => ("objects", Some(*count)),
         };
         Self { code: code.to_owned(), detail: damage.to_string(), objects }
+    }
+}
+
+impl From<Healing> for ArchiveDamage {
+    fn from(healing: Healing) -> Self {
+        let code = match healing {
+            Healing::Removal => "awaits_removal",
+            Healing::IndexRepair => "needs_index_repair",
+            Healing::Backup => "needs_backup",
+        };
+        Self { code: code.to_owned(), detail: healing.to_string(), objects: None }
     }
 }
 
@@ -216,10 +231,15 @@ impl Archive {
             deletes_at: archive.deletion_time(state).map(time),
             bytes: archive.size.bytes,
             objects: archive.size.objects,
-            damage: archive.damage.as_ref().map(ArchiveDamage::from),
+            damage: archive.damage.as_ref().map(ArchiveDamage::from).or(archive.healing().map(ArchiveDamage::from)),
             moving: archive.moving.map(|moving| moving.0),
             format: ArchiveFormat::of(archive),
-            last_backup_at: archive.repository.as_ref().and_then(|repository| repository.last_backup_at).map(rfc3339),
+            last_backup_at: archive
+                .repository
+                .as_ref()
+                .filter(|_| !archive.is_unsound())
+                .and_then(|it| it.last_backup_at)
+                .map(rfc3339),
             repository: Repository::of(state, archive, now),
             mirror: ArchiveMirror::of(state, archive, now),
             mirror_of: MirrorSource::of(state, archive),

@@ -106,7 +106,9 @@ fn grade(state: &State, archive: &Archive, now: Timestamp) -> (BackupState, Opti
     let at = archive.repository.as_ref().filter(|it| it.usage.snapshots > 0).and_then(|it| it.last_backup_at);
     let is_overdue = |age_ms| BackupPolicy::of(state, archive.device).severity(age_ms).is_some();
     let grade = match at.map(|at| now.since_ms(at)) {
-        _ if archive.damage.is_some() || matches!(archive.status, Status::Lost { .. }) => BackupState::Damaged,
+        _ if archive.damage.is_some() || archive.is_unsound() || matches!(archive.status, Status::Lost { .. }) => {
+            BackupState::Damaged
+        }
         None if archive.repository.is_none() && archive.size.objects > 0 => BackupState::Undated,
         None => BackupState::Missing,
         Some(age_ms) if is_overdue(age_ms) => BackupState::Overdue,

@@ -124,7 +124,8 @@ impl App {
 impl Device {
     pub fn of(state: &State, device: &device::Device, now: LedgerTime) -> Self {
         let time = |time| rfc3339(now.to_clock_time(time));
-        let repositories = archive::of_device(state, device.id).filter_map(|archive| archive.repository.as_deref());
+        let repositories = archive::of_device(state, device.id).filter(|archive| !archive.is_unsound());
+        let repositories = repositories.filter_map(|archive| archive.repository.as_deref());
         let latest = repositories.max_by_key(|repository| repository.last_backup_at);
         Self {
             id: device.id.0,

@@ -5,6 +5,7 @@ mod copies;
 mod export;
 mod get;
 pub(super) mod lookup;
+mod loss;
 mod objects;
 pub(super) mod promotion;
 mod put;
@@ -14,7 +15,7 @@ pub(crate) mod views;
 
 use bursar_wire::{
     Client,
-    archives::{Archive, ArchiveState, PlaceArchive},
+    archives::{Archive, ArchiveIntegrity, ArchiveState, PlaceArchive},
     destinations::Destination,
     devices::Device,
     moves::{CreateMove, Move},
@@ -23,14 +24,16 @@ use bursar_wire::{
     wording::counted,
 };
 use clap::Subcommand;
+use serde::Serialize;
 
 use super::moves;
 use crate::{
     CommandEnvironment,
-    failure::Failure,
+    failure::{Exit, Failure},
     fields::list_help,
     object::ApiObject,
     options::{ChangeOptions, ConfirmedOptions, ListOptions, Options, VersionOptions},
+    output,
     session::{Confirmation, NeededNodes, Session},
 };
 use connection::ArchiveAccess;
@@ -38,6 +41,7 @@ use copies::{Adopt, Copies};
 use export::Export;
 use get::Get;
 use lookup::{ArchiveReference, mirror_filter};
+use loss::AcceptLoss;
 use objects::Delete;
 use promotion::PromoteArchive;
 use put::Put;
@@ -80,6 +84,8 @@ pub enum ArchiveCommand {
     Object(ObjectCommand),
     #[command(flatten)]
     Repository(RepositoryCommand),
+    /// Give up the damaged objects of a restic repository, so that restic can repair it
+    AcceptLoss(AcceptLoss),
     /// Turn the directory of an archive on a disk into a local restic repository
     Export(Export),
     /// Save a ticket, which gives access to an archive for 15 minutes, also without an authority node
@@ -144,11 +150,7 @@ impl ArchiveCommand {
                 let filter = if mirrors { Some(mirror_filter(options.filter.as_deref())) } else { options.filter.clone() };
                 session.show_list::<Archive>(&ListOptions { filter, ..options }).await.map(drop)
             }
-            Self::Show { archive, version } => {
-                let archive = archive.find(session, &version).await?;
-                session.show_one(&archive)?;
-                session.show_version(&version)
-            }
+            Self::Show { archive, version } => show(session, &archive, &version).await,
             Self::Place { device, destination, options } => {
                 let device = session.find::<Device>(&device).await?.id;
                 let request = PlaceArchive { device, destination: session.find::<Destination>(&destination).await?.id };
@@ -158,6 +160,7 @@ impl ArchiveCommand {
             }
             Self::Object(_) | Self::Export(_) => unreachable!("it opens its own session, if it needs one"),
             Self::Repository(command) => command.run(session).await,
+            Self::AcceptLoss(accept) => accept.run(session).await,
             Self::Copies(copies) => copies.run(session).await,
             Self::Promote(promote) => promote.run(session).await,
             Self::Adopt(adopt) => adopt.run(session).await,
@@ -195,6 +198,29 @@ impl ObjectCommand {
             Self::Verify(access) => objects::verify(access, context).await,
         }
     }
+}
+
+#[derive(Serialize)]
+struct ArchiveWithIntegrity {
+    #[serde(flatten)]
+    archive: Archive,
+    #[serde(flatten)]
+    integrity: ArchiveIntegrity,
+}
+
+async fn show(session: &mut Session<'_>, archive: &ArchiveReference, version: &VersionOptions) -> Result<(), Failure> {
+    let archive = archive.find(session, version).await?;
+    let answer = session.client.get(&format!("{}/integrity", archive.api_path()), &version.query()).await;
+    let integrity = match answer.map_err(Failure::from) {
+        // Nodes of older releases lack the route.
+        Err(failure) if failure.exit == Exit::NotFound => ArchiveIntegrity::default(),
+        answer => answer?.json()?,
+    };
+    let mut details = archive.details();
+    let damage = details.iter().position(|(name, _)| *name == "damage").unwrap_or(details.len());
+    details.insert(damage, ("verified", output::or_dash(integrity.verified_at.as_ref())));
+    session.show(&ArchiveWithIntegrity { archive, integrity }, || output::details(details))?;
+    session.show_version(version)
 }
 
 async fn purge(

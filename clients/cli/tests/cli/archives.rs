@@ -10,6 +10,7 @@ pub const LAPTOP: &str = "GET /api/v1/devices?filter=name%3Dlaptop&limit=10";
 pub const OF_LAPTOP: &str = "GET /api/v1/archives?filter=device%3D5&limit=1000";
 pub const SHELF: &str = "GET /api/v1/store-points?filter=name%3Dshelf&limit=10";
 pub const VAULT: &str = "GET /api/v1/destinations?filter=name%3Dvault&limit=10";
+const INTEGRITY: &str = "GET /api/v1/archives/7/integrity";
 const PLAN: &str = "GET /api/v1/destinations/3/balance";
 const ACTIVE_MOVES: &str = "GET /api/v1/moves?filter=active%3Dtrue&limit=1000";
 
@@ -76,11 +77,15 @@ fn warning(effect: &str, kind: &str, detail: &str) -> Value {
 async fn archive_is_named_by_guid_id_or_device() {
     for reference in [GUID, "7"] {
         let harness = Harness::start().await.expect(&format!("GET /api/v1/archives/{reference}"), 200, archive());
+        let harness = harness.expect(INTEGRITY, 200, json!({ "verified_at": "2027-01-02T03:04:05Z" }));
         let result = harness.run(&format!("archive show {reference}")).await;
         assert!(result.out.contains("home         ark / shelf\n"), "{result:?}");
+        assert!(result.out.contains("verified     2027-01-02T03:04:05Z\n"), "{result:?}");
     }
     let lost = with(archive(), json!({ "id": 1, "state": "lost" }));
     let harness = Harness::start().await.expect(LAPTOP, 200, laptop()).expect(OF_LAPTOP, 200, page(vec![lost, archive()]));
+    // As from a node of an older release.
+    let harness = harness.expect_problem(INTEGRITY, problem(404, "not_found"));
     assert!(harness.run("archive show laptop").await.out.starts_with("id           7\n"));
 
     // No request looks for a device with this ID.
@@ -95,7 +100,8 @@ async fn device_with_several_archives_needs_a_destination() {
     let result = start().await.run("archive show laptop").await;
     assert!(result.code == 2 && result.err.contains("in destination “cloud”, active\n"), "{result:?}");
     assert!(result.err.contains("hint: Select one of them with --destination"), "{result:?}");
-    let result = start().await.expect(VAULT, 200, page(vec![destination()])).run("archive show laptop --destination vault").await;
+    let harness = start().await.expect(VAULT, 200, page(vec![destination()])).expect(INTEGRITY, 200, json!({}));
+    let result = harness.run("archive show laptop --destination vault").await;
     assert!(result.out.starts_with("id           7\n"), "{result:?}");
 }
 

@@ -4,7 +4,7 @@ mod dialogs;
 
 use bursar_domain::Permission;
 use bursar_wire::{
-    archives::{Archive, ArchiveAmount, ArchiveLocation, ArchiveState, ArchiveTotals},
+    archives::{Archive, ArchiveAmount, ArchiveIntegrity, ArchiveLocation, ArchiveState, ArchiveTotals},
     devices::Device,
     sizes,
 };
@@ -33,7 +33,11 @@ pub(super) const AREA: Area = Area {
             .needs(Permission::StorePointRead)
             .with_past()
             .shows("archive")
-            .covers(&[("read_archive", "archive show"), ("list_credentials", "credential list")]),
+            .covers(&[
+                ("read_archive", "archive show"),
+                ("read_archive_integrity", "archive show"),
+                ("list_credentials", "credential list"),
+            ]),
     ],
     actions: &[&PLACE, &MOVE, &PURGE],
 };
@@ -149,6 +153,7 @@ async fn is_last_copy(context: &Context, archive: &Archive) -> bool {
 }
 
 async fn facts(context: &Context, archive: &Archive) -> Result<Facts> {
+    let integrity: ArchiveIntegrity = context.read(format!("archives/{}/integrity", archive.id)).await?;
     let deletion = |time| Cell::time(time).and(Cell::muted("at the earliest, unless the device is reactivated"));
     Ok(Facts::new()
         .fact("Alerts", super::storage::firing_alerts(context, "archive", archive.id).await?)
@@ -159,6 +164,7 @@ async fn facts(context: &Context, archive: &Archive) -> Result<Facts> {
         .fact("Home", location(&archive.home))
         .fact("Directory", Cell::code(&archive.home.directory))
         .fact("Size", Cell::size(archive.bytes).and(Cell::muted(format!("in {}", count(archive.objects, "object")))))
+        .fact("Verified", integrity.verified_at.as_deref().map_or_else(|| Cell::muted("Not yet"), Cell::time))
         .fact(&format!("{} until", capitalized(archive.state.as_str())), archive.state_until.as_deref().map(Cell::time))
         .fact("Deletion", archive.deletes_at.as_deref().map(deletion))
         .fact("Placement", Cell::lines(archive.placement.iter().map(|reason| Cell::text(with_capital(&reason.detail)))))

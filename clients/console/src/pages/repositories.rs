@@ -27,6 +27,7 @@ pub(super) const AREA: Area = Area {
         &SET_QUOTA,
         &ROLL_BACK,
         &ACCEPT_DELETIONS,
+        &ACCEPT_LOSS,
         &EMPTY_TRASH,
         &PURGE_WITHOUT_DELAY,
         &settings::EDIT_DESTINATION,
@@ -44,6 +45,9 @@ const ACCEPT_DELETIONS: Action =
     Action::new("accept-deletions", "Accept deletions", |context| Box::pin(accept_deletions(context)))
         .needs(Permission::ArchivePurge)
         .covers(&[("accept_deletions", "archive accept-deletions")]);
+const ACCEPT_LOSS: Action = Action::new("accept-loss", "Accept loss", |context| Box::pin(accept_loss(context)))
+    .needs(Permission::ArchivePurge)
+    .covers(&[("accept_loss", "archive accept-loss")]);
 const EMPTY_TRASH: Action = Action::new("empty-trash", "Empty trash", |context| Box::pin(empty_trash(context)))
     .needs(Permission::ArchivePurge)
     .covers(&[("empty_trash", "archive empty-trash")]);
@@ -71,6 +75,7 @@ pub(super) fn section(archive: &Archive) -> Option<Section> {
             .notice(Tone::Busy, progress(repository))
             .button_if(archive.mirror_of.is_none(), ROLL_BACK.on(id))
             .button_if(repository.trash_held, ACCEPT_DELETIONS.on(id))
+            .button_if(archive.damage.as_ref().is_some_and(|damage| damage.objects.is_some()), ACCEPT_LOSS.on(id))
             .button_if(archive.mirror_of.is_none(), SET_QUOTA.on(id))
             .button_if(repository.trash_bytes > 0, EMPTY_TRASH.on(id))
             .facts(facts),
@@ -87,6 +92,9 @@ fn progress(repository: &Repository) -> Option<Cell> {
 /// `None` unless the archive is a repository.
 pub(super) fn last_backup(archive: &Archive) -> Option<Cell> {
     let repository = archive.repository.as_ref()?;
+    if archive.last_backup_at.is_none() && archive.damage.is_some() {
+        return Some(Cell::muted("None that counts"));
+    }
     let tone = |severity: &str| if severity == "critical" { Tone::Bad } else { Tone::Warning };
     let overdue = repository.overdue.as_deref().map(|severity| Cell::status(tone(severity), "Overdue"));
     Some(backup(archive.last_backup_at.as_deref(), repository.received_bytes).and(overdue))
@@ -132,6 +140,15 @@ async fn roll_back(context: &Context) -> Result<Dialog> {
 async fn accept_deletions(context: &Context) -> Result<Dialog> {
     Ok(dialog("Accept the deletions in", Method::POST, "accept-deletions", &read(context).await?)
         .description("The trash expires again. What has passed its delay is removed at once."))
+}
+
+async fn accept_loss(context: &Context) -> Result<Dialog> {
+    Ok(dialog("Give up the damaged objects of", Method::POST, "accept-loss", &read(context).await?)
+        .description(
+            "Snapshots that need their data cannot be restored completely. Afterwards, the device must repair the index and back up \
+             again. To save the intact part of a pack, first verify the archive on the command line.",
+        )
+        .destructive())
 }
 
 async fn empty_trash(context: &Context) -> Result<Dialog> {

@@ -11,7 +11,7 @@ use crate::{
     },
     destination, device_group, identity_provider, mirror,
     nouns::{ArchiveId, DestinationId, DeviceGroupId, ObjectRef, ServerId, StorePointId, UpgradeId},
-    repository,
+    repository::{self, Healing},
     server::{self, ProjectionState, Server},
     state::State,
     store_point::{self, OfflineReason, Shortage},
@@ -70,6 +70,7 @@ pub fn alert_status(state: &State, kind: Kind, subject: ObjectRef) -> AlertStatu
         (Kind::MirrorBehind | Kind::PromotionNeeded, ObjectRef::Destination(id)) => mirror::alert_status(state, kind, id),
         (Kind::UnknownCopies, ObjectRef::StorePoint(id)) => unknown_copies(state, id),
         (Kind::StorePointUnwritable, ObjectRef::StorePoint(id)) => store_point_unwritable(state, id),
+        (Kind::ScrubOverdue, ObjectRef::StorePoint(id)) => scrub_overdue(state, id),
         _ if kind.is_incident() => AlertStatus::Undetermined,
         _ => AlertStatus::Inactive,
     }
@@ -234,17 +235,21 @@ fn device_upgrade_paused(state: &State, group: DeviceGroupId) -> AlertStatus {
 }
 
 fn archive_damaged(state: &State, archive: ArchiveId) -> AlertStatus {
-    match state
-        .archives()
-        .get(archive)
-        .filter(|row| row.status.is_stored() && row.repair_until.is_none())
-        .and_then(|row| row.damage.as_ref())
-    {
-        Some(Damage::Missing) => whole(Reason::ArchiveMissing, None),
-        Some(Damage::Objects { .. }) => {
-            AlertStatus::Fires { reason: Reason::HashMismatch, extent: Extent::Partial, inhibited_by: None }
-        }
-        None => AlertStatus::Inactive,
+    let Some(row) = state.archives().get(archive).filter(|row| row.status.is_stored()) else { return AlertStatus::Inactive };
+    let partial = |reason| AlertStatus::Fires { reason, extent: Extent::Partial, inhibited_by: None };
+    match (row.damage.as_ref().filter(|_| row.repair_until.is_none()), row.healing()) {
+        (Some(Damage::Missing), _) => whole(Reason::ArchiveMissing, None),
+        (Some(Damage::Objects { .. }), _) => partial(Reason::HashMismatch),
+        (None, Some(Healing::Removal)) => AlertStatus::Undetermined,
+        (None, Some(Healing::IndexRepair | Healing::Backup)) => partial(Reason::NotHealed),
+        (None, None) => AlertStatus::Inactive,
+    }
+}
+
+fn scrub_overdue(state: &State, store_point: StorePointId) -> AlertStatus {
+    match state.store_points().get(store_point) {
+        Some(row) if row.is_present() && row.inventory.is_scrub_overdue => whole(Reason::NoCompleteRound, None),
+        _ => AlertStatus::Inactive,
     }
 }
 

@@ -3,16 +3,18 @@
 //! A new kind needs an entry at the end of the table, and its condition in [`alert_status`](super::alert_status()).
 
 mod placeholders;
+mod situation;
 mod step;
 
 use serde::{Deserialize, Serialize};
 
-use crate::{level::Level, repository::lockout::Remedy};
+use crate::{level::Level, nouns::ObjectRef, state::State};
 
 use super::Severity;
 
 pub(crate) use placeholders::parents;
 pub(super) use placeholders::text;
+pub use situation::Situation;
 pub use step::{Check, Step};
 
 /// The description of a kind of alert.
@@ -80,6 +82,11 @@ impl Kind {
         &ENTRIES[self as usize]
     }
 
+    /// The steps of its remedy that can work for a subject.
+    pub fn steps_for(self, state: &State, subject: ObjectRef) -> impl Iterator<Item = &'static Step> {
+        self.entry().remedy.iter().filter(move |step| situation::all_hold(step.situations, state, subject))
+    }
+
     /// The lowest feature level at which commands and events can name the kind.
     pub const fn level(self) -> Level {
         if self as usize > Self::IdentityProviderFailing as usize {
@@ -103,6 +110,8 @@ impl Kind {
 }
 
 const DOCTOR: &str = "bursar doctor --dir DIRECTORY";
+
+const WITH_RESTIC_DEVICE: &[Situation] = &[Situation::Restic, Situation::Source, Situation::DirectoryPresent];
 
 const SERVER_ONLINE: Step = Step::checked(Check::ServerOnline, "Check that the server is online. If not, bring it back first.")
     .with("bursar server show SERVER");
@@ -139,7 +148,8 @@ catalogue! {
             )
             .with(DOCTOR),
             Step::manual("If the disk is lost and its archives have mirrors, promote these.")
-                .with("bursar store-point promote STORE_POINT"),
+                .with("bursar store-point promote STORE_POINT")
+                .only_if(&[Situation::HasMirror]),
             Step::checked(Check::Ended, "Confirm that the store point is online again.")
                 .with("bursar store-point show STORE_POINT"),
         ],
@@ -222,9 +232,12 @@ catalogue! {
                 "Check that the file system has enough free space. If not, delete data or enlarge it.",
             )
             .with("bursar store-point show STORE_POINT"),
-            Step::manual("If a device has grown too much, limit it.").with("bursar archive quota ARCHIVE SIZE"),
+            Step::manual("If a device has grown too much, limit it.")
+                .with("bursar archive quota ARCHIVE SIZE")
+                .only_if(WITH_RESTIC_DEVICE),
             Step::manual("A prune frees space only when the trash expires. If you cannot wait, empty it.")
-                .with("bursar archive empty-trash ARCHIVE"),
+                .with("bursar archive empty-trash ARCHIVE")
+                .only_if(&[Situation::Restic]),
             Step::checked(
                 Check::SpaceElsewhere,
                 "Check that the destination has room for new archives. If not, add a store point on another file system.",
@@ -438,13 +451,34 @@ catalogue! {
         name: "Archive damaged",
         text: "Archive is damaged: NAME",
         cause: "Its server found objects that do not match their hashes, or did not find its directory.",
-        effects: "The damaged objects cannot be restored, and only a drain moves the archive. Other objects are not affected.",
+        effects: "The damaged objects cannot be restored, and only a drain moves the archive. New backups with restic can refer to \
+                  the lost data, so they do not count until the repository is repaired.",
         remedy: &[
-            Step::manual("List the damaged objects.").with("bursar archive verify ARCHIVE"),
+            Step::manual("List the damaged objects, and follow the advice in the output.")
+                .with("bursar archive verify ARCHIVE")
+                .only_if(&[Situation::DirectoryPresent]),
             Step::manual("Check the disk of the store point for errors.").with("bursar store-point show STORE_POINT"),
-            Step::manual("Look for another copy of the archive. If the directory is missing, adopt that copy.")
-                .with("bursar archive copies ARCHIVE"),
-            Step::manual("Upload the damaged objects again, or delete them. Purge a missing archive only if it has no other copy."),
+            Step::manual("If the directory cannot be brought back, promote the mirror.")
+                .with("bursar archive promote ARCHIVE")
+                .only_if(&[Situation::DirectoryMissing, Situation::HasMirror]),
+            Step::manual("Look for another copy of a missing directory, and adopt it. Purge the archive only if it has none.")
+                .with("bursar archive copies ARCHIVE")
+                .only_if(&[Situation::DirectoryMissing]),
+            Step::manual("If the source of this mirror has an alert too, deal with that first.").only_if(&[Situation::Mirror]),
+            Step::manual("Without restic, upload the damaged objects again, or delete them.")
+                .only_if(&[Situation::Objects, Situation::Source, Situation::DirectoryPresent]),
+            Step::checked(Check::NoDamagedObjects, "If the files of restic cannot be brought back, accept their loss.")
+                .with("bursar archive accept-loss ARCHIVE")
+                .only_if(&[Situation::Restic, Situation::DirectoryPresent]),
+            Step::checked(Check::IndexRepaired, "On the device, repair the index. Before restic 0.16, use `restic rebuild-index`.")
+                .with("restic repair index")
+                .only_if(WITH_RESTIC_DEVICE),
+            Step::checked(Check::Ended, "Back up again. That stores the lost data, as far as the device still has it.")
+                .with("restic backup --force PATH")
+                .only_if(WITH_RESTIC_DEVICE),
+            Step::manual("If `restic check` still finds errors, remove the lost files from the older snapshots.")
+                .with("restic repair snapshots --forget")
+                .only_if(WITH_RESTIC_DEVICE),
             Step::checked(Check::Ended, "Confirm that the archive is intact.").with("bursar archive show ARCHIVE"),
         ],
         ..CRITICAL
@@ -654,29 +688,29 @@ catalogue! {
             Step::manual("List the devices. `bursar credential list` shows the cause for each.")
                 .with("bursar archive list --filter locked_out=on"),
             Step::checked(
-                Check::NoLockouts(Remedy::ReplaceArchive),
+                Check::NoRepositoryLost,
                 "Check that no repository is lost. If one is, promote its mirror, or attach its disk. If neither is possible, issue \
                  a new credential, and run `restic init` with it.",
             ),
             Step::checked(
-                Check::NoLockouts(Remedy::Resume),
+                Check::NoCredentialSuspended,
                 "Check that no credential is suspended. If one is, resume it once no earlier backup of its device is running. \
                  After a restore of the authority, first repeat the revocations that were lost.",
             )
             .with("bursar credential resume --all"),
             Step::checked(
-                Check::NoLockouts(Remedy::RedirectAddress),
+                Check::NoAddressLost,
                 "Check that all URLs lead to a server. If not, let the former address lead to any server of the destination. One \
                  request under it brings all its devices back.",
             ),
             Step::checked(
-                Check::NoLockouts(Remedy::ReplaceCaFile),
+                Check::DevicesTrustServers,
                 "Check that all devices trust their servers. If not, replace their ca.crt. Append the authority of your own \
                  certificate, if you use one.",
             )
             .with("bursar cluster certificates ca"),
             Step::checked(
-                Check::NoLockouts(Remedy::NewCredential),
+                Check::DevicesHaveCredentials,
                 "Check that all devices have a credential. If not, issue one, and back up with it. That also helps in the other cases.",
             )
             .with("bursar credential add DEVICE --out DIRECTORY"),
@@ -695,5 +729,34 @@ catalogue! {
                 .with(DOCTOR),
         ],
         ..WARNING
+    },
+    ScrubOverdue = "scrub_overdue" => Entry {
+        name: "Scrub overdue",
+        text: "Archives are not checked in time: NAME",
+        cause: "The scrub of a store point has completed no round for two of its intervals.",
+        effects: "Damage can stay unnoticed until a restore needs the data, or until the other copy is lost too.",
+        remedy: &[
+            SERVER_ONLINE,
+            Step::manual("Search the log of the server for `cannot scrub`, and remove the cause."),
+            Step::checked(
+                Check::Ended,
+                "If `scrub.rate_bytes_per_second` in its bursar.toml is too low for the disk, remove it, and restart the server.",
+            ),
+        ],
+        ..WARNING
+    },
+    SnapshotsVanished = "snapshots_vanished" => Entry {
+        name: "Snapshots vanished",
+        text: "Snapshots of OWNER have vanished",
+        cause: "A repository lacks snapshots that no client has deleted, as when its server returns to an older state as a whole.",
+        effects: "These snapshots cannot be restored. Other archives of the server may have lost their newest objects too.",
+        remedy: &[
+            Step::manual("If a newer state of the machine exists, return to it. The snapshots that a mirror has come back by themselves.")
+                .with("bursar archive show ARCHIVE"),
+            Step::manual("On the device, repair the index. A backup that was running can refer to lost packs.")
+                .with("restic repair index"),
+            Step::manual("Back up again.").with("restic backup --force PATH"),
+        ],
+        ..INCIDENT
     },
 }

@@ -99,6 +99,9 @@ reasons! {
     LagAboveLimit = "lag_above_limit" => "the mirror of an archive has lacked a change for longer than the lag limit",
     ConfirmationFailed = "confirmation_failed" => "the leader's requests to the provider keep failing",
     FilesInvalid = "files_invalid" => "they cannot back up with their files",
+    NotHealed = "not_healed" => "objects are lost, and the device has not repaired the repository and backed up since",
+    NotDeleted = "not_deleted" => "no deletion explains it",
+    NoCompleteRound = "no_complete_round" => "the scrub has completed no round for two of its intervals",
 }
 
 impl Reason {

@@ -5,10 +5,14 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use crate::{
+    archive::{Archive, Damage},
     cluster::{backups::Backups, certificates::Certificate},
     destination,
     nouns::{AuthorityNodeId, ObjectRef, ServerId, StorePointId},
-    repository::lockout::{self, Remedy},
+    repository::{
+        Healing,
+        lockout::{self, Remedy},
+    },
     server::{self, Server},
     state::State,
     store_point::{self, OfflineReason, StorePoint},
@@ -20,6 +24,7 @@ use super::{Alert, Check};
 
 const SERVER_REMOVED: &str = "the server was removed";
 const NO_CLUSTER: &str = "the cluster does not exist yet";
+const AWAITS_FAILED_STEP: &str = "cannot be checked until the failed step passes";
 
 /// What the leader observes. An error is the reason why an observation is missing.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -93,7 +98,15 @@ impl Checker<'_> {
             Check::ReleaseWorks => self.release_works(),
             Check::BackupsScheduled => self.backups().map(|backups| (backups.settings.directory.is_some(), None)),
             Check::BackupSucceeded => self.backup_succeeded(),
-            Check::NoLockouts(remedy) => Ok(self.lockouts(remedy)),
+            Check::NoDamagedObjects => {
+                self.archive().map(|row| (row.damage.is_none(), row.damage.as_ref().map(Damage::to_string)))
+            }
+            Check::IndexRepaired => self.index_repaired(),
+            Check::NoRepositoryLost => Ok(self.lockouts(Remedy::ReplaceArchive)),
+            Check::NoCredentialSuspended => Ok(self.lockouts(Remedy::Resume)),
+            Check::NoAddressLost => Ok(self.lockouts(Remedy::RedirectAddress)),
+            Check::DevicesTrustServers => Ok(self.lockouts(Remedy::ReplaceCaFile)),
+            Check::DevicesHaveCredentials => Ok(self.lockouts(Remedy::NewCredential)),
         }
     }
 
@@ -125,7 +138,7 @@ impl Checker<'_> {
         } else if passed.contains(&check) {
             Ok((true, None))
         } else {
-            Err("cannot be checked until the failed step passes".into())
+            Err(AWAITS_FAILED_STEP.into())
         }
     }
 
@@ -214,6 +227,14 @@ impl Checker<'_> {
         (names.is_empty(), (!names.is_empty()).then(|| names.in_full()))
     }
 
+    fn index_repaired(&self) -> CheckResult {
+        let archive = self.archive()?;
+        if archive.damage.is_some() || archive.healing() == Some(Healing::Removal) {
+            return Err(AWAITS_FAILED_STEP.into());
+        }
+        Ok((archive.healing() != Some(Healing::IndexRepair), None))
+    }
+
     fn backup_succeeded(&self) -> CheckResult {
         let backups = self.backups()?;
         match (&backups.failure, backups.scheduled_at) {
@@ -221,6 +242,14 @@ impl Checker<'_> {
             (None, Some(at)) => Ok((true, Some(format!("taken at {at}")))),
             (None, None) => Err("no scheduled backup was taken with the current settings".into()),
         }
+    }
+
+    fn archive(&self) -> Result<&Archive, String> {
+        let row = match self.alert.subject {
+            ObjectRef::Archive(id) => self.state.archives().get(id),
+            _ => None,
+        };
+        row.map(|row| &**row).ok_or_else(|| "the archive was removed".to_owned())
     }
 
     fn store_point(&self) -> Result<&StorePoint, String> {

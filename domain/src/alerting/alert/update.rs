@@ -12,6 +12,7 @@ use crate::{
         AlertId, ArchiveId, ChannelId, DestinationId, DeviceGroupId, IdentityProviderId, ObjectRef, ServerId, StorePointId,
         UpgradeId,
     },
+    repository::lockout,
     server::ServerKey,
     state::State,
     store_point,
@@ -46,6 +47,7 @@ pub(crate) fn server_changed_in(draft: &mut Draft<'_>, destination: DestinationI
 pub(crate) fn store_point_changed(draft: &mut Draft<'_>, store_point: StorePointId) {
     update(draft, &[(Kind::StorePointOffline, store_point.into()), (Kind::FreeSpaceLow, store_point.into())]);
     update(draft, &[(Kind::StorePointUnwritable, store_point.into()), (Kind::UnknownCopies, store_point.into())]);
+    update(draft, &[(Kind::ScrubOverdue, store_point.into())]);
     if let Some(server) = draft.state().store_points().get(store_point).map(|row| row.server) {
         space_changed(draft, server);
     }
@@ -115,7 +117,7 @@ pub(crate) fn certificates_changed(draft: &mut Draft<'_>) {
 /// Updates the alert after a device was locked out, or is back. An acknowledgement does not cover further devices.
 pub(crate) fn lockouts_changed(draft: &mut Draft<'_>, has_new_devices: bool) {
     let now = draft.now();
-    let alert = draft.state().alerts().find(&(Kind::DevicesLockedOut, ObjectRef::Cluster)).filter(|alert| alert.is_firing());
+    let alert = lockout::firing_alert(draft.state());
     let silenced = alert.filter(|alert| alert.acknowledgement.is_some() || alert.is_muted(now)).map(|alert| alert.id);
     update(draft, &[(Kind::DevicesLockedOut, ObjectRef::Cluster)]);
     reword(draft, Kind::DevicesLockedOut, ObjectRef::Cluster);

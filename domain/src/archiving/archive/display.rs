@@ -137,6 +137,7 @@ impl fmt::Display for Event {
                 write!(f, "work on {archive} keeps failing: {}", escape_control(detail.as_str()))
             }
             Self::Accessed { archive, summary } => write!(f, "{archive}: {summary}"),
+            Self::Verified { archive } => write!(f, "{archive} checked by the scrub"),
             Self::Repository { archive, event } => event.describe(*archive, f),
             Self::Mirror { archive, event } => event.describe(*archive, f),
         }

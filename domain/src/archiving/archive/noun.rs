@@ -70,7 +70,9 @@ impl NounCommand for Command {
         match self {
             Self::Place { .. } | Self::Purge { .. } | Self::Advance { .. } => Level::FIFTH,
             Self::Report { reports, .. } => reports.iter().map(Report::level).fold(Level::FIFTH, Level::max),
-            Self::Repository { command: repository::Command::ResumeCredentials, .. } => Level::SEVENTH,
+            Self::Repository { command: repository::Command::ResumeCredentials | repository::Command::AcceptLoss, .. } => {
+                Level::SEVENTH
+            }
             Self::IssueCredential(_) | Self::Repository { .. } | Self::Review { .. } | Self::Mirror(_) => Level::SIXTH,
         }
     }
@@ -90,6 +92,7 @@ impl NounEvent for Event {
         Audited => "archive.audited",
         JobFailed => "archive.job_failed",
         Accessed => "archive.accessed",
+        Verified => "archive.verified",
         Repository(RepositoryEvent::Opened) => "archive.repository_opened",
         Repository(RepositoryEvent::CredentialIssued) => "archive.credential_issued",
         Repository(RepositoryEvent::CredentialsRevoked) => "archive.credentials_revoked",
@@ -110,6 +113,8 @@ impl NounEvent for Event {
         Repository(RepositoryEvent::CredentialsRestricted) => "archive.credentials_restricted",
         Repository(RepositoryEvent::CredentialsResumed) => "archive.credentials_resumed",
         Repository(RepositoryEvent::LocksReported) => "archive.locks_reported",
+        Repository(RepositoryEvent::LossAccepted) => "archive.loss_accepted",
+        Repository(RepositoryEvent::LossRecorded) => "archive.loss_recorded",
         Mirror(MirrorEvent::Placed) => "archive.mirror_placed",
         Mirror(MirrorEvent::LinkIssued) => "archive.link_issued",
         Mirror(MirrorEvent::LinkStored) => "archive.link_stored",
@@ -136,6 +141,7 @@ impl NounEvent for Event {
             | Self::Audited { archive, .. }
             | Self::JobFailed { archive, .. }
             | Self::Accessed { archive, .. }
+            | Self::Verified { archive }
             | Self::Repository { archive, .. }
             | Self::Mirror { archive, .. }
             | Self::Checked { archive, .. } => (*archive).into(),
@@ -164,7 +170,9 @@ impl NounEvent for Event {
             Self::JobFailed { .. } | Self::Accessed { .. } | Self::Repository { .. } | Self::Mirror { .. } => {
                 Audience::Administrators
             }
-            Self::StatusChanged { .. } | Self::Measured { .. } | Self::Checked { .. } => Audience::Administrators,
+            Self::StatusChanged { .. } | Self::Measured { .. } | Self::Checked { .. } | Self::Verified { .. } => {
+                Audience::Administrators
+            }
         }
     }
 }

@@ -27,6 +27,8 @@ use super::{AccessSummary, Archive, CopyId, Damage, Event, Report, Status, devic
 /// The maximum number of reports in a command. Each can cause a few events.
 pub const REPORTS_MAX: u32 = 200;
 const ERROR_CHARACTERS_MAX: usize = 500;
+/// A scrub with a short interval must not fill the journal.
+const VERIFICATIONS_APART_MS: u64 = 60 * 60_000;
 
 pub(super) fn record(draft: &mut Draft<'_>, server: ServerId, reports: &[Report]) -> Outcome {
     check_count("reports", reports.len(), REPORTS_MAX)?;
@@ -97,6 +99,10 @@ pub(super) fn record(draft: &mut Draft<'_>, server: ServerId, reports: &[Report]
             }
             Report::Client(report) => repository::record_client_report(draft, server, report),
             Report::OwnCertificate(certificate) => own_certificates::record(draft, Machine::Server(server), certificate.as_ref()),
+            Report::Verified { copy } => verified(draft, server, *copy),
+            Report::ScrubOverdue { store_point, is_overdue } => {
+                store_point::record_scrub_overdue(draft, server, *store_point, *is_overdue);
+            }
             Report::Mirror { copy, report } => {
                 if let Some(archive) = at_home(draft.state(), server, *copy).filter(|row| row.status.is_stored()).cloned() {
                     mirror::record(draft, &archive, report);
@@ -155,6 +161,14 @@ fn accessed(draft: &mut Draft<'_>, server: ServerId, guid: ArchiveGuid, summary:
     let destination = state.servers().get(server).map(|server| server.destination);
     if let Some(archive) = with_guid(state, guid).filter(|row| Some(row.destination) == destination).map(|row| row.id) {
         draft.emit(Event::Accessed { archive, summary: summary.sanitized() }.into());
+    }
+}
+
+fn verified(draft: &mut Draft<'_>, server: ServerId, copy: CopyId) {
+    let now = draft.now();
+    let is_due = |row: &&Archive| is_filled(row) && row.verified_at.is_none_or(|at| now.since_ms(at) >= VERIFICATIONS_APART_MS);
+    if let Some(archive) = at_home(draft.state(), server, copy).filter(is_due).map(|row| row.id) {
+        draft.emit(Event::Verified { archive }.into());
     }
 }
 

@@ -166,6 +166,9 @@ fn take_over(draft: &mut Draft<'_>, named: ArchiveId, mirror: &Archive) -> Outco
     // A source that returns must not change the archive.
     link::reissue_link(draft, *id);
     archive::device_changed(draft, *device);
+    if repository::find(draft.state(), *id).is_some_and(|(_, repository)| repository.loss.is_some()) {
+        alert::archive_changed(draft, *id);
+    }
     Ok(Reply::changed(*id))
 }
 

@@ -5,8 +5,7 @@
 use std::{collections::BTreeSet, sync::Arc};
 
 use crate::{
-    alert::{self, Kind},
-    archive, cluster, destination, device,
+    alert, archive, cluster, destination, device,
     draft::Draft,
     mirror,
     nouns::{ArchiveId, DestinationId, DeviceId, Event, ObjectRef, ServerId, StorePointId},
@@ -64,9 +63,11 @@ impl Touched {
             // These decide whether a device still needs an archive that is lost.
             Event::Device(device::Event::Reactivated { .. }) => self.all_archives = true,
             Event::Device(device::Event::Deactivated { .. } | device::Event::Removed { .. }) => {
-                self.all_archives |= is_firing(before)
+                self.all_archives |= lockout::firing_alert(before).is_some()
             }
-            Event::Archive(archive::Event::Placed { .. } | archive::Event::Adopted { .. }) if is_firing(before) => {
+            Event::Archive(archive::Event::Placed { .. } | archive::Event::Adopted { .. })
+                if lockout::firing_alert(before).is_some() =>
+            {
                 self.all_archives = true
             }
             Event::Destination(destination::Event::ResticSettingsSet { destination, .. }) => {
@@ -125,10 +126,6 @@ pub(crate) fn record_consequences(draft: &mut Draft<'_>) {
     for store_point in store_points {
         alert::growth_changed(draft, store_point);
     }
-}
-
-fn is_firing(state: &State) -> bool {
-    state.alerts().find(&(Kind::DevicesLockedOut, ObjectRef::Cluster)).is_some_and(|alert| alert.is_firing())
 }
 
 fn locked_out_devices(state: &State) -> BTreeSet<DeviceId> {

@@ -4,7 +4,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::{
     access::{Place, Required, check_required},
-    archive::{self, PlacementReason, TicketKey},
+    archive::{self, Archive, CopyId, PlacementReason, TicketKey},
     cursor::{Cursor, Epoch},
     decision::{Outcome, Reply},
     device,
@@ -19,7 +19,9 @@ use crate::{
     time::Timestamp,
 };
 
-use super::{Event, Repository, Restriction, emit, existing, files, find, next_cursor, open, refresh_terms, restriction, trash};
+use super::{
+    Event, Repository, Restriction, emit, existing, files, find, loss, next_cursor, open, refresh_terms, restriction, trash,
+};
 
 /// The maximum number of valid credentials of a repository.
 pub const CREDENTIALS_MAX: u32 = 16;
@@ -204,12 +206,24 @@ pub(crate) fn await_credential(draft: &mut Draft<'_>, id: ArchiveId) {
     }
 }
 
-/// Gives the credentials of a lost repository to the archive that continues it, with the same copy or with an older one. The
+/// Gives the credentials and the losses of a lost repository to the archive that continues it, with the same copy or with an older one. The
 /// leader issues the terms later, when the other copies are known.
-pub(crate) fn inherit_credentials(draft: &mut Draft<'_>, id: ArchiveId, lost: &Repository, is_older_copy: bool) {
+pub(crate) fn continue_from(draft: &mut Draft<'_>, id: ArchiveId, lost: &Archive, copy: CopyId) {
+    let Some(repository) = lost.repository.as_deref() else { return await_credential(draft, id) };
     if draft.state().level() < Level::SEVENTH {
         return;
     }
+    inherit_credentials(draft, id, repository, lost.home.copy != copy);
+    if let Some(loss) = repository.loss {
+        loss::record(draft, id, loss);
+    }
+    // After a promotion in place, the device backs up to the mirror.
+    if repository.awaits_credential && !lost.was_replaced(lost.home.copy) {
+        emit(draft, id, Event::CredentialNeeded);
+    }
+}
+
+fn inherit_credentials(draft: &mut Draft<'_>, id: ArchiveId, lost: &Repository, is_older_copy: bool) {
     // A server can still have terms with these, which must not bring them back.
     let is_revoked = |id: &u32| lost.credentials.iter().all(|valid| valid.id != *id);
     let revoked: Vec<_> = (1..=lost.last_credential).rev().filter(is_revoked).take(CREDENTIALS_MAX as usize).collect();

@@ -43,6 +43,7 @@ impl Command {
             Self::EmptyTrash => write!(f, "empty the trash of {archive}"),
             Self::PurgeWithoutDelay => write!(f, "purge {archive} without the delay of its trash"),
             Self::ResumeCredentials => write!(f, "resume the credentials of {archive}"),
+            Self::AcceptLoss => write!(f, "accept the loss of the damaged objects of {archive}"),
         }
     }
 }
@@ -66,6 +67,14 @@ impl Event {
             }
             Self::LocksReported { locks } => {
                 write!(f, "{archive} has {} lock{}", locks.len(), if locks.len() == 1 { "" } else { "s" })
+            }
+            Self::LossAccepted { acceptance } => {
+                let plural = if acceptance.objects == 1 { "" } else { "s" };
+                write!(f, "loss of {} damaged object{plural} of {archive} accepted", acceptance.objects)
+            }
+            Self::LossRecorded { loss } => {
+                let step = if loss.needs_index_repair { "a repair of its index" } else { "a backup" };
+                write!(f, "{archive} has lost objects, and needs {step}")
             }
             Self::QuotaSet { quota: None } => write!(f, "{archive} has the quota of its device group"),
             Self::QuotaSet { quota: Some(Quota::Unlimited) } => write!(f, "{archive} has no quota"),

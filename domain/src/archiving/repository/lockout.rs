@@ -7,7 +7,7 @@
 use std::{collections::BTreeSet, fmt};
 
 use crate::{
-    alert::{AlertStatus, Extent, Reason},
+    alert::{Alert, AlertStatus, Extent, Kind, Reason},
     archive::{self, Archive, Status},
     cluster::{
         device_ca,
@@ -15,7 +15,7 @@ use crate::{
     },
     destination::{self, Destination},
     excerpt::Excerpt,
-    nouns::DeviceId,
+    nouns::{DeviceId, ObjectRef},
     server::Server,
     state::State,
     store_point,
@@ -164,9 +164,7 @@ fn gets_only_own_certificates(state: &State, destination: &Destination, address:
     }
     let has_own =
         |server: &Server| own_certificates::of(state, Machine::Server(server.id)).is_some_and(|own| own.covers(address));
-    let servers = || destination::servers(state, destination.id);
-    let mut named = servers().filter(|server| addresses::belongs_to(address, server));
-    named.next().map_or_else(|| servers().all(has_own), has_own)
+    destination::servers(state, destination.id).filter(|server| addresses::leads_to(state, address, server)).all(has_own)
 }
 
 /// Whether the files of a credential have the present [`ca_certificate`](super::DestinationSettings::ca_certificate).
@@ -176,8 +174,7 @@ fn has_own_ca(destination: &Destination, credential: &Credential) -> bool {
 
 /// Whether a device is expected to use the archive. A mirror that has taken over replaces its source.
 pub fn is_in_use(archive: &Archive) -> bool {
-    let is_superseded = archive.promotion.as_ref().is_some_and(|promotion| promotion.former == archive.home.copy);
-    matches!(archive.status, Status::Creating | Status::Active) && !is_superseded
+    matches!(archive.status, Status::Creating | Status::Active) && !archive.was_replaced(archive.home.copy)
 }
 
 fn replacements<'r>(repository: &'r Repository, credential: &Credential) -> impl Iterator<Item = &'r Credential> {
@@ -206,6 +203,11 @@ pub fn with_credentials(state: &State) -> impl Iterator<Item = DeviceId> {
     archive::repositories(state)
         .filter(move |archive| is_in_use(archive) && has_credential(archive))
         .map(|archive| archive.device)
+}
+
+/// The alert that lists the devices, if any is locked out.
+pub fn firing_alert(state: &State) -> Option<&Alert> {
+    state.alerts().find(&(Kind::DevicesLockedOut, ObjectRef::Cluster)).map(|alert| &**alert).filter(|alert| alert.is_firing())
 }
 
 pub(crate) fn alert_status(state: &State) -> AlertStatus {

@@ -2,7 +2,7 @@
 
 use crate::{archive::Archive, mirror, nouns::ArchiveId, state::State, time::Timestamp};
 
-use super::{Batch, Repository, find};
+use super::{Batch, Loss, Repository, find};
 
 fn change(state: &mut State, id: ArchiveId, change: impl FnOnce(&mut Repository)) {
     state.tables.change_archive(id, |row| {
@@ -27,9 +27,23 @@ pub(crate) fn note_gap(state: &mut State, id: ArchiveId) {
     }
 }
 
+/// Gives the losses of both copies to the one that serves the device next. A lagging mirror can lack the repair of the index.
+fn inherit_loss(state: &mut State, heir: ArchiveId, mirror: ArchiveId) {
+    let Some((row, own)) = find(state, mirror) else { return };
+    let mut of_source = of_source(state, row).and_then(|source| source.loss);
+    if let Some((loss, since)) = of_source.as_mut().zip(row.as_mirror.as_ref().and_then(|mirror| mirror.behind_since)) {
+        loss.needs_index_repair |= since <= loss.until;
+    }
+    let both = || of_source.into_iter().chain(own.loss);
+    let needs_index_repair = both().any(|loss| loss.needs_index_repair);
+    let Some(until) = both().map(|loss| loss.until).max() else { return };
+    change(state, heir, |heir| heir.loss = Some(Loss { until, needs_index_repair }));
+}
+
 /// A rebuilt home has only the history that its mirror has.
 pub(crate) fn rebuild_from(state: &mut State, id: ArchiveId, mirror: ArchiveId) {
     note_gap(state, mirror);
+    inherit_loss(state, id, mirror);
     let Some(earliest) = find(state, mirror).map(|(_, repository)| repository.trash.earliest_time()) else { return };
     change(state, id, |own| {
         if earliest > own.trash.earliest_time() {
@@ -43,6 +57,7 @@ pub(crate) fn rebuild_from(state: &mut State, id: ArchiveId, mirror: ArchiveId) 
 /// from expiring until now, so the delay starts again.
 pub(crate) fn take_over(state: &mut State, id: ArchiveId, now: Timestamp) {
     note_gap(state, id);
+    inherit_loss(state, id, id);
     let Some((row, own)) = find(state, id) else { return };
     let batch = Batch::new(state, row, own.trash.last_deletion(), now);
     let inherited = of_source(state, row).map(|source| (source.quota, source.trash.is_held, source.trash.accepted_until));

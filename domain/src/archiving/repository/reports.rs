@@ -10,9 +10,10 @@ use crate::{
     ids::ArchiveGuid,
     nouns::{ServerId, StorePointId},
     store_point,
+    time::Timestamp,
 };
 
-use super::{Credential, Restriction, Use, credentials, files, refresh_terms, restriction};
+use super::{Credential, Restriction, Use, credentials, files, loss, refresh_terms, restriction};
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case", deny_unknown_fields)]
@@ -31,6 +32,8 @@ pub enum ClientReport {
     FormerCredentials { guid: ArchiveGuid, credentials: Vec<Credential> },
     /// The certificate authority of the server's certificate for devices. See [`device_ca::fingerprint`].
     DeviceCa(Hash),
+    /// From the home: after a [loss](super::Loss), a client has compared the index with the packs, and has replaced it.
+    IndexRepaired { copy: CopyId, at: Timestamp },
 }
 
 pub(crate) fn record_client_report(draft: &mut Draft<'_>, server: ServerId, report: &ClientReport) {
@@ -61,5 +64,10 @@ pub(crate) fn record_client_report(draft: &mut Draft<'_>, server: ServerId, repo
             credentials::recover_from_former_home(draft, server, guid, credentials);
         }
         ClientReport::DeviceCa(authority) => device_ca::compare(draft, authority),
+        ClientReport::IndexRepaired { copy, at } => {
+            if let Some(id) = archive::repository_at_home(draft.state(), server, copy) {
+                loss::record_index_repair(draft, id, at);
+            }
+        }
     }
 }

@@ -19,7 +19,10 @@ use crate::{
     unknown_copy,
 };
 
-use super::{Batch, Credential, Event, Repository, Restriction, Rollback, credentials, emit, find, next_cursor, restriction};
+use super::{
+    Acceptance, Batch, Credential, Event, Loss, Repository, Restriction, Rollback, credentials, emit, find, loss, next_cursor,
+    restriction,
+};
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
@@ -46,12 +49,17 @@ pub struct Terms {
     /// See [`Trash::accepted_until`](super::Trash::accepted_until).
     pub accepted_until: Timestamp,
     pub rollback: Option<Rollback>,
-    /// See [`Repository::earlier_locks`]. From feature level 7 on, like the field below.
+    /// See [`Repository::earlier_locks`]. From feature level 7 on, like the fields below.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub earlier_locks: Vec<Hash>,
     /// Only the home sets it: see [`Receipt::lost`].
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub lost: Vec<Credential>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub acceptance: Option<Acceptance>,
+    /// The home updates it when it carries out an acceptance.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub loss: Option<Loss>,
 }
 
 /// A home has stored terms, and has carried them out.
@@ -66,19 +74,21 @@ pub struct Receipt {
     pub trash_horizon: Timestamp,
     /// The time of the latest deletion in the trash.
     pub last_deletion: Timestamp,
-    /// The restrictions that the home enforces, by the ID of their credential. From feature level 7 on, like the field below.
+    /// The restrictions that the home enforces, by the ID of their credential. From feature level 7 on, like the fields below.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub restrictions: Vec<(u32, Restriction)>,
     /// The credentials that the home had in an earlier epoch, and that these terms lack.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub lost: Vec<Credential>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub loss: Option<Loss>,
 }
 
 impl Terms {
     /// The terms that a home stores if it had `former` until now.
     ///
-    /// A restored ledger can lack what `former` already reflects: a revocation, a restriction, a finished rollback, the
-    /// expiry of the trash.
+    /// A restored ledger can lack what `former` already reflects: a revocation, a restriction, a finished rollback, a
+    /// loss, the expiry of the trash.
     #[must_use]
     pub fn after(mut self, former: &Self) -> Self {
         let is_valid = |credential: &Credential| {
@@ -90,7 +100,9 @@ impl Terms {
             credential.restriction = credential.restriction.max(known.and_then(|known| known.restriction));
         }
         self.rollback = self.rollback.filter(|rollback| rollback.requested > former.issued || former.rollback == Some(*rollback));
+        self.acceptance = self.acceptance.filter(|it| it.requested > former.issued || former.acceptance == Some(*it));
         if self.home.copy.guid == former.home.copy.guid {
+            self.loss = self.loss.max(former.loss);
             self.trash_horizon = self.trash_horizon.max(former.trash_horizon);
         }
         self
@@ -113,6 +125,8 @@ impl Terms {
             rollback: repository.rollback,
             earlier_locks: repository.earlier_locks.clone(),
             lost: Vec::new(),
+            acceptance: repository.acceptance,
+            loss: repository.loss,
         }
     }
 }
@@ -184,6 +198,10 @@ pub(crate) fn record_receipt(draft: &mut Draft<'_>, id: ArchiveId, receipt: &Rec
     let Some(terms) = repository.terms.as_ref().filter(|terms| terms.issued == receipt.issued) else { return };
     let (server, rollback) = (archive.home.server, terms.rollback.filter(|done| repository.rollback == Some(*done)));
     let batch = Batch::new(state, archive, receipt.last_deletion, now);
+    // Before the acceptance ends, so that the alert does not end in between.
+    if let Some(loss) = receipt.loss {
+        loss::record(draft, id, loss);
+    }
     emit(draft, id, Event::TermsStored { server, trash_horizon: receipt.trash_horizon });
     if let Some(Rollback { to, .. }) = rollback {
         emit(draft, id, Event::RolledBack { to, batch });

@@ -2,9 +2,17 @@
 
 use serde::{Deserialize, Serialize};
 
-use crate::{draft::Draft, nouns::ArchiveId, time::Timestamp};
+use crate::{
+    alert::{self, Kind, Reason},
+    archive::{Archive, CopyId},
+    cursor::Epoch,
+    draft::Draft,
+    nouns::ArchiveId,
+    state::State,
+    time::Timestamp,
+};
 
-use super::{Batch, Event, emit, find, review::update_overdue};
+use super::{Batch, Event, Repository, emit, find, review::update_overdue};
 
 /// Its times are those of the home.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -26,6 +34,14 @@ pub struct Usage {
     pub needed_quota: Option<u64>,
     /// When the first configuration arrived, also if it is in the trash. restic finds no repository before that time.
     pub initialized: Option<Timestamp>,
+}
+
+/// The copy that a report of the usage is about, and the epoch in which the ledger has got it.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct Reporter {
+    pub copy: CopyId,
+    pub epoch: Epoch,
 }
 
 impl Usage {
@@ -59,6 +75,7 @@ pub(crate) fn record_usage(draft: &mut Draft<'_>, id: ArchiveId, mut usage: Usag
     let is_new = !trash.is_held || usage.mass_deletion > former.mass_deletion;
     // The hold of its source covers a mirror.
     let must_hold = is_new && !archive.is_mirror() && usage.mass_deletion > Some(trash.accepted_until);
+    let have_vanished = have_snapshots_vanished(state, archive, repository, usage);
     if usage != former || batch.is_some() {
         emit(draft, id, Event::Measured { usage, batch });
         // Only the leader says that a backup is late: the ledger time can be ahead of all clocks.
@@ -67,4 +84,22 @@ pub(crate) fn record_usage(draft: &mut Draft<'_>, id: ArchiveId, mut usage: Usag
     if must_hold {
         emit(draft, id, Event::TrashHeld);
     }
+    if have_vanished {
+        let detail = format!("its server had {}, and has {} now", former.snapshots, usage.snapshots);
+        alert::raise_incident(draft, Kind::SnapshotsVanished, id.into(), Reason::NotDeleted, &detail);
+    }
+}
+
+/// Whether the home lacks snapshots that it has reported, and that were neither deleted nor given up. A machine that returns to an
+/// older state as a whole has no record of its loss, so only the ledger can notice it.
+fn have_snapshots_vanished(state: &State, archive: &Archive, repository: &Repository, usage: Usage) -> bool {
+    let former = repository.usage;
+    let is_comparable = repository.measured_by == Some(Reporter { copy: archive.home.copy, epoch: state.epoch() });
+    let may_be_given_up =
+        repository.acceptance.is_some() || repository.loss.is_some_and(|loss| former.last_snapshot <= Some(loss.until));
+    // A deletion is never earlier than the arrival of its object.
+    let latest_change = usage.last_snapshot.max(usage.last_deletion).max(Some(repository.trash.horizon));
+    let has_deleted = usage.last_deletion > former.last_deletion || usage.trash_bytes > former.trash_bytes;
+    let are_fewer = latest_change < former.last_snapshot || (usage.snapshots < former.snapshots && !has_deleted);
+    are_fewer && is_comparable && !may_be_given_up && !archive.is_mirror()
 }

@@ -170,10 +170,10 @@ pub(super) fn give_to_device(
             repository::open(draft, archive);
             // Credentials are signed for one device and one destination.
             let continued = lost.filter(|lost| lost.device == device && lost.destination == destination && !lost.is_mirror());
-            if let Some(Archive { repository: Some(former), home, .. }) = continued {
-                repository::inherit_credentials(draft, archive, &former, home.copy != location.copy);
+            match continued {
+                Some(lost) => repository::continue_from(draft, archive, &lost, location.copy),
+                None => repository::await_credential(draft, archive),
             }
-            repository::await_credential(draft, archive);
         }
         archive::device_changed(draft, device);
     }

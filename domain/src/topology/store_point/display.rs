@@ -128,6 +128,9 @@ impl fmt::Display for Event {
             Self::LocksKnown { store_point, are_known } => {
                 write!(f, "the running backups on {store_point:#} are {}", if *are_known { "known again" } else { "not known" })
             }
+            Self::ScrubOverdueChanged { store_point, is_overdue } => {
+                write!(f, "scrub of {store_point:#} is {}", if *is_overdue { "overdue" } else { "no longer overdue" })
+            }
             Self::Annotated { store_point, .. } => write!(f, "notes of {store_point} changed"),
             Self::Edited { store_point, name, flags, quota, .. } => {
                 write!(f, "{store_point:#} edited")?;

@@ -40,9 +40,12 @@ pub struct Inventory {
     pub awaits_survey: bool,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub write_obstacle: Option<WriteObstacle>,
-    /// Whether a restart of its server may have lost a report of the locks of restic. From feature level 7 on.
+    /// Whether a restart of its server may have lost a report of the locks of restic. From feature level 7 on, like the field
+    /// below.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub has_unknown_locks: bool,
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_scrub_overdue: bool,
 }
 
 /// Why a store point that is online refuses backups.
@@ -130,6 +133,14 @@ pub(crate) fn record_locks_known(draft: &mut Draft<'_>, server: ServerId, store_
     let own = draft.state().store_points().get(store_point).filter(|row| row.is_present() && row.server == server);
     if own.is_some_and(|row| row.inventory.has_unknown_locks == are_known) {
         draft.emit(Event::LocksKnown { store_point, are_known }.into());
+    }
+}
+
+pub(crate) fn record_scrub_overdue(draft: &mut Draft<'_>, server: ServerId, store_point: StorePointId, is_overdue: bool) {
+    let own = draft.state().store_points().get(store_point).filter(|row| row.is_present() && row.server == server);
+    if own.is_some_and(|row| row.inventory.is_scrub_overdue != is_overdue) {
+        draft.emit(Event::ScrubOverdueChanged { store_point, is_overdue }.into());
+        alert::store_point_changed(draft, store_point);
     }
 }
 

@@ -80,6 +80,7 @@ impl NounEvent for Event {
         Surveyed => "store_point.surveyed",
         WriteObstacleChanged => "store_point.write_obstacle_changed",
         LocksKnown => "store_point.locks_known",
+        ScrubOverdueChanged => "store_point.scrub_overdue_changed",
     }
 
     fn subject(&self) -> ObjectRef {
@@ -94,7 +95,10 @@ impl NounEvent for Event {
             | Self::Edited { server, .. }
             | Self::Intended { server, .. }
             | Self::Reported { server, .. } => Audience::Server(*server),
-            Self::Surveyed { .. } | Self::WriteObstacleChanged { .. } | Self::LocksKnown { .. } => Audience::Administrators,
+            Self::Surveyed { .. }
+            | Self::WriteObstacleChanged { .. }
+            | Self::LocksKnown { .. }
+            | Self::ScrubOverdueChanged { .. } => Audience::Administrators,
             Self::Annotated { .. } | Self::SpaceChanged { .. } | Self::SpaceMeasured { .. } | Self::Sampled { .. } => {
                 Audience::Administrators
             }
@@ -115,6 +119,7 @@ impl Event {
             | Self::Surveyed { store_point }
             | Self::WriteObstacleChanged { store_point, .. }
             | Self::LocksKnown { store_point, .. }
+            | Self::ScrubOverdueChanged { store_point, .. }
             | Self::Annotated { store_point, .. }
             | Self::Edited { store_point, .. }
             | Self::Intended { store_point, .. }

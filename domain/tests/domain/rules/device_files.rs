@@ -402,6 +402,19 @@ fn promotion_in_place_keeps_the_credential_of_the_mirror() {
 }
 
 #[test]
+fn superseded_home_needs_no_credential_when_its_disk_returns() {
+    let mut fleet = lost_home(0);
+    let copy = fleet.archive(FIRST).home.copy;
+    fleet.run(ADMINISTRATOR, Fleet::promotion(FIRST, Target::InPlace));
+    fleet.run(ADMINISTRATOR, store_point::Command::Abandon { store_point: StorePointId(1) });
+    fleet.settle();
+    fleet.survey(StorePointId(2), [(copy, Fleet::contents("1"))]);
+    let returned = archive::with_guid(fleet.state(), copy.guid).expect("the archive");
+    assert_eq!(returned.home.store_point, StorePointId(2));
+    assert_eq!(lockout::of_archive(fleet.state(), returned).len(), 0);
+}
+
+#[test]
 fn home_keeps_a_suspension_until_it_is_resumed() {
     let fleet = two_laptops();
     let issued = fleet.repository(FIRST).terms.clone().expect("terms");
@@ -428,6 +441,7 @@ fn report_lost_credential(fleet: &mut Fleet, issued: Cursor) {
         trash_horizon: terms.trash_horizon,
         last_deletion: terms.last_deletion,
         restrictions: Vec::new(),
+        loss: None,
         lost: vec![Credential { secret: Hash::of(b"lost"), issued, ..terms.credentials[0] }],
     };
     fleet.report(ServerId(1), Report::TermsStored(receipt));

@@ -19,6 +19,7 @@ mod epochs;
 mod fleet;
 mod health;
 mod license_key;
+mod losses;
 mod mirrors;
 mod moves;
 mod node_profiles;
@@ -65,6 +66,7 @@ fn every_event_and_rejection_has_a_case() {
         epochs::CASES,
         health::CASES,
         license_key::CASES,
+        losses::CASES,
         mirrors::CASES,
         mirrors::promotions::CASES,
         moves::CASES,

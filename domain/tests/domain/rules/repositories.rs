@@ -305,6 +305,7 @@ rules! {
             trash_horizon,
             last_deletion: fleet.now,
             restrictions: Vec::new(),
+loss: None,
             lost: Vec::new(),
         };
         when_reported(&fleet, ServerId(1), [Report::TermsStored(receipt)])

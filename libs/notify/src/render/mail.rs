@@ -21,7 +21,8 @@ pub(super) fn notification(state: &State, content: &Content) -> Document {
         blocks.extend([Block::Heading(heading), Block::List(list(alerts, usize::MAX))]);
     }
     if content.topic != Topic::Resolved {
-        let steps = entry.remedy.iter().map(|step| (step.text, step.command_with(alert.subject, &content.parents))).collect();
+        let steps = alert.kind.steps_for(state, alert.subject);
+        let steps = steps.map(|step| (step.text, step.command_with(alert.subject, &content.parents))).collect();
         blocks.extend([
             Block::Heading("Cause"),
             Block::Paragraph(entry.cause.into()),

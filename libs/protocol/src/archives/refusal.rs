@@ -79,7 +79,7 @@ impl ArchiveRefusalCode {
             Self::AccessDenied => "request a backup ticket to put or delete, a restore ticket to get or verify",
             Self::ObjectExists => "choose another name, or delete the object first",
             Self::ObjectNotFound => "list the objects of the archive",
-            Self::ObjectDamaged => "put the object again, or delete it",
+            Self::ObjectDamaged => "verify the archive with `bursar archive verify`, and follow its advice",
             Self::HashMismatch => "check that the file does not change during the upload, then retry",
             Self::InvalidName => "use a-z, 0-9, '.', '_' and '-', begin with a letter or digit, and do not end with a dot",
             Self::InvalidRange => "choose an offset within the object",

@@ -31,6 +31,7 @@ pub(super) fn add_to(plan: &mut Plan, rng: &mut RandomStream) {
         Sequel::SingleSignOn { crash },
         Sequel::SecondFactor,
         Sequel::RetiredDeviceCa,
+        Sequel::LostPack { choice },
     ];
     sequels.retain(|_| rng.happens(CERTAIN / 2));
     plan.sequels.extend(sequels);

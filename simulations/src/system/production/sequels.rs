@@ -6,6 +6,7 @@
 mod certificates;
 mod credentials;
 mod disks;
+mod losses;
 mod machines;
 mod mirrors;
 mod sign_in;
@@ -83,6 +84,7 @@ impl Operator<'_> {
             Sequel::OwnCertificate { .. } => {
                 self.simulation.plan.knobs.tls && self.server(0).is_some() && self.state().level() >= Level::SEVENTH
             }
+            Sequel::LostPack { .. } => self.with_single_copy().is_some(),
             Sequel::LostBackupDirectory => self.simulation.plan.has_backups(),
             _ => true,
         }
@@ -99,6 +101,7 @@ impl Operator<'_> {
             Sequel::PurgedRepository => self.purge_repository().await,
             Sequel::RetiredDeviceCa => self.retire_device_ca().await,
             Sequel::OwnCertificate { choice } => self.renew_own_certificate(*choice).await,
+            Sequel::LostPack { choice } => self.lose_pack(*choice).await,
             Sequel::StrayServer => self.add_stray_server().await,
             Sequel::StrayNodes => self.join_stray_nodes().await,
             Sequel::NewPackage { choice } => self.install_package(*choice).await,

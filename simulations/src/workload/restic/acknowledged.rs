@@ -15,7 +15,7 @@ pub struct Repository {
     pub archive: ArchiveId,
     pub(crate) device: u64,
     pub(crate) destination: u64,
-    pub(super) quota_bytes: Option<u64>,
+    pub(crate) quota_bytes: Option<u64>,
     /// `None` from the request for a rollback until its end.
     pub(super) credential: Option<Credential>,
     /// The time to which each rollback returns, or the end of time for a refused one. Its length is the present era.
@@ -111,6 +111,14 @@ impl Repository {
     pub(crate) fn keep_only(&mut self, kept: &BTreeSet<ObjectKey>) {
         self.stored.retain(|key| kept.contains(key));
         self.snapshots.retain(|key, _| kept.contains(key));
+    }
+
+    /// An operator accepts the loss of one stored pack, and with it that of the snapshots which need it.
+    pub(crate) fn give_up_pack(&mut self, choose: impl FnOnce(Vec<ObjectKey>) -> Option<ObjectKey>) -> Option<ObjectKey> {
+        let pack = choose(self.stored.iter().copied().filter(|key| key.kind == ObjectKind::Data).collect())?;
+        self.stored.remove(&pack);
+        self.snapshots.retain(|snapshot, _| !self.objects[snapshot].packs.contains(&pack));
+        Some(pack)
     }
 
     pub(super) fn begin_rollback(&mut self, to: Timestamp) {

@@ -131,6 +131,8 @@ impl<'w> Backend<'w> {
     pub async fn read(&mut self, key: ObjectKey) -> Attempt {
         match self.retry(Method::GET, &key.to_string(), Bytes::new()).await {
             Ok(read) if self.model(|model| model.objects[&key].contents == read) => {}
+            // restic authenticates the remains of a damaged pack.
+            Ok(_) if self.model(|model| model.damaged.contains(&key)) => return Err(OperationOutcome::Unknown(None)),
             Ok(_) => self.report(format!("a read of {key} returned other bytes than were put")),
             Err(failure) if failure.is_not_found() => self.report(format!("a snapshot uses {key}, which is not found")),
             Err(failure) => return Err(failure.into()),

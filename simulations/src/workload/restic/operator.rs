@@ -227,7 +227,7 @@ impl Worker {
     }
 }
 
-fn device_name(number: usize) -> String {
+pub(crate) fn device_name(number: usize) -> String {
     format!("restic-{number}")
 }
 

@@ -3,15 +3,15 @@
 use std::{convert::identity, fs, time::Duration};
 
 use bursar_domain::{
-    ArchiveId, Cursor, Epoch, Hash, MoveId, RepositoryName, Timestamp,
-    archive::{Action, CleanupTask, Damage, Location, MoveTask, Report, Size, Status},
+    ArchiveId, Cursor, Epoch, Hash, Level, MoveId, RepositoryName, Timestamp,
+    archive::{Action, CleanupTask, DAY_MS, Damage, Location, MoveTask, Report, Size, Status},
     archive_move::{Failure, Progress, Route},
     repository::Terms,
     store_point::Quota,
 };
 use bursar_net::RefusalCode;
 use bursar_protocol::{Access, ArchiveFate, ArchiveRefusalCode, ByteRange, FeedItem, Leftover, ListedArchive, ObjectInfo};
-use tokio::time::{Instant, timeout};
+use tokio::time::{Instant, sleep, timeout};
 
 use crate::support::*;
 
@@ -40,7 +40,11 @@ async fn read(server: &ArchiveServer, port: u16, home: Location) -> Vec<u8> {
 }
 
 fn damage_object(server: &ArchiveServer, home: Location) {
-    let path = server.path(home).join("object.block-1");
+    damage_file(server, home, "block-1");
+}
+
+fn damage_file(server: &ArchiveServer, home: Location, object: &str) {
+    let path = server.path(home).join(format!("object.{object}"));
     let mut bytes = fs::read(&path).unwrap();
     *bytes.last_mut().unwrap() ^= 1;
     fs::write(path, bytes).unwrap();
@@ -272,6 +276,96 @@ async fn scrub_continues_after_a_restart() {
     assert_eq!(server.until(damaged).await, homes[2].copy);
 }
 
+/// An archive with the objects `a`, `b` and `c`, at the latest level. An object counts as 4 KiB, so each takes 16 seconds.
+async fn slowly_scrubbed() -> (ArchiveServer, Location) {
+    let mut server = ArchiveServer::start(|settings| settings + "\n[scrub]\nrate_bytes_per_second = 256\n").await;
+    *server.level.lock().unwrap() = Level::SEVENTH;
+    let home = server.create(1).await;
+    let mut client = server.client(4286, home, Access::Backup).await;
+    for name in ["a", "b", "c"] {
+        client.put(&ObjectInfo::of(name.parse().unwrap(), CONTENTS), CONTENTS).await.unwrap();
+    }
+    (server, home)
+}
+
+async fn start_new_round(server: &mut ArchiveServer) {
+    fs::remove_file(server.machine.root().join("scrub.toml")).unwrap();
+    server.restart().await;
+}
+
+fn damaged(count: u64, first: &str) -> Damage {
+    Damage::Objects { count, first: first.into() }
+}
+
+#[tokio::test(start_paused = true)]
+async fn scrub_continues_within_an_archive() {
+    let (mut server, home) = slowly_scrubbed().await;
+    damage_file(&server, home, "b");
+    start_new_round(&mut server).await;
+    assert_eq!(server.until(found_damage).await, damaged(1, "b"));
+
+    damage_file(&server, home, "a");
+    damage_file(&server, home, "c");
+    server.restart().await;
+
+    let further_damage = |report: &Report| found_damage(report).filter(|damage| *damage != damaged(1, "b"));
+    assert_eq!(server.until(further_damage).await, damaged(2, "b"));
+}
+
+#[tokio::test(start_paused = true)]
+async fn scrub_continues_after_an_unreadable_file() {
+    let (mut server, home) = slowly_scrubbed().await;
+    let unreadable = server.path(home).join("object.a");
+    fs::remove_file(&unreadable).unwrap();
+    std::os::unix::fs::symlink("nowhere", unreadable).unwrap();
+    damage_file(&server, home, "c");
+    start_new_round(&mut server).await;
+
+    server.expect(Report::Integrity { copy: home.copy, damage: Some(damaged(2, "a")) }).await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn scrub_yields_to_clients_until_it_is_behind_its_schedule() {
+    let (mut server, home) = slowly_scrubbed().await;
+    damage_file(&server, home, "c");
+    start_new_round(&mut server).await;
+    let mut client = server.client(4286, home, Access::Restore).await;
+    let clock = server.machine.clock.clone();
+    let work = async {
+        loop {
+            client.get(&"a".parse().unwrap(), ByteRange::ALL, &mut Vec::new()).await.unwrap();
+            sleep(Duration::from_secs(1)).await;
+        }
+    };
+    let scrub = async {
+        assert!(timeout(Duration::from_secs(300), server.until(found_damage)).await.is_err());
+        clock.advance_ms(6 * DAY_MS);
+        server.until(found_damage).await
+    };
+    tokio::select! {
+        () = work => {}
+        damage = scrub => assert_eq!(damage, damaged(1, "c")),
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn scrub_is_overdue_until_a_round_is_complete() {
+    let (mut server, home) = slowly_scrubbed().await;
+    let contents = vec![0; 50_000];
+    let large = ObjectInfo::of("large".parse().unwrap(), &contents);
+    server.client(4286, home, Access::Backup).await.put(&large, &contents[..]).await.unwrap();
+    start_new_round(&mut server).await;
+    server.expect(Report::ScrubOverdue { store_point: SECOND, is_overdue: false }).await;
+    sleep(Duration::from_secs(30)).await;
+
+    server.machine.clock.advance_ms(15 * DAY_MS);
+
+    server.expect(Report::ScrubOverdue { store_point: FIRST, is_overdue: true }).await;
+    server.expect(Report::ScrubOverdue { store_point: FIRST, is_overdue: false }).await;
+    assert!(server.seen.contains(&Report::Verified { copy: home.copy }));
+    assert!(!server.seen.contains(&Report::ScrubOverdue { store_point: SECOND, is_overdue: true }));
+}
+
 /// The authority issues no such ticket. A deletion with one would bypass the trash.
 #[tokio::test(start_paused = true)]
 async fn ticket_cannot_change_a_repository() {
@@ -292,6 +386,8 @@ async fn ticket_cannot_change_a_repository() {
         accepted_until: Timestamp(0),
         rollback: None,
         earlier_locks: Vec::new(),
+        acceptance: None,
+        loss: None,
         lost: Vec::new(),
     };
     server.publish(|tasks| tasks.terms = [(ArchiveId(1), terms)].into()).await;

@@ -4,7 +4,7 @@ use std::{collections::BTreeMap, io};
 
 use bursar_domain::archive::CopyId;
 use bursar_net::Folder;
-use bursar_protocol::{ObjectInfo, ObjectName, PAGE_OBJECTS_MAX};
+use bursar_protocol::{ObjectInfo, ObjectName};
 
 use super::{BATCH_BYTES, Piece};
 use crate::{
@@ -89,9 +89,9 @@ impl Batch {
     }
 
     /// Whether enough objects are complete for a sync.
-    pub(crate) fn is_full(&self) -> bool {
+    pub(crate) fn is_full(&self, objects_max: usize) -> bool {
         let bytes: u64 = self.parts.objects().map(|object| object.size).sum();
-        self.parts.complete.len() >= PAGE_OBJECTS_MAX || bytes >= BATCH_BYTES
+        self.parts.complete.len() >= objects_max || bytes >= BATCH_BYTES
     }
 
     /// Takes the complete objects with their room, so that their sync overlaps with further writes. `folder` is opened anew.

@@ -82,8 +82,10 @@ impl Outgoing {
             Some(folder) => folder,
             None => self.store.in_copy(self.copy, |_, folder| Ok(folder)).await?,
         };
-        let read = move |_: &ArchiveStore| {
-            Ok(queue.read(&*folder, bytes_max).map(|pieces| (pieces, Queue { folder: Some(folder), ..queue })))
+        let read = move |store: &ArchiveStore| {
+            Ok(queue
+                .read(&*folder, bytes_max.min(store.batching().bytes))
+                .map(|pieces| (pieces, Queue { folder: Some(folder), ..queue })))
         };
         let pieces;
         (pieces, self.queue) = match self.store.run(read).await? {

@@ -80,16 +80,18 @@ impl Linked {
         mut batch: Batch,
         complete: mpsc::Sender<(Parts, Reservation)>,
     ) -> Result<Option<Rejected>, ClientError> {
-        let mut chunk = receiver.pieces(CHUNK_BYTES).await;
+        let chunk_bytes = CHUNK_BYTES.min(self.store().batching().bytes);
+        let mut chunk = receiver.pieces(chunk_bytes).await;
         loop {
             // After an error, the objects that have arrived are still installed.
             let ((pieces, is_last), error) = chunk.map_or_else(|error| ((Vec::new(), true), Some(error)), |chunk| (chunk, None));
-            let write = move |_: &ArchiveStore, folder: Box<dyn Folder>| {
+            let write = move |store: &ArchiveStore, folder: Box<dyn Folder>| {
                 let rejected = batch.write(pieces)?.err();
-                let parts = (is_last || rejected.is_some() || batch.is_full()).then(|| batch.split_off(folder));
+                let parts =
+                    (is_last || rejected.is_some() || batch.is_full(store.batching().objects)).then(|| batch.split_off(folder));
                 Ok((batch, parts, rejected))
             };
-            let next = async { if is_last { Ok((Vec::new(), true)) } else { receiver.pieces(CHUNK_BYTES).await } };
+            let next = async { if is_last { Ok((Vec::new(), true)) } else { receiver.pieces(chunk_bytes).await } };
             let (written, parts, rejected);
             (written, chunk) = tokio::join!(biased; self.store().in_copy(self.copy(), write), next);
             (batch, parts, rejected) = written?;

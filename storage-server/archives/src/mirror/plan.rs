@@ -125,6 +125,10 @@ impl Plan {
         self.additions.iter().flat_map(|stage| &stage.fetches)
     }
 
+    pub(super) fn is_empty(&self) -> bool {
+        self.additions.iter().all(|stage| *stage == Stage::default()) && !self.has_deletions() && !self.has_surplus
+    }
+
     pub(super) fn has_deletions(&self) -> bool {
         self.deletions.iter().any(|stage| !stage.is_empty())
     }
@@ -245,15 +249,9 @@ pub(super) fn repairs(own: &CopyState, other: &CopyState, is_repository: bool) -
     (all.into_iter().flatten().filter(|(index, _)| used.insert(*index)).collect(), is_stuck)
 }
 
-/// It is the same for two copies that have the same objects outside their trash, damaged or not.
-pub(super) fn digest(state: &CopyState, is_repository: bool) -> Hash {
-    let mut lasting: Vec<_> = state
-        .intact
-        .iter()
-        .chain(&state.damaged)
-        .filter(|object| !is_repository || Stored::is_lasting(&object.name))
-        .cloned()
-        .collect();
-    lasting.sort_unstable_by(|one, other| one.name.cmp(&other.name));
-    object::digest(&lasting)
+/// It is the same for two copies that have the same objects and the same trash, damaged or not.
+pub(super) fn digest(state: &CopyState) -> Hash {
+    let mut all: Vec<_> = state.intact.iter().chain(&state.damaged).cloned().collect();
+    all.sort_unstable_by(|one, other| one.name.cmp(&other.name));
+    object::digest(&all)
 }

@@ -4,9 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use bursar_domain::{Timestamp, archive::ObjectSummary};
 use bursar_net::Folder;
-use bursar_protocol::{
-    ArchiveRefusal, ArchiveRefusalCode as Code, Comparison, OBJECTS_MAX, ObjectKind, ObjectName, PAGE_OBJECTS_MAX,
-};
+use bursar_protocol::{ArchiveRefusal, ArchiveRefusalCode as Code, Comparison, OBJECTS_MAX, ObjectKind, ObjectName};
 use tokio::sync::OwnedMutexGuard;
 use tracing::info;
 
@@ -85,6 +83,11 @@ impl Pull {
         })
     }
 
+    /// Whether a pass of the mirror would change nothing.
+    pub(super) fn is_caught_up(&self) -> bool {
+        self.plan(Direction::Follow).is_empty()
+    }
+
     /// The source takes back what only the mirror has.
     pub(super) async fn merge(mut self) -> Result<(), ClientError> {
         check_same_repository(&self.state.intact, &self.other.intact)?;
@@ -126,7 +129,7 @@ impl Pull {
         }
         self.remove_useless_parts(plan.fetches()).await?;
         for stage in &plan.additions {
-            for renames in stage.revivals.chunks(PAGE_OBJECTS_MAX).map(<[_]>::to_vec) {
+            for renames in stage.revivals.chunks(store.batching().objects).map(<[_]>::to_vec) {
                 self.own.change(move |store, folder| Ok(store.rename_objects(copy, folder, &renames)?)).await?;
             }
             store.record_lost(copy, self.own.link.fence, stage.lost.clone()).await?;
@@ -187,7 +190,7 @@ impl Pull {
         let (copy, mut stage) = (self.own.copy(), stage.into_iter().peekable());
         while stage.peek().is_some() {
             let (mut removed, mut forgotten, mut trashed) = (Vec::new(), Vec::new(), Vec::new());
-            for deletion in stage.by_ref().take(PAGE_OBJECTS_MAX) {
+            for deletion in stage.by_ref().take(self.own.store().batching().objects) {
                 match deletion {
                     Deletion::Remove(name) => removed.push(name),
                     Deletion::Forget(name) => forgotten.push(name),

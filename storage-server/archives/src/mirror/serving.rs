@@ -2,7 +2,7 @@
 
 use std::{convert::Infallible, time::Duration};
 
-use bursar_domain::{ServerId, archive::CopyId, mirror::Role};
+use bursar_domain::{Hash, ServerId, archive::CopyId, mirror::Role};
 use bursar_protocol::{
     ArchiveRefusal, ArchiveRefusalCode as Code, ArchiveResponse, Comparison, Listing, MirrorOperation, MirrorRequest, ObjectInfo,
 };
@@ -51,7 +51,7 @@ impl Mirrors {
                 }
                 MirrorOperation::Verify(name) => drop(sender.during(own.store().verify(to, &name)).await??),
                 MirrorOperation::Compare(digest) => {
-                    let is_equal = plan::digest(&sender.during(own.state()).await??, own.pairing.is_repository) == digest;
+                    let is_equal = sender.during(self.is_caught_up(own, digest)).await??;
                     let comparison = if is_equal { Comparison::Equal { removals_until: None } } else { Comparison::Different };
                     sender.feed(&ArchiveResponse::Compared(comparison))?;
                 }
@@ -88,10 +88,23 @@ impl Mirrors {
         }
         let _permit = self.0.passes.acquire().await;
         let pass = async { Pull::begin(own).await?.follow().await };
-        pass.await.map_err(|error| match error {
+        pass.await.map_err(|error| self.unreadable_source(error))
+    }
+
+    /// Each trash has its own delay, so two copies with different digests can be in sync. Only a plan can tell.
+    async fn is_caught_up(&self, own: Linked, digest: Hash) -> Result<bool, ArchiveRefusal> {
+        if plan::digest(&own.state().await?) == digest {
+            return Ok(true);
+        }
+        let Some(_permit) = self.0.passes.try_acquire().ok().filter(|_| own.pairing.is_repository) else { return Ok(false) };
+        Pull::begin(own).await.map(|pull| pull.is_caught_up()).map_err(|error| self.unreadable_source(error))
+    }
+
+    fn unreadable_source(&self, error: ClientError) -> ArchiveRefusal {
+        match error {
             ClientError::Refused(refusal) => refusal,
             error => Code::ServerBusy.because(format!("{} cannot read the source: {error}", self.0.server)),
-        })
+        }
     }
 }
 

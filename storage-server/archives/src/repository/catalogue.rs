@@ -1,7 +1,7 @@
 //! The objects of a repository in memory, so that a listing is complete, and shows one instant.
 //!
 //! A catalogue follows the inventory of its copy, not the files. A damaged or vanished object therefore stays listed: restic
-//! would prune the data of a snapshot that is left out.
+//! would prune the data of a snapshot that is left out. Only an operator can give it up.
 
 use std::collections::BTreeMap;
 
@@ -22,7 +22,7 @@ pub(crate) struct Catalogue {
     pub(super) bytes: u64,
     pub(super) trash_bytes: u64,
     /// The latest time in any name.
-    latest: Timestamp,
+    pub(super) latest: Timestamp,
     pub(super) mass_deletions: MassDeletions,
     /// [`Stored::MERGE_MARKER`] is not among the `objects`.
     pub(crate) has_merge_marker: bool,
@@ -62,6 +62,10 @@ impl Catalogue {
     /// In the order of their IDs.
     pub(crate) fn of_kind(&self, kind: ObjectKind) -> impl Iterator<Item = (Stored, u64)> {
         self.starting_at(ObjectKey { kind, id: Hash::ZERO }).take_while(move |(stored, _)| stored.kind() == kind)
+    }
+
+    pub(super) fn visible(&self, kind: ObjectKind) -> impl Iterator<Item = Stored> {
+        self.of_kind(kind).map(|(stored, _)| stored).filter(|stored| stored.is_visible(None))
     }
 
     pub(crate) fn has_locks(&self) -> bool {

@@ -4,12 +4,12 @@ use std::{collections::BTreeMap, io};
 
 use bursar_domain::Timestamp;
 use bursar_net::Folder;
-use bursar_protocol::{ObjectKey, ObjectKind, ObjectName};
+use bursar_protocol::{ObjectInfo, ObjectKey, ObjectKind, ObjectName};
 
 use super::Stored;
 use crate::{
     CHUNK_BYTES,
-    inventory::InventoryFile,
+    inventory::{Entry, InventoryFile},
     layout::{INVENTORY, OBJECT, object_names},
     object::{ObjectReader, is_damage},
 };
@@ -39,7 +39,7 @@ pub fn export(copy: &dyn Folder, at: Option<Timestamp>, out: &dyn Folder) -> Res
     let mut names = object_names(copy, OBJECT).map_err(ExportError::Read)?;
     // It names the objects whose files have vanished.
     let inventory = InventoryFile { folder: copy, name: INVENTORY }.read().ok().flatten().unwrap_or_default().inventory;
-    names.extend(inventory.objects.into_keys());
+    names.extend(inventory.objects.keys().cloned());
     let mut objects = BTreeMap::new();
     for stored in
         names.iter().filter_map(Stored::parse).filter(|stored| stored.is_visible(at) && stored.kind() != ObjectKind::Locks)
@@ -58,7 +58,8 @@ pub fn export(copy: &dyn Folder, at: Option<Timestamp>, out: &dyn Folder) -> Res
     for (key, stored) in objects.into_iter().rev() {
         let (folder, file) = place_of(key, out).map_err(ExportError::Write)?;
         let folder = folder.as_deref().unwrap_or(out);
-        match copy_object(copy, &stored.name(), folder, &file) {
+        let name = stored.name();
+        match copy_object(copy, &name, inventory.objects.get(&name).copied(), folder, &file) {
             Ok(bytes) => (exported.objects, exported.bytes) = (exported.objects + 1, exported.bytes + bytes),
             Err(ExportError::Read(error)) if is_damage(&error) || error.kind() == io::ErrorKind::NotFound => {
                 let _absent_if_it_fails = folder.remove(&file);
@@ -85,8 +86,21 @@ fn place_of(key: ObjectKey, out: &dyn Folder) -> io::Result<(Option<Box<dyn Fold
     Ok((Some(folder), id))
 }
 
-fn copy_object(copy: &dyn Folder, name: &ObjectName, folder: &dyn Folder, file: &str) -> Result<u64, ExportError> {
-    let mut reader = ObjectReader::open(copy, name).map_err(ExportError::Read)?;
+/// With the hash in its `entry`, the file needs no valid header.
+fn copy_object(
+    copy: &dyn Folder,
+    name: &ObjectName,
+    entry: Option<Entry>,
+    folder: &dyn Folder,
+    file: &str,
+) -> Result<u64, ExportError> {
+    let opened = match (ObjectReader::open(copy, name), entry) {
+        (Err(error), Some(Entry { size, hash: Some(hash) })) if is_damage(&error) => {
+            ObjectReader::open_as(copy, ObjectInfo { name: name.clone(), size, hash })
+        }
+        (opened, _) => opened,
+    };
+    let mut reader = opened.map_err(ExportError::Read)?;
     let mut file = folder.append_file(file).map_err(ExportError::Write)?;
     while reader.remaining() > 0 {
         file.append(&reader.read(CHUNK_BYTES).map_err(ExportError::Read)?).map_err(ExportError::Write)?;

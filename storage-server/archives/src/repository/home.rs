@@ -3,6 +3,9 @@
 //! Each step checks the terms and the seal in the job that holds the lock of the copy. So no step takes effect after the
 //! revocation of its credential, or after a move has sealed the copy, however long it has waited.
 
+mod locks;
+mod loss;
+mod orders;
 mod reads;
 mod trash;
 mod writes;
@@ -109,6 +112,7 @@ impl Gate {
         work: impl FnOnce(&Self, &dyn Folder, Pass) -> Result<T, StoreError> + Send + 'static,
     ) -> Result<T, ArchiveRefusal> {
         let gate = self.clone();
+        self.store().note_client();
         self.store().in_copy(self.copy, move |_, folder| work(&gate, &*folder, gate.check()?)).await
     }
 
@@ -139,12 +143,6 @@ impl Gate {
             Finding::EarlierRunsEnded => ClientReport::EarlierRunsEnded { copy: self.copy },
             Finding::RunWithoutLock => ClientReport::RunWithoutLock { copy: self.copy, credential: pass.credential.id },
         });
-    }
-
-    fn report_locks(&self, folder: &dyn Folder) -> Result<(), StoreError> {
-        let locks = self.store().with_catalogue(self.copy, folder, |catalogue, session| session.runs.locks(catalogue))?;
-        self.repositories.0.host.report(ClientReport::Locks { copy: self.copy, locks });
-        Ok(())
     }
 
     /// `None` if the credential has no restriction.

@@ -26,6 +26,8 @@ pub(crate) struct Session {
     pub(super) read_bytes: u64,
     /// Whether an object was deleted since the last snapshot arrived.
     pub(super) has_deleted: bool,
+    /// Whether the running command has listed the packs since a loss. A backup never does.
+    pub(super) has_listed_packs: bool,
     /// Whether the home is taking objects back from its mirror.
     pub(crate) is_merging: bool,
     /// See [`Usage::needed_quota`](bursar_domain::repository::Usage::needed_quota).
@@ -151,8 +153,7 @@ mod tests {
 
     #[test]
     fn full_trash_leaves_room_for_the_index_of_a_prune() {
-        let mut catalogue = Catalogue::default();
-        catalogue.trash_bytes = TRASH_FACTOR * QUOTA + QUOTA / MARGIN_FRACTION;
+        let catalogue = Catalogue { trash_bytes: TRASH_FACTOR * QUOTA + QUOTA / MARGIN_FRACTION, ..Catalogue::default() };
         assert!(!fits(&catalogue, ObjectKind::Data, 1));
         assert!(fits(&catalogue, ObjectKind::Index, QUOTA / MARGIN_FRACTION));
         assert!(!fits(&catalogue, ObjectKind::Index, QUOTA / MARGIN_FRACTION + 1));

@@ -46,6 +46,7 @@ impl ArchiveService {
         }
         let (store, sender, _in_use) = (&hosted.store, &mut channel.sender, activity.work());
         let _permit = sender.during(self.permits.for_request(copy.guid)).await??;
+        store.note_client();
         let record = |read, deleted| self.host.record_access(copy.guid, AccessSummary { by, credential: None, read, deleted });
         let only = |name: &ObjectName| Some(ObjectSummary { count: 1, first: name.to_string() });
         match request.operation {
@@ -149,6 +150,7 @@ async fn get(
     let beyond = || Code::InvalidRange.because(format!("offset {} is beyond the {size} bytes of object {name}", range.offset));
     let length = range.length_within(size).ok_or_else(beyond)?;
     if length < size {
+        store.note_range(copy, name, range.offset..range.offset + length);
         reader.select(range.offset, length);
     }
     sender.feed(&ArchiveResponse::Object(reader.info.clone()))?;

@@ -12,8 +12,9 @@ use bursar_domain::{
 };
 use bursar_net::Space;
 use bursar_protocol::{ArchiveRefusal, ArchiveRefusalCode as Code, ObjectName};
+use tokio::time::Instant;
 
-use super::{ArchiveStore, ChangedCopies, Priority, indexes::Indexes, inventories::Tails};
+use super::{ArchiveStore, ChangedCopies, Priority, indexes::Indexes, inventories::Tails, unchecked::UncheckedReads};
 use crate::{
     inventory::Entry,
     repository::{Catalogue, Catalogues, Session},
@@ -27,6 +28,8 @@ pub(crate) struct Account {
     pub(super) seal: Option<Generation>,
     /// With their entries in the inventory, from the next audit on.
     pub(super) damaged: BTreeMap<ObjectName, Option<Entry>>,
+    /// Until when the reads of these damaged objects wait for a repair.
+    pub(super) repair_deadlines: BTreeMap<ObjectName, Instant>,
     pub(super) tails: Tails,
     /// Whether an audit has run since the store point came online.
     pub(super) is_audited: bool,
@@ -39,6 +42,12 @@ pub(crate) struct Account {
 }
 
 impl Account {
+    /// Returns whether the object was damaged.
+    pub(super) fn forget_damage(&mut self, name: &ObjectName) -> bool {
+        self.repair_deadlines.remove(name);
+        self.damaged.remove(name).is_some()
+    }
+
     pub(super) fn damage(&self) -> Option<Damage> {
         self.damaged.keys().next().map(|first| Damage::Objects { count: self.damaged.len() as u64, first: first.to_string() })
     }
@@ -59,6 +68,9 @@ pub(crate) struct Accounts {
     /// The repositories whose usage is to be reported.
     pub(super) changed_usage: BTreeSet<CopyId>,
     pub(super) changed_copies: ChangedCopies,
+    pub(super) unchecked: UncheckedReads,
+    /// When a client last used the store point.
+    pub(super) used_at: Option<Instant>,
     /// The room that the last object needed which was checked against the quota, if it did not fit.
     pub(super) refused_bytes: Option<u64>,
     copies: BTreeMap<CopyId, Account>,

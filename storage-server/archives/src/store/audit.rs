@@ -1,7 +1,7 @@
 //! Compares the inventory of a copy with its files. All functions block, and need the lock of the copy.
 //!
-//! An object is damaged if it has no file, or the file of another object with its name. A file without an entry is added: a put
-//! records its object only after that is durable, and copies of former versions have no inventory.
+//! An object is damaged if it has no file, no known hash, or the file of another object with its name. A file without an entry is
+//! added: a put records its object only after that is durable, and copies of former versions have no inventory.
 
 use std::{collections::BTreeSet, io};
 
@@ -74,7 +74,8 @@ impl ArchiveStore {
         }
         changes.into_iter().for_each(|change| inventory.apply(change));
 
-        account.damaged.extend(inventory.objects.keys().filter(|name| !files.contains(name)).map(|name| (name.clone(), None)));
+        let damaged = inventory.objects.iter().filter(|(name, entry)| entry.hash.is_none() || !files.contains(name));
+        account.damaged.extend(damaged.map(|(name, _)| (name.clone(), None)));
         account.damaged.iter_mut().for_each(|(name, entry)| *entry = inventory.objects.get(name).copied());
         account.damaged.extract_if(.., |_, entry| entry.is_none()).for_each(|(name, _)| remove_damage_record(folder, &name));
         let (size, seal, index) = (inventory.size(), account.seal.max(inventory.seal), index_of(&inventory));
@@ -97,6 +98,16 @@ impl ArchiveStore {
             self.audit_suspects(copy, folder, vec![found.name.clone()])?;
         }
         Ok(self.is_another_object(copy, found))
+    }
+
+    /// Audits a copy if the number of its files is wrong. That is much quicker than an audit, and finds the usual loss.
+    pub(crate) fn notice_vanished(&self, copy: CopyId, folder: &dyn Folder) {
+        let objects = self.account(|accounts| accounts.get(copy).map(|account| account.size.objects));
+        let check =
+            |files: Vec<String>| if Some(files.len() as u64) == objects { Ok(()) } else { self.audit(copy, folder).map(drop) };
+        if let Err(error) = folder.names(OBJECT).and_then(check) {
+            warn!(%copy, %error, "cannot compare the files of a copy with its inventory");
+        }
     }
 
     /// Keeps the inventory files of a copy current and compact. If it fails, the next change retries.

@@ -3,7 +3,6 @@
 use std::{collections::BTreeMap, io};
 
 use bursar_domain::archive::{CopyId, Damage};
-use bursar_macros::boxed;
 use bursar_net::Folder;
 use bursar_protocol::{ArchiveRefusal, ArchiveRefusalCode as Code, Listing, ObjectInfo, ObjectName};
 use bytes::Bytes;
@@ -14,7 +13,7 @@ use crate::{
     CHUNK_BYTES,
     inventory::Entry,
     layout::{DAMAGED, OBJECT, file_name, if_found},
-    object::{ObjectReader, damage, is_damage, read_entry, stored_bytes},
+    object::{FILE_MISSING, ObjectReader, damage, is_damage, read_entry, stored_bytes},
     pacer::{BLOCK_BYTES, Pacer},
 };
 
@@ -25,7 +24,7 @@ pub(super) fn not_found(name: &ObjectName) -> ArchiveRefusal {
     Code::ObjectNotFound.because(format!("object {name} not found"))
 }
 
-fn or_missing(damage: Result<Option<Damage>, ArchiveRefusal>) -> Result<Option<Damage>, ArchiveRefusal> {
+pub(super) fn or_missing(damage: Result<Option<Damage>, ArchiveRefusal>) -> Result<Option<Damage>, ArchiveRefusal> {
     damage.or_else(|refusal| if refusal.code == Code::ArchiveNotHere { Ok(Some(Damage::Missing)) } else { Err(refusal) })
 }
 
@@ -45,7 +44,7 @@ impl ArchiveStore {
         or_missing(self.audit_damage(copy).await)
     }
 
-    async fn audit_damage(&self, copy: CopyId) -> Result<Option<Damage>, ArchiveRefusal> {
+    pub(crate) async fn audit_damage(&self, copy: CopyId) -> Result<Option<Damage>, ArchiveRefusal> {
         self.in_copy(copy, move |store, folder| Ok(store.audit(copy, &*folder).map(|_| store.damage_of(copy))?)).await
     }
 
@@ -79,23 +78,11 @@ impl ArchiveStore {
         .await
     }
 
-    /// Checks all objects of a copy against their hashes.
-    #[boxed]
-    pub async fn scrub(&self, copy: CopyId, bytes_per_second: Option<u64>) -> Result<Option<Damage>, ArchiveRefusal> {
-        self.sweep().await;
-        let scrub = async {
-            let inventory = self.in_copy(copy, move |store, folder| Ok(store.audit(copy, &*folder)?)).await?;
-            self.verify_all(copy, inventory.objects.into_keys().collect(), Pacer::new(bytes_per_second)).await?;
-            self.audit_damage(copy).await
-        };
-        or_missing(scrub.await)
-    }
-
     /// Checks these objects, as far as the device has not deleted them. Fails if the copy has any damage. Without names, it audits
     /// the copy.
     pub(crate) async fn read_back(&self, copy: CopyId, names: Vec<ObjectName>) -> Result<(), ArchiveRefusal> {
         let names = self.in_copy(copy, move |store, folder| Ok(store.current_names(copy, &*folder, names)?)).await?;
-        if self.damage_of(copy).is_none() && (names.is_empty() || !self.verify_all(copy, names, Pacer::new(None)).await?) {
+        if self.damage_of(copy).is_none() && (names.is_empty() || !self.verify_all(copy, names).await?) {
             self.audit_damage(copy).await?;
         }
         if let Some(Damage::Objects { count, first }) = self.damage_of(copy) {
@@ -108,23 +95,32 @@ impl ArchiveStore {
     }
 
     /// Records the damaged objects, and returns whether all have a file. Only an audit tells deleted objects from vanished ones.
-    async fn verify_all(&self, copy: CopyId, names: Vec<ObjectName>, mut pacer: Pacer) -> Result<bool, ArchiveRefusal> {
+    async fn verify_all(&self, copy: CopyId, names: Vec<ObjectName>) -> Result<bool, ArchiveRefusal> {
         let mut are_present = true;
         for name in names {
-            match self.verify_at(copy, &name, &mut pacer).await {
-                Err(refusal) if refusal.code == Code::ObjectNotFound => are_present = false,
-                Err(refusal) if refusal.code != Code::ObjectDamaged => return Err(refusal),
-                _ => {}
-            }
+            are_present &= self.check(copy, &name, &mut Pacer::new(None)).await?;
         }
         Ok(are_present)
     }
 
-    pub(crate) async fn verify(&self, copy: CopyId, name: &ObjectName) -> Result<ObjectInfo, ArchiveRefusal> {
-        match self.verify_at(copy, name, &mut Pacer::new(None)).await {
-            Err(refusal) if refusal.code == Code::ObjectNotFound => Err(self.explain_absence(copy, name).await),
-            verified => verified,
+    /// Verifies an object, and records or repairs its damage. Returns whether it has a file.
+    pub(super) async fn check(&self, copy: CopyId, name: &ObjectName, pacer: &mut Pacer) -> Result<bool, ArchiveRefusal> {
+        match self.verify_at(copy, name, pacer).await {
+            Ok(_) => {}
+            Err(refusal) if refusal.code == Code::ObjectNotFound => return Ok(false),
+            Err(refusal) if refusal.code == Code::ObjectDamaged => _ = self.try_local_repair(copy, name).await,
+            Err(refusal) => return Err(refusal),
         }
+        Ok(true)
+    }
+
+    pub(crate) async fn verify(&self, copy: CopyId, name: &ObjectName) -> Result<ObjectInfo, ArchiveRefusal> {
+        let refusal = match self.verify_at(copy, name, &mut Pacer::new(None)).await {
+            Ok(object) => return Ok(object),
+            Err(refusal) if refusal.code == Code::ObjectNotFound => self.explain_absence(copy, name).await,
+            Err(refusal) => refusal,
+        };
+        if refusal.code == Code::ObjectDamaged { self.try_local_repair(copy, name).await.ok_or(refusal) } else { Err(refusal) }
     }
 
     /// Whether the inventory is known to have other contents under the name of this file.
@@ -149,7 +145,7 @@ impl ArchiveStore {
         self.account(|accounts| *accounts.get(copy)?.damaged.get(name)?)
     }
 
-    pub(super) fn is_damaged(&self, copy: CopyId, name: &ObjectName) -> bool {
+    pub(crate) fn is_damaged(&self, copy: CopyId, name: &ObjectName) -> bool {
         self.account(|accounts| accounts.get(copy).is_some_and(|account| account.damaged.contains_key(name)))
     }
 
@@ -164,16 +160,21 @@ impl ArchiveStore {
     async fn explain_absence(&self, copy: CopyId, name: &ObjectName) -> ArchiveRefusal {
         let absent = name.clone();
         match self.in_copy(copy, move |store, folder| Ok(store.vanished(copy, &*folder, &absent)?)).await {
-            Ok(Some(_)) => Code::ObjectDamaged.because(format!("object {name} is damaged: its file is missing")),
+            Ok(Some(_)) => Code::ObjectDamaged.because(format!("object {name} is damaged: {FILE_MISSING}")),
             Ok(None) => not_found(name),
             Err(refusal) => refusal,
         }
     }
 
     pub(crate) async fn open_object(&self, copy: CopyId, name: &ObjectName) -> Result<ObjectReader, ArchiveRefusal> {
+        let refusal = match self.try_open(copy, name, ObjectReader::open).await?.0 {
+            Ok(reader) => return Ok(reader),
+            Err(error) => self.diagnose(copy, name, error).await,
+        };
+        // The diagnosis can have repaired the header.
         match self.try_open(copy, name, ObjectReader::open).await?.0 {
             Ok(reader) => Ok(reader),
-            Err(error) => Err(self.diagnose(copy, name, error).await),
+            Err(_) => self.open_behind_header(copy, name).await?.ok_or(refusal),
         }
     }
 
@@ -207,8 +208,8 @@ impl ArchiveStore {
         mut reader: ObjectReader,
         bytes_max: usize,
     ) -> Result<(ObjectReader, io::Result<Bytes>), ArchiveRefusal> {
-        self.run(move |_| {
-            let bytes = reader.read(bytes_max);
+        self.run(move |store| {
+            let bytes = reader.read(bytes_max.min(store.batching().bytes));
             Ok((reader, bytes))
         })
         .await
@@ -234,7 +235,7 @@ impl ArchiveStore {
     }
 
     /// Also returns [`Account::replacements`].
-    async fn try_open(
+    pub(super) async fn try_open(
         &self,
         copy: CopyId,
         name: &ObjectName,
@@ -307,14 +308,14 @@ impl ArchiveStore {
         self.account(|accounts| accounts.change(copy, |account| _ = account.damaged.entry(name).or_default()));
     }
 
-    async fn clear_damage(&self, copy: CopyId, name: &ObjectName) -> Result<(), ArchiveRefusal> {
+    pub(super) async fn clear_damage(&self, copy: CopyId, name: &ObjectName) -> Result<(), ArchiveRefusal> {
         if !self.is_damaged(copy, name) {
             return Ok(());
         }
         let name = name.clone();
         self.in_copy(copy, move |store, folder| {
             remove_damage_record(&*folder, &name);
-            store.account(|accounts| accounts.change(copy, |account| _ = account.damaged.remove(&name)));
+            store.account(|accounts| accounts.change(copy, |account| _ = account.forget_damage(&name)));
             Ok(())
         })
         .await

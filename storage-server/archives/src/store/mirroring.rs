@@ -11,7 +11,7 @@ use bursar_protocol::{ArchiveRefusal, ObjectInfo, ObjectKind, ObjectName};
 use super::{ArchiveStore, inventories::Durability, repositories::rename_files};
 use crate::{
     inventory::{Change, Entry, Inventory, removal},
-    layout::{OBJECT, PART, file_name},
+    layout::{OBJECT, PART, file_name, if_found},
     repository::Stored,
 };
 
@@ -174,7 +174,9 @@ impl ArchiveStore {
             objects.iter().map(|(part, name, _)| (part.clone(), file_name(OBJECT, name))).collect()
         };
         // The object stays damaged until its new file is durable.
-        files(&repairs).iter().try_for_each(|(_, file)| crate::layout::if_found(folder.remove(file)).map(drop))?;
+        for (_, file) in files(&repairs) {
+            if_found(folder.remove(&file).or_else(|error| folder.remove_empty(&file).map_err(|_| error)))?;
+        }
         rename_files(folder, &[files(&new), files(&repairs)].concat()).inspect_err(|_| self.distrust(copy))?;
         bursar_net::point!("mirror.objects.installed");
         for (_, name, entry) in &new {

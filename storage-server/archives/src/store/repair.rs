@@ -1,10 +1,11 @@
 //! Decides which objects of another copy may replace damaged ones, and takes over the losses of that copy.
 
-use std::io;
+use std::{collections::BTreeSet, io, time::Duration};
 
 use bursar_domain::archive::{CopyId, Generation};
 use bursar_net::Folder;
 use bursar_protocol::{ArchiveRefusal, Listing, ObjectInfo, ObjectName};
+use tokio::time::Instant;
 
 use super::{
     ArchiveStore,
@@ -16,7 +17,38 @@ use crate::{
     object::read_entry,
 };
 
+/// How long the reads of a damaged object wait for a repair. A server holds a request a little longer.
+const REPAIR_WAIT: Duration = Duration::from_secs(100);
+/// How long they still wait after an attempt has failed. The other server may be restarting.
+const RETRY_WAIT: Duration = Duration::from_secs(5);
+
 impl ArchiveStore {
+    /// Whether the read of a damaged object should wait, because the other copy may yet replace it.
+    pub(crate) fn awaits_repair(&self, copy: CopyId, name: &ObjectName) -> bool {
+        let mut deadline = Instant::now() + REPAIR_WAIT;
+        self.account(|accounts| {
+            accounts.change(copy, |account| {
+                if account.damaged.contains_key(name) {
+                    deadline = *account.repair_deadlines.entry(name.clone()).or_insert(deadline);
+                }
+            });
+        });
+        Instant::now() < deadline
+    }
+
+    /// `damaged` are the objects at the start of the attempt.
+    pub(crate) fn note_repair_attempt(&self, copy: CopyId, damaged: BTreeSet<ObjectName>, is_complete: bool) {
+        let latest = Instant::now() + if is_complete { Duration::ZERO } else { RETRY_WAIT };
+        self.account(|accounts| {
+            accounts.change(copy, |account| {
+                for name in damaged.into_iter().filter(|name| account.damaged.contains_key(name)) {
+                    let deadline = account.repair_deadlines.entry(name).or_insert(latest);
+                    *deadline = latest.min(*deadline);
+                }
+            });
+        });
+    }
+
     /// Those of the `available` objects that are damaged in this copy. If its directory is missing, and the duplicate of its inventory
     /// has one of these objects, the directory is created again.
     pub(crate) async fn prepare_repair(

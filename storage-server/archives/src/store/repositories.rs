@@ -79,13 +79,14 @@ impl ArchiveStore {
             .inspect_err(|_| self.distrust(copy))?;
         let mut has_damage = false;
         for (from, to, entry, _, is_damaged) in objects {
-            self.count(copy, folder, from, Some(entry), None);
             let _added_by_the_next_audit = self.record(copy, folder, Change::Put(to.clone(), entry), Durability::Eventual);
             self.count(copy, folder, to, None, Some(entry));
             if is_damaged {
                 has_damage = true;
                 self.mark_damaged(copy, folder, to.clone());
             }
+            // Last, so that no report says in between that the copy is intact.
+            self.count(copy, folder, from, Some(entry), None);
         }
         if has_damage {
             return self.audit(copy, folder).map(drop);

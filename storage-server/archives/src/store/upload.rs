@@ -280,7 +280,7 @@ impl ArchiveStore {
                 if after.is_some() {
                     account.unrecorded_deletions.remove(name);
                 }
-                was_damaged = account.damaged.remove(name).is_some();
+                was_damaged = account.forget_damage(name);
             });
         });
         if was_damaged {

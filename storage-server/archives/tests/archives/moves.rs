@@ -293,15 +293,22 @@ async fn running_copy_does_not_recreate_a_deleted_one() {
 
 #[tokio::test(start_paused = true)]
 async fn damaged_source_fails_the_move_and_is_not_sealed() {
-    for offset in [20, 60] {
-        let server = Server::start().await;
-        server.put("a", 10).await.unwrap();
-        server.disk.damage(&file("a"), offset);
-        assert_eq!(failure(server.copy().await), (Failure::SourceDamaged, false));
-        assert_eq!(server.disk.store.damage(HOME.copy).await.unwrap(), Some(Damage::Objects { count: 1, first: "a".into() }));
-        server.put("a", 10).await.unwrap();
-        assert_moved(&server, server.copy().await.unwrap(), &["a"]).await;
-    }
+    let server = Server::start().await;
+    server.put("a", 10).await.unwrap();
+    server.disk.damage(&file("a"), 60);
+    assert_eq!(failure(server.copy().await), (Failure::SourceDamaged, false));
+    assert_eq!(server.disk.store.damage(HOME.copy).await.unwrap(), Some(Damage::Objects { count: 1, first: "a".into() }));
+    server.put("a", 10).await.unwrap();
+    assert_moved(&server, server.copy().await.unwrap(), &["a"]).await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn damaged_header_only_delays_the_move() {
+    let server = Server::start().await;
+    server.put("a", 10).await.unwrap();
+    server.disk.damage(&file("a"), 20);
+    assert!(server.copy().await.unwrap_err().is_retryable);
+    assert_moved(&server, server.copy().await.unwrap(), &["a"]).await;
 }
 
 async fn carry(server: &Server) -> Copied {
@@ -375,7 +382,7 @@ async fn damage_that_the_confirmation_finds_is_recorded() {
     let server = Server::start().await;
     server.put("a", 10).await.unwrap();
     server.copy().await.unwrap();
-    server.disk.damage(&file("a"), 20);
+    [20, 60].into_iter().for_each(|offset| server.disk.damage(&file("a"), offset));
     assert_eq!(server.disk.store.confirm(&ROUTE).await.unwrap(), Progress::Failed(Failure::SourceDamaged));
     assert_eq!(server.disk.store.damage(HOME.copy).await.unwrap(), Some(Damage::Objects { count: 1, first: "a".into() }));
 }

@@ -132,6 +132,9 @@ async fn scrub_finds_damaged_contents_headers_and_lengths() {
     }
     server.disk.damage(&file("b"), 60);
     server.disk.damage(&file("c"), 20);
+    server.disk.damage(&file("c"), 60);
+    // Only its header, which the scrub repairs.
+    server.disk.damage(&file("a"), 20);
     fs::File::options().write(true).open(server.disk.path(&file("d"))).unwrap().set_len(58).unwrap();
     assert_eq!(store.scrub(HOME.copy, None).await.unwrap(), damaged(3, "b"));
     assert_eq!(store.used_bytes(), 40);

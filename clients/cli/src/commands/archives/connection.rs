@@ -73,6 +73,11 @@ impl ArchiveAccess {
         given.into_iter().flatten().collect()
     }
 
+    /// Like [`arguments`](Self::arguments), for a command that needs a login.
+    pub(super) fn of_operator(&self) -> Option<String> {
+        self.archive.as_ref().map(|_| self.arguments())
+    }
+
     /// Finds the archive. The first request gets a ticket and connects.
     pub(super) async fn open(self, access: TicketAccess, context: CommandContext<'_>) -> Result<Connection<'_>, Failure> {
         let CommandContext { options, needed, environment } = context;

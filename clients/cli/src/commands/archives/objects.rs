@@ -1,7 +1,7 @@
 //! `bursar archive objects`, `delete` and `verify`
 
-use bursar_archives::{ArchiveClient, ClientError};
-use bursar_protocol::{ArchiveRefusal, ArchiveRefusalCode, Listing, ObjectInfo, ObjectName};
+use bursar_archives::{ArchiveClient, ClientError, DamagedFile};
+use bursar_protocol::{ArchiveRefusal, ArchiveRefusalCode, Listing, ObjectInfo, ObjectKind, ObjectName};
 use bursar_wire::{archives::TicketAccess, sizes, wording::counted};
 use clap::Args;
 use serde::Serialize;
@@ -9,6 +9,7 @@ use serde::Serialize;
 use super::{
     CommandContext,
     connection::{ArchiveAccess, Connection, refused},
+    loss,
 };
 use crate::{
     Console,
@@ -58,7 +59,7 @@ pub(super) async fn list(access: ArchiveAccess, context: CommandContext<'_>) -> 
     if listing.unreadable.is_empty() {
         return Ok(());
     }
-    connection.console.eprintln(&format!("{UNKNOWN}: the object is damaged; upload it again, or delete it"))
+    connection.console.eprintln(&format!("{UNKNOWN}: the object is damaged; see `bursar archive verify`"))
 }
 
 /// `bursar archive delete`
@@ -117,12 +118,14 @@ struct DamagedObject {
 }
 
 pub(super) async fn verify(access: ArchiveAccess, context: CommandContext<'_>) -> Result<(), Failure> {
+    let arguments = access.of_operator().unwrap_or_else(|| " ARCHIVE".to_owned());
     let mut connection = access.open_to_restore(context).await?;
     let Listing { objects, unreadable } = listing_or_with(TicketAccess::Verify, &mut connection).await?;
+    let names: Vec<_> = objects.into_iter().map(|object| object.name).chain(unreadable).collect();
     let mut result = Verification::default();
-    for name in objects.into_iter().map(|object| object.name).chain(unreadable) {
+    for name in &names {
         let verify = async |client: &mut ArchiveClient, _: &mut Console| {
-            match client.verify(&name).await {
+            match client.verify(name).await {
                 Ok(object) => {
                     result.intact_objects += 1;
                     result.intact_bytes = result.intact_bytes.saturating_add(object.size);
@@ -147,6 +150,12 @@ pub(super) async fn verify(access: ArchiveAccess, context: CommandContext<'_>) -
         return Ok(());
     }
     let message = format!("The archive has {}.", counted(result.damaged.len() as u64, "damaged object"));
+    let keys: Vec<_> = names.iter().filter_map(DamagedFile::key_of_visible).filter(|key| key.kind == ObjectKind::Keys).collect();
+    if !keys.is_empty() {
+        let damaged: Vec<_> = result.damaged.iter().filter_map(|object| DamagedFile::of(&object.name, &object.detail)).collect();
+        let damaged_keys = damaged.iter().filter(|file| file.key.kind == ObjectKind::Keys && !file.is_in_trash).count();
+        return Err(loss::advice(message, &damaged, keys.len() > damaged_keys, &arguments));
+    }
     Err(Failure::new(Exit::Failed, message, "bursar archive put --help")
         .with_hint("Upload each damaged object again, or delete it."))
 }

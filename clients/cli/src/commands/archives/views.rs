@@ -45,8 +45,7 @@ pub(crate) fn summary(archive: &Archive) -> String {
     let destination = name_or_id(archive.destination, &archive.destination_name);
     let deletion = archive.deletes_at.as_ref().map_or_else(String::new, |at| format!(", deleted after {at}"));
     let (size, home) = (sizes::display(archive.bytes), short_location(&archive.home));
-    let backup =
-        archive.repository.as_ref().map(|_| format!(", last backup {}", archive.last_backup_at.as_deref().unwrap_or("never")));
+    let backup = archive.repository.as_ref().map(|_| format!(", last backup {}", last_backup(archive)));
     let mirror = archive.mirror.as_ref().map(|mirror| format!(", mirror {mirror}")).unwrap_or_default();
     format!(
         "{} in {destination} on {home}: {size}, {}{deletion}{}{mirror}",
@@ -94,6 +93,10 @@ fn mirror_details(mirror: &ArchiveMirror) -> impl Iterator<Item = (&'static str,
     details.into_iter().filter_map(|(name, value)| Some((name, value?)))
 }
 
+fn last_backup(archive: &Archive) -> &str {
+    archive.last_backup_at.as_deref().unwrap_or(if archive.damage.is_some() { "none that counts" } else { "never" })
+}
+
 /// The cells of LAST BACKUP and RECEIVED. Only repositories have `received_bytes`.
 pub(crate) fn backup_cells(time: Option<&str>, received_bytes: Option<u64>) -> [String; 2] {
     [or_dash(received_bytes.map(|_| time.unwrap_or("never"))), or_dash(time.and(received_bytes).map(sizes::display))]
@@ -101,8 +104,10 @@ pub(crate) fn backup_cells(time: Option<&str>, received_bytes: Option<u64>) -> [
 
 fn repository_details(archive: &Archive, repository: &Repository) -> [(&'static str, String); 7] {
     let received = sizes::display(repository.received_bytes);
-    let backup =
-        archive.last_backup_at.as_ref().map_or_else(|| "never".to_owned(), |time| format!("{time}, {received} received"));
+    let backup = archive
+        .last_backup_at
+        .as_ref()
+        .map_or_else(|| last_backup(archive).to_owned(), |time| format!("{time}, {received} received"));
     let overdue = if repository.overdue.is_some() { ", overdue" } else { "" };
     let (used, quota) = (sizes::display(repository.used_bytes), sizes::display_limit(repository.quota_bytes));
     let expiry = match &repository.trash_expires_at {
@@ -175,7 +180,8 @@ impl ApiObject for Archive {
     }
 
     fn row(&self) -> Vec<String> {
-        let received = self.repository.as_ref().map(|repository| repository.received_bytes);
+        let counts = self.last_backup_at.is_some() || self.damage.is_none();
+        let received = self.repository.as_ref().filter(|_| counts).map(|repository| repository.received_bytes);
         let [last_backup, received] = backup_cells(self.last_backup_at.as_deref(), received);
         vec![
             self.id.to_string(),

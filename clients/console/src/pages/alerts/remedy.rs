@@ -13,6 +13,7 @@ use crate::{
 const BUTTONS: &[(&str, &str, &str)] = &[
     ("alert acknowledge {id}", "acknowledge-alerts", "Acknowledge"),
     ("archive accept-deletions {id}", "accept-deletions", "Accept deletions"),
+    ("archive accept-loss {id}", "accept-loss", "Accept loss"),
     ("archive empty-trash {id}", "empty-trash", "Empty trash"),
     ("archive quota {id}", "set-archive-quota", "Set quota"),
     ("archive rollback {id}", "roll-back-archive", "Roll back"),

@@ -1,8 +1,8 @@
 //! The steps of remedies.
 
-use crate::{nouns::ObjectRef, repository::lockout::Remedy, state::State};
+use crate::{nouns::ObjectRef, state::State};
 
-use super::placeholders;
+use super::{Situation, placeholders};
 
 /// A step of a remedy.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -13,6 +13,8 @@ pub struct Step {
     pub command: Option<&'static str>,
     /// `None` if only an operator can tell whether the step is necessary.
     pub check: Option<Check>,
+    /// The step is offered only if all of these hold.
+    pub situations: &'static [Situation],
 }
 
 /// What the authority can check about the subject of an alert.
@@ -50,21 +52,33 @@ pub enum Check {
     BackupsScheduled,
     /// The last scheduled backup succeeded.
     BackupSucceeded,
-    /// No device is locked out for a cause that has this remedy.
-    NoLockouts(Remedy),
+    /// No device is locked out by the loss of its repository. The four checks below are for the other causes.
+    NoRepositoryLost,
+    NoCredentialSuspended,
+    NoAddressLost,
+    DevicesTrustServers,
+    DevicesHaveCredentials,
+    /// The archive has no damaged objects, or their loss is accepted.
+    NoDamagedObjects,
+    /// The index of the repository names no lost pack.
+    IndexRepaired,
 }
 
 impl Step {
     pub(super) const fn manual(text: &'static str) -> Self {
-        Self { text, command: None, check: None }
+        Self { text, command: None, check: None, situations: &[] }
     }
 
     pub(super) const fn checked(check: Check, text: &'static str) -> Self {
-        Self { text, command: None, check: Some(check) }
+        Self { text, command: None, check: Some(check), situations: &[] }
     }
 
     pub(super) const fn with(self, command: &'static str) -> Self {
         Self { command: Some(command), ..self }
+    }
+
+    pub(super) const fn only_if(self, situations: &'static [Situation]) -> Self {
+        Self { situations, ..self }
     }
 
     /// The command, with the ids of the subject, its server and its destination. Placeholders such as `FILE` stay. Names are

@@ -11,6 +11,7 @@ use super::{Attempt, NO_TARGET, Operator};
 use crate::plan::clients::REPOSITORY_OPERATOR;
 use crate::plan::{Action, FaultKind};
 use crate::workload::OperationOutcome;
+use crate::workload::restic::device_name;
 
 /// Servers check their certificates every four detection windows.
 const RENEWED_WITHIN: Duration = Duration::from_secs(600);
@@ -32,7 +33,7 @@ impl Operator<'_> {
         let operator = self.system.special_worker(self.simulation, REPOSITORY_OPERATOR);
         let count = self.system.workload().backups().repositories.len();
         for number in 0..count {
-            let is_named = warnings.iter().any(|warning| warning.detail.contains(&format!("restic-{number}")));
+            let is_named = warnings.iter().any(|warning| warning.detail.contains(&device_name(number)));
             let is_explained = async || {
                 let works = self.run_restic(number, Action::CheckRepository).await == OperationOutcome::Done;
                 Ok(works || (is_named && operator.lock().await.is_listed_as_locked_out(number).await))

@@ -20,7 +20,7 @@ use tokio::{
     sync::{Notify, watch},
     time::{Instant, sleep, timeout},
 };
-use tracing::warn;
+use tracing::{debug, warn};
 
 use super::Archives;
 
@@ -33,6 +33,7 @@ const DEFERRAL_MAX: Duration = Duration::from_secs(3_600);
 const SIZE_FRACTION: u64 = 16;
 const SPACE_FRACTION: u64 = 100;
 const RETRY_DELAY: Duration = Duration::from_secs(30);
+const DIRECTORIES_INTERVAL: Duration = Duration::from_secs(10);
 
 /// Reports changes, and compares the disk with the ledger now and at each `round_started`. Damage notifies `damage_found`.
 pub(super) async fn run(
@@ -47,6 +48,7 @@ pub(super) async fn run(
         biased;
         never = accounting.report_changes(damage_found) => never,
         never = accounting.compare_each_round(round_started) => never,
+        never = accounting.watch_directories() => never,
     }
 }
 
@@ -114,6 +116,16 @@ impl Accounting<'_> {
             disk_usage.update_counted(self.id, self.store.used_bytes());
             sleep(CHECK_INTERVAL_MIN).await;
             let _elapsed = timeout(CHECK_INTERVAL_MAX - CHECK_INTERVAL_MIN, self.store.changed()).await;
+        }
+    }
+
+    /// Nothing else would notice before the next scrub that the directory of an idle copy is gone.
+    async fn watch_directories(&self) -> Infallible {
+        loop {
+            sleep(DIRECTORIES_INTERVAL).await;
+            if let Err(error) = self.store.notice_missing().await {
+                debug!(store_point = %self.id, %error, "cannot list the directories of a store point, retrying");
+            }
         }
     }
 

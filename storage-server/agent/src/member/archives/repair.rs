@@ -1,4 +1,4 @@
-//! Repairs the damaged archives of one store point from the copies that moves have left behind.
+//! Repairs the damaged archives of one store point from their own files, and from the copies that moves have left behind.
 
 use std::{collections::BTreeMap, convert::Infallible, time::Duration};
 
@@ -34,8 +34,8 @@ struct Repairer<'r> {
     archives: &'r Archives,
     store: &'r ArchiveStore,
     rounds: usize,
-    /// Damage that a leftover could not repair. It is tried again when the damage changes.
-    unrepairable: BTreeMap<(CopyId, MoveId), Damage>,
+    /// Damage that a leftover could not repair, or without one, the own files. It is tried again when the damage changes.
+    unrepairable: BTreeMap<(CopyId, Option<MoveId>), Damage>,
 }
 
 impl Repairer<'_> {
@@ -43,11 +43,16 @@ impl Repairer<'_> {
         let damaged = self.store.known_damage();
         self.unrepairable
             .retain(|(home, _), damage| damaged.get(home) == Some(damage) && !self.rounds.is_multiple_of(ROUNDS_TO_FORGET));
+        for (copy, damage) in &damaged {
+            if !self.unrepairable.contains_key(&(*copy, None)) && self.store.repair_locally(*copy).await == 0 {
+                self.unrepairable.insert((*copy, None), damage.clone());
+            }
+        }
         for homes in damaged.keys().copied().collect::<Vec<_>>().chunks(ARCHIVES_PER_PAGE) {
             let found = self.archives.reports.leftovers(LeftoverQuery::OfHomes(homes.to_vec())).await;
             let found = found.inspect_err(|error| warn!(error, "cannot look for leftovers of damaged archives, retrying"));
             for pair in found.unwrap_or_default().into_iter().filter_map(pair_of) {
-                let (key, copy) = ((pair.home.copy, pair.id), pair.home.copy);
+                let (key, copy) = ((pair.home.copy, Some(pair.id)), pair.home.copy);
                 let Some(damage) = damaged.get(&copy).filter(|_| !self.unrepairable.contains_key(&key)) else { continue };
                 match self.repair(pair).await {
                     Ok(0) => _ = self.unrepairable.insert(key, damage.clone()),

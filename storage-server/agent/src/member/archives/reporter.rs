@@ -73,11 +73,14 @@ pub(super) enum Subject {
     Size(CopyId),
     // After its findings.
     Audit(CopyId),
+    Verified(CopyId),
+    ScrubOverdue(StorePointId),
     Access(ArchiveGuid, Option<Actor>, Option<u32>),
     Terms(CopyId),
     Usage(CopyId),
     FormerCredentials(ArchiveGuid),
     EarlierRunsEnded(CopyId),
+    IndexRepaired(CopyId),
     RunWithoutLock(CopyId, u32),
     /// With the hash of the secret.
     Use(Hash),
@@ -92,6 +95,7 @@ impl Subject {
             ClientReport::FormerCredentials { guid, .. } => Self::FormerCredentials(guid),
             ClientReport::DeviceCa(authority) => Self::DeviceCa(authority),
             ClientReport::EarlierRunsEnded { copy } => Self::EarlierRunsEnded(copy),
+            ClientReport::IndexRepaired { copy, .. } => Self::IndexRepaired(copy),
             ClientReport::RunWithoutLock { copy, credential } => Self::RunWithoutLock(copy, credential),
         }
     }
@@ -127,6 +131,8 @@ impl Reports {
             Report::DroppedStorePoints(_) => Subject::DroppedStorePoints,
             Report::Client(ref report) => Subject::of_client(report),
             Report::OwnCertificate(_) => Subject::OwnCertificate,
+            Report::Verified { copy } => Subject::Verified(copy),
+            Report::ScrubOverdue { store_point, .. } => Subject::ScrubOverdue(store_point),
         };
         let mut unsent = self.unsent();
         match (unsent.remove(&subject), &mut report) {

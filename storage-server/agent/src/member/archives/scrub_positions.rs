@@ -9,6 +9,7 @@ use std::{
 
 use bursar_domain::{StorePointId, Timestamp, archive::CopyId};
 use bursar_net::{Blocking, Files, from_versioned_toml, to_versioned_toml};
+use bursar_protocol::ObjectName;
 use serde::{Deserialize, Serialize};
 use tokio::sync::watch;
 use tracing::warn;
@@ -17,7 +18,7 @@ use crate::member::FleetProjection;
 
 const FILE_BYTES_MAX: usize = 1 << 20;
 
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub(super) struct Position {
     /// The start of the last round.
@@ -25,6 +26,23 @@ pub(super) struct Position {
     pub is_finished: bool,
     /// The last scrubbed copy of an unfinished round.
     pub last: Option<CopyId>,
+    /// How far the round has come in the copy after `last`.
+    #[serde(default)]
+    pub current: Option<Progress>,
+    /// Whether the round has left out objects that it could not check.
+    #[serde(default)]
+    pub has_gaps: bool,
+    /// The end of the last round without gaps. If there is none, the start of the first round.
+    #[serde(default)]
+    pub completed_at: Option<Timestamp>,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub(super) struct Progress {
+    pub copy: CopyId,
+    pub last_object: ObjectName,
+    pub has_gaps: bool,
 }
 
 #[derive(Default, Serialize, Deserialize)]

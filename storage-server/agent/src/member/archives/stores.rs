@@ -244,6 +244,11 @@ impl RepositoryHost for Stores {
         self.clients.report(report);
     }
 
+    fn has_other_copy(&self, copy: CopyId) -> bool {
+        let epoch = self.membership().map(|(_, epoch)| epoch);
+        self.links.of_copy(copy).is_some_and(|link| link.pairing.is_some() && Some(link.issued.epoch) == epoch)
+    }
+
     fn record_visit(&self, visit: Visit<'_>) {
         self.clients.record_visit(&visit, &self.fleet_projection.borrow());
     }

@@ -71,14 +71,16 @@ async fn was_replaced(archives: &Archives, terms: &Terms, former: &Terms) -> Res
 async fn attempt(archives: &Archives, mut terms: Terms, may_delete: bool) -> Result<Receipt, JobError> {
     correct_credentials(archives, &mut terms).await?;
     // A revocation is in force from here on, whatever the state of the store point is.
-    let mut terms = archives.stores.terms.store(terms).await?;
+    let terms = archives.stores.terms.store(terms).await?;
     let (copy, local) = (terms.home.copy, archives.stores.get(terms.home.store_point).ok_or("the store point was removed")?);
-    if let Some(rollback) = terms.rollback {
-        local.store.roll_back(&terms, rollback.to, Timestamp(archives.clock.now_unix_ms())).await?;
-        bursar_net::point!("repository.rolled_back");
-        info!(%copy, to = %rollback.to, "repository rolled back");
-        // A repetition would take away what was added since, so no client gets access before this is durable.
-        terms = archives.stores.terms.store(Terms { rollback: None, ..Terms::clone(&terms) }).await?;
+    let has_acceptance = terms.acceptance.is_some();
+    if has_acceptance && !may_delete {
+        return pending().await;
+    }
+    let terms = local.store.carry_out(&archives.stores.terms, terms, Timestamp(archives.clock.now_unix_ms())).await?;
+    if has_acceptance {
+        // Before the receipt, so that the operator's command can show what remains.
+        archives.reports.queue(Report::Integrity { copy, damage: local.store.damage(copy).await? });
     }
     if local.store.has_expired_trash(&terms).await? {
         if !may_delete {
@@ -93,5 +95,14 @@ async fn attempt(archives: &Archives, mut terms: Terms, may_delete: bool) -> Res
     let credentials = terms.credentials.iter().map(|credential| credential.id).collect();
     let restrictions = terms.credentials.iter().filter_map(|it| Some((it.id, it.restriction?))).collect();
     let trash_horizon = terms.trash_horizon;
-    Ok(Receipt { copy, issued: terms.issued, credentials, trash_horizon, last_deletion, restrictions, lost: terms.lost.clone() })
+    Ok(Receipt {
+        copy,
+        issued: terms.issued,
+        credentials,
+        trash_horizon,
+        last_deletion,
+        restrictions,
+        lost: terms.lost.clone(),
+        loss: terms.loss,
+    })
 }

@@ -10,7 +10,7 @@ use std::{
 use bursar_agent::MemberError;
 use bursar_archives::{ArchiveClient, ClientError, Endpoint};
 use bursar_domain::{
-    ArchiveGuid, ArchiveId, Projection, StorePointId, Timestamp,
+    ArchiveGuid, ArchiveId, Level, Projection, StorePointId, Timestamp,
     archive::{Action, ArchiveTask, CopyId, Location, Report, Tasks},
     projection::DirectoryStatus,
     store_point::directory_name,
@@ -42,6 +42,8 @@ pub struct ArchiveServer {
     pub node: Node,
     pub feed: Connection,
     pub projection: Projection,
+    /// The feature level in the answers to heartbeats.
+    pub level: Arc<Mutex<Level>>,
     /// The archives that the authority lists for the first store point.
     pub listed: Arc<Mutex<Vec<ListedArchive>>>,
     /// The authority's response to every query for leftovers.
@@ -67,8 +69,10 @@ impl ArchiveServer {
         let (listed, (sender, reports)) = (Arc::<Mutex<Vec<_>>>::default(), mpsc::unbounded_channel());
         let leftovers = Arc::<Mutex<Vec<_>>>::default();
         let (archives, known_leftovers) = (Arc::clone(&listed), Arc::clone(&leftovers));
+        let level = Arc::new(Mutex::new(Level::FIRST));
+        let ledger_level = Arc::clone(&level);
         node.answer_all_requests(move |request| match request {
-            ServerRequest::Heartbeat { .. } => heartbeat_received(),
+            ServerRequest::Heartbeat { .. } => heartbeat_answer(5_000, *ledger_level.lock().unwrap(), false),
             ServerRequest::Archives { store_point, .. } => {
                 let archives = if store_point == FIRST { archives.lock().unwrap().clone() } else { Vec::new() };
                 ServerResponse::Archives(ArchivePage { archives, next: None })
@@ -88,7 +92,7 @@ impl ArchiveServer {
         let mut projection = fleet(&[1]);
         projection.store_points = [FIRST, SECOND].map(|id| store_point(id.0, &machine.disk(), DirectoryStatus::Wanted)).into();
         projection.tasks.ticket_key = Some(signer.public_key());
-        Self { running, machine, cluster, node, feed, projection, listed, leftovers, seen: Vec::new(), reports, signer }
+        Self { running, machine, cluster, node, feed, projection, level, listed, leftovers, seen: Vec::new(), reports, signer }
     }
 
     /// Restarts the server. The authority sends it no events until [`Self::publish`].

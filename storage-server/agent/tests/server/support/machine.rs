@@ -17,6 +17,7 @@ use bursar_net::{
     SystemClock, SystemEntropy, ThreadBlocking, TlsAcceptor, TlsPinnedConnector, TlsTransport, frame::frames,
 };
 use bursar_protocol::{JoinRequest, JoinResponse, Membership};
+use bursar_testing::TestClock;
 use bursar_wire::ConnectionString;
 use tempfile::TempDir;
 use tokio::{task::JoinHandle, time::Instant};
@@ -29,6 +30,7 @@ static LICENSE: LazyLock<MasterLicenseKey> = LazyLock::new(|| MasterLicenseKey::
 pub struct Machine {
     folder: TempDir,
     pub network: MemoryNetwork,
+    pub clock: Arc<TestClock>,
     /// The first connection string.
     pub connection_string: ConnectionString,
 }
@@ -89,7 +91,7 @@ impl Machine {
             entropy: &SystemEntropy::new(),
         };
         let connection_string = init(options).unwrap().says;
-        Self { folder, network: network.clone(), connection_string }
+        Self { folder, network: network.clone(), clock: Arc::default(), connection_string }
     }
 
     /// A member of a cluster that knows the addresses of the given authority nodes.
@@ -208,7 +210,7 @@ impl Machine {
         Environment {
             program: server_program(),
             programs: Arc::new(FixedProgram),
-            clock: Arc::new(SystemClock),
+            clock: self.clock.clone(),
             entropy: Arc::new(SystemEntropy::new()),
             network: Arc::new(self.network.clone()),
             blocking: Arc::new(ThreadBlocking),

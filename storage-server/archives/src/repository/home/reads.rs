@@ -1,9 +1,14 @@
 //! Reads and listings.
+//!
+//! The read of a damaged object waits while the other copy can repair it, and is refused otherwise. A pack is the exception: restic
+//! authenticates each blob in it, so it gets what is left of the file, and can save the intact blobs.
+
+use std::ops::Range;
 
 use async_trait::async_trait;
 use bursar_domain::{archive::CopyId, repository::Access};
 use bursar_net::Folder;
-use bursar_protocol::{ArchiveRefusal, ArchiveRefusalCode as Code, ByteRange, DATA_BYTES_MAX, ObjectKey, ObjectKind};
+use bursar_protocol::{ArchiveRefusal, ArchiveRefusalCode as Code, ByteRange, DATA_BYTES_MAX, ObjectKey, ObjectKind, ObjectName};
 use bytes::Bytes;
 
 use super::{Gate, Pass};
@@ -18,6 +23,15 @@ use crate::{
 /// Longer listings need a permit. Those of locks are never longer, so they never wait.
 const SHORT_LISTING_MAX: usize = 1_000;
 
+/// What the first step of a read finds.
+enum Found<T> {
+    Usable(T),
+    /// The object must be verified first.
+    Suspect(ObjectName),
+    /// A pack whose contents are known to be damaged.
+    DamagedPack(ObjectName),
+}
+
 impl Gate {
     fn find(&self, folder: &dyn Folder, pass: &Pass, key: ObjectKey) -> Result<(Stored, u64), StoreError> {
         let found = self.store().with_catalogue(self.copy, folder, |catalogue, _| catalogue.find(key, pass.at()))?;
@@ -31,7 +45,12 @@ impl Gate {
     pub(super) async fn list(&self, kind: ObjectKind) -> Result<Contents, ArchiveRefusal> {
         let list = async |entries_max| {
             let list = move |gate: &Self, folder: &dyn Folder, pass: Pass| {
+                // `restic check` compares this listing with the index, and reads no pack.
+                if kind == ObjectKind::Data && entries_max == SHORT_LISTING_MAX {
+                    gate.store().notice_vanished(gate.copy, folder);
+                }
                 Ok(gate.store().with_catalogue(gate.copy, folder, |catalogue, session| {
+                    session.has_listed_packs |= kind == ObjectKind::Data && pass.can_repair_index();
                     if let Some(fence) = gate.fence(&pass, catalogue, &session.runs) {
                         session.runs.listed(kind, fence);
                     }
@@ -52,34 +71,108 @@ impl Gate {
     }
 
     pub(super) async fn get(&self, key: ObjectKey, range: ByteRange) -> Result<Contents, ArchiveRefusal> {
+        let name = match self.read(key, range, None).await? {
+            Found::Usable(contents) => return Ok(contents),
+            Found::DamagedPack(name) => return self.read_damaged(key, range, &name, changed()).await,
+            Found::Suspect(name) => name,
+        };
+        match self.store().verify(self.copy, &name).await {
+            Ok(_) => match self.read(key, range, Some(name)).await? {
+                Found::Usable(contents) => Ok(contents),
+                Found::Suspect(_) | Found::DamagedPack(_) => Err(changed()),
+            },
+            Err(refusal) if refusal.code == Code::ObjectDamaged => {
+                let refusal = refusal.code.because(format!("{}. An operator must run bursar archive verify", refusal.detail));
+                self.read_damaged(key, range, &name, refusal).await
+            }
+            Err(refusal) => Err(never_absent(refusal)),
+        }
+    }
+
+    /// `verified` has just been found intact.
+    async fn read(
+        &self,
+        key: ObjectKey,
+        range: ByteRange,
+        verified: Option<ObjectName>,
+    ) -> Result<Found<Contents>, ArchiveRefusal> {
         let open = move |gate: &Self, folder: &dyn Folder, pass: Pass| {
+            let store = gate.store();
             if key.kind == ObjectKind::Locks && pass.credential.restriction.is_some() {
-                gate.store().with_catalogue(gate.copy, folder, |_, session| session.runs.lock_read())?;
+                store.with_catalogue(gate.copy, folder, |_, session| session.runs.lock_read())?;
             }
             let name = gate.find(folder, &pass, key)?.0.name();
-            let mut reader = match gate.store().open_checked(gate.copy, folder, &name, ObjectReader::open)? {
-                Ok(reader) => reader,
-                Err(error) => return Ok(Err((name, error))),
+            let Ok(reader) = store.open_checked(gate.copy, folder, &name, ObjectReader::open)? else {
+                return Ok(Found::Suspect(name));
             };
-            let size = reader.info.size;
-            let beyond = || Code::InvalidRange.because(format!("offset {} is beyond the {size} bytes of {key}", range.offset));
-            let length = range.length_within(size).filter(|_| range.offset < size.max(1)).ok_or_else(beyond)?;
-            if length < size {
-                reader.select(range.offset, length);
+            if store.is_damaged(gate.copy, &name) {
+                return Ok(if key.kind == ObjectKind::Data { Found::DamagedPack(name) } else { Found::Suspect(name) });
             }
-            if key.kind == ObjectKind::Data {
-                gate.record_access(&pass, Some(key), None);
-                if pass.credential.access == Access::Backup && !pass.terms.refuses_deletions {
-                    gate.store().with_catalogue(gate.copy, folder, |_, session| session.read_bytes += length)?;
-                }
+            let part = part_of(key, range, reader.info.size)?;
+            let is_unchecked = part != (0..reader.info.size) && verified.as_ref() != Some(&name);
+            if is_unchecked && store.note_range(gate.copy, &name, part) {
+                return Ok(Found::Suspect(name));
             }
-            Ok(Ok(reader))
+            gate.select(folder, &pass, key, range, reader).map(Found::Usable)
         };
         let reader = match self.enter(open).await? {
-            Ok(reader) => reader,
-            Err((name, error)) => return Err(never_absent(self.store().diagnose(self.copy, &name, error).await)),
+            Found::Usable(reader) => reader,
+            Found::Suspect(name) => return Ok(Found::Suspect(name)),
+            Found::DamagedPack(name) => return Ok(Found::DamagedPack(name)),
         };
-        let (size, length) = (reader.info.size, reader.remaining());
+        let name = reader.info.name.clone();
+        match self.download(reader).await {
+            Err(refusal) if refusal.code == Code::ObjectDamaged => Ok(Found::Suspect(name)),
+            contents => contents.map(Found::Usable),
+        }
+    }
+
+    /// Fails with `refusal` if nothing of the object can be served.
+    async fn read_damaged(
+        &self,
+        key: ObjectKey,
+        range: ByteRange,
+        name: &ObjectName,
+        refusal: ArchiveRefusal,
+    ) -> Result<Contents, ArchiveRefusal> {
+        let store = self.store();
+        if self.repositories.0.host.has_other_copy(self.copy) && store.awaits_repair(self.copy, name) {
+            return Err(Code::ServerBusy.because(format!("{key} is damaged, and is being repaired from the other copy")));
+        }
+        let reader = match key.kind {
+            ObjectKind::Data => store.open_remains(self.copy, name).await?,
+            _ => store.open_behind_header(self.copy, name).await?,
+        };
+        let Some(reader) = reader else { return Err(if store.is_damaged(self.copy, name) { refusal } else { changed() }) };
+        self.download(self.enter(move |gate, folder, pass| gate.select(folder, &pass, key, range, reader)).await?).await
+    }
+
+    /// Limits a reader to the range, and records the read.
+    fn select(
+        &self,
+        folder: &dyn Folder,
+        pass: &Pass,
+        key: ObjectKey,
+        range: ByteRange,
+        mut reader: ObjectReader,
+    ) -> Result<ObjectReader, StoreError> {
+        let part = part_of(key, range, reader.info.size)?;
+        let length = part.end - part.start;
+        if length < reader.info.size {
+            reader.select(part.start, length);
+        }
+        if key.kind == ObjectKind::Data {
+            self.record_access(pass, Some(key), None);
+            if pass.credential.access == Access::Backup && !pass.terms.refuses_deletions {
+                self.store().with_catalogue(self.copy, folder, |_, session| session.read_bytes += length)?;
+            }
+        }
+        Ok(reader)
+    }
+
+    async fn download(&self, reader: ObjectReader) -> Result<Contents, ArchiveRefusal> {
+        let size = reader.info.size;
+        let length = reader.remaining();
         let chunk_size = self.repositories.0.permits.for_download();
         let mut download =
             Download { store: self.store().clone(), copy: self.copy, reader: Some(reader), first: None, chunk_size };
@@ -89,13 +182,19 @@ impl Gate {
     }
 }
 
+fn part_of(key: ObjectKey, range: ByteRange, size: u64) -> Result<Range<u64>, ArchiveRefusal> {
+    let beyond = || Code::InvalidRange.because(format!("offset {} is beyond the {size} bytes of {key}", range.offset));
+    let length = range.length_within(size).filter(|_| range.offset < size.max(1)).ok_or_else(beyond)?;
+    Ok(range.offset..range.offset + length)
+}
+
+fn changed() -> ArchiveRefusal {
+    Code::ServerBusy.because("the object was changed during the request")
+}
+
 /// A diagnosis goes by the name of a file, which a deletion can have changed meanwhile. Only the catalogue says what is absent.
 fn never_absent(refusal: ArchiveRefusal) -> ArchiveRefusal {
-    if refusal.code == Code::ObjectNotFound {
-        Code::ServerBusy.because("the object was changed during the request")
-    } else {
-        refusal
-    }
+    if refusal.code == Code::ObjectNotFound { changed() } else { refusal }
 }
 
 struct Listing {

@@ -1,7 +1,9 @@
 //! Carries out what the terms of a repository order: a rollback, and the expiry of the trash. Both can be repeated.
 
+use std::collections::BTreeSet;
+
 use bursar_domain::{
-    Hash, Timestamp,
+    Timestamp,
     archive::CopyId,
     repository::{Terms, Usage},
 };
@@ -9,7 +11,6 @@ use bursar_protocol::{ArchiveRefusal, ObjectKind, ObjectName};
 
 use crate::{
     ArchiveStore,
-    layout::OBJECT,
     repository::{Catalogue, Stored},
 };
 
@@ -35,7 +36,7 @@ impl ArchiveStore {
         };
         let (locks, renames) = self.read_catalogue(copy, plan).await?;
         self.remove_all(terms, &locks).await?;
-        for batch in renames.chunks(BATCH_MAX) {
+        for batch in renames.chunks(self.batch_size()) {
             let (fence, batch): (_, Vec<_>) = (terms.fence, batch.iter().map(|(from, to)| (from.name(), to.name())).collect());
             self.in_copy(copy, move |store, folder| {
                 store.check_seal(copy, fence)?;
@@ -61,24 +62,6 @@ impl ArchiveStore {
         Ok(expired.len())
     }
 
-    /// Passes on the locks of the runs in a repository. It holds the lock of the copy, so no newer report is overtaken.
-    pub async fn report_locks(
-        &self,
-        copy: CopyId,
-        report: impl FnOnce(Vec<Hash>) + Send + 'static,
-    ) -> Result<(), ArchiveRefusal> {
-        self.in_copy(copy, move |store, folder| {
-            // Most repositories are idle, and need no catalogue for this.
-            if folder.names(&format!("{OBJECT}{}.", ObjectKind::Locks.name()))?.is_empty() {
-                report(Vec::new());
-            } else {
-                report(store.with_catalogue(copy, &*folder, |catalogue, session| session.runs.locks(catalogue))?);
-            }
-            Ok(())
-        })
-        .await
-    }
-
     pub async fn usage(&self, terms: &Terms) -> Result<Usage, ArchiveRefusal> {
         let (copy, accepted_until) = (terms.home.copy, terms.accepted_until);
         self.in_copy(copy, move |store, folder| {
@@ -88,15 +71,27 @@ impl ArchiveStore {
         .await
     }
 
+    /// An object stays while it can [repair](ArchiveStore::repair_locally) a damaged one that does not expire with it.
     async fn expired(&self, terms: &Terms) -> Result<Vec<Stored>, ArchiveRefusal> {
+        let copy = terms.home.copy;
         let horizon = terms.trash_horizon;
         let is_expired = move |stored: &Stored| stored.deleted.is_some_and(|deleted| deleted <= horizon);
-        self.read_catalogue(terms.home.copy, move |catalogue| catalogue.all().filter(is_expired).collect()).await
+        let mut expired: Vec<_> =
+            self.read_catalogue(copy, move |catalogue| catalogue.all().filter(is_expired).collect()).await?;
+        let damaged = self.damaged_names(copy);
+        let needed: BTreeSet<_> =
+            damaged.iter().filter_map(Stored::parse).filter(|it| !is_expired(it)).map(|it| it.key).collect();
+        expired.retain(|stored| !needed.contains(&stored.key));
+        Ok(expired)
+    }
+
+    pub(super) fn batch_size(&self) -> usize {
+        BATCH_MAX.min(self.batching().objects)
     }
 
     async fn remove_all(&self, terms: &Terms, objects: &[Stored]) -> Result<(), ArchiveRefusal> {
         let (copy, fence) = (terms.home.copy, terms.fence);
-        for batch in objects.chunks(BATCH_MAX) {
+        for batch in objects.chunks(self.batch_size()) {
             let names: Vec<ObjectName> = batch.iter().copied().map(Stored::name).collect();
             self.in_copy(copy, move |store, folder| {
                 store.check_seal(copy, fence)?;
@@ -107,7 +102,7 @@ impl ArchiveStore {
         Ok(())
     }
 
-    async fn read_catalogue<T: Send + 'static>(
+    pub(super) async fn read_catalogue<T: Send + 'static>(
         &self,
         copy: CopyId,
         read: impl FnOnce(&mut Catalogue) -> T + Send + 'static,

@@ -12,7 +12,7 @@ use bursar_protocol::{ArchiveRefusal, ArchiveRefusalCode as Code, ObjectKey, Obj
 use bytes::Bytes;
 use tokio::time::Instant;
 
-use super::{Gate, Pass};
+use super::{Gate, Pass, loss::IndexChange};
 use crate::{
     repository::{Catalogue, Chunks, Contents, Session, Stored, quota::Room},
     store::{Limits, Priority, StoreError, StreamedUpload},
@@ -117,11 +117,12 @@ impl Gate {
         let mut chunk_size = permits.for_upload();
         let mut unfinished = permits.count_unfinished(self.copy.guid);
         let mut received = Received::default();
-        let mut chunk = received.next(body, chunk_size.next()).await?;
+        let mut chunk_bytes = || chunk_size.next().min(self.store().batching().bytes);
+        let mut chunk = received.next(body, chunk_bytes()).await?;
         while !received.is_complete && room.check(received.bytes).is_ok() {
             room.check_unfinished(unfinished.set(received.bytes))?;
             let (written, next) =
-                tokio::join!(biased; self.store().write_streamed(upload, chunk), received.next(body, chunk_size.next()));
+                tokio::join!(biased; self.store().write_streamed(upload, chunk), received.next(body, chunk_bytes()));
             upload = written?;
             chunk = next?;
         }
@@ -145,6 +146,7 @@ impl Gate {
                 session.recent_puts.record(key, begun);
                 if key.kind == ObjectKind::Snapshots {
                     (session.has_deleted, session.needed_quota) = (false, None);
+                    session.has_listed_packs = false;
                 }
                 existing.unwrap_or(Stored {
                     key,
@@ -156,6 +158,13 @@ impl Gate {
                 store.note_usage(gate.copy);
             }
             store.commit_streamed(folder, upload, stored.name(), pass.terms.fence)?;
+            if key.kind == ObjectKind::Snapshots {
+                // A backup reads none of the packs that it refers to.
+                store.notice_vanished(gate.copy, folder);
+            }
+            if key.kind == ObjectKind::Index {
+                gate.note_index_change(folder, &pass, IndexChange::Stored)?;
+            }
             if key.kind == ObjectKind::Locks {
                 let can_write = pass.credential.access.can_add();
                 store.with_catalogue(gate.copy, folder, |_, session| session.runs.lock_stored(key.id, can_write))?;
@@ -232,6 +241,7 @@ impl Gate {
             store.with_catalogue(copy, folder, |catalogue, session| {
                 if !catalogue.has_locks() {
                     session.read_bytes = 0;
+                    session.has_listed_packs = false;
                 }
             })?;
             return self.report_locks(folder);
@@ -243,6 +253,9 @@ impl Gate {
         })?;
         store.rename_objects(copy, folder, &renames)?;
         self.record_access(pass, None, Some(key));
+        if key.kind == ObjectKind::Index {
+            self.note_index_change(folder, pass, IndexChange::Deleted)?;
+        }
         Ok(())
     }
 }

@@ -61,6 +61,8 @@ fn terms(home: Location, access: Access) -> Terms {
         accepted_until: never,
         rollback: None,
         earlier_locks: Vec::new(),
+        acceptance: None,
+        loss: None,
         lost: Vec::new(),
     }
 }

@@ -1,0 +1,108 @@
+//! `bursar archive accept-loss`, and the advice that leads to it.
+
+use bursar_archives::DamagedFile;
+use bursar_protocol::ObjectKind;
+use bursar_wire::{Client, archives::Archive, wording::counted};
+use clap::Args;
+
+use super::{
+    lookup::ArchiveReference,
+    repositories::{repository_of, warn_if_pending},
+};
+use crate::{
+    failure::{Exit, Failure},
+    object::ApiObject,
+    options::{ConfirmedOptions, VersionOptions},
+    session::{Confirmation, Session},
+};
+
+/// More would not fit on a screen. The next `verify` names the rest.
+const NAMED_PACKS_MAX: usize = 50;
+const MANUAL: &str = "docs/operations/lost-data.md";
+
+/// `bursar archive accept-loss`
+#[derive(Args, Clone, Debug)]
+pub struct AcceptLoss {
+    #[command(flatten)]
+    archive: ArchiveReference,
+    #[command(flatten)]
+    options: ConfirmedOptions,
+}
+
+impl AcceptLoss {
+    pub(super) async fn run(self, session: &mut Session<'_>) -> Result<(), Failure> {
+        let before = self.archive.find(session, &VersionOptions::default()).await?;
+        repository_of(&before)?;
+        let Some(objects) = before.damage.as_ref().and_then(|damage| damage.objects) else {
+            return if before.damage.as_ref().is_some_and(|damage| damage.code == "missing") {
+                let message = format!("The whole directory of the {} is missing.", before.described());
+                Err(Failure::new(Exit::Conflict, message, format!("bursar archive copies {}", before.id)))
+            } else {
+                session.console.eprintln(&format!("unchanged: the {} has no damaged objects", before.described()))?;
+                show_next_step(session, &before)
+            };
+        };
+        let what = format!("Give up {} of {}", counted(objects, "damaged object"), before.described());
+        let warning = "Snapshots that need their data cannot be restored completely. To save the intact part of a pack, first \
+                       follow the advice of `bursar archive verify`.";
+        let question = Confirmation::permanent(what, format!("bursar archive accept-loss {}", before.guid));
+        let path = format!("{}/accept-loss", before.api_path());
+        let accept = async |client: &Client, change| Ok(client.act(&path, change).await?);
+        let answer = session.confirmed(question.with_warning(Some(warning.to_owned())), &self.options, accept).await?;
+        session.show_changed::<Archive>(&answer, self.options.dry_run(), "accepted the loss in")?;
+        if self.options.dry_run() {
+            return Ok(());
+        }
+        let after: Archive = answer.json()?;
+        if repository_of(&after)?.pending {
+            return warn_if_pending(session, &after);
+        }
+        if let Some(remaining) = after.damage.as_ref().and_then(|damage| damage.objects) {
+            let message = format!("The archive still has {}.", counted(remaining, "damaged object"));
+            return Err(Failure::new(Exit::Failed, message, format!("bursar archive verify {}", after.id))
+                .with_hint("The server has found further damage, or restic needs these objects to open the repository."));
+        }
+        show_next_step(session, &after)
+    }
+}
+
+fn show_next_step(session: &mut Session<'_>, archive: &Archive) -> Result<(), Failure> {
+    match archive.damage.as_ref().map(|damage| damage.code.as_str()) {
+        Some("needs_index_repair") => session.console.eprintln("next, on the device: restic repair index, and then a backup"),
+        Some("needs_backup") => session.console.eprintln("next, on the device: a backup"),
+        _ => Ok(()),
+    }
+}
+
+/// The end of `bursar archive verify` for a repository with damage. `arguments` name the archive.
+pub(super) fn advice(message: String, damaged: &[DamagedFile], has_intact_key: bool, arguments: &str) -> Failure {
+    let visible = |kind| damaged.iter().filter(move |file| file.key.kind == kind && !file.is_in_trash);
+    let indispensable = if visible(ObjectKind::Config).next().is_some() {
+        Some("its configuration")
+    } else {
+        visible(ObjectKind::Keys).next().filter(|_| !has_intact_key).map(|_| "a key")
+    };
+    if let Some(file) = indispensable {
+        let hint = format!(
+            "restic cannot open the repository without {file}, so all snapshots are lost unless that file comes back. See {MANUAL}."
+        );
+        return Failure::new(Exit::Failed, message, format!("bursar archive copies{arguments}")).with_hint(hint);
+    }
+    let mut hint = String::from("Bring their files back, or accept their loss.");
+    let snapshots = visible(ObjectKind::Snapshots).count() as u64;
+    if snapshots > 0 {
+        hint.push_str(&format!(" That gives up {}.", counted(snapshots, "snapshot")));
+    }
+    if visible(ObjectKind::Data).next().is_some() {
+        hint.push_str(" Snapshots then lack the data of the packs, unless the device can back it up again.");
+    }
+    let packs = visible(ObjectKind::Data).filter(|pack| pack.has_remains).take(NAMED_PACKS_MAX);
+    let packs: Vec<_> = packs.map(|pack| pack.key.id.to_string()).collect();
+    if !packs.is_empty() {
+        hint.push_str(&format!(
+            " First save their intact part on the device, from restic 0.17 on: `restic repair packs {}`",
+            packs.join(" ")
+        ));
+    }
+    Failure::new(Exit::Failed, message, format!("bursar archive accept-loss{arguments}")).with_hint(hint)
+}

@@ -1,0 +1,204 @@
+//! A loss keeps its alert until the repository has healed, and no loss goes unnoticed.
+
+use bursar_domain::{
+    ArchiveId, ObjectRef, ServerId, StorePointId, Timestamp,
+    alert::{Kind, Reason},
+    archive::{DAY_MS, Damage, Report},
+    invariants,
+    mirror::Target,
+    repository::{self, ClientReport, Healing, Loss, Terms, Usage},
+};
+use bursar_testing::{ADMINISTRATOR, Fleet};
+
+use super::{
+    archives::{when, when_reported},
+    fleet::MISSING,
+    notation::rules,
+};
+
+const ARCHIVE: ArchiveId = ArchiveId(1);
+const SERVER: ServerId = ServerId(1);
+const DISK: StorePointId = StorePointId(1);
+const LOST_PACK: Loss = Loss { until: Timestamp(3_000), needs_index_repair: true };
+
+const fn usage(snapshots: u64, last_snapshot: u64) -> Usage {
+    Usage { snapshots, last_snapshot: Some(Timestamp(last_snapshot)), initialized: Some(Timestamp(1)), ..Usage::EMPTY }
+}
+
+/// The last one has arrived at 3,000.
+fn three_snapshots() -> Fleet {
+    let mut fleet = Fleet::new(1, 2);
+    fleet.add_repository(DISK);
+    fleet.report_usage(ARCHIVE, usage(3, 3_000));
+    fleet
+}
+
+fn damaged() -> Fleet {
+    let mut fleet = three_snapshots();
+    fleet.set_damage(ARCHIVE, Some(Damage::Objects { count: 2, first: "data".into() }));
+    fleet
+}
+
+fn with_lost_pack() -> Fleet {
+    let mut fleet = damaged();
+    fleet.run(ADMINISTRATOR, Fleet::on_repository(ARCHIVE, repository::Command::AcceptLoss));
+    fleet.drop_lost_objects(ARCHIVE, Some(LOST_PACK));
+    fleet
+}
+
+fn repair_index(fleet: &mut Fleet, at: u64) {
+    let copy = fleet.archive(ARCHIVE).home.copy;
+    fleet.report(SERVER, Report::Client(ClientReport::IndexRepaired { copy, at: Timestamp(at) }));
+}
+
+fn healed() -> Fleet {
+    let mut fleet = with_lost_pack();
+    repair_index(&mut fleet, 5_000);
+    fleet.report_usage(ARCHIVE, usage(4, 6_000));
+    fleet
+}
+
+fn firing(fleet: &Fleet, kind: Kind, subject: impl Into<ObjectRef>) -> Option<Reason> {
+    assert_eq!(invariants::violations(fleet.state()), []);
+    fleet.state().alerts().find(&(kind, subject.into())).filter(|alert| alert.is_firing()).map(|alert| alert.reason)
+}
+
+fn commands(fleet: &Fleet, kind: Kind, subject: impl Into<ObjectRef>) -> Vec<&'static str> {
+    kind.steps_for(fleet.state(), subject.into()).filter_map(|step| step.command).collect()
+}
+
+#[test]
+fn only_a_backup_after_the_repair_of_the_index_ends_the_alert() {
+    let mut fleet = with_lost_pack();
+    fleet.report_usage(ARCHIVE, usage(4, 4_000));
+    assert_eq!(fleet.archive(ARCHIVE).healing(), Some(Healing::IndexRepair));
+    repair_index(&mut fleet, 5_000);
+    assert_eq!(fleet.archive(ARCHIVE).healing(), Some(Healing::Backup));
+    assert_eq!(firing(&fleet, Kind::ArchiveDamaged, ARCHIVE), Some(Reason::NotHealed));
+
+    fleet.report_usage(ARCHIVE, usage(5, 6_000));
+    assert!(!fleet.archive(ARCHIVE).is_unsound());
+    assert_eq!(firing(&fleet, Kind::ArchiveDamaged, ARCHIVE), None);
+    assert_eq!(fleet.ledger.journal.iter().filter(|sealed| sealed.record.event.kind() == "alert.resolved").count(), 1);
+}
+
+#[test]
+fn loss_of_a_foreign_file_needs_nothing_from_the_device() {
+    let mut fleet = damaged();
+    fleet.run(ADMINISTRATOR, Fleet::on_repository(ARCHIVE, repository::Command::AcceptLoss));
+    fleet.drop_lost_objects(ARCHIVE, None);
+    assert_eq!(firing(&fleet, Kind::ArchiveDamaged, ARCHIVE), None);
+}
+
+#[test]
+fn rollback_to_before_the_repair_needs_another_one() {
+    for (to, healing) in [(4_000, Some(Healing::IndexRepair)), (6_000, None)] {
+        let mut fleet = healed();
+        fleet.run(ADMINISTRATOR, Fleet::on_repository(ARCHIVE, repository::Command::RollBack { to: Timestamp(to) }));
+        fleet.store_terms(ARCHIVE);
+        assert_eq!(fleet.archive(ARCHIVE).healing(), healing);
+        assert_eq!(firing(&fleet, Kind::ArchiveDamaged, ARCHIVE).is_some(), healing.is_some());
+    }
+}
+
+#[test]
+fn mirror_that_takes_over_inherits_the_loss() {
+    let mut fleet = with_lost_pack();
+    fleet.add_offsite(1);
+    fleet.run(ADMINISTRATOR, Fleet::mirroring(Fleet::DESTINATION, Some(Fleet::OFFSITE)));
+    fleet.settle();
+    fleet.catch_up(ARCHIVE, None);
+    let mirror = fleet.mirror_of(ARCHIVE);
+    fleet.set_condition(DISK, MISSING);
+    fleet.run(ADMINISTRATOR, Fleet::promotion(ARCHIVE, Target::InPlace));
+    assert_eq!(firing(&fleet, Kind::ArchiveDamaged, mirror), Some(Reason::NotHealed));
+}
+
+#[test]
+fn home_keeps_a_loss_that_a_restored_ledger_lacks() {
+    let mut fleet = damaged();
+    fleet.run(ADMINISTRATOR, Fleet::on_repository(ARCHIVE, repository::Command::AcceptLoss));
+    let issued = fleet.repository(ARCHIVE).terms.clone().expect("terms");
+    let carried_out = Terms { acceptance: None, loss: Some(LOST_PACK), ..issued.clone() };
+    assert_eq!(issued.after(&carried_out), carried_out);
+}
+
+#[test]
+fn snapshots_vanish_unless_they_are_deleted() {
+    let deleted = |usage| Usage { last_deletion: Some(Timestamp(3_500)), ..usage };
+    for (reported, have_vanished) in [
+        (usage(1, 1_000), true),
+        // The device has backed up once more before the report.
+        (usage(2, 4_000), true),
+        (deleted(usage(1, 1_000)), false),
+        (deleted(usage(1, 3_000)), false),
+        (usage(4, 4_000), false),
+    ] {
+        let mut fleet = three_snapshots();
+        fleet.report_usage(ARCHIVE, reported);
+        assert_eq!(firing(&fleet, Kind::SnapshotsVanished, ARCHIVE).is_some(), have_vanished, "{reported:?}");
+    }
+}
+
+#[test]
+fn snapshot_that_was_given_up_has_not_vanished() {
+    let mut fleet = with_lost_pack();
+    fleet.report_usage(ARCHIVE, usage(2, 2_000));
+    assert_eq!(firing(&fleet, Kind::SnapshotsVanished, ARCHIVE), None);
+}
+
+#[test]
+fn remedy_has_only_steps_that_can_work() {
+    let mut fleet = damaged();
+    assert!(commands(&fleet, Kind::ArchiveDamaged, ARCHIVE).contains(&"bursar archive accept-loss ARCHIVE"));
+    fleet.set_damage(ARCHIVE, Some(Damage::Missing));
+    let without_mirror = ["bursar store-point show STORE_POINT", "bursar archive copies ARCHIVE", "bursar archive show ARCHIVE"];
+    assert_eq!(commands(&fleet, Kind::ArchiveDamaged, ARCHIVE), without_mirror);
+    let promotion = "bursar store-point promote STORE_POINT";
+    assert!(!commands(&fleet, Kind::StorePointOffline, DISK).contains(&promotion));
+
+    fleet.set_damage(ARCHIVE, None);
+    fleet.add_offsite(1);
+    fleet.run(ADMINISTRATOR, Fleet::mirroring(Fleet::DESTINATION, Some(Fleet::OFFSITE)));
+    fleet.settle();
+    assert!(commands(&fleet, Kind::StorePointOffline, DISK).contains(&promotion));
+}
+
+rules! {
+    fn only_damaged_objects_can_be_given_up() {
+        let accept = Fleet::on_repository(ARCHIVE, repository::Command::AcceptLoss);
+        when(&three_snapshots(), ADMINISTRATOR, accept.clone()).then([]);
+        let mut fleet = damaged();
+        when(&fleet, ADMINISTRATOR, accept.clone()).then_kinds(&["archive.loss_accepted", "archive.terms_issued"]);
+        fleet.set_damage(ARCHIVE, Some(Damage::Missing));
+        when(&fleet, ADMINISTRATOR, accept).refused("archive_unavailable");
+    }
+
+    fn late_report_of_an_index_repair_is_ignored() {
+        let fleet = with_lost_pack();
+        let copy = fleet.archive(ARCHIVE).home.copy;
+        let repaired = |at| [Report::Client(ClientReport::IndexRepaired { copy, at: Timestamp(at) })];
+        when_reported(&fleet, SERVER, repaired(3_000)).then([]);
+        when_reported(&fleet, SERVER, repaired(3_001)).then_kinds(&["archive.loss_recorded", "archive.terms_issued"]);
+    }
+
+    fn verification_is_recorded_once_an_hour() {
+        let mut fleet = three_snapshots();
+        let verified = Report::Verified { copy: fleet.archive(ARCHIVE).home.copy };
+        fleet.report(SERVER, verified.clone());
+        when_reported(&fleet, SERVER, [verified.clone()]).then([]);
+        fleet.wait_ms(DAY_MS);
+        when_reported(&fleet, SERVER, [verified]).then_kinds(&["archive.verified"]);
+    }
+
+    fn overdue_scrub_has_an_alert() {
+        let mut fleet = three_snapshots();
+        let overdue = |is_overdue| Report::ScrubOverdue { store_point: DISK, is_overdue };
+        when_reported(&fleet, SERVER, [overdue(false)]).then([]);
+        when_reported(&fleet, SERVER, [overdue(true)]).then_kinds(&["store_point.scrub_overdue_changed"]);
+        fleet.report(SERVER, overdue(true));
+        assert_eq!(firing(&fleet, Kind::ScrubOverdue, DISK), Some(Reason::NoCompleteRound));
+        fleet.report(SERVER, overdue(false));
+        assert_eq!(firing(&fleet, Kind::ScrubOverdue, DISK), None);
+    }
+}

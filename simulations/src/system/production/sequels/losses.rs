@@ -1,0 +1,61 @@
+//! The sequel in which a repository loses data for good.
+
+use bursar_domain::{Level, archive_move};
+use bursar_net::Volumes;
+
+use super::{Attempt, NO_TARGET, Operator, one_of};
+use crate::checks::invariants::{StoredFile, directory_of_copy};
+use crate::plan::{Action, FaultKind, Knobs};
+use crate::workload::OperationOutcome;
+
+impl Operator<'_> {
+    /// A repository that has no other copy, and that takes backups of any size.
+    pub(super) fn with_single_copy(&self) -> Option<usize> {
+        let state = self.state();
+        let backups = self.system.workload().backups();
+        if state.level() < Level::SEVENTH
+            || backups.mirrors.exist
+            || self.simulation.plan.knobs.quota_bytes < Knobs::usual_quota_bytes()
+        {
+            return None;
+        }
+        backups.repositories.iter().position(|model| {
+            let is_intact = state.archives().get(model.archive).is_some_and(|row| row.damage.is_none());
+            is_intact && model.quota_bytes.is_none() && archive_move::with_leftover(&state, model.archive).next().is_none()
+        })
+    }
+
+    /// The alert fires from the loss until the index is repaired and a backup has followed.
+    pub(super) async fn lose_pack(&self, choice: u64) -> Attempt {
+        let number = self.with_single_copy().ok_or(NO_TARGET)?;
+        let run = async |action| Ok(self.run_restic(number, action).await == OperationOutcome::Done);
+        self.until("the device backs up", async || run(Action::BackUp).await).await?;
+        let id = self.system.workload().backups().repositories[number].archive;
+        let path = format!("archives/{}", id.0);
+        let state = self.state();
+        let home = state.archives().get(id).ok_or(NO_TARGET)?.home;
+        let pack = self.system.workload().backups().repositories[number].give_up_pack(|packs| one_of(packs, choice));
+        let pack = pack.ok_or(NO_TARGET)?;
+
+        let location = self.fleet.location_of(home.server);
+        let active_fault = self.simulation.fault_log.begin(&FaultKind::Kill { process: location.process.clone() });
+        location.host.kill(&location.process);
+        let folder = location.host.disks().volumes().open(&directory_of_copy(&state, home))?;
+        for file in folder.names("")?.iter().filter(|file| StoredFile::parse(file).is_some_and(|stored| stored.key == pack)) {
+            folder.remove(file)?;
+        }
+        location.host.revive(&location.process);
+        self.until_alert("archive_damaged").await?;
+        drop(active_fault);
+
+        self.act(&format!("{path}/accept-loss")).await?;
+        self.until_field(&path, "/damage/code", "needs_index_repair").await?;
+        self.until("the device prunes", async || run(Action::Prune).await).await?;
+        self.until_field(&path, "/damage/code", "needs_backup").await?;
+        if !self.is_firing("archive_damaged").await? || !self.get(&path).await?["last_backup_at"].is_null() {
+            return Err("the repository counts as healed before a backup".into());
+        }
+        self.until("the device backs up again", async || run(Action::BackUp).await).await?;
+        self.until("the repository has healed", async || Ok(self.get(&path).await?["damage"].is_null())).await
+    }
+}

@@ -1,0 +1,122 @@
+//! Drops the objects whose [loss](Loss) an operator has accepted, and notices when restic has repaired its index.
+//!
+//! The home cannot read an index. But only `repair index` and `prune` list the packs and then replace indexes, and both leave out
+//! the packs that are not listed.
+
+use bursar_domain::repository::{Acceptance, Access, ClientReport, Loss, Terms};
+use bursar_net::Folder;
+use bursar_protocol::{ArchiveRefusal, ArchiveRefusalCode as Code, ObjectKind, ObjectName};
+use tracing::warn;
+
+use super::{Gate, Pass};
+use crate::{
+    ArchiveStore,
+    layout::{LOST, OBJECT, file_name, if_found},
+    repository::{Catalogue, Session, Stored},
+    store::StoreError,
+};
+
+pub(super) struct LostObjects {
+    pub(super) names: Vec<ObjectName>,
+    /// What the repository has once they are dropped.
+    pub(super) loss: Option<Loss>,
+}
+
+impl ArchiveStore {
+    /// `None` if more is damaged than the operator has seen. The configuration and the last key are never given up, because no
+    /// repair could follow.
+    pub(super) async fn find_lost(&self, terms: &Terms, acceptance: Acceptance) -> Result<Option<LostObjects>, ArchiveRefusal> {
+        let copy = terms.home.copy;
+        match self.audit_damage(copy).await {
+            Err(refusal) if refusal.code == Code::ArchiveNotHere => return Ok(None),
+            audited => drop(audited?),
+        }
+        let mut names = Vec::new();
+        for name in self.damaged_names(copy) {
+            // A file can have come back, and an error of the disk can have ended.
+            match self.verify(copy, &name).await {
+                Err(refusal) if refusal.code == Code::ObjectDamaged => names.push(name),
+                Err(refusal) if refusal.code != Code::ObjectNotFound => return Err(refusal),
+                _ => {}
+            }
+        }
+        if names.len() as u64 > acceptance.objects {
+            warn!(%copy, damaged = names.len(), accepted = acceptance.objects, "more objects are damaged than accepted, dropping none");
+            return Ok(None);
+        }
+        let former = terms.loss;
+        self.read_catalogue(copy, move |catalogue| Some(LostObjects::of(catalogue, names, former))).await
+    }
+
+    /// Keeps what is left of their files under another name. An expert may still read it.
+    pub(super) async fn drop_lost(&self, terms: &Terms, lost: &LostObjects) -> Result<(), ArchiveRefusal> {
+        let copy = terms.home.copy;
+        let fence = terms.fence;
+        for mut names in lost.names.chunks(self.batch_size()).map(<[_]>::to_vec) {
+            self.in_copy(copy, move |store, folder| {
+                store.check_seal(copy, fence)?;
+                names.retain(|name| store.is_damaged(copy, name));
+                for name in &names {
+                    if_found(folder.rename(&file_name(OBJECT, name), &file_name(LOST, name)))?;
+                }
+                store.remove_objects(copy, &*folder, &names)?;
+                Ok(store.with_catalogue(copy, &*folder, |_, session| session.has_listed_packs = false)?)
+            })
+            .await?;
+        }
+        self.note_unchecked(copy);
+        Ok(())
+    }
+}
+
+impl LostObjects {
+    fn of(catalogue: &Catalogue, mut names: Vec<ObjectName>, former: Option<Loss>) -> Self {
+        let has_intact_key = catalogue.visible(ObjectKind::Keys).any(|key| names.binary_search(&key.name()).is_err());
+        let is_indispensable = |stored: Stored| match stored.kind() {
+            _ if stored.deleted.is_some() => false,
+            ObjectKind::Config => true,
+            ObjectKind::Keys => !has_intact_key,
+            _ => stored == Stored::MERGE_MARKER,
+        };
+        names.retain(|name| !Stored::parse(name).is_some_and(is_indispensable));
+        let mut loss = former;
+        for stored in names.iter().filter_map(Stored::parse) {
+            let is_indexed = matches!(stored.kind(), ObjectKind::Data | ObjectKind::Index);
+            if is_indexed || stored.kind() == ObjectKind::Snapshots {
+                let loss = loss.get_or_insert(Loss { until: catalogue.latest, needs_index_repair: false });
+                loss.until = loss.until.max(catalogue.latest);
+                loss.needs_index_repair |= is_indexed && stored.deleted.is_none();
+            }
+        }
+        Self { names, loss }
+    }
+}
+
+impl Pass {
+    pub(super) fn can_repair_index(&self) -> bool {
+        let needs_repair = self.terms.loss.is_some_and(|loss| loss.needs_index_repair);
+        needs_repair && self.terms.acceptance.is_none() && self.credential.access == Access::Backup
+    }
+}
+
+/// What a client has just done with an index.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum IndexChange {
+    Stored,
+    Deleted,
+}
+
+impl Gate {
+    /// restic deletes the former indexes when it has stored all new ones. If all were lost, it has none to delete.
+    pub(super) fn note_index_change(&self, folder: &dyn Folder, pass: &Pass, change: IndexChange) -> Result<(), StoreError> {
+        let Some(loss) = pass.terms.loss.filter(|_| pass.can_repair_index()) else { return Ok(()) };
+        let repaired_at = |catalogue: &mut Catalogue, session: &mut Session| {
+            let is_replaced = change == IndexChange::Deleted || catalogue.visible(ObjectKind::Index).count() == 1;
+            (session.has_listed_packs && is_replaced).then(|| catalogue.latest.max(loss.until.plus_ms(1)))
+        };
+        if let Some(at) = self.store().with_catalogue(self.copy, folder, repaired_at)? {
+            self.repositories.0.host.report(ClientReport::IndexRepaired { copy: self.copy, at });
+        }
+        Ok(())
+    }
+}

@@ -1,0 +1,46 @@
+//! Carries out what the terms of a repository order only once: a rollback, and the acceptance of a loss.
+
+use std::{io, sync::Arc};
+
+use bursar_domain::{Timestamp, repository::Terms};
+use bursar_macros::boxed;
+use bursar_protocol::{ArchiveRefusal, ArchiveRefusalCode as Code};
+use tracing::{info, warn};
+
+use crate::{ArchiveStore, TermsFiles};
+
+fn unstored(error: io::Error) -> ArchiveRefusal {
+    Code::DiskError.because(format!("cannot store the terms of the repository: {error}"))
+}
+
+impl ArchiveStore {
+    /// `terms` must be stored in `files`. Returns those that are stored afterwards, without the orders. After an error or a crash,
+    /// it can be repeated.
+    #[doc(hidden)]
+    #[boxed]
+    pub async fn carry_out(
+        &self,
+        files: &Arc<TermsFiles>,
+        mut terms: Arc<Terms>,
+        now: Timestamp,
+    ) -> Result<Arc<Terms>, ArchiveRefusal> {
+        let copy = terms.home.copy;
+        if let Some(rollback) = terms.rollback {
+            self.roll_back(&terms, rollback.to, now).await?;
+            bursar_net::point!("repository.rolled_back");
+            info!(%copy, to = %rollback.to, "repository rolled back");
+            // A repetition would take away what was added since, so no client gets access before this is durable.
+            terms = files.store(Terms { rollback: None, ..Terms::clone(&terms) }).await.map_err(unstored)?;
+        }
+        if let Some(acceptance) = terms.acceptance {
+            if let Some(lost) = self.find_lost(&terms, acceptance).await? {
+                // First, because nothing else shows afterwards that restic must repair the repository.
+                terms = files.store(Terms { loss: lost.loss, ..Terms::clone(&terms) }).await.map_err(unstored)?;
+                self.drop_lost(&terms, &lost).await?;
+                warn!(%copy, objects = lost.names.len(), accepted_at = %acceptance.requested, "lost objects dropped");
+            }
+            terms = files.store(Terms { acceptance: None, ..Terms::clone(&terms) }).await.map_err(unstored)?;
+        }
+        Ok(terms)
+    }
+}

@@ -1,0 +1,176 @@
+//! What the files of a copy can still do for its damaged objects.
+//!
+//! The inventory has the hash of each object. So intact contents can be recognised behind a damaged header, and under another name:
+//! a disk that returns in an older state has objects in the trash that a rollback has brought back since.
+
+use bursar_domain::{Hash, archive::CopyId, store_point::Quota};
+use bursar_net::Folder;
+use bursar_protocol::{ArchiveRefusal, ObjectInfo, ObjectKey, ObjectName};
+use ring::digest;
+use tracing::{info, warn};
+
+use super::{ArchiveStore, Author, Limits, StoreError, inventories::Durability};
+use crate::{
+    CHUNK_BYTES,
+    inventory::{Change, Entry},
+    object::{ObjectReader, has_invalid_header, rewrite_header},
+    pacer::Pacer,
+    repository::Stored,
+};
+
+impl ArchiveStore {
+    /// Returns the number of repaired objects.
+    #[doc(hidden)]
+    pub async fn repair_locally(&self, copy: CopyId) -> u64 {
+        let mut repaired = 0;
+        for name in self.damaged_names(copy) {
+            repaired += u64::from(self.try_local_repair(copy, &name).await.is_some());
+        }
+        repaired
+    }
+
+    /// `None` if the object stays damaged.
+    pub(super) async fn try_local_repair(&self, copy: CopyId, name: &ObjectName) -> Option<ObjectInfo> {
+        let repair = async {
+            self.find_hash(copy, name).await?;
+            match self.repair_header(copy, name).await? {
+                None => self.repair_from_twin(copy, name).await,
+                repaired => Ok(repaired),
+            }
+        };
+        let repaired = repair.await;
+        match &repaired {
+            Ok(Some(_)) => info!(%copy, object = %name, "repaired an object from the files of its copy"),
+            Ok(None) => {}
+            Err(error) => warn!(%copy, object = %name, %error, "cannot repair an object from the files of its copy"),
+        }
+        repaired.ok().flatten()
+    }
+
+    /// Opens a damaged object if only the header of its file is invalid. That also works on a read-only disk.
+    pub(crate) async fn open_behind_header(
+        &self,
+        copy: CopyId,
+        name: &ObjectName,
+    ) -> Result<Option<ObjectReader>, ArchiveRefusal> {
+        let name = name.clone();
+        let open = move |store: &Self, folder: Box<dyn Folder>| {
+            if !store.is_damaged(copy, &name) || !has_invalid_header(&*folder, &name)? {
+                return Ok(None);
+            }
+            store.open_damaged(copy, &*folder, name)
+        };
+        let Some(reader) = self.in_copy(copy, open).await? else { return Ok(None) };
+        Ok(self.read_to_end(reader, &mut Pacer::new(None)).await?.ok().map(ObjectReader::rewound))
+    }
+
+    /// Opens what is left of a damaged object. `None` if it has no file that can be read.
+    pub(crate) async fn open_remains(&self, copy: CopyId, name: &ObjectName) -> Result<Option<ObjectReader>, ArchiveRefusal> {
+        let name = name.clone();
+        let reader = self.in_copy(copy, move |store, folder| store.open_damaged(copy, &*folder, name)).await?;
+        Ok(reader.map(ObjectReader::salvaging))
+    }
+
+    /// It blocks, and needs the lock of the copy.
+    fn open_damaged(&self, copy: CopyId, folder: &dyn Folder, name: ObjectName) -> Result<Option<ObjectReader>, StoreError> {
+        let Some(entry) = self.vanished(copy, folder, &name)? else { return Ok(None) };
+        Ok(ObjectReader::open_as(folder, ObjectInfo { name, size: entry.size, hash: entry.hash.unwrap_or(Hash::ZERO) }).ok())
+    }
+
+    /// The inventory lacks the hash of an object if it got its entry from a damaged file. But restic names its objects after the
+    /// SHA-256 of their contents, so any file with the same key can prove to have them.
+    async fn find_hash(&self, copy: CopyId, name: &ObjectName) -> Result<(), ArchiveRefusal> {
+        let is_named_by_hash = |stored: &Stored| stored.key != ObjectKey::CONFIG;
+        let Some(damaged) = Stored::parse(name).filter(|stored| is_named_by_hash(stored) && self.lacks_any(copy, name)) else {
+            return Ok(());
+        };
+        let open = move |store: &Self, folder: Box<dyn Folder>| {
+            let files: Vec<_> = store.with_catalogue(copy, &*folder, |catalogue, _| catalogue.with_key(damaged.key).collect())?;
+            let open = |(file, size): (Stored, u64)| {
+                ObjectReader::open_as(&*folder, ObjectInfo { name: file.name(), size, hash: Hash::ZERO })
+            };
+            Ok(files.into_iter().flat_map(open).collect::<Vec<_>>())
+        };
+        for reader in self.in_copy(copy, open).await? {
+            let Some(entry) = self.entry_if_contents_have(damaged.key.id, reader).await? else { continue };
+            let name = name.clone();
+            let record = move |store: &Self, folder: Box<dyn Folder>| {
+                if store.lacks_any(copy, &name) {
+                    store.record(copy, &*folder, Change::Put(name, entry), Durability::Immediate)?;
+                }
+                Ok(store.audit(copy, &*folder).map(drop)?)
+            };
+            return self.in_copy(copy, record).await;
+        }
+        Ok(())
+    }
+
+    async fn entry_if_contents_have(&self, sha256: Hash, reader: ObjectReader) -> Result<Option<Entry>, ArchiveRefusal> {
+        let mut reader = reader.salvaging();
+        let mut id = digest::Context::new(&digest::SHA256);
+        let mut hash = blake3::Hasher::new();
+        while reader.remaining() > 0 {
+            let read;
+            (reader, read) = self.try_read(reader, CHUNK_BYTES).await?;
+            let Ok(bytes) = read else { return Ok(None) };
+            id.update(&bytes);
+            hash.update(&bytes);
+        }
+        let entry = Entry { size: reader.info.size, hash: Some(Hash(hash.finalize().into())) };
+        Ok((id.finish().as_ref() == sha256.0).then_some(entry))
+    }
+
+    /// In place, because the file has the only copy of the contents.
+    async fn repair_header(&self, copy: CopyId, name: &ObjectName) -> Result<Option<ObjectInfo>, ArchiveRefusal> {
+        let Some(ObjectReader { info: object, .. }) = self.open_behind_header(copy, name).await? else { return Ok(None) };
+        let rewrite = move |store: &Self, folder: Box<dyn Folder>| {
+            let is_unchanged = store.is_lacking(copy, &object) && has_invalid_header(&*folder, &object.name)?;
+            Ok((is_unchanged && rewrite_header(&*folder, &object)?).then_some(object))
+        };
+        let repaired = self.in_copy(copy, rewrite).await?;
+        if repaired.is_some() {
+            self.clear_damage(copy, name).await?;
+        }
+        Ok(repaired)
+    }
+
+    /// A twin is an intact object of a repository with the same key.
+    async fn repair_from_twin(&self, copy: CopyId, name: &ObjectName) -> Result<Option<ObjectInfo>, ArchiveRefusal> {
+        let Some(damaged) = Stored::parse(name) else { return Ok(None) };
+        let find = move |store: &Self, folder: Box<dyn Folder>| {
+            let mut twins: Vec<_> = store.with_catalogue(copy, &*folder, |catalogue, _| {
+                catalogue.with_key(damaged.key).map(|(twin, _)| twin.name()).collect()
+            })?;
+            twins.retain(|twin| !store.is_damaged(copy, twin));
+            if !twins.is_empty() {
+                // The repair needs the entry of the object.
+                store.vanished(copy, &*folder, &damaged.name())?;
+            }
+            Ok(twins)
+        };
+        for twin in self.in_copy(copy, find).await? {
+            let Ok(reader) = self.try_open(copy, &twin, ObjectReader::open).await?.0 else { continue };
+            let object = ObjectInfo { name: name.clone(), ..reader.info.clone() };
+            if self.is_lacking(copy, &object) {
+                let is_stored = self.store_from(copy, reader, object.clone()).await;
+                self.sweep().await;
+                if is_stored? {
+                    return Ok(Some(object));
+                }
+            }
+        }
+        Ok(None)
+    }
+
+    /// Returns `false` if the reader finds damage.
+    async fn store_from(&self, copy: CopyId, mut reader: ObjectReader, object: ObjectInfo) -> Result<bool, ArchiveRefusal> {
+        let mut upload = self.begin_upload(copy, Author::Repair, object, Limits::of_transfer(Quota::Unlimited, 0)).await?;
+        while reader.remaining() > 0 {
+            let read;
+            (reader, read) = self.try_read(reader, CHUNK_BYTES).await?;
+            let Ok(bytes) = read else { return Ok(false) };
+            upload = self.write(upload, vec![bytes]).await?;
+        }
+        self.commit(upload).await.map(|()| true)
+    }
+}

@@ -1,0 +1,99 @@
+//! Reads objects that no client asks for, to find their damage while another copy can still repair it.
+
+use std::{collections::BTreeMap, time::Duration};
+
+use bursar_domain::archive::{CopyId, Damage};
+use bursar_macros::boxed;
+use bursar_protocol::{ArchiveRefusal, ObjectName};
+use tokio::time::Instant;
+
+use super::{ArchiveStore, integrity::or_missing};
+use crate::pacer::{BLOCK_BYTES, Pacer};
+
+/// A store point is busy for this long after a request of a client.
+const BUSY_FOR: Duration = Duration::from_secs(2);
+
+/// Verifies objects one at a time, at a limited rate. The store reports the damage.
+#[doc(hidden)]
+pub struct Scrubber {
+    store: ArchiveStore,
+    pacer: Pacer,
+}
+
+impl Scrubber {
+    pub fn new(store: &ArchiveStore, bytes_per_second: Option<u64>) -> Self {
+        Self { store: store.clone(), pacer: Pacer::new(bytes_per_second) }
+    }
+
+    /// The complete copies with the sum of their [weights](Self::objects). One that cannot be read has none.
+    pub async fn copies(store: &ArchiveStore) -> Result<BTreeMap<CopyId, u64>, ArchiveRefusal> {
+        let names = store.run(|store| Ok(store.root()?.names("")?)).await?;
+        let mut copies: BTreeMap<_, _> = names.iter().filter_map(|name| Some((CopyId::parse(name)?, 0))).collect();
+        for (copy, size) in store.inventory().await? {
+            copies.insert(copy, size.bytes.saturating_add(size.objects * BLOCK_BYTES as u64));
+        }
+        Ok(copies)
+    }
+
+    /// Audits a copy, and returns its objects. The weight of each is about the number of bytes that its check costs.
+    pub async fn objects(&self, copy: CopyId) -> Result<BTreeMap<ObjectName, u64>, ArchiveRefusal> {
+        self.store.sweep().await;
+        let inventory = self.store.in_copy(copy, move |store, folder| Ok(store.audit(copy, &*folder)?)).await?;
+        Ok(inventory.objects.into_iter().map(|(name, entry)| (name, entry.size.saturating_add(BLOCK_BYTES as u64))).collect())
+    }
+
+    /// Fails only if it could not find out whether the object is intact.
+    #[boxed]
+    pub async fn verify(&mut self, copy: CopyId, name: &ObjectName) -> Result<(), ArchiveRefusal> {
+        if self.store.check(copy, name, &mut self.pacer).await? {
+            return Ok(());
+        }
+        // It may have moved to the trash, or back.
+        let former = vec![name.clone()];
+        for current in self.store.in_copy(copy, move |store, folder| Ok(store.current_names(copy, &*folder, former)?)).await? {
+            if current != *name {
+                self.store.check(copy, &current, &mut self.pacer).await?;
+            }
+        }
+        Ok(())
+    }
+
+    /// Waits for an object of which a client has read only a part, and verifies it.
+    pub async fn verify_next_read(&mut self) -> Result<(), ArchiveRefusal> {
+        let object = loop {
+            match self.store.account(|accounts| accounts.unchecked.oldest()) {
+                Some(object) => break object,
+                None => self.store.0.range_served.notified().await,
+            }
+        };
+        // An access to a deleted copy would report it as missing.
+        let exists = self.store.account(|accounts| accounts.get(object.copy).is_some());
+        let verified = if exists { self.verify(object.copy, &object.name).await } else { Ok(()) };
+        self.store.account(|accounts| accounts.unchecked.remove_oldest(&object));
+        verified
+    }
+
+    /// Whether clients are using the store point.
+    pub fn is_in_the_way(&self) -> bool {
+        self.store.account(|accounts| accounts.used_at).is_some_and(|at| at.elapsed() < BUSY_FOR)
+    }
+}
+
+impl ArchiveStore {
+    /// Checks all objects of a copy against their hashes.
+    #[boxed]
+    pub async fn scrub(&self, copy: CopyId, bytes_per_second: Option<u64>) -> Result<Option<Damage>, ArchiveRefusal> {
+        let mut scrubber = Scrubber::new(self, bytes_per_second);
+        let scrub = async {
+            for name in scrubber.objects(copy).await?.into_keys() {
+                scrubber.verify(copy, &name).await?;
+            }
+            self.audit_damage(copy).await
+        };
+        or_missing(scrub.await)
+    }
+
+    pub(crate) fn note_client(&self) {
+        self.account(|accounts| accounts.used_at = Some(Instant::now()));
+    }
+}

@@ -1,0 +1,349 @@
+//! Damage in the files of a repository is repaired from the mirror, or ended by the steps that its alert prints.
+//!
+//! The quick tier has Debian's restic, which retries even a permanent error for a minute, and lacks the `repair` commands.
+
+use std::{
+    fs,
+    os::unix::fs::symlink,
+    path::{Path, PathBuf},
+    time::{Duration, Instant},
+};
+
+use bursar_testing::scaled;
+use bursar_wire::{alerts::Alert, archives::Archive, mirrors::MirrorState, servers::ServerCondition};
+
+use crate::support::{
+    archives::read,
+    mirrors::{have_same_objects, object_files},
+    restic::{Laptop, restic},
+    stderr_of,
+    storage::alerts,
+    until,
+};
+
+/// restic retries for 15 minutes.
+const COMMAND_TIME_MAX: Duration = Duration::from_secs(30);
+const HEADER_BYTES: usize = 56;
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum File {
+    Config,
+    Key,
+    Index,
+    Snapshot,
+    /// The largest one, which has the contents of files.
+    Pack,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Harm {
+    Missing,
+    Truncated,
+    Flipped,
+    Unreadable,
+}
+
+const HARMS: [Harm; 4] = [Harm::Missing, Harm::Truncated, Harm::Flipped, Harm::Unreadable];
+
+impl File {
+    /// The oldest snapshot, or else the largest file of its kind.
+    fn in_directory(self, directory: &Path) -> PathBuf {
+        let prefix = match self {
+            Self::Config => "object.config.",
+            Self::Key => "object.keys.",
+            Self::Index => "object.index.",
+            Self::Snapshot => "object.snapshots.",
+            Self::Pack => "object.data.",
+        };
+        let names = object_files(directory).into_iter().filter(|name| name.starts_with(prefix));
+        let name = match self {
+            Self::Snapshot => names.min_by_key(|name| name.rsplit('.').next().map(str::to_owned)),
+            _ => names.max_by_key(|name| fs::metadata(directory.join(name)).expect("a file").len()),
+        };
+        directory.join(name.expect("the repository has such a file"))
+    }
+}
+
+impl Harm {
+    /// Returns the former contents.
+    fn strike(self, path: &Path) -> Vec<u8> {
+        let intact = fs::read(path).expect("the file");
+        let middle = (HEADER_BYTES + intact.len()) / 2;
+        let mut flipped = intact.clone();
+        flipped[middle] ^= 1;
+        match self {
+            Self::Missing => fs::remove_file(path),
+            Self::Truncated => fs::write(path, &intact[..middle]),
+            Self::Flipped => fs::write(path, flipped),
+            // Permissions would not stop a server that runs as root.
+            Self::Unreadable => fs::remove_file(path).and_then(|()| symlink("nowhere", path)),
+        }
+        .expect("the file is damaged");
+        intact
+    }
+}
+
+/// The output of a command, and whether it has succeeded.
+struct Outcome {
+    is_success: bool,
+    text: String,
+}
+
+impl Laptop {
+    async fn archive(&self) -> Archive {
+        read(&self.vault.client, "archives/1").await
+    }
+
+    async fn home_directory(&self) -> PathBuf {
+        self.vault.directory_of(&self.archive().await)
+    }
+
+    /// With several files in one pack, so that a part of it can be saved.
+    fn back_up_new_files(&self) {
+        self.shell.output_of("for number in 1 2 3 4; do head -c 200000 /dev/urandom >files/$number; done");
+        self.restic("laptop", "backup files");
+    }
+
+    /// Runs a command of the operator or of the device, which must not wait for retries.
+    fn run_at_once(&self, command: &str) -> Outcome {
+        let line = command.strip_prefix("restic ").map_or_else(|| command.to_owned(), |arguments| restic("laptop", arguments));
+        let began = Instant::now();
+        let output = self.shell.run(&line);
+        let text = format!("{}{}", String::from_utf8_lossy(&output.stdout), stderr_of(&output));
+        assert!(began.elapsed() < COMMAND_TIME_MAX, "`{command}` took {:?}: {text}", began.elapsed());
+        println!("$ {command}\n{text}");
+        Outcome { is_success: output.status.success(), text }
+    }
+
+    fn succeed_at_once(&self, command: &str) {
+        assert!(self.run_at_once(command).is_success, "`{command}` has failed");
+    }
+
+    async fn firing_alert(&self, kind: &str) -> Option<Alert> {
+        alerts(&self.vault.fleet, Some("condition=firing")).await.into_iter().find(|alert| alert.kind == kind)
+    }
+
+    /// The commands that `bursar alert show` prints for an alert of this kind.
+    async fn printed_steps(&self, kind: &str) -> Vec<String> {
+        let alert = until("the alert fires", async || self.firing_alert(kind).await).await;
+        let shown = self.shell.output_of(&format!("bursar alert show {}", alert.id));
+        shown.lines().filter_map(|line| line.trim().strip_prefix("run: ")).map(str::to_owned).collect()
+    }
+
+    async fn follow_the_alert(&self, kind: &str) {
+        let has_repair_commands = scaled(false, true);
+        for step in self.printed_steps(kind).await {
+            if step.starts_with("bursar archive verify") {
+                let advice = self.run_at_once(&step).text;
+                let salvage = advice.split('`').find(|part| part.starts_with("restic repair packs"));
+                salvage.filter(|_| has_repair_commands).into_iter().for_each(|command| self.succeed_at_once(command));
+            } else if step.starts_with("bursar archive accept-loss") {
+                self.succeed_at_once(&format!("{step} --yes"));
+                assert_eq!(self.archive().await.last_backup_at, None, "the device counts as backed up");
+            } else if has_repair_commands || !step.starts_with("restic repair snapshots") {
+                let step = if has_repair_commands { step } else { step.replace("repair index", "rebuild-index") };
+                self.succeed_at_once(&step.replace("PATH", "files"));
+            }
+        }
+    }
+
+    async fn follow_the_alert_of_the_mirror(&self) {
+        until("only the mirror is damaged", async || self.archive().await.damage.is_none().then_some(())).await;
+        let accept = "bursar archive accept-loss id:2";
+        until("the mirror has its alert", async || {
+            let alert = self.firing_alert("archive_damaged").await?;
+            self.shell.output_of(&format!("bursar alert show {}", alert.id)).contains(accept).then_some(())
+        })
+        .await;
+        self.succeed_at_once(&format!("{accept} --yes"));
+    }
+
+    async fn until_healed(&self) {
+        until("the alert has ended", async || {
+            let archive = self.archive().await;
+            let is_quiet = self.firing_alert("archive_damaged").await.is_none();
+            (is_quiet && archive.damage.is_none() && archive.last_backup_at.is_some()).then_some(())
+        })
+        .await;
+        self.assert_restores("laptop");
+    }
+}
+
+async fn end_damage_without_a_mirror(file: File, harms: &[Harm]) {
+    let laptop = Laptop::with_backup().await;
+    for harm in harms {
+        println!("{file:?}, {harm:?}");
+        laptop.back_up_new_files();
+        harm.strike(&file.in_directory(&laptop.home_directory().await));
+        assert!(!laptop.run_at_once("restic check --read-data").is_success);
+        laptop.follow_the_alert("archive_damaged").await;
+        laptop.until_healed().await;
+    }
+}
+
+/// Nothing can replace these files, except a copy of them.
+async fn state_the_loss_without_a_mirror(file: File, statement: &str) {
+    let laptop = Laptop::with_backup().await;
+    let path = file.in_directory(&laptop.home_directory().await);
+    for harm in HARMS {
+        println!("{file:?}, {harm:?}");
+        let intact = harm.strike(&path);
+        assert!(!laptop.run_at_once("restic snapshots").is_success);
+        let steps = laptop.printed_steps("archive_damaged").await;
+        let verify = steps.first().expect("a first step");
+        let advice = laptop.run_at_once(verify).text;
+        assert!(advice.contains(statement) && advice.contains("all snapshots are lost"), "{advice}");
+        let accept = steps.iter().find(|step| step.contains("accept-loss")).expect("a step that accepts the loss");
+        assert!(!laptop.run_at_once(&format!("{accept} --yes")).is_success);
+
+        let _missing_already = fs::remove_file(&path);
+        fs::write(&path, intact).expect("the file is back");
+        laptop.succeed_at_once(verify);
+        laptop.until_healed().await;
+    }
+}
+
+/// No scrub and no operator helps.
+async fn restore_with_a_mirror(files: &[File], harms: &[Harm]) {
+    let (laptop, copies) = Laptop::mirrored(1).await;
+    for (file, harm) in files.iter().flat_map(|file| harms.iter().map(move |harm| (file, harm))) {
+        println!("{file:?}, {harm:?}");
+        harm.strike(&file.in_directory(&copies[0]));
+        laptop.succeed_at_once("restic restore latest --target restored");
+        laptop.shell.output_of("diff -r files restored/files && rm -r restored");
+        until("the file is repaired", async || have_same_objects(&copies).then_some(())).await;
+        laptop.until_healed().await;
+    }
+    assert_eq!(alerts(&laptop.vault.fleet, Some("kind=archive_damaged")).await, []);
+}
+
+/// `restic check` reads no pack, and a backup stores nothing that the index has.
+#[tokio::test(flavor = "multi_thread")]
+async fn backup_that_refers_to_a_lost_pack_does_not_count() {
+    let laptop = Laptop::with_backup().await;
+    Harm::Missing.strike(&File::Pack.in_directory(&laptop.home_directory().await));
+
+    laptop.succeed_at_once("restic backup --force files");
+
+    laptop.until_alert("archive_damaged").await;
+    assert_eq!(laptop.archive().await.last_backup_at, None);
+    laptop.follow_the_alert("archive_damaged").await;
+    laptop.until_healed().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs a current restic"]
+async fn damaged_pack_is_ended() {
+    end_damage_without_a_mirror(File::Pack, &HARMS).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs a current restic"]
+async fn damaged_index_is_ended() {
+    end_damage_without_a_mirror(File::Index, &HARMS).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs a current restic"]
+async fn damaged_snapshot_is_ended() {
+    end_damage_without_a_mirror(File::Snapshot, &HARMS).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs a current restic"]
+async fn loss_of_the_configuration_is_stated() {
+    state_the_loss_without_a_mirror(File::Config, "without its configuration").await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs a current restic"]
+async fn loss_of_the_only_key_is_stated() {
+    state_the_loss_without_a_mirror(File::Key, "without a key").await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn first_restore_uses_the_mirror() {
+    restore_with_a_mirror(&[File::Index, File::Pack], &[Harm::Truncated]).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs a current restic"]
+async fn first_restore_uses_the_mirror_for_each_kind_of_damage() {
+    restore_with_a_mirror(&[File::Config, File::Key, File::Index, File::Snapshot, File::Pack], &HARMS).await;
+}
+
+/// The alert of the home comes first, and the mirror then keeps the damaged pack in its trash.
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs a current restic"]
+async fn damage_in_both_copies_is_ended() {
+    let (laptop, copies) = Laptop::mirrored(1).await;
+    for copy in &copies {
+        Harm::Missing.strike(&File::Pack.in_directory(copy));
+    }
+    assert!(!laptop.run_at_once("restic restore latest --target partly").is_success);
+
+    laptop.until_alert("archive_damaged").await;
+    for command in ["bursar archive accept-loss laptop --yes", "restic repair index", "restic backup --force files"] {
+        laptop.succeed_at_once(command);
+    }
+    laptop.follow_the_alert_of_the_mirror().await;
+    laptop.vault.until_mirrored(1).await;
+    laptop.until_healed().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn stray_file_and_flipped_header_lose_nothing() {
+    let laptop = Laptop::with_backup().await;
+    let directory = laptop.home_directory().await;
+    let pack = File::Pack.in_directory(&directory);
+    let intact = fs::read(&pack).expect("the pack");
+    let mut flipped = intact.clone();
+    flipped[20] ^= 1;
+    fs::write(&pack, flipped).expect("the header is damaged");
+
+    laptop.succeed_at_once(&format!("bursar archive export {} --out exported", directory.display()));
+    laptop.shell.output_of("restic --no-cache --repo exported check --read-data");
+    laptop.assert_restores("laptop");
+    assert!(fs::read(&pack).expect("the pack") == intact, "the header is not repaired");
+
+    let stray = PathBuf::from(format!("{}.bak", pack.display()));
+    fs::copy(&pack, &stray).expect("a copy");
+    laptop.succeed_at_once("bursar archive verify laptop");
+    fs::remove_file(&stray).expect("the copy is removed");
+    laptop.run_at_once("bursar archive verify laptop");
+    laptop.until_alert("archive_damaged").await;
+    laptop.succeed_at_once("bursar archive accept-loss laptop --yes");
+    laptop.until_healed().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn server_that_returns_to_an_older_state_as_a_whole_raises_an_alert() {
+    let mut laptop = Laptop::with_backup().await;
+    let (home, _) = laptop.servers().await;
+    let directories = format!("{} {}", laptop.vault.servers[home].dir.display(), laptop.home_directory().await.display());
+    laptop.vault.servers[home].kill();
+    laptop.shell.output_of(&format!("tar --create --absolute-names --file machine.tar {directories}"));
+    laptop.vault.servers[home].start();
+    laptop.vault.servers[home].wait_for_condition(&laptop.vault.fleet, ServerCondition::Online).await;
+    laptop.back_up_new_files();
+    laptop.until_repository("the ledger has both snapshots", |repository| repository.snapshots == 2).await;
+
+    laptop.vault.servers[home].kill();
+    laptop.shell.output_of(&format!("rm -r {directories} && tar --extract --absolute-names --file machine.tar"));
+    laptop.vault.servers[home].start();
+
+    laptop.follow_the_alert("snapshots_vanished").await;
+    laptop.assert_restores("laptop");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn idle_mirror_whose_directory_is_gone_is_filled_again() {
+    let (laptop, copies) = Laptop::mirrored(1).await;
+    fs::remove_dir_all(&copies[1]).expect("the directory is removed");
+
+    until("the mirror has its objects again", async || have_same_objects(&copies).then_some(())).await;
+
+    let events = laptop.vault.run("event list --subject archive:2");
+    assert!(events.contains("missing"), "{events}");
+    until("it is in sync", async || (laptop.vault.mirror_status(1).await.state == MirrorState::InSync).then_some(())).await;
+}
