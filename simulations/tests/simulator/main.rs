@@ -11,6 +11,7 @@ mod artifacts;
 mod certificates;
 mod composition;
 mod coverage;
+mod data_path;
 mod determinism;
 mod devices;
 mod emergencies;

@@ -1,0 +1,171 @@
+//! What a repository should show: a list of visible sets.
+
+use std::{
+    collections::BTreeMap,
+    fmt,
+    ops::{BitAnd, BitOr, BitOrAssign, Sub},
+};
+
+use bursar_protocol::ArchiveRefusalCode as Code;
+
+/// There are only a few, so that they are often uploaded again.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Object {
+    LargePack,
+    SmallPack,
+    Index,
+    Snapshot,
+}
+
+impl Object {
+    pub const ALL: [Self; 4] = [Self::LargePack, Self::SmallPack, Self::Index, Self::Snapshot];
+}
+
+#[derive(Clone, Copy, Default, PartialEq, Eq)]
+pub struct Objects(u8);
+
+/// The end of the step with this number.
+pub type Moment = u32;
+
+/// The credential that a request uses.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Client {
+    Backup,
+    Append,
+    Restore,
+    Revoked,
+    RestoreAt(Moment),
+}
+
+#[derive(Clone)]
+pub struct Model {
+    pub visible: Objects,
+    pub past: BTreeMap<Moment, Objects>,
+    /// Earlier moments have left the trash.
+    pub horizon: Moment,
+    pub refuses_deletions: bool,
+}
+
+impl Model {
+    pub fn empty(horizon: Moment) -> Self {
+        Self { visible: Objects::NONE, past: BTreeMap::from([(horizon, Objects::NONE)]), horizon, refuses_deletions: false }
+    }
+
+    pub fn put(&mut self, object: Object, client: Client) -> Result<(), Code> {
+        match client {
+            Client::Backup | Client::Append => self.visible |= object.into(),
+            Client::Restore | Client::RestoreAt(_) => return Err(Code::AccessDenied),
+            Client::Revoked => return Err(Code::TicketInvalid),
+        }
+        Ok(())
+    }
+
+    pub fn delete(&mut self, object: Object, client: Client) -> Result<(), Code> {
+        if client == Client::Revoked {
+            return Err(Code::TicketInvalid);
+        }
+        if self.visible.contains(object) && (client != Client::Backup || self.refuses_deletions) {
+            return Err(Code::AccessDenied);
+        }
+        self.visible = self.visible - object.into();
+        Ok(())
+    }
+
+    /// The last recorded moment up to this one, unless it has left the trash.
+    pub fn reachable(&self, moment: Moment) -> Option<Moment> {
+        self.past.range(..=moment).next_back().map(|(moment, _)| *moment).filter(|moment| *moment >= self.horizon)
+    }
+
+    /// The objects that are visible at some time from `moment` on.
+    pub fn ever_visible(&self, moment: Moment) -> Objects {
+        self.past.range(moment..).fold(self.visible, |objects, (_, visible)| objects | *visible)
+    }
+
+    /// The objects that are visible at all times from `moment` on.
+    pub fn always_visible(&self, moment: Moment) -> Objects {
+        self.past.range(moment..).fold(self.visible, |objects, (_, visible)| objects & *visible)
+    }
+
+    /// The visible objects and the trash.
+    pub fn needed(&self) -> Objects {
+        self.ever_visible(self.horizon)
+    }
+
+    pub fn lose(&mut self, lost: Objects) {
+        for objects in self.past.values_mut().chain([&mut self.visible]) {
+            *objects = *objects - lost;
+        }
+    }
+
+    /// A mirror has not changed in the moments that it has missed.
+    pub fn replacing(mut self, home: &Self) -> Self {
+        for moment in home.past.keys().filter(|moment| **moment >= self.horizon) {
+            self.past.entry(*moment).or_insert(self.visible);
+        }
+        Self { refuses_deletions: home.refuses_deletions, ..self }
+    }
+}
+
+impl Objects {
+    pub const NONE: Self = Self(0);
+
+    pub fn is_empty(self) -> bool {
+        self == Self::NONE
+    }
+
+    pub fn contains(self, object: Object) -> bool {
+        !(self & object.into()).is_empty()
+    }
+
+    pub fn iter(self) -> impl Iterator<Item = Object> {
+        Object::ALL.into_iter().filter(move |object| self.contains(*object))
+    }
+}
+
+impl From<Object> for Objects {
+    fn from(object: Object) -> Self {
+        Self(1 << object as u8)
+    }
+}
+
+impl FromIterator<Object> for Objects {
+    fn from_iter<I: IntoIterator<Item = Object>>(objects: I) -> Self {
+        objects.into_iter().fold(Self::NONE, |all, object| all | object.into())
+    }
+}
+
+impl BitOr for Objects {
+    type Output = Self;
+
+    fn bitor(self, other: Self) -> Self {
+        Self(self.0 | other.0)
+    }
+}
+
+impl BitOrAssign for Objects {
+    fn bitor_assign(&mut self, other: Self) {
+        self.0 |= other.0;
+    }
+}
+
+impl BitAnd for Objects {
+    type Output = Self;
+
+    fn bitand(self, other: Self) -> Self {
+        Self(self.0 & other.0)
+    }
+}
+
+impl Sub for Objects {
+    type Output = Self;
+
+    fn sub(self, other: Self) -> Self {
+        Self(self.0 & !other.0)
+    }
+}
+
+impl fmt::Debug for Objects {
+    fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
+        formatter.debug_set().entries(self.iter()).finish()
+    }
+}
