@@ -10,7 +10,7 @@ use std::{
 };
 
 use bursar_testing::scaled;
-use bursar_wire::{alerts::Alert, archives::Archive, mirrors::MirrorState, servers::ServerCondition};
+use bursar_wire::{alerts::Alert, archives::Archive, mirrors::MirrorState, repositories::Repository, servers::ServerCondition};
 
 use crate::support::{
     archives::read,
@@ -232,6 +232,31 @@ async fn backup_that_refers_to_a_lost_pack_does_not_count() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn only_a_repair_of_the_index_and_then_a_backup_end_a_loss() {
+    let laptop = Laptop::with_backup().await;
+    Harm::Missing.strike(&File::Pack.in_directory(&laptop.home_directory().await));
+    laptop.run_at_once("bursar archive verify laptop");
+    laptop.succeed_at_once("bursar archive accept-loss laptop --yes");
+    let next_step_with = async |snapshots| {
+        let is_reported = |repository: &Repository| repository.snapshots == snapshots && !repository.pending;
+        laptop.until_repository("the ledger has the snapshots", is_reported).await.damage.expect("a loss").code
+    };
+
+    assert!(!laptop.run_at_once("restic check").is_success);
+    laptop.succeed_at_once("restic backup --force files");
+    assert_eq!(next_step_with(2).await, "needs_index_repair");
+
+    laptop.succeed_at_once("restic rebuild-index");
+    // Like `repair snapshots --forget`, it replaces snapshots.
+    laptop.succeed_at_once("restic tag --add rewritten");
+    laptop.succeed_at_once("restic forget --keep-last 1");
+    assert_eq!(next_step_with(1).await, "needs_backup");
+
+    laptop.succeed_at_once("restic backup --force files");
+    laptop.until_healed().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
 #[ignore = "needs a current restic"]
 async fn damaged_pack_is_ended() {
     end_damage_without_a_mirror(File::Pack, &HARMS).await;
@@ -264,6 +289,18 @@ async fn loss_of_the_only_key_is_stated() {
 #[tokio::test(flavor = "multi_thread")]
 async fn first_restore_uses_the_mirror() {
     restore_with_a_mirror(&[File::Index, File::Pack], &[Harm::Truncated]).await;
+}
+
+/// restic 0.14 does not ask again for bytes that are wrong.
+#[tokio::test(flavor = "multi_thread")]
+async fn flipped_bit_fails_at_most_one_restore() {
+    let (laptop, copies) = Laptop::mirrored(1).await;
+    Harm::Flipped.strike(&File::Pack.in_directory(&copies[0]));
+
+    laptop.run_at_once("restic restore latest --target first");
+
+    until("the pack is repaired", async || have_same_objects(&copies).then_some(())).await;
+    laptop.until_healed().await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -310,10 +347,8 @@ async fn stray_file_and_flipped_header_lose_nothing() {
     fs::copy(&pack, &stray).expect("a copy");
     laptop.succeed_at_once("bursar archive verify laptop");
     fs::remove_file(&stray).expect("the copy is removed");
-    laptop.run_at_once("bursar archive verify laptop");
-    laptop.until_alert("archive_damaged").await;
-    laptop.succeed_at_once("bursar archive accept-loss laptop --yes");
-    laptop.until_healed().await;
+    laptop.succeed_at_once("bursar archive verify laptop");
+    assert_eq!(laptop.archive().await.damage, None);
 }
 
 #[tokio::test(flavor = "multi_thread")]

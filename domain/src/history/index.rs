@@ -68,7 +68,8 @@ fn backup_day(state: &State, event: &Event) -> Option<(DeviceId, u64)> {
     let Event::Archive(archive::Event::Repository { archive, event: repository::Event::Measured { .. } }) = event else {
         return None;
     };
-    let row = state.archives().get(*archive).filter(|row| !row.is_mirror())?;
+    let counts = |row: &archive::Archive| state.level() < crate::Level::SEVENTH || !row.is_unsound();
+    let row = state.archives().get(*archive).filter(|row| !row.is_mirror() && counts(row))?;
     Some((row.device, row.repository.as_ref()?.last_backup_at?.0 / DAY_MS))
 }
 

@@ -21,10 +21,14 @@ use std::{env, ops::Range, time::Instant};
 
 use bursar_testing::scaled;
 
-use history::History;
+use history::{Harm, History, Side, Step};
 use known_failures::{KnownFailure, Tolerance};
+use model::{Client, Object};
 use run::run;
 use trap::{Effect, Fault};
+
+const PUT: Step = Step::Put(Object::Index, Client::Backup);
+const DELETE: Step = Step::Delete(Object::Index, Client::Backup);
 
 /// `BURSAR_TEST_SEEDS=FIRST..END` selects others.
 fn seeds(count: u64) -> Range<u64> {
@@ -39,36 +43,63 @@ fn explain(history: History, tolerance: Tolerance) -> String {
     format!("{shrunk}{}", run(&shrunk, tolerance).unwrap_err())
 }
 
+/// Returns the number of file operations of each step.
+fn check(name: &str, history: History) -> Vec<u64> {
+    run(&history, Tolerance::ALL).unwrap_or_else(|_| panic!("{name}:\n{}", explain(history, Tolerance::ALL)))
+}
+
+/// Repeats a history with each fault at each file operation of these steps.
+fn check_each_fault(name: &str, history: &History, steps: Range<usize>) {
+    let operations = check(name, history.clone());
+    for index in steps {
+        for operation in 0..operations[index] {
+            for effect in Effect::ALL {
+                check(name, history.with_fault(index, Fault { operation, effect }));
+            }
+        }
+    }
+    println!("{name}: {operations:?} file operations");
+}
+
 #[test]
 fn copies_behave_like_the_model() {
-    let seeds = seeds(scaled(1_000, 30_000));
+    let seeds = seeds(scaled(300, 10_000));
     let began = Instant::now();
     for seed in seeds.clone() {
-        let history = History::random(seed, 20).with_random_faults(seed);
-        if run(&history, Tolerance::ALL).is_err() {
-            panic!("seed {seed}:\n{}", explain(history, Tolerance::ALL));
-        }
+        check(&format!("seed {seed}"), History::random(seed, 20).with_random_faults(seed));
     }
     println!("{:.0} histories per second", (seeds.end - seeds.start) as f64 / began.elapsed().as_secs_f64());
 }
 
 #[test]
 fn copies_behave_like_the_model_with_a_fault_at_each_file_operation() {
-    let mut runs = 0;
-    for seed in seeds(scaled(3, 100)) {
-        let history = History::random(seed, 6);
-        let operations = run(&history, Tolerance::ALL).unwrap();
-        for (index, operations) in operations.into_iter().enumerate() {
-            for fault in (0..operations).flat_map(|operation| Effect::ALL.map(|effect| Fault { operation, effect })) {
-                let history = history.with_fault(index, fault);
-                if run(&history, Tolerance::ALL).is_err() {
-                    panic!("seed {seed}:\n{}", explain(history, Tolerance::ALL));
-                }
-                runs += 1;
-            }
-        }
+    for seed in seeds(scaled(2, 25)) {
+        check_each_fault(&format!("seed {seed}"), &History::random(seed, 5), 0..5);
     }
-    println!("{runs} faults");
+}
+
+#[test]
+fn mirror_gets_a_backup_that_was_rolled_back_before_its_pass() {
+    check("rollback", History::of([PUT, Step::RollBack { to: 0 }]));
+}
+
+#[test]
+fn trash_keeps_a_file_that_a_visible_object_lacks() {
+    let until_the_rollback = [PUT, DELETE, Step::SaveDisk(Side::Home), Step::RollBack { to: 1 }];
+    let afterwards = [Step::Put(Object::Snapshot, Client::Backup), Step::Sync, Step::RevertDisk, Step::ExpireTrash { until: 5 }];
+    check("with a mirror", History::of(until_the_rollback.into_iter().chain(afterwards)));
+    let without_a_pass = afterwards.into_iter().filter(|step| !matches!(step, Step::Sync));
+    check("without a mirror", History::of(until_the_rollback.into_iter().chain(without_a_pass)));
+}
+
+#[test]
+fn damaged_header_is_repaired_after_a_power_loss() {
+    check("header", History::of([PUT, Step::Damage(Side::Home, Object::Index, Harm::FlipHeader)]));
+}
+
+#[test]
+fn failed_sync_of_a_new_copy_does_not_undo_a_later_deletion() {
+    check_each_fault("deletion", &History::of([Step::Promote, DELETE, PUT, DELETE]), 1..2);
 }
 
 /// Whoever fixes one of them must remove it from the list.

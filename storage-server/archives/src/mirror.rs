@@ -39,6 +39,8 @@ use pull::Pull;
 
 /// Concurrent passes into the mirrors of one server. Each holds the listings of two copies.
 const PASSES_MAX: usize = 16;
+/// Comparisons need the same listings, and must not wait for long passes.
+const COMPARISONS_MAX: usize = 4;
 
 /// The links of the sources and mirrors on this server.
 pub type LinkFiles = OwnFiles<Link>;
@@ -84,6 +86,7 @@ struct Shared {
     /// Only one pull at a time writes into a copy.
     pulls: CopyLocks,
     passes: Semaphore,
+    comparisons: Semaphore,
 }
 
 /// The result of a repair.
@@ -111,8 +114,17 @@ impl Mirrors {
         links: Arc<LinkFiles>,
         terms: Arc<TermsFiles>,
     ) -> Self {
-        let (pacer, passes) = (Mutex::new(Pacer::new(None)), Semaphore::new(PASSES_MAX));
-        Self(Arc::new(Shared { server, host, clock, links, terms, pacer, pulls: CopyLocks::default(), passes }))
+        Self(Arc::new(Shared {
+            server,
+            host,
+            clock,
+            links,
+            terms,
+            pacer: Mutex::new(Pacer::new(None)),
+            pulls: CopyLocks::default(),
+            passes: Semaphore::new(PASSES_MAX),
+            comparisons: Semaphore::new(COMPARISONS_MAX),
+        }))
     }
 
     /// The link of a copy that has a partner. After a restore of the authority, the ledger may have other copies.

@@ -13,6 +13,7 @@ mod catalogue;
 mod damaged_file;
 mod export;
 mod forwarding;
+mod healing;
 mod home;
 mod quota;
 mod recent_puts;

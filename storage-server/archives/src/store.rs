@@ -47,6 +47,7 @@ use crate::{
     layout::{self, DELETED, INCOMING, OBJECT, PART, UPLOAD, file_name, if_found, incoming_name, is_full, object_names},
     object,
     pacer::MOVE_CHUNK_BYTES,
+    repository::Stored,
 };
 use accounts::{Account, Accounts};
 pub(crate) use accounts::{Limits, Reservation};
@@ -284,12 +285,16 @@ impl ArchiveStore {
     pub(crate) async fn list(&self, copy: CopyId) -> Result<Listing, ArchiveRefusal> {
         let listing = self.list_folder(self.in_copy(copy, |_, folder| Ok(folder)).await?).await?;
         let found: Index = listing.objects.iter().map(Key::of).collect();
-        if self.account(|accounts| accounts.indexes.get(copy) == Some(&found)) {
+        let is_complete = listing.unreadable.is_empty() && !self.has_damage(copy);
+        if is_complete && self.account(|accounts| accounts.indexes.get(copy) == Some(&found)) {
             return Ok(listing);
         }
-        let Listing { mut objects, unreadable } = listing;
+        let Listing { mut objects, mut unreadable } = listing;
         let audit = move |store: &Self, folder: Box<dyn Folder>| {
             let inventory = store.audit(copy, &*folder)?;
+            let is_stray = |name: &ObjectName| Stored::is_derived(name) && !inventory.objects.contains_key(name);
+            objects.retain(|object| !is_stray(&object.name));
+            unreadable.retain(|name| !is_stray(name));
             let differs = |object: &&ObjectInfo| {
                 inventory.objects.get(&object.name).is_some_and(|entry| entry.contradicts(Entry::from(*object)))
             };
@@ -299,9 +304,9 @@ impl ArchiveStore {
                 store.audit_suspects(copy, &*folder, suspects)?;
                 objects.retain(|object| !store.is_another_object(copy, object));
             }
-            Ok(objects)
+            Ok(Listing { objects, unreadable })
         };
-        let objects = self.in_copy(copy, audit).await?;
+        let Listing { objects, unreadable } = self.in_copy(copy, audit).await?;
         let mut unreadable = BTreeSet::from_iter(unreadable);
         self.account(|accounts| {
             let damaged = accounts.get(copy).into_iter().flat_map(|account| account.damaged.keys());

@@ -168,7 +168,9 @@ fn unasked_copy(state: &domain::State, id: ArchiveId) -> Option<Warning> {
     let other = mirror::partner(state, archive)?;
     (archive.repair_until.is_some() || !other.is_home_readable(state)).then(|| Warning {
         code: "other_copy".to_owned(),
-        detail: "Its other copy may have these objects, and repairs them as soon as it can be read.".to_owned(),
+        detail:
+            "Its other copy may have these objects intact, and deletes them too if you accept the loss. Bring it online first."
+                .to_owned(),
     })
 }
 

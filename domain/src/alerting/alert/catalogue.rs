@@ -83,6 +83,7 @@ impl Kind {
     }
 
     /// The steps of its remedy that can work for a subject.
+    #[doc(hidden)]
     pub fn steps_for(self, state: &State, subject: ObjectRef) -> impl Iterator<Item = &'static Step> {
         self.entry().remedy.iter().filter(move |step| situation::all_hold(step.situations, state, subject))
     }
@@ -467,16 +468,18 @@ catalogue! {
             Step::manual("If the source of this mirror has an alert too, deal with that first.").only_if(&[Situation::Mirror]),
             Step::manual("Without restic, upload the damaged objects again, or delete them.")
                 .only_if(&[Situation::Objects, Situation::Source, Situation::DirectoryPresent]),
+            Step::manual("The next step needs feature level 7, so finalize the upgrade first.")
+                .only_if(&[Situation::Restic, Situation::DirectoryPresent, Situation::BelowSeventhLevel]),
             Step::checked(Check::NoDamagedObjects, "If the files of restic cannot be brought back, accept their loss.")
                 .with("bursar archive accept-loss ARCHIVE")
                 .only_if(&[Situation::Restic, Situation::DirectoryPresent]),
-            Step::checked(Check::IndexRepaired, "On the device, repair the index. Before restic 0.16, use `restic rebuild-index`.")
+            Step::checked(Check::IndexRepaired, "On the device, repair the index with a credential that can delete. Before restic 0.16, use `restic rebuild-index`.")
                 .with("restic repair index")
                 .only_if(WITH_RESTIC_DEVICE),
-            Step::checked(Check::Ended, "Back up again. That stores the lost data, as far as the device still has it.")
+            Step::checked(Check::Ended, "Back up each path of the device again. That stores the lost data, as far as the device still has it.")
                 .with("restic backup --force PATH")
                 .only_if(WITH_RESTIC_DEVICE),
-            Step::manual("If `restic check` still finds errors, remove the lost files from the older snapshots.")
+            Step::manual("Only then run `restic check`. If it finds errors, remove the lost files from the older snapshots.")
                 .with("restic repair snapshots --forget")
                 .only_if(WITH_RESTIC_DEVICE),
             Step::checked(Check::Ended, "Confirm that the archive is intact.").with("bursar archive show ARCHIVE"),
@@ -751,7 +754,7 @@ catalogue! {
         cause: "A repository lacks snapshots that no client has deleted, as when its server returns to an older state as a whole.",
         effects: "These snapshots cannot be restored. Other archives of the server may have lost their newest objects too.",
         remedy: &[
-            Step::manual("If a newer state of the machine exists, return to it. The snapshots that a mirror has come back by themselves.")
+            Step::manual("If a newer state of the machine exists, return to it. A mirror brings back the snapshots that it has.")
                 .with("bursar archive show ARCHIVE"),
             Step::manual("On the device, repair the index. A backup that was running can refer to lost packs.")
                 .with("restic repair index"),

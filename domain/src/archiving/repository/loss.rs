@@ -22,7 +22,7 @@ use crate::{
     time::Timestamp,
 };
 
-use super::{Event, emit, existing, find, next_cursor, refresh_terms};
+use super::{Event, Usage, emit, existing, find, next_cursor, refresh_terms};
 
 /// The decision of an operator to give up the damaged objects.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -44,6 +44,7 @@ pub struct Loss {
 }
 
 /// What a repository waits for after an acceptance.
+#[doc(hidden)]
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Healing {
     Removal,
@@ -60,6 +61,7 @@ impl Loss {
 
 impl Archive {
     /// `None` also if no device can back up to it.
+    #[doc(hidden)]
     pub fn healing(&self) -> Option<Healing> {
         let repository = self.repository.as_deref().filter(|_| self.status.is_stored())?;
         if repository.acceptance.is_some() {
@@ -70,11 +72,12 @@ impl Archive {
             return Some(Healing::IndexRepair);
         }
         // An adopted repository has no usage until its home reports it.
-        let is_measured = repository.usage.initialized.is_some();
+        let is_measured = repository.usage != Usage::EMPTY;
         (is_measured && repository.usage.last_snapshot <= Some(loss.until)).then_some(Healing::Backup)
     }
 
     /// Whether its snapshots can lack data. Damage does not count while the mirror is repairing it.
+    #[doc(hidden)]
     pub fn is_unsound(&self) -> bool {
         (self.damage.is_some() && self.repair_until.is_none()) || self.healing().is_some()
     }

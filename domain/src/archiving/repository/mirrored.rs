@@ -30,11 +30,17 @@ pub(crate) fn note_gap(state: &mut State, id: ArchiveId) {
 /// Gives the losses of both copies to the one that serves the device next. A lagging mirror can lack the repair of the index.
 fn inherit_loss(state: &mut State, heir: ArchiveId, mirror: ArchiveId) {
     let Some((row, own)) = find(state, mirror) else { return };
+    let behind_since = row.as_mirror.as_ref().and_then(|mirror| mirror.behind_since);
     let mut of_source = of_source(state, row).and_then(|source| source.loss);
-    if let Some((loss, since)) = of_source.as_mut().zip(row.as_mirror.as_ref().and_then(|mirror| mirror.behind_since)) {
+    if let Some((loss, since)) = of_source.as_mut().zip(behind_since) {
         loss.needs_index_repair |= since <= loss.until;
     }
-    let both = || of_source.into_iter().chain(own.loss);
+    let mut of_mirror = own.loss;
+    // A mirror that has caught up has the index of its source. The later time replaces the record of its server.
+    if let Some(loss) = of_mirror.as_mut().filter(|_| behind_since.is_none()) {
+        *loss = Loss { until: loss.until.plus_ms(1), needs_index_repair: false };
+    }
+    let both = || of_source.into_iter().chain(of_mirror);
     let needs_index_repair = both().any(|loss| loss.needs_index_repair);
     let Some(until) = both().map(|loss| loss.until).max() else { return };
     change(state, heir, |heir| heir.loss = Some(Loss { until, needs_index_repair }));

@@ -32,7 +32,7 @@ pub enum ClientReport {
     FormerCredentials { guid: ArchiveGuid, credentials: Vec<Credential> },
     /// The certificate authority of the server's certificate for devices. See [`device_ca::fingerprint`].
     DeviceCa(Hash),
-    /// From the home: after a [loss](super::Loss), a client has compared the index with the packs, and has replaced it.
+    /// From the home: after a [loss](super::Loss), a client has repaired the index, and has made no backup up to `at`.
     IndexRepaired { copy: CopyId, at: Timestamp },
 }
 

@@ -98,7 +98,7 @@ fn have_snapshots_vanished(state: &State, archive: &Archive, repository: &Reposi
     let may_be_given_up =
         repository.acceptance.is_some() || repository.loss.is_some_and(|loss| former.last_snapshot <= Some(loss.until));
     // A deletion is never earlier than the arrival of its object.
-    let latest_change = usage.last_snapshot.max(usage.last_deletion).max(Some(repository.trash.horizon));
+    let latest_change = usage.last_snapshot.max(usage.last_deletion);
     let has_deleted = usage.last_deletion > former.last_deletion || usage.trash_bytes > former.trash_bytes;
     let are_fewer = latest_change < former.last_snapshot || (usage.snapshots < former.snapshots && !has_deleted);
     are_fewer && is_comparable && !may_be_given_up && !archive.is_mirror()

@@ -115,6 +115,25 @@ fn mirror_that_takes_over_inherits_the_loss() {
 }
 
 #[test]
+fn mirror_that_has_caught_up_since_its_own_loss_needs_no_repair() {
+    let mut fleet = three_snapshots();
+    fleet.add_offsite(1);
+    fleet.run(ADMINISTRATOR, Fleet::mirroring(Fleet::DESTINATION, Some(Fleet::OFFSITE)));
+    fleet.settle();
+    let mirror = fleet.mirror_of(ARCHIVE);
+    fleet.catch_up(ARCHIVE, None);
+    fleet.set_damage(mirror, Some(Damage::Objects { count: 1, first: "data".into() }));
+    fleet.run(ADMINISTRATOR, Fleet::on_repository(mirror, repository::Command::AcceptLoss));
+    fleet.drop_lost_objects(mirror, Some(LOST_PACK));
+    fleet.report_usage(mirror, usage(4, 6_000));
+    fleet.catch_up(ARCHIVE, None);
+
+    fleet.set_condition(DISK, MISSING);
+    fleet.run(ADMINISTRATOR, Fleet::promotion(ARCHIVE, Target::InPlace));
+    assert_eq!(fleet.archive(mirror).healing(), None);
+}
+
+#[test]
 fn home_keeps_a_loss_that_a_restored_ledger_lacks() {
     let mut fleet = damaged();
     fleet.run(ADMINISTRATOR, Fleet::on_repository(ARCHIVE, repository::Command::AcceptLoss));
@@ -138,6 +157,19 @@ fn snapshots_vanish_unless_they_are_deleted() {
         fleet.report_usage(ARCHIVE, reported);
         assert_eq!(firing(&fleet, Kind::SnapshotsVanished, ARCHIVE).is_some(), have_vanished, "{reported:?}");
     }
+}
+
+#[test]
+fn newest_snapshot_vanishes_after_the_trash_was_emptied() {
+    let mut fleet = three_snapshots();
+    fleet.report_usage(ARCHIVE, Usage { last_deletion: Some(Timestamp(3_500)), trash_bytes: 10, ..usage(3, 3_000) });
+    fleet.run(ADMINISTRATOR, Fleet::on_repository(ARCHIVE, repository::Command::EmptyTrash));
+    fleet.store_terms(ARCHIVE);
+    fleet.report_usage(ARCHIVE, usage(3, 3_000));
+    assert_eq!(firing(&fleet, Kind::SnapshotsVanished, ARCHIVE), None);
+
+    fleet.report_usage(ARCHIVE, usage(3, 2_000));
+    assert_eq!(firing(&fleet, Kind::SnapshotsVanished, ARCHIVE), Some(Reason::NotDeleted));
 }
 
 #[test]

@@ -87,6 +87,10 @@ pub struct Entry {
 pub struct History(pub Vec<Entry>);
 
 impl History {
+    pub fn of(steps: impl IntoIterator<Item = Step>) -> Self {
+        Self((1..).zip(steps.into_iter().chain(ENDING)).map(|(moment, step)| Entry { moment, step, fault: None }).collect())
+    }
+
     /// Each history leaves out some kinds of steps, so that the others meet more often.
     pub fn random(seed: u64, length: Moment) -> Self {
         let dice = &mut Dice::new(seed);
@@ -102,7 +106,7 @@ impl History {
             let draw = dice.pick(&kinds);
             steps.push(draw(&mut Choices { dice, objects, moment }));
         }
-        Self((1..).zip(steps.into_iter().chain(ENDING)).map(|(moment, step)| Entry { moment, step, fault: None }).collect())
+        Self::of(steps)
     }
 
     pub fn with_random_faults(mut self, seed: u64) -> Self {

@@ -366,8 +366,7 @@ impl Run {
         self.deliver_terms(Side::Home).await?;
         let lost = self.lost_objects()?;
         let damaged = self.scrub_and_repair(Side::Home).await?;
-        let is_explained = if damaged == 0 { lost.is_empty() } else { !lost.is_empty() || self.risks.has_stray_files };
-        if !is_explained {
+        if (damaged == 0) != lost.is_empty() {
             return Err(format!("the home reports {damaged} damaged objects, but no disk has {lost:?}"));
         }
         if damaged > 0 {
@@ -385,7 +384,7 @@ impl Run {
         self.sync().await?;
         let damaged = self.scrub_and_repair(Side::Mirror).await?;
         let unrepairable = self.risks.harmed(Side::Mirror) - self.fleet.intact_objects(Side::Home);
-        if damaged > 0 && unrepairable.is_empty() && !self.risks.has_stray_files {
+        if damaged > 0 && unrepairable.is_empty() {
             return Err(format!("the mirror has {damaged} damaged objects that the home could repair"));
         }
         if damaged > 0 {
@@ -404,7 +403,6 @@ impl Run {
     async fn stray_file(&mut self, object: Object) -> Verdict {
         let copy = self.fleet.copy(Side::Home);
         let Some(stray) = self.fleet.machine(Side::Home).add_stray_file(copy, object) else { return Ok(()) };
-        self.risks.has_stray_files = true;
         self.repeat(async |fleet| fleet.scrub(Side::Home).await).await?;
         let _lost_with_the_power = self.fleet.machine(Side::Home).folder(copy).remove(&stray);
         Ok(())

@@ -96,7 +96,10 @@ impl Mirrors {
         if plan::digest(&own.state().await?) == digest {
             return Ok(true);
         }
-        let Some(_permit) = self.0.passes.try_acquire().ok().filter(|_| own.pairing.is_repository) else { return Ok(false) };
+        if !own.pairing.is_repository {
+            return Ok(false);
+        }
+        let _permit = self.0.comparisons.acquire().await;
         Pull::begin(own).await.map(|pull| pull.is_caught_up()).map_err(|error| self.unreadable_source(error))
     }
 

@@ -26,14 +26,13 @@ pub(crate) struct Session {
     pub(super) read_bytes: u64,
     /// Whether an object was deleted since the last snapshot arrived.
     pub(super) has_deleted: bool,
-    /// Whether the running command has listed the packs since a loss. A backup never does.
-    pub(super) has_listed_packs: bool,
     /// Whether the home is taking objects back from its mirror.
     pub(crate) is_merging: bool,
     /// See [`Usage::needed_quota`](bursar_domain::repository::Usage::needed_quota).
     pub(crate) needed_quota: Option<u64>,
     pub(super) recent_puts: RecentPuts,
     pub(super) runs: Runs,
+    pub(super) healing: super::healing::Healing,
 }
 
 /// The most bytes that a new object can have, and the reason.

@@ -61,6 +61,18 @@ impl Stored {
         Self::is_lasting(name) || name.as_str().starts_with("config.")
     }
 
+    /// Whether a person or a tool has derived the name from that of an object, as in `data.ID.TIME.bak`.
+    pub(crate) fn is_derived(name: &ObjectName) -> bool {
+        // A time has 13 digits, unlike a year or a number that people would choose.
+        let begins_with_time = |text: &str| text.bytes().take_while(u8::is_ascii_digit).count() == 13;
+        let rest = match name.as_str().splitn(3, '.').collect::<Vec<_>>()[..] {
+            ["config", time, ..] => time,
+            [kind, id, rest] if ObjectKey::parse(kind, id).is_some() => rest,
+            _ => return false,
+        };
+        begins_with_time(rest) && Self::parse(name).is_none()
+    }
+
     /// Whether the repository has it at a time in the past, or else now.
     pub(crate) fn is_visible(self, at: Option<Timestamp>) -> bool {
         match at {

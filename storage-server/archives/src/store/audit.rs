@@ -1,7 +1,8 @@
 //! Compares the inventory of a copy with its files. All functions block, and need the lock of the copy.
 //!
 //! An object is damaged if it has no file, no known hash, or the file of another object with its name. A file without an entry is
-//! added: a put records its object only after that is durable, and copies of former versions have no inventory.
+//! added: a put records its object only after that is durable, and copies of former versions have no inventory. Only a stray
+//! copy of a repository's file is ignored.
 
 use std::{collections::BTreeSet, io};
 
@@ -20,7 +21,7 @@ use crate::{
     inventory::{Change, Inventory},
     layout::{DAMAGED, OBJECT, SEAL, object_names},
     object::read_entry,
-    repository::Catalogue,
+    repository::{Catalogue, Stored},
 };
 
 /// An inventory file that has fallen behind is rewritten after one change for this many objects.
@@ -137,7 +138,7 @@ fn unknown_objects(folder: &dyn Folder, inventory: &Inventory, files: &BTreeSet<
     let mut added = Vec::new();
     for name in files {
         let known = inventory.objects.get(name);
-        if known.is_none_or(|entry| entry.hash.is_none()) {
+        if known.map_or(!Stored::is_derived(name), |entry| entry.hash.is_none()) {
             let found = read_entry(folder, name)?.filter(|found| known.is_none() || found.hash.is_some());
             added.extend(found.map(|entry| Change::Put(name.clone(), entry)));
         }

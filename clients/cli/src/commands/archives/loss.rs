@@ -1,9 +1,12 @@
 //! `bursar archive accept-loss`, and the advice that leads to it.
 
+use std::time::Duration;
+
 use bursar_archives::DamagedFile;
 use bursar_protocol::ObjectKind;
 use bursar_wire::{Client, archives::Archive, wording::counted};
 use clap::Args;
+use tokio::time::{Instant, sleep};
 
 use super::{
     lookup::ArchiveReference,
@@ -19,6 +22,9 @@ use crate::{
 /// More would not fit on a screen. The next `verify` names the rest.
 const NAMED_PACKS_MAX: usize = 50;
 const MANUAL: &str = "docs/operations/lost-data.md";
+const ACCEPTED: &str = "accepted the loss in";
+const REPORT_DELAY_MAX: Duration = Duration::from_secs(4);
+const POLL_INTERVAL: Duration = Duration::from_millis(250);
 
 /// `bursar archive accept-loss`
 #[derive(Args, Clone, Debug)]
@@ -30,9 +36,25 @@ pub struct AcceptLoss {
 }
 
 impl AcceptLoss {
-    pub(super) async fn run(self, session: &mut Session<'_>) -> Result<(), Failure> {
-        let before = self.archive.find(session, &VersionOptions::default()).await?;
-        repository_of(&before)?;
+    /// The damage that `verify` has just printed may be on its way to the ledger.
+    async fn find_with_damage(&self, session: &mut Session<'_>) -> Result<Archive, Failure> {
+        let deadline = Instant::now() + REPORT_DELAY_MAX;
+        loop {
+            let archive = self.archive.find(session, &VersionOptions::default()).await?;
+            repository_of(&archive)?;
+            if archive.damage.is_some() || Instant::now() >= deadline {
+                return Ok(archive);
+            }
+            sleep(POLL_INTERVAL).await;
+        }
+    }
+
+    pub(super) async fn run(mut self, session: &mut Session<'_>) -> Result<(), Failure> {
+        let before = self.find_with_damage(session).await?;
+        // The answer to the prompt must not cover damage that is found meanwhile.
+        if !self.options.yes {
+            self.options.edit.if_match.get_or_insert_with(|| before.etag.clone());
+        }
         let Some(objects) = before.damage.as_ref().and_then(|damage| damage.objects) else {
             return if before.damage.as_ref().is_some_and(|damage| damage.code == "missing") {
                 let message = format!("The whole directory of the {} is missing.", before.described());
@@ -49,27 +71,27 @@ impl AcceptLoss {
         let path = format!("{}/accept-loss", before.api_path());
         let accept = async |client: &Client, change| Ok(client.act(&path, change).await?);
         let answer = session.confirmed(question.with_warning(Some(warning.to_owned())), &self.options, accept).await?;
-        session.show_changed::<Archive>(&answer, self.options.dry_run(), "accepted the loss in")?;
         if self.options.dry_run() {
-            return Ok(());
+            return session.show_changed::<Archive>(&answer, true, ACCEPTED);
         }
         let after: Archive = answer.json()?;
-        if repository_of(&after)?.pending {
-            return warn_if_pending(session, &after);
-        }
-        if let Some(remaining) = after.damage.as_ref().and_then(|damage| damage.objects) {
+        let is_pending = repository_of(&after)?.pending;
+        if let Some(remaining) = after.damage.as_ref().and_then(|damage| damage.objects).filter(|_| !is_pending) {
             let message = format!("The archive still has {}.", counted(remaining, "damaged object"));
             return Err(Failure::new(Exit::Failed, message, format!("bursar archive verify {}", after.id))
                 .with_hint("The server has found further damage, or restic needs these objects to open the repository."));
         }
-        show_next_step(session, &after)
+        session.show_changed::<Archive>(&answer, false, ACCEPTED)?;
+        if is_pending { warn_if_pending(session, &after) } else { show_next_step(session, &after) }
     }
 }
 
 fn show_next_step(session: &mut Session<'_>, archive: &Archive) -> Result<(), Failure> {
     match archive.damage.as_ref().map(|damage| damage.code.as_str()) {
-        Some("needs_index_repair") => session.console.eprintln("next, on the device: restic repair index, and then a backup"),
-        Some("needs_backup") => session.console.eprintln("next, on the device: a backup"),
+        Some("needs_index_repair") => {
+            session.console.eprintln("next, on the device: restic repair index, and then restic backup --force for each path")
+        }
+        Some("needs_backup") => session.console.eprintln("next, on the device: restic backup --force for each path"),
         _ => Ok(()),
     }
 }
@@ -88,7 +110,7 @@ pub(super) fn advice(message: String, damaged: &[DamagedFile], has_intact_key: b
         );
         return Failure::new(Exit::Failed, message, format!("bursar archive copies{arguments}")).with_hint(hint);
     }
-    let mut hint = String::from("Bring their files back, or accept their loss.");
+    let mut hint = String::from("Bring the files back from a copy of the disk, or accept the loss.");
     let snapshots = visible(ObjectKind::Snapshots).count() as u64;
     if snapshots > 0 {
         hint.push_str(&format!(" That gives up {}.", counted(snapshots, "snapshot")));

@@ -2,12 +2,14 @@
 
 use crate::{
     archive::{self, Archive, Damage},
+    level::Level,
     mirror,
     nouns::ObjectRef,
     state::State,
 };
 
 /// A property of an archive. A store point is in a situation if one of its archives is.
+#[doc(hidden)]
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum Situation {
@@ -19,6 +21,8 @@ pub enum Situation {
     HasMirror,
     DirectoryPresent,
     DirectoryMissing,
+    /// The feature level is too low to accept a loss.
+    BelowSeventhLevel,
 }
 
 impl Situation {
@@ -30,6 +34,7 @@ impl Situation {
             Self::Mirror => archive.is_mirror(),
             Self::HasMirror => !archive.is_mirror() && mirror::promotable(state, archive).is_some(),
             Self::DirectoryPresent => archive.damage != Some(Damage::Missing),
+            Self::BelowSeventhLevel => state.level() < Level::SEVENTH,
             Self::DirectoryMissing => archive.damage == Some(Damage::Missing),
         }
     }

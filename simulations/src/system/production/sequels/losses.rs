@@ -28,8 +28,8 @@ impl Operator<'_> {
     /// The alert fires from the loss until the index is repaired and a backup has followed.
     pub(super) async fn lose_pack(&self, choice: u64) -> Attempt {
         let number = self.with_single_copy().ok_or(NO_TARGET)?;
-        let run = async |action| Ok(self.run_restic(number, action).await == OperationOutcome::Done);
-        self.until("the device backs up", async || run(Action::BackUp).await).await?;
+        let succeeds = async |action| self.run_restic(number, action).await == OperationOutcome::Done;
+        self.until("the device backs up", async || Ok(succeeds(Action::BackUp).await)).await?;
         let id = self.system.workload().backups().repositories[number].archive;
         let path = format!("archives/{}", id.0);
         let state = self.state();
@@ -50,12 +50,14 @@ impl Operator<'_> {
 
         self.act(&format!("{path}/accept-loss")).await?;
         self.until_field(&path, "/damage/code", "needs_index_repair").await?;
-        self.until("the device prunes", async || run(Action::Prune).await).await?;
-        self.until_field(&path, "/damage/code", "needs_backup").await?;
+        // The second prune finds no pack to delete, so it has the requests of `repair index`.
+        let is_repaired =
+            async || Ok(succeeds(Action::Prune).await && self.get(&path).await?["damage"]["code"] == "needs_backup");
+        self.until("the device has repaired the index", is_repaired).await?;
         if !self.is_firing("archive_damaged").await? || !self.get(&path).await?["last_backup_at"].is_null() {
             return Err("the repository counts as healed before a backup".into());
         }
-        self.until("the device backs up again", async || run(Action::BackUp).await).await?;
+        self.until("the device backs up again", async || Ok(succeeds(Action::BackUp).await)).await?;
         self.until("the repository has healed", async || Ok(self.get(&path).await?["damage"].is_null())).await
     }
 }

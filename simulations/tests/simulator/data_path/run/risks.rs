@@ -8,7 +8,6 @@ pub struct Risks {
     harmed: [Objects; 2],
     /// Those that were damaged while the other copy could not protect them.
     pub endangered: Objects,
-    pub has_stray_files: bool,
     pub has_older_disk: bool,
 }
 
@@ -18,7 +17,7 @@ impl Risks {
     }
 
     pub fn has_damage(&self) -> bool {
-        self.has_stray_files || self.has_older_disk || !(self.harmed(Side::Home) | self.harmed(Side::Mirror)).is_empty()
+        self.has_older_disk || !(self.harmed(Side::Home) | self.harmed(Side::Mirror)).is_empty()
     }
 
     /// `intact` are the objects that have an intact file on the other side.

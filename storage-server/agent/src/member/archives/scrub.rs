@@ -7,7 +7,7 @@ use std::{convert::Infallible, time::Duration};
 use bursar_archives::{ArchiveStore, Scrubber};
 use bursar_domain::{
     Level, StorePointId, Timestamp,
-    archive::{CopyId, Report},
+    archive::{CopyId, Damage, Report},
 };
 use bursar_protocol::{ArchiveRefusal, ArchiveRefusalCode};
 use tokio::{
@@ -147,6 +147,14 @@ impl Scrub<'_> {
     }
 }
 
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Checked {
+    Completely,
+    Partly,
+    /// The copy was deleted, or its directory is missing.
+    Gone,
+}
+
 struct Round<'r> {
     scrub: &'r Scrub<'r>,
     scrubber: Scrubber,
@@ -175,11 +183,11 @@ impl<'r> Round<'r> {
         for (copy, weight) in copies {
             let before = round.done;
             if Some(copy) > round.position.last {
-                let is_complete = round.check_copy(copy).await;
-                round.position.has_gaps |= !is_complete;
+                let checked = round.check_copy(copy).await;
+                round.position.has_gaps |= checked == Checked::Partly;
                 round.position.last = Some(copy);
                 round.position.current = None;
-                if is_complete && weight > 0 && scrub.archives.level.get() >= Level::SEVENTH {
+                if checked == Checked::Completely && weight > 0 && scrub.archives.level.get() >= Level::SEVENTH {
                     scrub.archives.reports.queue(Report::Verified { copy });
                 }
                 round.save_if_due().await;
@@ -190,15 +198,14 @@ impl<'r> Round<'r> {
         Position { last: None, is_finished: true, ..round.position }
     }
 
-    /// Returns whether it has checked all objects. A copy that is gone has none.
-    async fn check_copy(&mut self, copy: CopyId) -> bool {
+    async fn check_copy(&mut self, copy: CopyId) -> Checked {
         let mut attempts = Attempts::at(copy);
         let objects = loop {
             match self.scrubber.objects(copy).await {
                 Ok(objects) => break objects,
-                Err(error) if error.code == ArchiveRefusalCode::ArchiveNotHere => return true,
+                Err(error) if error.code == ArchiveRefusalCode::ArchiveNotHere => return Checked::Gone,
                 Err(error) if attempts.wait(&error, "its directory").await => {}
-                Err(_) => return false,
+                Err(_) => return Checked::Partly,
             }
         };
         let resumed = self.position.current.clone().filter(|progress| progress.copy == copy);
@@ -209,7 +216,7 @@ impl<'r> Round<'r> {
                 let mut attempts = Attempts::at(copy);
                 while let Err(error) = self.scrubber.verify(copy, &name).await {
                     if error.code == ArchiveRefusalCode::ArchiveNotHere {
-                        return true;
+                        return Checked::Gone;
                     }
                     if !attempts.wait(&error, name.as_str()).await {
                         has_gaps = true;
@@ -222,7 +229,11 @@ impl<'r> Round<'r> {
             self.done = self.done.saturating_add(weight);
         }
         // This finds the files that have vanished meanwhile.
-        self.scrub.store.damage(copy).await.is_ok() && !has_gaps
+        match self.scrub.store.damage(copy).await {
+            Ok(Some(Damage::Missing)) => Checked::Gone,
+            Ok(_) if !has_gaps => Checked::Completely,
+            _ => Checked::Partly,
+        }
     }
 
     async fn yield_to_clients(&self) {

@@ -1,19 +1,13 @@
-//! Drops the objects whose [loss](Loss) an operator has accepted, and notices when restic has repaired its index.
-//!
-//! The home cannot read an index. But only `repair index` and `prune` list the packs and then replace indexes, and both leave out
-//! the packs that are not listed.
+//! Drops the objects whose [loss](Loss) an operator has accepted.
 
-use bursar_domain::repository::{Acceptance, Access, ClientReport, Loss, Terms};
-use bursar_net::Folder;
+use bursar_domain::repository::{Acceptance, Loss, Terms};
 use bursar_protocol::{ArchiveRefusal, ArchiveRefusalCode as Code, ObjectKind, ObjectName};
 use tracing::warn;
 
-use super::{Gate, Pass};
 use crate::{
     ArchiveStore,
     layout::{LOST, OBJECT, file_name, if_found},
-    repository::{Catalogue, Session, Stored},
-    store::StoreError,
+    repository::{Catalogue, Stored, healing::Healing},
 };
 
 pub(super) struct LostObjects {
@@ -60,7 +54,7 @@ impl ArchiveStore {
                     if_found(folder.rename(&file_name(OBJECT, name), &file_name(LOST, name)))?;
                 }
                 store.remove_objects(copy, &*folder, &names)?;
-                Ok(store.with_catalogue(copy, &*folder, |_, session| session.has_listed_packs = false)?)
+                Ok(store.with_catalogue(copy, &*folder, |_, session| session.healing = Healing::default())?)
             })
             .await?;
         }
@@ -89,34 +83,5 @@ impl LostObjects {
             }
         }
         Self { names, loss }
-    }
-}
-
-impl Pass {
-    pub(super) fn can_repair_index(&self) -> bool {
-        let needs_repair = self.terms.loss.is_some_and(|loss| loss.needs_index_repair);
-        needs_repair && self.terms.acceptance.is_none() && self.credential.access == Access::Backup
-    }
-}
-
-/// What a client has just done with an index.
-#[derive(Clone, Copy, PartialEq, Eq)]
-pub(super) enum IndexChange {
-    Stored,
-    Deleted,
-}
-
-impl Gate {
-    /// restic deletes the former indexes when it has stored all new ones. If all were lost, it has none to delete.
-    pub(super) fn note_index_change(&self, folder: &dyn Folder, pass: &Pass, change: IndexChange) -> Result<(), StoreError> {
-        let Some(loss) = pass.terms.loss.filter(|_| pass.can_repair_index()) else { return Ok(()) };
-        let repaired_at = |catalogue: &mut Catalogue, session: &mut Session| {
-            let is_replaced = change == IndexChange::Deleted || catalogue.visible(ObjectKind::Index).count() == 1;
-            (session.has_listed_packs && is_replaced).then(|| catalogue.latest.max(loss.until.plus_ms(1)))
-        };
-        if let Some(at) = self.store().with_catalogue(self.copy, folder, repaired_at)? {
-            self.repositories.0.host.report(ClientReport::IndexRepaired { copy: self.copy, at });
-        }
-        Ok(())
     }
 }

@@ -6,13 +6,16 @@
 
 use std::time::Duration;
 
-use bursar_domain::{repository::Access, store_point::Quota};
+use bursar_domain::{
+    repository::{Access, ClientReport},
+    store_point::Quota,
+};
 use bursar_net::Folder;
 use bursar_protocol::{ArchiveRefusal, ArchiveRefusalCode as Code, ObjectKey, ObjectKind};
 use bytes::Bytes;
 use tokio::time::Instant;
 
-use super::{Gate, Pass, loss::IndexChange};
+use super::{Gate, Pass};
 use crate::{
     repository::{Catalogue, Chunks, Contents, Session, Stored, quota::Room},
     store::{Limits, Priority, StoreError, StreamedUpload},
@@ -146,7 +149,6 @@ impl Gate {
                 session.recent_puts.record(key, begun);
                 if key.kind == ObjectKind::Snapshots {
                     (session.has_deleted, session.needed_quota) = (false, None);
-                    session.has_listed_packs = false;
                 }
                 existing.unwrap_or(Stored {
                     key,
@@ -162,8 +164,8 @@ impl Gate {
                 // A backup reads none of the packs that it refers to.
                 store.notice_vanished(gate.copy, folder);
             }
-            if key.kind == ObjectKind::Index {
-                gate.note_index_change(folder, &pass, IndexChange::Stored)?;
+            if pass.terms.loss.is_some() {
+                store.with_catalogue(gate.copy, folder, |catalogue, session| session.healing.stored(catalogue, stored))?;
             }
             if key.kind == ObjectKind::Locks {
                 let can_write = pass.credential.access.can_add();
@@ -241,9 +243,9 @@ impl Gate {
             store.with_catalogue(copy, folder, |catalogue, session| {
                 if !catalogue.has_locks() {
                     session.read_bytes = 0;
-                    session.has_listed_packs = false;
                 }
             })?;
+            self.report_healing(folder, pass, key.kind)?;
             return self.report_locks(folder);
         }
         let renames: Vec<_> = store.with_catalogue(copy, folder, |catalogue, session| {
@@ -253,8 +255,14 @@ impl Gate {
         })?;
         store.rename_objects(copy, folder, &renames)?;
         self.record_access(pass, None, Some(key));
-        if key.kind == ObjectKind::Index {
-            self.note_index_change(folder, pass, IndexChange::Deleted)?;
+        self.report_healing(folder, pass, key.kind)
+    }
+
+    fn report_healing(&self, folder: &dyn Folder, pass: &Pass, deleted: ObjectKind) -> Result<(), StoreError> {
+        let Some(loss) = pass.terms.loss.filter(|_| pass.terms.acceptance.is_none()) else { return Ok(()) };
+        let note = |catalogue: &mut Catalogue, session: &mut Session| session.healing.deleted(catalogue, loss, deleted);
+        if let Some(at) = self.store().with_catalogue(self.copy, folder, note)? {
+            self.repositories.0.host.report(ClientReport::IndexRepaired { copy: self.copy, at });
         }
         Ok(())
     }

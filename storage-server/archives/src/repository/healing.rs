@@ -1,0 +1,77 @@
+//! Notices how far restic has healed a repository after a [`Loss`].
+//!
+//! The home can read neither an index nor a snapshot, so it goes by the requests of a run. A run begins with a listing of the locks,
+//! and ends when no lock is left.
+//!
+//! | command | lists the packs | replaces indexes | deletes packs | stores a snapshot | deletes a snapshot |
+//! |---|---|---|---|---|---|
+//! | `repair index` | yes | yes | | | |
+//! | `repair packs`, `prune` | perhaps | yes | yes | | |
+//! | `backup` | | | | yes | |
+//! | `repair snapshots --forget`, `tag` | | | | yes | yes |
+
+use bursar_domain::{Timestamp, repository::Loss};
+use bursar_protocol::ObjectKind;
+
+use super::{Catalogue, Stored};
+
+/// Each method that returns a time says that the index names no lost pack, and that no backup was made up to then.
+#[derive(Clone, Default)]
+pub(crate) struct Healing {
+    run: Run,
+    /// The terms learn of it only through the ledger.
+    repaired_at: Option<Timestamp>,
+}
+
+#[derive(Clone, Default)]
+struct Run {
+    has_listed_packs: bool,
+    has_replaced_index: bool,
+    has_deleted_pack: bool,
+    first_snapshot: Option<Timestamp>,
+}
+
+impl Healing {
+    pub(super) fn listed(&mut self, kind: ObjectKind) {
+        match kind {
+            ObjectKind::Locks => self.run = Run::default(),
+            ObjectKind::Data => self.run.has_listed_packs = true,
+            _ => {}
+        }
+    }
+
+    pub(super) fn stored(&mut self, catalogue: &Catalogue, object: Stored) {
+        match object.kind() {
+            // restic deletes the former indexes when it has stored all new ones. If all were lost, it has none to delete.
+            ObjectKind::Index => {
+                self.run.has_replaced_index |= self.run.has_listed_packs && catalogue.visible(ObjectKind::Index).count() == 1;
+            }
+            ObjectKind::Snapshots => _ = self.run.first_snapshot.get_or_insert(object.arrived),
+            _ => {}
+        }
+    }
+
+    pub(super) fn deleted(&mut self, catalogue: &Catalogue, loss: Loss, kind: ObjectKind) -> Option<Timestamp> {
+        match kind {
+            ObjectKind::Index => self.run.has_replaced_index |= self.run.has_listed_packs,
+            ObjectKind::Data => self.run.has_deleted_pack = true,
+            ObjectKind::Snapshots => return self.has_only_rewritten_snapshots(catalogue, loss).then_some(catalogue.latest),
+            ObjectKind::Locks if !catalogue.has_locks() => {
+                let run = std::mem::take(&mut self.run);
+                if loss.needs_index_repair && run.has_replaced_index && !run.has_deleted_pack {
+                    self.repaired_at = Some(catalogue.latest.max(loss.until.plus_ms(1)));
+                    return self.repaired_at;
+                }
+            }
+            _ => {}
+        }
+        None
+    }
+
+    /// Whether all snapshots since the repair of the index are from this run, which replaces older ones.
+    fn has_only_rewritten_snapshots(&self, catalogue: &Catalogue, loss: Loss) -> bool {
+        let repaired_at = if loss.needs_index_repair { self.repaired_at.filter(|at| *at > loss.until) } else { Some(loss.until) };
+        let Some((repaired_at, first)) = repaired_at.zip(self.run.first_snapshot) else { return false };
+        !catalogue.of_kind(ObjectKind::Snapshots).any(|(snapshot, _)| repaired_at < snapshot.arrived && snapshot.arrived < first)
+    }
+}
