@@ -10,7 +10,7 @@ use std::{
 };
 
 use bursar_testing::scaled;
-use bursar_wire::{alerts::Alert, archives::Archive, mirrors::MirrorState, repositories::Repository, servers::ServerCondition};
+use bursar_wire::{alerts::Alert, archives::Archive, mirrors::MirrorState, repositories::Repository};
 
 use crate::support::{
     archives::read,
@@ -359,7 +359,8 @@ async fn server_that_returns_to_an_older_state_as_a_whole_raises_an_alert() {
     laptop.vault.servers[home].kill();
     laptop.shell.output_of(&format!("tar --create --absolute-names --file machine.tar {directories}"));
     laptop.vault.servers[home].start();
-    laptop.vault.servers[home].wait_for_condition(&laptop.vault.fleet, ServerCondition::Online).await;
+    // The ledger may not have noticed the restart, and restic 0.14 does not repeat its first request.
+    until("the home serves again", async || laptop.run_at_once("restic cat config").is_success.then_some(())).await;
     laptop.back_up_new_files();
     laptop.until_repository("the ledger has both snapshots", |repository| repository.snapshots == 2).await;
 
