@@ -7,6 +7,7 @@ use bursar_domain::{
     StorePointId, UpgradeId,
     alert::{Kind, Situation},
 };
+use bursar_testing::scaled;
 use serde_json::json;
 
 use crate::support::{
@@ -31,6 +32,7 @@ const NOT_APPLICABLE: &[(&str, &str)] = &[
     ("bursar server replace", "connection string"),
 ];
 
+const NOUNS_OF_STORAGE: &[&str] = &["archive", "credential", "destination", "device", "store-point"];
 const ARCHIVE_KINDS: &[Situation] = &[Situation::Objects, Situation::Restic, Situation::Mirror, Situation::HasMirror];
 /// The alerts that only a restic repository can raise.
 const OF_REPOSITORIES: &[Kind] =
@@ -63,11 +65,36 @@ async fn commands_of_all_remedies_run_for_a_mirrored_repository() {
     laptop.vault.mirror("");
     laptop.make_first_backup();
     laptop.vault.until_mirrored(1).await;
-    run_remedies(&laptop.vault, &[Situation::Restic, Situation::HasMirror], &[]).await;
+    let previewed = run_remedies(&laptop.vault, &[Situation::Restic, Situation::HasMirror], &[]).await;
+    if scaled(false, true) {
+        carry_out(&laptop, previewed).await;
+    }
+}
+
+/// Carries out the remedies that can affect a repository. The device backs up and restores after each of them.
+async fn carry_out(laptop: &Laptop, mut lines: Vec<String>) {
+    let ends_backups = |line: &str| line.starts_with("bursar device deactivate");
+    lines.retain(|line| NOUNS_OF_STORAGE.iter().any(|noun| line.starts_with(&format!("bursar {noun} "))));
+    lines.sort_by_key(|line| ends_backups(line));
+    for line in lines {
+        println!("$ {line}");
+        let asks = laptop.shell.output_of(&format!("{line} --help")).contains("--yes");
+        laptop.shell.output_of(&if asks { format!("{line} --yes") } else { line.clone() });
+        if line.starts_with("bursar archive rollback") {
+            // It revokes the credentials, and the next step of its remedy replaces them.
+            laptop.shell.output_of("rm -r laptop && bursar credential add laptop --out laptop");
+        }
+        laptop.until_in_force().await;
+        if !ends_backups(&line) {
+            laptop.restic("laptop", "backup files");
+        }
+        laptop.assert_restores("laptop");
+    }
 }
 
 /// Runs the steps that are offered for the first archive, which is in these situations. `restic_damage` runs those for restic itself.
-async fn run_remedies(vault: &Vault, situations: &[Situation], impossible: &[Kind]) {
+/// Returns the command lines that were only dry runs, and have succeeded.
+async fn run_remedies(vault: &Vault, situations: &[Situation], impossible: &[Kind]) -> Vec<String> {
     vault.patch("destinations/1", json!({ "free_space": { "warning_percent": 10, "critical_percent": 5 } })).await;
     let (fleet, server) = (&vault.fleet, &vault.servers[0]);
     let (_receiver, address) = WebhookReceiver::start().await;
@@ -100,6 +127,7 @@ async fn run_remedies(vault: &Vault, situations: &[Situation], impossible: &[Kin
     commands.retain(|command| !command.starts_with("restic "));
     commands.retain(|command| fleet.ids().len() > 1 || !command.starts_with("bursar cluster remove"));
     let mut failures = Vec::new();
+    let mut previewed = Vec::new();
     for (number, command) in commands.into_iter().enumerate() {
         let words = command.split(' ').map(|word| match word {
             "FILE" | "DIRECTORY" if command.contains("--out") => format!("out-{number}"),
@@ -119,10 +147,14 @@ async fn run_remedies(vault: &Vault, situations: &[Situation], impossible: &[Kin
             line.push_str(" --dry-run");
         }
         let output = shell.run(&line);
+        if output.status.success() {
+            previewed.extend(line.strip_suffix(" --dry-run").map(str::to_owned));
+        }
         let reason = NOT_APPLICABLE.iter().find(|(start, _)| command.starts_with(start)).map(|(_, reason)| reason);
         if !reason.map_or(output.status.success(), |reason| stderr_of(&output).contains(reason)) {
             failures.push(format!("{line}: {}\n{}", output.status, stderr_of(&output)));
         }
     }
     assert!(failures.is_empty(), "{}", failures.join("\n"));
+    previewed
 }

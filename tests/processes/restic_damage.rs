@@ -3,8 +3,8 @@
 //! The quick tier has Debian's restic, which retries even a permanent error for a minute, and lacks the `repair` commands.
 
 use std::{
-    fs,
-    os::unix::fs::symlink,
+    fs::{self, Permissions},
+    os::unix::fs::{PermissionsExt, symlink},
     path::{Path, PathBuf},
     time::{Duration, Instant},
 };
@@ -16,7 +16,7 @@ use crate::support::{
     archives::read,
     mirrors::{have_same_objects, object_files},
     restic::{Laptop, restic},
-    stderr_of,
+    shim, stderr_of,
     storage::alerts,
     until,
 };
@@ -24,6 +24,8 @@ use crate::support::{
 /// restic retries for 15 minutes.
 const COMMAND_TIME_MAX: Duration = Duration::from_secs(30);
 const HEADER_BYTES: usize = 56;
+/// The mark of a file for `tests/shim/bad_sector.c`.
+const STICKY_BIT: u32 = 0o1000;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum File {
@@ -40,10 +42,12 @@ enum Harm {
     Missing,
     Truncated,
     Flipped,
-    Unreadable,
+    CannotBeOpened,
+    /// It needs [`Laptop::allow_bad_sectors`].
+    BadSector,
 }
 
-const HARMS: [Harm; 4] = [Harm::Missing, Harm::Truncated, Harm::Flipped, Harm::Unreadable];
+const HARMS: [Harm; 5] = [Harm::Missing, Harm::Truncated, Harm::Flipped, Harm::CannotBeOpened, Harm::BadSector];
 
 impl File {
     /// The oldest snapshot, or else the largest file of its kind.
@@ -76,11 +80,16 @@ impl Harm {
             Self::Truncated => fs::write(path, &intact[..middle]),
             Self::Flipped => fs::write(path, flipped),
             // Permissions would not stop a server that runs as root.
-            Self::Unreadable => fs::remove_file(path).and_then(|()| symlink("nowhere", path)),
+            Self::CannotBeOpened => fs::remove_file(path).and_then(|()| symlink("nowhere", path)),
+            Self::BadSector => fs::set_permissions(path, Permissions::from_mode(0o600 | STICKY_BIT)),
         }
         .expect("the file is damaged");
         intact
     }
+}
+
+fn has_bad_sector(path: &Path) -> bool {
+    fs::metadata(path).is_ok_and(|file| file.permissions().mode() & STICKY_BIT != 0)
 }
 
 /// The output of a command, and whether it has succeeded.
@@ -96,6 +105,19 @@ impl Laptop {
 
     async fn home_directory(&self) -> PathBuf {
         self.vault.directory_of(&self.archive().await)
+    }
+
+    async fn allow_bad_sectors(&mut self) {
+        let library = shim::compile("bad_sector").expect("a C compiler");
+        let home = self.archive().await.home.server as usize - 1;
+        self.vault.servers[home].kill();
+        self.vault.servers[home].start_with(&[("LD_PRELOAD", &library.display().to_string())]);
+        self.until_served().await;
+    }
+
+    /// The ledger may not have noticed a restart, and restic 0.14 does not repeat its first request.
+    async fn until_served(&self) {
+        until("the home serves again", async || self.run_at_once("restic cat config").is_success.then_some(())).await;
     }
 
     /// With several files in one pack, so that a part of it can be saved.
@@ -169,9 +191,10 @@ impl Laptop {
     }
 }
 
-async fn end_damage_without_a_mirror(file: File, harms: &[Harm]) {
-    let laptop = Laptop::with_backup().await;
-    for harm in harms {
+async fn end_damage_without_a_mirror(file: File) {
+    let mut laptop = Laptop::with_backup().await;
+    laptop.allow_bad_sectors().await;
+    for harm in HARMS {
         println!("{file:?}, {harm:?}");
         laptop.back_up_new_files();
         harm.strike(&file.in_directory(&laptop.home_directory().await));
@@ -183,7 +206,8 @@ async fn end_damage_without_a_mirror(file: File, harms: &[Harm]) {
 
 /// Nothing can replace these files, except a copy of them.
 async fn state_the_loss_without_a_mirror(file: File, statement: &str) {
-    let laptop = Laptop::with_backup().await;
+    let mut laptop = Laptop::with_backup().await;
+    laptop.allow_bad_sectors().await;
     let path = file.in_directory(&laptop.home_directory().await);
     for harm in HARMS {
         println!("{file:?}, {harm:?}");
@@ -205,23 +229,28 @@ async fn state_the_loss_without_a_mirror(file: File, statement: &str) {
 
 /// No scrub and no operator helps.
 async fn restore_with_a_mirror(files: &[File], harms: &[Harm]) {
-    let (laptop, copies) = Laptop::mirrored(1).await;
+    let (mut laptop, copies) = Laptop::mirrored(1).await;
+    if harms.contains(&Harm::BadSector) {
+        laptop.allow_bad_sectors().await;
+    }
     for (file, harm) in files.iter().flat_map(|file| harms.iter().map(move |harm| (file, harm))) {
         println!("{file:?}, {harm:?}");
-        harm.strike(&file.in_directory(&copies[0]));
+        let path = file.in_directory(&copies[0]);
+        harm.strike(&path);
         laptop.succeed_at_once("restic restore latest --target restored");
         laptop.shell.output_of("diff -r files restored/files && rm -r restored");
-        until("the file is repaired", async || have_same_objects(&copies).then_some(())).await;
+        until("the file is repaired", async || (have_same_objects(&copies) && !has_bad_sector(&path)).then_some(())).await;
         laptop.until_healed().await;
     }
     assert_eq!(alerts(&laptop.vault.fleet, Some("kind=archive_damaged")).await, []);
 }
 
-/// `restic check` reads no pack, and a backup stores nothing that the index has.
+/// `restic check` reads no pack, and a backup stores nothing that the index has. The number of files stays the same.
 #[tokio::test(flavor = "multi_thread")]
 async fn backup_that_refers_to_a_lost_pack_does_not_count() {
     let laptop = Laptop::with_backup().await;
-    Harm::Missing.strike(&File::Pack.in_directory(&laptop.home_directory().await));
+    let pack = File::Pack.in_directory(&laptop.home_directory().await);
+    fs::rename(&pack, format!("{}.bak", pack.display())).expect("the pack is renamed");
 
     laptop.succeed_at_once("restic backup --force files");
 
@@ -245,6 +274,7 @@ async fn only_a_repair_of_the_index_and_then_a_backup_end_a_loss() {
     assert!(!laptop.run_at_once("restic check").is_success);
     laptop.succeed_at_once("restic backup --force files");
     assert_eq!(next_step_with(2).await, "needs_index_repair");
+    assert!(laptop.run_at_once("bursar archive verify laptop").text.contains("next, on the device: restic repair index"));
 
     laptop.succeed_at_once("restic rebuild-index");
     // Like `repair snapshots --forget`, it replaces snapshots.
@@ -259,19 +289,19 @@ async fn only_a_repair_of_the_index_and_then_a_backup_end_a_loss() {
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "needs a current restic"]
 async fn damaged_pack_is_ended() {
-    end_damage_without_a_mirror(File::Pack, &HARMS).await;
+    end_damage_without_a_mirror(File::Pack).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "needs a current restic"]
 async fn damaged_index_is_ended() {
-    end_damage_without_a_mirror(File::Index, &HARMS).await;
+    end_damage_without_a_mirror(File::Index).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "needs a current restic"]
 async fn damaged_snapshot_is_ended() {
-    end_damage_without_a_mirror(File::Snapshot, &HARMS).await;
+    end_damage_without_a_mirror(File::Snapshot).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -329,6 +359,21 @@ async fn damage_in_both_copies_is_ended() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn loss_is_not_accepted_while_the_mirror_is_offline() {
+    let (mut laptop, copies) = Laptop::mirrored(1).await;
+    laptop.vault.offsite_server().kill();
+    Harm::Missing.strike(&File::Pack.in_directory(&copies[0]));
+    laptop.run_at_once("bursar archive verify laptop");
+
+    let refused = laptop.run_at_once("bursar archive accept-loss laptop --yes");
+    assert!(!refused.is_success && refused.text.contains("add --without-other-copy"), "{}", refused.text);
+
+    laptop.vault.offsite_server().start();
+    until("the pack is repaired", async || have_same_objects(&copies).then_some(())).await;
+    laptop.until_healed().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn stray_file_and_flipped_header_lose_nothing() {
     let laptop = Laptop::with_backup().await;
     let directory = laptop.home_directory().await;
@@ -352,15 +397,14 @@ async fn stray_file_and_flipped_header_lose_nothing() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn server_that_returns_to_an_older_state_as_a_whole_raises_an_alert() {
+async fn reverted_machine_raises_an_alert() {
     let mut laptop = Laptop::with_backup().await;
     let (home, _) = laptop.servers().await;
     let directories = format!("{} {}", laptop.vault.servers[home].dir.display(), laptop.home_directory().await.display());
     laptop.vault.servers[home].kill();
     laptop.shell.output_of(&format!("tar --create --absolute-names --file machine.tar {directories}"));
     laptop.vault.servers[home].start();
-    // The ledger may not have noticed the restart, and restic 0.14 does not repeat its first request.
-    until("the home serves again", async || laptop.run_at_once("restic cat config").is_success.then_some(())).await;
+    laptop.until_served().await;
     laptop.back_up_new_files();
     laptop.until_repository("the ledger has both snapshots", |repository| repository.snapshots == 2).await;
 

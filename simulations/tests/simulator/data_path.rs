@@ -72,7 +72,7 @@ fn copies_behave_like_the_model() {
 }
 
 #[test]
-fn copies_behave_like_the_model_with_a_fault_at_each_file_operation() {
+fn model_holds_with_a_fault_at_each_file_operation() {
     for seed in seeds(scaled(2, 25)) {
         check_each_fault(&format!("seed {seed}"), &History::random(seed, 5), 0..5);
     }
@@ -93,6 +93,12 @@ fn trash_keeps_a_file_that_a_visible_object_lacks() {
 }
 
 #[test]
+fn trash_repairs_unnoticed_damage_before_it_expires() {
+    let damage = Step::Damage(Side::Home, Object::Index, Harm::FlipContents);
+    check("expiry", History::of([PUT, damage, DELETE, PUT, DELETE, Step::RollBack { to: 2 }, Step::ExpireTrash { until: 5 }]));
+}
+
+#[test]
 fn damaged_header_is_repaired_after_a_power_loss() {
     check("header", History::of([PUT, Step::Damage(Side::Home, Object::Index, Harm::FlipHeader)]));
 }
@@ -102,7 +108,7 @@ fn failed_sync_of_a_new_copy_does_not_undo_a_later_deletion() {
     check_each_fault("deletion", &History::of([Step::Promote, DELETE, PUT, DELETE]), 1..2);
 }
 
-/// Whoever fixes one of them must remove it from the list.
+/// It fails when a failure is fixed but still listed.
 #[test]
 fn each_known_failure_is_found() {
     for failure in KnownFailure::ALL {

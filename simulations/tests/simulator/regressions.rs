@@ -8,11 +8,12 @@ use std::path::{Path, PathBuf};
 use crate::support::program::{simulate, text};
 
 macro_rules! regressions {
-    ($($name:ident: $description:literal,)*) => {
+    ($($(#[$attribute:meta])* $name:ident: $description:literal,)*) => {
         const NAMES: &[&str] = &[$(stringify!($name)),*];
 
         $(#[doc = $description]
         #[test]
+        $(#[$attribute])*
         fn $name() {
             passes(stringify!($name));
         })*
@@ -70,6 +71,7 @@ regressions! {
     deleted_copy_leaves_no_mirror_of_its_inventory:
         "A server lost power just after it had deleted a leftover, and the mirror of its inventory came back. After a restore of \
          the authority, a merge took its objects for lost, and the next backup of restic relied on an index without packs.",
+    #[ignore = "slow: runs in make test-full"]
     voter_whose_syncs_fail_adds_no_tolerance:
         "A voter stopped at each sync, started again, and answered heartbeats in between. The status counted it as working.",
     node_on_trial_has_not_switched:
@@ -77,6 +79,7 @@ regressions! {
          for the third time, and returned to its former version.",
     server_leaves_the_feed_of_a_node_without_quorum:
         "The disk of a node hung, and the node kept sending its last position to a server. The server got no events any more.",
+    #[ignore = "slow: runs in make test-full"]
     upgrade_of_two_voters_and_a_learner_ends:
         "The checks before an upgrade counted a non-voting member for the fault tolerance. The upgrade then waited forever.",
     truncation_is_durable_before_the_ledger_advances:
@@ -87,6 +90,7 @@ regressions! {
          restore of the authority, nothing named the device of these backups.",
     purged_entries_leave_no_gap_in_a_stream:
         "The leader purged entries that a replication stream still asked for. The stream continued with the next ones.",
+    #[ignore = "slow: runs in make test-full"]
     server_fetches_a_damaged_release_elsewhere:
         "The release file of a node was damaged. A server fetched it from that node after each resumption of the upgrade.",
     prune_after_a_restore_keeps_the_packs_of_other_copies:
@@ -101,14 +105,18 @@ regressions! {
     deleted_object_that_returns_damaged_keeps_a_leftover:
         "The mirroring was stopped before two deletions had reached a mirror in which these objects were damaged. They came \
          back as damage, and `moves-finish` demanded that the leftover of this damaged archive be deleted.",
+    #[ignore = "slow: runs in make test-full"]
     prune_deletes_nothing_after_a_merge_and_a_move:
         "A home took a snapshot back from its mirror during a prune, and then moved. The new home did not know of the merge, \
          and let the prune delete the snapshot's packs.",
+    #[ignore = "slow: runs in make test-full"]
     unfinished_copy_is_merged_once_its_archive_is_created:
         "A restored ledger had lost the creation of an archive and the start of its move. The unfinished copy was found before \
          the creation was reported again, and stayed unknown.",
+    #[ignore = "slow: runs in make test-full"]
     restarted_node_accepts_a_user_who_was_just_confirmed:
         "A user signed in again. A node that had just restarted refused the user's token from its old state.",
+    #[ignore = "slow: runs in make test-full"]
     node_that_awaits_a_snapshot_refuses_no_confirmed_user:
         "A user signed in again. A distant node could not catch up in time, and refused the user's token from its old state.",
     mirror_repeats_a_deletion_whose_sync_has_failed:
@@ -116,14 +124,17 @@ regressions! {
     delayed_rollback_succeeds_after_its_retry_was_refused:
         "A rollback was refused because ledger time was behind. An earlier attempt arrived later and succeeded, and \
          `snapshots-intact` reported the snapshots in the trash as lost.",
+    #[ignore = "slow: runs in make test-full"]
     record_that_expires_right_after_a_time_step_is_checked:
         "Years passed at once. A record still got the old time, and retention deleted it between two checks. \
          `identical-journals` reported a broken hash chain.",
     recovered_node_applies_an_old_offline_report:
         "The log of a recovered node had a correct report that a server was offline. `no-false-alarm` checked it a second \
          time, when the fault was no longer recent.",
+    #[ignore = "slow: runs in make test-full"]
     record_that_expires_right_after_a_clock_correction_is_checked:
         "Most clocks were a minute behind. When they were corrected, retention deleted a new record between two checks.",
+    #[ignore = "slow: runs in make test-full"]
     object_with_a_damaged_header_is_repaired_after_a_rollback:
         "A deletion renamed a file with a damaged header, and the inventory lost its hash. After a rollback, the only intact \
          copy stayed in the trash of the mirror. Later in this plan, a home takes back the trash of a mirror that had lagged, \
@@ -131,6 +142,7 @@ regressions! {
     leftover_whose_only_file_has_vanished_is_empty:
         "A fault removed the only file of a copy without a sync. `cleanup-confirmed` still counted that file, and required the \
          home to confirm the deletion of the empty leftover.",
+    #[ignore = "slow: runs in make test-full"]
     release_that_a_recovery_has_lost_is_uploaded_again:
         "The survivor of a recovery had a damaged release file. The simulated operator did not upload it again, so the upgrade \
          never ended.",

@@ -18,7 +18,7 @@ mod serving;
 use std::sync::{Arc, Mutex};
 
 use bursar_domain::{
-    ArchiveGuid, Cursor, ServerId,
+    ArchiveGuid, Cursor, Epoch, ServerId,
     archive::{CopyId, ObjectSummary},
     mirror::{Link, Pairing},
     server::Addresses,
@@ -44,6 +44,14 @@ const COMPARISONS_MAX: usize = 4;
 
 /// The links of the sources and mirrors on this server.
 pub type LinkFiles = OwnFiles<Link>;
+
+impl LinkFiles {
+    /// The link of a copy that has a partner. After a restore of the authority, the ledger may have other copies.
+    #[doc(hidden)]
+    pub fn paired(&self, copy: CopyId, epoch: Epoch) -> Option<Arc<Link>> {
+        self.of_copy(copy).filter(|link| link.issued.epoch == epoch && link.pairing.is_some())
+    }
+}
 
 impl Issued for Link {
     type Name = ArchiveGuid;
@@ -127,11 +135,10 @@ impl Mirrors {
         }))
     }
 
-    /// The link of a copy that has a partner. After a restore of the authority, the ledger may have other copies.
+    /// The link of a copy on this server that has a partner in the current epoch.
     pub fn link(&self, copy: CopyId) -> Option<Arc<Link>> {
         let (_, epoch) = self.0.host.membership()?;
-        let is_current = |link: &Arc<Link>| link.issued.epoch == epoch && link.own.server == self.0.server;
-        self.0.links.of_copy(copy).filter(|link| is_current(link) && link.pairing.is_some())
+        self.0.links.paired(copy, epoch).filter(|link| link.own.server == self.0.server)
     }
 
     /// For a source: compares the two copies by their digests, and has the inventory record removals from now on.

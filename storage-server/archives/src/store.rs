@@ -47,10 +47,10 @@ use crate::{
     layout::{self, DELETED, INCOMING, OBJECT, PART, UPLOAD, file_name, if_found, incoming_name, is_full, object_names},
     object,
     pacer::MOVE_CHUNK_BYTES,
-    repository::Stored,
 };
 use accounts::{Account, Accounts};
 pub(crate) use accounts::{Limits, Reservation};
+use audit::is_stray;
 use indexes::{Index, Key};
 use inventories::Inventories;
 pub use mirroring::ChangedCopies;
@@ -292,9 +292,8 @@ impl ArchiveStore {
         let Listing { mut objects, mut unreadable } = listing;
         let audit = move |store: &Self, folder: Box<dyn Folder>| {
             let inventory = store.audit(copy, &*folder)?;
-            let is_stray = |name: &ObjectName| Stored::is_derived(name) && !inventory.objects.contains_key(name);
-            objects.retain(|object| !is_stray(&object.name));
-            unreadable.retain(|name| !is_stray(name));
+            objects.retain(|object| !is_stray(&inventory, &object.name));
+            unreadable.retain(|name| !is_stray(&inventory, name));
             let differs = |object: &&ObjectInfo| {
                 inventory.objects.get(&object.name).is_some_and(|entry| entry.contradicts(Entry::from(*object)))
             };

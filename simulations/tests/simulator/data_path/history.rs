@@ -94,17 +94,19 @@ impl History {
     /// Each history leaves out some kinds of steps, so that the others meet more often.
     pub fn random(seed: u64, length: Moment) -> Self {
         let dice = &mut Dice::new(seed);
+        let percent = dice.pick(&[30, 60]);
         let mut kinds = Vec::new();
         for kind in KINDS {
-            if kind.is_essential || dice.chance(50) {
+            if kind.is_essential || dice.chance(percent) {
                 kinds.extend(std::iter::repeat_n(kind.draw, kind.weight));
             }
         }
-        let objects = &Object::ALL[dice.within(0..3)..];
+        let objects = &Object::ALL[dice.within(0..4)..];
         let mut steps = Vec::new();
         for moment in 1..=length {
             let draw = dice.pick(&kinds);
-            steps.push(draw(&mut Choices { dice, objects, moment }));
+            let step = draw(&mut Choices { dice, objects, moment, earlier: &steps });
+            steps.push(step);
         }
         Self::of(steps)
     }
@@ -162,9 +164,16 @@ struct Choices<'c> {
     dice: &'c mut Dice,
     objects: &'c [Object],
     moment: Moment,
+    earlier: &'c [Step],
 }
 
 impl Choices<'_> {
+    /// Saving and reverting take turns.
+    fn disk_step(&mut self) -> Step {
+        let last = self.earlier.iter().rfind(|step| matches!(step, Step::SaveDisk(_) | Step::RevertDisk));
+        if matches!(last, Some(Step::SaveDisk(_))) { Step::RevertDisk } else { Step::SaveDisk(self.side()) }
+    }
+
     fn object(&mut self) -> Object {
         self.dice.pick(self.objects)
     }
@@ -217,7 +226,7 @@ const KINDS: [Kind; 18] = [
     optional(2, |choose| Step::Verify(choose.side())),
     optional(4, |choose| Step::Damage(choose.side(), choose.object(), choose.harm())),
     optional(1, |choose| Step::StrayFile(choose.object())),
-    optional(6, |choose| if choose.dice.chance(50) { Step::SaveDisk(choose.side()) } else { Step::RevertDisk }),
+    optional(6, |choose| choose.disk_step()),
     optional(2, |choose| Step::Kill(choose.side())),
     optional(2, |_| Step::PowerLoss),
 ];

@@ -274,7 +274,10 @@ impl Run {
         self.model.horizon = until;
         self.mirror.leeway.past_extra |= self.tolerance.of(KnownFailure::MirrorMissesTrash, self.mirror.changed);
         self.fleet.home.horizon = until;
-        self.deliver_terms(Side::Home).await
+        let before = self.fleet.intact_objects(Side::Home);
+        self.deliver_terms(Side::Home).await?;
+        let destroyed = (before & self.model.needed()) - self.fleet.intact_objects(Side::Home);
+        if destroyed.is_empty() { Ok(()) } else { Err(format!("the home's last intact file of {destroyed:?} has expired")) }
     }
 
     async fn sync(&mut self) -> Verdict {
@@ -414,6 +417,7 @@ impl Run {
         self.fleet.machine(side).revert_store_point(snapshot);
         self.restart().await?;
         self.risks.has_older_disk = true;
+        self.risks.returned |= self.tolerance.of(KnownFailure::OlderDiskUndoesDeletions, self.fleet.intact_objects(side));
         self.risks.harm(side, harmed | (before - self.fleet.intact_objects(side)), self.fleet.intact_objects(side.other()));
         let returned = self.tolerance.of(KnownFailure::OlderDiskUndoesDeletions, changed);
         self.mirror.leeway.widen_past(returned);

@@ -17,7 +17,7 @@ use super::{Catalogue, Stored};
 
 /// Each method that returns a time says that the index names no lost pack, and that no backup was made up to then.
 #[derive(Clone, Default)]
-pub(crate) struct Healing {
+pub(crate) struct RepairTracker {
     run: Run,
     /// The terms learn of it only through the ledger.
     repaired_at: Option<Timestamp>,
@@ -31,7 +31,7 @@ struct Run {
     first_snapshot: Option<Timestamp>,
 }
 
-impl Healing {
+impl RepairTracker {
     pub(super) fn listed(&mut self, kind: ObjectKind) {
         match kind {
             ObjectKind::Locks => self.run = Run::default(),

@@ -32,7 +32,7 @@ pub(crate) struct Session {
     pub(crate) needed_quota: Option<u64>,
     pub(super) recent_puts: RecentPuts,
     pub(super) runs: Runs,
-    pub(super) healing: super::healing::Healing,
+    pub(super) healing: super::healing::RepairTracker,
 }
 
 /// The most bytes that a new object can have, and the reason.

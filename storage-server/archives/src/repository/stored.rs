@@ -73,6 +73,11 @@ impl Stored {
         begins_with_time(rest) && Self::parse(name).is_none()
     }
 
+    /// Whether it has been in the trash since `horizon`.
+    pub(crate) fn is_expired(self, horizon: Timestamp) -> bool {
+        self.deleted.is_some_and(|deleted| deleted <= horizon)
+    }
+
     /// Whether the repository has it at a time in the past, or else now.
     pub(crate) fn is_visible(self, at: Option<Timestamp>) -> bool {
         match at {

@@ -101,12 +101,18 @@ impl ArchiveStore {
         Ok(self.is_another_object(copy, found))
     }
 
-    /// Audits a copy if the number of its files is wrong. That is much quicker than an audit, and finds the usual loss.
+    /// Audits a repository if an object has lost its file. That check is much quicker than an audit.
     pub(crate) fn notice_vanished(&self, copy: CopyId, folder: &dyn Folder) {
-        let objects = self.account(|accounts| accounts.get(copy).map(|account| account.size.objects));
-        let check =
-            |files: Vec<String>| if Some(files.len() as u64) == objects { Ok(()) } else { self.audit(copy, folder).map(drop) };
-        if let Err(error) = folder.names(OBJECT).and_then(check) {
+        let check = || {
+            let files: BTreeSet<Stored> = object_names(folder, OBJECT)?.iter().filter_map(Stored::parse).collect();
+            let without_file = |catalogue: &Catalogue| catalogue.all().filter(|stored| !files.contains(stored)).collect();
+            let vanished: Vec<Stored> = self.with_catalogue(copy, folder, |catalogue, _| without_file(catalogue))?;
+            if vanished.iter().any(|stored| !self.is_damaged(copy, &stored.name())) {
+                self.audit(copy, folder)?;
+            }
+            io::Result::Ok(())
+        };
+        if let Err(error) = check() {
             warn!(%copy, %error, "cannot compare the files of a copy with its inventory");
         }
     }
@@ -134,11 +140,16 @@ fn read_markers(folder: &dyn Folder) -> io::Result<Account> {
     Ok(Account { seal, damaged, ..Account::default() })
 }
 
+/// Whether a file is a copy that a person or a tool has made of a repository's file.
+pub(super) fn is_stray(inventory: &Inventory, name: &ObjectName) -> bool {
+    Stored::is_derived(name) && !inventory.objects.contains_key(name)
+}
+
 fn unknown_objects(folder: &dyn Folder, inventory: &Inventory, files: &BTreeSet<ObjectName>) -> io::Result<Vec<Change>> {
     let mut added = Vec::new();
     for name in files {
         let known = inventory.objects.get(name);
-        if known.map_or(!Stored::is_derived(name), |entry| entry.hash.is_none()) {
+        if known.is_none_or(|entry| entry.hash.is_none()) && !is_stray(inventory, name) {
             let found = read_entry(folder, name)?.filter(|found| known.is_none() || found.hash.is_some());
             added.extend(found.map(|entry| Change::Put(name.clone(), entry)));
         }

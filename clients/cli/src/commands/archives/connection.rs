@@ -128,6 +128,10 @@ pub(super) struct Connection<'c> {
 }
 
 impl Connection<'_> {
+    pub async fn archive(&self) -> Option<Archive> {
+        self.source.archive().await
+    }
+
     /// Sends a request, and repeats it for a limited time while a new ticket or a pause can help. `action` is for messages, for
     /// instance `list the objects`.
     pub async fn request<T>(

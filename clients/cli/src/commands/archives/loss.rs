@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use bursar_archives::DamagedFile;
 use bursar_protocol::ObjectKind;
-use bursar_wire::{Client, archives::Archive, wording::counted};
+use bursar_wire::{Client, archives::Archive, page::DryRun, wording::counted};
 use clap::Args;
 use tokio::time::{Instant, sleep};
 
@@ -31,6 +31,9 @@ const POLL_INTERVAL: Duration = Duration::from_millis(250);
 pub struct AcceptLoss {
     #[command(flatten)]
     archive: ArchiveReference,
+    /// Do not wait for the archive's other copy, which may have the objects intact
+    #[arg(long)]
+    without_other_copy: bool,
     #[command(flatten)]
     options: ConfirmedOptions,
 }
@@ -70,6 +73,10 @@ impl AcceptLoss {
         let question = Confirmation::permanent(what, format!("bursar archive accept-loss {}", before.guid));
         let path = format!("{}/accept-loss", before.api_path());
         let accept = async |client: &Client, change| Ok(client.act(&path, change).await?);
+        if !self.without_other_copy && !self.options.dry_run() {
+            let dry_run = accept(&session.client, self.options.as_dry_run()).await?;
+            check_other_copy(&before, &dry_run.json()?)?;
+        }
         let answer = session.confirmed(question.with_warning(Some(warning.to_owned())), &self.options, accept).await?;
         if self.options.dry_run() {
             return session.show_changed::<Archive>(&answer, true, ACCEPTED);
@@ -86,13 +93,28 @@ impl AcceptLoss {
     }
 }
 
+fn check_other_copy(archive: &Archive, dry_run: &DryRun) -> Result<(), Failure> {
+    if dry_run.warnings.iter().all(|warning| warning.code != "other_copy") {
+        return Ok(());
+    }
+    let message = format!("The other copy of the {} has not been checked for these objects yet.", archive.described());
+    let hint = "Bring it online, and it repairs what it has. To give the objects up in both copies, add --without-other-copy.";
+    Err(Failure::new(Exit::Conflict, message, format!("bursar archive show {}", archive.id)).with_hint(hint))
+}
+
 fn show_next_step(session: &mut Session<'_>, archive: &Archive) -> Result<(), Failure> {
-    match archive.damage.as_ref().map(|damage| damage.code.as_str()) {
-        Some("needs_index_repair") => {
-            session.console.eprintln("next, on the device: restic repair index, and then restic backup --force for each path")
-        }
-        Some("needs_backup") => session.console.eprintln("next, on the device: restic backup --force for each path"),
-        _ => Ok(()),
+    match next_step(archive) {
+        Some(step) => session.console.eprintln(step),
+        None => Ok(()),
+    }
+}
+
+/// What the device must still do after a loss.
+pub(super) fn next_step(archive: &Archive) -> Option<&'static str> {
+    match archive.damage.as_ref()?.code.as_str() {
+        "needs_index_repair" => Some("next, on the device: restic repair index, and then restic backup --force for each path"),
+        "needs_backup" => Some("next, on the device: restic backup --force for each path"),
+        _ => None,
     }
 }
 

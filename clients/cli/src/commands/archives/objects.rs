@@ -147,6 +147,10 @@ pub(super) async fn verify(access: ArchiveAccess, context: CommandContext<'_>) -
         if result.damaged.is_empty() { intact } else { format!("{}\n\n{intact}", output::table(&["damaged", "reason"], rows)) }
     })?;
     if result.damaged.is_empty() {
+        if let Some(step) = connection.archive().await.as_ref().and_then(loss::next_step) {
+            connection.console.eprintln("warning: the repository has not healed since its loss was accepted")?;
+            connection.console.eprintln(step)?;
+        }
         return Ok(());
     }
     let message = format!("The archive has {}.", counted(result.damaged.len() as u64, "damaged object"));

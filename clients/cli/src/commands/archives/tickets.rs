@@ -72,12 +72,16 @@ impl TicketSource {
         }
     }
 
-    /// The archive, if the authority says that its directory is missing. Devices and ticket files cannot ask.
-    pub async fn missing_archive(&self) -> Option<Archive> {
+    /// What the authority says about the archive. Devices and ticket files cannot ask.
+    pub async fn archive(&self) -> Option<Archive> {
         let Self::Operator { client, archive, stale } = self else { return None };
         let query = ReadQuery { consistency: stale.then_some(Consistency::Stale), ..ReadQuery::default() };
-        let archive: Archive = client.get(&format!("archives/{archive}"), &query).await.ok()?.json().ok()?;
-        archive.damage.as_ref().is_some_and(|damage| damage.code == "missing").then_some(archive)
+        client.get(&format!("archives/{archive}"), &query).await.ok()?.json().ok()
+    }
+
+    /// The archive, if its directory is missing.
+    pub async fn missing_archive(&self) -> Option<Archive> {
+        self.archive().await.filter(|archive| archive.damage.as_ref().is_some_and(|damage| damage.code == "missing"))
     }
 }
 

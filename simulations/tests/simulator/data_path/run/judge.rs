@@ -1,6 +1,6 @@
 //! Compares what a device sees, and what the disks have, with the model.
 
-use bursar_protocol::{ArchiveRefusalCode as Code, ByteRange};
+use bursar_protocol::{ArchiveRefusalCode as Code, ByteRange, ObjectKind};
 
 use super::{Run, Verdict};
 use crate::data_path::{
@@ -98,19 +98,21 @@ impl Run {
     }
 
     fn check_space_is_freed(&self) -> Verdict {
-        let surplus = self.fleet.intact_objects(Side::Home) - self.model.needed();
-        // An object that was brought back stays until the next expiry.
-        if surplus.is_empty() || self.risks.has_older_disk { Ok(()) } else { Err(format!("the home keeps {surplus:?}")) }
+        let surplus = self.fleet.intact_objects(Side::Home) - self.model.needed() - self.risks.returned;
+        if surplus.is_empty() { Ok(()) } else { Err(format!("the home keeps {surplus:?}")) }
     }
 
     async fn restore(&self) -> Verdict {
         let past = self.model.past.range(self.model.horizon..).map(|(moment, objects)| (Client::RestoreAt(*moment), *objects));
         for (client, objects) in past.chain([(Client::Restore, self.model.visible)]) {
             let device = self.fleet.device(Side::Home, client);
-            for object in (objects - self.risks.harmed(Side::Home)).iter() {
+            for object in objects.iter() {
                 for offset in [0, 7] {
                     let read = device.get(object, ByteRange { offset, ..ByteRange::ALL }).await;
-                    if read.as_deref().ok() != Some(&object.contents()[offset as usize..]) {
+                    // restic authenticates the blobs of a pack, so it gets what is left of a damaged one.
+                    let is_excused = self.risks.harmed(Side::Home).contains(object)
+                        && (read.is_err() || object.key().kind == ObjectKind::Data);
+                    if !is_excused && read.as_deref().ok() != Some(&object.contents()[offset as usize..]) {
                         return Err(format!("{client:?} reads {read:?} from byte {offset} of {object:?}"));
                     }
                 }

@@ -245,8 +245,7 @@ impl RepositoryHost for Stores {
     }
 
     fn has_other_copy(&self, copy: CopyId) -> bool {
-        let epoch = self.membership().map(|(_, epoch)| epoch);
-        self.links.of_copy(copy).is_some_and(|link| link.pairing.is_some() && Some(link.issued.epoch) == epoch)
+        self.membership().is_some_and(|(_, epoch)| self.links.paired(copy, epoch).is_some())
     }
 
     fn record_visit(&self, visit: Visit<'_>) {

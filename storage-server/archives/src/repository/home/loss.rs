@@ -7,7 +7,7 @@ use tracing::warn;
 use crate::{
     ArchiveStore,
     layout::{LOST, OBJECT, file_name, if_found},
-    repository::{Catalogue, Stored, healing::Healing},
+    repository::{Catalogue, Stored, healing::RepairTracker},
 };
 
 pub(super) struct LostObjects {
@@ -54,7 +54,7 @@ impl ArchiveStore {
                     if_found(folder.rename(&file_name(OBJECT, name), &file_name(LOST, name)))?;
                 }
                 store.remove_objects(copy, &*folder, &names)?;
-                Ok(store.with_catalogue(copy, &*folder, |_, session| session.healing = Healing::default())?)
+                Ok(store.with_catalogue(copy, &*folder, |_, session| session.healing = RepairTracker::default())?)
             })
             .await?;
         }

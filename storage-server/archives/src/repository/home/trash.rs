@@ -7,7 +7,7 @@ use bursar_domain::{
     archive::CopyId,
     repository::{Terms, Usage},
 };
-use bursar_protocol::{ArchiveRefusal, ObjectKind, ObjectName};
+use bursar_protocol::{ArchiveRefusal, ArchiveRefusalCode as Code, ObjectKind, ObjectName};
 
 use crate::{
     ArchiveStore,
@@ -56,6 +56,7 @@ impl ArchiveStore {
 
     /// Removes the objects that were deleted up to the horizon. Their delay has ended, or an operator has overridden it.
     pub async fn expire_trash(&self, terms: &Terms) -> Result<usize, ArchiveRefusal> {
+        self.check_remaining_twins(terms).await?;
         let expired = self.expired(terms).await?;
         self.remove_all(terms, &expired).await?;
         self.note_usage(terms.home.copy);
@@ -71,11 +72,29 @@ impl ArchiveStore {
         .await
     }
 
+    /// Verifies the objects that stay although another one with their key expires. That may be the last chance to repair them.
+    async fn check_remaining_twins(&self, terms: &Terms) -> Result<(), ArchiveRefusal> {
+        let copy = terms.home.copy;
+        let horizon = terms.trash_horizon;
+        let find = move |catalogue: &mut Catalogue| {
+            let expired = catalogue.all().filter(|stored| stored.is_expired(horizon));
+            let twins = expired.flat_map(|stored| catalogue.with_key(stored.key)).map(|(twin, _)| twin);
+            twins.filter(|twin| !twin.is_expired(horizon)).collect::<BTreeSet<_>>()
+        };
+        for twin in self.read_catalogue(copy, find).await? {
+            match self.verify(copy, &twin.name()).await {
+                Err(refusal) if !matches!(refusal.code, Code::ObjectDamaged | Code::ObjectNotFound) => return Err(refusal),
+                _ => {}
+            }
+        }
+        Ok(())
+    }
+
     /// An object stays while it can [repair](ArchiveStore::repair_locally) a damaged one that does not expire with it.
     async fn expired(&self, terms: &Terms) -> Result<Vec<Stored>, ArchiveRefusal> {
         let copy = terms.home.copy;
         let horizon = terms.trash_horizon;
-        let is_expired = move |stored: &Stored| stored.deleted.is_some_and(|deleted| deleted <= horizon);
+        let is_expired = move |stored: &Stored| stored.is_expired(horizon);
         let mut expired: Vec<_> =
             self.read_catalogue(copy, move |catalogue| catalogue.all().filter(is_expired).collect()).await?;
         let damaged = self.damaged_names(copy);

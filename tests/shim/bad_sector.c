@@ -1,0 +1,20 @@
+/* Gives each file that has the sticky bit a bad sector: a read that includes its middle byte fails with EIO.
+ *
+ * Loaded with LD_PRELOAD. The fault belongs to the file, not to its name, so a repair that replaces the file ends it. */
+#define _GNU_SOURCE
+#include <errno.h>
+#include <sys/stat.h>
+#include <sys/syscall.h>
+#include <unistd.h>
+
+ssize_t read(int fd, void *bytes, size_t count) {
+    struct stat status;
+    if (fstat(fd, &status) == 0 && S_ISREG(status.st_mode) && (status.st_mode & S_ISVTX)) {
+        off_t offset = lseek(fd, 0, SEEK_CUR), middle = status.st_size / 2;
+        if (offset <= middle && middle < offset + (off_t)count) {
+            errno = EIO;
+            return -1;
+        }
+    }
+    return syscall(SYS_read, fd, bytes, count);
+}
