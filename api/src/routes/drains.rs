@@ -126,6 +126,8 @@ fn address_warning(actor: domain::Actor, state: &domain::State, source: drain::S
     let devices = addresses::naming_server(state, server).into_iter().map(|archive| archive.device);
     let host = server.facts.addresses.primary.host();
     let cause = format!("their URLs name {}, which ends with the drain", server.name);
-    let remedy = format!("The other servers add {host} to their certificates, so let it lead to one of them.");
+    let remedy = format!(
+        "Point {host} at another server with the same port, whose certificate then has that name. Otherwise issue new credentials."
+    );
     lockouts::warning(actor, state, devices, &cause, remedy)
 }

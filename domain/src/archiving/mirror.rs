@@ -171,6 +171,12 @@ pub fn partner<'s>(state: &'s State, archive: &Archive) -> Option<&'s Archive> {
     partner.filter(|partner| archive.status.is_stored() && partner.status.is_stored())
 }
 
+/// The [`partner`] of an archive, if it cannot be read now.
+#[doc(hidden)]
+pub fn unreadable_partner<'s>(state: &'s State, archive: &Archive) -> Option<&'s Archive> {
+    partner(state, archive).filter(|other| !other.is_home_readable(state))
+}
+
 /// Whether an archive can be restored, with all its objects.
 fn is_intact(state: &State, archive: &Archive) -> bool {
     archive.is_available(state) && archive.damage.is_none() && !archive.awaits_audit && archive.rebuilds_from().is_none()

@@ -99,6 +99,11 @@ fn trash_repairs_unnoticed_damage_before_it_expires() {
 }
 
 #[test]
+fn read_error_does_not_hide_an_older_disk() {
+    check_each_fault("older disk", &History::of([Step::SaveDisk(Side::Home), PUT, Step::RevertDisk]), 2..3);
+}
+
+#[test]
 fn damaged_header_is_repaired_after_a_power_loss() {
     check("header", History::of([PUT, Step::Damage(Side::Home, Object::Index, Harm::FlipHeader)]));
 }

@@ -166,12 +166,14 @@ async fn accept_loss(
 fn unasked_copy(state: &domain::State, id: ArchiveId) -> Option<Warning> {
     let archive = state.archives().get(id).filter(|archive| archive.damage.is_some())?;
     let other = mirror::partner(state, archive)?;
-    (archive.repair_until.is_some() || !other.is_home_readable(state)).then(|| Warning {
-        code: "other_copy".to_owned(),
-        detail:
-            "Its other copy may have these objects intact, and deletes them too if you accept the loss. Bring it online first."
-                .to_owned(),
-    })
+    let remedy = match mirror::unreadable_partner(state, archive) {
+        Some(_) => "Bring it online first.",
+        None if archive.repair_until.is_some() => "Wait for the repair from it, which is in progress.",
+        None => return None,
+    };
+    let role = if other.is_mirror() { "mirror" } else { "source" };
+    let detail = format!("Its {role} may have these objects intact, and deletes them too if you accept the loss. {remedy}");
+    Some(Warning { code: "other_copy".to_owned(), detail })
 }
 
 /// Empty the trash of a repository before the end of its delay. This cannot be undone.

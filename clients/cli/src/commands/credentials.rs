@@ -326,9 +326,10 @@ async fn show_credentials(
             warn_if_pending(session, row)?;
         }
     }
-    for Listed { credential, files, .. } in &listed {
+    for Listed { credential, mirror, files } in &listed {
         if let Some(detail) = files.as_ref().and_then(|files| files.detail.as_ref()) {
-            session.console.eprintln(&format!("warning: credential {} does not work: {detail}", credential.id))?;
+            let of_mirror = if mirror.is_some() { " of the mirror" } else { "" };
+            session.console.eprintln(&format!("warning: credential {}{of_mirror} does not work: {detail}", credential.id))?;
         }
     }
     let heading = ["id", "access", "as of", "issued", "address", "last used", "opens"];

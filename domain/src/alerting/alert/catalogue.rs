@@ -455,6 +455,9 @@ catalogue! {
         effects: "The damaged objects cannot be restored, and only a drain moves the archive. New backups with restic can refer to \
                   the lost data, so they do not count until the repository is repaired.",
         remedy: &[
+            Step::manual("Bring the other copy online. The server then repairs the objects from it.")
+                .with("bursar store-point list")
+                .only_if(&[Situation::PartnerOffline]),
             Step::manual("List the damaged objects, and follow the advice in the output.")
                 .with("bursar archive verify ARCHIVE")
                 .only_if(&[Situation::DirectoryPresent]),
@@ -473,10 +476,10 @@ catalogue! {
             Step::checked(Check::NoDamagedObjects, "If the files of restic cannot be brought back, accept their loss.")
                 .with("bursar archive accept-loss ARCHIVE")
                 .only_if(&[Situation::Restic, Situation::DirectoryPresent]),
-            Step::checked(Check::IndexRepaired, "On the device, repair the index with a credential that can delete. Before restic 0.16, use `restic rebuild-index`.")
+            Step::checked(Check::IndexRepaired, "On the device, repair the index with a credential that can delete. Repeat that if it was interrupted, or if this check still fails. Before restic 0.16, use `restic rebuild-index`.")
                 .with("restic repair index")
                 .only_if(WITH_RESTIC_DEVICE),
-            Step::checked(Check::Ended, "Back up each path of the device again. That stores the lost data, as far as the device still has it.")
+            Step::checked(Check::Ended, "Back up each path of the device again, although the first backup ends the alert. That stores the lost data, as far as the device still has it.")
                 .with("restic backup --force PATH")
                 .only_if(WITH_RESTIC_DEVICE),
             Step::manual("Only then run `restic check`. If it finds errors, remove the lost files from the older snapshots.")
@@ -690,6 +693,8 @@ catalogue! {
         remedy: &[
             Step::manual("List the devices. `bursar credential list` shows the cause for each.")
                 .with("bursar archive list --filter locked_out=on"),
+            Step::manual("A device that is not in that list has a credential for its mirror that does not work.")
+                .with("bursar archive list --mirrors --filter locked_out=on"),
             Step::checked(
                 Check::NoRepositoryLost,
                 "Check that no repository is lost. If one is, promote its mirror, or attach its disk. If neither is possible, issue \

@@ -6,6 +6,7 @@ use crate::{
     draft::Draft,
     hash::Hash,
     ids::ArchiveGuid,
+    level::Level,
     nouns::{ArchiveId, DestinationId, ObjectRef, StorePointId},
     rejection::check_count,
     repository,
@@ -15,7 +16,7 @@ use crate::{
     unknown_copy,
 };
 
-use super::{Event, Settings, current, emit, is_spare, link, partner, promotion, reports, source_of};
+use super::{Event, Settings, current, emit, is_spare, link, partner, promotion, reports, source_of, unreadable_partner};
 
 /// What an archive needs next.
 enum Step {
@@ -88,10 +89,17 @@ fn next_step(state: &State, archive: &Archive, now: Timestamp) -> Option<Step> {
         Status::Expired { .. } if archive.is_mirror() && !is_spare(state, archive) => Some(Step::Reactivate),
         status if !status.is_stored() => None,
         _ if archive.rebuilds_from().is_some() && current(state, archive).is_none() => Some(Step::EndRebuild),
-        _ if archive.repair_until.is_some_and(|until| until <= now) => Some(Step::EndRepair),
+        _ if archive.repair_until.is_some_and(|until| until <= now || has_no_repair_source(state, archive)) => {
+            Some(Step::EndRepair)
+        }
         _ if archive.was_replaced(archive.home.copy) && archive.is_available(state) => Some(Step::NoteReturn),
         _ => link::is_due(state, archive).then_some(Step::IssueLink),
     }
+}
+
+/// The alert about damage does not wait for a copy that is known to be offline.
+fn has_no_repair_source(state: &State, archive: &Archive) -> bool {
+    state.level() >= Level::SEVENTH && unreadable_partner(state, archive).is_some()
 }
 
 fn is_falling_behind(state: &State, archive: &Archive) -> bool {

@@ -36,8 +36,8 @@ fn inherit_loss(state: &mut State, heir: ArchiveId, mirror: ArchiveId) {
         loss.needs_index_repair |= since <= loss.until;
     }
     let mut of_mirror = own.loss;
-    // A mirror that has caught up has the index of its source. The later time replaces the record of its server.
-    if let Some(loss) = of_mirror.as_mut().filter(|_| behind_since.is_none()) {
+    // A mirror that has caught up since its loss has the index of its source. The later time replaces the record of its server.
+    if let Some(loss) = of_mirror.as_mut().filter(|loss| behind_since.is_none() && own.usage.last_snapshot > Some(loss.until)) {
         *loss = Loss { until: loss.until.plus_ms(1), needs_index_repair: false };
     }
     let both = || of_source.into_iter().chain(of_mirror);

@@ -33,6 +33,15 @@ fn three_snapshots() -> Fleet {
     fleet
 }
 
+fn mirrored() -> Fleet {
+    let mut fleet = three_snapshots();
+    fleet.add_offsite(1);
+    fleet.run(ADMINISTRATOR, Fleet::mirroring(Fleet::DESTINATION, Some(Fleet::OFFSITE)));
+    fleet.settle();
+    fleet.catch_up(ARCHIVE, None);
+    fleet
+}
+
 fn damaged() -> Fleet {
     let mut fleet = three_snapshots();
     fleet.set_damage(ARCHIVE, Some(Damage::Objects { count: 2, first: "data".into() }));
@@ -114,23 +123,47 @@ fn mirror_that_takes_over_inherits_the_loss() {
     assert_eq!(firing(&fleet, Kind::ArchiveDamaged, mirror), Some(Reason::NotHealed));
 }
 
-#[test]
-fn mirror_that_has_caught_up_since_its_own_loss_needs_no_repair() {
-    let mut fleet = three_snapshots();
-    fleet.add_offsite(1);
-    fleet.run(ADMINISTRATOR, Fleet::mirroring(Fleet::DESTINATION, Some(Fleet::OFFSITE)));
-    fleet.settle();
+/// The mirror was in sync when it lost a pack.
+fn with_lost_pack_in_the_mirror() -> Fleet {
+    let mut fleet = mirrored();
     let mirror = fleet.mirror_of(ARCHIVE);
-    fleet.catch_up(ARCHIVE, None);
     fleet.set_damage(mirror, Some(Damage::Objects { count: 1, first: "data".into() }));
     fleet.run(ADMINISTRATOR, Fleet::on_repository(mirror, repository::Command::AcceptLoss));
     fleet.drop_lost_objects(mirror, Some(LOST_PACK));
-    fleet.report_usage(mirror, usage(4, 6_000));
-    fleet.catch_up(ARCHIVE, None);
+    fleet
+}
 
+fn healing_after_promotion(mut fleet: Fleet) -> Option<Healing> {
+    let mirror = fleet.mirror_of(ARCHIVE);
     fleet.set_condition(DISK, MISSING);
     fleet.run(ADMINISTRATOR, Fleet::promotion(ARCHIVE, Target::InPlace));
-    assert_eq!(fleet.archive(mirror).healing(), None);
+    fleet.archive(mirror).healing()
+}
+
+#[test]
+fn mirror_that_has_caught_up_since_its_own_loss_needs_no_repair() {
+    let mut fleet = with_lost_pack_in_the_mirror();
+    fleet.report_usage(fleet.mirror_of(ARCHIVE), usage(4, 6_000));
+    fleet.catch_up(ARCHIVE, None);
+    assert_eq!(healing_after_promotion(fleet), None);
+}
+
+#[test]
+fn mirror_whose_source_is_silent_since_its_loss_needs_a_repair() {
+    assert_eq!(healing_after_promotion(with_lost_pack_in_the_mirror()), Some(Healing::IndexRepair));
+}
+
+#[test]
+fn alert_does_not_wait_for_a_mirror_that_is_offline() {
+    let mut fleet = mirrored();
+    fleet.set_damage(ARCHIVE, Some(Damage::Objects { count: 1, first: "data".into() }));
+    assert_eq!(firing(&fleet, Kind::ArchiveDamaged, ARCHIVE), None);
+
+    fleet.set_condition(fleet.archive(fleet.mirror_of(ARCHIVE)).home.store_point, MISSING);
+    fleet.settle();
+
+    assert!(firing(&fleet, Kind::ArchiveDamaged, ARCHIVE).is_some());
+    assert_eq!(commands(&fleet, Kind::ArchiveDamaged, ARCHIVE)[0], "bursar store-point list");
 }
 
 #[test]

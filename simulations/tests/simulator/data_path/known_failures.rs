@@ -18,7 +18,8 @@ pub enum KnownFailure {
     /// After one upload with a clock that is ahead, all later changes have times in the future.
     WrongClockSpoilsTimes,
     /// The record of an upload, and the duplicate of each record, reach the disk only with the next writeback. If the power
-    /// fails before, and the file or the other record is lost too, the change is undone.
+    /// fails before, and the file or the other record is lost too, the change is undone. A saved disk that has such a
+    /// record also counts as newer than the changes after the power failure.
     RecordsWaitForWriteback,
 }
 

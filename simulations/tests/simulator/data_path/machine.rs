@@ -126,11 +126,7 @@ impl Machine {
     }
 
     pub fn write_back_duplicates(&self) {
-        let folder = self.disks.volumes().open(Path::new(DUPLICATES)).unwrap();
-        for name in folder.names("").unwrap() {
-            folder.open_file(&name).unwrap().sync().unwrap();
-        }
-        folder.sync().unwrap();
+        write_back(&*self.disks.volumes().open(Path::new(DUPLICATES)).unwrap());
     }
 
     pub fn revert_store_point(&self, snapshot: Snapshot) {
@@ -186,6 +182,13 @@ impl Machine {
     pub fn folder(&self, copy: CopyId) -> Box<dyn Folder> {
         self.disks.volumes().open(&directory_of(copy)).unwrap()
     }
+}
+
+pub fn write_back(folder: &dyn Folder) {
+    for name in folder.names("").unwrap() {
+        folder.open_file(&name).unwrap().sync().unwrap();
+    }
+    folder.sync().unwrap();
 }
 
 fn directory_of(copy: CopyId) -> PathBuf {

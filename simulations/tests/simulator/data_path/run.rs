@@ -11,7 +11,7 @@ use super::{
     fleet::{Attempt, Fleet},
     history::{Entry, Harm, History, Side, Step},
     known_failures::{KnownFailure, Tolerance},
-    machine::Machine,
+    machine::{Machine, write_back},
     model::{Client, Model, Moment, Object, Objects},
     trap::Effect,
 };
@@ -140,6 +140,9 @@ impl Run {
             }
             Step::StrayFile(object) => self.stray_file(object).await,
             Step::SaveDisk(side) => {
+                if self.tolerance.accepts(KnownFailure::RecordsWaitForWriteback) {
+                    write_back(&*self.fleet.machine(side).folder(self.fleet.copy(side)));
+                }
                 let snapshot = self.fleet.machine(side).save_store_point();
                 let changed = if side == Side::Mirror { self.mirror.changed } else { Objects::NONE };
                 self.saved_disk = Some(SavedDisk { side, snapshot, harmed: self.risks.harmed(side), changed });

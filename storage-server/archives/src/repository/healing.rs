@@ -15,7 +15,6 @@ use bursar_protocol::ObjectKind;
 
 use super::{Catalogue, Stored};
 
-/// Each method that returns a time says that the index names no lost pack, and that no backup was made up to then.
 #[derive(Clone, Default)]
 pub(crate) struct RepairTracker {
     run: Run,
@@ -46,11 +45,13 @@ impl RepairTracker {
             ObjectKind::Index => {
                 self.run.has_replaced_index |= self.run.has_listed_packs && catalogue.visible(ObjectKind::Index).count() == 1;
             }
-            ObjectKind::Snapshots => _ = self.run.first_snapshot.get_or_insert(object.arrived),
+            // A run without a lock has no end, so its snapshot would count for the next run.
+            ObjectKind::Snapshots if catalogue.has_locks() => _ = self.run.first_snapshot.get_or_insert(object.arrived),
             _ => {}
         }
     }
 
+    /// Returns a time once the index names no lost pack. No backup has followed the repair up to that time.
     pub(super) fn deleted(&mut self, catalogue: &Catalogue, loss: Loss, kind: ObjectKind) -> Option<Timestamp> {
         match kind {
             ObjectKind::Index => self.run.has_replaced_index |= self.run.has_listed_packs,

@@ -59,9 +59,10 @@ impl<'f> Inventories<'f> {
         [self.folder.map(|folder| InventoryFile { folder, name: INVENTORY }), duplicate]
     }
 
-    /// A damaged file counts as empty, so that it does not keep a device from its objects.
+    /// A damaged file counts as empty, so that it does not keep a device from its objects. The other file then replaces it, although
+    /// that can be older. So a failed read is repeated first.
     pub(super) fn read(&self) -> io::Result<Found> {
-        let read = |file: InventoryFile<'_>| match file.read() {
+        let read = |file: InventoryFile<'_>| match file.read().or_else(|_| file.read()) {
             Err(error) if is_damage(&error) => {
                 warn!(copy = %self.copy, file = file.name, %error, "cannot read an inventory");
                 Ok(None)

@@ -70,10 +70,11 @@ impl AcceptLoss {
         let what = format!("Give up {} of {}", counted(objects, "damaged object"), before.described());
         let warning = "Snapshots that need their data cannot be restored completely. To save the intact part of a pack, first \
                        follow the advice of `bursar archive verify`.";
-        let question = Confirmation::permanent(what, format!("bursar archive accept-loss {}", before.guid));
+        let option = if self.without_other_copy { " --without-other-copy" } else { "" };
+        let question = Confirmation::permanent(what, format!("bursar archive accept-loss {}{option}", before.guid));
         let path = format!("{}/accept-loss", before.api_path());
         let accept = async |client: &Client, change| Ok(client.act(&path, change).await?);
-        if !self.without_other_copy && !self.options.dry_run() {
+        if !self.without_other_copy {
             let dry_run = accept(&session.client, self.options.as_dry_run()).await?;
             check_other_copy(&before, &dry_run.json()?)?;
         }
@@ -94,12 +95,10 @@ impl AcceptLoss {
 }
 
 fn check_other_copy(archive: &Archive, dry_run: &DryRun) -> Result<(), Failure> {
-    if dry_run.warnings.iter().all(|warning| warning.code != "other_copy") {
-        return Ok(());
-    }
-    let message = format!("The other copy of the {} has not been checked for these objects yet.", archive.described());
-    let hint = "Bring it online, and it repairs what it has. To give the objects up in both copies, add --without-other-copy.";
-    Err(Failure::new(Exit::Conflict, message, format!("bursar archive show {}", archive.id)).with_hint(hint))
+    let Some(warning) = dry_run.warnings.iter().find(|warning| warning.code == "other_copy") else { return Ok(()) };
+    let message = format!("Cannot accept the loss in the {} yet. {}", archive.described(), warning.detail);
+    let hint = "To give the objects up in both copies, add --without-other-copy.";
+    Err(Failure::new(Exit::Conflict, message, "bursar store-point list").with_hint(hint))
 }
 
 fn show_next_step(session: &mut Session<'_>, archive: &Archive) -> Result<(), Failure> {
@@ -118,8 +117,16 @@ pub(super) fn next_step(archive: &Archive) -> Option<&'static str> {
     }
 }
 
-/// The end of `bursar archive verify` for a repository with damage. `arguments` name the archive.
-pub(super) fn advice(message: String, damaged: &[DamagedFile], has_intact_key: bool, arguments: &str) -> Failure {
+/// What `bursar archive verify` knows about a repository with damage.
+pub(super) struct Findings {
+    pub damaged: Vec<DamagedFile>,
+    pub has_intact_key: bool,
+    pub is_mirrored: bool,
+}
+
+/// The end of `bursar archive verify`. `arguments` name the archive.
+pub(super) fn advice(message: String, findings: &Findings, arguments: &str) -> Failure {
+    let Findings { damaged, has_intact_key, is_mirrored } = findings;
     let visible = |kind| damaged.iter().filter(move |file| file.key.kind == kind && !file.is_in_trash);
     let indispensable = if visible(ObjectKind::Config).next().is_some() {
         Some("its configuration")
@@ -132,7 +139,11 @@ pub(super) fn advice(message: String, damaged: &[DamagedFile], has_intact_key: b
         );
         return Failure::new(Exit::Failed, message, format!("bursar archive copies{arguments}")).with_hint(hint);
     }
-    let mut hint = String::from("Bring the files back from a copy of the disk, or accept the loss.");
+    let mut hint = String::new();
+    if *is_mirrored {
+        hint.push_str("The server repairs them from the mirror, if that is online and has them. ");
+    }
+    hint.push_str("Bring the files back from a copy of the disk, or accept the loss.");
     let snapshots = visible(ObjectKind::Snapshots).count() as u64;
     if snapshots > 0 {
         hint.push_str(&format!(" That gives up {}.", counted(snapshots, "snapshot")));

@@ -158,7 +158,9 @@ pub(super) async fn verify(access: ArchiveAccess, context: CommandContext<'_>) -
     if !keys.is_empty() {
         let damaged: Vec<_> = result.damaged.iter().filter_map(|object| DamagedFile::of(&object.name, &object.detail)).collect();
         let damaged_keys = damaged.iter().filter(|file| file.key.kind == ObjectKind::Keys && !file.is_in_trash).count();
-        return Err(loss::advice(message, &damaged, keys.len() > damaged_keys, &arguments));
+        let is_mirrored = connection.archive().await.is_some_and(|archive| archive.mirror.is_some());
+        let findings = loss::Findings { damaged, has_intact_key: keys.len() > damaged_keys, is_mirrored };
+        return Err(loss::advice(message, &findings, &arguments));
     }
     Err(Failure::new(Exit::Failed, message, "bursar archive put --help")
         .with_hint("Upload each damaged object again, or delete it."))

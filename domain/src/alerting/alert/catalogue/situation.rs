@@ -19,6 +19,8 @@ pub enum Situation {
     Source,
     Mirror,
     HasMirror,
+    /// Its mirror or its source cannot be read.
+    PartnerOffline,
     DirectoryPresent,
     DirectoryMissing,
     /// The feature level is too low to accept a loss.
@@ -33,6 +35,7 @@ impl Situation {
             Self::Source => !archive.is_mirror(),
             Self::Mirror => archive.is_mirror(),
             Self::HasMirror => !archive.is_mirror() && mirror::promotable(state, archive).is_some(),
+            Self::PartnerOffline => mirror::unreadable_partner(state, archive).is_some(),
             Self::DirectoryPresent => archive.damage != Some(Damage::Missing),
             Self::BelowSeventhLevel => state.level() < Level::SEVENTH,
             Self::DirectoryMissing => archive.damage == Some(Damage::Missing),

@@ -107,7 +107,7 @@ impl Round<'_> {
     }
 
     /// The ledger raises the alert if the repair is stuck, or makes no progress for a while.
-    async fn repair(&self) {
+    pub(super) async fn repair(&self) {
         let copy = self.copy;
         for _ in 0..REPAIR_ATTEMPTS_MAX {
             match self.archives.mirrors.repair(copy).await {

@@ -12,6 +12,7 @@ use tracing::{info, warn};
 use super::{
     Archives,
     jobs::{Backoff, Job, JobError, repeat_report},
+    mirror_round::Round,
 };
 
 /// `may_delete` is whether the projection is confirmed. The task is started again when that changes.
@@ -76,6 +77,10 @@ async fn attempt(archives: &Archives, mut terms: Terms, may_delete: bool) -> Res
     let has_acceptance = terms.acceptance.is_some();
     if has_acceptance && !may_delete {
         return pending().await;
+    }
+    if has_acceptance {
+        // The other copy may have come back since the last attempt. Without one, this does nothing.
+        Round { archives, store: &local.store, copy }.repair().await;
     }
     let terms = local.store.carry_out(&archives.stores.terms, terms, Timestamp(archives.clock.now_unix_ms())).await?;
     if has_acceptance {
