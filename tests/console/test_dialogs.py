@@ -364,7 +364,7 @@ def repository_cases(fleet):
     yield Case("accept-deletions?id=1", **issued)
     yield Case("empty-trash?id=1", **issued)
     contents.lose_pack(fleet, device=1)
-    yield Case("accept-loss?id=1", **issued)
+    yield Case("accept-loss?id=1", {"without_other_copy": True}, **issued)
     now = time.strftime("%Y-%m-%dT%H:%M:%SZ", time.gmtime(time.time() + 1))
     wait_for("the next second", lambda: time.strftime("%Y-%m-%dT%H:%M:%SZ", time.gmtime()) >= now)
     yield Case("roll-back-archive?id=1", {"to": now}, **issued)

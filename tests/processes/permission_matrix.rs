@@ -280,6 +280,7 @@ impl Route {
             "PUT destinations/{id}/archive-policy" => {
                 json!({ "cold_days": 1, "expired_days": 1, "cleanup_delay_seconds": 1, "move_timeout_seconds": 1 })
             }
+            "POST archives/{id}/accept-loss" => json!({}),
             "POST archives/{id}/rollback" => json!({ "to": "2020-01-01T00:00:00Z" }),
             "POST devices" => json!({ "name": "new", "destination": numbers["destinations"] }),
             "POST devices/{id}/credentials" => json!({ "destination": numbers["destinations"] }),

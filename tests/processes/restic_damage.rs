@@ -180,6 +180,18 @@ impl Laptop {
         self.succeed_at_once(&format!("{accept} --yes"));
     }
 
+    async fn give_up_largest_pack(&self) {
+        Harm::Missing.strike(&File::Pack.in_directory(&self.home_directory().await));
+        self.run_at_once("bursar archive verify laptop");
+        self.succeed_at_once("bursar archive accept-loss laptop --yes");
+    }
+
+    /// The code of the damage, once the ledger has this number of snapshots.
+    async fn next_step_with(&self, snapshots: u64) -> String {
+        let is_reported = |repository: &Repository| repository.snapshots == snapshots && !repository.pending;
+        self.until_repository("the ledger has the snapshots", is_reported).await.damage.expect("a loss").code
+    }
+
     async fn until_healed(&self) {
         until("the alert has ended", async || {
             let archive = self.archive().await;
@@ -263,26 +275,62 @@ async fn backup_that_refers_to_a_lost_pack_does_not_count() {
 #[tokio::test(flavor = "multi_thread")]
 async fn only_a_repair_of_the_index_and_then_a_backup_end_a_loss() {
     let laptop = Laptop::with_backup().await;
-    Harm::Missing.strike(&File::Pack.in_directory(&laptop.home_directory().await));
-    laptop.run_at_once("bursar archive verify laptop");
-    laptop.succeed_at_once("bursar archive accept-loss laptop --yes");
-    let next_step_with = async |snapshots| {
-        let is_reported = |repository: &Repository| repository.snapshots == snapshots && !repository.pending;
-        laptop.until_repository("the ledger has the snapshots", is_reported).await.damage.expect("a loss").code
-    };
+    laptop.give_up_largest_pack().await;
 
     assert!(!laptop.run_at_once("restic check").is_success);
     laptop.succeed_at_once("restic backup --force files");
-    assert_eq!(next_step_with(2).await, "needs_index_repair");
+    assert_eq!(laptop.next_step_with(2).await, "needs_index_repair");
     assert!(laptop.run_at_once("bursar archive verify laptop").text.contains("next, on the device: restic repair index"));
 
     laptop.succeed_at_once("restic rebuild-index");
     // Like `repair snapshots --forget`, it replaces snapshots.
     laptop.succeed_at_once("restic tag --add rewritten");
     laptop.succeed_at_once("restic forget --keep-last 1");
-    assert_eq!(next_step_with(1).await, "needs_backup");
+    assert_eq!(laptop.next_step_with(1).await, "needs_backup");
 
     laptop.succeed_at_once("restic backup --force files");
+    laptop.until_healed().await;
+}
+
+/// restic removes its lock after Ctrl-C, too.
+#[tokio::test(flavor = "multi_thread")]
+async fn interrupted_repair_of_the_index_does_not_count() {
+    let laptop = Laptop::with_backup().await;
+    let raw = laptop.raw("laptop");
+    let with_lost_pack = raw.list("index").await;
+    laptop.give_up_largest_pack().await;
+    laptop.back_up_new_files();
+
+    raw.list("locks").await;
+    let (lock, _) = raw.put("locks", "of the repair").await;
+    raw.list("data").await;
+    let intact = raw.list("index").await.into_iter().find(|index| !with_lost_pack.contains(index)).expect("a second index");
+    for deleted in [intact, lock] {
+        assert_eq!(raw.send("DELETE", &deleted, "").await.status, 200);
+    }
+
+    laptop.succeed_at_once("restic backup --force files");
+    assert_eq!(laptop.next_step_with(3).await, "needs_index_repair");
+    laptop.follow_the_alert("archive_damaged").await;
+    laptop.until_healed().await;
+}
+
+/// Without `--read-all-packs`, restic keeps an index that has 50,000 blobs.
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs a current restic"]
+async fn steps_of_the_alert_replace_a_full_index() {
+    let laptop = Laptop::with_backup().await;
+    laptop.shell.output_of("mkdir many && seq 51000 | split --lines 1 --suffix-length 4 - many/");
+    laptop.restic("laptop", "backup many");
+    laptop.shell.output_of("head -c 12000000 /dev/urandom >files/large");
+    laptop.restic("laptop", "backup files");
+    laptop.give_up_largest_pack().await;
+
+    laptop.succeed_at_once("restic repair index");
+    laptop.succeed_at_once("restic backup --force files");
+    assert_eq!(laptop.next_step_with(4).await, "needs_index_repair");
+
+    laptop.follow_the_alert("archive_damaged").await;
     laptop.until_healed().await;
 }
 
@@ -350,7 +398,9 @@ async fn damage_in_both_copies_is_ended() {
     assert!(!laptop.run_at_once("restic restore latest --target partly").is_success);
 
     laptop.until_alert("archive_damaged").await;
-    for command in ["bursar archive accept-loss laptop --yes", "restic repair index", "restic backup --force files"] {
+    for command in
+        ["bursar archive accept-loss laptop --yes", "restic repair index --read-all-packs", "restic backup --force files"]
+    {
         laptop.succeed_at_once(command);
     }
     laptop.follow_the_alert_of_the_mirror().await;
@@ -366,10 +416,33 @@ async fn loss_is_not_accepted_while_the_mirror_is_offline() {
     laptop.run_at_once("bursar archive verify laptop");
 
     let refused = laptop.run_at_once("bursar archive accept-loss laptop --yes");
-    assert!(!refused.is_success && refused.text.contains("add --without-other-copy"), "{}", refused.text);
+    assert!(!refused.is_success && refused.text.contains("accept-loss --without-other-copy"), "{}", refused.text);
 
     laptop.vault.offsite_server().start();
     until("the pack is repaired", async || have_same_objects(&copies).then_some(())).await;
+    laptop.until_healed().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn home_asks_a_mirror_that_has_returned_before_it_drops_objects() {
+    let (mut laptop, copies) = Laptop::mirrored(1).await;
+    let home = laptop.archive().await.home.server as usize - 1;
+    laptop.vault.offsite_server().kill();
+    Harm::Missing.strike(&File::Pack.in_directory(&copies[0]));
+    laptop.run_at_once("bursar archive verify laptop");
+    laptop.until_alert("archive_damaged").await;
+    laptop.vault.servers[home].kill();
+    laptop.run_at_once("bursar archive accept-loss laptop --without-other-copy --yes");
+    assert!(laptop.vault.run("event list --subject archive:1").contains("loss_accepted"));
+
+    laptop.vault.offsite_server().start();
+    until("the mirror can be read", async || {
+        (!read::<Archive>(&laptop.vault.client, "archives/2").await.home_unreadable).then_some(())
+    })
+    .await;
+    laptop.vault.servers[home].start();
+
+    laptop.until_in_force().await;
     laptop.until_healed().await;
 }
 

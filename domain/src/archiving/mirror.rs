@@ -172,8 +172,7 @@ pub fn partner<'s>(state: &'s State, archive: &Archive) -> Option<&'s Archive> {
 }
 
 /// The [`partner`] of an archive, if it cannot be read now.
-#[doc(hidden)]
-pub fn unreadable_partner<'s>(state: &'s State, archive: &Archive) -> Option<&'s Archive> {
+pub(crate) fn unreadable_partner<'s>(state: &'s State, archive: &Archive) -> Option<&'s Archive> {
     partner(state, archive).filter(|other| !other.is_home_readable(state))
 }
 

@@ -148,7 +148,10 @@ pub enum Command {
     /// Ends the suspension of its credentials. From feature level 7 on, like the command below.
     ResumeCredentials,
     /// Gives up its damaged objects.
-    AcceptLoss,
+    AcceptLoss {
+        /// Also if the other copy may have them.
+        without_other_copy: bool,
+    },
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -341,7 +344,7 @@ pub(crate) fn decide(draft: &mut Draft<'_>, id: ArchiveId, command: Command) -> 
         Command::EmptyTrash => trash::empty(draft, id)?,
         Command::PurgeWithoutDelay => return trash::purge_without_delay(draft, id),
         Command::ResumeCredentials => restriction::resume(draft, id, |_| true),
-        Command::AcceptLoss => loss::accept(draft, id)?,
+        Command::AcceptLoss { without_other_copy } => loss::accept(draft, id, without_other_copy)?,
     }
     if !draft.is_empty() {
         refresh_terms(draft, id);

@@ -370,6 +370,10 @@ pub enum Rejection {
     },
     /// The cluster requires a second factor, and the user has none.
     SecondFactorRequired,
+    /// The other copy of a damaged archive is offline, or is repairing it.
+    RepairPossible {
+        archive: ArchiveId,
+    },
 }
 
 /// A store point that cannot take an archive.
@@ -573,7 +577,9 @@ impl Rejection {
                 Some((*archive).into())
             }
             Self::NoRepository { device, .. } => Some((*device).into()),
-            Self::WrongFormat { archive } | Self::RollbackRunning { archive } => Some((*archive).into()),
+            Self::WrongFormat { archive } | Self::RollbackRunning { archive } | Self::RepairPossible { archive } => {
+                Some((*archive).into())
+            }
             Self::OutsideTrash { archive, .. } | Self::TrashDelay { archive, .. } => Some((*archive).into()),
             Self::IsMirror { archive } | Self::MirrorRemains { archive } | Self::CannotPromote { archive, .. } => {
                 Some((*archive).into())

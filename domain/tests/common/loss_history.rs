@@ -22,7 +22,7 @@ pub fn commands() -> Vec<(Actor, Command)> {
     fleet.report(SERVER, Report::ScrubOverdue { store_point: StorePointId(1), is_overdue: true });
     fleet.set_damage(archive, Some(Damage::Objects { count: 2, first: "data".into() }));
     fleet.report(SERVER, Report::Verified { copy });
-    fleet.run(ADMINISTRATOR, Fleet::on_repository(archive, repository::Command::AcceptLoss));
+    fleet.run(ADMINISTRATOR, Fleet::on_repository(archive, repository::Command::AcceptLoss { without_other_copy: false }));
     fleet.drop_lost_objects(archive, Some(Loss { until: Timestamp(1_000), needs_index_repair: true }));
     fleet.report(SERVER, Report::Client(ClientReport::IndexRepaired { copy, at: Timestamp(2_000) }));
     fleet.report_usage(archive, usage(3, 4_000));

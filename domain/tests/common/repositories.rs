@@ -55,7 +55,7 @@ pub(super) fn variants() -> Vec<Specimen> {
         "empty_trash": EmptyTrash => EmptyTrash,
         "purge_without_delay": PurgeWithoutDelay => PurgeWithoutDelay,
         "resume_credentials": ResumeCredentials => ResumeCredentials,
-        "accept_loss": AcceptLoss => AcceptLoss,
+        "accept_loss": AcceptLoss { .. } => AcceptLoss { without_other_copy: true },
     };
     fn access(record: &Record) -> &Access {
         let Event::Archive(archive::Event::Repository { event, .. }) = &record.event else { panic!("another event") };

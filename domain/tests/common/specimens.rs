@@ -1451,6 +1451,7 @@ pub fn rejections() -> Vec<Specimen> {
         "code_refused": Rejection::CodeRefused { .. } => Rejection::CodeRefused { fault: CodeFault::Wrong },
         "second_factor_required": Rejection::SecondFactorRequired => Rejection::SecondFactorRequired,
         "trash_delay": Rejection::TrashDelay { .. } => Rejection::TrashDelay { archive: ARCHIVE, until: LATER },
+        "repair_possible": Rejection::RepairPossible { .. } => Rejection::RepairPossible { archive: ARCHIVE },
         "internal_error": Rejection::Internal => Rejection::Internal,
     }
 }

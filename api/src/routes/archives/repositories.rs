@@ -5,14 +5,13 @@ use axum::{
     http::Uri,
 };
 use bursar_domain::{
-    self as domain, ArchiveId, Rejection, mirror,
+    self as domain, ArchiveId, Rejection,
     repository::{self, Command},
 };
 use bursar_wire::{
     archives::Archive,
-    page::Warning,
     query::ReadQuery,
-    repositories::{CredentialList, RollBack, SetQuota, command},
+    repositories::{AcceptLoss, CredentialList, RollBack, SetQuota, command},
 };
 use utoipa_axum::{router::OpenApiRouter, routes};
 
@@ -145,35 +144,20 @@ async fn accept_deletions(
 /// Give up the damaged objects of a repository, so that restic can repair it.
 ///
 /// The server drops them, except for the configuration and the last key. If it has found more than the `damage` of the archive
-/// shows, it drops none. A dry run warns with the code `other_copy` if a mirror that cannot be read may have the objects. Requires
+/// shows, it drops none. It is refused with `repair_possible` while the archive's other copy is offline or repairing it. Requires
 /// feature level 7.
 #[utoipa::path(post, path = "/api/v1/archives/{id}/accept-loss", tag = "archives", operation_id = "accept_loss",
-    params(("id" = String, Path, description = "The ID or the GUID of the archive.")),
+    params(("id" = String, Path, description = "The ID or the GUID of the archive.")), request_body = AcceptLoss,
     security(("token" = ["storage.archive.purge"])),
     responses((status = 200, description = "The updated archive. Its `damage` has the next step.", body = Archive)))]
 async fn accept_loss(
     State(service): State<Service>,
     archive: ArchiveRef,
     caller: Caller,
-    Bodiless(call): Bodiless,
+    mutation: Mutation<AcceptLoss>,
 ) -> HandlerResult {
-    let id = archive.for_change(&service, caller, &call).await?;
-    let mut result = service.submit_or_dry_run(call.clone(), command(id, Command::AcceptLoss)).await?;
-    result.warn(|_, state| unasked_copy(state, id));
-    service.respond(service.wait_for_server(result, &call, has_pending_terms).await)
-}
-
-fn unasked_copy(state: &domain::State, id: ArchiveId) -> Option<Warning> {
-    let archive = state.archives().get(id).filter(|archive| archive.damage.is_some())?;
-    let other = mirror::partner(state, archive)?;
-    let remedy = match mirror::unreadable_partner(state, archive) {
-        Some(_) => "Bring it online first.",
-        None if archive.repair_until.is_some() => "Wait for the repair from it, which is in progress.",
-        None => return None,
-    };
-    let role = if other.is_mirror() { "mirror" } else { "source" };
-    let detail = format!("Its {role} may have these objects intact, and deletes them too if you accept the loss. {remedy}");
-    Some(Warning { code: "other_copy".to_owned(), detail })
+    let id = archive.for_change(&service, caller, &mutation.call).await?;
+    service.change_repository(mutation.call, mutation.body.command(id)).await
 }
 
 /// Empty the trash of a repository before the end of its delay. This cannot be undone.

@@ -140,6 +140,20 @@ impl RollBack {
     }
 }
 
+/// The request to give up damaged objects.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[serde(default, deny_unknown_fields)]
+pub struct AcceptLoss {
+    /// Whether to give them up although the archive's other copy may have them. They are then deleted there, too.
+    pub without_other_copy: bool,
+}
+
+impl AcceptLoss {
+    pub fn command(self, archive: ArchiveId) -> Command {
+        command(archive, repository::Command::AcceptLoss { without_other_copy: self.without_other_copy })
+    }
+}
+
 pub fn command(archive: ArchiveId, command: repository::Command) -> Command {
     archive::Command::Repository { archive, command }.into()
 }

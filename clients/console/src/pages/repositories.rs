@@ -148,6 +148,12 @@ async fn accept_loss(context: &Context) -> Result<Dialog> {
             "Snapshots that need their data cannot be restored completely. Afterwards, the device must repair the index and back up \
              again. To save the intact part of a pack, first verify the archive on the command line.",
         )
+        .field(
+            Field::switch("/without_other_copy", "Do not wait for the other copy")
+                .help("It may have the objects intact, and deletes them too.")
+                .refused_as(&["repair_possible"])
+                .fixed_arguments(&["--without-other-copy"]),
+        )
         .destructive())
 }
 

@@ -476,8 +476,8 @@ catalogue! {
             Step::checked(Check::NoDamagedObjects, "If the files of restic cannot be brought back, accept their loss.")
                 .with("bursar archive accept-loss ARCHIVE")
                 .only_if(&[Situation::Restic, Situation::DirectoryPresent]),
-            Step::checked(Check::IndexRepaired, "On the device, repair the index with a credential that can delete. Repeat that if it was interrupted, or if this check still fails. Before restic 0.16, use `restic rebuild-index`.")
-                .with("restic repair index")
+            Step::checked(Check::IndexRepaired, "On the device, replace the whole index with a credential that can delete. Before restic 0.16, the command is `rebuild-index`.")
+                .with("restic repair index --read-all-packs")
                 .only_if(WITH_RESTIC_DEVICE),
             Step::checked(Check::Ended, "Back up each path of the device again, although the first backup ends the alert. That stores the lost data, as far as the device still has it.")
                 .with("restic backup --force PATH")

@@ -70,9 +70,9 @@ impl NounCommand for Command {
         match self {
             Self::Place { .. } | Self::Purge { .. } | Self::Advance { .. } => Level::FIFTH,
             Self::Report { reports, .. } => reports.iter().map(Report::level).fold(Level::FIFTH, Level::max),
-            Self::Repository { command: repository::Command::ResumeCredentials | repository::Command::AcceptLoss, .. } => {
-                Level::SEVENTH
-            }
+            Self::Repository {
+                command: repository::Command::ResumeCredentials | repository::Command::AcceptLoss { .. }, ..
+            } => Level::SEVENTH,
             Self::IssueCredential(_) | Self::Repository { .. } | Self::Review { .. } | Self::Mirror(_) => Level::SIXTH,
         }
     }

@@ -43,7 +43,7 @@ impl Command {
             Self::EmptyTrash => write!(f, "empty the trash of {archive}"),
             Self::PurgeWithoutDelay => write!(f, "purge {archive} without the delay of its trash"),
             Self::ResumeCredentials => write!(f, "resume the credentials of {archive}"),
-            Self::AcceptLoss => write!(f, "accept the loss of the damaged objects of {archive}"),
+            Self::AcceptLoss { .. } => write!(f, "accept the loss of the damaged objects of {archive}"),
         }
     }
 }

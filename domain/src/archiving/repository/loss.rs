@@ -17,6 +17,7 @@ use crate::{
     cursor::Cursor,
     draft::Draft,
     level::Level,
+    mirror,
     nouns::ArchiveId,
     rejection::Rejection,
     time::Timestamp,
@@ -83,7 +84,8 @@ impl Archive {
     }
 }
 
-pub(super) fn accept(draft: &mut Draft<'_>, id: ArchiveId) -> Result<(), Rejection> {
+/// The other copy follows the removal, so it must have had its chance to repair the objects.
+pub(super) fn accept(draft: &mut Draft<'_>, id: ArchiveId, without_other_copy: bool) -> Result<(), Rejection> {
     let state = draft.state();
     let (archive, repository) = existing(state, id)?;
     let objects = match archive.damage {
@@ -91,6 +93,10 @@ pub(super) fn accept(draft: &mut Draft<'_>, id: ArchiveId) -> Result<(), Rejecti
         Some(Damage::Objects { count, .. }) if archive.status.is_stored() => count,
         Some(_) => return Err(Rejection::ArchiveUnavailable { archive: id }),
     };
+    let is_repair_possible = archive.repair_until.is_some() || mirror::unreadable_partner(state, archive).is_some();
+    if is_repair_possible && !without_other_copy {
+        return Err(Rejection::RepairPossible { archive: id });
+    }
     if repository.acceptance.is_none_or(|pending| pending.objects != objects) {
         let acceptance = Acceptance { objects, requested: next_cursor(state) };
         emit(draft, id, Event::LossAccepted { acceptance });
@@ -116,7 +122,7 @@ impl fmt::Display for Healing {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(match self {
             Self::Removal => "the loss is accepted, and the server has yet to drop the objects",
-            Self::IndexRepair => "objects are lost, and the device must run `restic repair index`",
+            Self::IndexRepair => "objects are lost, and the device must run `restic repair index --read-all-packs`",
             Self::Backup => "objects are lost, and the device must back up again",
         })
     }

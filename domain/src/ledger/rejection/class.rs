@@ -102,6 +102,7 @@ impl Rejection {
         "code_required",
         "code_refused",
         "second_factor_required",
+        "repair_possible",
     ];
 
     pub const fn code(&self) -> &'static str {
@@ -187,6 +188,7 @@ impl Rejection {
             Self::CodeRequired => "code_required",
             Self::CodeRefused { .. } => "code_refused",
             Self::SecondFactorRequired => "second_factor_required",
+            Self::RepairPossible { .. } => "repair_possible",
         }
     }
 
@@ -267,6 +269,7 @@ impl Rejection {
             | Self::CannotPromote { .. }
             | Self::OutsideTrash { .. }
             | Self::TrashDelay { .. }
+            | Self::RepairPossible { .. }
             | Self::MoveSwitched { .. }
             | Self::DrainFinished { .. }
             | Self::ServerBusy { .. }

@@ -86,7 +86,7 @@ impl fmt::Display for Rejection {
             Self::UpgradeActive { upgrade } => write!(f, "{upgrade} is not finished"),
             Self::WrongPhase { upgrade, phase } => write!(f, "{upgrade} is {phase}, which does not allow this"),
             Self::UpgradeBlocked { findings } => write!(f, "checks fail: {findings}"),
-            Self::RotationActive => f.write_str("another rotation of the certificate authority is in progress"),
+            Self::RotationActive => f.write_str("a rotation of the certificate authority is in progress"),
             Self::CaInUse { by } => write!(f, "the former certificate authority is still needed by {by}"),
             Self::NoStorePoint { destination, rejected } if rejected.is_empty() => write!(f, "{destination} has no store point"),
             Self::DeviceDeactivated { device } => write!(f, "{device} is deactivated"),
@@ -126,6 +126,9 @@ impl fmt::Display for Rejection {
                 write!(f, "{archive} has no state at {time:#}: the earliest one is of {earliest:#}")
             }
             Self::TrashDelay { archive, until } => write!(f, "the delay of the trash protects {archive} until {until}"),
+            Self::RepairPossible { archive } => {
+                write!(f, "the other copy of {archive} may have the damaged objects intact, and has not been read yet")
+            }
             Self::MoveSwitched { id } => write!(f, "{id} has switched the archive to its target already"),
             Self::DrainFinished { drain } => write!(f, "{drain} has finished"),
             Self::ServerBusy { server } => write!(f, "{server} has too many archives to create or delete"),

@@ -155,6 +155,10 @@ impl Rejection {
                 "Wait until then, or override the delay with `bursar archive purge --without-delay`. If the archive is missing, \
                  the delay does not end: adopt its leftover copy."
             }
+            Self::RepairPossible { .. } => {
+                "Bring the other copy online, and wait for the repair from it. To give the objects up in both copies, use \
+                 `bursar archive accept-loss --without-other-copy`."
+            }
             Self::MoveSwitched { .. } => "Move the archive back with a new move.",
             Self::DrainFinished { .. } => "Activate the store point or the server to use it again.",
             Self::ServerBusy { .. } => "Check that the server is online, and repeat the request later.",

@@ -19,6 +19,8 @@ use super::{
 const ARCHIVE: ArchiveId = ArchiveId(1);
 const SERVER: ServerId = ServerId(1);
 const DISK: StorePointId = StorePointId(1);
+const ACCEPT_LOSS: repository::Command = repository::Command::AcceptLoss { without_other_copy: false };
+const ACCEPT_LOSS_AT_ONCE: repository::Command = repository::Command::AcceptLoss { without_other_copy: true };
 const LOST_PACK: Loss = Loss { until: Timestamp(3_000), needs_index_repair: true };
 
 const fn usage(snapshots: u64, last_snapshot: u64) -> Usage {
@@ -33,8 +35,7 @@ fn three_snapshots() -> Fleet {
     fleet
 }
 
-fn mirrored() -> Fleet {
-    let mut fleet = three_snapshots();
+fn with_mirror(mut fleet: Fleet) -> Fleet {
     fleet.add_offsite(1);
     fleet.run(ADMINISTRATOR, Fleet::mirroring(Fleet::DESTINATION, Some(Fleet::OFFSITE)));
     fleet.settle();
@@ -50,7 +51,7 @@ fn damaged() -> Fleet {
 
 fn with_lost_pack() -> Fleet {
     let mut fleet = damaged();
-    fleet.run(ADMINISTRATOR, Fleet::on_repository(ARCHIVE, repository::Command::AcceptLoss));
+    fleet.run(ADMINISTRATOR, Fleet::on_repository(ARCHIVE, ACCEPT_LOSS));
     fleet.drop_lost_objects(ARCHIVE, Some(LOST_PACK));
     fleet
 }
@@ -94,7 +95,7 @@ fn only_a_backup_after_the_repair_of_the_index_ends_the_alert() {
 #[test]
 fn loss_of_a_foreign_file_needs_nothing_from_the_device() {
     let mut fleet = damaged();
-    fleet.run(ADMINISTRATOR, Fleet::on_repository(ARCHIVE, repository::Command::AcceptLoss));
+    fleet.run(ADMINISTRATOR, Fleet::on_repository(ARCHIVE, ACCEPT_LOSS));
     fleet.drop_lost_objects(ARCHIVE, None);
     assert_eq!(firing(&fleet, Kind::ArchiveDamaged, ARCHIVE), None);
 }
@@ -112,11 +113,7 @@ fn rollback_to_before_the_repair_needs_another_one() {
 
 #[test]
 fn mirror_that_takes_over_inherits_the_loss() {
-    let mut fleet = with_lost_pack();
-    fleet.add_offsite(1);
-    fleet.run(ADMINISTRATOR, Fleet::mirroring(Fleet::DESTINATION, Some(Fleet::OFFSITE)));
-    fleet.settle();
-    fleet.catch_up(ARCHIVE, None);
+    let mut fleet = with_mirror(with_lost_pack());
     let mirror = fleet.mirror_of(ARCHIVE);
     fleet.set_condition(DISK, MISSING);
     fleet.run(ADMINISTRATOR, Fleet::promotion(ARCHIVE, Target::InPlace));
@@ -125,10 +122,10 @@ fn mirror_that_takes_over_inherits_the_loss() {
 
 /// The mirror was in sync when it lost a pack.
 fn with_lost_pack_in_the_mirror() -> Fleet {
-    let mut fleet = mirrored();
+    let mut fleet = with_mirror(three_snapshots());
     let mirror = fleet.mirror_of(ARCHIVE);
     fleet.set_damage(mirror, Some(Damage::Objects { count: 1, first: "data".into() }));
-    fleet.run(ADMINISTRATOR, Fleet::on_repository(mirror, repository::Command::AcceptLoss));
+    fleet.run(ADMINISTRATOR, Fleet::on_repository(mirror, ACCEPT_LOSS_AT_ONCE));
     fleet.drop_lost_objects(mirror, Some(LOST_PACK));
     fleet
 }
@@ -155,7 +152,7 @@ fn mirror_whose_source_is_silent_since_its_loss_needs_a_repair() {
 
 #[test]
 fn alert_does_not_wait_for_a_mirror_that_is_offline() {
-    let mut fleet = mirrored();
+    let mut fleet = with_mirror(three_snapshots());
     fleet.set_damage(ARCHIVE, Some(Damage::Objects { count: 1, first: "data".into() }));
     assert_eq!(firing(&fleet, Kind::ArchiveDamaged, ARCHIVE), None);
 
@@ -169,7 +166,7 @@ fn alert_does_not_wait_for_a_mirror_that_is_offline() {
 #[test]
 fn home_keeps_a_loss_that_a_restored_ledger_lacks() {
     let mut fleet = damaged();
-    fleet.run(ADMINISTRATOR, Fleet::on_repository(ARCHIVE, repository::Command::AcceptLoss));
+    fleet.run(ADMINISTRATOR, Fleet::on_repository(ARCHIVE, ACCEPT_LOSS));
     let issued = fleet.repository(ARCHIVE).terms.clone().expect("terms");
     let carried_out = Terms { acceptance: None, loss: Some(LOST_PACK), ..issued.clone() };
     assert_eq!(issued.after(&carried_out), carried_out);
@@ -223,20 +220,33 @@ fn remedy_has_only_steps_that_can_work() {
     assert!(!commands(&fleet, Kind::StorePointOffline, DISK).contains(&promotion));
 
     fleet.set_damage(ARCHIVE, None);
-    fleet.add_offsite(1);
-    fleet.run(ADMINISTRATOR, Fleet::mirroring(Fleet::DESTINATION, Some(Fleet::OFFSITE)));
-    fleet.settle();
-    assert!(commands(&fleet, Kind::StorePointOffline, DISK).contains(&promotion));
+    assert!(commands(&with_mirror(fleet), Kind::StorePointOffline, DISK).contains(&promotion));
 }
 
 rules! {
     fn only_damaged_objects_can_be_given_up() {
-        let accept = Fleet::on_repository(ARCHIVE, repository::Command::AcceptLoss);
+        let accept = Fleet::on_repository(ARCHIVE, ACCEPT_LOSS);
         when(&three_snapshots(), ADMINISTRATOR, accept.clone()).then([]);
         let mut fleet = damaged();
         when(&fleet, ADMINISTRATOR, accept.clone()).then_kinds(&["archive.loss_accepted", "archive.terms_issued"]);
         fleet.set_damage(ARCHIVE, Some(Damage::Missing));
         when(&fleet, ADMINISTRATOR, accept).refused("archive_unavailable");
+    }
+
+    fn loss_waits_for_the_other_copy() {
+        let accept = Fleet::on_repository(ARCHIVE, ACCEPT_LOSS);
+        let accepted = ["archive.loss_accepted", "archive.terms_issued"];
+        let mut fleet = with_mirror(three_snapshots());
+        fleet.set_damage(ARCHIVE, Some(Damage::Objects { count: 1, first: "data".into() }));
+        when(&fleet, ADMINISTRATOR, accept.clone()).refused("repair_possible");
+
+        fleet.wait_ms(DAY_MS);
+        fleet.settle();
+        when(&fleet, ADMINISTRATOR, accept.clone()).then_kinds(&accepted);
+
+        fleet.set_condition(fleet.archive(fleet.mirror_of(ARCHIVE)).home.store_point, MISSING);
+        when(&fleet, ADMINISTRATOR, accept).refused("repair_possible");
+        when(&fleet, ADMINISTRATOR, Fleet::on_repository(ARCHIVE, ACCEPT_LOSS_AT_ONCE)).then_kinds(&accepted);
     }
 
     fn late_report_of_an_index_repair_is_ignored() {

@@ -178,6 +178,14 @@ impl Choices<'_> {
         self.dice.pick(self.objects)
     }
 
+    /// Often the last one that was put, because the deletion of an absent object does nothing.
+    fn object_to_delete(&mut self) -> Object {
+        match self.earlier.iter().rfind(|step| matches!(step, Step::Put(..))) {
+            Some(Step::Put(object, _)) if self.dice.chance(50) => *object,
+            _ => self.object(),
+        }
+    }
+
     fn client(&mut self) -> Client {
         if self.dice.chance(85) { Client::Backup } else { self.dice.pick(&[Client::Append, Client::Restore, Client::Revoked]) }
     }
@@ -188,6 +196,14 @@ impl Choices<'_> {
 
     fn harm(&mut self) -> Harm {
         self.dice.pick(&[Harm::Remove, Harm::Truncate, Harm::FlipContents, Harm::FlipHeader])
+    }
+
+    /// Often the moment before the last deletion, as an operator would choose it.
+    fn rollback_target(&mut self) -> Moment {
+        match self.earlier.iter().rposition(|step| matches!(step, Step::Delete(..))) {
+            Some(steps_before) if self.dice.chance(50) => steps_before as Moment,
+            _ => self.earlier_moment(),
+        }
     }
 
     fn earlier_moment(&mut self) -> Moment {
@@ -212,11 +228,11 @@ const fn optional(weight: usize, draw: fn(&mut Choices<'_>) -> Step) -> Kind {
 
 const KINDS: [Kind; 18] = [
     essential(10, |choose| Step::Put(choose.object(), choose.client())),
-    essential(7, |choose| Step::Delete(choose.object(), choose.client())),
+    essential(7, |choose| Step::Delete(choose.object_to_delete(), choose.client())),
     essential(4, |_| Step::Sync),
     optional(1, |choose| Step::PutWithClockAhead(choose.object())),
     optional(1, |_| Step::Restore),
-    optional(6, |choose| Step::RollBack { to: choose.earlier_moment() }),
+    optional(6, |choose| Step::RollBack { to: choose.rollback_target() }),
     optional(3, |choose| Step::ExpireTrash { until: choose.earlier_moment() }),
     optional(1, |_| Step::ReplaceCredential),
     optional(1, |choose| Step::RefuseDeletions(choose.dice.chance(40))),

@@ -9,6 +9,9 @@
 //! | `repair packs`, `prune` | perhaps | yes | yes | | |
 //! | `backup` | | | | yes | |
 //! | `repair snapshots --forget`, `tag` | | | | yes | yes |
+//!
+//! Any former index can name a lost pack, so a repair counts only if it leaves none. One that was interrupted leaves some. So does one
+//! without `--read-all-packs` in a large repository, and the home cannot tell the two apart.
 
 use bursar_domain::{Timestamp, repository::Loss};
 use bursar_protocol::ObjectKind;
@@ -25,9 +28,18 @@ pub(crate) struct RepairTracker {
 #[derive(Clone, Default)]
 struct Run {
     has_listed_packs: bool,
-    has_replaced_index: bool,
+    /// Since the listing of the packs, like the next field.
+    has_changed_index: bool,
+    first_index: Option<Timestamp>,
     has_deleted_pack: bool,
     first_snapshot: Option<Timestamp>,
+}
+
+impl Run {
+    fn has_repaired_index(&self, catalogue: &Catalogue) -> bool {
+        let is_new = |index: Stored| self.first_index.is_some_and(|first| index.arrived >= first);
+        self.has_changed_index && !self.has_deleted_pack && catalogue.visible(ObjectKind::Index).all(is_new)
+    }
 }
 
 impl RepairTracker {
@@ -41,9 +53,9 @@ impl RepairTracker {
 
     pub(super) fn stored(&mut self, catalogue: &Catalogue, object: Stored) {
         match object.kind() {
-            // restic deletes the former indexes when it has stored all new ones. If all were lost, it has none to delete.
-            ObjectKind::Index => {
-                self.run.has_replaced_index |= self.run.has_listed_packs && catalogue.visible(ObjectKind::Index).count() == 1;
+            ObjectKind::Index if self.run.has_listed_packs => {
+                self.run.has_changed_index = true;
+                self.run.first_index.get_or_insert(object.arrived);
             }
             // A run without a lock has no end, so its snapshot would count for the next run.
             ObjectKind::Snapshots if catalogue.has_locks() => _ = self.run.first_snapshot.get_or_insert(object.arrived),
@@ -54,12 +66,12 @@ impl RepairTracker {
     /// Returns a time once the index names no lost pack. No backup has followed the repair up to that time.
     pub(super) fn deleted(&mut self, catalogue: &Catalogue, loss: Loss, kind: ObjectKind) -> Option<Timestamp> {
         match kind {
-            ObjectKind::Index => self.run.has_replaced_index |= self.run.has_listed_packs,
+            ObjectKind::Index => self.run.has_changed_index |= self.run.has_listed_packs,
             ObjectKind::Data => self.run.has_deleted_pack = true,
             ObjectKind::Snapshots => return self.has_only_rewritten_snapshots(catalogue, loss).then_some(catalogue.latest),
             ObjectKind::Locks if !catalogue.has_locks() => {
                 let run = std::mem::take(&mut self.run);
-                if loss.needs_index_repair && run.has_replaced_index && !run.has_deleted_pack {
+                if loss.needs_index_repair && run.has_repaired_index(catalogue) {
                     self.repaired_at = Some(catalogue.latest.max(loss.until.plus_ms(1)));
                     return self.repaired_at;
                 }

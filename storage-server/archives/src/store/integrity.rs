@@ -1,6 +1,9 @@
 //! Reads objects, and records the damage that this finds.
 
-use std::{collections::BTreeMap, io};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    io,
+};
 
 use bursar_domain::archive::{CopyId, Damage};
 use bursar_net::Folder;
@@ -121,6 +124,23 @@ impl ArchiveStore {
             Err(refusal) => refusal,
         };
         if refusal.code == Code::ObjectDamaged { self.try_local_repair(copy, name).await.ok_or(refusal) } else { Err(refusal) }
+    }
+
+    /// Verifies objects, and returns those that stay damaged.
+    pub(crate) async fn find_damaged(
+        &self,
+        copy: CopyId,
+        names: BTreeSet<ObjectName>,
+    ) -> Result<Vec<ObjectName>, ArchiveRefusal> {
+        let mut damaged = Vec::new();
+        for name in names {
+            match self.verify(copy, &name).await {
+                Err(refusal) if refusal.code == Code::ObjectDamaged => damaged.push(name),
+                Err(refusal) if refusal.code != Code::ObjectNotFound => return Err(refusal),
+                _ => {}
+            }
+        }
+        Ok(damaged)
     }
 
     /// Whether the inventory is known to have other contents under the name of this file.

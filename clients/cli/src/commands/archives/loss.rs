@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use bursar_archives::DamagedFile;
 use bursar_protocol::ObjectKind;
-use bursar_wire::{Client, archives::Archive, page::DryRun, wording::counted};
+use bursar_wire::{Client, archives::Archive, repositories, wording::counted};
 use clap::Args;
 use tokio::time::{Instant, sleep};
 
@@ -73,11 +73,8 @@ impl AcceptLoss {
         let option = if self.without_other_copy { " --without-other-copy" } else { "" };
         let question = Confirmation::permanent(what, format!("bursar archive accept-loss {}{option}", before.guid));
         let path = format!("{}/accept-loss", before.api_path());
-        let accept = async |client: &Client, change| Ok(client.act(&path, change).await?);
-        if !self.without_other_copy {
-            let dry_run = accept(&session.client, self.options.as_dry_run()).await?;
-            check_other_copy(&before, &dry_run.json()?)?;
-        }
+        let request = repositories::AcceptLoss { without_other_copy: self.without_other_copy };
+        let accept = async |client: &Client, change| Ok(client.post(&path, &request, change).await?);
         let answer = session.confirmed(question.with_warning(Some(warning.to_owned())), &self.options, accept).await?;
         if self.options.dry_run() {
             return session.show_changed::<Archive>(&answer, true, ACCEPTED);
@@ -94,13 +91,6 @@ impl AcceptLoss {
     }
 }
 
-fn check_other_copy(archive: &Archive, dry_run: &DryRun) -> Result<(), Failure> {
-    let Some(warning) = dry_run.warnings.iter().find(|warning| warning.code == "other_copy") else { return Ok(()) };
-    let message = format!("Cannot accept the loss in the {} yet. {}", archive.described(), warning.detail);
-    let hint = "To give the objects up in both copies, add --without-other-copy.";
-    Err(Failure::new(Exit::Conflict, message, "bursar store-point list").with_hint(hint))
-}
-
 fn show_next_step(session: &mut Session<'_>, archive: &Archive) -> Result<(), Failure> {
     match next_step(archive) {
         Some(step) => session.console.eprintln(step),
@@ -111,7 +101,9 @@ fn show_next_step(session: &mut Session<'_>, archive: &Archive) -> Result<(), Fa
 /// What the device must still do after a loss.
 pub(super) fn next_step(archive: &Archive) -> Option<&'static str> {
     match archive.damage.as_ref()?.code.as_str() {
-        "needs_index_repair" => Some("next, on the device: restic repair index, and then restic backup --force for each path"),
+        "needs_index_repair" => {
+            Some("next, on the device: restic repair index --read-all-packs, and then restic backup --force for each path")
+        }
         "needs_backup" => Some("next, on the device: restic backup --force for each path"),
         _ => None,
     }

@@ -2,6 +2,7 @@
 
 use bursar_domain::{Level, archive_move};
 use bursar_net::Volumes;
+use serde_json::json;
 
 use super::{Attempt, NO_TARGET, Operator, one_of};
 use crate::checks::invariants::{StoredFile, directory_of_copy};
@@ -48,7 +49,7 @@ impl Operator<'_> {
         self.until_alert("archive_damaged").await?;
         drop(active_fault);
 
-        self.act(&format!("{path}/accept-loss")).await?;
+        self.post(&format!("{path}/accept-loss"), json!({})).await?;
         self.until_field(&path, "/damage/code", "needs_index_repair").await?;
         // The second prune finds no pack to delete, so it has the requests of `repair index`.
         let is_repaired =

@@ -25,15 +25,8 @@ impl ArchiveStore {
             Err(refusal) if refusal.code == Code::ArchiveNotHere => return Ok(None),
             audited => drop(audited?),
         }
-        let mut names = Vec::new();
-        for name in self.damaged_names(copy) {
-            // A file can have come back, and an error of the disk can have ended.
-            match self.verify(copy, &name).await {
-                Err(refusal) if refusal.code == Code::ObjectDamaged => names.push(name),
-                Err(refusal) if refusal.code != Code::ObjectNotFound => return Err(refusal),
-                _ => {}
-            }
-        }
+        // A file can have come back, and an error of the disk can have ended.
+        let names = self.find_damaged(copy, self.damaged_names(copy)).await?;
         if names.len() as u64 > acceptance.objects {
             warn!(%copy, damaged = names.len(), accepted = acceptance.objects, "more objects are damaged than accepted, dropping none");
             return Ok(None);

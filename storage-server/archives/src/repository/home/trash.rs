@@ -7,7 +7,7 @@ use bursar_domain::{
     archive::CopyId,
     repository::{Terms, Usage},
 };
-use bursar_protocol::{ArchiveRefusal, ArchiveRefusalCode as Code, ObjectKind, ObjectName};
+use bursar_protocol::{ArchiveRefusal, ObjectKind, ObjectName};
 
 use crate::{
     ArchiveStore,
@@ -79,14 +79,10 @@ impl ArchiveStore {
         let find = move |catalogue: &mut Catalogue| {
             let expired = catalogue.all().filter(|stored| stored.is_expired(horizon));
             let twins = expired.flat_map(|stored| catalogue.with_key(stored.key)).map(|(twin, _)| twin);
-            twins.filter(|twin| !twin.is_expired(horizon)).collect::<BTreeSet<_>>()
+            twins.filter(|twin| !twin.is_expired(horizon)).map(Stored::name).collect()
         };
-        for twin in self.read_catalogue(copy, find).await? {
-            match self.verify(copy, &twin.name()).await {
-                Err(refusal) if !matches!(refusal.code, Code::ObjectDamaged | Code::ObjectNotFound) => return Err(refusal),
-                _ => {}
-            }
-        }
+        let twins = self.read_catalogue(copy, find).await?;
+        self.find_damaged(copy, twins).await?;
         Ok(())
     }
 
