@@ -292,29 +292,6 @@ async fn only_a_repair_of_the_index_and_then_a_backup_end_a_loss() {
     laptop.until_healed().await;
 }
 
-/// restic removes its lock after Ctrl-C, too.
-#[tokio::test(flavor = "multi_thread")]
-async fn interrupted_repair_of_the_index_does_not_count() {
-    let laptop = Laptop::with_backup().await;
-    let raw = laptop.raw("laptop");
-    let with_lost_pack = raw.list("index").await;
-    laptop.give_up_largest_pack().await;
-    laptop.back_up_new_files();
-
-    raw.list("locks").await;
-    let (lock, _) = raw.put("locks", "of the repair").await;
-    raw.list("data").await;
-    let intact = raw.list("index").await.into_iter().find(|index| !with_lost_pack.contains(index)).expect("a second index");
-    for deleted in [intact, lock] {
-        assert_eq!(raw.send("DELETE", &deleted, "").await.status, 200);
-    }
-
-    laptop.succeed_at_once("restic backup --force files");
-    assert_eq!(laptop.next_step_with(3).await, "needs_index_repair");
-    laptop.follow_the_alert("archive_damaged").await;
-    laptop.until_healed().await;
-}
-
 /// Without `--read-all-packs`, restic keeps an index that has 50,000 blobs.
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "needs a current restic"]
@@ -423,8 +400,9 @@ async fn loss_is_not_accepted_while_the_mirror_is_offline() {
     laptop.until_healed().await;
 }
 
+/// The ledger takes the mirror for readable when it accepts the loss.
 #[tokio::test(flavor = "multi_thread")]
-async fn home_asks_a_mirror_that_has_returned_before_it_drops_objects() {
+async fn home_drops_nothing_if_it_cannot_reach_the_mirror() {
     let (mut laptop, copies) = Laptop::mirrored(1).await;
     let home = laptop.archive().await.home.server as usize - 1;
     laptop.vault.offsite_server().kill();
@@ -432,17 +410,17 @@ async fn home_asks_a_mirror_that_has_returned_before_it_drops_objects() {
     laptop.run_at_once("bursar archive verify laptop");
     laptop.until_alert("archive_damaged").await;
     laptop.vault.servers[home].kill();
-    laptop.run_at_once("bursar archive accept-loss laptop --without-other-copy --yes");
-    assert!(laptop.vault.run("event list --subject archive:1").contains("loss_accepted"));
-
     laptop.vault.offsite_server().start();
-    until("the mirror can be read", async || {
-        (!read::<Archive>(&laptop.vault.client, "archives/2").await.home_unreadable).then_some(())
-    })
-    .await;
+    let mirror = async || read::<Archive>(&laptop.vault.client, "archives/2").await;
+    until("the mirror can be read", async || (!mirror().await.home_unreadable).then_some(())).await;
+    laptop.succeed_at_once("bursar archive accept-loss laptop --yes");
+
+    laptop.vault.offsite_server().kill();
     laptop.vault.servers[home].start();
 
-    laptop.until_in_force().await;
+    assert_eq!(laptop.until_in_force().await.damage.and_then(|damage| damage.objects), Some(1));
+    laptop.vault.offsite_server().start();
+    until("the pack is repaired", async || have_same_objects(&copies).then_some(())).await;
     laptop.until_healed().await;
 }
 

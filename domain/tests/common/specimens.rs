@@ -1198,7 +1198,7 @@ pub fn events() -> Vec<Specimen> {
         "archive.locks_reported": Event::Archive(archive::Event::Repository { event: repository::Event::LocksReported { .. }, .. }) =>
             repositories::event(repository::Event::LocksReported { locks: vec![Hash([6; 32])] }),
         "archive.loss_accepted": Event::Archive(archive::Event::Repository { event: repository::Event::LossAccepted { .. }, .. }) =>
-            repositories::event(repository::Event::LossAccepted { acceptance: repository::Acceptance { objects: 2, requested: cursor(301) } }),
+            repositories::event(repository::Event::LossAccepted { acceptance: repository::Acceptance { objects: 2, needs_other_copy: true, requested: cursor(301) } }),
         "archive.loss_recorded": Event::Archive(archive::Event::Repository { event: repository::Event::LossRecorded { .. }, .. }) =>
             repositories::event(repository::Event::LossRecorded { loss: repository::Loss { until: NOW, needs_index_repair: true } }),
         "archive.verified": Event::Archive(archive::Event::Verified { .. }) => Event::Archive(archive::Event::Verified { archive: ARCHIVE }),

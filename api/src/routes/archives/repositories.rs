@@ -143,9 +143,9 @@ async fn accept_deletions(
 
 /// Give up the damaged objects of a repository, so that restic can repair it.
 ///
-/// The server drops them, except for the configuration and the last key. If it has found more than the `damage` of the archive
-/// shows, it drops none. It is refused with `repair_possible` while the archive's other copy is offline or repairing it. Requires
-/// feature level 7.
+/// The server drops them, except for the configuration and the last key. It drops none if it has found more than the `damage` of
+/// the archive shows, or cannot ask the archive's other copy for them. While that copy is offline or repairing the archive, the
+/// request is refused with `repair_possible`. Requires feature level 7.
 #[utoipa::path(post, path = "/api/v1/archives/{id}/accept-loss", tag = "archives", operation_id = "accept_loss",
     params(("id" = String, Path, description = "The ID or the GUID of the archive.")), request_body = AcceptLoss,
     security(("token" = ["storage.archive.purge"])),

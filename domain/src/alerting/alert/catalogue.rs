@@ -482,7 +482,7 @@ catalogue! {
             Step::checked(Check::Ended, "Back up each path of the device again, although the first backup ends the alert. That stores the lost data, as far as the device still has it.")
                 .with("restic backup --force PATH")
                 .only_if(WITH_RESTIC_DEVICE),
-            Step::manual("Only then run `restic check`. If it finds errors, remove the lost files from the older snapshots.")
+            Step::manual("Only then run `restic check`. If it finds errors, repeat the repair of the index, which skips packs that it fails to read. If the errors remain, remove the lost files from the older snapshots.")
                 .with("restic repair snapshots --forget")
                 .only_if(WITH_RESTIC_DEVICE),
             Step::checked(Check::Ended, "Confirm that the archive is intact.").with("bursar archive show ARCHIVE"),

@@ -31,6 +31,8 @@ use super::{Event, Usage, emit, existing, find, next_cursor, refresh_terms};
 pub struct Acceptance {
     /// The number that the operator has seen. The home drops nothing if it has found more.
     pub objects: u64,
+    /// Whether the home drops nothing unless the other copy has answered that it lacks the objects, too.
+    pub needs_other_copy: bool,
     /// The position of its event.
     pub requested: Cursor,
 }
@@ -84,7 +86,7 @@ impl Archive {
     }
 }
 
-/// The other copy follows the removal, so it must have had its chance to repair the objects.
+/// A mirror follows the removal, so the other copy must have had its chance to repair the objects.
 pub(super) fn accept(draft: &mut Draft<'_>, id: ArchiveId, without_other_copy: bool) -> Result<(), Rejection> {
     let state = draft.state();
     let (archive, repository) = existing(state, id)?;
@@ -97,8 +99,10 @@ pub(super) fn accept(draft: &mut Draft<'_>, id: ArchiveId, without_other_copy: b
     if is_repair_possible && !without_other_copy {
         return Err(Rejection::RepairPossible { archive: id });
     }
-    if repository.acceptance.is_none_or(|pending| pending.objects != objects) {
-        let acceptance = Acceptance { objects, requested: next_cursor(state) };
+    let needs_other_copy = !without_other_copy && mirror::partner(state, archive).is_some();
+    let acceptance = Acceptance { objects, needs_other_copy, requested: next_cursor(state) };
+    let is_repetition = |pending: Acceptance| pending == Acceptance { requested: pending.requested, ..acceptance };
+    if !repository.acceptance.is_some_and(is_repetition) {
         emit(draft, id, Event::LossAccepted { acceptance });
     }
     Ok(())

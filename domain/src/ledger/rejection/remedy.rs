@@ -156,7 +156,7 @@ impl Rejection {
                  the delay does not end: adopt its leftover copy."
             }
             Self::RepairPossible { .. } => {
-                "Bring the other copy online, and wait for the repair from it. To give the objects up in both copies, use \
+                "Bring the other copy back, and wait for the repair from it. To give the objects up now, also in a mirror, use \
                  `bursar archive accept-loss --without-other-copy`."
             }
             Self::MoveSwitched { .. } => "Move the archive back with a new move.",

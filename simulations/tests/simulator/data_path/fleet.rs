@@ -160,7 +160,7 @@ impl Fleet {
     }
 
     pub const fn accept_loss(&mut self, side: Side, objects: u64) {
-        let acceptance = Some(Acceptance { objects, requested: self.next_cursor() });
+        let acceptance = Some(Acceptance { objects, needs_other_copy: false, requested: self.next_cursor() });
         match side {
             Side::Home => self.home.acceptance = acceptance,
             Side::Mirror => self.mirror.acceptance = acceptance,

@@ -1,7 +1,7 @@
 //! Notices how far restic has healed a repository after a [`Loss`].
 //!
-//! The home can read neither an index nor a snapshot, so it goes by the requests of a run. A run begins with a listing of the locks,
-//! and ends when no lock is left.
+//! The home can read neither an index nor a snapshot, so it goes by the requests of a run. A run begins with a listing that
+//! finds no lock, and ends when no lock is left.
 //!
 //! | command | lists the packs | replaces indexes | deletes packs | stores a snapshot | deletes a snapshot |
 //! |---|---|---|---|---|---|
@@ -10,8 +10,8 @@
 //! | `backup` | | | | yes | |
 //! | `repair snapshots --forget`, `tag` | | | | yes | yes |
 //!
-//! Any former index can name a lost pack, so a repair counts only if it leaves none. One that was interrupted leaves some. So does one
-//! without `--read-all-packs` in a large repository, and the home cannot tell the two apart.
+//! Any former index can name a lost pack, so a repair counts only if it leaves none. Without `--read-all-packs`, restic
+//! keeps the large ones, and the home cannot tell that from an interruption.
 
 use bursar_domain::{Timestamp, repository::Loss};
 use bursar_protocol::ObjectKind;
@@ -38,14 +38,16 @@ struct Run {
 impl Run {
     fn has_repaired_index(&self, catalogue: &Catalogue) -> bool {
         let is_new = |index: Stored| self.first_index.is_some_and(|first| index.arrived >= first);
-        self.has_changed_index && !self.has_deleted_pack && catalogue.visible(ObjectKind::Index).all(is_new)
+        // Without packs, restic stores no index.
+        let needs_no_index = self.has_listed_packs && catalogue.visible(ObjectKind::Data).next().is_none();
+        (self.has_changed_index || needs_no_index) && !self.has_deleted_pack && catalogue.visible(ObjectKind::Index).all(is_new)
     }
 }
 
 impl RepairTracker {
-    pub(super) fn listed(&mut self, kind: ObjectKind) {
+    pub(super) fn listed(&mut self, catalogue: &Catalogue, kind: ObjectKind) {
         match kind {
-            ObjectKind::Locks => self.run = Run::default(),
+            ObjectKind::Locks if !catalogue.has_locks() => self.run = Run::default(),
             ObjectKind::Data => self.run.has_listed_packs = true,
             _ => {}
         }
@@ -86,5 +88,97 @@ impl RepairTracker {
         let repaired_at = if loss.needs_index_repair { self.repaired_at.filter(|at| *at > loss.until) } else { Some(loss.until) };
         let Some((repaired_at, first)) = repaired_at.zip(self.run.first_snapshot) else { return false };
         !catalogue.of_kind(ObjectKind::Snapshots).any(|(snapshot, _)| repaired_at < snapshot.arrived && snapshot.arrived < first)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use bursar_domain::Hash;
+    use bursar_protocol::ObjectKey;
+
+    use super::*;
+    use ObjectKind::{Data, Index, Locks, Snapshots};
+
+    const LOST_PACK: Loss = Loss { until: Timestamp(1), needs_index_repair: true };
+
+    #[derive(Default)]
+    struct Repository {
+        catalogue: Catalogue,
+        tracker: RepairTracker,
+    }
+
+    impl Repository {
+        fn put(&mut self, kind: ObjectKind) -> Stored {
+            self.catalogue.latest = self.catalogue.latest.plus_ms(10);
+            let arrived = self.catalogue.latest;
+            let stored = Stored { key: ObjectKey { kind, id: Hash::of(&arrived.0.to_be_bytes()) }, arrived, deleted: None };
+            self.catalogue.objects.insert(stored, 1);
+            self.tracker.stored(&self.catalogue, stored);
+            stored
+        }
+
+        fn list(&mut self, kind: ObjectKind) {
+            self.tracker.listed(&self.catalogue, kind);
+        }
+
+        /// Returns whether the home reports a repair, which no backup has followed.
+        fn delete(&mut self, stored: Stored) -> bool {
+            self.catalogue.objects.remove(&stored);
+            self.tracker.deleted(&self.catalogue, LOST_PACK, stored.kind()).is_some()
+        }
+
+        fn counts_as_repair(&mut self, run: impl FnOnce(&mut Self)) -> bool {
+            self.list(Locks);
+            let lock = self.put(Locks);
+            self.list(Locks);
+            self.list(Data);
+            run(self);
+            self.delete(lock)
+        }
+
+        fn replace_index(&mut self, former: &[Stored]) {
+            self.put(Index);
+            for index in former {
+                self.delete(*index);
+            }
+        }
+    }
+
+    #[test]
+    fn repair_counts_only_if_no_former_index_is_left() {
+        for deleted in 0..=2 {
+            let mut repository = Repository::default();
+            repository.put(Data);
+            let former = [repository.put(Index), repository.put(Index)];
+            assert_eq!(repository.counts_as_repair(|run| run.replace_index(&former[..deleted])), deleted == 2);
+        }
+    }
+
+    #[test]
+    fn backup_that_finds_the_lock_does_not_hide_the_repair() {
+        let mut repository = Repository::default();
+        repository.put(Data);
+        let former = repository.put(Index);
+        assert!(repository.counts_as_repair(|run| {
+            run.list(Locks);
+            run.replace_index(&[former]);
+        }));
+    }
+
+    #[test]
+    fn only_a_repository_without_packs_needs_no_index() {
+        let mut repository = Repository::default();
+        assert!(repository.counts_as_repair(|_| {}));
+        repository.put(Data);
+        assert!(!repository.counts_as_repair(|_| {}));
+    }
+
+    #[test]
+    fn backup_without_a_lock_is_no_part_of_the_next_run() {
+        let mut repository = Repository::default();
+        let former = repository.put(Snapshots);
+        assert!(repository.counts_as_repair(|run| run.replace_index(&[])));
+        repository.put(Snapshots);
+        assert!(!repository.delete(former));
     }
 }

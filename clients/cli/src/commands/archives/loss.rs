@@ -83,8 +83,14 @@ impl AcceptLoss {
         let is_pending = repository_of(&after)?.pending;
         if let Some(remaining) = after.damage.as_ref().and_then(|damage| damage.objects).filter(|_| !is_pending) {
             let message = format!("The archive still has {}.", counted(remaining, "damaged object"));
-            return Err(Failure::new(Exit::Failed, message, format!("bursar archive verify {}", after.id))
-                .with_hint("The server has found further damage, or restic needs these objects to open the repository."));
+            let mut hint =
+                "The server has found further damage, or restic needs these objects to open the repository.".to_owned();
+            if (after.mirror.is_some() || after.mirror_of.is_some()) && !self.without_other_copy {
+                hint.push_str(
+                    " It also drops nothing while it cannot reach the other copy, unless you add --without-other-copy.",
+                );
+            }
+            return Err(Failure::new(Exit::Failed, message, format!("bursar archive verify {}", after.id)).with_hint(hint));
         }
         session.show_changed::<Archive>(&answer, false, ACCEPTED)?;
         if is_pending { warn_if_pending(session, &after) } else { show_next_step(session, &after) }

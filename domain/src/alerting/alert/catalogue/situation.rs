@@ -19,7 +19,7 @@ pub enum Situation {
     Source,
     Mirror,
     HasMirror,
-    /// Its mirror or its source cannot be read.
+    /// The store point of its mirror or of its source cannot be read.
     PartnerOffline,
     DirectoryPresent,
     DirectoryMissing,
@@ -35,7 +35,9 @@ impl Situation {
             Self::Source => !archive.is_mirror(),
             Self::Mirror => archive.is_mirror(),
             Self::HasMirror => !archive.is_mirror() && mirror::promotable(state, archive).is_some(),
-            Self::PartnerOffline => mirror::unreadable_partner(state, archive).is_some(),
+            Self::PartnerOffline => {
+                mirror::unreadable_partner(state, archive).is_some_and(|other| other.damage != Some(Damage::Missing))
+            }
             Self::DirectoryPresent => archive.damage != Some(Damage::Missing),
             Self::BelowSeventhLevel => state.level() < Level::SEVENTH,
             Self::DirectoryMissing => archive.damage == Some(Damage::Missing),

@@ -72,15 +72,19 @@ async fn was_replaced(archives: &Archives, terms: &Terms, former: &Terms) -> Res
 async fn attempt(archives: &Archives, mut terms: Terms, may_delete: bool) -> Result<Receipt, JobError> {
     correct_credentials(archives, &mut terms).await?;
     // A revocation is in force from here on, whatever the state of the store point is.
-    let terms = archives.stores.terms.store(terms).await?;
+    let mut terms = archives.stores.terms.store(terms).await?;
     let (copy, local) = (terms.home.copy, archives.stores.get(terms.home.store_point).ok_or("the store point was removed")?);
     let has_acceptance = terms.acceptance.is_some();
     if has_acceptance && !may_delete {
         return pending().await;
     }
-    if has_acceptance {
-        // The other copy may have come back since the last attempt. Without one, this does nothing.
-        Round { archives, store: &local.store, copy }.repair().await;
+    if let Some(acceptance) = terms.acceptance {
+        // The other copy may have come back since the last attempt.
+        let has_answered = Round { archives, store: &local.store, copy }.repair().await;
+        if acceptance.needs_other_copy && !has_answered {
+            warn!(%copy, "cannot ask the other copy for the damaged objects, dropping none");
+            terms = archives.stores.terms.store(Terms { acceptance: None, ..Terms::clone(&terms) }).await?;
+        }
     }
     let terms = local.store.carry_out(&archives.stores.terms, terms, Timestamp(archives.clock.now_unix_ms())).await?;
     if has_acceptance {

@@ -50,7 +50,7 @@ impl Gate {
                     gate.store().notice_vanished(gate.copy, folder);
                 }
                 Ok(gate.store().with_catalogue(gate.copy, folder, |catalogue, session| {
-                    session.healing.listed(kind);
+                    session.healing.listed(catalogue, kind);
                     if let Some(fence) = gate.fence(&pass, catalogue, &session.runs) {
                         session.runs.listed(kind, fence);
                     }
