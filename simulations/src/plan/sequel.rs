@@ -52,6 +52,8 @@ pub enum Sequel {
     OwnCertificate { choice: u64 },
     /// A repository without a mirror loses a pack. Operators accept the loss, and the device heals it. It follows `OwnCertificate`.
     LostPack { choice: u64 },
+    /// A destination gets an address for devices, and then another one. It follows `PurgedRepository`.
+    NewAddress,
 }
 
 impl Sequel {
@@ -59,6 +61,7 @@ impl Sequel {
     pub(crate) fn order(&self) -> impl Ord + use<> {
         let phase = match self {
             Self::RetiredDeviceCa | Self::OwnCertificate { .. } | Self::LostPack { .. } => 1,
+            Self::NewAddress => 0,
             _ if *self <= Self::PurgedRepository => 0,
             _ => 2,
         };

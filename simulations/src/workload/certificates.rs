@@ -11,7 +11,7 @@ impl Worker {
         self.send_write(async |client, change| client.post("cluster/certificates/renew", &body, change).await).await
     }
 
-    /// Also requests a new cluster key, so that both rotations overlap. Below feature level 6, that is refused.
+    /// Also requests a new cluster key, so that both rotations overlap.
     pub(super) async fn rotate_ca(&mut self) -> OperationOutcome {
         self.send_write(async |client, change| client.post("cluster/certificates/rotate-key", &RotateKey {}, change).await).await;
         let body = RotateCa {};

@@ -20,6 +20,8 @@ impl Worker {
             2 => self.client.act(&format!("archives/{id}/purge-without-delay"), change).await,
             3 => self.client.act(&format!("archives/{id}/accept-deletions"), change).await,
             4 => self.client.act(&format!("operations/{id}/cancel"), change).await,
+            // It needs the highest feature level, so it is refused before an upgrade.
+            5 if id == 1 => post("cluster/certificates/retire-device-ca", json!({})).await,
             5 => post("cluster/certificates/retire-ca", json!({})).await,
             6 => post("upgrades/1/accept", json!({ "check": "release_valid", "reason": "a preview" })).await,
             7 => post("device-groups/1/upgrade", json!({ "release": format!("{}.0.0", id + 1) })).await,

@@ -18,7 +18,7 @@ use crate::runtime::random::RandomStreams;
 use backend::Backend;
 
 pub use acknowledged::{Repository, Snapshot};
-pub(crate) use operator::device_name;
+pub(crate) use operator::{TRASH_SECONDS, device_name};
 
 /// The clients take turns between them.
 pub const REPOSITORIES: u32 = 2;

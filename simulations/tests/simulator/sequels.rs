@@ -61,6 +61,13 @@ fn repository_heals_after_the_loss_of_a_pack() {
 }
 
 #[test]
+fn devices_outlast_a_change_of_the_address() {
+    let (output, trace_file) = replay("new-address", &plan_with(vec![Sequel::NewAddress]));
+    assert!(output.succeeded, "{}", output.error);
+    assert!(fs::read_to_string(trace_file).unwrap().contains(" destination.former_addresses_set "));
+}
+
+#[test]
 fn sequels_in_the_wrong_order_are_refused() {
     let plan = plan_with(vec![Sequel::OlderCopies, Sequel::StrayServer]);
     let error = Plan::from_json(&plan.to_json()).unwrap_err().to_string();

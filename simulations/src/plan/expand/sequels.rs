@@ -32,6 +32,7 @@ pub(super) fn add_to(plan: &mut Plan, rng: &mut RandomStream) {
         Sequel::SecondFactor,
         Sequel::RetiredDeviceCa,
         Sequel::LostPack { choice },
+        Sequel::NewAddress,
     ];
     sequels.retain(|_| rng.happens(CERTAIN / 2));
     plan.sequels.extend(sequels);

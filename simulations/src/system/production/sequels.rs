@@ -77,7 +77,7 @@ impl Operator<'_> {
             Sequel::NewDisk { .. } | Sequel::NewPackage { .. } | Sequel::OlderCopies => self.server(0).is_some(),
             Sequel::AbandonedDisk { .. } => self.state().store_points().iter().any(|row| row.is_present()),
             Sequel::PurgedRepository => !self.system.workload().backups().repositories.is_empty(),
-            Sequel::RetiredDeviceCa => {
+            Sequel::RetiredDeviceCa | Sequel::NewAddress => {
                 let backups = self.system.workload().backups();
                 backups.keeps_device_files && !backups.repositories.is_empty()
             }
@@ -102,6 +102,7 @@ impl Operator<'_> {
             Sequel::RetiredDeviceCa => self.retire_device_ca().await,
             Sequel::OwnCertificate { choice } => self.renew_own_certificate(*choice).await,
             Sequel::LostPack { choice } => self.lose_pack(*choice).await,
+            Sequel::NewAddress => self.change_address().await,
             Sequel::StrayServer => self.add_stray_server().await,
             Sequel::StrayNodes => self.join_stray_nodes().await,
             Sequel::NewPackage { choice } => self.install_package(*choice).await,

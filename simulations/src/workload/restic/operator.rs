@@ -23,7 +23,7 @@ use crate::workload::moves::DESTINATION;
 use crate::workload::{OperationOutcome, Worker};
 
 /// The trash expires during a plan.
-const TRASH_SECONDS: u32 = 15;
+pub(crate) const TRASH_SECONDS: u32 = 15;
 /// They outlast all faults of a plan.
 const ATTEMPTS: u32 = 600;
 const RETRY_DELAY: Duration = Duration::from_millis(500);

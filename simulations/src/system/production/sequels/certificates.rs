@@ -5,13 +5,14 @@ use std::time::Duration;
 use bursar_wire::certificates::Certificates;
 use bursar_wire::client::Change;
 use bursar_wire::page::DryRun;
+use bursar_wire::repositories::{CredentialList, IssuedCredential, SetResticSettings};
 use serde_json::json;
 
 use super::{Attempt, NO_TARGET, Operator};
 use crate::plan::clients::REPOSITORY_OPERATOR;
 use crate::plan::{Action, FaultKind};
 use crate::workload::OperationOutcome;
-use crate::workload::restic::device_name;
+use crate::workload::restic::{TRASH_SECONDS, device_name};
 
 /// Servers check their certificates every four detection windows.
 const RENEWED_WITHIN: Duration = Duration::from_secs(600);
@@ -41,6 +42,33 @@ impl Operator<'_> {
             self.until(&format!("repository {number} works, or was named and is in the alert"), is_explained).await?;
         }
         Ok(())
+    }
+
+    /// The files of a device stay valid, whether they name a server or a former address of the destination.
+    pub(super) async fn change_address(&self) -> Attempt {
+        let id = self.system.workload().backups().repositories.first().ok_or(NO_TARGET)?.archive;
+        let archive = self.state().archives().get(id).ok_or(NO_TARGET)?.clone();
+        let set_address = async |address: Option<&str>| {
+            let settings =
+                SetResticSettings { address: address.map(str::to_owned), ca_certificate: None, trash_seconds: TRASH_SECONDS };
+            self.client.put(&format!("destinations/{}/restic", archive.destination.0), &settings, Change::default()).await?;
+            self.until_renewed().await
+        };
+        set_address(Some("first.example:4288")).await?;
+        let request = json!({ "destination": archive.destination.0, "access": "restore" });
+        let issued: IssuedCredential = self.post(&format!("devices/{}/credentials", archive.device.0), request).await?.json()?;
+        set_address(Some("second.example:4288")).await?;
+
+        let credentials = format!("archives/{}/credentials", id.0);
+        let known: CredentialList = serde_json::from_value(self.get(&credentials).await?)?;
+        if known.items.iter().any(|status| status.credential.id == issued.credential.id && status.locked_out.is_some()) {
+            return Err("the former address of the destination counts as lost".into());
+        }
+        let works = async || Ok(self.run_restic(0, Action::CheckRepository).await == OperationOutcome::Done);
+        self.until("the device works with its files", works).await?;
+
+        self.client.delete(&format!("{credentials}/{}", issued.credential.id), Change::default()).await?;
+        set_address(None).await
     }
 
     pub(super) async fn renew_own_certificate(&self, choice: u64) -> Attempt {

@@ -21,8 +21,12 @@ impl Operator<'_> {
             return None;
         }
         backups.repositories.iter().position(|model| {
-            let is_intact = state.archives().get(model.archive).is_some_and(|row| row.damage.is_none());
-            is_intact && model.quota_bytes.is_none() && archive_move::with_leftover(&state, model.archive).next().is_none()
+            let Some(row) = state.archives().get(model.archive) else { return false };
+            let is_open = state.store_points().get(row.home.store_point).is_some_and(|home| home.flags.accepting_data);
+            is_open
+                && row.damage.is_none()
+                && model.quota_bytes.is_none()
+                && archive_move::with_leftover(&state, model.archive).next().is_none()
         })
     }
 
