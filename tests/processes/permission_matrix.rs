@@ -207,7 +207,9 @@ impl Route {
                 (permission, RequiredScope::Fleet)
             }
             // Devices belong to the whole fleet.
-            "PUT archives/{id}/quota" | "DELETE archives/{id}/credentials/{credential}" => (permission, RequiredScope::Fleet),
+            "PUT archives/{id}/quota"
+            | "DELETE archives/{id}/credentials/{credential}"
+            | "POST archives/{id}/resume-credentials" => (permission, RequiredScope::Fleet),
             // Users other than the caller's.
             "GET users/{id}/explain" => ("user.read", RequiredScope::Fleet),
             _ if permission == "own" => return true,

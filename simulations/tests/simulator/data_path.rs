@@ -113,6 +113,22 @@ fn failed_sync_of_a_new_copy_does_not_undo_a_later_deletion() {
     check_each_fault("deletion", &History::of([Step::Promote, DELETE, PUT, DELETE]), 1..2);
 }
 
+#[test]
+fn failed_sync_of_an_incoming_copy_loses_no_object() {
+    check_each_fault("move", &History::of([PUT, Step::Move, Step::PowerLoss]), 1..2);
+}
+
+#[test]
+fn object_that_a_merge_could_not_read_is_repaired_from_the_leftover() {
+    check_each_fault("merge", &History::of([PUT, Step::Promote, Step::MergeFormerHome]), 2..3);
+}
+
+#[test]
+fn mirror_learns_of_a_lost_object_whose_hash_is_unknown() {
+    let damage = Step::Damage(Side::Home, Object::Index, Harm::FlipHeader);
+    check("lost", History::of([PUT, damage, Step::Promote, Step::MergeFormerHome, Step::Sync]));
+}
+
 /// It fails when a failure is fixed but still listed.
 #[test]
 fn each_known_failure_is_found() {

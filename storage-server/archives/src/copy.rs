@@ -178,9 +178,8 @@ fn finish(store: &ArchiveStore, copy: CopyId, inventory: &Inventory) -> Result<(
     // The cleanup relies on it: without an entry, an object that vanishes would count as deleted.
     let file = InventoryFile { folder: &*folder, name: INVENTORY };
     let text = inventory.text();
-    let written = file.write(&text)?;
-    // This syncs the directory too.
-    let synced = file.sync(written).inspect_err(|_| discard(store, &*root, copy))?;
+    // Both steps can sync the directory, which has the new names of all objects.
+    let synced = file.write(&text).and_then(|written| file.sync(written)).inspect_err(|_| discard(store, &*root, copy))?;
     bursar_net::point!("archive.copy.complete");
     root.rename_new(&incoming, &complete)?;
     bursar_net::point!("archive.copy.renamed");

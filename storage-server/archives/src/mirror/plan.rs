@@ -251,7 +251,8 @@ pub(super) fn repairs(own: &CopyState, other: &CopyState, is_repository: bool) -
 
 /// It is the same for two copies that have the same objects and the same trash, damaged or not.
 pub(super) fn digest(state: &CopyState) -> Hash {
-    let mut all: Vec<_> = state.intact.iter().chain(&state.damaged).cloned().collect();
+    let without_hash = state.unreadable.iter().map(|name| ObjectInfo { name: name.clone(), size: 0, hash: Hash::ZERO });
+    let mut all: Vec<_> = state.intact.iter().chain(&state.damaged).cloned().chain(without_hash).collect();
     all.sort_unstable_by(|one, other| one.name.cmp(&other.name));
     object::digest(&all)
 }

@@ -15,6 +15,7 @@ use crate::{
     inventory::{Change, Entry},
     layout::{self, if_found},
     object::read_entry,
+    repository::Stored,
 };
 
 /// How long the reads of a damaged object wait for a repair. A server holds a request a little longer.
@@ -65,11 +66,27 @@ impl ArchiveStore {
                 }
             }
             layout::create_durably(&*root, &copy.to_string())?;
-            store.audit(copy, &*store.open_copy(copy)?)?;
+            let folder = store.open_copy(copy)?;
+            store.audit(copy, &*folder)?;
+            store.learn_hashes(copy, &*folder, &available)?;
             available.retain(|object| store.is_lacking(copy, object));
             Ok(available)
         })
         .await
+    }
+
+    /// A merge records an object without a hash if it cannot read its file. In a repository, a name never gets other contents, so
+    /// a later listing can supply the hash. It blocks, and needs the lock of the copy.
+    fn learn_hashes(&self, copy: CopyId, folder: &dyn Folder, available: &[ObjectInfo]) -> io::Result<()> {
+        let has_missing_hash = |object: &&ObjectInfo| self.lacks_any(copy, &object.name) && Stored::parse(&object.name).is_some();
+        let learned: Vec<_> = available.iter().filter(has_missing_hash).collect();
+        for object in &learned {
+            self.record(copy, folder, Change::Put(object.name.clone(), Entry::from(*object)), Durability::Immediate)?;
+        }
+        if !learned.is_empty() {
+            self.audit(copy, folder)?;
+        }
+        Ok(())
     }
 
     /// Creates a missing directory again, so that a merge can fill it. That needs the duplicate of its inventory, which names what is lost.
