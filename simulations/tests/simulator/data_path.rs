@@ -119,7 +119,7 @@ fn failed_sync_of_an_incoming_copy_loses_no_object() {
 }
 
 #[test]
-fn object_that_a_merge_could_not_read_is_repaired_from_the_leftover() {
+fn leftover_repairs_what_a_merge_could_not_read() {
     check_each_fault("merge", &History::of([PUT, Step::Promote, Step::MergeFormerHome]), 2..3);
 }
 

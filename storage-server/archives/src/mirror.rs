@@ -15,7 +15,10 @@ mod plan;
 mod pull;
 mod serving;
 
-use std::sync::{Arc, Mutex};
+use std::{
+    collections::BTreeSet,
+    sync::{Arc, Mutex},
+};
 
 use bursar_domain::{
     ArchiveGuid, Cursor, Epoch, ServerId,
@@ -25,7 +28,7 @@ use bursar_domain::{
 };
 use bursar_macros::boxed;
 use bursar_net::{Address, Dialer, WallClock};
-use bursar_protocol::{ArchiveRefusal, ArchiveRefusalCode as Code, Comparison, MirrorOperation};
+use bursar_protocol::{ArchiveRefusal, ArchiveRefusalCode as Code, Comparison, MirrorOperation, ObjectName};
 use tokio::sync::Semaphore;
 
 use crate::{
@@ -184,6 +187,15 @@ impl Mirrors {
         let repaired = async { Pull::begin(own).await?.repair().await }.await;
         store.note_repair_attempt(copy, damaged, repaired.is_ok());
         repaired
+    }
+
+    /// The damaged objects of a copy that the other one does not have intact either.
+    #[doc(hidden)]
+    #[boxed]
+    pub async fn beyond_repair(&self, copy: CopyId) -> Result<BTreeSet<ObjectName>, ClientError> {
+        let own = self.linked(copy).await?;
+        let damaged = own.store().damaged_names(copy);
+        Ok(Pull::begin(own).await?.beyond_repair(damaged))
     }
 
     /// For a mirror: has the source compare the two copies.

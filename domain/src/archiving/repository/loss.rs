@@ -101,7 +101,7 @@ pub(super) fn accept(draft: &mut Draft<'_>, id: ArchiveId, without_other_copy: b
     }
     let needs_other_copy = !without_other_copy && mirror::partner(state, archive).is_some();
     let acceptance = Acceptance { objects, needs_other_copy, requested: next_cursor(state) };
-    let is_repetition = |pending: Acceptance| pending == Acceptance { requested: pending.requested, ..acceptance };
+    let is_repetition = |pending: Acceptance| pending.objects == objects && pending.needs_other_copy == needs_other_copy;
     if !repository.acceptance.is_some_and(is_repetition) {
         emit(draft, id, Event::LossAccepted { acceptance });
     }

@@ -2,7 +2,7 @@
 //!
 //! A method that takes `&mut self` decides something. One that takes `&self` works on the machines, and can be repeated after a fault.
 
-use std::{error::Error, sync::Arc, time::Duration};
+use std::{collections::BTreeSet, error::Error, sync::Arc, time::Duration};
 
 use bursar_archives::{OnDamage, Pair, copy_with, merge, read_back, repair};
 use bursar_domain::{
@@ -239,7 +239,7 @@ impl Fleet {
     pub async fn deliver_terms(&self, side: Side) -> Attempt {
         let Machine { process, clock, .. } = self.machine(side);
         let terms = process.terms.store(self.terms(side)).await?;
-        let terms = process.store.carry_out(&process.terms, terms, clock.now()).await?;
+        let terms = process.store.carry_out(&process.terms, terms, &BTreeSet::new(), clock.now()).await?;
         process.store.expire_trash(&terms).await?;
         Ok(())
     }

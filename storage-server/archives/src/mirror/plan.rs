@@ -224,29 +224,40 @@ impl Planner<'_> {
     }
 }
 
-/// The objects of the other copy that replace damaged ones, and whether others have no replacement. An object can be in the trash
-/// of only one copy, so it is found by its hash. If that is unknown, its key and its time of arrival identify it.
+/// The objects of the other copy that replace damaged ones, and whether others have no replacement.
 pub(super) fn repairs(own: &CopyState, other: &CopyState, is_repository: bool) -> (Vec<Fetch>, bool) {
+    let all = replacements(own, other, is_repository);
+    let is_stuck = all.values().any(Option::is_none);
+    // The next repair takes an object that is needed twice.
+    let mut used = BTreeSet::new();
+    (all.into_values().flatten().filter(|(index, _)| used.insert(*index)).collect(), is_stuck)
+}
+
+/// The replacement of each damaged object, if the other copy has one. An object can be in the trash of only one copy, so it is
+/// found by its hash. If that is unknown, its key and its time of arrival identify it.
+pub(super) fn replacements<'s>(
+    own: &'s CopyState,
+    other: &CopyState,
+    is_repository: bool,
+) -> BTreeMap<&'s ObjectName, Option<Fetch>> {
     let by_hash: BTreeMap<Hash, usize> = other.intact.iter().enumerate().map(|(index, object)| (object.hash, index)).collect();
     let by_name = |name: &ObjectName| other.intact.binary_search_by(|object| object.name.cmp(name)).ok();
     // The next pass deletes what the source has removed, so that needs no repair.
     let is_removed = |object: &ObjectInfo| other.removals.contains(object) && !by_hash.contains_key(&object.hash);
-    let damaged = own.damaged.iter().filter(|object| !is_removed(object)).map(|object| {
+    let mut replacements = BTreeMap::new();
+    for object in own.damaged.iter().filter(|object| !is_removed(object)) {
         let same = by_name(&object.name).filter(|index| other.intact[*index].hash == object.hash);
-        Some((same.or(by_hash.get(&object.hash).copied())?, Arrival::Repair(object.name.clone())))
-    });
+        let index = same.or(by_hash.get(&object.hash).copied());
+        replacements.insert(&object.name, index.map(|index| (index, Arrival::Repair(object.name.clone()))));
+    }
     let upload = |name: &ObjectName| Stored::parse(name).filter(|_| is_repository).map(|stored| (stored.key, stored.arrived));
     let by_upload: BTreeMap<_, _> =
         other.intact.iter().enumerate().filter_map(|(index, object)| Some((upload(&object.name)?, index))).collect();
-    let unreadable = own.unreadable.iter().map(|name| {
-        let index = by_name(name).or_else(|| by_upload.get(&upload(name)?).copied())?;
-        Some((index, Arrival::RepairWithoutHash(name.clone())))
-    });
-    let all: Vec<_> = damaged.chain(unreadable).collect();
-    let is_stuck = all.iter().any(Option::is_none);
-    // The next repair takes an object that is needed twice.
-    let mut used = BTreeSet::new();
-    (all.into_iter().flatten().filter(|(index, _)| used.insert(*index)).collect(), is_stuck)
+    for name in &own.unreadable {
+        let index = by_name(name).or_else(|| by_upload.get(&upload(name)?).copied());
+        replacements.insert(name, index.map(|index| (index, Arrival::RepairWithoutHash(name.clone()))));
+    }
+    replacements
 }
 
 /// It is the same for two copies that have the same objects and the same trash, damaged or not.

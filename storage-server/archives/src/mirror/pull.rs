@@ -114,6 +114,17 @@ impl Pull {
         Ok(Repaired { is_stuck: is_stuck || (objects.is_none() && !fetches.is_empty()), objects })
     }
 
+    /// Those of the `damaged` objects for which the other copy has no replacement.
+    pub(super) fn beyond_repair(&self, mut damaged: BTreeSet<ObjectName>) -> BTreeSet<ObjectName> {
+        let replacements = plan::replacements(&self.state, &self.other, self.own.pairing.is_repository);
+        damaged.retain(|name| match replacements.get(name) {
+            Some(replacement) => replacement.is_none(),
+            // It was repaired meanwhile, or it is a lock or a removed object, which no copy repairs.
+            None => self.state.intact.binary_search_by(|object| object.name.cmp(name)).is_err(),
+        });
+        damaged
+    }
+
     fn plan(&self, direction: Direction) -> Plan {
         let terms = self.own.mirrors.0.terms.of_copy(self.own.copy());
         let horizon = self.own.pairing.is_repository.then(|| terms.map(|terms| terms.trash_horizon).unwrap_or_default());

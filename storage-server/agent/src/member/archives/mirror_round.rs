@@ -106,9 +106,8 @@ impl Round<'_> {
         }
     }
 
-    /// Returns whether the other copy has delivered all that it has of the damaged objects. The ledger raises the alert if the
-    /// repair is stuck, or makes no progress for a while.
-    pub(super) async fn repair(&self) -> bool {
+    /// The ledger raises the alert if the repair is stuck, or makes no progress for a while.
+    pub(super) async fn repair(&self) {
         let copy = self.copy;
         for _ in 0..REPAIR_ATTEMPTS_MAX {
             match self.archives.mirrors.repair(copy).await {
@@ -116,17 +115,12 @@ impl Round<'_> {
                     if let Some(objects) = &objects {
                         info!(%copy, objects = objects.count, "repaired objects from the other copy");
                     }
-                    self.report(mirror::Report::Repair { repaired: objects, is_stuck });
-                    return true;
+                    return self.report(mirror::Report::Repair { repaired: objects, is_stuck });
                 }
                 Err(error) if error.code() == Some(Code::ObjectDamaged) => {}
-                Err(error) => {
-                    debug!(%copy, %error, "cannot repair from the other copy, retrying");
-                    return false;
-                }
+                Err(error) => return debug!(%copy, %error, "cannot repair from the other copy, retrying"),
             }
         }
-        false
     }
 
     fn report(&self, report: mirror::Report) {

@@ -1,6 +1,6 @@
 //! Stores the terms of a repository, carries out what they order, and reports the receipt.
 
-use std::{convert::Infallible, future::pending, sync::Arc};
+use std::{collections::BTreeSet, convert::Infallible, future::pending, sync::Arc};
 
 use bursar_domain::{
     ArchiveId, Cursor, Level, Timestamp,
@@ -72,21 +72,25 @@ async fn was_replaced(archives: &Archives, terms: &Terms, former: &Terms) -> Res
 async fn attempt(archives: &Archives, mut terms: Terms, may_delete: bool) -> Result<Receipt, JobError> {
     correct_credentials(archives, &mut terms).await?;
     // A revocation is in force from here on, whatever the state of the store point is.
-    let mut terms = archives.stores.terms.store(terms).await?;
+    let terms = archives.stores.terms.store(terms).await?;
     let (copy, local) = (terms.home.copy, archives.stores.get(terms.home.store_point).ok_or("the store point was removed")?);
     let has_acceptance = terms.acceptance.is_some();
     if has_acceptance && !may_delete {
         return pending().await;
     }
-    if let Some(acceptance) = terms.acceptance {
-        // The other copy may have come back since the last attempt.
-        let has_answered = Round { archives, store: &local.store, copy }.repair().await;
-        if acceptance.needs_other_copy && !has_answered {
-            warn!(%copy, "cannot ask the other copy for the damaged objects, dropping none");
-            terms = archives.stores.terms.store(Terms { acceptance: None, ..Terms::clone(&terms) }).await?;
+    let mut beyond_repair = BTreeSet::new();
+    if has_acceptance {
+        // The other copy may have come back since the last attempt. Without one, this does nothing.
+        Round { archives, store: &local.store, copy }.repair().await;
+    }
+    if terms.acceptance.is_some_and(|acceptance| acceptance.needs_other_copy) {
+        match archives.mirrors.beyond_repair(copy).await {
+            Ok(objects) => beyond_repair = objects,
+            Err(error) => warn!(%copy, %error, "cannot ask the other copy for the damaged objects"),
         }
     }
-    let terms = local.store.carry_out(&archives.stores.terms, terms, Timestamp(archives.clock.now_unix_ms())).await?;
+    let now = Timestamp(archives.clock.now_unix_ms());
+    let terms = local.store.carry_out(&archives.stores.terms, terms, &beyond_repair, now).await?;
     if has_acceptance {
         // Before the receipt, so that the operator's command can show what remains.
         archives.reports.queue(Report::Integrity { copy, damage: local.store.damage(copy).await? });

@@ -1,5 +1,7 @@
 //! Drops the objects whose [loss](Loss) an operator has accepted.
 
+use std::collections::BTreeSet;
+
 use bursar_domain::repository::{Acceptance, Loss, Terms};
 use bursar_protocol::{ArchiveRefusal, ArchiveRefusalCode as Code, ObjectKind, ObjectName};
 use tracing::warn;
@@ -17,9 +19,14 @@ pub(super) struct LostObjects {
 }
 
 impl ArchiveStore {
-    /// `None` if more is damaged than the operator has seen. The configuration and the last key are never given up, because no
-    /// repair could follow.
-    pub(super) async fn find_lost(&self, terms: &Terms, acceptance: Acceptance) -> Result<Option<LostObjects>, ArchiveRefusal> {
+    /// `None` if more is damaged than the operator has seen, or if the other copy may have one of the objects. The configuration and
+    /// the last key are never given up, because no repair could follow.
+    pub(super) async fn find_lost(
+        &self,
+        terms: &Terms,
+        acceptance: Acceptance,
+        beyond_repair: &BTreeSet<ObjectName>,
+    ) -> Result<Option<LostObjects>, ArchiveRefusal> {
         let copy = terms.home.copy;
         match self.audit_damage(copy).await {
             Err(refusal) if refusal.code == Code::ArchiveNotHere => return Ok(None),
@@ -29,6 +36,12 @@ impl ArchiveStore {
         let names = self.find_damaged(copy, self.damaged_names(copy)).await?;
         if names.len() as u64 > acceptance.objects {
             warn!(%copy, damaged = names.len(), accepted = acceptance.objects, "more objects are damaged than accepted, dropping none");
+            return Ok(None);
+        }
+        if acceptance.needs_other_copy
+            && let Some(name) = names.iter().find(|name| !beyond_repair.contains(name))
+        {
+            warn!(%copy, object = %name, "the other copy may have a damaged object intact, dropping none");
             return Ok(None);
         }
         let former = terms.loss;

@@ -1,10 +1,10 @@
 //! Carries out what the terms of a repository order only once: a rollback, and the acceptance of a loss.
 
-use std::{io, sync::Arc};
+use std::{collections::BTreeSet, io, sync::Arc};
 
 use bursar_domain::{Timestamp, repository::Terms};
 use bursar_macros::boxed;
-use bursar_protocol::{ArchiveRefusal, ArchiveRefusalCode as Code};
+use bursar_protocol::{ArchiveRefusal, ArchiveRefusalCode as Code, ObjectName};
 use tracing::{info, warn};
 
 use crate::{ArchiveStore, TermsFiles};
@@ -16,12 +16,15 @@ fn unstored(error: io::Error) -> ArchiveRefusal {
 impl ArchiveStore {
     /// `terms` must be stored in `files`. Returns those that are stored afterwards, without the orders. After an error or a crash,
     /// it can be repeated.
+    ///
+    /// An acceptance that needs the other copy covers only the objects that are [`beyond_repair`](crate::Mirrors::beyond_repair).
     #[doc(hidden)]
     #[boxed]
     pub async fn carry_out(
         &self,
         files: &Arc<TermsFiles>,
         mut terms: Arc<Terms>,
+        beyond_repair: &BTreeSet<ObjectName>,
         now: Timestamp,
     ) -> Result<Arc<Terms>, ArchiveRefusal> {
         let copy = terms.home.copy;
@@ -33,7 +36,7 @@ impl ArchiveStore {
             terms = files.store(Terms { rollback: None, ..Terms::clone(&terms) }).await.map_err(unstored)?;
         }
         if let Some(acceptance) = terms.acceptance {
-            if let Some(lost) = self.find_lost(&terms, acceptance).await? {
+            if let Some(lost) = self.find_lost(&terms, acceptance, beyond_repair).await? {
                 // First, because nothing else shows afterwards that restic must repair the repository.
                 terms = files.store(Terms { loss: lost.loss, ..Terms::clone(&terms) }).await.map_err(unstored)?;
                 self.drop_lost(&terms, &lost).await?;

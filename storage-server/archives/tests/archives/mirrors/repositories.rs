@@ -1,6 +1,7 @@
 //! The mirror of a restic repository.
 
 mod damaged_trash;
+mod losses;
 
 use std::os::unix::fs::MetadataExt;
 
