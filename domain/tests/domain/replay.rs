@@ -24,7 +24,7 @@ use crate::specimens;
 const HISTORIES: u64 = 80;
 /// The number of further histories that are about archives, of those about repositories, and of those about mirrors.
 const ARCHIVE_HISTORIES: u64 = 20;
-/// The number of further histories that are about sites, of those about upgrades, and of those about signing in.
+/// The number of further histories that are about sites, and of those about upgrades, signing in and incidents.
 const FOCUSED_HISTORIES: u64 = 10;
 /// The number of proposals in each history.
 const PROPOSALS: u64 = 500;
@@ -62,6 +62,7 @@ fn run_histories(step: usize) -> Tally {
             Node::run(seed, History::with_sites(seed), &mut tally);
             Node::run(seed, History::with_upgrades(seed), &mut tally);
             Node::run(seed, History::with_sign_in(seed), &mut tally);
+            Node::run(seed, History::with_incidents(seed), &mut tally);
         }
         tally
     });
