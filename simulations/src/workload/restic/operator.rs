@@ -212,6 +212,12 @@ impl Worker {
         self.act(&format!("archives/{}/{action}", archive.ok_or(OperationOutcome::Skipped)?.0)).await
     }
 
+    /// Registers the secret of a credential that no client gets, so that a leak is noticed. Returns the ID of the credential.
+    pub(crate) fn note_credential(&self, answer: &Answer) -> u32 {
+        let (issued, _) = self.credential_in(answer);
+        issued.credential.id
+    }
+
     fn credential_in(&self, answer: &Answer) -> (IssuedCredential, Credential) {
         let issued: IssuedCredential = answer.json().expect("the response contains a credential");
         let url = issued.repository_url.expose().strip_prefix("rest:https://").and_then(|url| url.split_once('@'));

@@ -5,7 +5,7 @@ use std::time::Duration;
 use bursar_wire::certificates::Certificates;
 use bursar_wire::client::Change;
 use bursar_wire::page::DryRun;
-use bursar_wire::repositories::{CredentialList, IssuedCredential, SetResticSettings};
+use bursar_wire::repositories::{CredentialList, SetResticSettings};
 use serde_json::json;
 
 use super::{Attempt, NO_TARGET, Operator};
@@ -44,7 +44,7 @@ impl Operator<'_> {
         Ok(())
     }
 
-    /// The files of a device stay valid, whether they name a server or a former address of the destination.
+    /// Files that name a server keep working, and a credential with the former address of the destination is not locked out.
     pub(super) async fn change_address(&self) -> Attempt {
         let id = self.system.workload().backups().repositories.first().ok_or(NO_TARGET)?.archive;
         let archive = self.state().archives().get(id).ok_or(NO_TARGET)?.clone();
@@ -56,18 +56,21 @@ impl Operator<'_> {
         };
         set_address(Some("first.example:4288")).await?;
         let request = json!({ "destination": archive.destination.0, "access": "restore" });
-        let issued: IssuedCredential = self.post(&format!("devices/{}/credentials", archive.device.0), request).await?.json()?;
+        let answer = self.post(&format!("devices/{}/credentials", archive.device.0), request).await?;
+        let credential = self.system.worker(REPOSITORY_OPERATOR).lock().await.note_credential(&answer);
         set_address(Some("second.example:4288")).await?;
 
         let credentials = format!("archives/{}/credentials", id.0);
         let known: CredentialList = serde_json::from_value(self.get(&credentials).await?)?;
-        if known.items.iter().any(|status| status.credential.id == issued.credential.id && status.locked_out.is_some()) {
+        let status =
+            known.items.iter().find(|status| status.credential.id == credential).ok_or("the credential is not listed")?;
+        if status.locked_out.is_some() {
             return Err("the former address of the destination counts as lost".into());
         }
         let works = async || Ok(self.run_restic(0, Action::CheckRepository).await == OperationOutcome::Done);
         self.until("the device works with its files", works).await?;
 
-        self.client.delete(&format!("{credentials}/{}", issued.credential.id), Change::default()).await?;
+        self.client.delete(&format!("{credentials}/{credential}"), Change::default()).await?;
         set_address(None).await
     }
 
