@@ -35,6 +35,7 @@ use crate::{
     ArchiveStore, ClientError, HostedStorePoint, RepositoryHost, TermsFiles,
     own_files::{Issued, OwnFiles},
     pacer::Pacer,
+    repository::Stored,
     store::{CopyLocks, CopyState},
 };
 use partner::Partner;
@@ -189,12 +190,13 @@ impl Mirrors {
         repaired
     }
 
-    /// The damaged objects of a copy that the other one does not have intact either.
+    /// The damaged objects of a repository that the other copy does not have intact either.
     #[doc(hidden)]
     #[boxed]
     pub async fn beyond_repair(&self, copy: CopyId) -> Result<BTreeSet<ObjectName>, ClientError> {
         let own = self.linked(copy).await?;
         let damaged = own.store().damaged_names(copy);
+        own.verify_counterparts(&damaged).await?;
         Ok(Pull::begin(own).await?.beyond_repair(damaged))
     }
 
@@ -249,6 +251,25 @@ impl Linked {
                 Ok(store.state_of(own.copy(), &*folder, own.pairing.is_repository)?)
             })
             .await
+    }
+
+    /// Has the other copy read its own damaged objects with the same keys again. Their files can have come back.
+    async fn verify_counterparts(&self, damaged: &BTreeSet<ObjectName>) -> Result<(), ClientError> {
+        let keys: BTreeSet<_> = damaged.iter().filter_map(Stored::parse).map(|stored| stored.key).collect();
+        let other = Partner::connect(self).await?.list().await?;
+        let names = other.damaged.into_iter().map(|object| object.name).chain(other.unreadable);
+        for name in names {
+            if Stored::parse(&name).is_none_or(|stored| !keys.contains(&stored.key)) {
+                continue;
+            }
+            // A refusal ends the connection.
+            if let Err(error) = Partner::connect(self).await?.call(MirrorOperation::Verify(name)).await
+                && !matches!(error.code(), Some(Code::ObjectDamaged | Code::ObjectNotFound))
+            {
+                return Err(error);
+            }
+        }
+        Ok(())
     }
 
     async fn acknowledge(&self, comparison: Comparison) -> Result<Comparison, ClientError> {

@@ -31,7 +31,7 @@ use super::{Event, Usage, emit, existing, find, next_cursor, refresh_terms};
 pub struct Acceptance {
     /// The number that the operator has seen. The home drops nothing if it has found more.
     pub objects: u64,
-    /// Whether the home drops nothing unless the other copy has answered that it lacks the objects, too.
+    /// Whether the other copy must first confirm that it lacks the objects.
     pub needs_other_copy: bool,
     /// The position of its event.
     pub requested: Cursor,

@@ -61,6 +61,11 @@ impl Stored {
         Self::is_lasting(name) || name.as_str().starts_with("config.")
     }
 
+    /// Whether only a repository has such a name. People also name an object `config.2024`, but a time has 13 digits.
+    pub(crate) fn is_of_repository(name: &ObjectName) -> bool {
+        Self::parse(name).is_some_and(|stored| stored.key != ObjectKey::CONFIG || stored.arrived.0.to_string().len() == 13)
+    }
+
     /// Whether a person or a tool has derived the name from that of an object, as in `data.ID.TIME.bak`.
     pub(crate) fn is_derived(name: &ObjectName) -> bool {
         // A time has 13 digits, unlike a year or a number that people would choose.

@@ -78,7 +78,8 @@ impl ArchiveStore {
     /// A merge records an object without a hash if it cannot read its file. In a repository, a name never gets other contents, so
     /// a later listing can supply the hash. It blocks, and needs the lock of the copy.
     fn learn_hashes(&self, copy: CopyId, folder: &dyn Folder, available: &[ObjectInfo]) -> io::Result<()> {
-        let has_missing_hash = |object: &&ObjectInfo| self.lacks_any(copy, &object.name) && Stored::parse(&object.name).is_some();
+        let has_missing_hash =
+            |object: &&ObjectInfo| self.lacks_any(copy, &object.name) && Stored::is_of_repository(&object.name);
         let learned: Vec<_> = available.iter().filter(has_missing_hash).collect();
         for object in &learned {
             self.record(copy, folder, Change::Put(object.name.clone(), Entry::from(*object)), Durability::Immediate)?;

@@ -87,7 +87,8 @@ impl AcceptLoss {
                 "The server has found further damage, or restic needs these objects to open the repository.".to_owned();
             if (after.mirror.is_some() || after.mirror_of.is_some()) && !self.without_other_copy {
                 hint.push_str(
-                    " It also drops nothing while the other copy may have one of them, unless you add --without-other-copy.",
+                    " It also drops nothing while the other copy may have one of them. Check that it is reachable and that \
+                     the repair can finish, then repeat the command. With --without-other-copy, the mirror deletes them too.",
                 );
             }
             return Err(Failure::new(Exit::Failed, message, format!("bursar archive verify {}", after.id)).with_hint(hint));

@@ -57,7 +57,8 @@ impl Operator<'_> {
         set_address(Some("first.example:4288")).await?;
         let request = json!({ "destination": archive.destination.0, "access": "restore" });
         let answer = self.post(&format!("devices/{}/credentials", archive.device.0), request).await?;
-        let credential = self.system.worker(REPOSITORY_OPERATOR).lock().await.note_credential(&answer);
+        let operator = self.system.special_worker(self.simulation, REPOSITORY_OPERATOR);
+        let credential = operator.lock().await.note_credential(&answer);
         set_address(Some("second.example:4288")).await?;
 
         let credentials = format!("archives/{}/credentials", id.0);

@@ -80,7 +80,7 @@ async fn attempt(archives: &Archives, mut terms: Terms, may_delete: bool) -> Res
     }
     let mut beyond_repair = BTreeSet::new();
     if has_acceptance {
-        // The other copy may have come back since the last attempt. Without one, this does nothing.
+        // The other copy may have come back since the last attempt. Without a mirror, this does nothing.
         Round { archives, store: &local.store, copy }.repair().await;
     }
     if terms.acceptance.is_some_and(|acceptance| acceptance.needs_other_copy) {

@@ -19,8 +19,8 @@ pub(super) struct LostObjects {
 }
 
 impl ArchiveStore {
-    /// `None` if more is damaged than the operator has seen, or if the other copy may have one of the objects. The configuration and
-    /// the last key are never given up, because no repair could follow.
+    /// `None` if more is damaged than the operator has seen, or if the other copy may have one of the objects. The
+    /// configuration and the last key are never given up, because no repair could follow.
     pub(super) async fn find_lost(
         &self,
         terms: &Terms,

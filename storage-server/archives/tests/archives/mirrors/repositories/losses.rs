@@ -59,3 +59,20 @@ async fn loss_spares_an_object_that_vanishes_after_the_mirror_has_answered() {
 
     assert_eq!(source.damage().await, damaged(2, &lost));
 }
+
+#[tokio::test(start_paused = true)]
+async fn loss_spares_an_object_whose_file_has_come_back_to_the_mirror() {
+    let sites = repositories().await;
+    let source = &sites.source;
+    let [name, _] = mirror_two_packs(&sites).await;
+    let mirrored_file = sites.mirror.disk.path(&path(&sites.mirror, &name));
+    let contents = fs::read(&mirrored_file).unwrap();
+    sites.mirror.disk.damage(&path(&sites.mirror, &name), 500);
+    assert!(sites.mirror.disk.store.scrub(MIRROR.copy, None).await.unwrap().is_some());
+    lose(source, &name).await;
+    fs::write(mirrored_file, contents).unwrap();
+
+    accept_loss(source, 7, &source.mirrors.beyond_repair(HOME.copy).await.unwrap()).await;
+
+    assert_eq!(source.mirrors.repair(HOME.copy).await.unwrap(), repaired(1, &name, false));
+}
