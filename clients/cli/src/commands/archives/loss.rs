@@ -108,10 +108,10 @@ fn show_next_step(session: &mut Session<'_>, archive: &Archive) -> Result<(), Fa
 /// What the device must still do after a loss.
 pub(super) fn next_step(archive: &Archive) -> Option<&'static str> {
     match archive.damage.as_ref()?.code.as_str() {
-        "needs_index_repair" => {
-            Some("next, on the device: restic repair index --read-all-packs, and then restic backup --force for each path")
-        }
-        "needs_backup" => Some("next, on the device: restic backup --force for each path"),
+        "needs_index_repair" => Some(
+            "next, on the device: restic repair index --read-all-packs, restic backup --force for each path, then restic check",
+        ),
+        "needs_backup" => Some("next, on the device: restic backup --force for each path, then restic check"),
         _ => None,
     }
 }
@@ -140,9 +140,11 @@ pub(super) fn advice(message: String, findings: &Findings, arguments: &str) -> F
     }
     let mut hint = String::new();
     if *is_mirrored {
-        hint.push_str("The server repairs them from the mirror, if that is online and has them. ");
+        hint.push_str("The server repairs each file that the mirror has, while that is online. ");
+        hint.push_str("Bring the others back from a copy of the disk, or accept the loss.");
+    } else {
+        hint.push_str("Bring the files back from a copy of the disk, or accept the loss.");
     }
-    hint.push_str("Bring the files back from a copy of the disk, or accept the loss.");
     let snapshots = visible(ObjectKind::Snapshots).count() as u64;
     if snapshots > 0 {
         hint.push_str(&format!(" That gives up {}.", counted(snapshots, "snapshot")));
