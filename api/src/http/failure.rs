@@ -430,8 +430,8 @@ impl From<TransferError> for Failure {
 impl From<JournalError> for Failure {
     fn from(error: JournalError) -> Self {
         tracing::error!(%error, "cannot read the journal for a request");
-        let title = "Internal error";
-        Self::new(StatusCode::INTERNAL_SERVER_ERROR, code::INTERNAL, title, "This node cannot read its journal.")
+        // With this status, clients try another node.
+        Self::new(StatusCode::SERVICE_UNAVAILABLE, code::INTERNAL, "Internal error", "This node cannot read its journal.")
             .hint("Check this node with `bursar doctor`, and use another node meanwhile.")
     }
 }
@@ -500,6 +500,12 @@ mod tests {
         assert_eq!(problem(RequestOutcome::NotDone).fate, Some(Fate::NotDone));
         assert_eq!(problem(RequestOutcome::Unknown).fate, Some(Fate::Unknown));
         assert_eq!(problem(RequestOutcome::Unknown).status, 504);
+    }
+
+    #[test]
+    fn unreadable_journal_sends_the_client_to_another_node() {
+        let problem = Failure::from(JournalError("Input/output error".into())).problem;
+        assert_eq!((problem.status, problem.code.as_str()), (503, code::INTERNAL));
     }
 
     #[test]
