@@ -8,6 +8,7 @@ use crate::{
     alert_settings::{self, Settings},
     channel::{Channel, Medium},
     excerpt::Excerpt,
+    level::Level,
     notification::{self, AlertSnapshot, Command, Content, Message, Notification, PENDING_MAX, Status, Topic},
     nouns::{AlertId, ObjectRef},
     state::State,
@@ -191,6 +192,8 @@ fn notified_from(state: &State, channel: &Channel, alert: &Alert) -> Timestamp {
 
 fn message(state: &State, channel: &Channel, batch: Batch<'_>, covered: &[&Alert]) -> Message {
     let Batch { topic, recipients, cause, others } = batch;
+    let unmet_conditions =
+        if state.level() >= Level::SEVENTH { cause.kind.unmet_conditions(state, cause.subject) } else { Vec::new() };
     let content = Content {
         topic,
         cause: AlertSnapshot::of(state, cause),
@@ -198,6 +201,7 @@ fn message(state: &State, channel: &Channel, batch: Batch<'_>, covered: &[&Alert
         covered: snapshots(state, covered),
         others: snapshots(state, &others),
         base_url: alert_settings::general(state).base_url,
+        unmet_conditions,
     };
     let alerts = iter::once(cause).chain(others).map(|alert| alert.id).collect();
     Message { channel: channel.id, recipients, content, alerts }

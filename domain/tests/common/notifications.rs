@@ -2,7 +2,7 @@
 
 use bursar_domain::{
     AlertSettingsId, ChannelId, NotificationId,
-    alert::{Condition, Extent, Impact, Kind, Reason, Severity},
+    alert::{Condition, Extent, Impact, Kind, Reason, Severity, Situation},
     alert_settings::{self, AlertSettings, General, Section, Settings},
     channel::{
         self, Change, Channel, Configuration, Endpoint, Failure, Medium, Notified, Recipients, SealedSecret, SealedUrl, Security,
@@ -43,6 +43,10 @@ pub(super) fn rows() -> Vec<Specimen> {
     fn about(topic: Topic) -> Notification {
         Notification { content: content(topic), ..notification_with(Status::Pending) }
     }
+    fn without_step(situation: Situation) -> Notification {
+        let content = Content { unmet_conditions: vec![vec![situation]], ..content(Topic::Firing) };
+        Notification { content, ..notification_with(Status::Pending) }
+    }
     let endpoints = family! { "channel": Endpoint => Channel, channel_with, |channel| &channel.endpoint;
         "mail": Endpoint::Mail { .. } => mail(Security::StartTls),
         "webhook": Endpoint::Webhook { .. } => webhook(),
@@ -72,12 +76,23 @@ pub(super) fn rows() -> Vec<Specimen> {
         "reminder": Topic::Reminder => Topic::Reminder,
         "resolved": Topic::Resolved => Topic::Resolved,
     };
+    let situations = family! { "remedy_situation": Situation => Notification, without_step, |row| &row.content.unmet_conditions[0][0];
+        "restic": Situation::Restic => Situation::Restic,
+        "objects": Situation::Objects => Situation::Objects,
+        "source": Situation::Source => Situation::Source,
+        "mirror": Situation::Mirror => Situation::Mirror,
+        "has_mirror": Situation::HasMirror => Situation::HasMirror,
+        "partner_offline": Situation::PartnerOffline => Situation::PartnerOffline,
+        "directory_present": Situation::DirectoryPresent => Situation::DirectoryPresent,
+        "directory_missing": Situation::DirectoryMissing => Situation::DirectoryMissing,
+        "below_seventh_level": Situation::BelowSeventhLevel => Situation::BelowSeventhLevel,
+    };
     let results = family! { "attempt_result": AttemptResult => Record, |result| record(attempted(result)), result;
         "delivered": AttemptResult::Delivered => AttemptResult::Delivered,
         "failed": AttemptResult::Failed => AttemptResult::Failed,
         "refused": AttemptResult::Refused => AttemptResult::Refused,
     };
-    [endpoints, securities, media, sections, statuses, topics, results].into_iter().flatten().collect()
+    [endpoints, securities, media, sections, statuses, topics, situations, results].into_iter().flatten().collect()
 }
 
 pub(super) fn create(medium: Medium) -> Command {
@@ -237,7 +252,15 @@ fn content(topic: Topic) -> Content {
         location: Default::default(),
     };
     let (covered, others) = ([cause.clone()].into_iter().collect(), std::iter::empty().collect());
-    Content { topic, cause, parents: vec![DESTINATION.into()], covered, others, base_url: Some("https://a.example".into()) }
+    Content {
+        topic,
+        cause,
+        parents: vec![DESTINATION.into()],
+        covered,
+        others,
+        base_url: Some("https://a.example".into()),
+        unmet_conditions: Vec::new(),
+    }
 }
 
 fn notification_with(status: Status) -> Notification {

@@ -88,6 +88,18 @@ impl Kind {
         self.entry().remedy.iter().filter(move |step| situation::all_hold(step.situations, state, subject))
     }
 
+    /// The conditions of the other steps.
+    pub(crate) fn unmet_conditions(self, state: &State, subject: ObjectRef) -> Vec<Vec<Situation>> {
+        let mut unmet = Vec::new();
+        for step in self.entry().remedy {
+            if !situation::all_hold(step.situations, state, subject) {
+                unmet.push(step.situations.to_vec());
+            }
+        }
+        unmet.dedup();
+        unmet
+    }
+
     /// The lowest feature level at which commands and events can name the kind.
     pub const fn level(self) -> Level {
         if self as usize > Self::IdentityProviderFailing as usize {

@@ -5,7 +5,7 @@ use std::{fmt, iter};
 use serde::{Deserialize, Serialize};
 
 use crate::{
-    alert::{self, Alert, Condition, Kind, Reason, Severity},
+    alert::{self, Alert, Condition, Kind, Reason, Severity, Situation, Step},
     excerpt::Excerpt,
     level::Level,
     nouns::{AlertId, ObjectRef},
@@ -30,6 +30,18 @@ pub struct Content {
     pub others: Excerpt<AlertSnapshot>,
     /// The start of links, without a trailing slash.
     pub base_url: Option<String>,
+    /// The conditions of the remedy's steps that could not work. From feature level 7 on.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub unmet_conditions: Vec<Vec<Situation>>,
+}
+
+impl Content {
+    /// The remedy as it was when the message was enqueued.
+    #[doc(hidden)]
+    pub fn steps(&self) -> impl Iterator<Item = &'static Step> {
+        let can_work = |step: &&Step| self.unmet_conditions.iter().all(|unmet| unmet != step.situations);
+        self.cause.kind.entry().remedy.iter().filter(can_work)
+    }
 }
 
 /// Why a message is sent.

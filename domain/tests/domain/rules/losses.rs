@@ -1,11 +1,14 @@
 //! A loss keeps its alert until the repository has healed, and no loss goes unnoticed.
 
 use bursar_domain::{
-    ArchiveId, ObjectRef, ServerId, StorePointId, Timestamp,
+    Actor, ArchiveId, Duty, ObjectRef, ServerId, StorePointId, Timestamp,
     alert::{Kind, Reason},
+    alert_settings,
     archive::{DAY_MS, Damage, Report},
+    channel::{self, Medium},
     invariants,
     mirror::Target,
+    notification,
     repository::{self, ClientReport, Healing, Loss, Terms, Usage},
 };
 use bursar_testing::{ADMINISTRATOR, Fleet};
@@ -221,6 +224,31 @@ fn remedy_has_only_steps_that_can_work() {
 
     fleet.set_damage(ARCHIVE, None);
     assert!(commands(&with_mirror(fleet), Kind::StorePointOffline, DISK).contains(&promotion));
+}
+
+#[test]
+fn message_keeps_the_remedy_of_its_time() {
+    let mut fleet = three_snapshots();
+    let values = channel::Change {
+        name: Some("mail".into()),
+        host: Some("smtp.example".into()),
+        from: Some("bursar@example.com".into()),
+        addresses: Some(vec!["ops@example.com".into()]),
+        ..channel::Change::default()
+    };
+    fleet.run(ADMINISTRATOR, channel::Command::Create { medium: Medium::Mail, values: Box::new(values) });
+    let change = alert_settings::Change { delay_ms: Some(0), ..alert_settings::Change::default() };
+    fleet.run(ADMINISTRATOR, alert_settings::Command::Configure { kind: Kind::ArchiveDamaged, change });
+    fleet.set_damage(ARCHIVE, Some(Damage::Objects { count: 2, first: "data".into() }));
+    let at_first = commands(&fleet, Kind::ArchiveDamaged, ARCHIVE);
+    fleet.run(Actor::Duty(Duty::Notification), notification::Command::Enqueue);
+
+    fleet.set_damage(ARCHIVE, Some(Damage::Missing));
+
+    let message =
+        fleet.state().notifications().iter().find(|row| row.content.cause.kind == Kind::ArchiveDamaged).expect("a message");
+    assert_eq!(Vec::from_iter(message.content.steps().filter_map(|step| step.command)), at_first);
+    assert_ne!(commands(&fleet, Kind::ArchiveDamaged, ARCHIVE), at_first);
 }
 
 rules! {

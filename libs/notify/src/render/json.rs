@@ -14,9 +14,8 @@ use super::{cluster_id, link};
 pub(super) fn body(state: &State, key: &str, content: Option<&Content>) -> Value {
     let Some(content) = content else { return without_data("test", state, key) };
     let (cause, entry) = (&content.cause, content.cause.kind.entry());
-    let remedy: Vec<Value> = cause
-        .kind
-        .steps_for(state, cause.subject)
+    let remedy: Vec<Value> = content
+        .steps()
         .map(|step| json!({ "text": step.text, "command": step.command_with(cause.subject, &content.parents) }))
         .collect();
     json!({

@@ -21,8 +21,7 @@ pub(super) fn notification(state: &State, content: &Content) -> Document {
         blocks.extend([Block::Heading(heading), Block::List(list(alerts, usize::MAX))]);
     }
     if content.topic != Topic::Resolved {
-        let steps = alert.kind.steps_for(state, alert.subject);
-        let steps = steps.map(|step| (step.text, step.command_with(alert.subject, &content.parents))).collect();
+        let steps = content.steps().map(|step| (step.text, step.command_with(alert.subject, &content.parents))).collect();
         blocks.extend([
             Block::Heading("Cause"),
             Block::Paragraph(entry.cause.into()),

@@ -1,5 +1,7 @@
 //! What must hold for the subject of an alert, so that a step of its remedy can work.
 
+use serde::{Deserialize, Serialize};
+
 use crate::{
     archive::{self, Archive, Damage},
     level::Level,
@@ -10,8 +12,8 @@ use crate::{
 
 /// A property of an archive. A store point is in a situation if one of its archives is.
 #[doc(hidden)]
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-#[non_exhaustive]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
 pub enum Situation {
     Restic,
     Objects,
